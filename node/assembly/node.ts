@@ -10,6 +10,7 @@ import {
   placementGroup,
   relayMethod,
   type Settings,
+  systemKeyspace,
 } from "#proto";
 import type { GroupView } from "#raft/host";
 import { defaultLimits, defaultTiming, Host, type HostLimits, type HostTiming } from "#raft/host";
@@ -251,6 +252,7 @@ export class AssembledNode {
 
   #start(): void {
     this.#fence.onFatal({ halt: () => this.#halt(), report: this.#options.onFatal });
+    this.routes.onChange(() => this.#reapLeases());
     this.routes.serve();
     this.routes.start();
     this.mesh.handle("event", (from, body) => this.routes.onEvent(from, body));
@@ -260,6 +262,13 @@ export class AssembledNode {
     this.#others.start();
     this.#findMembers();
     if (this.#identity.bootstrap !== undefined) this.#createPlacement(this.#identity.bootstrap);
+  }
+
+  /** The internal keyspace is created on first use, so its id is known only once it appears in the routes. */
+  #reapLeases(): void {
+    const system = this.routes.keyspace(systemKeyspace)?.descriptor;
+    if (system !== undefined)
+      this.shards.reportEndedLeases(system.id, (lease) => this.router.leases.reaper.add(lease));
   }
 
   /**

@@ -1,6 +1,8 @@
 import { decode, encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 import { encodedKeyBytesMax } from "../keys/keys.ts";
 import { contentTypeBytesMax } from "../keys/value-row.ts";
+import { bytesOfLeaseId, type LeaseId, leaseIdBytes, leaseIdOfBytes, leasesSince } from "../leases/ids.ts";
+import { readMembers } from "../leases/members.ts";
 import { type Condition, conditionField, optionalCondition } from "./condition.ts";
 
 /**
@@ -31,7 +33,9 @@ export type TxnCompare =
   | { readonly kind: "value"; readonly key: Uint8Array; readonly value: Uint8Array }
   | { readonly kind: "exists"; readonly key: Uint8Array; readonly exists: boolean }
   /** The key was not written, deleted or expired, nor its TTL changed, since a `mark` step returned `revision`. */
-  | { readonly kind: "unmodified"; readonly key: Uint8Array; readonly revision: number };
+  | { readonly kind: "unmodified"; readonly key: Uint8Array; readonly revision: number }
+  /** The key is absent, or does not name this lease. */
+  | { readonly kind: "detached"; readonly key: Uint8Array; readonly lease: LeaseId };
 
 export type TxnOp =
   | {
@@ -42,6 +46,9 @@ export type TxnOp =
       /** If absent, the put removes any existing TTL. */
       readonly ttlMs?: number;
       readonly condition?: Condition;
+      /** Attaches the key to a lease, in place of a TTL. If absent, the put detaches the key from any lease. */
+      readonly lease?: LeaseId;
+      readonly outlivesLease?: true;
     }
   | { readonly kind: "get"; readonly key: Uint8Array }
   | { readonly kind: "delete"; readonly key: Uint8Array; readonly condition?: Condition }
@@ -53,7 +60,7 @@ export type TxnOp =
       readonly ttlMs: number;
       readonly condition?: Condition;
     }
-  /** A put that can keep the key's TTL and compare the value that it replaces. */
+  /** A put that can keep the key's TTL or lease, and compare the value that it replaces. */
   | {
       readonly kind: "replace";
       readonly key: Uint8Array;
@@ -90,7 +97,19 @@ export type TxnOp =
       readonly ifEnding?: boolean;
       /** Requires that the new expiry is later, or sooner, than the current one. No expiry counts as infinitely late. */
       readonly ifMoved?: "later" | "sooner";
-    };
+    }
+  /**
+   * Changes a lease's list of members. Fails with `not_found` without the list, and with `value_too_large` beyond
+   * `leaseKeysMax`.
+   */
+  | {
+      readonly kind: "members";
+      readonly key: Uint8Array;
+      readonly add: readonly Uint8Array[];
+      readonly remove: readonly Uint8Array[];
+    }
+  /** Removes a key of a lease that has ended, if it still names that lease (R63). The result is `deleted`. */
+  | { readonly kind: "evict"; readonly key: Uint8Array; readonly lease: LeaseId };
 
 /**
  * When a key expires: never (`endless`), at its current expiry (`kept`), `ms` from now (`for`), or at a wall-clock time
@@ -121,12 +140,14 @@ const tags = {
   append: 7,
   expire: 8,
   mark: 9,
+  members: 10,
+  evict: 11,
 } as const;
 const lifetimeTags = { endless: 1, kept: 2, for: 3, until: 4 } as const;
 const moves = ["later", "sooner"] as const;
 /** The encoding of best-effort mode. Independent mode is encoded as `true`, which earlier builds know. */
 const bestEffortMode = 2;
-const compareTags = { revision: 1, value: 2, exists: 3, unmodified: 4 } as const;
+const compareTags = { revision: 1, value: 2, exists: 3, unmodified: 4, detached: 9 } as const;
 
 /** @param keyOf - converts a user key to an encoded key */
 export function encodeTxn(txn: Txn, keyOf: (key: Uint8Array) => Uint8Array): Uint8Array {
@@ -144,6 +165,8 @@ export function encodeTxn(txn: Txn, keyOf: (key: Uint8Array) => Uint8Array): Uin
 export function txnMinClusterVersion({ guards, steps, otherwise, isLenient }: Txn): number {
   if ([...guards, ...steps, ...otherwise].some(({ kind }) => kind === "mark" || kind === "unmodified"))
     return marksSince;
+  if ([...guards, ...steps, ...otherwise].some((part) => "lease" in part || part.kind === "members"))
+    return leasesSince;
   const isNew = [...steps, ...otherwise].some(({ kind }) => tags[kind] >= tags.replace);
   return isNew || isLenient === true ? 3 : 2;
 }
@@ -179,7 +202,13 @@ export function txnKeys({ guards, steps, otherwise }: Txn): readonly Uint8Array[
 function opFields(op: TxnOp): readonly unknown[] {
   switch (op.kind) {
     case "put":
-      return [op.value, op.contentType, op.ttlMs ?? null, conditionField(op.condition)];
+      return [
+        op.value,
+        op.contentType,
+        op.ttlMs ?? null,
+        conditionField(op.condition),
+        ...attachmentFields(op),
+      ];
     case "delete":
       return [conditionField(op.condition)];
     case "increment":
@@ -195,12 +224,34 @@ function opFields(op: TxnOp): readonly unknown[] {
       return [op.value, op.contentType, op.valueBytesMax];
     case "expire":
       return [lifetimeFields(op.lifetime), op.ifEnding ?? null, op.ifMoved ?? null];
+    case "members":
+      return [op.add, op.remove];
+    case "evict":
+      return [bytesOfLeaseId(op.lease)];
     default:
       return [];
   }
 }
 
+/** A put without a lease has no further fields, so its bytes are the same at every cluster version. */
+function attachmentFields({ lease, outlivesLease }: Extract<TxnOp, { kind: "put" }>): readonly unknown[] {
+  return lease === undefined ? [] : [bytesOfLeaseId(lease), outlivesLease === true];
+}
+
+function readAttachment(f: FieldReader): { lease?: LeaseId; outlivesLease?: true } {
+  const lease = f.optional(readLease);
+  if (lease === undefined) return {};
+  return f.boolean() ? { lease, outlivesLease: true } : { lease };
+}
+
+function readLease(f: FieldReader): LeaseId {
+  const bytes = f.bytes();
+  if (bytes.length === leaseIdBytes) return leaseIdOfBytes(bytes);
+  throw new ProtocolError(`transaction: invalid lease id of ${bytes.length} bytes`);
+}
+
 function compareOperand(guard: TxnCompare): unknown {
+  if (guard.kind === "detached") return bytesOfLeaseId(guard.lease);
   if (guard.kind === "revision" || guard.kind === "unmodified") return guard.revision;
   return guard.kind === "value" ? guard.value : guard.exists;
 }
@@ -211,6 +262,7 @@ function readCompare(value: unknown): TxnCompare {
   const key = readKey(f);
   if (tag === compareTags.revision) return { kind: "revision", key, revision: f.integer() };
   if (tag === compareTags.unmodified) return { kind: "unmodified", key, revision: f.integer() };
+  if (tag === compareTags.detached) return { kind: "detached", key, lease: readLease(f) };
   if (tag === compareTags.value) return { kind: "value", key, value: f.bytes() };
   return { kind: "exists", key, exists: f.boolean() };
 }
@@ -228,7 +280,12 @@ function readOp(value: unknown): TxnOp {
         contentType: readType(f),
         ...ttlField(f),
         ...optionalCondition(f),
+        ...readAttachment(f),
       };
+    case tags.members:
+      return { kind: "members", key, add: readMembers(f), remove: readMembers(f) };
+    case tags.evict:
+      return { kind: "evict", key, lease: readLease(f) };
     case tags.get:
       return { kind: "get", key };
     case tags.mark:

@@ -21,6 +21,8 @@ import { RetryBudget } from "./calls/retry-budget.ts";
 import { CallsByShard } from "./calls/shard-calls.ts";
 import { TimerWheel } from "./calls/timer-wheel.ts";
 import { payloadBytes, WriteCall } from "./calls/write-call.ts";
+import { attachesKeys } from "./leases/attach.ts";
+import { Leases } from "./leases/leases.ts";
 import {
   emptyRouterStats,
   type Failure,
@@ -100,6 +102,7 @@ export class Router {
   readonly clusterVersion: () => number;
   readonly snapshots: Snapshots;
   readonly transactions: Transactions;
+  readonly leases: Leases;
   /** Lets the shards that this node leads settle the transactions of failed routers. */
   readonly resolver: TxnResolver;
   readonly #context: Context;
@@ -141,6 +144,13 @@ export class Router {
       else start(known);
     });
     this.resolver = new Resolver(this.transactions.sender, (...request) => this.admin(...request));
+    this.leases = new Leases({
+      ...{ clock, random, clusterVersion: this.clusterVersion },
+      execute: (intent, done) => this.#execute(intent, true, done),
+      read: (intent, done) => this.read(intent, done),
+      scan: (intent, done) => this.scan(intent, done),
+      admin: (...request) => this.admin(...request),
+    });
     const { shards } = this.#context;
     cache.onLeaderChange((shard) => shards.wake(shard));
     cache.onChange(() => shards.prune((id) => cache.shard(id) !== undefined));
@@ -174,7 +184,8 @@ export class Router {
    * encoding, a transaction of one shard as one entry, and any other runs by two-phase commit.
    */
   execute(intent: TxnIntent, done: (outcome: TxnOutcome) => void): void {
-    this.#execute(intent, true, done);
+    if (attachesKeys(intent.program)) this.leases.attach(intent, done);
+    else this.#execute(intent, true, done);
   }
 
   #execute(intent: TxnIntent, maySpan: boolean, done: (outcome: TxnOutcome) => void): void {
@@ -291,6 +302,7 @@ export class Router {
   /** Fails all requests in flight with the outcome known so far, and rejects new ones. */
   close(): void {
     this.#closed = true;
+    this.leases.reaper.close();
     this.transactions.sender.close();
     this.snapshots.expire("this node is shutting down");
     for (const call of this.#context.shards.all()) call.expire("this node is shutting down");

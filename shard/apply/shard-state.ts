@@ -43,6 +43,8 @@ export type Locate = (keyspace: number, key: Uint8Array) => ShardDescriptor | un
 export interface TtlObserver {
   /** A key's TTL now ends at `expiresMs`, wall clock in ms since 1970. */
   ttlSet(group: GroupId, key: Uint8Array, expiresMs: number): void;
+  /** A key was deleted or has expired. If it is a lease's row, the lease has ended (R62). */
+  keyRemoved?(group: GroupId, key: Uint8Array): void;
   /** A merge has added keys, which may have TTLs. */
   keysMerged(group: GroupId): void;
   /** The watermark may hide rows that are still to be deleted. */

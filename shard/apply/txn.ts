@@ -25,6 +25,7 @@ import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import type { Effect } from "../dedup/sessions/effect.ts";
 import { WriteSet } from "../store/write-set.ts";
+import { changeMembers, evict, leaseFields } from "./leases.ts";
 import type { ShardState } from "./shard-state.ts";
 
 /** The single op of a compact command. A put's content type and value stay encoded, in `body`. */
@@ -176,6 +177,8 @@ export class TxnEvaluator {
         return current !== undefined && equalBytes(current.value, compare.value);
       case "exists":
         return (current !== undefined) === compare.exists;
+      case "detached":
+        return current?.lease !== compare.lease;
       default:
         return this.#isUnmodified(compare.key, compare.revision, current);
     }
@@ -208,7 +211,7 @@ export class TxnEvaluator {
         return { kind: "put", revision };
       }
       case "put":
-        return this.#put(op, this.#expiryAfter(op.ttlMs));
+        return this.#put(op, this.#expiryAfter(op.ttlMs), op);
       case "get":
         return this.#get(current);
       case "delete":
@@ -223,6 +226,10 @@ export class TxnEvaluator {
         return this.#replace(op, current);
       case "append":
         return this.#append(op, current);
+      case "members":
+        return changeMembers(this.#writes, op, current);
+      case "evict":
+        return evict(this.#writes, op, current);
       default:
         return this.#changeTtl(op, current);
     }
@@ -240,9 +247,15 @@ export class TxnEvaluator {
     return this.#readBytes > txnReadBytesMax ? "request_too_large" : { kind: "found", stored: current };
   }
 
-  #put({ key, value, contentType }: OpOf<"put" | "replace">, expiresMs: number | undefined): TxnOpResult {
+  /** @param attached - the source of the new value's lease */
+  #put(
+    { key, value, contentType }: OpOf<"put" | "replace">,
+    expiresMs: number | undefined,
+    attached: StoredValue | OpOf<"put"> | undefined,
+  ): TxnOpResult {
     const revision = this.#writes.nextRevision();
-    this.#writes.put(key, { revision, contentType, value, ...expiryField(expiresMs) });
+    const lifetime = expiresMs === undefined ? leaseFields(attached) : { expiresMs };
+    this.#writes.put(key, { revision, contentType, value, ...lifetime });
     return { kind: "put", revision };
   }
 
@@ -266,6 +279,7 @@ export class TxnEvaluator {
       contentType: "text/plain",
       value: Buffer.from(String(value)),
       ...expiry,
+      ...leaseFields(current),
     });
     return { kind: "counted", value, revision, ...expiry };
   }
@@ -277,7 +291,7 @@ export class TxnEvaluator {
       if (isEqual !== compare.equal) return "precondition_failed";
     }
     if (this.#hasEnded(lifetime)) return this.#delete(key, current);
-    return this.#put(op, this.#expiryOf(lifetime, current));
+    return this.#put(op, this.#expiryOf(lifetime, current), lifetime.kind === "kept" ? current : undefined);
   }
 
   #append(
@@ -304,7 +318,7 @@ export class TxnEvaluator {
     return this.#hasEnded(lifetime) ? this.#delete(key, current) : this.#setTtl(key, current, expiresMs);
   }
 
-  /** Keeps the value and its revision. */
+  /** Keeps the value and its revision. The new lifetime replaces a lease. */
   #setTtl(
     key: Uint8Array,
     { revision, contentType, value }: StoredValue,

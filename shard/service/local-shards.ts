@@ -10,6 +10,7 @@ import {
   type ShardObserver,
   ShardStateMachine,
 } from "../apply/state-machine.ts";
+import { EndedLeases } from "../leases/ended-leases.ts";
 import { ShardLoad } from "../stats/load.ts";
 import { ShardSize } from "../stats/size.ts";
 
@@ -36,6 +37,7 @@ export interface ShardReport {
 
 /** The registry of this node's shards. It creates their state machines and tracks which of them the node leads. */
 export class LocalShards implements StateMachineFactory {
+  readonly endedLeases: EndedLeases;
   readonly #engine: Engine;
   readonly #clock: Clock;
   readonly #expiry: ShardObserver;
@@ -61,6 +63,10 @@ export class LocalShards implements StateMachineFactory {
     this.#clock = clock;
     this.#expiry = expiry;
     this.#commands = commandsByTag(commands);
+    this.endedLeases = new EndedLeases(engine, clock, {
+      groups: () => this.led(),
+      descriptorOf: (group) => (this.#led.has(group) ? this.find(group)?.machine.descriptor : undefined),
+    });
   }
 
   make(group: GroupId, replica: ReplicaId): StateMachine {
@@ -73,7 +79,11 @@ export class LocalShards implements StateMachineFactory {
         leadershipChanged: (changed, view) => this.#leadershipChanged(changed, view),
         closed: (gone) => this.#closed(gone),
         ttlSet: (changed, key, expiresMs) => this.#expiry.ttlSet(changed, key, expiresMs),
-        keysMerged: (changed) => this.#expiry.keysMerged(changed),
+        keyRemoved: (changed, key) => this.endedLeases.keyRemoved(changed, key),
+        keysMerged: (changed) => {
+          this.#expiry.keysMerged(changed);
+          this.endedLeases.search(changed);
+        },
         watermarkRaised: (changed) => this.#expiry.watermarkRaised(changed),
         changesReady: (changed) => this.onChanges(changed.group),
       },
@@ -172,6 +182,7 @@ export class LocalShards implements StateMachineFactory {
     if (view.role === "leader") this.#led.add(group);
     else this.#led.delete(group);
     this.#expiry.leadershipChanged(machine, view);
+    this.endedLeases.search(group);
     this.onLocks(machine);
   }
 

@@ -3,6 +3,7 @@ import {
   type GroupId,
   initialIdempotencyLimits,
   kvMethods,
+  type LeaseId,
   type MergeStep,
   placementGroup,
   type ReplicaId,
@@ -133,6 +134,7 @@ export class ShardService implements StateMachineFactory {
 
   close(): void {
     this.#expiry.close();
+    this.#shards.endedLeases.close();
     this.#locking.settler.close();
     this.#changes?.close();
     this.#snapshots?.close();
@@ -140,6 +142,11 @@ export class ShardService implements StateMachineFactory {
 
   make(group: GroupId, replica: ReplicaId): StateMachine | undefined {
     return group === placementGroup ? undefined : this.#shards.make(group, replica);
+  }
+
+  /** Starts to report the ended leases of the shards led here. @param keyspace - the id of the internal keyspace */
+  reportEndedLeases(keyspace: number, report: (lease: LeaseId) => void): void {
+    this.#shards.endedLeases.start(keyspace, report);
   }
 
   /** Updates live settings. */

@@ -29,7 +29,12 @@ export interface WriteTarget {
     readonly isActive: boolean;
     beforeChange(batch: OverlayBatch, keyspace: number, key: Uint8Array): void;
   };
-  readonly ttls: { ttlSet(group: GroupId, key: Uint8Array, expiresMs: number): void } | undefined;
+  readonly ttls:
+    | {
+        ttlSet(group: GroupId, key: Uint8Array, expiresMs: number): void;
+        keyRemoved?(group: GroupId, key: Uint8Array): void;
+      }
+    | undefined;
 }
 
 type StagedChange = { readonly key: Uint8Array; readonly revision: number } & (
@@ -163,6 +168,7 @@ export class WriteSet {
       if (change.kind === "delete" && !change.isStored && this.#batch.get("data", row) === undefined) return;
       this.#batch.delete("data", row);
       this.#shard.history.recordRemoval(change.kind, row, revision);
+      this.#shard.ttls?.keyRemoved?.(this.#shard.group, key);
       return;
     }
     const value = change.kind === "put" ? encodeValueRow(change.stored) : change.value;

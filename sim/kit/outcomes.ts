@@ -35,6 +35,8 @@ export function namedOp(step: TxnRequest["steps"][number], keyOf: (key: Uint8Arr
   }
   if (call.kind === "replace" || call.kind === "append" || call.kind === "expire" || call.kind === "mark")
     throw new Error(`the test cluster serves only HTTP, which has no ${call.kind} operation`);
+  if (call.kind === "members" || call.kind === "evict")
+    throw new Error(`the ${call.kind} operation is internal to leases`);
   if (call.kind !== "put") return { key, call };
   const { value: _, contentType: __, ...rest } = call;
   return { key, call: { ...rest, value: contentOf(call) } };

@@ -1,0 +1,269 @@
+import { createHash } from "node:crypto";
+import {
+  decodeMember,
+  encodeLeaseMembers,
+  type LeaseId,
+  type LeaseMember,
+  leaseIdOfHex,
+  leaseOfRowKey,
+  leaseRowKey,
+  leasesSince,
+  systemKeyspace,
+} from "#proto";
+import type { Random } from "#runtime";
+import type { Failure, ScanOutcome, TxnOutcome } from "../outcome.ts";
+import type { TxnIntent } from "../txn.ts";
+import { Attacher, noSuchLeaseText } from "./attach.ts";
+import { checkMembers, deleteMembers, readMembers } from "./members.ts";
+import {
+  Calls,
+  type LeaseBackend,
+  type Procedure,
+  ProcedureFailure,
+  rejection,
+  run,
+  wait,
+} from "./procedure.ts";
+import { Reaper } from "./reaper.ts";
+import { decodeLease, encodeLease, type Lease, leaseRange } from "./rows.ts";
+
+export interface GrantIntent extends Pick<Lease, "ttlMs" | "session"> {
+  /** How long the lease's keys stay in lock delay after it has ended. Default: 0. */
+  readonly lockDelayMs?: number;
+  /** Idempotency key: a retry returns the same lease. */
+  readonly id?: string | undefined;
+  readonly timeoutMs: number;
+}
+
+export interface LeaseIntent {
+  readonly lease: LeaseId;
+  readonly timeoutMs: number;
+}
+
+export interface RevokeIntent extends LeaseIntent {
+  /** If given, the lease is revoked only if this holds for every attached key. */
+  readonly mayDelete?: ((member: LeaseMember) => boolean) | undefined;
+}
+
+export interface ListIntent {
+  /** Lists the leases whose id is greater. */
+  readonly after?: LeaseId | undefined;
+  readonly limit: number;
+  readonly timeoutMs: number;
+}
+
+export type GrantOutcome = ({ readonly kind: "granted" } & Lease) | Failure;
+export type RenewOutcome = ({ readonly kind: "renewed" } & Lease) | Failure;
+export type ShowOutcome =
+  | ({ readonly kind: "shown"; readonly keys: readonly LeaseMember[] } & Lease)
+  | Failure;
+export type FindOutcome = { readonly kind: "read"; readonly found: Lease | undefined } | Failure;
+export type RevokeOutcome = { readonly kind: "revoked"; readonly existed: boolean } | Failure;
+/** `next` is the `after` of the next page; it is absent on the last one. */
+export type ListOutcome =
+  | { readonly kind: "listed"; readonly leases: readonly Lease[]; readonly next?: LeaseId | undefined }
+  | Failure;
+
+/** Counters of this router. */
+export interface LeaseStats {
+  granted: number;
+  renewed: number;
+  revoked: number;
+}
+
+export interface LeasesOptions extends LeaseBackend {
+  readonly random: Random;
+  readonly clusterVersion: () => number;
+}
+
+/** What request handlers use. */
+export type LeaseApi = Pick<
+  Leases,
+  "grant" | "renew" | "revoke" | "find" | "show" | "list" | "stats" | "pendingCleanups"
+>;
+
+const pageBytesMax = 4 * 2 ** 20;
+
+/** Grants, renews and revokes leases, which are rows of the internal keyspace (ADR 31). */
+export class Leases {
+  readonly stats: LeaseStats = { granted: 0, renewed: 0, revoked: 0 };
+  readonly reaper: Reaper;
+  readonly #options: LeasesOptions;
+  readonly #attacher = new Attacher();
+
+  constructor(options: LeasesOptions) {
+    this.#options = options;
+    this.reaper = new Reaper(options);
+  }
+
+  /** Ended leases whose keys this node still has to delete. */
+  get pendingCleanups(): number {
+    return this.reaper.backlog;
+  }
+
+  grant(intent: GrantIntent, done: (outcome: GrantOutcome) => void): void {
+    this.#run(intent, (calls) => this.#grant(calls, intent), done);
+  }
+
+  /** Restarts the TTL. Fails with `no_such_lease` once the lease has ended. */
+  renew(intent: LeaseIntent, done: (outcome: RenewOutcome) => void): void {
+    this.#run(intent, (calls) => this.#renew(calls, intent.lease), done);
+  }
+
+  /** Ends the lease, and reports success once its keys are gone. */
+  revoke(intent: RevokeIntent, done: (outcome: RevokeOutcome) => void): void {
+    this.#run(intent, (calls) => this.#revoke(calls, intent), done);
+  }
+
+  /** Reads a lease without its keys. `found` is undefined once it has ended. */
+  find(intent: LeaseIntent, done: (outcome: FindOutcome) => void): void {
+    this.#run(intent, (calls) => find(calls, intent.lease), done);
+  }
+
+  /** Reads a lease and each of its keys, so the list of keys does not describe one instant. */
+  show(intent: LeaseIntent, done: (outcome: ShowOutcome) => void): void {
+    this.#run(intent, (calls) => show(calls, intent.lease), done);
+  }
+
+  /** Reads one page of the live leases, in the order of their ids. */
+  list(intent: ListIntent, done: (outcome: ListOutcome) => void): void {
+    this.#run(intent, (calls) => list(calls, intent), done);
+  }
+
+  /** Runs a transaction in which a put has a lease. `Router.execute` calls this. */
+  attach(intent: TxnIntent, done: (outcome: TxnOutcome) => void): void {
+    this.#run(intent, (calls) => this.#attacher.execute(calls, intent), done);
+  }
+
+  #run<Outcome>(
+    { timeoutMs }: { readonly timeoutMs: number },
+    procedure: (calls: Calls) => Procedure<Outcome | Failure>,
+    done: (outcome: Outcome | Failure) => void,
+  ): void {
+    if (this.#options.clusterVersion() >= leasesSince)
+      run<Outcome | Failure>(procedure(new Calls(this.#options, timeoutMs)), done);
+    else
+      done(
+        rejection("unavailable", `leases need cluster version ${leasesSince}: upgrade every node and router`)
+          .failure,
+      );
+  }
+
+  *#grant(calls: Calls, { ttlMs, session, lockDelayMs = 0, id }: GrantIntent): Procedure<GrantOutcome> {
+    const lease =
+      id === undefined ? leaseIdOfHex(this.#options.random.hex(16)) : yield* leaseIdFor(calls, id);
+    const key = leaseRowKey("lease", lease);
+    const members = encodeLeaseMembers({ lockDelayMs, prunedTo: 0, members: [] });
+    const put = { kind: "put", contentType: "" } as const;
+    const steps = [
+      { ...put, key, value: encodeLease({ ttlMs, session }), ...(ttlMs === undefined ? {} : { ttlMs }) },
+      { ...put, key: leaseRowKey("members", lease), value: members },
+      { kind: "get", key } as const,
+    ];
+    const answer = yield* calls.execute({ steps }, id);
+    const row = answer.kind === "done" ? answer.results.at(-1) : undefined;
+    if (row?.kind !== "found") throw rejection("internal", "the shard did not create the lease");
+    this.stats.granted++;
+    return { kind: "granted", ...decodeLease(lease, row.stored) };
+  }
+
+  *#renew(calls: Calls, lease: LeaseId): Procedure<RenewOutcome> {
+    const found = yield* readLease(calls, lease);
+    if (found.ttlMs === undefined) return { kind: "renewed", ...found };
+    const touch = { kind: "touch", key: leaseRowKey("lease", lease), ttlMs: found.ttlMs } as const;
+    const answer = yield* calls.execute({ steps: [touch] });
+    const touched = answer.kind === "done" ? answer.results[0] : undefined;
+    if (touched?.kind !== "touched") throw rejection("no_such_lease", noSuchLeaseText(lease));
+    this.stats.renewed++;
+    return { kind: "renewed", ...found, expiresMs: touched.expiresMs };
+  }
+
+  *#revoke(calls: Calls, intent: RevokeIntent): Procedure<RevokeOutcome> {
+    const existed = yield* endLease(calls, intent);
+    if (existed) this.stats.revoked++;
+    try {
+      yield* deleteMembers(calls, intent.lease);
+    } catch (error) {
+      if (!(error instanceof ProcedureFailure)) throw error;
+      const detail = `the lease has ended, but its keys may not be deleted yet: ${error.failure.detail}`;
+      return { ...error.failure, code: "timeout", detail, outcome: "unknown" };
+    }
+    return { kind: "revoked", existed };
+  }
+}
+
+/**
+ * Derives the id of an idempotent grant from a revision that is itself drawn under the idempotency key. A retry gets the
+ * same id. A reuse of the key after its record has aged out gets another, so an ended lease cannot come back (R61). Both
+ * records have one hash tag, so the first ages out first.
+ */
+function* leaseIdFor(calls: Calls, id: string): Procedure<LeaseId> {
+  const digest = (text: string): string => createHash("sha256").update(text).digest("hex");
+  const tag = digest(id).slice(0, 8);
+  const answer = yield* calls.execute(
+    { steps: [{ kind: "delete", key: Buffer.from(`grant/{${tag}}`) }] },
+    id,
+  );
+  const drawn = answer.kind === "done" ? answer.results[0] : undefined;
+  if (drawn?.kind !== "deleted") throw rejection("internal", "the shard did not draw a revision");
+  return leaseIdOfHex(tag + digest(`${drawn.revision} ${id}`).slice(0, 24));
+}
+
+function* find(calls: Calls, lease: LeaseId): Procedure<FindOutcome> {
+  const row = yield* calls.read(leaseRowKey("lease", lease));
+  return { kind: "read", found: row && decodeLease(lease, row) };
+}
+
+function* readLease(calls: Calls, lease: LeaseId): Procedure<Lease> {
+  const row = yield* calls.read(leaseRowKey("lease", lease));
+  if (row === undefined) throw rejection("no_such_lease", noSuchLeaseText(lease));
+  return decodeLease(lease, row);
+}
+
+/** Deletes the lease's row. With `mayDelete`, the list that was checked must be unchanged. @returns whether it existed */
+function* endLease(calls: Calls, { lease, mayDelete }: RevokeIntent): Procedure<boolean> {
+  const steps = [{ kind: "delete", key: leaseRowKey("lease", lease) } as const];
+  for (;;) {
+    const list = mayDelete && (yield* readMembers(calls, lease));
+    if (list !== undefined && mayDelete !== undefined && !list.members.map(decodeMember).every(mayDelete)) {
+      const checked = yield* checkMembers(calls, lease, list);
+      if (checked.some((member) => member.state === "attached" && !mayDelete(member)))
+        throw rejection("forbidden", "revoking a lease needs write access to every attached key");
+    }
+    const key = leaseRowKey("members", lease);
+    const guards = list === undefined ? [] : [{ kind: "revision", key, revision: list.revision } as const];
+    const answer = yield* calls.execute({ guards, steps });
+    if (answer.kind === "done" && answer.succeeded)
+      return answer.results.some((result) => result.kind === "deleted" && result.deleted);
+  }
+}
+
+function* show(calls: Calls, lease: LeaseId): Procedure<ShowOutcome> {
+  const members = yield* readMembers(calls, lease);
+  const checked = members === undefined ? [] : yield* checkMembers(calls, lease, members);
+  const keys = checked
+    .filter(({ state }) => state === "attached")
+    .map(({ keyspace, key }) => ({ keyspace, key }));
+  return { kind: "shown", ...(yield* readLease(calls, lease)), keys };
+}
+
+function* list(calls: Calls, { after, limit }: ListIntent): Procedure<ListOutcome> {
+  const leases: Lease[] = [];
+  const { start: first, end } = leaseRange();
+  let start: Uint8Array | undefined = after === undefined ? first : leaseRange(after).end;
+  while (start !== undefined && leases.length < limit) {
+    const intent = {
+      ...{ keyspace: systemKeyspace, range: { start, end }, reverse: false, keysOnly: false },
+      ...{ limit: limit - leases.length, maxBytes: pageBytesMax, timeoutMs: calls.timeoutMs() },
+      consistency: "linearizable",
+    } as const;
+    const page: ScanOutcome = yield* wait<ScanOutcome>((done) => calls.backend.scan(intent, done));
+    if (page.kind === "failed") return page;
+    for (const { key, stored } of page.items) {
+      const lease = leaseOfRowKey("lease", key);
+      if (lease !== undefined) leases.push(decodeLease(lease, stored));
+    }
+    start = page.rest;
+  }
+  return { kind: "listed", leases, next: start === undefined ? undefined : leases.at(-1)?.lease };
+}

@@ -1,0 +1,112 @@
+import {
+  concatBytes,
+  dataKey,
+  decodeKey,
+  encodedKeyOf,
+  type GroupId,
+  keyAfter,
+  type LeaseId,
+  leaseOfRowKey,
+  leaseRowKey,
+  type ShardDescriptor,
+} from "#proto";
+import type { Cancel, Clock } from "#runtime";
+import type { Engine, Range } from "#storage";
+import { dataRange } from "../store/owned-rows.ts";
+
+/** Limits of one read of the search (R13), and the pause after it. */
+const slice = { limit: 1_024, maxBytes: 2 ** 20 };
+const pauseMs = 10;
+
+/** The shards that this node leads. */
+export interface LedShards {
+  groups(): readonly GroupId[];
+  /** Undefined unless this node leads the shard. */
+  descriptorOf(group: GroupId): ShardDescriptor | undefined;
+}
+
+/**
+ * Finds the leases that have ended and still have a list of members, in the shards that this node leads (R62). An end is
+ * reported as its entry is applied. A new leader searches its rows, because the previous one may have failed before the
+ * keys were deleted. A lease may be reported more than once, and the receiver checks that it has ended.
+ */
+export class EndedLeases {
+  readonly #engine: Pick<Engine, "get" | "scan">;
+  readonly #clock: Clock;
+  readonly #led: LedShards;
+  #keyspace: number | undefined;
+  #report: (lease: LeaseId) => void = () => {};
+  /** The rows that remain to be searched. */
+  readonly #unread = new Map<GroupId, Range>();
+  #cancelTimer: Cancel | undefined;
+
+  constructor(engine: Pick<Engine, "get" | "scan">, clock: Clock, led: LedShards) {
+    this.#engine = engine;
+    this.#clock = clock;
+    this.#led = led;
+  }
+
+  /**
+   * Starts reporting. A repeated call has no effect.
+   * @param keyspace - the id of the internal keyspace
+   * @param report - may be called while an entry is applied
+   */
+  start(keyspace: number, report: (lease: LeaseId) => void): void {
+    if (this.#keyspace === keyspace) return;
+    this.#keyspace = keyspace;
+    this.#report = report;
+    for (const group of this.#led.groups()) this.search(group);
+  }
+
+  close(): void {
+    this.#keyspace = undefined;
+    this.#cancelTimer?.();
+  }
+
+  /** @param key - an encoded key that was deleted or has expired */
+  keyRemoved(group: GroupId, key: Uint8Array): void {
+    const lease = this.#ledSystemShard(group) && leaseOfRowKey("lease", decodeKey(key, "hash"));
+    if (lease !== undefined) this.#report(lease);
+  }
+
+  /** Searches a shard from its start, after an election or a merge. */
+  search(group: GroupId): void {
+    const shard = this.#ledSystemShard(group);
+    if (shard === undefined) return;
+    this.#unread.set(group, dataRange(shard));
+    this.#schedule();
+  }
+
+  #ledSystemShard(group: GroupId): ShardDescriptor | undefined {
+    const shard = this.#keyspace === undefined ? undefined : this.#led.descriptorOf(group);
+    return shard?.keyspace === this.#keyspace ? shard : undefined;
+  }
+
+  #schedule(): void {
+    this.#cancelTimer ??= this.#clock.after(pauseMs, () => {
+      this.#cancelTimer = undefined;
+      const [next] = this.#unread;
+      if (next !== undefined) this.#readSlice(...next);
+      if (this.#unread.size > 0) this.#schedule();
+    });
+  }
+
+  #readSlice(group: GroupId, range: Range): void {
+    this.#unread.delete(group);
+    const shard = this.#ledSystemShard(group);
+    if (shard === undefined) return;
+    const { rows, finished } = this.#engine.scan(range, slice);
+    const rowKeys = rows.filter((_, i) => i % 2 === 0);
+    for (const rowKey of rowKeys) {
+      const encoded = encodedKeyOf(rowKey);
+      const key = decodeKey(encoded, "hash");
+      const lease = leaseOfRowKey("members", key);
+      if (lease === undefined) continue;
+      const slot = encoded.subarray(0, encoded.length - key.length);
+      const leaseRow = dataKey(shard.keyspace, concatBytes(slot, leaseRowKey("lease", lease)));
+      if (this.#engine.get("data", leaseRow) === undefined) this.#report(lease);
+    }
+    const last = rowKeys.at(-1);
+    if (!finished && last !== undefined) this.#unread.set(group, { ...range, start: keyAfter(last) });
+  }
+}
