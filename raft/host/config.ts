@@ -53,6 +53,8 @@ export interface HostLimits {
   readonly sliceRows: number;
   /** Maximum number of campaigns started per tick after a node becomes suspected (R20). */
   readonly campaignsPerTick: number;
+  /** Maximum number of groups that are awake at a time because a node failed, returned or restarted (R20). */
+  readonly wakeWindow: number;
 }
 
 const mebibyte = 1024 * 1024;
@@ -70,5 +72,6 @@ export const defaultLimits: HostLimits = {
   snapshotWindowChunks: 8,
   snapshotBytesPerS: 32 * mebibyte,
   sliceRows: 1000,
-  campaignsPerTick: 64,
+  campaignsPerTick: 128,
+  wakeWindow: 256,
 };

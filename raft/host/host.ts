@@ -100,6 +100,8 @@ export class Host implements GroupHost {
     const group = this.#take(id, done);
     if (group === undefined) return;
     this.#parts.stats.commandsProposed += 1;
+    // A quiesced group has had no tick since a follower's disk filled.
+    if (group.quiesced) this.#parts.diskSpace.pauseFullFollowers(group);
     group.proposals.add(command, done);
     this.#parts.scheduler.enqueueWrite(group);
   }
@@ -183,6 +185,10 @@ export class Host implements GroupHost {
 
   groups(): readonly GroupId[] {
     return this.#parts.registry.ids();
+  }
+
+  takeRecentlyActive(): ReadonlySet<GroupId> {
+    return this.#parts.scheduler.takeRecentlyActive();
   }
 
   suspected(node: NodeId): boolean {

@@ -73,7 +73,7 @@ export function makeParts(options: HostOptions): HostParts {
 
   const failover = new Failover(base);
   const heartbeats = new Heartbeats({ ...base, failover });
-  const quiescing = new Quiescing(base);
+  const quiescing = new Quiescing({ ...base, failover });
 
   const transfers = new LeaderTransfer({ ...base, failover });
   const diskSpace = new GroupDiskSpace({ ...base, transfers });

@@ -168,6 +168,8 @@ export interface GroupHost {
   campaign(group: GroupId): void;
   view(group: GroupId): GroupView | undefined;
   groups(): readonly GroupId[];
+  /** The groups that were active or removed since the previous call. All others have stayed quiesced (R20). */
+  takeRecentlyActive(): ReadonlySet<GroupId>;
   /** Creates an initial replica and calls `done` after it is synced. `exists` and `tombstone` mean nothing changed. */
   create(init: ReplicaInit, done: (result: "created" | "exists" | "tombstone") => void): void;
   /** Removes a replica permanently: syncs a tombstone, then deletes its rows in slices (R34, R13). */

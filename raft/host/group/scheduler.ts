@@ -1,4 +1,4 @@
-import type { NodeId } from "#proto";
+import type { GroupId, NodeId } from "#proto";
 import type { Clock } from "#runtime";
 import type { Group } from "./group.ts";
 
@@ -6,6 +6,8 @@ import type { Group } from "./group.ts";
 export class Scheduler {
   readonly #clock: Clock;
   readonly #active: Set<Group> = new Set();
+  /** The groups that have stopped being active since the last call of `takeRecentlyActive`. */
+  #deactivated: Set<GroupId> = new Set();
   #due: Group[] = [];
   /** Schedules a turn. */
   readonly schedule: () => void;
@@ -29,6 +31,15 @@ export class Scheduler {
 
   close(group: Group): void {
     this.#active.delete(group);
+    this.#deactivated.add(group.group);
+  }
+
+  /** The groups that were active or closed at any time since the previous call. */
+  takeRecentlyActive(): ReadonlySet<GroupId> {
+    const groups = this.#deactivated;
+    this.#deactivated = new Set();
+    for (const { group } of this.#active) groups.add(group);
+    return groups;
   }
 
   /** Queues the group for the next turn, which proposes its pending commands and takes its Ready. */
@@ -73,6 +84,15 @@ export class Scheduler {
     this.enqueue(group);
   }
 
+  /** Like `wake`, but the group may quiesce again as soon as its followers are caught up, as after a write (ADR 15). */
+  wakeBriefly(group: Group): void {
+    if (!group.quiesced) return;
+    const nowMs = this.#clock.nowMs();
+    group.quiescence.noteWrite(nowMs);
+    this.#resume(group, nowMs, false);
+    this.enqueue(group);
+  }
+
   #resume(group: Group, nowMs: number, toPropose: boolean): void {
     group.quiescence.end();
     this.#active.add(group);
@@ -85,6 +105,7 @@ export class Scheduler {
     // Keep unapplied entries cached: a follower may have learned of their commit from the quiesce request.
     group.log.release(group.applied);
     this.#active.delete(group);
+    this.#deactivated.add(group.group);
   }
 
   clear(): void {

@@ -1,13 +1,12 @@
 import type { BootId, NodeId } from "#proto";
-import { isQuorum } from "#raft/core";
 import type { Clock, Logger } from "#runtime";
-import type { HostLimits } from "../config.ts";
+import type { HostLimits, HostTiming } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
 import type { Scheduler } from "../group/scheduler.ts";
-import { campaignRank } from "./campaign-order.ts";
 import type { Health } from "./health.ts";
 import { type Liveness, leaderPenaltyOf } from "./liveness.ts";
+import { WakeQueue } from "./wake-queue.ts";
 
 interface Campaign {
   readonly group: Group;
@@ -20,14 +19,12 @@ interface Campaign {
 /** The core ignores a campaign during the lost leader's lease, so it is retried on this many ticks. */
 const campaignTries = 10;
 
-/** Ticks between the campaigns of consecutive voters: enough time to win an election. */
-const ticksPerRank = 3;
-
 /**
  * Reacts when a peer node fails, returns or restarts. Only the groups that it led wake up, and their voters campaign
  * one at a time, so that thousands of simultaneous elections do not end in split votes (R20, R21).
  */
 export class Failover {
+  readonly queue: WakeQueue;
   readonly #registry: Registry;
   readonly #scheduler: Scheduler;
   readonly #liveness: Liveness;
@@ -46,7 +43,9 @@ export class Failover {
     readonly clock: Clock;
     readonly logger: Logger;
     readonly limits: HostLimits;
+    readonly timing: HostTiming;
   }) {
+    this.queue = new WakeQueue({ ...parts, campaign: (group) => this.#forgetAndCampaign(group) });
     this.#registry = parts.registry;
     this.#scheduler = parts.scheduler;
     this.#liveness = parts.liveness;
@@ -86,8 +85,9 @@ export class Failover {
     this.#logger.info({ node, why }, "peer node is suspected to be down");
     for (const group of this.#followersOf(node)) {
       // If the node is only silent, an active group relies on its own election timeout.
-      if (why === "absent" || group.quiesced) this.#forgetAndCampaign(group);
+      if (why === "absent" || group.quiesced) this.#replaceLeader(group, why === "absent");
     }
+    this.queue.admit();
     this.#abortTransfersTo(node);
     this.#wakePartitionedLeaders();
     this.#scheduler.schedule();
@@ -107,19 +107,32 @@ export class Failover {
   /** Wakes quiesced leaders that have no live quorum, so that check-quorum makes them step down. */
   #wakePartitionedLeaders(): void {
     for (const group of this.#registry.all()) {
-      if (!group.quiesced || group.core.role !== "leader") continue;
-      const { voters, outgoing } = group.conf;
-      const isLive = (replica: number): boolean => this.#liveness.isLive(group.members.nodeOf(replica));
-      if (!isQuorum(voters, outgoing, isLive)) this.#scheduler.wake(group);
+      if (this.#isPartitionedLeader(group)) this.queue.wake(group, this.#wakeIfPartitioned);
     }
   }
+
+  #isPartitionedLeader(group: Group): boolean {
+    return group.quiesced && group.core.role === "leader" && !this.queue.hasLiveQuorum(group);
+  }
+
+  readonly #wakeIfPartitioned = (group: Group): void => {
+    if (this.#isPartitionedLeader(group)) this.#scheduler.wake(group);
+  };
+
+  /** Wakes a leader until its followers have caught up, when the queue admits it. */
+  wakeLeader(group: Group): void {
+    this.queue.wake(group, this.#wakeBriefly);
+  }
+
+  readonly #wakeBriefly = (group: Group): void => this.#scheduler.wakeBriefly(group);
 
   /** A restarted node leads no group, so the followers that quiesced under its previous process must wake (R20). */
   nodeRestarted(node: NodeId, boot: BootId): void {
     for (const group of this.#followersOf(node)) {
       const { leaderBoot } = group.leadership;
-      if (leaderBoot !== undefined && leaderBoot !== boot) this.#forgetAndCampaign(group);
+      if (leaderBoot !== undefined && leaderBoot !== boot) this.#replaceLeader(group, true);
     }
+    this.queue.admit();
     this.#wakeForReturn(node);
   }
 
@@ -130,7 +143,7 @@ export class Failover {
 
   #wakeForReturn(node: NodeId): void {
     for (const group of this.#registry.all()) {
-      if (group.quiescence.wakesOn(node)) this.#scheduler.wake(group);
+      if (group.quiescence.wakesOn(node)) this.wakeLeader(group);
     }
     this.#scheduler.schedule();
   }
@@ -141,14 +154,24 @@ export class Failover {
     );
   }
 
-  #forgetAndCampaign(group: Group): void {
-    const rank = campaignRank(group, group.core.leader, this.#liveness);
+  /** @param isGone - the leader's process has ended. A leader that is only silent may return before the campaign. */
+  #replaceLeader(group: Group, isGone: boolean): void {
+    const lost = group.core.leader;
+    if (isGone) this.#forgetLeader(group);
+    if (this.queue.elect(group, lost)) return;
+    this.#forgetLeader(group);
+    this.#scheduler.wake(group);
+  }
+
+  #forgetLeader(group: Group): void {
     group.core.step({ kind: "forgetLeader" });
     this.#scheduler.enqueue(group);
-    // The group wakes when its campaign is due, or on an earlier voter's request. Thousands of groups woken at once
-    // would all campaign on their own timers, unordered and within one election timeout (R20).
-    if (rank !== undefined && !this.yields(group)) this.campaignLater(group, rank * ticksPerRank);
-    else this.#scheduler.wake(group);
+  }
+
+  #forgetAndCampaign(group: Group): void {
+    if (group.core.leader !== 0 && !group.installing) this.#forgetLeader(group);
+    this.#scheduler.wakeBriefly(group);
+    if (!this.yields(group)) this.campaignLater(group, 0);
   }
 
   /** Whether another live voter has a lower leader penalty than this node (R35, R39). */
@@ -173,6 +196,7 @@ export class Failover {
 
   tickCampaigns(): void {
     for (const campaign of this.#campaigns) campaign.ticksLeft -= 1;
+    this.queue.tick();
   }
 
   /** Starts the campaigns that are due, up to `campaignsPerTick`. */
@@ -183,12 +207,14 @@ export class Failover {
     for (const campaign of waiting) {
       const { group, term } = campaign;
       if (group.closed || group.core.term !== term || group.core.leader !== 0) continue;
+      // A second campaign would abandon the election that is running.
+      if (campaign.ticksLeft <= 0 && group.role === "candidate") continue;
       if (campaign.ticksLeft > 0 || started >= this.#limits.campaignsPerTick || group.installing) {
         this.#campaigns.push({ ...campaign, ticksLeft: Math.max(1, campaign.ticksLeft) });
         continue;
       }
       started += 1;
-      this.#scheduler.wake(group);
+      this.#scheduler.wakeBriefly(group);
       const result = group.core.step({ kind: "campaign", nowMs: this.#clock.nowMs() });
       if (result === "ignored" && campaign.triesLeft > 0) {
         this.#campaigns.push({ ...campaign, ticksLeft: 1, triesLeft: campaign.triesLeft - 1 });

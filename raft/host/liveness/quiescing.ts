@@ -6,7 +6,16 @@ import type { Registry } from "../group/registry.ts";
 import type { Scheduler } from "../group/scheduler.ts";
 import type { Outbox } from "../io/outbox.ts";
 import { isWriteMessage, type QuiesceFlag } from "../io/wire.ts";
+import type { Failover } from "./failover.ts";
 import type { Liveness } from "./liveness.ts";
+
+/** An election counts as a write: it ends with the new leader's first entry, and needs no lease. */
+const electionKinds: ReadonlySet<Message["kind"]> = new Set([
+  "preVote",
+  "preVoteResponse",
+  "vote",
+  "voteResponse",
+]);
 
 interface Plan {
   readonly followers: readonly ReplicaId[];
@@ -24,6 +33,7 @@ export class Quiescing {
   readonly #registry: Registry;
   readonly #outbox: Outbox;
   readonly #liveness: Liveness;
+  readonly #failover: Failover;
   readonly #timing: HostTiming;
 
   constructor(parts: {
@@ -31,8 +41,10 @@ export class Quiescing {
     readonly registry: Registry;
     readonly outbox: Outbox;
     readonly liveness: Liveness;
+    readonly failover: Failover;
     readonly timing: HostTiming;
   }) {
+    this.#failover = parts.failover;
     this.#scheduler = parts.scheduler;
     this.#registry = parts.registry;
     this.#outbox = parts.outbox;
@@ -80,8 +92,10 @@ export class Quiescing {
   #isIdle({ quiescence, core }: Group, nowMs: number): boolean {
     const { quiesceAfterMs } = this.#timing;
     if (quiescence.onlyWritesMs(nowMs) < quiesceAfterMs) return false;
+    // A follower on a suspected node cannot catch up. The plan then checks the live ones.
+    const mayBeLevel = core.isLevel || this.#liveness.anySuspected;
     // A learner that missed the quiesce request would never request the commit index.
-    return (core.isLevel && core.conf.learners.length === 0) || quiescence.idleMs(nowMs) >= quiesceAfterMs;
+    return (mayBeLevel && core.conf.learners.length === 0) || quiescence.idleMs(nowMs) >= quiesceAfterMs;
   }
 
   #plan(group: Group): Plan | undefined {
@@ -117,7 +131,7 @@ export class Quiescing {
     const { quiesceAfterMs, electionMaxMs } = this.#timing;
     for (const group of this.#registry.all()) {
       const isRecent = group.quiescence.idleMs(nowMs) < quiesceAfterMs + electionMaxMs;
-      if (isRecent && group.role === "leader") this.#scheduler.wake(group);
+      if (isRecent && group.role === "leader") this.#failover.wakeLeader(group);
     }
   }
 
@@ -139,14 +153,16 @@ export class Quiescing {
   /** Called before a message is stepped. Most messages wake the group. */
   wakeForMessage(group: Group, message: Message, flag: QuiesceFlag, nowMs: number): void {
     const isHeartbeat = message.kind === "heartbeat" || message.kind === "heartbeatResponse";
-    if (isWriteMessage(message)) group.quiescence.noteWrite(nowMs);
+    const isElection = electionKinds.has(message.kind);
+    if (isWriteMessage(message) || isElection) group.quiescence.noteWrite(nowMs);
     else if (!isHeartbeat) group.quiescence.noteActivity(nowMs);
     if (!group.quiesced) return;
     if (message.kind === "vote" || message.kind === "preVote") this.#beforeVote(group, message);
     // A quiesced leader still receives late heartbeat responses. Only a declined request or a newer term wakes it.
     const isSameTerm = message.term <= group.core.term;
     const isLateResponse = message.kind === "heartbeatResponse" && flag !== "differs" && isSameTerm;
-    if (flag !== "ask" && !isLateResponse) this.#scheduler.wake(group);
+    if (isElection) this.#scheduler.wakeBriefly(group);
+    else if (flag !== "ask" && !isLateResponse) this.#scheduler.wake(group);
   }
 
   /**

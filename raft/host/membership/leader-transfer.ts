@@ -58,12 +58,16 @@ export class LeaderTransfer {
   /** Transfers every leadership for which a live voter has a lower leader penalty (R35, R39). */
   transferAll(): void {
     for (const group of this.#parts.registry.all()) {
-      const to = this.#successor(group, this.#parts.failover.leaderPenalty);
-      if (to === undefined || group.core.transferTarget !== 0 || group.installing) continue;
-      this.#start(group, to);
-      this.#parts.scheduler.schedule();
+      if (this.hasSuccessor(group)) this.#parts.failover.queue.wake(group, this.#transferAway);
     }
   }
+
+  readonly #transferAway = (group: Group): void => {
+    const to = this.#successor(group, this.#parts.failover.leaderPenalty);
+    if (to === undefined || group.core.transferTarget !== 0 || group.installing) return;
+    this.#start(group, to);
+    this.#parts.scheduler.schedule();
+  };
 
   /** Whether this replica leads and a live voter has a lower leader penalty. */
   hasSuccessor(group: Group): boolean {

@@ -78,7 +78,7 @@ export class Ticks {
       if (group.installing) continue;
       diskSpace.pauseFullFollowers(group);
       // Quiesce before the tick, which may send a heartbeat.
-      if (quiescing.quiesceIfIdle(group, nowMs)) continue;
+      if (quiescing.quiesceIfIdle(group, nowMs) || failover.queue.defer(group)) continue;
       // A follower that should not lead gets every third tick, which triples its election timeout (R35, R39).
       if (this.#count % 3 === 0 || !failover.yields(group)) group.core.step({ kind: "tick", nowMs });
       group.reads.retry(nowMs);

@@ -55,10 +55,11 @@ function validateAppend({ machine }: Group, message: Message): string | undefine
     if (entry.index !== index + 1 + at) return "entries are not consecutive";
     if (entry.term < before || entry.term > term) return "entry terms are out of order";
     before = entry.term;
+    if (entry.data.length === 0) continue;
     const isDecodable =
       entry.kind === "conf" ? isConfChange(entry.data) : (machine.canDecode?.(entry.data) ?? true);
     // Once committed, an undecodable entry would stop this replica, now and on every restart (R11).
-    if (entry.data.length > 0 && !isDecodable) return "entry cannot be decoded";
+    if (!isDecodable) return "entry cannot be decoded";
   }
   return undefined;
 }
