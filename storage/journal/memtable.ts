@@ -1,4 +1,3 @@
-import { noBytes } from "#proto";
 import type { Family, Range } from "../engine.ts";
 import { keyBytes, keyText } from "../rows/key-text.ts";
 import { type Change, inOrder, overlaid } from "../rows/merged-rows.ts";
@@ -25,8 +24,8 @@ export class Memtable {
   /** Group state rows stay longer, so they have a separate table that scans of other rows need not traverse. */
   readonly states: RowTable;
   readonly reader: RowReader;
-  readonly #sortedRows = new SortedRows();
-  readonly #sortedStates = new SortedRows();
+  readonly #sortedRows: SortedRows;
+  readonly #sortedStates: SortedRows;
   /** Rows before this position should be written to the base without the usual lag. */
   expediteTo = 0;
   #deletions = 0;
@@ -35,6 +34,8 @@ export class Memtable {
     this.logs = logs;
     this.rows = new RowTable(journal.tail, hashBasis);
     this.states = new RowTable(journal.tail, hashBasis);
+    this.#sortedRows = new SortedRows(this.rows, journal.tail);
+    this.#sortedStates = new SortedRows(this.states, journal.tail);
     this.reader = new RowReader(journal);
   }
 
@@ -96,19 +97,12 @@ export class Memtable {
 
   /** Returns the changes of ordinary rows and the deletes of log entries in the base, unordered. */
   ordinary(range: Range): Change[] {
-    const rows = this.#ordinaryOf(this.rows, this.#sortedRows, range);
-    return mayHaveStates(range)
-      ? rows.concat(this.#ordinaryOf(this.states, this.#sortedStates, range))
-      : rows;
+    const rows = this.#changesIn(this.#sortedRows, range);
+    return mayHaveStates(range) ? rows.concat(this.#changesIn(this.#sortedStates, range)) : rows;
   }
 
-  #ordinaryOf(table: RowTable, sorted: SortedRows, range: Range): Change[] {
-    const all = (): Change[] => this.#changesIn(table, { family: range.family, start: noBytes });
-    return sorted.find(range, table.version, all) ?? this.#changesIn(table, range);
-  }
-
-  #changesIn(table: RowTable, range: Range): Change[] {
-    return table.positions(range).map((position) => {
+  #changesIn(rows: SortedRows, range: Range): Change[] {
+    return rows.positions(range).map((position) => {
       const { page, at } = this.reader.find(position);
       const keyAt = at + rowHeaderBytes;
       const text = page.bytes.toString("latin1", keyAt, keyAt + keyBytesAt(page, at));

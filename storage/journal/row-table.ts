@@ -1,7 +1,7 @@
 import type { Range } from "../engine.ts";
 import { hashOfKey } from "../rows/key-hash.ts";
 import type { Page } from "./records.ts";
-import { familyCode, keyBytesAt, rowHeaderBytes } from "./rows.ts";
+import { familyCode, keyBytesAt, kindAt, rowHeaderBytes } from "./rows.ts";
 import type { Tail } from "./tail.ts";
 
 const slotsMin = 1 << 10;
@@ -18,8 +18,10 @@ export class RowTable {
   #slots: Float64Array = new Float64Array(2 * slotsMin);
   #mask = slotsMin - 1;
   #size = 0;
-  /** Increases with every change, which invalidates anything derived from the table. */
-  version = 0;
+  /** The number of rows that were ever set. */
+  writes = 0;
+  #written: number[] | undefined;
+  #writtenMax = 0;
 
   constructor(tail: Tail, basis: number) {
     this.#tail = tail;
@@ -28,6 +30,42 @@ export class RowTable {
 
   get size(): number {
     return this.#size;
+  }
+
+  /** The number of slots, all of which `positions` visits. */
+  get capacity(): number {
+    return this.#mask + 1;
+  }
+
+  /** Starts to note the positions of the rows that are set, and gives up after `max` of them. */
+  noteWritten(max: number): void {
+    this.#written = [];
+    this.#writtenMax = max;
+  }
+
+  /** Stops noting positions. @returns them in order, or undefined if they are incomplete */
+  takeWritten(): readonly number[] | undefined {
+    const written = this.#written;
+    this.#written = undefined;
+    return written;
+  }
+
+  /** Whether the row at `position` is in the table, and so is the newest of its key. */
+  holds(position: number): boolean {
+    const chunk = this.#tail.find(position);
+    if (chunk === undefined) return false;
+    const at = position - chunk.start;
+    const [keyAt, length] = [at + rowHeaderBytes, keyBytesAt(chunk, at)];
+    const hash = this.hash(kindAt(chunk, at), chunk.bytes, keyAt, length);
+    return this.find(hash, chunk.bytes, keyAt, length) === position;
+  }
+
+  /** Returns the positions of all rows, unordered. */
+  all(): number[] {
+    const found: number[] = [];
+    const slots = this.#slots;
+    for (let at = 1; at < slots.length; at += 2) if (slots[at] !== 0) found.push(slots[at] as number);
+    return found;
   }
 
   /** Hashes the key in the `length` bytes at `at`, together with the family in `kind`. */
@@ -48,7 +86,9 @@ export class RowTable {
     const isNew = this.#slots[2 * slot + 1] === 0;
     this.#slots[2 * slot] = hash;
     this.#slots[2 * slot + 1] = position;
-    this.version += 1;
+    this.writes += 1;
+    if (this.#written !== undefined && this.#written.push(position) > this.#writtenMax)
+      this.#written = undefined;
     if (!isNew) return;
     this.#size += 1;
     if (2 * this.#size > this.#mask) this.#grow();
@@ -62,7 +102,6 @@ export class RowTable {
     for (; slots[2 * gap + 1] !== position; gap = (gap + 1) & mask)
       if (slots[2 * gap + 1] === 0) return false;
     this.#size -= 1;
-    this.version += 1;
     // Backward-shift deletion: later entries of the probe sequence move into the gap, but never before their home slot.
     for (let slot = (gap + 1) & mask; slots[2 * slot + 1] !== 0; slot = (slot + 1) & mask) {
       const home = ((slots[2 * slot] as number) >>> 2) & mask;

@@ -1,5 +1,5 @@
 import fc from "fast-check";
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { metaTags } from "#proto";
 import { seededRandom, VirtualClock } from "#runtime";
 import type { Batch } from "../engine.ts";
@@ -8,6 +8,7 @@ import { MemoryDisk } from "../testing/memory-disk.ts";
 import { openMemory } from "../testing/memory-engine.ts";
 import { MemoryFiles } from "../testing/memory-files.ts";
 import { JournaledEngine } from "./journaled-engine.ts";
+import { RowTable } from "./row-table.ts";
 
 /** Some rows reach the base, and others are only in the journal. */
 const limits = { fileBytes: 2048, journalBytes: 6144, chunkBytes: 1024, lagBytes: 256, stateLagBytes: 1536 };
@@ -26,7 +27,7 @@ const turn = fc.record({
   scans: fc.array(range, { minLength: 6, maxLength: 12 }),
 });
 
-it("repeated scans between two writes return the same rows, although the later ones use the sorted cache", () => {
+it("scans between writes return the same rows, whether or not they use the sorted index", () => {
   fc.assert(
     fc.property(fc.array(turn, { maxLength: 12 }), (turns) => {
       const disk = new MemoryDisk();
@@ -56,4 +57,22 @@ it("repeated scans between two writes return the same rows, although the later o
       }
     }),
   );
+});
+
+it("does not search the whole table for each scan while thousands of groups are created and opened", () => {
+  const disk = new MemoryDisk();
+  const options = { files: new MemoryFiles(disk), clock: new VirtualClock(), random: seededRandom(1) };
+  const engine = new JournaledEngine(openMemory(disk), options);
+  const searches = vi.spyOn(RowTable.prototype, "positions");
+  onTestFinished(() => searches.mockRestore());
+  for (let group = 0; group < 2_000; group++) {
+    const start = Buffer.from(`group ${group}/`);
+    const batch = engine.batch();
+    batch.put("history", start, start);
+    engine.write(batch, { sync: false }, () => {});
+    const end = Buffer.from(`group ${group}0`);
+    expect(engine.scan({ family: "history", start, end }, { limit: 5 }).rows).toEqual([start, start]);
+    expect(engine.scan({ family: "data", start, end }, { limit: 5 }).rows).toEqual([]);
+  }
+  expect(searches.mock.calls.length).toBeLessThan(20);
 });

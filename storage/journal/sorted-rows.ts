@@ -1,49 +1,78 @@
-import type { Family, Range } from "../engine.ts";
+import type { Range } from "../engine.ts";
 import { keyText } from "../rows/key-text.ts";
-import type { Change } from "../rows/merged-rows.ts";
+import { SortedMap } from "../rows/sorted-map.ts";
+import type { RowTable } from "./row-table.ts";
+import { familyCode, familyOf, keyBytesAt, kindAt, rowHeaderBytes } from "./rows.ts";
+import type { Tail } from "./tail.ts";
 
-/** This many scans of the hash table cost about as much as sorting it. */
-const unsortedScans = 4;
+/** Sorting one row costs about as much as visiting this many slots of the hash table. */
+const sortCostSlots = 64;
+/** Keys that have left the table are tolerated up to its size plus this many. */
+const surplusKeysMax = 1024;
 
 /**
- * Caches the rows of a hash table in sorted order until the table changes. Sorting pays off only when many ranges are
- * scanned between two writes, as in a scan that merges many slots.
+ * Finds the rows of a hash table by key range. A search of the table visits every slot, which makes opening thousands of
+ * groups quadratic. While scans are frequent compared with writes, a sorted index is therefore kept. It is brought up to
+ * date by the next scan, so a write only notes its position.
  */
 export class SortedRows {
-  #family: Family | undefined;
-  #version = -1;
-  #scans = 0;
-  #changes: readonly Change[] | undefined;
+  readonly #table: RowTable;
+  readonly #tail: Tail;
+  /** The latest position of each key, which is prefixed with its family. Also has rows that have left the table. */
+  #index: SortedMap<number> | undefined;
+  /** The slot visits that an index saves on recent scans, less its cost for the writes between them. */
+  #credit = 0;
+  #writes = 0;
 
-  /**
-   * @param version - the table's version
-   * @param all - returns all rows of the family, unordered
-   * @returns the rows in the range, or undefined if sorting does not pay off yet
-   */
-  find({ family, start, end }: Range, version: number, all: () => Change[]): Change[] | undefined {
-    if (family !== this.#family || version !== this.#version) {
-      this.#family = family;
-      this.#version = version;
-      this.#scans = 0;
-      this.#changes = undefined;
-    }
-    this.#scans += 1;
-    if (this.#scans <= unsortedScans) return undefined;
-    this.#changes ??= all().sort((a, b) => (a.text < b.text ? -1 : 1));
-    return this.#changes.slice(this.#before(start), end === undefined ? undefined : this.#before(end));
+  constructor(table: RowTable, tail: Tail) {
+    this.#table = table;
+    this.#tail = tail;
   }
 
-  /** The number of rows before `key`. */
-  #before(key: Uint8Array): number {
-    const changes = this.#changes ?? [];
-    const text = keyText(key);
-    let low = 0;
-    let high = changes.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((changes[middle]?.text ?? "") < text) low = middle + 1;
-      else high = middle;
+  /** Returns the positions of the rows in a key range, in no particular order. */
+  positions(range: Range): number[] {
+    const index = this.#update();
+    if (index === undefined) return this.#table.positions(range);
+    const code = familyCode(range.family);
+    const prefix = String.fromCharCode(code);
+    const end = range.end === undefined ? String.fromCharCode(code + 1) : prefix + keyText(range.end);
+    const found: number[] = [];
+    index.walk(prefix + keyText(range.start), end, false, (_, position) => {
+      if (this.#table.holds(position)) found.push(position);
+      return true;
+    });
+    return found;
+  }
+
+  /** @returns the index, up to date, if it pays off */
+  #update(): SortedMap<number> | undefined {
+    const table = this.#table;
+    const buildCost = sortCostSlots * table.size;
+    const left = Math.max(0, this.#credit - sortCostSlots * (table.writes - this.#writes));
+    this.#credit = Math.min(left, 2 * buildCost) + table.capacity;
+    this.#writes = table.writes;
+    let added = table.takeWritten();
+    if (added === undefined || (this.#index?.size ?? 0) > 2 * table.size + surplusKeysMax)
+      this.#index = undefined;
+    if (this.#index === undefined) {
+      if (left === 0 || left < buildCost) return undefined;
+      this.#index = new SortedMap(() => 0);
+      added = table.all();
     }
-    return low;
+    for (const position of added ?? []) this.#add(this.#index, position);
+    table.noteWritten(this.#credit / sortCostSlots);
+    return this.#index;
+  }
+
+  #add(index: SortedMap<number>, position: number): void {
+    const chunk = this.#tail.find(position);
+    if (chunk === undefined) return;
+    const at = position - chunk.start;
+    const key = chunk.bytes.toString(
+      "latin1",
+      at + rowHeaderBytes,
+      at + rowHeaderBytes + keyBytesAt(chunk, at),
+    );
+    index.set(String.fromCharCode(familyCode(familyOf(kindAt(chunk, at)))) + key, position);
   }
 }
