@@ -13,7 +13,10 @@ export function isExpectedReplica(
   group: GroupId,
   replica: ReplicaId,
 ): boolean {
-  if (group !== placementGroup && routes.shard(group) === undefined) return false;
+  const known = routes.shard(group)?.shard;
+  if (group !== placementGroup && known === undefined) return false;
+  // The common case needs no pass over all shards.
+  if (known?.replicas.some(({ replicaId }) => replica <= replicaId) === true) return true;
   let highest = 0;
   for (const { sorted } of routes.keyspaces()) {
     for (const { shard } of sorted)

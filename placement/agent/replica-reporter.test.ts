@@ -24,6 +24,12 @@ class FakeHost {
     return [...this.views.keys()];
   }
 
+  readonly active = new Set<number>();
+
+  takeRecentlyActive(): ReadonlySet<number> {
+    return this.active;
+  }
+
   view(group: number): GroupView | undefined {
     this.viewCalls += 1;
     const view = this.views.get(group);
@@ -32,8 +38,10 @@ class FakeHost {
       : ({ group, replica: 1, term: 6, settled: true, ...view } as GroupView);
   }
 
+  suspects = false;
+
   suspected(): boolean {
-    return false;
+    return this.suspects;
   }
 }
 
@@ -102,7 +110,28 @@ describe("replica reports (R33)", () => {
     reporter.acknowledged(previous.replicas, previous.removed, false);
     expect(reporter.collect(false).replicas).toEqual([]);
     host.views.delete(1);
+    host.active.add(1);
     expect(reporter.collect(false).removed).toEqual([1]);
+  });
+
+  it("inspects few of thousands of idle groups, yet reports a changed or removed group and a lost node at once", () => {
+    const { host, reporter } = setUp();
+    for (let group = 1; group <= 3_000; group++) host.views.set(group, group % 3 === 0 ? leading : follower);
+    const report = (full = false): ReturnType<ReplicaReporter["collect"]> => {
+      const collected = reporter.collect(full);
+      reporter.acknowledged(collected.replicas, collected.removed, full);
+      return collected;
+    };
+    report(true);
+    report();
+    host.viewCalls = 0;
+    expect(report()).toEqual({ replicas: [], removed: [] });
+    expect(host.viewCalls).toBeLessThan(100);
+    host.views.set(1, leaderless).delete(2);
+    host.active.add(1).add(2);
+    expect(report()).toMatchObject({ replicas: [{ group: 1, state: "leaderless" }], removed: [2] });
+    host.suspects = true;
+    expect(report().replicas).toHaveLength(1_000);
   });
 
   it("withholds a leader's membership until it is settled (R10)", () => {
@@ -141,18 +170,15 @@ describe("replica reports (R33)", () => {
     expect(reporter.collect(true).replicas[0]?.lead?.splitHint).toBeUndefined();
   });
 
-  it("inspects idle followers only in periodic sweeps", () => {
-    const { host, clock, reporter } = setUp();
-    for (let group = 1; group <= 100; group++) host.views.set(group, follower);
+  it("finds a change without a notification in its rotation", () => {
+    const { host, reporter } = setUp();
+    for (let group = 1; group <= 300; group++) host.views.set(group, follower);
     const full = reporter.collect(true);
     reporter.acknowledged(full.replicas, full.removed, true);
     reporter.collect(false);
-    host.viewCalls = 0;
-    reporter.collect(false);
-    expect(host.viewCalls).toBe(0);
     host.views.set(7, leaderless);
-    clock.advance(6_000);
-    expect(reporter.collect(false).replicas.map((r) => r.group)).toEqual([7]);
+    const reports = Array.from({ length: 5 }, () => reporter.collect(false));
+    expect(reports.at(-1)?.replicas.map((r) => r.group)).toEqual([7]);
   });
 });
 

@@ -5,6 +5,7 @@ import {
   isSameEpoch,
   type LeadReport,
   type LoadReport,
+  type NodeId,
   noBytes,
   type PeerReport,
   type ReplicaReport,
@@ -19,26 +20,30 @@ import { Stalls } from "./stalls.ts";
 const statsIntervalMs = 2_000;
 /** How long a split hint is reported. A later split needs a new hint, because data and load have changed by then. */
 const hintRetentionMs = 30_000;
-/** How often all replicas are inspected, in case one has changed without a notification. */
-const sweepIntervalMs = 5_000;
+/** The replicas that each report inspects in rotation, in case one has changed without a notification. */
+const sweepGroups = 64;
 
 /** A lag that crosses this number of entries is always reported, so that a replica that catches up is noticed. */
 const nearlyCaughtUpLag = 64;
 
 /**
  * Builds the replica section of a node's reports and tracks what placement has acknowledged. It inspects only
- * groups that are led here, have load or have changed, so that idle followers cost almost nothing (R33).
+ * groups that were active, have load or have changed, and a few others, so that idle groups cost nothing (R33).
  */
 export class ReplicaReporter {
   readonly #parts: Pick<PlacementDependencies, "host" | "clock" | "shards">;
   readonly #descriptorOf: (group: GroupId) => ShardDescriptor | undefined;
   /** The last report of each replica that placement acknowledged. */
   readonly #acknowledged = new Map<GroupId, ReplicaReport>();
+  /** The groups to inspect. A group leaves when its report is acknowledged and shows no load. */
   readonly #touched = new Set<GroupId>();
   readonly #stats = new Map<GroupId, { readonly atMs: number; readonly stats: ShardStats | undefined }>();
   readonly #hints = new Map<GroupId, { readonly atMs: number; readonly hint: SplitHint }>();
   readonly #stalls = new Stalls();
-  #sweptAtMs = Number.NEGATIVE_INFINITY;
+  /** The groups that the current rotation has yet to inspect. */
+  #unswept: GroupId[] = [];
+  /** Whether each node with a follower of a local leader was suspected when a report last described it. */
+  readonly #suspected = new Map<NodeId, boolean>();
 
   constructor(
     parts: Pick<PlacementDependencies, "host" | "clock" | "shards">,
@@ -70,31 +75,39 @@ export class ReplicaReporter {
   /** Returns the replicas that changed since they were last acknowledged, or all replicas if `full` is set. */
   collect(full: boolean): { readonly replicas: ReplicaReport[]; readonly removed: GroupId[] } {
     const host = this.#parts.host();
-    const groups = host.groups();
     const nowMs = this.#parts.clock.nowMs();
-    const sweep = full || nowMs - this.#sweptAtMs >= sweepIntervalMs;
-    if (sweep) this.#sweptAtMs = nowMs;
+    for (const group of host.takeRecentlyActive()) this.#touched.add(group);
+    for (const group of full ? host.groups() : this.#takeSweep()) this.#touched.add(group);
+    this.#touchForSuspicions();
     const replicas: ReplicaReport[] = [];
-    for (const group of groups) {
+    const removed: GroupId[] = [];
+    for (const group of this.#touched) {
       const previous = full ? undefined : this.#acknowledged.get(group);
-      const isIdleFollower =
-        previous !== undefined && previous.state === "follower" && !this.#touched.has(group);
-      if (
-        isIdleFollower &&
-        !sweep &&
-        previous.load === undefined &&
-        this.#parts.shards.ratesOf(group) === undefined
-      )
-        continue;
       const view = host.view(group);
-      const report = view === undefined ? undefined : this.#describe(view, previous, nowMs);
-      if (report !== undefined && (previous === undefined || differs(previous, report)))
-        replicas.push(report);
-      else this.#touched.delete(group);
+      if (view === undefined) {
+        if (previous === undefined) this.#touched.delete(group);
+        else removed.push(group);
+        continue;
+      }
+      const report = this.#describe(view, previous, nowMs);
+      if (report === undefined) continue;
+      if (previous === undefined || differs(previous, report)) replicas.push(report);
+      else if (report.load === undefined && report.lead?.splitHint === undefined) this.#touched.delete(group);
     }
-    const here = new Set(groups);
-    const removed = full ? [] : [...this.#acknowledged.keys()].filter((group) => !here.has(group));
     return { replicas, removed };
+  }
+
+  #takeSweep(): GroupId[] {
+    if (this.#unswept.length === 0) this.#unswept = [...this.#parts.host().groups()];
+    return this.#unswept.splice(-sweepGroups);
+  }
+
+  /** A node's failure or return changes the report of a quiesced leader that has a follower there. */
+  #touchForSuspicions(): void {
+    const host = this.#parts.host();
+    if ([...this.#suspected].every(([node, was]) => host.suspected(node) === was)) return;
+    this.#suspected.clear();
+    for (const [group, { state }] of this.#acknowledged) if (state === "leader") this.#touched.add(group);
   }
 
   /** Records that placement has accepted a report. */
@@ -188,6 +201,7 @@ export class ReplicaReporter {
       const peer = progress.get(replicaId);
       if (peer === undefined || replicaId === view.replica) continue;
       const lag = Math.max(0, lastIndex - peer.match);
+      this.#suspected.set(nodeId, host.suspected(nodeId));
       const isStalled = this.#stalls.observe(view, replicaId, peer.match, nowMs);
       peers.push({ replicaId, lag, active: !host.suspected(nodeId) && !isStalled, state: peer.state });
     }

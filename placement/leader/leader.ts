@@ -40,8 +40,9 @@ import { Waiters } from "./waiters.ts";
 
 /** How often the leader checks whether a scheduling pass is needed. */
 const tickMs = 250;
-/** The maximum interval between two passes. */
+/** The maximum interval between two passes. It grows with the number of shards, so an idle leader's load does not. */
 const idlePassMs = 2_000;
+const idlePassMsPerShard = 3;
 /** Changes within this time share one pass. The time grows with the number of shards, as the cost of a pass does. */
 const coalesceMs = 10;
 const coalesceMsPerShard = 0.05;
@@ -71,6 +72,7 @@ export class Leader {
   readonly #routers = new RouterVersions();
   /** The plans that dry runs returned in this term. */
   readonly plans: PlanCache;
+  #lastModel: Model | undefined;
   #active = false;
   #stopped = false;
   #termStartMs = 0;
@@ -151,9 +153,10 @@ export class Leader {
       if (this.#stopped) return;
       this.#tick();
       const idleMs = clock.nowMs() - this.#passAtMs;
+      if (idleMs < this.#coalesceMs) return;
       if (
         this.#dirty ||
-        idleMs >= idlePassMs ||
+        idleMs >= Math.max(idlePassMs, idlePassMsPerShard * this.#machine.state.shards.size) ||
         this.#hasRunning() ||
         this.#nodesFingerprint() !== this.#lastNodesFingerprint
       ) {
@@ -207,7 +210,11 @@ export class Leader {
 
   model(): Model {
     const input = this.#input();
-    const model = buildModel({ ...input, ages: this.#ages.update(input.state, input.nowMs) });
+    const model = buildModel(
+      { ...input, ages: this.#ages.update(input.state, input.nowMs) },
+      this.#lastModel,
+    );
+    this.#lastModel = model;
     return { ...model, routersSupport: this.#routers.supported(input.nowMs, this.#termStartMs) };
   }
 
@@ -215,15 +222,20 @@ export class Leader {
   changed(): void {
     this.#dirty = true;
     if (!this.#active || this.#cancelPass !== undefined) return;
-    const waitMs = Math.max(coalesceMs, coalesceMsPerShard * this.#machine.state.shards.size);
-    this.#cancelPass = this.#parts.clock.after(waitMs, () => {
+    this.#cancelPass = this.#parts.clock.after(this.#coalesceMs, () => {
       this.#cancelPass = undefined;
       this.#pass();
     });
   }
 
+  get #coalesceMs(): number {
+    return Math.max(coalesceMs, coalesceMsPerShard * this.#machine.state.shards.size);
+  }
+
   #pass(): void {
     if (this.#stopped || !this.#active) return;
+    this.#cancelPass?.();
+    this.#cancelPass = undefined;
     this.#passAtMs = this.#parts.clock.nowMs();
     this.#dirty = false;
     const model = this.model();

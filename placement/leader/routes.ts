@@ -16,6 +16,8 @@ import type { Model } from "../model/model.ts";
 
 /** For this long after a push, an old reported version is ignored, because the push may still be in flight. */
 const pushGraceMs = 300;
+/** A large table takes longer to arrive, and a needless copy of it would delay the next push in turn. */
+const pushGraceMsPerRoute = 0.5;
 /** A subscriber that has not reported or registered for this long is dropped. */
 const subscriberTimeoutMs = 15_000;
 
@@ -100,7 +102,8 @@ export class RoutePublisher {
       subscriber.version = version;
       return;
     }
-    if (nowMs - subscriber.pushedAtMs < pushGraceMs) return;
+    const graceMs = Math.max(pushGraceMs, this.#table.routes.length * pushGraceMsPerRoute);
+    if (nowMs - subscriber.pushedAtMs < graceMs) return;
     subscriber.version = version;
     this.#send(address, subscriber, version, this.#table, []);
   }

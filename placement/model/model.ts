@@ -94,7 +94,8 @@ export interface ModelInput {
   readonly linkLost: (node: NodeId) => boolean;
 }
 
-export function buildModel(input: ModelInput & { readonly ages: Ages }): Model {
+/** @param previous - the last model built from these reports. Its shards are reused if their inputs are unchanged. */
+export function buildModel(input: ModelInput & { readonly ages: Ages }, previous?: Model): Model {
   const { nowMs, wallMicros, self, state } = input;
   const nodes = buildNodes(input);
   const operations = new Map<GroupId, OperationRow>();
@@ -103,18 +104,22 @@ export function buildModel(input: ModelInput & { readonly ages: Ages }): Model {
     operations.set(row.group, row);
     if (row.target !== undefined) operations.set(row.target, row);
   }
-  const seen = collectGroupReports(nodes);
+  const changed = input.reports.takeChanged();
+  const reusable =
+    changed !== undefined && areSameNodesUp(previous?.nodes, nodes) ? previous?.shards : undefined;
+  const all = reusable === undefined ? collectGroupReports(nodes) : undefined;
+  const seenOf = (id: GroupId): Seen | undefined => (all ?? collectGroupReports(nodes, id)).get(id);
   const shards = new Map<GroupId, GroupModel>();
-  for (const row of state.shards.values()) {
-    const { id, keyspace } = row.descriptor;
-    const parts = {
-      creation: row.creation,
-      keyspace: state.keyspaces.get(keyspace),
-      operation: operations.get(id),
-    };
-    shards.set(id, buildGroup(row.descriptor, parts, seen.get(id), nodes));
+  for (const { descriptor, creation } of state.shards.values()) {
+    const { id } = descriptor;
+    const keyspace = state.keyspaces.get(descriptor.keyspace);
+    const operation = operations.get(id);
+    const old = changed?.has(id) === false ? reusable?.get(id) : undefined;
+    const isSameRow = old?.descriptor === descriptor && old.creation === creation;
+    if (isSameRow && old.keyspace === keyspace && old.operation === operation) shards.set(id, old);
+    else shards.set(id, buildGroup(descriptor, { creation, keyspace, operation }, seenOf(id), nodes));
   }
-  const placement = buildGroup(state.own, { operation: operations.get(0) }, seen.get(0), nodes);
+  const placement = buildGroup(state.own, { operation: operations.get(0) }, seenOf(0), nodes);
   const isInGracePeriod = nowMs - input.termStartMs < Math.min(state.settings.suspect_after_ms, graceMsMax);
   // Only nodes that are up are worth waiting for. A node whose link is lost will not report.
   const allReported = [...nodes.values()].every((n) => n.reported !== undefined || n.liveness !== "up");
@@ -130,6 +135,11 @@ export function buildModel(input: ModelInput & { readonly ages: Ages }): Model {
     shards,
     placement,
   };
+}
+
+function areSameNodesUp(before: Model["nodes"] | undefined, now: Model["nodes"]): boolean {
+  if (before?.size !== now.size) return false;
+  return [...now].every(([id, { liveness }]) => before.get(id)?.liveness === liveness);
 }
 
 /** Builds only the node part of the model, which is cheap. */
@@ -201,12 +211,16 @@ interface Seen {
   lead?: LeadReport;
 }
 
-/** Collects the reports of the nodes that are up, by group. The leader with the highest term wins (R32). */
-function collectGroupReports(nodes: ReadonlyMap<NodeId, NodeModel>): Map<GroupId, Seen> {
+/**
+ * Collects the reports of the nodes that are up, by group. The leader with the highest term wins (R32).
+ * @param only - the one group to collect; by default all
+ */
+function collectGroupReports(nodes: ReadonlyMap<NodeId, NodeModel>, only?: GroupId): Map<GroupId, Seen> {
   const groups = new Map<GroupId, Seen>();
   for (const [nodeId, { reported, liveness }] of nodes) {
     if (reported === undefined || liveness !== "up") continue;
-    for (const report of reported.replicas.values()) {
+    for (const report of only === undefined ? reported.replicas.values() : [reported.replicas.get(only)]) {
+      if (report === undefined) continue;
       const seen: Seen = groups.get(report.group) ?? { on: new Map(), term: 0 };
       groups.set(report.group, seen);
       seen.on.set(nodeId, report.replicaId);

@@ -44,6 +44,8 @@ export interface IngestResult {
 export class ReportStore {
   readonly #term: number;
   readonly #nodes = new Map<NodeId, ReportedNode>();
+  /** The groups that deltas have named since `takeChanged`; undefined after a full report. */
+  #changed: Set<GroupId> | undefined;
 
   constructor(term: number) {
     this.#term = term;
@@ -51,6 +53,13 @@ export class ReportStore {
 
   get(node: NodeId): ReportedNode | undefined {
     return this.#nodes.get(node);
+  }
+
+  /** @returns the groups whose reports have changed since the previous call; undefined if any may have */
+  takeChanged(): ReadonlySet<GroupId> | undefined {
+    const changed = this.#changed;
+    this.#changed = new Set();
+    return changed;
   }
 
   /**
@@ -89,6 +98,9 @@ export class ReportStore {
       absent: new Set(report.absent),
       replicas: mergeReplicas(full ? undefined : same?.replicas, report),
     });
+    if (full) this.#changed = undefined;
+    for (const { group } of report.replicas) this.#changed?.add(group);
+    for (const group of report.removed) this.#changed?.add(group);
     const changed =
       full || report.replicas.length > 0 || report.removed.length > 0 || report.ailment !== same?.ailment;
     return { wantFull: false, changed: changed || !steady };

@@ -1,8 +1,11 @@
 import type { NodeId, Order } from "#proto";
 import type { Model } from "../model/model.ts";
-import { missingInitialReplicas } from "../model/model.ts";
+import { canHaveLeader, missingInitialReplicas } from "../model/model.ts";
 import { firstIndex, firstTerm, orphanReason } from "../state/machine.ts";
 import { orderOf } from "./progress.ts";
+
+/** The shards that are created at a time. Their elections would time out if thousands ran together. */
+const creationsMax = 500;
 
 /** Returns the orders that each node must execute now, in sequence. A node gets at most one order per group. */
 export function planOrders(model: Model): Map<NodeId, Order[]> {
@@ -12,10 +15,16 @@ export function planOrders(model: Model): Map<NodeId, Order[]> {
     if (list === undefined) orders.set(node, [order]);
     else list.push(order);
   };
+  let creations = 0;
   for (const shard of model.shards.values()) {
     const { creation, keyspace } = shard;
     if (creation === undefined || keyspace === undefined) continue;
-    for (const { nodeId, replicaId } of missingInitialReplicas(shard)) {
+    const missing = missingInitialReplicas(shard);
+    // A shard that only waits for a node that is down must not hold up the others.
+    const awaitsReplica = missing.some(({ nodeId }) => model.nodes.get(nodeId)?.liveness === "up");
+    if (awaitsReplica || (shard.leader === undefined && canHaveLeader(model, shard))) creations += 1;
+    if (creations > creationsMax) break;
+    for (const { nodeId, replicaId } of missing) {
       give(nodeId, {
         kind: "create",
         shard: creation.descriptor,

@@ -4,6 +4,9 @@ import type { Command } from "../state/commands.ts";
 
 /** The maximum number of concurrent leader transfers. Each one pauses its shard briefly. */
 const transfersMax = 8;
+/** A large cluster may transfer this share of its leaders at once, so that a returning node is filled in minutes. */
+const transfersShare = 1 / 50;
+const transfersOfLargeMax = 128;
 /** A shard's leader is not transferred again for this long, or for longer after a failure. */
 const cooldownMs = 5_000;
 const failureCooldownMs = 60_000;
@@ -37,7 +40,8 @@ export const balanceLeaders: Checker = (model) => {
       candidates: isPinned || isJoint(shard.descriptor) ? [] : candidates,
     });
   }
-  const moves = leaderMoves(nodes, leaderships, transfersMax);
+  const share = Math.min(Math.floor(model.shards.size * transfersShare), transfersOfLargeMax);
+  const moves = leaderMoves(nodes, leaderships, Math.max(transfersMax, share));
   return moves.flatMap((move): Command[] => {
     const { group, to } = move;
     const target = model.shards.get(group)?.descriptor.replicas.find((r) => r.nodeId === to);

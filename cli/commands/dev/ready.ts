@@ -22,43 +22,19 @@ export async function checkReady(
   const waiting = responses.filter(({ ok }) => !ok).map(({ name }) => name);
   if (waiting.length > 0) return { ready: false, missing: `not ready: ${waiting.join(", ")}` };
   const [first = ""] = nodes.values();
-  const found = await listShards(first, fetch);
-  const healthy = found.filter(isHealthy).length;
-  const ready = found.length >= shards && healthy === found.length;
+  const { total, healthy } = shardCountsOf((await fetch(`${first}/v1/admin/cluster`))?.body);
+  const ready = total >= shards && healthy === total;
   return {
     ready,
-    missing: ready
-      ? ""
-      : `${healthy} of ${Math.max(shards, found.length)} shards have a leader and all replicas`,
+    missing: ready ? "" : `${healthy} of ${Math.max(shards, total)} shards have a leader and all replicas`,
   };
 }
 
-async function listShards(url: string, fetch: Fetch): Promise<readonly unknown[]> {
-  const found: unknown[] = [];
-  let query = "";
-  for (;;) {
-    const page = pageOf((await fetch(`${url}/v1/admin/shards${query}`))?.body);
-    found.push(...page.items);
-    if (page.cursor === undefined) return found;
-    query = `?cursor=${encodeURIComponent(page.cursor)}`;
-  }
-}
-
-function pageOf(body: unknown): { readonly items: readonly unknown[]; readonly cursor: string | undefined } {
-  if (typeof body !== "object" || body === null || !("items" in body) || !Array.isArray(body.items)) {
-    return { items: [], cursor: undefined };
-  }
-  return {
-    items: body.items,
-    cursor: "cursor" in body && typeof body.cursor === "string" ? body.cursor : undefined,
-  };
-}
-
-function isHealthy(shard: unknown): boolean {
-  if (typeof shard !== "object" || shard === null) return false;
-  return (
-    "health" in shard && shard.health === "healthy" && "leader" in shard && typeof shard.leader === "string"
-  );
+function shardCountsOf(body: unknown): { readonly total: number; readonly healthy: number } {
+  const counts = typeof body === "object" && body !== null && "shards" in body ? body.shards : undefined;
+  if (typeof counts !== "object" || counts === null || !("total" in counts && "healthy" in counts))
+    return { total: 0, healthy: 0 };
+  return { total: Number(counts.total), healthy: Number(counts.healthy) };
 }
 
 /** @param token - the bearer token, if the cluster requires one */

@@ -26,6 +26,8 @@ const fetchBackoffMinMs = 50;
 const fetchBackoffMaxMs = 1_000;
 /** Deltas are sent only once. If the last one before a quiet period is lost, only this periodic fetch notices. */
 const refreshEveryMs = 30_000;
+/** The interval grows with the table, so that the load of an idle process does not. */
+const refreshEveryMsPerShard = 30;
 
 export interface RouteCacheOptions {
   readonly clock: Clock;
@@ -284,7 +286,9 @@ export class RouteCache {
 
   #refreshLater(): void {
     const { clock, random } = this.#options;
-    this.#cancelRefresh = clock.after(refreshEveryMs + random.below(refreshEveryMs / 4), () => {
+    const shards = this.keyspaces().reduce((sum, { sorted }) => sum + sorted.length, 0);
+    const everyMs = Math.max(refreshEveryMs, shards * refreshEveryMsPerShard);
+    this.#cancelRefresh = clock.after(everyMs + random.below(refreshEveryMs / 4), () => {
       this.refresh();
       this.#refreshLater();
     });
