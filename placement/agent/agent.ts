@@ -27,6 +27,8 @@ import { ReplicaReporter } from "./replica-reporter.ts";
 const reportIntervalMs = 500;
 /** The minimum interval between two reports. */
 const reportGapMs = 20;
+/** A report inspects every recently active group, so the interval grows with their number. */
+const reportGapMsPerGroup = 0.5;
 const reportTimeoutMs = 1_000;
 /** The delay before retrying a report that was not accepted. */
 const retryMs = 100;
@@ -127,7 +129,8 @@ export class Agent {
       this.#reportAgain = true;
       return;
     }
-    const waitMs = this.#sentAtMs + reportGapMs - this.#parts.clock.nowMs();
+    const scaledMs = Math.min(this.#reporter.pending * reportGapMsPerGroup, reportIntervalMs);
+    const waitMs = this.#sentAtMs + Math.max(reportGapMs, scaledMs) - this.#parts.clock.nowMs();
     this.#cancel();
     this.#cancel = this.#parts.clock.after(Math.max(0, waitMs), () => this.#report());
   }

@@ -53,6 +53,11 @@ export class ReplicaReporter {
     this.#descriptorOf = descriptorOf;
   }
 
+  /** The number of groups that the next report will inspect, at least. */
+  get pending(): number {
+    return this.#touched.size;
+  }
+
   touch(group: GroupId): void {
     this.#touched.add(group);
   }

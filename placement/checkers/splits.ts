@@ -55,13 +55,14 @@ export const checkSplits: Checker = (model) => {
   for (const shard of model.shards.values()) {
     if (running + commands.length >= splitsMax) break;
     const { lead } = shard;
-    if (lead === undefined || !isIdle(shard) || isUnsplittable(shard) || failedRecently(model, shard))
-      continue;
+    if (lead === undefined || !isIdle(shard)) continue;
     const rate = loadOf(model, shard)?.sustainedPerSecond ?? 0;
+    if (lead.bytes <= bytesMax && rate <= rateMax) continue;
+    if (isUnsplittable(shard) || failedRecently(model, shard)) continue;
     if (lead.bytes > bytesMax) {
       const reason = `shard ${shard.id} has ${lead.bytes} bytes, more than split_bytes (${bytesMax})`;
       commands.push(beginSplit(shard, reason, { kind: "suggest", by: "size", ways: 2 }));
-    } else if (rate > rateMax) {
+    } else {
       const reason = `shard ${shard.id} serves ${Math.round(rate)} requests/s, more than split_qps (${rateMax})`;
       commands.push(beginSplit(shard, reason, { kind: "suggest", by: "load", ways: 2 }));
     }

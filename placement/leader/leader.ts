@@ -45,7 +45,8 @@ const idlePassMs = 2_000;
 const idlePassMsPerShard = 3;
 /** Changes within this time share one pass. The time grows with the number of shards, as the cost of a pass does. */
 const coalesceMs = 10;
-const coalesceMsPerShard = 0.05;
+const coalesceMsPerShard = 0.25;
+const coalesceMsMax = 750;
 /** An order is resent if no report has shown its effect within this time. */
 const resendMs = 1_000;
 const ordersPerReplyMax = 256;
@@ -229,7 +230,8 @@ export class Leader {
   }
 
   get #coalesceMs(): number {
-    return Math.max(coalesceMs, coalesceMsPerShard * this.#machine.state.shards.size);
+    const scaledMs = coalesceMsPerShard * this.#machine.state.shards.size;
+    return Math.min(Math.max(coalesceMs, scaledMs), coalesceMsMax);
   }
 
   #pass(): void {
