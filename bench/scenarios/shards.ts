@@ -26,9 +26,12 @@ export interface ShardsResult {
 
 /** The delay before the idle measurement, during which groups quiesce and caches and the JIT settle. */
 const settleMs = 10_000;
+/** A larger cluster is killed only once, because its recovery takes long. */
+const repeatedKillsShardsMax = 2_000;
 
 export async function measureShards(kvorum: Kvorum, options: ShardsOptions): Promise<ShardsResult> {
-  const { shards, kills, idleMs, log } = options;
+  const { shards, idleMs, log } = options;
+  const kills = shards > repeatedKillsShardsMax ? 1 : options.kills;
   log(`ready after ${Math.round(kvorum.readyMs)} ms; idle for ${(settleMs + idleMs) / 1000} s`);
   await delay(settleMs);
   const idle = await measureIdle(kvorum, idleMs);

@@ -1,8 +1,10 @@
-import { type GroupId, placementGroup, type ReplicaId } from "#proto";
+import { type GroupId, placementGroup, type ReplicaId, type ShardDescriptor } from "#proto";
 import type { RouteCache } from "#router/routing";
 
 /** Replica IDs are global. Placement may have allocated this many since the node's last route update. */
 const unseenIdsMax = 4096;
+/** A keyspace with more shards is created in several steps, and one node may lag by hundreds of shards. */
+const manyShards = 500;
 
 /**
  * Whether placement can have assigned this replica to the node (R40). A replica of an unknown group, or with an
@@ -15,6 +17,7 @@ export function isExpectedReplica(
 ): boolean {
   const known = routes.shard(group)?.shard;
   if (group !== placementGroup && known === undefined) return false;
+  if (known !== undefined && awaitsCreation(routes, known, replica)) return false;
   // The common case needs no pass over all shards.
   if (known?.replicas.some(({ replicaId }) => replica <= replicaId) === true) return true;
   let highest = 0;
@@ -23,4 +26,20 @@ export function isExpectedReplica(
       for (const { replicaId } of shard.replicas) highest = Math.max(highest, replicaId);
   }
   return replica <= highest + unseenIdsMax;
+}
+
+/**
+ * Whether this is an initial replica of a large keyspace. Placement orders its creation until the node reports it. Were
+ * a leader's message to create it first, it would need a snapshot, and hundreds of those would keep the node lagging.
+ */
+function awaitsCreation(
+  routes: Pick<RouteCache, "keyspaces">,
+  { keyspace, epoch, replicas }: ShardDescriptor,
+  replica: ReplicaId,
+): boolean {
+  if (epoch.version !== 1 || epoch.confVersion !== 1) return false;
+  if (!replicas.some(({ replicaId }) => replicaId === replica)) return false;
+  return routes
+    .keyspaces()
+    .some(({ descriptor, sorted }) => descriptor.id === keyspace && sorted.length > manyShards);
 }
