@@ -34,6 +34,7 @@ export function transportValues({ mesh, rpc }: AssembledNode | AssembledRouter):
 }
 
 export function nodeValues({ host, engine, shards, placement }: AssembledNode): MetricValues {
+  const { lockStats } = shards;
   return {
     kvorum_raft_turns_total: host.stats.turns,
     kvorum_raft_synced_turns_total: host.stats.syncedTurns,
@@ -55,6 +56,12 @@ export function nodeValues({ host, engine, shards, placement }: AssembledNode): 
       diskConditions.map((kind) => [kind, host.ailment === kind ? 1 : 0]),
     ),
     kvorum_expired_keys_total: shards.expiredKeys,
+    kvorum_lock_waits_total: lockStats.waits,
+    kvorum_lock_wait_seconds_total: lockStats.waitedMs / 1000,
+    kvorum_lock_conflicts_total: lockStats.conflicts,
+    kvorum_transactions_settled_total: lockStats.settled,
+    kvorum_transaction_parts: lockStats.parts,
+    kvorum_transaction_commit_records: lockStats.commitRecords,
     kvorum_idempotency_window_seconds: shards.idempotencyWindowMs / 1000,
     kvorum_shards_led: shards.ledShards().length,
     kvorum_placement_leader: placement.leads ? 1 : 0,

@@ -93,7 +93,7 @@ export class TransactionState {
    * @returns a function that writes the child's rows
    */
   splitOff({ start, end }: ShardDescriptor, tx: RowWriter): RowsCopy {
-    const fence = this.#fence;
+    const { fence } = this;
     const moved = [...this.#commits.values()].filter(({ key }) => inRange(key, start, end));
     for (const { txnId } of moved) this.forget(txnId, tx);
     return (id, rows) => {

@@ -193,6 +193,7 @@ function planText(recovery: Recovery, args: readonly string[]): string {
 
 ${table(columns, shards)}
 Writes after a shard's revision may be missing. Restore a backup afterwards to get back those that it contains.
+A transaction over several shards may be kept in part, if some of its writes are among them.
 Placement continues from its replica on ${nameOf(left, placement.node)}: nodes, keyspaces and settings as of ${timeOf(placement.keptMicros)}.
 A lost node that returns with its old data refuses to run, and keeps that data.
 Nothing was changed. To apply this plan, run:

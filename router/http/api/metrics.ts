@@ -252,6 +252,30 @@ export const nodeMetrics = {
     help: "1 while the disk has this condition (slow_disk, low_space or no_space), otherwise 0.",
     labels: ["kind"],
   },
+  kvorum_lock_waits_total: {
+    type: "counter",
+    help: "Times that a write or a read waited for a transaction's lock on this node.",
+  },
+  kvorum_lock_wait_seconds_total: {
+    type: "counter",
+    help: "Total time of the waits for locks that have ended.",
+  },
+  kvorum_lock_conflicts_total: {
+    type: "counter",
+    help: "Writes and commit steps that gave up on a lock in shards that this node leads.",
+  },
+  kvorum_transactions_settled_total: {
+    type: "counter",
+    help: "Parts and commit records that this node completed because their router had not.",
+  },
+  kvorum_transaction_parts: {
+    type: "gauge",
+    help: "Parts of transactions that hold locks in shards that this node leads.",
+  },
+  kvorum_transaction_commit_records: {
+    type: "gauge",
+    help: "Committed transactions whose record is still kept in shards that this node leads.",
+  },
   kvorum_expired_keys_total: {
     type: "counter",
     help: "Keys deleted at the end of their TTL from shards that this node leads.",
