@@ -100,21 +100,8 @@ class ReshapesWithParts extends MachineWrapper {
   }
 }
 
-function reshapingWithParts(tag: number): Pick<Mutant, "machine" | "node"> {
-  return {
-    machine: (machine) =>
-      machine instanceof ShardStateMachine ? new ReshapesWithParts(machine, tag) : machine,
-    node: ({ shards }) => {
-      const undrained = (group: number, run: () => void): void => {
-        const machine = shards.machineOf(group);
-        if (machine === undefined) run();
-        else denyingParts(machine, run);
-      };
-      const [split, merge] = [shards.split.bind(shards), shards.merge.bind(shards)];
-      if (tag === splitTag) shards.split = (group, ...rest) => undrained(group, () => split(group, ...rest));
-      else shards.merge = (group, ...rest) => undrained(group, () => merge(group, ...rest));
-    },
-  };
+function reshapingWithParts(tag: number): NonNullable<Mutant["machine"]> {
+  return (machine) => (machine instanceof ShardStateMachine ? new ReshapesWithParts(machine, tag) : machine);
 }
 
 function clipped(range: CountedRange, { end }: ShardDescriptor): CountedRange {
@@ -192,12 +179,12 @@ export const lockMutants: readonly Mutant[] = [
     name: "split-with-parts",
     about: "R53: a split gives keys away without their locks",
     plan,
-    ...reshapingWithParts(splitTag),
+    machine: reshapingWithParts(splitTag),
   },
   {
     name: "merge-with-parts",
     about: "R53: a shard with parts is frozen, and the merge loses them",
     plan,
-    ...reshapingWithParts(mergeTags.freeze),
+    machine: reshapingWithParts(mergeTags.freeze),
   },
 ];
