@@ -28,6 +28,25 @@ describe("concurrent calls", () => {
     expect(f.trail).toEqual(["n1 PUT /v1/kv/k0", "n1 POST /v1/multiplex", "n1 POST /v1/multiplex"]);
   });
 
+  it.each([
+    [3, 3],
+    [500, 10],
+  ])(
+    "wait to be sent while a large request has no response after %i ms, but for at most 10",
+    async (afterMs, sentMs) => {
+      const f = new ClientFixture();
+      f.answer = () => ({ ...(stream([0, 1, 2, 3].map((i) => written(i, 1))) as object), afterMs });
+      const first = Promise.all(["a", "b", "c", "d"].map((key) => f.kv.put(key, 1)));
+      const later = (ms: number): Promise<unknown> =>
+        new Promise<void>((go) => f.after(ms, go)).then(() => f.kv.put("e", 1));
+      await f.settle(Promise.all([first, later(1), later(2)]));
+      expect(f.received.map(({ what, atMs }) => [isShared(what), atMs])).toEqual([
+        [true, 0],
+        [true, sentMs],
+      ]);
+    },
+  );
+
   it("never share a request with another token", async () => {
     const tokens = ["x", "y"];
     const f = new ClientFixture({ token: () => Promise.resolve(tokens.shift() ?? "") });

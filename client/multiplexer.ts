@@ -9,6 +9,12 @@ const sharedLengthMax = 16 * 1024;
 const totalLengthMax = 256 * 1024;
 /** How long an address gets plain requests after it has rejected a multiplexed one. */
 const plainMs = 30_000;
+/**
+ * After a request with this many attempts, later ones wait for its first response, but at most `holdMsMax`. Without that,
+ * the calls of a busy client drift apart into ever smaller requests, each with its own fixed cost on every replica.
+ */
+const holdingMin = 4;
+const holdMsMax = 10;
 /** How long the end of a response may take after its last frame. */
 const endMs = 1_000;
 
@@ -38,6 +44,8 @@ interface Pending {
 interface Flight {
   readonly control: AbortController;
   waiting: number;
+  /** Lets later attempts be sent, if this request holds them back. */
+  release?: (() => void) | undefined;
 }
 
 /**
@@ -50,6 +58,8 @@ export class Multiplexer {
   /** The attempts that have not been sent, by `Authorization` header. */
   #queues = new Map<string | undefined, Pending[]>();
   #flights = 0;
+  /** The number of requests that hold back later attempts. */
+  #holds = 0;
   /** The address has served a multiplexed request. */
   #isProven = false;
   #plainUntilMs = -Infinity;
@@ -74,6 +84,7 @@ export class Multiplexer {
         if (pending.isSettled) return;
         pending.isSettled = true;
         if (pending.flight) pending.flight.waiting -= 1;
+        pending.flight?.release?.();
         cancel();
         signal?.removeEventListener("abort", onAbort);
         if ("error" in result) reject(result.error);
@@ -89,16 +100,30 @@ export class Multiplexer {
 
   #enqueue(pending: Pending, token: string | undefined): void {
     const queues = this.#queues;
-    if (queues.size === 0) {
-      const { soon } = this.#options.seams;
-      // An idle client sends as soon as the running code has finished. A busy one also collects the calls that the other
-      // callbacks of this iteration make.
-      if (this.#flights > 0 && soon) soon(this.#flush);
-      else void Promise.resolve().then(this.#flush);
-    }
+    if (queues.size === 0 && this.#holds === 0) this.#scheduleFlush();
     const queue = queues.get(token);
     if (queue) queue.push(pending);
     else queues.set(token, [pending]);
+  }
+
+  #scheduleFlush(): void {
+    const { soon } = this.#options.seams;
+    // An idle client sends as soon as the running code has finished. A busy one also collects the calls that the other
+    // callbacks of this iteration make.
+    if (this.#flights > 0 && soon) soon(this.#flush);
+    else void Promise.resolve().then(this.#flush);
+  }
+
+  #hold(flight: Flight): void {
+    const release = (): void => {
+      flight.release = undefined;
+      cancel();
+      this.#holds -= 1;
+      if (this.#holds === 0 && this.#queues.size > 0) this.#scheduleFlush();
+    };
+    const cancel = this.#options.seams.after(holdMsMax, release);
+    flight.release = release;
+    this.#holds += 1;
   }
 
   readonly #flush = (): void => {
@@ -129,10 +154,11 @@ export class Multiplexer {
 
   /** Sends the attempts in one HTTP request, and settles all of them. */
   async #fly(attempts: readonly Pending[], token: string | undefined): Promise<void> {
-    const flight = { control: new AbortController(), waiting: attempts.length };
+    const flight: Flight = { control: new AbortController(), waiting: attempts.length };
     for (const pending of attempts) pending.flight = flight;
     const lone = attempts.length === 1 ? attempts[0] : undefined;
     this.#flights += 1;
+    if (attempts.length >= holdingMin) this.#hold(flight);
     try {
       const { method, target, headers, body } = lone?.request ?? multiplexed(attempts);
       const response = await this.#options.fetch(this.#url + target, {

@@ -98,7 +98,7 @@ describe("GET /v1/routes", () => {
           start: Buffer.from(starts[i]!),
           end: Buffer.from(end),
           epoch: { version: 1, confVersion: 1 },
-          replicas: [{ id: 1, nodeId: 1 + (i % 2), role: "voter" }],
+          replicas: [{ replicaId: 1, nodeId: 1 + (i % 2), role: "voter" }],
         },
         leader: 1 + (i % 2),
       })),
