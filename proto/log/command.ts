@@ -8,7 +8,7 @@ import { contentTypeBytesMax } from "../keys/value-row.ts";
 import type { ClientWrite } from "./client-write.ts";
 import { type CommitStep, decodeCommitStep } from "./commit-step.ts";
 import { type Condition, conditionRevisionsMax } from "./condition.ts";
-import { type Fingerprint, fingerprintOf, isCommandId } from "./idempotency.ts";
+import { type Fingerprint, fingerprintOf, idempotencyKeyBytesMax, isCommandId } from "./idempotency.ts";
 import { decodeTxn, type TxnOp } from "./txn.ts";
 
 /**
@@ -306,13 +306,22 @@ function checkIdentity(bytes: Uint8Array): void {
   const client = commandClientWrite(bytes);
   if (client === undefined) {
     if (!isCompact(bytes)) fail("only a compact command has a fingerprint");
-    if (!isCommandId(latin1Of(commandId(bytes)))) fail("invalid idempotency key");
+    checkId(commandId(bytes));
     return;
   }
   if (bytes[0] === operationTags.step || commandId(bytes).length > 0)
     fail("a client's sequence number excludes an idempotency key and a commit step");
   if (client.lowestUnanswered > client.sequence)
     fail("the client's sequence is below its lowest pending one");
+}
+
+function checkId(id: Uint8Array): void {
+  // Most keys are visible characters only, which needs no string to tell.
+  let visible = 0;
+  while (visible < id.length && (id[visible] as number) > 0x20 && (id[visible] as number) < 0x7f)
+    visible += 1;
+  if (visible === id.length && visible > 0 && visible <= idempotencyKeyBytesMax) return;
+  if (!isCommandId(latin1Of(id))) fail("invalid idempotency key");
 }
 
 function readIdentity(bytes: Uint8Array): ClientIdentity {
@@ -326,7 +335,7 @@ function checkTxn(bytes: Uint8Array): void {
   const idAt = afterIdentity(bytes);
   if (idAt === bytes.length || textEnd(bytes, idAt) > bytes.length) fail("truncated idempotency key");
   const id = commandId(bytes);
-  if (id.length > 0 && !isCommandId(latin1Of(id))) fail("invalid idempotency key");
+  if (id.length > 0) checkId(id);
   if (bytes[0] === operationTags.step) {
     if (commandStep(bytes).kind !== "decide" && id.length > 0) fail("only a decide has an idempotency key");
     return;

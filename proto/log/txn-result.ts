@@ -1,4 +1,5 @@
 import { decode, encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
+import { writeSorted } from "../codec/numbers.ts";
 import { decodeValueRow, encodeValueRow, type StoredValue } from "../keys/value-row.ts";
 
 /** The result of one operation. Times are wall-clock ms since 1970. */
@@ -71,8 +72,19 @@ const idempotencyRejections = ["conflict", "expired", "ahead"] as const;
 const responseTags = { done: 1, failed: 2, cross_shard: 3, id_refused: 4, series: 5 } as const;
 const resultTags = { put: 1, found: 2, absent: 3, deleted: 4, counted: 5, touched: 6, refused: 7 } as const;
 
+/** The MessagePack of `[series, [[put, revision]]]` up to a 64-bit revision. */
+const onePutHead = Uint8Array.of(0x92, responseTags.series, 0x91, 0x92, resultTags.put, 0xcf);
+
 export function encodeTxnResponse(response: TxnResponse): Uint8Array {
   const tag = responseTags[response.kind];
+  const only = response.kind === "series" && response.results.length === 1 ? response.results[0] : undefined;
+  if (only?.kind === "put" && only.revision >= 2 ** 32) {
+    // Every replica encodes this for each put with an idempotency key. The bytes are those that `encode` would return.
+    const bytes = new Uint8Array(onePutHead.length + 8);
+    bytes.set(onePutHead);
+    writeSorted(bytes, onePutHead.length, only.revision);
+    return bytes;
+  }
   if (response.kind === "done") return encode([tag, response.succeeded, response.results.map(resultFields)]);
   if (response.kind === "series") return encode([tag, response.results.map(resultFields)]);
   if (response.kind === "cross_shard") return encode([tag]);

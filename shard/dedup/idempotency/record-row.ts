@@ -53,7 +53,7 @@ export function encodeRecord({ atMicros, fingerprint, response }: IdempotencyRec
   writer.u32(fingerprint.length);
   writer.u32(fingerprint.checksum);
   writer.bytes(response);
-  return writer.takeCopy();
+  return writer.take();
 }
 
 /** The returned response is a view. @throws ProtocolError */
