@@ -108,6 +108,8 @@ export interface Plan extends MachinesPlan {
   readonly watchers: number;
   /** The fraction of writes that are sent several times with one idempotency key. */
   readonly idShare: number;
+  /** The fraction of those that have a sequence number of a client session instead. */
+  readonly sessionShare: number;
   readonly valueBytesMax: number;
   /** The maximum think time of a client between two calls. */
   readonly thinkMsMax: number;
@@ -158,6 +160,7 @@ export function planRun(seed: number, faultMs = 7000): Plan {
     ...planJoined(random.fork("joined")),
     watchers: pick(random.fork("watchers"), [0, 0, 1, 2]),
     idShare: pick(random.fork("ids"), [0, 0, 0.1, 0.3]),
+    sessionShare: pick(random.fork("sessions"), [0, 0.5, 1]),
     valueBytesMax: pick(random, [16, 16, 200, 2000, 20_000]),
     thinkMsMax: pick(random, [5, 20, 50, 100]),
     callTimeoutMs: pick(random, [300, 1000, 2000, 5000]),

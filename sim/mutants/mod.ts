@@ -12,6 +12,7 @@ import { mergeMutants } from "./merge-mutants.ts";
 import type { Mutant } from "./mutant.ts";
 import { reshapeMutants } from "./reshape-mutants.ts";
 import { serviceMutants } from "./service-mutants.ts";
+import { sessionMutants } from "./session-mutants.ts";
 import { stateMutants } from "./state-mutants.ts";
 import { storageMutants } from "./storage-mutants.ts";
 import { txnMutants } from "./txn-mutants.ts";
@@ -28,6 +29,7 @@ export const mutants: readonly Mutant[] = [
   ...mergeMutants,
   ...txnMutants,
   ...coordinatorMutants,
+  ...sessionMutants,
   ...historyMutants,
   ...serviceMutants,
   ...diskHealthMutants,

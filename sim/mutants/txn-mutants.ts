@@ -155,7 +155,7 @@ export const txnMutants: readonly Mutant[] = [
   {
     name: "ids-forgotten",
     about: "R22: a request sent twice with one idempotency key is applied twice",
-    plan: (plan) => ({ ...withTransactions(plan), idShare: 0.3 }),
+    plan: (plan) => ({ ...withTransactions(plan), idShare: 0.3, sessionShare: 0 }),
     machine: ignoresIdempotencyRecords,
   },
   {
@@ -163,7 +163,7 @@ export const txnMutants: readonly Mutant[] = [
     about: "R22: a retry fails a condition because of its own earlier write",
     plan: (plan) => {
       const biased = withTransactions(plan);
-      return { ...biased, mix: { ...biased.mix, conditionalPut: 5 }, idShare: 1 };
+      return { ...biased, mix: { ...biased.mix, conditionalPut: 5 }, idShare: 1, sessionShare: 0 };
     },
     machine: (machine) =>
       machine instanceof ShardStateMachine ? new ChecksConditionsFirst(machine) : machine,

@@ -4,11 +4,14 @@ import {
   type ReadOutcome,
   type Router,
   type StepOutcome,
+  type TxnIntent,
   type TxnOutcome,
 } from "#router/routing";
 import type { Call, CallResponse, KeyCall, KeyResponse, Transaction, WriteCall } from "../checker/history.ts";
 import { bytesOfValue, typeOfValue, valueIn } from "../checker/values.ts";
 import { Violation } from "../checker/violation.ts";
+
+type Identity = Pick<TxnIntent, "id" | "client">;
 
 /** Calls a router as the HTTP layer would, and translates the outcome into a history response. */
 export function submitCall(
@@ -17,11 +20,14 @@ export function submitCall(
   call: Call,
   timeoutMs: number,
   done: (response: CallResponse) => void,
+  identity: Identity = {},
 ): void {
   const target = { keyspace: "default", key: keyOf(key), timeoutMs };
   const onRead = (outcome: ReadOutcome): void => done(responseOfRead(outcome));
   const write = (step: TxnOp): void =>
-    executeSteps(router, { ...target, steps: [step] }, (outcome) => done(responseOfWrite(outcome)));
+    executeSteps(router, { ...target, ...identity, steps: [step] }, (outcome) =>
+      done(responseOfWrite(outcome)),
+    );
   switch (call.kind) {
     case "get":
       return router.read({ ...target, consistency: "linearizable" }, onRead);
@@ -40,24 +46,21 @@ export function submitCall(
     }
     default:
   }
-  submitTransaction(router, key, call, timeoutMs, done);
+  submitTransaction(router, key, call, timeoutMs, done, identity);
 }
 
-/**
- * Submits a write as a transaction, which is the only form that some writes have.
- * @param id - the idempotency key
- */
+/** Submits a write as a transaction, which is the only form that some writes have. */
 export function submitTransaction(
   router: Router,
   key: string,
   call: WriteCall,
   timeoutMs: number,
   done: (response: CallResponse) => void,
-  id?: string,
+  identity: Identity,
 ): void {
   const isSingle = call.kind !== "transaction";
   const program = txnOf(isSingle ? { kind: "transaction", parts: [{ key, call }] } : call);
-  const intent = { keyspace: "default", program, timeoutMs, ...(id === undefined ? {} : { id }) };
+  const intent = { keyspace: "default", program, timeoutMs, ...identity };
   router.execute(intent, (outcome) => {
     const response = responseOfTxn(outcome);
     if (isSingle && response.kind === "ran") done(response.responses[0] ?? { kind: "unknown" });

@@ -17,6 +17,7 @@ import type { Endpoint } from "../cluster/endpoint.ts";
 import type { Mix, Plan } from "../plan.ts";
 import { batchRequest, recordBatch } from "./batches.ts";
 import { pickOne, weighted } from "./choices.ts";
+import { SharedSession } from "./client-session.ts";
 import { allOf, type Keys, keysOf } from "./keys.ts";
 import { rangeDeleteRequest, recordRangeDelete } from "./range-deletes.ts";
 import { Requests } from "./requests.ts";
@@ -44,6 +45,7 @@ export class Workload {
   readonly keys: Keys;
   /** The highest revision that any client has seen, by key. Used to build conditions, some of which hold. */
   readonly #revisions = new Map<string, number>();
+  readonly #session: SharedSession = new SharedSession();
   #stopped = false;
   readonly #requests: Requests;
 
@@ -135,8 +137,8 @@ export class Workload {
   }
 
   /**
-   * Sends a write up to three times with one idempotency key, through random routers. All copies together must have one
-   * effect and the same response (R22).
+   * Sends a write up to three times with one idempotency key or sequence number, through random routers. All copies
+   * together must have one effect and the same response (R22, R59).
    */
   #callIdempotent(
     client: string,
@@ -148,7 +150,10 @@ export class Workload {
     const { clock, history, plan, endpoints, onResponse } = this.#options;
     const operation = history.begin(client, key, call, clock.nowMs());
     const responses: CallResponse[] = [];
+    const isNumbered = plan.sessionShare > 0 && random.chance(plan.sessionShare);
+    const write = isNumbered ? this.#session.begin(clock.wallMicros()) : undefined;
     const end = (response: CallResponse): void => {
+      write?.end();
       history.end(operation, response, clock.nowMs());
       this.#trackRevisions(call, key, response);
       onResponse?.(operation);
@@ -169,14 +174,16 @@ export class Workload {
       if (!hasResponse) end({ kind: isOpen ? "unknown" : "notApplied" });
       done(hasResponse);
     };
+    // Half of the puts and deletes take the compact encoding.
+    const submit = operation.id % 2 === 0 ? submitCall : submitTransaction;
     const sendCopy = (): void => {
       const alive = endpoints().filter((endpoint) => endpoint.alive);
       if (alive.length === 0) return onCopyResponse({ kind: "notApplied" });
+      const identity = write === undefined ? { id: `id${operation.id}` } : { client: write.attempt() };
       this.#requests.send<CallResponse>(
         pickOne(random, alive),
         plan.callTimeoutMs,
-        (router, respond) =>
-          submitTransaction(router, key, call, plan.callTimeoutMs, respond, `id${operation.id}`),
+        (router, respond) => submit(router, key, call, plan.callTimeoutMs, respond, identity),
         () => describeOperation(operation),
         (response = { kind: "unknown" }) => onCopyResponse(response),
       );

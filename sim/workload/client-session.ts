@@ -1,0 +1,30 @@
+import type { ClientWrite } from "#proto";
+
+/** A client session that all clients of a run share, so that its writes overlap as those of a busy client do (R59). */
+export class SharedSession {
+  #next = 1;
+  /** In ascending order. */
+  readonly #open = new Set<number>();
+
+  /**
+   * Starts a write. `end` lets the watermark pass it. Copies that are sent afterwards stand for requests that the network
+   * has delayed.
+   */
+  begin(wallMicros: number): { readonly attempt: () => ClientWrite; readonly end: () => void } {
+    const sequence = this.#next++;
+    const startedMs = Math.floor(wallMicros / 1_000);
+    this.#open.add(sequence);
+    return {
+      attempt: () => {
+        const [lowest = sequence] = this.#open;
+        return {
+          session: "00000000c11e0001",
+          sequence,
+          lowestUnanswered: Math.min(lowest, sequence),
+          startedMs,
+        };
+      },
+      end: () => void this.#open.delete(sequence),
+    };
+  }
+}
