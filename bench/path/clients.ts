@@ -1,11 +1,11 @@
-import { encodeKey } from "#proto";
+import { type ClientWrite, encodeKey } from "#proto";
 import { executeSteps } from "#router/routing";
 import { invariant, type Random } from "#runtime";
 import type { Member, PathCluster } from "./cluster.ts";
 
-/** `put-keyed` is a put with a new idempotency key. */
-export type Operation = "put" | "put-keyed" | "get" | "stale";
-export const operations: readonly Operation[] = ["put", "get", "stale", "put-keyed"];
+/** `put-keyed` has a new idempotency key, and `put-session` a sequence number of one session that all clients share. */
+export type Operation = "put" | "put-keyed" | "put-session" | "get" | "stale";
+export const operations: readonly Operation[] = ["put", "get", "stale", "put-keyed", "put-session"];
 
 /** `leader`: each request goes to the node that leads its key. `any`: each client stays with one node. */
 export type Routing = "leader" | "any";
@@ -33,6 +33,9 @@ export class Clients {
   /** The leader of each key. Leaders do not change during a measurement. */
   #leaders: readonly Member[] | undefined;
   readonly #values: readonly Uint8Array[];
+  readonly #unanswered = new Set<number>();
+  #sequence = 0;
+  #lowest = 1;
 
   constructor(cluster: PathCluster, keys: number, random: Random) {
     this.#cluster = cluster;
@@ -110,14 +113,24 @@ export class Clients {
     return () => completed >= requests;
   }
 
+  #nextWrite({ loop }: Member): ClientWrite {
+    const startedMs = Math.floor(loop.wallMicros() / 1_000);
+    const sequence = ++this.#sequence;
+    this.#unanswered.add(sequence);
+    while (!this.#unanswered.has(this.#lowest)) this.#lowest += 1;
+    return { session: "00000000000000c1", sequence, lowestUnanswered: this.#lowest, startedMs };
+  }
+
   #send(member: Member, operation: Operation, at: number, done: () => void): void {
     const { router } = member.node;
     const target = { keyspace: "default", key: this.#keys[at] as Uint8Array, timeoutMs: this.#timeoutMs };
-    if (operation === "put" || operation === "put-keyed") {
+    if (operation !== "get" && operation !== "stale") {
       const value = this.#values[at % this.#values.length] as Uint8Array;
       const steps = [{ kind: "put", key: target.key, value, contentType: "" }] as const;
-      const id = operation === "put" ? undefined : this.#random.hex(18);
-      executeSteps(router, { ...target, steps, id }, ({ kind }) => {
+      const id = operation === "put-keyed" ? this.#random.hex(18) : undefined;
+      const client = operation === "put-session" ? this.#nextWrite(member) : undefined;
+      executeSteps(router, { ...target, steps, id, client }, ({ kind }) => {
+        if (client !== undefined) this.#unanswered.delete(client.sequence);
         invariant(kind === "put", `a put succeeds; got ${kind}`);
         done();
       });
