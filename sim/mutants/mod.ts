@@ -2,12 +2,14 @@
  * Mutants, which are deliberate bugs, and the search that shows that the checks catch them.
  * @module
  */
+import { commitMutants } from "./commit-mutants.ts";
 import { coordinatorMutants } from "./coordinator-mutants.ts";
 import { coreMutants } from "./core-mutants.ts";
 import { diskHealthMutants } from "./disk-health-mutants.ts";
 import { historyMutants } from "./history-mutants.ts";
 import { journalMutants } from "./journal-mutants.ts";
 import { lineageMutants } from "./lineage-mutants.ts";
+import { lockMutants } from "./lock-mutants.ts";
 import { mergeMutants } from "./merge-mutants.ts";
 import type { Mutant } from "./mutant.ts";
 import { reshapeMutants } from "./reshape-mutants.ts";
@@ -28,6 +30,8 @@ export const mutants: readonly Mutant[] = [
   ...reshapeMutants,
   ...mergeMutants,
   ...txnMutants,
+  ...lockMutants,
+  ...commitMutants,
   ...coordinatorMutants,
   ...sessionMutants,
   ...historyMutants,
