@@ -117,24 +117,33 @@ describe("regrouping", () => {
     const nodes = nodesOf(12);
     const layout = layoutOf(nodes, scattered(12, 60));
     expect(layout.peers().pairs).toBeGreaterThan(50);
-    expect(planRegrouping(layout)?.moves.length).toBeLessThan(90);
+    expect(planRegrouping(layout).length).toBeLessThan(90);
     expect(peersMax(placementsOf(layout))).toBe(2);
     expect(layout.imbalance()).toBe(0);
-    expect(planRegrouping(layoutOf(nodes, placementsOf(layout)))).toBeUndefined();
+    expect(planRegrouping(layoutOf(nodes, placementsOf(layout)))).toEqual([]);
   });
 
   it("moves no more than balancing would when the cluster doubles", () => {
     const layout = layoutOf(nodesOf(12), spread(nodesOf(6), 40));
-    const moves = planRegrouping(layout)?.moves ?? planReplicaBalance(layout, 0, unlimited);
+    const moves = planRegrouping(layout);
     expect(moves).toHaveLength(60);
     expect(peersMax(placementsOf(layout))).toBe(2);
+  });
+
+  it("adds each node of a new host to a different copyset", () => {
+    const nodes = nodesOf(16, (id) => ({ host: `h${Math.ceil(id / 4)}` }));
+    const layout = layoutOf(nodes, spread(nodes.slice(0, 12), 64));
+    expect(planRegrouping(layout)).toHaveLength(48);
+    expect(peersMax(placementsOf(layout))).toBe(3);
+    expect(layout.imbalance()).toBe(0);
   });
 
   it("keeps the pairs of peers linear while nodes join one by one", () => {
     let placed: Placements = spread(nodesOf(3), 120);
     for (let count = 4; count <= 24; count++) {
       const layout = layoutOf(nodesOf(count), placed);
-      planRegrouping(layout);
+      const moves = planRegrouping(layout);
+      expect(moves.length, `${count} nodes`).toBeLessThanOrEqual((4 * 360) / count);
       planReplicaBalance(layout, 0, unlimited);
       placed = placementsOf(layout);
       expect(difference(nodesOf(count), placed.flat())).toBeLessThanOrEqual(1);
@@ -153,7 +162,7 @@ describe("regrouping", () => {
         const placed = spread(nodes.slice(0, old), 24);
         const layout = layoutOf(nodes, placed);
         const moves = [
-          ...(planRegrouping(layout)?.moves ?? []),
+          ...planRegrouping(layout),
           ...planReplicaBalance(layout, 0, unlimited),
           ...evacuate(layout, new Set([1 + (pick % old)])).moves,
         ];

@@ -65,7 +65,7 @@ export function formCopysets<T extends Located>(nodes: readonly T[], peers: Peer
     // Without a reason to part them, the leftovers stay together: one irregular copyset is easier to balance than two.
     const home = lowest(copysets, (copyset) =>
       copyset.length < 2 * size - 1
-        ? [0, -peers.affinity(node.id, copyset), -copyset.length]
+        ? [0, -peers.affinity(node.id, copyset), conflictsWith(node, copyset), -copyset.length]
         : [1, copyset.length],
     );
     home?.push(node);

@@ -2,33 +2,37 @@
 import type { NodeId } from "#proto";
 import type { Layout, LayoutShard, ReplicaMove } from "./layout.ts";
 import { lowest } from "./rank.ts";
-import { planReplicaBalance } from "./replica-moves.ts";
+import { isUseful, planReplicaBalance } from "./replica-moves.ts";
 
-/** Regrouping must leave at most this fraction of the pairs of peers. Repeated plans therefore converge. */
+/** Without new nodes, regrouping must leave at most this fraction of the pairs of peers. Repeated plans therefore converge. */
 const pairsFractionMax = 0.8;
+/** The moves that even out what regrouping leaves. Each takes long to find, and later balancing does the rest. */
+const correctionsMax = 32;
 
-export interface Regrouping {
-  readonly moves: readonly ReplicaMove[];
-  /** The number of moves that would only balance the nodes. */
-  readonly balancingMoves: number;
+/** Estimates the replicas that the empty nodes receive in any balanced layout. */
+export function replicasForEmptyNodes(layout: Layout): number {
+  const nodes = [...layout.nodes.values()].filter((node) => node.acceptsReplicas);
+  const replicas = nodes.reduce((sum, { id }) => sum + layout.held(id).size, 0);
+  const perWeight = replicas / nodes.reduce((sum, { weight }) => sum + weight, 0);
+  return nodes.reduce((sum, { id, weight }) => sum + (layout.held(id).size === 0 ? Math.floor(perWeight * weight) : 0), 0);
 }
 
 /**
  * Plans moves that leave the nodes balanced and the shards in copysets, and applies them to `layout`. No move adds a
- * failure domain conflict, and no replica moves twice.
- * @returns undefined, with `layout` unchanged, if balancing alone leaves about as few pairs of peers
+ * failure domain conflict, and no replica moves twice. It takes a few passes over the shards, because it runs on the
+ * placement leader's only thread.
+ * @returns no moves if no node is empty and regrouping would save few pairs of peers
  */
-export function planRegrouping(layout: Layout): Regrouping | undefined {
-  if (layout.copysets.length < 2) return undefined;
-  const unlimited = Number.POSITIVE_INFINITY;
-  const balanced = layout.copy();
-  const balancingMoves = planReplicaBalance(balanced, 0, unlimited).length;
+export function planRegrouping(layout: Layout): ReplicaMove[] {
+  if (layout.copysets.length < 2) return [];
   const draft = layout.copy();
-  for (const [shard, home] of chooseHomes(layout)) moveInto(draft, shard, home);
-  planReplicaBalance(draft, 0, unlimited);
-  if (draft.peers().pairs > pairsFractionMax * balanced.peers().pairs) return undefined;
-  const moves = [...layout.shards.values()].flatMap((shard) => moveTo(layout, shard, draft.on(shard.id)));
-  return { moves, balancingMoves };
+  const homes = chooseHomes(layout);
+  for (const [shard, home] of homes) moveInto(draft, shard, home);
+  for (const [shard, home] of homes) balanceWithin(draft, shard, home);
+  planReplicaBalance(draft, 0, correctionsMax);
+  const savesPeers = draft.peers().pairs <= pairsFractionMax * layout.peers().pairs;
+  if (!savesPeers && replicasForEmptyNodes(layout) === 0) return [];
+  return [...layout.shards.values()].flatMap((shard) => moveTo(layout, shard, draft.on(shard.id)));
 }
 
 interface Home {
@@ -55,9 +59,10 @@ function chooseHomes(layout: Layout): Map<LayoutShard, readonly NodeId[]> {
   };
   const held = (shard: LayoutShard, home: Home): number =>
     layout.on(shard.id).filter((node) => home.nodes.includes(node)).length;
+  const homeOf = new Map(homes.flatMap((home) => home.nodes.map((node) => [node, home] as const)));
   const offers = shards
     .flatMap((shard) =>
-      homes.map((home) => ({ shard, home, held: held(shard, home) })).filter((o) => o.held > 0),
+      [...new Set(layout.on(shard.id).flatMap((node) => homeOf.get(node) ?? []))].map((home) => ({ shard, home, held: held(shard, home) })),
     )
     .sort((a, b) => Number(a.shard.movable) - Number(b.shard.movable) || b.held - a.held);
   for (const { shard, home } of offers) {
@@ -87,6 +92,16 @@ function moveInto(layout: Layout, shard: LayoutShard, home: readonly NodeId[]): 
     const move = lowest(moves, ({ to }) => [layout.load(to) + layout.share(shard, to)]);
     if (move === undefined) return;
     layout.move(move);
+  }
+}
+
+/** Moves replicas of the shard from the most loaded nodes of its copyset to the least loaded ones. */
+function balanceWithin(layout: Layout, shard: LayoutShard, home: readonly NodeId[]): void {
+  if (!shard.movable || home.length <= shard.on.length) return;
+  for (const to of home.toSorted((a, b) => layout.load(a) - layout.load(b))) {
+    const sources = layout.on(shard.id).filter((from) => home.includes(from) && isUseful(layout, shard, from, to));
+    const from = lowest(sources, (node) => [-layout.load(node)]);
+    if (from !== undefined) layout.move({ shard: shard.id, from, to });
   }
 }
 

@@ -1,6 +1,6 @@
 import type { GroupId, NodeId } from "#proto";
 import type { Layout, LayoutShard, ReplicaMove } from "./layout.ts";
-import { lowest } from "./rank.ts";
+import { compareRanks, lowest } from "./rank.ts";
 
 /**
  * A move needs a load difference of at least this fraction of the replica's shares on both nodes together. With
@@ -54,10 +54,10 @@ function nextMove(layout: Layout, tolerance: number, arrived: Arrived): Move | u
 }
 
 /** Whether the move is allowed, and lowers the sum of squared loads. */
-function isUseful(layout: Layout, shard: LayoutShard, from: NodeId, to: NodeId, arrived: Arrived): boolean {
+export function isUseful(layout: Layout, shard: LayoutShard, from: NodeId, to: NodeId, arrived?: Arrived): boolean {
   const difference = layout.load(from) - layout.load(to);
   if (difference < minimumGain * (layout.share(shard, from) + layout.share(shard, to))) return false;
-  if (!layout.fits(shard, to, from) || arrived.get(shard.id)?.has(from)) return false;
+  if (!layout.fits(shard, to, from) || arrived?.get(shard.id)?.has(from)) return false;
   return layout.conflictsAfter(shard.id, from, to) <= layout.conflicts(layout.on(shard.id));
 }
 
@@ -72,8 +72,9 @@ function gatheringMove(layout: Layout, differenceMin: number, arrived: Arrived):
   for (const shard of layout.shards.values()) {
     if (!shard.movable && shard.isMoving !== true) continue;
     const on = layout.on(shard.id);
+    const first = layout.copysetOf(on[0] ?? 0);
+    if (on.every((node) => first.includes(node))) continue;
     const copysets = new Set(on.map((node) => layout.copysetOf(node)));
-    if (copysets.size < 2) continue;
     for (const from of on.filter((node) => layout.nodes.get(node)?.acceptsReplicas)) {
       for (const to of [...copysets].flatMap((copyset) => (copyset.includes(from) ? [] : copyset))) {
         const isNeeded = layout.load(from) - layout.load(to) >= differenceMin;
@@ -93,14 +94,17 @@ function gatheringMove(layout: Layout, differenceMin: number, arrived: Arrived):
  */
 function pick(layout: Layout, from: NodeId, to: NodeId, arrived: Arrived): LayoutShard | undefined {
   const difference = layout.load(from) - layout.load(to);
-  const shards = [...layout.held(from)]
-    .flatMap((id) => layout.shards.get(id) ?? [])
-    .filter((shard) => shard.movable && isUseful(layout, shard, from, to, arrived));
-  return lowest(shards, (shard) => [
-    Number(shard.leader === from),
-    Math.abs(difference - layout.share(shard, from) - layout.share(shard, to)),
-    shard.id,
-  ]);
+  let best: { shard: LayoutShard; rank: readonly number[] } | undefined;
+  for (const id of layout.held(from)) {
+    const shard = layout.shards.get(id);
+    if (shard?.movable !== true) continue;
+    const rest = difference - layout.share(shard, from) - layout.share(shard, to);
+    const rank = [Number(shard.leader === from), Math.abs(rest), id];
+    // The rank comes first because it is far cheaper.
+    if (best !== undefined && compareRanks(rank, best.rank) >= 0) continue;
+    if (isUseful(layout, shard, from, to, arrived)) best = { shard, rank };
+  }
+  return best?.shard;
 }
 
 /** Plans moves that separate replicas which share a zone or host, and applies them to `layout`. */

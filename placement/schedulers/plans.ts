@@ -29,7 +29,7 @@ export function planRebalance(model: Model): Plan {
   const separations = planSeparation(layout, unlimited).map((move) =>
     moveStep(model, move, separationReason(model, move)),
   );
-  const regrouping = (planRegrouping(layout)?.moves ?? []).map((move) =>
+  const regrouping = planRegrouping(layout).map((move) =>
     moveStep(model, move, regroupReason(model, layout, move)),
   );
   const balancing = planReplicaBalance(layout, 0, unlimited).map((move) =>

@@ -2,7 +2,7 @@ import { newTask } from "../checkers/jobs.ts";
 import { type Checker, isStaying, type Model, nameOf } from "../model/model.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import type { Layout, ReplicaMove } from "../planner/layout.ts";
-import { planRegrouping } from "../planner/regroup.ts";
+import { planRegrouping, replicasForEmptyNodes } from "../planner/regroup.ts";
 import type { Task } from "../state/records.ts";
 
 /** Regrouping starts by itself only if it needs at most this multiple of the moves that balancing needs anyway. */
@@ -12,11 +12,7 @@ const cooldownMicros = 600_000_000;
 
 /** Whether the cluster is large enough for several copysets, and has a node that could take replicas but holds none. */
 export function hasEmptyNode(layout: Layout): boolean {
-  const nodes = [...layout.nodes.values()];
-  return (
-    nodes.some((node) => node.acceptsReplicas && layout.held(node.id).size === 0) &&
-    layout.copysets.length > 1
-  );
+  return replicasForEmptyNodes(layout) > 0 && layout.copysets.length > 1;
 }
 
 /**
@@ -26,8 +22,9 @@ export function hasEmptyNode(layout: Layout): boolean {
 export const regroupForNewNodes: Checker = (model) => {
   if (hasAbandonedRebalance(model)) return [];
   const layout = buildLayout(model, { background: false });
-  const { moves = [], balancingMoves = 0 } = planRegrouping(layout) ?? {};
-  if (moves.length === 0 || moves.length > movesFactorMax * balancingMoves) return [];
+  const movesMax = movesFactorMax * replicasForEmptyNodes(layout);
+  const moves = planRegrouping(layout);
+  if (moves.length === 0 || moves.length > movesMax) return [];
   const tasks = moves.map(
     (move): Task => ({ ...move, ...newTask, action: "move", reason: regroupReason(model, layout, move) }),
   );
