@@ -1,4 +1,5 @@
 import type { ApiType, NodeId } from "#proto";
+import { isAutomatic } from "../checkers/jobs.ts";
 import { type Model, nameOf } from "../model/model.ts";
 import type { Blocker, Plan } from "../schedulers/plan-cache.ts";
 import { planRebalance, tasksOf } from "../schedulers/plans.ts";
@@ -16,7 +17,7 @@ export function rebalance(context: AdminContext, parameters: Parameters, respond
   const body = planView(model, planId, plan);
   if (dryRun) return respondWithPlan(body, respond);
   const running = [...model.state.jobs.values()].find(
-    (job) => job.kind === "rebalance" && job.state === "running",
+    (job) => job.kind === "rebalance" && job.state === "running" && !isAutomatic(job),
   );
   if (running !== undefined)
     throw new AdminError("conflict", `a rebalance is already running (operation ${running.id})`);

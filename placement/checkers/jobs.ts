@@ -38,6 +38,10 @@ function progress(model: Model, job: JobRow, limiter: MoveLimiter): Command[] {
   // A running task is left to finish, because the membership can be final before its last steps are done.
   const hasRunningTask = job.tasks.some((task) => task.state === "running");
   if (!isFixed && !hasRunningTask && remainingWork(model, job) === 0) return [complete];
+  const yields = isAutomatic(job) ? whyYield(model) : undefined;
+  // Its running moves finish first, because the plan of a requested job counts on them.
+  if (yields !== undefined)
+    return hasRunningTask ? [] : [{ name: "job.end", id, state: "cancelled", detail: yields }];
   const begun = beginTasks(model, job, limiter);
   if (begun.length > 0 || job.tasks.some((task) => !isFinished(task))) return begun;
   if (job.kind === "decommission") return planRemainingMoves(model, job);
@@ -48,6 +52,23 @@ function progress(model: Model, job: JobRow, limiter: MoveLimiter): Command[] {
   const why = first.detail === undefined ? "" : `, for example shard ${first.shard}: ${first.detail}`;
   const detail = `${failures.length} of ${job.tasks.length} steps failed${why}`;
   return [{ name: "job.end", id, state: "failed", detail }];
+}
+
+/** Whether placement started this rebalance by itself, for new nodes. A requested one has a plan id. */
+export function isAutomatic({ kind, plan }: JobRow): boolean {
+  return kind === "rebalance" && plan === undefined;
+}
+
+/** The kinds of jobs that move replicas. Background balancing pauses while one is running. */
+export const movingJobKinds: ReadonlySet<JobRow["kind"]> = new Set(["rebalance", "scatter", "decommission"]);
+
+/** Like all background balancing, an automatic rebalance gives way to the operator. */
+function whyYield({ settings, state }: Model): string | undefined {
+  if (!settings.rebalance_enabled) return "rebalance_enabled is off";
+  const requested = [...state.jobs.values()].find(
+    (job) => job.state === "running" && movingJobKinds.has(job.kind) && !isAutomatic(job),
+  );
+  return requested === undefined ? undefined : `superseded by operation ${requested.id}`;
 }
 
 function isFinished({ state }: Task): boolean {

@@ -14,7 +14,10 @@ export function replicasForEmptyNodes(layout: Layout): number {
   const nodes = [...layout.nodes.values()].filter((node) => node.acceptsReplicas);
   const replicas = nodes.reduce((sum, { id }) => sum + layout.held(id).size, 0);
   const perWeight = replicas / nodes.reduce((sum, { weight }) => sum + weight, 0);
-  return nodes.reduce((sum, { id, weight }) => sum + (layout.held(id).size === 0 ? Math.floor(perWeight * weight) : 0), 0);
+  return nodes.reduce(
+    (sum, { id, weight }) => sum + (layout.held(id).size === 0 ? Math.floor(perWeight * weight) : 0),
+    0,
+  );
 }
 
 /**
@@ -62,7 +65,11 @@ function chooseHomes(layout: Layout): Map<LayoutShard, readonly NodeId[]> {
   const homeOf = new Map(homes.flatMap((home) => home.nodes.map((node) => [node, home] as const)));
   const offers = shards
     .flatMap((shard) =>
-      [...new Set(layout.on(shard.id).flatMap((node) => homeOf.get(node) ?? []))].map((home) => ({ shard, home, held: held(shard, home) })),
+      [...new Set(layout.on(shard.id).flatMap((node) => homeOf.get(node) ?? []))].map((home) => ({
+        shard,
+        home,
+        held: held(shard, home),
+      })),
     )
     .sort((a, b) => Number(a.shard.movable) - Number(b.shard.movable) || b.held - a.held);
   for (const { shard, home } of offers) {
@@ -99,7 +106,9 @@ function moveInto(layout: Layout, shard: LayoutShard, home: readonly NodeId[]): 
 function balanceWithin(layout: Layout, shard: LayoutShard, home: readonly NodeId[]): void {
   if (!shard.movable || home.length <= shard.on.length) return;
   for (const to of home.toSorted((a, b) => layout.load(a) - layout.load(b))) {
-    const sources = layout.on(shard.id).filter((from) => home.includes(from) && isUseful(layout, shard, from, to));
+    const sources = layout
+      .on(shard.id)
+      .filter((from) => home.includes(from) && isUseful(layout, shard, from, to));
     const from = lowest(sources, (node) => [-layout.load(node)]);
     if (from !== undefined) layout.move({ shard: shard.id, from, to });
   }

@@ -54,7 +54,13 @@ function nextMove(layout: Layout, tolerance: number, arrived: Arrived): Move | u
 }
 
 /** Whether the move is allowed, and lowers the sum of squared loads. */
-export function isUseful(layout: Layout, shard: LayoutShard, from: NodeId, to: NodeId, arrived?: Arrived): boolean {
+export function isUseful(
+  layout: Layout,
+  shard: LayoutShard,
+  from: NodeId,
+  to: NodeId,
+  arrived?: Arrived,
+): boolean {
   const difference = layout.load(from) - layout.load(to);
   if (difference < minimumGain * (layout.share(shard, from) + layout.share(shard, to))) return false;
   if (!layout.fits(shard, to, from) || arrived?.get(shard.id)?.has(from)) return false;

@@ -1,3 +1,4 @@
+import { movingJobKinds } from "../checkers/jobs.ts";
 import { ageOf, type Checker, isStaying, type Model, nameOf } from "../model/model.ts";
 import { beginMoves } from "../operators/create.ts";
 import { buildLayout } from "../planner/build-layout.ts";
@@ -15,15 +16,15 @@ import { areNodesStarting, hasEmptyNode, regroupForNewNodes } from "./regroup.ts
  */
 const movesPerPass = 32;
 
-/** Background balancing pauses while a job requested by a user is moving replicas. */
-function isUserJobRunning(model: Model): boolean {
-  const kinds = new Set(["rebalance", "scatter", "decommission"]);
-  return [...model.state.jobs.values()].some((job) => job.state === "running" && kinds.has(job.kind));
+function isMovingJobRunning(model: Model): boolean {
+  return [...model.state.jobs.values()].some(
+    (job) => job.state === "running" && movingJobKinds.has(job.kind),
+  );
 }
 
 /** Separates replicas that share a zone or host, if a better node exists. */
 export const separateReplicas: Checker = (model) => {
-  if (!model.settings.rebalance_enabled || isUserJobRunning(model) || !anyLabels(model)) return [];
+  if (!model.settings.rebalance_enabled || isMovingJobRunning(model) || !anyLabels(model)) return [];
   const moves = planSeparation(buildLayout(model, { background: true }), movesPerPass);
   return beginMoves(model, moves, "move_replica", (move) => separationReason(model, move));
 };
@@ -41,7 +42,7 @@ const evacuationCooldownMs = 30_000;
 
 /** Moves replicas off nodes that are low on disk space, one at a time per node (R39). */
 export const evacuateFullDisks: Checker = (model) => {
-  if (!model.settings.rebalance_enabled || isUserJobRunning(model)) return [];
+  if (!model.settings.rebalance_enabled || isMovingJobRunning(model)) return [];
   const full = new Set<number>();
   for (const [id, { reported }] of model.nodes) {
     if (reported?.ailment === "low_space" || reported?.ailment === "no_space") full.add(id);
@@ -64,7 +65,7 @@ export const evacuateFullDisks: Checker = (model) => {
 
 /** Balances replicas by count, size and node weight. It plans nothing for a balanced cluster. */
 export const balanceReplicas: Checker = (model) => {
-  if (!model.settings.rebalance_enabled || isUserJobRunning(model)) return [];
+  if (!model.settings.rebalance_enabled || isMovingJobRunning(model)) return [];
   const staying = [...model.nodes.values()].filter(({ row }) => isStaying(row.membership));
   // A suspect node may return, which would make any balancing without it wasted work.
   if (staying.some((node) => node.liveness === "suspect")) return [];

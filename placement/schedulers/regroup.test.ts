@@ -29,3 +29,15 @@ it("nodes that join one by one end in copysets, and `why` explains the moves", (
   const { steps } = h.adminOk<{ steps: { action: string }[] }>("rebalance", { dry_run: true });
   expect(steps.filter(({ action }) => action === "move")).toEqual([]);
 });
+
+it("a requested rebalance supersedes the one that new nodes started", () => {
+  const h = new PlacementHarness({ defaultKeyspace: { shards: 12 } });
+  h.cluster();
+  for (const name of ["n4", "n5", "n6"]) h.join(name);
+  const jobs = () => [...(h.leader()?.placement.model?.state.jobs.values() ?? [])];
+  h.poll("the job has begun", () => jobs().some((job) => job.tasks.some((task) => task.state === "running")));
+  expect(h.operation("rebalance")).toMatchObject({ state: "done" });
+  expect(jobs()[0]).toMatchObject({ state: "cancelled", detail: `superseded by operation ${jobs()[1]?.id}` });
+  const shards = [...(h.leader()?.placement.model?.shards.keys() ?? [])];
+  expect(new Set(shards.map((id) => h.on(id).sort().join()))).toEqual(new Set(["n1,n2,n3", "n4,n5,n6"]));
+});

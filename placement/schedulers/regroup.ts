@@ -7,6 +7,8 @@ import type { Task } from "../state/records.ts";
 
 /** Regrouping starts by itself only if it needs at most this multiple of the moves that balancing needs anyway. */
 const movesFactorMax = 4;
+/** A job's row holds all its tasks, and is written again for each. */
+const tasksMax = 4_000;
 /** A failed or cancelled rebalance is not followed by another for this long. */
 const cooldownMicros = 600_000_000;
 
@@ -22,7 +24,7 @@ export function hasEmptyNode(layout: Layout): boolean {
 export const regroupForNewNodes: Checker = (model) => {
   if (hasAbandonedRebalance(model)) return [];
   const layout = buildLayout(model, { background: false });
-  const movesMax = movesFactorMax * replicasForEmptyNodes(layout);
+  const movesMax = Math.min(tasksMax, movesFactorMax * replicasForEmptyNodes(layout));
   const moves = planRegrouping(layout);
   if (moves.length === 0 || moves.length > movesMax) return [];
   const tasks = moves.map(
