@@ -39,7 +39,8 @@ function main(): number {
   const minutes = values.minutes === undefined ? undefined : Number(values.minutes);
   if (minutes !== undefined && !(minutes > 0)) throw new Error("--minutes: expected a positive number");
   const fresh = values.fresh === undefined ? 0 : positiveInteger(values.fresh, "--fresh");
-  const fixed = seeds ?? (minutes === undefined ? 10 : Number.POSITIVE_INFINITY);
+  const untimed = fresh > 0 ? 0 : 10;
+  const fixed = seeds ?? (minutes === undefined ? untimed : Number.POSITIVE_INFINITY);
   const { transactions = false, verbose = false } = values;
   return search(chooseSeeds(from, fixed, fresh), { hashing: seeds === 1, minutes, transactions, verbose });
 }

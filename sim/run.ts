@@ -170,7 +170,7 @@ class Run {
     }
     cluster.setNetwork({ ...calmLink, ...this.#plan.network });
     this.#workload.start();
-    this.#store?.workload.start();
+    this.#store?.start();
     for (const watcher of this.#watchers) watcher.start();
     cluster.faults.schedule(this.#plan.faults);
     const faultsMs = this.#clock.nowMs();

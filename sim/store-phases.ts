@@ -1,3 +1,4 @@
+import { entryOf } from "./checker/entry-of.ts";
 import type { History } from "./checker/history.ts";
 import { Violation } from "./checker/violation.ts";
 import type { SimCluster } from "./cluster/cluster.ts";
@@ -48,6 +49,25 @@ export class StorePhases {
         ? wanted.find(({ name }) => !isKnown(name))?.name
         : this.#cluster.describeReadiness(),
     );
+  }
+
+  start(): void {
+    this.workload.start();
+    const { lockMsMax } = this.#plan;
+    if (lockMsMax !== undefined) this.#sampleLocks(lockMsMax, new Map());
+  }
+
+  /** @param sinceMs - when each transaction was first seen holding locks */
+  #sampleLocks(lockMsMax: number, sinceMs: Map<string, number>): void {
+    const { clock } = this.#cluster.world;
+    for (const { transactions, currentDescriptor } of this.#cluster.nodes.flatMap(({ shards }) => shards)) {
+      for (const { txnId } of transactions.locks.holders) {
+        if (clock.nowMs() - entryOf(sinceMs, txnId, () => clock.nowMs()) <= lockMsMax) continue;
+        const what = `transaction ${txnId} has had locks in shard ${currentDescriptor.id} for over ${lockMsMax} ms`;
+        throw new Violation("locks are released", what);
+      }
+    }
+    clock.after(100, () => this.#sampleLocks(lockMsMax, sinceMs));
   }
 
   /** Ends the load. */

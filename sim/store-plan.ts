@@ -60,13 +60,21 @@ function withStore(plan: Plan): Plan {
     // The shards of the internal keyspace and of splits come after these.
     shards: plan.shards + store.shards.hash + store.shards.range + 3,
   };
+  // A dead router's locks are gone within three seconds, as long as the shards are healthy.
+  const isHealthy = faultKinds.length === 0 && kinds.every((kind) => kind.startsWith("router"));
   const statelessRouters = Math.max(1, plan.statelessRouters);
   const faults = [
     ...planFaults(random.fork("faults"), faultKinds, setting),
     ...planStoreFaults(random.fork("store faults"), kinds, { ...setting, statelessRouters }),
   ];
   return {
-    ...{ ...plan, store, faultKinds, statelessRouters, early: false },
+    ...{
+      ...plan,
+      store: isHealthy ? { ...store, lockMsMax: 3000 } : store,
+      faultKinds,
+      statelessRouters,
+      early: false,
+    },
     ...(isUpgraded ? { initialVersion: 4 } : {}),
     faults: faults.map((fault) => nearBurst(fault, store, random)).sort((a, b) => a.atMs - b.atMs),
   };

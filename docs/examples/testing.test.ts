@@ -1,3 +1,4 @@
+import { op } from "kvorum";
 import { startTestCluster } from "kvorum/testing";
 import { expect, it } from "vitest";
 
@@ -54,4 +55,17 @@ it("serves plain HTTP requests", async () => {
   await cluster.fetch(`${node!.url}/v1/kv/greeting`, { method: "PUT", body: "hello" });
   const response = await cluster.fetch(`${node!.url}/v1/kv/greeting`);
   expect(await response.text()).toBe("hello");
+});
+
+it("keeps the total of two accounts when a leader dies", async () => {
+  await using cluster = await startTestCluster();
+  const kv = cluster.client({ timeout: "1m" });
+  const transfer = () =>
+    kv.txn({ then: [op.increment("accounts/ada", -5), op.increment("accounts/bob", 5)] });
+  const leader = await cluster.leaderOf("accounts/bob");
+  await Promise.all([transfer(), transfer(), leader.kill()]);
+
+  expect((await kv.get("accounts/ada"))?.value).toBe(-10);
+  expect((await kv.get("accounts/bob"))?.value).toBe(10);
+  await cluster.check();
 });

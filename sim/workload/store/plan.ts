@@ -22,5 +22,7 @@ export interface StorePlan {
   readonly timeoutMs: number;
   /** No request may fail, and splits must finish under load. */
   readonly mustProgress: boolean;
+  /** No part may keep its locks for longer. If unset, faults may prolong them. */
+  readonly lockMsMax?: number;
   readonly faultKinds: readonly StoreFaultKind[];
 }

@@ -1,0 +1,164 @@
+/**
+ * Plans that expose bugs in transactions, snapshots and leases. Each has a healthy cluster of three nodes, and only the
+ * load and the faults that its bugs need. None may make a correct cluster fail.
+ * @module
+ */
+import type { Fault } from "../faults/schedule.ts";
+import type { Plan } from "../plan.ts";
+import { planStoreRun } from "../store-plan.ts";
+import type { StorePlan } from "../workload/store/plan.ts";
+
+export type Bias = (plan: Plan) => Plan;
+
+interface Focus {
+  readonly clients: Partial<StorePlan["clients"]>;
+  readonly store?: Partial<StorePlan>;
+  readonly plan?: Partial<Plan>;
+  readonly faults?: (seed: number) => readonly Fault[];
+}
+
+const noClients = { randomCalls: 0, lists: 0, bank: 0, reservations: 0, orderedWriter: 0 };
+/** A variable delay lets the steps of concurrent transactions overtake each other. */
+const network = { delayMsMin: 0.1, delayMsMax: 3, loss: 0, duplicate: 0, duplicateLateMs: 0, reorder: 0 };
+
+function focused({ clients, store, plan, faults }: Focus): Bias {
+  return ({ seed }) => {
+    const { initialVersion: _, ...base } = planStoreRun(seed);
+    return {
+      ...{ ...base, nodes: 3, replicas: 3, shards: 1, partition: "hash", statelessRouters: 1, network },
+      ...{ syncMsMax: 1, driftPpmMax: 0, wallOffsetMsMax: 0, downAfterMs: undefined, faultMs: 1000, ...plan },
+      ...{ faultKinds: [], faults: faults?.(seed) ?? [] },
+      store: {
+        ...{ shards: { hash: 3, range: 2 }, clients: { ...noClients, ...clients }, faultKinds: [] },
+        ...{ snapshotReaders: 0, snapshotPauseMsMax: 100, isWatched: false, hasScratch: false, idShare: 0 },
+        ...{ burstEveryMs: 10, jitterMsMax: 5, timeoutMs: 5000, mustProgress: false, ...store },
+      },
+    };
+  };
+}
+
+type Untimed<F> = F extends Fault ? Omit<F, "atMs"> : never;
+
+function every(everyMs: number, fromMs: number, count: number, make: (i: number) => Untimed<Fault>): Fault[] {
+  return Array.from({ length: count }, (_, i) => ({ ...make(i), atMs: fromMs + i * everyMs }));
+}
+
+/** The stateless router stalls between two steps, so that locks last and finishes arrive apart. */
+function stalls(seed: number, forMs: number, count: number): Fault[] {
+  return every(forMs + 40, 40, count, (i) => ({
+    kind: "routerDelay",
+    forMs,
+    router: 0,
+    afterPackets: 1 + ((seed + 3 * i) % 8),
+  }));
+}
+
+const shortStalls = (seed: number): Fault[] => stalls(seed, 60, 12);
+
+function reshapes(
+  kind: "split" | "merge",
+  everyMs: number,
+  fromMs: number,
+  shards: readonly number[],
+): Fault[] {
+  return every(everyMs, fromMs, shards.length, (i) => ({ kind, forMs: 1, shard: shards[i] ?? 0, ways: 2 }));
+}
+
+export const withConflicts: Bias = focused({ clients: { randomCalls: 8 }, faults: shortStalls });
+
+export const withReservations: Bias = focused({ clients: { reservations: 5 }, faults: shortStalls });
+
+export const withRepeatedRequests: Bias = focused({ clients: { lists: 3 }, store: { idShare: 1 } });
+
+export const withDuplicateSteps: Bias = focused({
+  clients: { lists: 6 },
+  plan: { network: { ...network, duplicate: 0.3, duplicateLateMs: 30 } },
+});
+
+export const withWatchers: Bias = focused({
+  clients: { lists: 3, randomCalls: 3 },
+  store: { isWatched: true },
+  faults: shortStalls,
+  plan: { faultMs: 1500 },
+});
+
+/** Decides arrive after their parts have been resolved. `meanwhile` runs between the resolve and the decide. */
+function lateDecides(meanwhile: readonly Fault[], shards = 1): Bias {
+  return focused({
+    clients: { lists: 4, bank: 4 },
+    plan: { faultMs: 3200, shards },
+    store: { burstEveryMs: 40 },
+    faults: (seed) => [...stalls(seed, 3000, 1), ...meanwhile],
+  });
+}
+
+export const withLateDecides: Bias = lateDecides([]);
+export const withSplitsBeforeDecides: Bias = lateDecides(reshapes("split", 10, 1900, [0, 1, 2, 3]));
+export const withMergesBeforeDecides: Bias = lateDecides(reshapes("merge", 10, 1700, [0, 2]), 2);
+
+/** All nodes restart while the stalled router's parts are locked. */
+export const withRestartsUnderLocks: Bias = focused({
+  clients: { lists: 6, bank: 6 },
+  plan: { faultMs: 2500 },
+  store: { burstEveryMs: 40 },
+  faults: (seed) => [
+    ...stalls(seed, 2000, 1),
+    { kind: "powerLoss", atMs: 150, forMs: 10, target: { node: 0 }, all: true, keep: "random" },
+  ],
+});
+
+export const withSplitsUnderLocks: Bias = focused({
+  clients: { reservations: 4, randomCalls: 4 },
+  store: { shards: { hash: 2, range: 1 } },
+  plan: { faultMs: 1500 },
+  faults: (seed) => [
+    ...stalls(seed, 100, 10),
+    ...reshapes("split", 100, 50, [1, 2, 3, 4, 5, 1, 2, 4, 5, 6, 7, 8]),
+  ],
+});
+
+export const withMergesUnderLocks: Bias = focused({
+  clients: { lists: 4, bank: 4 },
+  store: { shards: { hash: 4, range: 2 } },
+  faults: (seed) => [...stalls(seed, 200, 4), ...reshapes("merge", 50, 100, [1, 3, 5])],
+});
+
+/** Every disk fills up while a stalled router holds locks, which must still be released (R56). */
+export const withFullDisks: Bias = focused({
+  clients: { lists: 4, bank: 4 },
+  plan: { faultMs: 4500 },
+  store: { burstEveryMs: 100, timeoutMs: 1000, lockMsMax: 3000 },
+  faults: (seed) => [
+    { kind: "routerCrash", atMs: 100, forMs: 4000, router: 0, afterPackets: 3 + (seed % 6) },
+    ...every(0, 130, 3, (node) => ({ kind: "fullDisk", forMs: 4300, target: { node }, freeBytes: 200_000 })),
+  ],
+});
+
+export const withBusySnapshots: Bias = focused({
+  clients: { orderedWriter: 1, bank: 3, lists: 2 },
+  store: { snapshotReaders: 2, snapshotPauseMsMax: 10, burstEveryMs: 1, jitterMsMax: 1 },
+  plan: { faultMs: 1500, network: { ...network, delayMsMax: 8 } },
+});
+
+export const withExpiryAfterSnapshots: Bias = focused({
+  clients: { randomCalls: 4 },
+  store: { snapshotReaders: 2, snapshotPauseMsMax: 400, burstEveryMs: 400, jitterMsMax: 60 },
+  plan: { faultMs: 4000 },
+});
+
+/** One node's clock jumps ahead, which ends the cuts of the shards that it leads. Those shards can then be merged. */
+export const withMergesUnderSnapshots: Bias = focused({
+  clients: { lists: 3 },
+  store: { snapshotReaders: 1, snapshotPauseMsMax: 1800, burstEveryMs: 50, shards: { hash: 2, range: 2 } },
+  plan: { faultMs: 2000 },
+  faults: (seed) => [
+    {
+      kind: "clockJump",
+      atMs: 200,
+      forMs: 1500,
+      target: { leaderOf: 3 + 2 * (seed % 2) },
+      micros: 2_000_000,
+    },
+    ...reshapes("merge", 10, 400, [1, 3]),
+  ],
+});
