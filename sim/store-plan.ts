@@ -91,7 +91,7 @@ function nearBurst(fault: Fault, { burstEveryMs, jitterMsMax }: StorePlan, rando
 function planStore(random: Random, faultKinds: readonly StoreFaultKind[]): StorePlan {
   const first = pick(random, ["randomCalls", "randomCalls", "lists"] as const);
   const second = pick(random, ["lists", "bank", "reservations", "orderedWriter"] as const);
-  const clients = { randomCalls: 0, lists: 0, bank: 0, reservations: 0, orderedWriter: 0 };
+  const clients = { randomCalls: 0, lists: 0, bank: 0, reservations: 0, orderedWriter: 0, leases: 2 };
   clients[first] += 3;
   clients[second] += second === "orderedWriter" ? 1 : 2;
   return {

@@ -17,7 +17,7 @@ interface Focus {
   readonly faults?: (seed: number) => readonly Fault[];
 }
 
-const noClients = { randomCalls: 0, lists: 0, bank: 0, reservations: 0, orderedWriter: 0 };
+const noClients = { randomCalls: 0, lists: 0, bank: 0, reservations: 0, orderedWriter: 0, leases: 0 };
 /** A variable delay lets the steps of concurrent transactions overtake each other. */
 const network = { delayMsMin: 0.1, delayMsMax: 3, loss: 0, duplicate: 0, duplicateLateMs: 0, reorder: 0 };
 
@@ -161,4 +161,10 @@ export const withMergesUnderSnapshots: Bias = focused({
     },
     ...reshapes("merge", 10, 400, [1, 3]),
   ],
+});
+
+export const withBusyLeases: Bias = focused({
+  clients: { leases: 4 },
+  store: { burstEveryMs: 40 },
+  plan: { faultMs: 1500 },
 });

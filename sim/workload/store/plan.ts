@@ -1,6 +1,6 @@
 import type { StoreFaultKind } from "../../faults/store-faults.ts";
 
-export type ScenarioName = "randomCalls" | "lists" | "bank" | "reservations" | "orderedWriter";
+export type ScenarioName = "randomCalls" | "lists" | "bank" | "reservations" | "orderedWriter" | "leases";
 
 /** The parameters of the store workload. */
 export interface StorePlan {

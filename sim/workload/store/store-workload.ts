@@ -1,11 +1,13 @@
-import type { Failure } from "#router/routing";
+import { noBytes, systemKeyspace } from "#proto";
+import type { Failure, ScanOutcome } from "#router/routing";
 import type { Random } from "#runtime";
 import { violationOf } from "../../checker/invariants/serializable-history.ts";
 import { appliedSteps } from "../../checker/store/history.ts";
 import { Violation } from "../../checker/violation.ts";
 import { Requests } from "../requests.ts";
 import { Bank, Lists, OrderedWriter, Reservations } from "./applications.ts";
-import { scratchKeyspace } from "./names.ts";
+import { Leases } from "./leases.ts";
+import { scratchKeyspace, textOf } from "./names.ts";
 import type { ScenarioName } from "./plan.ts";
 import { RandomCalls } from "./random-calls.ts";
 import { type Scenario, valueIn } from "./scenario.ts";
@@ -37,6 +39,7 @@ export class StoreWorkload {
   readonly watchers: StoreWatchers;
   readonly #context: StoreContext;
   readonly #random: Random;
+  readonly #leases = new Leases();
   readonly #scenarios: ReadonlyMap<Scenario, number>;
   /** The values that the final reads returned. */
   readonly #final = new Map<string, string | undefined>();
@@ -56,7 +59,7 @@ export class StoreWorkload {
     };
     const all: Readonly<Record<ScenarioName, Scenario>> = {
       ...{ randomCalls: new RandomCalls(), lists: new Lists(), bank: new Bank() },
-      ...{ reservations: new Reservations(), orderedWriter: new OrderedWriter() },
+      ...{ reservations: new Reservations(), orderedWriter: new OrderedWriter(), leases: this.#leases },
     };
     const clients = Object.entries(shared.plan.clients) as [ScenarioName, number][];
     this.#scenarios = new Map(
@@ -98,6 +101,7 @@ export class StoreWorkload {
   startFinalReads(): void {
     for (const [i, scenario] of [...this.#scenarios.keys()].entries())
       this.#spawn(`last-${i + 1}`, (client) => this.#readFinally(client, scenario));
+    if (this.#scenarios.has(this.#leases)) this.#spawn("last-system", (client) => this.#awaitNoLease(client));
   }
 
   /** Describes a committed change that the watchers have not received, if there is one. */
@@ -141,10 +145,33 @@ export class StoreWorkload {
       const outcome = yield* client.run(scenario, call);
       const reads = appliedSteps({ id: 0, client: client.name, called: client.now(), call, outcome });
       for (const { step, result } of reads) this.#final.set(step.key, valueIn(result));
-      const leased = reads.filter(({ result }) => result === undefined);
+      const leased = reads.filter(({ result }) => this.#leases.leasedValues.has(valueIn(result) ?? ""));
       if (outcome.kind === "ran" && leased.length === 0) return;
       const keys = leased.map(({ step }) => step.key).join(" ");
       this.#running.set(client.name, outcome.kind === "ran" ? `${keys} outlived their lease` : outcome.kind);
+    }
+  }
+
+  /** The internal keyspace holds the leases and their lists of members. */
+  *#awaitNoLease(client: StoreClient): Script {
+    const intent = {
+      ...{ keyspace: systemKeyspace, range: { start: noBytes, end: noBytes }, consistency: "linearizable" },
+      ...{
+        reverse: false,
+        keysOnly: true,
+        limit: 1,
+        maxBytes: 1000,
+        timeoutMs: this.#context.plan.timeoutMs,
+      },
+    } as const;
+    for (; ; yield* client.sleep(300)) {
+      const page = yield* client.send<ScanOutcome>("list leases", (router, done) =>
+        router.scan(intent, done),
+      );
+      if (page?.kind !== "scanned") continue;
+      const [left] = page.items;
+      if (left === undefined && page.rest === undefined) return;
+      this.#running.set(client.name, `${textOf(left?.key ?? noBytes)} remains`);
     }
   }
 

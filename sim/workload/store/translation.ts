@@ -1,6 +1,6 @@
 /** Translates history calls into router requests, and outcomes back. @module */
 import type { StoredValue, TxnOpResult } from "#proto";
-import { type Failure, type TxnOutcome, type TxnRequest } from "#router/routing";
+import { type Failure, leaseGuard, type TxnOutcome, type TxnRequest } from "#router/routing";
 import type { KeyResponse } from "../../checker/history.ts";
 import type { StoreCall, StoreCondition, StoreOutcome, StoreStep } from "../../checker/store/history.ts";
 import { keyOf } from "../router-calls.ts";
@@ -40,6 +40,8 @@ function guardsOf(
   address: (name: string) => { readonly key: Uint8Array },
 ): TxnRequest["guards"] {
   if (condition.kind === "count" || condition.kind === "unused") return [];
+  const lease = leaseIdOf(condition.key);
+  if (lease !== undefined) return [leaseGuard(lease)];
   const at = address(condition.key);
   return [
     condition.kind === "value"
@@ -69,6 +71,7 @@ export function outcomeOf(outcome: TxnOutcome | undefined): StoreOutcome {
 
 export function outcomeOfFailure(failure: Failure | undefined): StoreOutcome {
   if (failure === undefined) return { kind: "unknown" };
+  if (failure.code === "no_such_lease") return { kind: "stopped", held: true };
   return { kind: failure.outcome === "not_applied" ? "notApplied" : "unknown" };
 }
 

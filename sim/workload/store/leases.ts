@@ -1,0 +1,149 @@
+import type { Router } from "#router/routing";
+import { type StoreStep, unconditional } from "../../checker/store/history.ts";
+import { pickOne, pickSome, weighted } from "../choices.ts";
+import { leaseName, scratchKeyspace, spreadNames } from "./names.ts";
+import { Scenario } from "./scenario.ts";
+import type { Script } from "./script.ts";
+import type { StoreClient } from "./store-client.ts";
+import { outcomeOfFailure } from "./translation.ts";
+
+type OutcomeOf<Method extends "grant" | "renew" | "revoke" | "show"> = Parameters<
+  Parameters<Router["leases"][Method]>[1]
+>[0];
+
+/** The shortest TTL that a lease can have. */
+const ttlMs = 1000;
+/** Clients use this many of the latest leases, whether or not they have ended. */
+const recentLeases = 3;
+const ran = { kind: "ran", held: true, results: [] } as const;
+
+/**
+ * Clients share a few leases and keys. They attach keys, move them between leases, detach them and guard writes, while
+ * the leases are renewed, revoked or left to expire.
+ */
+export class Leases extends Scenario {
+  readonly name = "leases";
+  readonly keys: readonly string[] = spreadNames("leased", 6);
+  /** The values that were put under a lease. None may remain once all leases have ended. */
+  readonly leasedValues: Set<string> = new Set();
+  readonly #granted: string[] = [];
+  /** When a client last prolonged each lease, or 0 after it was revoked. */
+  readonly #renewedMs = new Map<string, number>();
+
+  *act(client: StoreClient): Script {
+    const { random } = client;
+    const recent = this.#granted.slice(-recentLeases);
+    const live = recent.filter((id) => (this.#renewedMs.get(id) ?? 0) + ttlMs > client.context.clock.nowMs());
+    if (live.length < 2 && (recent.length === 0 || random.chance(0.5))) return yield* this.#grant(client);
+    const lease = pickOne(random, recent);
+    const key = pickOne(random, this.keys);
+    // Every other lease is never renewed or revoked, so that it expires while clients use it.
+    const tended = this.#granted.indexOf(lease) % 2;
+    const weights = {
+      attach: 6,
+      detach: 2,
+      guard: 2,
+      read: 2,
+      readAll: 4,
+      show: 1,
+      renew: tended,
+      revoke: tended,
+    };
+    const kind = weighted(random, weights);
+    const put = { kind: "put", key, value: client.unique() } as const;
+    const conditions = [{ kind: "exists", key: leaseName(lease), exists: true } as const];
+    if (kind === "attach") yield* this.#attach(client, lease);
+    if (kind === "detach")
+      yield* client.run(this, unconditional(random.chance(0.8) ? put : { kind: "delete", key }));
+    if (kind === "guard") yield* client.run(this, { conditions, steps: [put], otherwise: [] });
+    if (kind === "read") yield* client.read(this, key);
+    if (kind === "readAll") yield* client.run(this, this.readAll());
+    if (kind === "show") yield* this.#show(client, lease);
+    if (kind === "renew") yield* this.#renew(client, lease);
+    if (kind === "revoke") yield* this.#revoke(client, lease);
+  }
+
+  *#grant(client: StoreClient): Script {
+    const called = client.now();
+    const intent = { ttlMs, timeoutMs: client.context.plan.timeoutMs };
+    const outcome = yield* client.send<OutcomeOf<"grant">>("grant", (router, done) =>
+      router.leases.grant(intent, done),
+    );
+    if (outcome?.kind !== "granted") return;
+    client.record(
+      this,
+      called,
+      unconditional({ kind: "put", key: leaseName(outcome.lease), value: "", ttlMs }),
+      ran,
+    );
+    this.#granted.push(outcome.lease);
+    this.#renewedMs.set(outcome.lease, called.ms);
+    client.context.count("leases granted");
+  }
+
+  *#attach(client: StoreClient, id: string): Script {
+    const { random, context } = client;
+    const steps = pickSome(random, this.keys, 1 + random.below(3)).map((key): StoreStep => {
+      const value = client.unique();
+      this.leasedValues.add(value);
+      return { kind: "put", key, value, lease: leaseName(id) };
+    });
+    // A lease must still end if the keyspace of one of its keys has been deleted.
+    if (context.plan.hasScratch && random.chance(0.3))
+      steps.push({
+        kind: "put",
+        key: `${scratchKeyspace}:${client.unique()}`,
+        value: "",
+        lease: leaseName(id),
+      });
+    const outcome = yield* client.run(this, unconditional(...steps));
+    if (outcome.kind === "ran") context.count("attachments to leases");
+    if (outcome.kind === "stopped") context.count("attachments to ended leases");
+  }
+
+  *#show(client: StoreClient, lease: string): Script {
+    const called = client.now();
+    const intent = { lease, timeoutMs: client.context.plan.timeoutMs };
+    const outcome = yield* client.send<OutcomeOf<"show">>("show", (router, done) =>
+      router.leases.show(intent, done),
+    );
+    const exists = outcome?.kind === "shown";
+    if (!exists && outcomeOfFailure(outcome).kind !== "stopped") return;
+    const conditions = [{ kind: "exists", key: leaseName(lease), exists } as const];
+    client.record(this, called, { conditions, steps: [], otherwise: [] }, ran);
+  }
+
+  *#renew(client: StoreClient, lease: string): Script {
+    const called = client.now();
+    const intent = { lease, timeoutMs: client.context.plan.timeoutMs };
+    const outcome = yield* client.send<OutcomeOf<"renew">>("renew", (router, done) =>
+      router.leases.renew(intent, done),
+    );
+    const call = unconditional({ kind: "touch", key: leaseName(lease), ttlMs });
+    client.record(this, called, call, outcome?.kind === "renewed" ? ran : outcomeOfFailure(outcome));
+    if (outcome?.kind !== "renewed") return;
+    this.#renewedMs.set(lease, called.ms);
+    client.context.count("leases renewed");
+  }
+
+  /** A revocation has two instants: the lease ends, and later it has no keys. */
+  *#revoke(client: StoreClient, lease: string): Script {
+    const [called, key] = [client.now(), leaseName(lease)];
+    const intent = { lease, timeoutMs: client.context.plan.timeoutMs };
+    const outcome = yield* client.send<OutcomeOf<"revoke">>("revoke", (router, done) =>
+      router.leases.revoke(intent, done),
+    );
+    const isRevoked = outcome?.kind === "revoked";
+    client.record(
+      this,
+      called,
+      unconditional({ kind: "delete", key }),
+      isRevoked ? ran : outcomeOfFailure(outcome),
+    );
+    if (!isRevoked) return;
+    const conditions = [{ kind: "exists", key, exists: false } as const, { kind: "unused", key } as const];
+    client.record(this, called, { conditions, steps: [], otherwise: [] }, ran);
+    this.#renewedMs.set(lease, 0);
+    client.context.count("leases revoked");
+  }
+}
