@@ -14,9 +14,17 @@ import {
 } from "#proto";
 import type { StateMachine } from "#raft/host";
 import { ShardStateMachine } from "#shard";
-import { planStoreRun } from "../store-plan.ts";
 import { CommandRewriter, underAnotherSession } from "./command-rewriter.ts";
 import type { Mutant } from "./mutant.ts";
+import {
+  withDuplicateSteps,
+  withFullDisks,
+  withLateDecides,
+  withMergesBeforeDecides,
+  withRepeatedRequests,
+  withSplitsBeforeDecides,
+  withWatchers,
+} from "./store-plans.ts";
 
 const isStep = (command: Uint8Array, kind: CommitStep["kind"]): boolean =>
   commandTag(command) === operationTags.step && commandStep(command).kind === kind;
@@ -88,13 +96,11 @@ function withoutId(bytes: Uint8Array): Uint8Array {
   return encodeCommand({ ...decodeCommand(bytes), operation: { kind: "step", program } });
 }
 
-const plan: NonNullable<Mutant["plan"]> = ({ seed }) => planStoreRun(seed);
-
 export const commitMutants: readonly Mutant[] = [
   {
     name: "no-fence",
     about: "R47: a delayed decide commits after a participant has aborted",
-    plan,
+    plan: withLateDecides,
     machine: patching(({ transactions }) => {
       transactions.raiseFence = () => {};
     }),
@@ -102,7 +108,7 @@ export const commitMutants: readonly Mutant[] = [
   {
     name: "fence-lost-on-split",
     about: "R47: a split's child accepts a decide that its parent has fenced",
-    plan,
+    plan: withSplitsBeforeDecides,
     machine: patching((shard) => {
       const splitOff = shard.transactions.splitOff.bind(shard.transactions);
       shard.transactions.splitOff = (child, tx) => withoutFence(shard, () => splitOff(child, tx));
@@ -111,7 +117,7 @@ export const commitMutants: readonly Mutant[] = [
   {
     name: "fence-lost-on-merge",
     about: "R47: a merge's target accepts a decide that the source has fenced",
-    plan,
+    plan: withMergesBeforeDecides,
     machine: patching((shard) => {
       const absorb = shard.transactions.absorb.bind(shard.transactions);
       shard.transactions.absorb = (source, tx) => withoutFence(shard, () => absorb(source, tx));
@@ -120,7 +126,7 @@ export const commitMutants: readonly Mutant[] = [
   {
     name: "prepare-not-deduplicated",
     about: "R49: a duplicate of a prepare locks again after the finish, and the part is committed twice",
-    plan,
+    plan: withDuplicateSteps,
     machine: (machine, _group, { random }) =>
       machine instanceof ShardStateMachine
         ? new CommandRewriter(machine, (command) =>
@@ -131,7 +137,7 @@ export const commitMutants: readonly Mutant[] = [
   {
     name: "locked-not-recorded",
     about: "R51: a duplicate of a write that met a lock is applied after the release",
-    plan,
+    plan: withDuplicateSteps,
     machine: patching((shard) => {
       const record = shard.record.bind(shard);
       shard.record = (attempt, keyHash, effect) => {
@@ -142,7 +148,7 @@ export const commitMutants: readonly Mutant[] = [
   {
     name: "id-not-checked",
     about: "R22: a decide ignores its idempotency key",
-    plan,
+    plan: withRepeatedRequests,
     machine: (machine) =>
       machine instanceof ShardStateMachine
         ? new CommandRewriter(machine, (command) =>
@@ -153,7 +159,7 @@ export const commitMutants: readonly Mutant[] = [
   {
     name: "no-receipt",
     about: "R22: a finish stores no receipt, so a replay lacks the part's results",
-    plan,
+    plan: withRepeatedRequests,
     machine: patching(({ idempotency }) => {
       const record = idempotency.record.bind(idempotency);
       idempotency.record = (tx, request, ...rest) => {
@@ -165,13 +171,13 @@ export const commitMutants: readonly Mutant[] = [
   {
     name: "revision-at-prepare",
     about: "R52: a part's changes get revisions that watchers have already passed",
-    plan,
+    plan: withWatchers,
     machine: patching(drawsRevisionsAtPrepare),
   },
   {
     name: "finish-refused-when-full",
     about: "R56: a leader with a full disk releases no lock",
-    plan,
+    plan: withFullDisks,
     node: ({ host }) => {
       const propose = host.propose.bind(host);
       host.propose = (group, command, done) => {

@@ -1,13 +1,10 @@
 import type { Router } from "#router/routing";
 import type { NodeProcess } from "../cluster/assembly.ts";
-import type { Plan } from "../plan.ts";
-import { planStoreRun } from "../store-plan.ts";
 import type { Mutant } from "./mutant.ts";
+import { withDuplicateSteps, withRepeatedRequests } from "./store-plans.ts";
 
 type Send = Router["transactions"]["sender"]["send"];
 type StepResult = Parameters<Parameters<Send>[3]>[0];
-
-const plan = ({ seed }: Plan): Plan => planStoreRun(seed);
 
 /** Replaces the function through which a node's router sends every commit step. */
 function sending(wrap: (send: Send) => Send): (node: NodeProcess) => void {
@@ -37,7 +34,7 @@ export const coordinatorMutants: readonly Mutant[] = [
   {
     name: "abort-after-unknown-decide",
     about: "R48: the router aborts the parts of a decide that got no response",
-    plan,
+    plan: withRepeatedRequests,
     // The one failure after which the coordinator aborts and still reports `unknown`, so only the abort is wrong.
     node: afterUnknownDecide({
       kind: "failed",
@@ -50,13 +47,13 @@ export const coordinatorMutants: readonly Mutant[] = [
   {
     name: "retry-after-unknown-decide",
     about: "R48: the router starts another try after a decide that got no response",
-    plan,
+    plan: withDuplicateSteps,
     node: afterUnknownDecide({ kind: "responded", response: { kind: "locked" }, attempts: 1 }),
   },
   {
     name: "forget-before-finish",
     about: "R50: the router deletes the commit record although a finish was lost",
-    plan,
+    plan: withRepeatedRequests,
     node: sending((send) => {
       let finishes = 0;
       return (target, step, timeoutMs, done, identity) => {
@@ -69,7 +66,7 @@ export const coordinatorMutants: readonly Mutant[] = [
   {
     name: "decide-without-id",
     about: "R22: a decide lacks the idempotency key, so a retried transaction commits twice",
-    plan,
+    plan: withRepeatedRequests,
     node: sending((send) => (target, step, timeoutMs, done) => send(target, step, timeoutMs, done)),
   },
 ];

@@ -15,9 +15,15 @@ import type { StateMachine, TakeOver } from "#raft/host";
 import { decodeEntry, ShardStateMachine } from "#shard";
 import type { OverlayBatch } from "#storage";
 import { MachineWrapper } from "../probes/machine-wrapper.ts";
-import { planStoreRun } from "../store-plan.ts";
 import { rewritingSteps } from "./commit-mutants.ts";
 import type { Mutant } from "./mutant.ts";
+import {
+  withConflicts,
+  withMergesUnderLocks,
+  withReservations,
+  withRestartsUnderLocks,
+  withSplitsUnderLocks,
+} from "./store-plans.ts";
 
 type Locks = ShardStateMachine["transactions"]["locks"];
 type Footprint = Parameters<Locks["conflict"]>[0];
@@ -117,19 +123,17 @@ function clipsRanges(machine: StateMachine): StateMachine {
   });
 }
 
-const plan: NonNullable<Mutant["plan"]> = ({ seed }) => planStoreRun(seed);
-
 export const lockMutants: readonly Mutant[] = [
   {
     name: "read-ignores-lock",
     about: "R45: a read returns a key that a decided transaction has yet to write",
-    plan,
+    plan: withConflicts,
     machine: overlooking((_part, { wanted, isApplying }) => !isApplying && isOneKey(wanted, false)),
   },
   {
     name: "scan-ignores-lock",
     about: "R45: a scan returns keys that a decided transaction has yet to write",
-    plan,
+    plan: withConflicts,
     machine: overlooking(
       (_part, { wanted, isApplying, isFiltered }) => !isApplying && isFiltered && wanted.keys.size === 0,
     ),
@@ -137,7 +141,7 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: "put-ignores-shared-lock",
     about: "R44: a write of one key invalidates a condition between its vote and the decision",
-    plan,
+    plan: withConflicts,
     machine: overlooking(
       (part, { wanted, isFiltered }) => isFiltered && isOneKey(wanted, true) && !writesAny(part, wanted),
     ),
@@ -145,19 +149,19 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: "expiry-ignores-lock",
     about: "R44: a locked key expires between its vote and the finish",
-    plan,
+    plan: withConflicts,
     machine: overlooking((_part, { wanted, isFiltered }) => !isFiltered && isOneKey(wanted, true)),
   },
   {
     name: "shared-locks-released-at-prepare",
     about: "R44: only exclusive locks last until the finish",
-    plan,
+    plan: withReservations,
     machine: overlooking((part, { wanted }) => !writesAny(part, wanted)),
   },
   {
     name: "no-range-lock",
     about: "R44: a key appears in a counted range between the vote and the decision",
-    plan,
+    plan: withReservations,
     machine: overlooking(
       (part, { wanted }) =>
         wanted.ranges.length === 0 && ![...wanted.keys.keys()].some((name) => part.footprint.keys.has(name)),
@@ -166,25 +170,25 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: "locks-lost-on-restart",
     about: "R44: the parts that a replica loads from its rows lock nothing",
-    plan,
+    plan: withRestartsUnderLocks,
     machine: overlooking((part, { loaded }) => loaded.has(part)),
   },
   {
     name: "range-clipped-after-split",
     about: "R46: a shard that has split counts and locks only its share of a range",
-    plan,
+    plan: withSplitsUnderLocks,
     machine: clipsRanges,
   },
   {
     name: "split-with-parts",
     about: "R53: a split gives keys away without their locks",
-    plan,
+    plan: withSplitsUnderLocks,
     machine: reshapingWithParts(splitTag),
   },
   {
     name: "merge-with-parts",
     about: "R53: a shard with parts is frozen, and the merge loses them",
-    plan,
+    plan: withMergesUnderLocks,
     machine: reshapingWithParts(mergeTags.freeze),
   },
 ];
