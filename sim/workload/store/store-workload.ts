@@ -155,7 +155,11 @@ export class StoreWorkload {
   /** The internal keyspace holds the leases and their lists of members. */
   *#awaitNoLease(client: StoreClient): Script {
     const intent = {
-      ...{ keyspace: systemKeyspace, range: { start: noBytes, end: noBytes }, consistency: "linearizable" },
+      ...{
+        keyspace: systemKeyspace,
+        range: { start: noBytes, end: noBytes },
+        consistency: "linearizable" as const,
+      },
       ...{
         reverse: false,
         keysOnly: true,
