@@ -16,7 +16,7 @@ const storeFaultMs = 3000;
 export function planStoreRun(seed: number): Plan {
   const plan = planRun(seed, storeFaultMs);
   const random = seededRandom(`small/${seed}`);
-  const nodes = pick(random, [3, 3, 3, 3, 3, 4, 4, 5]);
+  const nodes = pick(random, [3, 3, 3, 3, 3, 3, 3, 4, 4, 5]);
   const small: Plan = {
     ...plan,
     ...{
@@ -30,7 +30,7 @@ export function planStoreRun(seed: number): Plan {
     statelessRouters: 1,
   };
   const planned = withStore(small);
-  return random.chance(0.08) ? withProgress(planned) : planned;
+  return random.chance(0.04) ? withProgress(planned) : planned;
 }
 
 function slowed(timing: TimingPlan, factor: number): TimingPlan {
@@ -104,7 +104,7 @@ function planStore(random: Random, faultKinds: readonly StoreFaultKind[]): Store
     idShare: pick(random, [0, 0.2, 0.6]),
     burstEveryMs: pick(random, [200, 300, 400]),
     jitterMsMax: pick(random, [2, 8, 20]),
-    timeoutMs: pick(random, [300, 1000, 3000]),
+    timeoutMs: pick(random, [300, 600, 1500, 3000]),
     mustProgress: false,
     faultKinds,
   };
@@ -115,11 +115,17 @@ export function withProgress({ initialVersion: _, ...plan }: Plan): Plan {
   const splits = [0, 1, 2].map(
     (i): Fault => ({ kind: "split", atMs: 100 + 50 * i, forMs: 1, shard: plan.shards + i, ways: 2 }),
   );
-  const calm = { hasScratch: false, faultKinds: [], timeoutMs: 5000, mustProgress: true, burstEveryMs: 10 };
+  const calm = { hasScratch: false, faultKinds: [], timeoutMs: 5000, mustProgress: true, burstEveryMs: 20 };
   return {
     ...plan,
     ...(plan.store === undefined ? {} : { store: { ...plan.store, ...calm } }),
-    network: { ...plan.network, delayMsMax: Math.min(2, plan.network.delayMsMax), loss: 0, reorder: 0 },
+    network: {
+      ...plan.network,
+      delayMsMax: Math.min(2, plan.network.delayMsMax),
+      loss: 0,
+      reorder: 0,
+      duplicate: 0,
+    },
     ...{ faultKinds: ["split"], faults: splits, downAfterMs: undefined, faultMs: 1000 },
   };
 }

@@ -34,17 +34,22 @@ export class Leases extends Scenario {
     const { random } = client;
     const recent = this.#granted.slice(-recentLeases);
     const live = recent.filter((id) => (this.#renewedMs.get(id) ?? 0) + ttlMs > client.context.clock.nowMs());
-    if (live.length < 2 && (recent.length === 0 || random.chance(0.5))) return yield* this.#grant(client);
-    const lease = pickOne(random, recent);
+    if (live.length === 0 || (live.length === 1 && random.chance(0.4))) yield* this.#grant(client);
+    else yield* this.#use(client, pickOne(random, random.chance(0.7) ? live : recent));
+    if (recent.length > 0) yield* this.#use(client, pickOne(random, recent));
+  }
+
+  *#use(client: StoreClient, lease: string): Script {
+    const { random } = client;
     const key = pickOne(random, this.keys);
     // Every other lease is never renewed or revoked, so that it expires while clients use it.
-    const tended = this.#granted.indexOf(lease) % 2;
+    const tended = 3 * (this.#granted.indexOf(lease) % 2);
     const weights = {
-      attach: 6,
+      attach: 3,
       detach: 2,
-      guard: 2,
-      read: 2,
-      readAll: 4,
+      guard: 1,
+      read: 1,
+      readAll: 3,
       show: 1,
       renew: tended,
       revoke: tended,
@@ -79,6 +84,7 @@ export class Leases extends Scenario {
     this.#granted.push(outcome.lease);
     this.#renewedMs.set(outcome.lease, called.ms);
     client.context.count("leases granted");
+    yield* this.#attach(client, outcome.lease);
   }
 
   *#attach(client: StoreClient, id: string): Script {
