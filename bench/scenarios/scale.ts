@@ -30,6 +30,8 @@ export interface ScaleSample {
   readonly natsCpuUs: number;
 }
 
+const callsOf = ({ clientCalls }: ScaleOptions): readonly ClientCall[] =>
+  clientCalls.filter((call) => call === "put" || call === "get");
 const inFlightPerNode = 64;
 /** Three nodes have the default 16 shards. */
 export const shardsFor = (nodes: number): number => Math.round((16 * nodes) / 3);
@@ -40,7 +42,8 @@ export async function measureScale(
   options: ScaleOptions,
   scope: Scope,
 ): Promise<readonly ScaleSample[]> {
-  const { keys, valueBytes, clientCalls, repetitions, warmUpMs, measureMs, log } = options;
+  const { keys, valueBytes, repetitions, warmUpMs, measureMs, log } = options;
+  const clientCalls = callsOf(options);
   const targets = [];
   for (const nodes of options.scaleNodes) {
     log(`${nodes} nodes: writing ${keys} keys, and warming up`);
@@ -82,9 +85,11 @@ export async function measureScale(
         );
         assertSuccess(kvorum, call, { operations: calls, failures, lastFailure });
         samples.push({ call, nodes, perSecond: calls / seconds, nodeCpuUs, natsCpuUs });
+        // Uneven leaders, after elections on an overloaded machine, explain a busy node.
+        const leaders = (await new Admin(kvorum).nodes()).map((node) => node.leaders).join(" ");
         const each = nodeCpuUs.map((us) => us.toFixed(1)).join(" ");
         log(
-          `${repetition}/${repetitions} ${call}, ${nodes} nodes: ${Math.round(calls / seconds)}/s, CPU µs by node ${each}`,
+          `${repetition}/${repetitions} ${call}, ${nodes} nodes: ${Math.round(calls / seconds)}/s, CPU µs by node ${each}; leaders ${leaders}`,
         );
       }
     }
@@ -97,8 +102,8 @@ export function scaleReport(
   options: ScaleOptions,
   samples: readonly ScaleSample[],
 ): string {
-  const { clientCalls, scaleNodes, repetitions, measureMs, valueBytes, keys } = options;
-  const rows = clientCalls.flatMap((call) => {
+  const { scaleNodes, repetitions, measureMs, valueBytes, keys } = options;
+  const rows = callsOf(options).flatMap((call) => {
     const samplesOf = (nodes: number | undefined): readonly ScaleSample[] =>
       samples.filter((sample) => sample.call === call && sample.nodes === nodes);
     const busiest = (nodes: number | undefined): readonly number[] =>
