@@ -1,4 +1,4 @@
-import { randomBytes } from "node:crypto";
+import { randomFillSync } from "node:crypto";
 import { fnv1aText } from "./fnv.ts";
 
 /** The only source of randomness. */
@@ -28,9 +28,17 @@ abstract class BaseRandom implements Random {
   }
 }
 
+const drawBytes = 6;
+
 class CryptoRandom extends BaseRandom {
+  /** Filled in bulk, because a call into the operating system per draw is slow, and every election draws. */
+  readonly #pool = Buffer.alloc(256 * drawBytes);
+  #left = 0;
+
   below(bound: number): number {
-    return randomBytes(6).readUIntBE(0, 6) % bound;
+    if (this.#left === 0) this.#left = randomFillSync(this.#pool).length;
+    this.#left -= drawBytes;
+    return this.#pool.readUIntBE(this.#left, drawBytes) % bound;
   }
 
   fork(): Random {

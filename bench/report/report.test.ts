@@ -125,7 +125,7 @@ it("the cost of a write is compared with the smallest data size, and includes ra
 
 it("the table of shards has a column for each cluster", () => {
   const kill = (gapMs: number) => ({ led: 334, gapMs, medianShardMs: gapMs / 2, recoveryMs: gapMs * 10 });
-  const failover = { acknowledged: 5000, failed: 12, lost: 0, staleReads: 0 };
+  const failover = { probeMs: 40, acknowledged: 5000, failed: 12, lost: 0, staleReads: 0 };
   const result = (shards: number) => ({
     shards,
     readyMs: 4200,

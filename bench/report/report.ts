@@ -189,6 +189,7 @@ function shardsTable(results: readonly ShardsResult[]): string {
       "shards led by the killed node, median",
       ({ failover }) => formatNumber(median(failover.kills.map(({ led }) => led))),
     ],
+    ["a write to every shard without a kill, ms", ({ failover }) => formatNumber(failover.probeMs)],
     ["gap until all shards take writes, median, ms", (result) => formatNumber(median(gaps(result)))],
     ["gap until all shards take writes, largest, ms", (result) => formatNumber(Math.max(...gaps(result)))],
     [

@@ -30,6 +30,8 @@ export interface Kill {
 
 export interface FailoverResult extends Audit {
   readonly kills: readonly Kill[];
+  /** The time that the same writes to all shards take without a kill. It is the probe's own share of a gap. */
+  readonly probeMs: number;
 }
 
 /** With the pauses, at most 800 requests per second, which does not overload the cluster. */
@@ -57,8 +59,12 @@ export async function measureFailover(kvorum: Kvorum, options: FailoverOptions):
   const load = new Workload({ pattern: "readAfterWrite", servers: () => kvorum.clients, clients, pauseMs });
   load.start();
   const results: Kill[] = [];
+  let probeMs: number;
   try {
     await untilHealthy(kvorum, admin, shards);
+    const waits = await probeAll(kvorum.hosts.slice(1), probes, new Set(probes.keys()), () => {});
+    probeMs = Math.max(...waits.map(({ ms }) => ms));
+    log(`without a kill, a write to every shard takes ${Math.round(probeMs)} ms`);
     for (let number = 1; number <= kills; number++) {
       await delay(calmMs);
       const kill = await killOnce(kvorum, admin, probes);
@@ -68,7 +74,7 @@ export async function measureFailover(kvorum: Kvorum, options: FailoverOptions):
   } finally {
     await load.stop();
   }
-  return { kills: results, ...(await load.audit(log)) };
+  return { kills: results, probeMs, ...(await load.audit(log)) };
 }
 
 async function killOnce(kvorum: Kvorum, admin: Admin, probes: ReadonlyMap<number, string>): Promise<Kill> {
@@ -82,22 +88,11 @@ async function killOnce(kvorum: Kvorum, admin: Admin, probes: ReadonlyMap<number
   }
   const survivors = kvorum.hosts.filter(({ port }) => !victim.http.endsWith(`:${port}`));
   const led = new Set(shards.filter(({ leader }) => leader === victim.name).map(({ id }) => id));
-  const queue = [...probes].toSorted(([a], [b]) => Number(led.has(b)) - Number(led.has(a)));
-  const callers = await openCallers(survivors, Math.min(queue.length, probeConnectionsMax));
-  const startedMs = performance.now();
-  process.kill(own.pid, "SIGKILL");
-  const gaps: { readonly shard: number; readonly ms: number }[] = [];
-  let next = callers.length;
-  await Promise.all(
-    callers.map(async (caller, at) => {
-      if (at >= led.size) await delay(((at - led.size + 1) / callers.length) * othersSpreadMs);
-      for (let probe = queue[at]; probe !== undefined; probe = queue[next++]) {
-        const [shard, key] = probe;
-        gaps.push({ shard, ms: await gapOf(caller, key, startedMs) });
-      }
-    }),
-  );
-  for (const caller of callers) caller.close();
+  let startedMs = 0;
+  const gaps = await probeAll(survivors, probes, led, () => {
+    startedMs = performance.now();
+    process.kill(own.pid, "SIGKILL");
+  });
   await untilHealthy(kvorum, admin, probes.size);
   const recoveryMs = performance.now() - startedMs;
   const ofLed = gaps.filter(({ shard }) => led.has(shard)).map(({ ms }) => ms);
@@ -112,6 +107,37 @@ async function killOnce(kvorum: Kvorum, admin: Admin, probes: ReadonlyMap<number
 function describe({ led, gapMs, medianShardMs, recoveryMs }: Kill): string {
   const [gap, middle, whole] = [gapMs, medianShardMs, recoveryMs].map(Math.round);
   return `led ${led}, gap ${gap} ms, median shard ${middle} ms, recovered after ${whole} ms`;
+}
+
+interface Gap {
+  readonly shard: number;
+  readonly ms: number;
+}
+
+/** Calls `start`, and then writes to every shard, beginning with those in `led`. */
+async function probeAll(
+  hosts: readonly HostPort[],
+  probes: ReadonlyMap<number, string>,
+  led: ReadonlySet<number>,
+  start: () => void,
+): Promise<readonly Gap[]> {
+  const queue = [...probes].toSorted(([a], [b]) => Number(led.has(b)) - Number(led.has(a)));
+  const callers = await openCallers(hosts, Math.min(queue.length, probeConnectionsMax));
+  const startedMs = performance.now();
+  start();
+  const gaps: Gap[] = [];
+  let next = callers.length;
+  await Promise.all(
+    callers.map(async (caller, at) => {
+      if (at >= led.size) await delay(((at - led.size + 1) / callers.length) * othersSpreadMs);
+      for (let probe = queue[at]; probe !== undefined; probe = queue[next++]) {
+        const [shard, key] = probe;
+        gaps.push({ shard, ms: await gapOf(caller, key, startedMs) });
+      }
+    }),
+  );
+  for (const caller of callers) caller.close();
+  return gaps;
 }
 
 /** Connects before the kill, so that the gap excludes connection time. */

@@ -142,11 +142,11 @@ export class Liveness {
     return this.#heartbeats.get(node)?.atMs;
   }
 
-  /** Called when NATS reports no responders for `address`. @returns the node, if it is newly suspected */
+  /** Called when NATS reports no responders for `address`. @returns the node, if it is a peer, even a suspected one */
   absent(address: string): NodeId | undefined {
     const node = nodeOf(address);
-    if (node === undefined || !this.#peers.has(node) || this.#suspected.has(node)) return undefined;
-    this.#suspected.set(node, this.#clock.nowMs());
+    if (node === undefined || !this.#peers.has(node)) return undefined;
+    if (!this.#suspected.has(node)) this.#suspected.set(node, this.#clock.nowMs());
     return node;
   }
 

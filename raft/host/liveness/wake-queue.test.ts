@@ -88,3 +88,19 @@ describe("many more groups than the wake window (R20)", () => {
     expect(ledBy(1)).toEqual([]);
   });
 });
+
+it("lets an active group campaign at once when a node that was silent turns out to be gone (R21)", () => {
+  const { h, faults, ledBy } = cluster();
+  const [group = 0] = ledBy(1);
+  faults.withoutHeartbeats = 1;
+  h.until("node 1 is suspected", () => {
+    h.host(2).read(group, { lease: false, timeoutMs: 100 }, () => {});
+    h.host(3).read(group, { lease: false, timeoutMs: 100 }, () => {});
+    h.run(50);
+    return h.host(2).suspected(1) && h.host(3).suspected(1);
+  });
+  h.crash(1, "all");
+  // Less than the shortest election timeout.
+  h.run(400);
+  for (const node of [2, 3]) expect(h.host(node).view(group)?.leaderNode).not.toBe(1);
+});

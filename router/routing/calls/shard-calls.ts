@@ -74,9 +74,11 @@ export class ShardCalls {
     return this.#nextProbeMs;
   }
 
-  recordProbe(nowMs: number): void {
+  /** @param isFallback - a new leader will be announced anyway, so probes come at the longest interval */
+  recordProbe(nowMs: number, isFallback: boolean): void {
     // Reset the backoff if the last probe belongs to an earlier search.
     if (nowMs - this.#lastProbeMs > 4 * probeMaxMs) this.#stepMs = probeMinMs;
+    if (isFallback) this.#stepMs = probeMaxMs;
     this.#lastProbeMs = nowMs;
     this.#nextProbeMs = nowMs + this.#stepMs / 2 + this.#random.below(this.#stepMs);
     this.#stepMs = Math.min(probeMaxMs, this.#stepMs * 2);

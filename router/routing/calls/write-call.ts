@@ -154,11 +154,22 @@ export class WriteCall extends Call {
     if (calls === undefined) return;
     this.lastError ||= "the shard's leader is unknown or not responding";
     const node = nowMs >= calls.nextProbeMs ? this.#probeTarget(route, calls.rotation, nowMs) : undefined;
-    if (node !== undefined) calls.recordProbe(nowMs);
+    if (node !== undefined) calls.recordProbe(nowMs, this.#learnsOfSuccessor(route));
     this.wakeAt(Math.max(calls.nextProbeMs, nowMs + 10));
     if (node === undefined) return;
     this.context.stats.scouts++;
     this.#send(route, node, nowMs);
+  }
+
+  /**
+   * Whether the leader's node is suspect and a local replica will report its successor. Frequent probes for hundreds of
+   * shards would then only delay their elections.
+   */
+  #learnsOfSuccessor({ leader, shard }: RouteEntry): boolean {
+    const { peers, self } = this.context;
+    return (
+      leader !== undefined && peers.isSuspect(leader) && shard.replicas.some(({ nodeId }) => nodeId === self)
+    );
   }
 
   #probeTarget(route: RouteEntry, rotation: number, nowMs: number): NodeId | undefined {
