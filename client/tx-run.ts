@@ -12,6 +12,8 @@ import { atMost, pause } from "./within.ts";
 const pauseShareMax = 1 / 24;
 /** After this many conflicts, a transaction also queues for the keys that it only reads. */
 const conflictsBeforeReadQueues = 3;
+/** A run always starts if this much time is left. */
+const lastRunMsMax = 1_000;
 
 const queuesByCaller = new WeakMap<Space["caller"], KeyQueues>();
 
@@ -52,16 +54,18 @@ export async function runCallback<R>(
       options.signal?.throwIfAborted();
       if (leftMs() <= 0) throw "error" in result ? result.error : tooSlow();
       const [read, written] = [buffer.ids("read"), "error" in result ? [] : buffer.ids("written")];
-      const givesWay = place === undefined && read.length > 0 && queues.hasAny(written);
+      const updated = written.filter((key) => read.includes(key));
+      // Of two commits that update one key, one must fail, and it would hold locks on the server meanwhile.
+      const givesWay = place === undefined && queues.hasAny(updated);
+      if (!givesWay) place ??= queues.join(updated);
       if (!givesWay && (await commit(space, buffer, written.length > 0, call()))) {
         if ("error" in result) throw result.error;
         return result.value;
       }
       const runMs = Math.max(1, seams.nowMs() - startMs);
       // A commit that the timeout cuts short would turn a certain `not_applied` into `unknown`.
-      if (leftMs() < 2 * runMs) throw contention(conflicts);
-      const wanted =
-        written.length > 0 && conflicts < conflictsBeforeReadQueues ? written : [...written, ...read];
+      if (leftMs() < Math.min(2 * runMs, lastRunMsMax)) throw contention(conflicts);
+      const wanted = updated.length > 0 && conflicts < conflictsBeforeReadQueues ? updated : read;
       const held = place?.keys;
       if (held === undefined || !wanted.every((key) => held.has(key))) {
         place?.leave();
