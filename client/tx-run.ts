@@ -71,8 +71,10 @@ export async function runCallback<R>(
         place?.leave();
         place = queues.join(wanted);
         const { turn } = place;
-        // The limit keeps a slow callback from using up the time of those after it.
-        await atMost(seams, leftMs() / 2, options.signal, () => turn.then(() => {}));
+        // The wait ends in time for one run, in case a slow callback is ahead.
+        await atMost(seams, Math.max(leftMs() / 2, leftMs() - lastRunMsMax), options.signal, () =>
+          turn.then(() => {}),
+        );
       }
       if (conflicts === 1) continue;
       const pauseMs = Math.min(runMs * 2 ** (conflicts - 2), leftMs() * pauseShareMax);
