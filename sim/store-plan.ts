@@ -97,6 +97,7 @@ function planStore(random: Random, faultKinds: readonly StoreFaultKind[]): Store
   return {
     shards: { hash: 2 + random.below(2), range: pick(random, [1, 2, 2]) },
     clients,
+    readers: first === "randomCalls" ? 1 : 0,
     snapshotReaders: pick(random, [1, 1, 2]),
     snapshotPauseMsMax: pick(random, [20, 100, 400]),
     isWatched: random.chance(0.5),

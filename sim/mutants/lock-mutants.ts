@@ -18,9 +18,9 @@ import { MachineWrapper } from "../probes/machine-wrapper.ts";
 import { rewritingSteps } from "./commit-mutants.ts";
 import type { Mutant } from "./mutant.ts";
 import {
+  withBusyReaders,
   withConflicts,
   withMergesUnderLocks,
-  withReservations,
   withRestartsUnderLocks,
   withSplitsUnderLocks,
 } from "./store-plans.ts";
@@ -127,13 +127,13 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: "read-ignores-lock",
     about: "R45: a read returns a key that a decided transaction has yet to write",
-    plan: withConflicts,
+    plan: withBusyReaders,
     machine: overlooking((_part, { wanted, isApplying }) => !isApplying && isOneKey(wanted, false)),
   },
   {
     name: "scan-ignores-lock",
     about: "R45: a scan returns keys that a decided transaction has yet to write",
-    plan: withConflicts,
+    plan: withBusyReaders,
     machine: overlooking(
       (_part, { wanted, isApplying, isFiltered }) => !isApplying && isFiltered && wanted.keys.size === 0,
     ),
@@ -155,13 +155,13 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: "shared-locks-released-at-prepare",
     about: "R44: only exclusive locks last until the finish",
-    plan: withReservations,
+    plan: withConflicts,
     machine: overlooking((part, { wanted }) => !writesAny(part, wanted)),
   },
   {
     name: "no-range-lock",
     about: "R44: a key appears in a counted range between the vote and the decision",
-    plan: withReservations,
+    plan: withConflicts,
     machine: overlooking(
       (part, { wanted }) =>
         wanted.ranges.length === 0 && ![...wanted.keys.keys()].some((name) => part.footprint.keys.has(name)),

@@ -30,7 +30,14 @@ function focused({ clients, store, plan, faults }: Focus): Bias {
       ...{ faultKinds: [], faults: faults?.(seed) ?? [] },
       store: {
         ...{ shards: { hash: 3, range: 2 }, clients: { ...noClients, ...clients }, faultKinds: [] },
-        ...{ snapshotReaders: 0, snapshotPauseMsMax: 100, isWatched: false, hasScratch: false, idShare: 0 },
+        ...{
+          readers: 0,
+          snapshotReaders: 0,
+          snapshotPauseMsMax: 100,
+          isWatched: false,
+          hasScratch: false,
+          idShare: 0,
+        },
         ...{ burstEveryMs: 10, jitterMsMax: 5, timeoutMs: 5000, mustProgress: false, ...store },
       },
     };
@@ -66,7 +73,12 @@ function reshapes(
 
 export const withConflicts: Bias = focused({ clients: { randomCalls: 8 }, faults: shortStalls });
 
-export const withReservations: Bias = focused({ clients: { reservations: 5 }, faults: shortStalls });
+export const withBusyReaders: Bias = focused({
+  clients: { randomCalls: 2 },
+  store: { readers: 5, burstEveryMs: 1, jitterMsMax: 1 },
+  plan: { network: { ...network, delayMsMax: 1 } },
+  faults: (seed) => stalls(seed, 30, 14),
+});
 
 export const withRepeatedRequests: Bias = focused({ clients: { lists: 3 }, store: { idShare: 1 } });
 

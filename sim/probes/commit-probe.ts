@@ -3,9 +3,11 @@ import {
   commandKeyspace,
   commandStep,
   commandTag,
+  dataKey,
   decodeCommitResponse,
   decodeSettle,
   type GroupId,
+  noBytes,
   operationTags,
   settleTag,
   type WriteResponse,
@@ -14,6 +16,8 @@ import type { Entry } from "#raft/core";
 import type { StateMachine, TakeOver } from "#raft/host";
 import { decodeEntry, type ShardStateMachine } from "#shard";
 import type { OverlayBatch } from "#storage";
+import { checkLockedRows } from "../checker/invariants/locked-rows.ts";
+import { RecordedBatch } from "./engine-probe.ts";
 import { MachineWrapper } from "./machine-wrapper.ts";
 import type { Monitor } from "./monitor.ts";
 
@@ -32,9 +36,12 @@ export class CommitProbe extends MachineWrapper {
   }
 
   override apply(entry: Entry, tx: OverlayBatch, takeOver: TakeOver): readonly unknown[] {
+    const [held, from] = [[...this.#shard.transactions.locks.holders], tx.batch.size];
     const results = super.apply(entry, tx, takeOver);
     if (entry.data.length === 0 || !this.#monitor.isFirstApply(this.#group, entry.index)) return results;
     this.#monitor.check(() => {
+      const stillHeld = held.filter((part) => this.#shard.transactions.locks.holders.has(part));
+      for (const { prepare } of stillHeld) checkLockedRows(this.#changedKeys(tx, from), prepare);
       for (const [i, command] of decodeEntry(entry.data).commands.entries()) {
         if (commandTag(command) === operationTags.step)
           this.#observeStep(command, results[i] as WriteResponse);
@@ -42,6 +49,18 @@ export class CommitProbe extends MachineWrapper {
       }
     });
     return results;
+  }
+
+  /** Leaves out deletions under an expiry watermark, because those may remove rows that were hidden already (R26). */
+  #changedKeys({ batch }: OverlayBatch, from: number): Uint8Array[] {
+    if (!(batch instanceof RecordedBatch)) return [];
+    const { watermarkMs, currentDescriptor } = this.#shard;
+    const prefixBytes = dataKey(currentDescriptor.keyspace, noBytes).length;
+    const isChange = (i: number): boolean =>
+      batch.families[i] === "data" && (batch.values[i] !== undefined || watermarkMs === 0);
+    return batch.keys
+      .slice(from)
+      .flatMap((row, i) => (isChange(from + i) ? [row.subarray(prefixBytes)] : []));
   }
 
   #observeStep(command: Uint8Array, { result }: WriteResponse): void {

@@ -37,13 +37,10 @@ export class RandomCalls extends Scenario {
   *act(client: StoreClient): Script {
     const { random } = client;
     const key = pickOne(random, this.keys);
-    const kind = weighted(random, { transaction: 8, write: 4, reads: 3, scans: 2, readAll: 1 });
+    const kind = weighted(random, { transaction: 8, write: 4, reads: 4, readAll: 1 });
     if (kind === "write") yield* client.run(this, unconditional(this.#write(client, key)));
     if (kind === "readAll") yield* client.run(this, this.readAll());
-    // Reads in quick succession can find one part of a transaction finished and another not.
-    for (const other of kind === "reads" ? pickSome(random, this.keys, 4) : [])
-      yield* client.read(this, other);
-    for (const range of kind === "scans" ? pickSome(random, ranges, 3) : []) yield* client.scan(this, range);
+    if (kind === "reads") yield* this.observe(client);
     if (kind !== "transaction") return;
     const steps = (count: number): StoreStep[] =>
       pickSome(random, this.keys, count).map((name) => this.#step(client, name));
@@ -52,6 +49,13 @@ export class RandomCalls extends Scenario {
       steps: steps(1 + random.below(4)),
       otherwise: steps(random.below(3)),
     });
+  }
+
+  /** Reads in quick succession can find one part of a transaction finished and another not (R45). */
+  *observe(client: StoreClient): Script {
+    const { random } = client;
+    if (random.chance(0.5)) for (const key of pickSome(random, this.keys, 4)) yield* client.read(this, key);
+    else for (const range of pickSome(random, ranges, 3)) yield* client.scan(this, range);
   }
 
   #write(client: StoreClient, key: string): StoreStep {

@@ -39,12 +39,15 @@ export class StoreWorkload {
   readonly watchers: StoreWatchers;
   readonly #context: StoreContext;
   readonly #random: Random;
+  readonly #randomCalls = new RandomCalls();
   readonly #leases = new Leases();
   readonly #scenarios: ReadonlyMap<Scenario, number>;
   /** The values that the final reads returned. */
   readonly #final = new Map<string, string | undefined>();
   /** The scripts that are running, with what each is waiting for. */
   readonly #running = new Map<string, string>();
+  /** The first failure that no fault explains. It is reported last, because it may only be a symptom of an anomaly. */
+  #rejection: string | undefined;
   #stopped = false;
 
   constructor({ random, mayMerge, ...shared }: StoreWorkloadOptions) {
@@ -58,7 +61,7 @@ export class StoreWorkload {
       onFailure: (failure, what) => this.#onFailure(failure, what),
     };
     const all: Readonly<Record<ScenarioName, Scenario>> = {
-      ...{ randomCalls: new RandomCalls(), lists: new Lists(), bank: new Bank() },
+      ...{ randomCalls: this.#randomCalls, lists: new Lists(), bank: new Bank() },
       ...{ reservations: new Reservations(), orderedWriter: new OrderedWriter(), leases: this.#leases },
     };
     const clients = Object.entries(shared.plan.clients) as [ScenarioName, number][];
@@ -87,6 +90,8 @@ export class StoreWorkload {
       for (let i = 0; i < count; i++)
         this.#spawn(`t${++clients}`, (client) => this.#repeat(client, () => scenario.act(client)));
     }
+    for (let i = 1; i <= plan.readers; i++)
+      this.#spawn(`g${i}`, (client) => this.#repeat(client, () => this.#randomCalls.observe(client)));
     for (let i = 1; i <= plan.snapshotReaders; i++)
       this.#spawn(`s${i}`, (client) => this.#repeat(client, () => readSnapshot(client, scenarios)));
     for (const watcher of plan.isWatched ? this.watchers.all : []) watcher.start();
@@ -116,6 +121,8 @@ export class StoreWorkload {
       const verdict = scenario.check(clockErrorMs);
       if (!verdict.ok) throw violationOf({ ...verdict, why: `${scenario.name}: ${verdict.why}` });
     }
+    if (this.#rejection !== undefined)
+      throw new Violation("valid requests are not rejected", this.#rejection);
   }
 
   get operations(): number {
@@ -184,8 +191,7 @@ export class StoreWorkload {
     if (code === "contention") count("contention failures");
     if (endedCodes.has(code) || (code === "no_such_keyspace" && detail.includes(scratchKeyspace))) return;
     if (plan.faultKinds.includes("upgrade") && oldVersionCodes.has(code)) return;
-    if (!faultCodes.has(code))
-      throw new Violation("valid requests are not rejected", `${what}: ${code}: ${detail}`);
+    if (!faultCodes.has(code)) this.#rejection ??= `${what}: ${code}: ${detail}`;
     if (plan.mustProgress) throw new Violation("clients make progress", `${what}: ${code}: ${detail}`);
   }
 }

@@ -1,0 +1,26 @@
+import { equalBytes, hexOf, inRange, type Prepare, txnKeys } from "#proto";
+import { Violation } from "../violation.ts";
+
+/** In a hash keyspace, an encoded key starts with its slot. */
+const slotBytes = 2;
+
+/**
+ * Checks that an entry has changed no key that a part reads, writes or counts (R44). It does not use the lock table.
+ * @param changed - encoded keys
+ * @param prepare - of a part that the shard held both before and after the entry
+ */
+export function checkLockedRows(changed: readonly Uint8Array[], { txnId, part }: Prepare): void {
+  const isLocked = (key: Uint8Array): boolean =>
+    txnKeys(part.txn).some((own) => equalBytes(own, key)) ||
+    part.ranges.some(
+      ({ start, end, keys }) =>
+        inRange(key, start, end) &&
+        (keys === undefined || inRange(key.subarray(slotBytes), keys.start, keys.end)),
+    );
+  const key = changed.find(isLocked);
+  if (key !== undefined)
+    throw new Violation(
+      "locked keys do not change",
+      `${hexOf(key)} changed under a lock of transaction ${txnId}`,
+    );
+}
