@@ -60,10 +60,10 @@ export class StorePhases {
   /** @param sinceMs - when each transaction was first seen holding locks */
   #sampleLocks(lockMsMax: number, sinceMs: Map<string, number>): void {
     const { clock } = this.#cluster.world;
-    for (const { transactions, currentDescriptor } of this.#cluster.nodes.flatMap(({ shards }) => shards)) {
+    for (const { transactions, group } of this.#cluster.nodes.flatMap(({ shards }) => shards)) {
       for (const { txnId } of transactions.locks.holders) {
         if (clock.nowMs() - entryOf(sinceMs, txnId, () => clock.nowMs()) <= lockMsMax) continue;
-        const what = `transaction ${txnId} has had locks in shard ${currentDescriptor.id} for over ${lockMsMax} ms`;
+        const what = `transaction ${txnId} has had locks in shard ${group} for over ${lockMsMax} ms`;
         throw new Violation("locks are released", what);
       }
     }
@@ -94,8 +94,8 @@ export class StorePhases {
 
   #leftover(): string | undefined {
     for (const { name, shards } of this.#cluster.nodes) {
-      for (const { transactions, cuts, currentDescriptor } of shards) {
-        const where = `shard ${currentDescriptor.id} on ${name} has`;
+      for (const { transactions, cuts, group } of shards) {
+        const where = `shard ${group} on ${name} has`;
         const { locks, commits, isSettled } = transactions;
         if (!isSettled) return `${where} ${locks.size} parts and ${commits.size} commit records`;
         if (!cuts.isClean) return `${where} a cut or undo rows`;

@@ -22,6 +22,7 @@ import {
   withConflicts,
   withMergesUnderLocks,
   withRestartsUnderLocks,
+  withSplitsUnderCounts,
   withSplitsUnderLocks,
 } from "./store-plans.ts";
 
@@ -176,7 +177,7 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: "range-clipped-after-split",
     about: "R46: a shard that has split counts and locks only its share of a range",
-    plan: withSplitsUnderLocks,
+    plan: withSplitsUnderCounts,
     machine: clipsRanges,
   },
   {

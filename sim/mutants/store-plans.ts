@@ -51,13 +51,12 @@ function every(everyMs: number, fromMs: number, count: number, make: (i: number)
 }
 
 /** The stateless router stalls between two steps, so that locks last and finishes arrive apart. */
+function stall(seed: number, forMs: number): Untimed<Fault> {
+  return { kind: "routerDelay", forMs, router: 0, afterPackets: 1 + (seed % 8) };
+}
+
 function stalls(seed: number, forMs: number, count: number): Fault[] {
-  return every(forMs + 40, 40, count, (i) => ({
-    kind: "routerDelay",
-    forMs,
-    router: 0,
-    afterPackets: 1 + ((seed + 3 * i) % 8),
-  }));
+  return every(forMs + 40, 40, count, (i) => stall(seed + 3 * i, forMs));
 }
 
 const shortStalls = (seed: number): Fault[] => stalls(seed, 60, 12);
@@ -119,21 +118,26 @@ export const withRestartsUnderLocks: Bias = focused({
   ],
 });
 
-export const withSplitsUnderLocks: Bias = focused({
-  clients: { reservations: 4, randomCalls: 4 },
-  store: { shards: { hash: 2, range: 1 } },
+/** Routers plan their ranges by routes that a split has just outdated. */
+export const withSplitsUnderCounts: Bias = focused({
+  clients: { reservations: 2, randomCalls: 2 },
+  store: { shards: { hash: 2, range: 1 }, burstEveryMs: 30 },
   plan: { faultMs: 1500 },
-  faults: (seed) => [
-    ...stalls(seed, 100, 10),
-    ...reshapes("split", 100, 50, [1, 2, 3, 4, 5, 1, 2, 4, 5, 6, 7, 8]),
-  ],
+  faults: (seed) => [...stalls(seed, 300, 4), ...reshapes("split", 100, 0, [1, 2, 3, 0])],
 });
 
-export const withMergesUnderLocks: Bias = focused({
-  clients: { lists: 4, bank: 4 },
-  store: { shards: { hash: 4, range: 2 } },
-  faults: (seed) => [...stalls(seed, 200, 4), ...reshapes("merge", 50, 100, [1, 3, 5])],
-});
+/** The stalls outlast the half second for which a leader waits for its parts before it proposes a split or a freeze. */
+function reshapesUnderLocks(reshaping: readonly Fault[], hashShards: number): Bias {
+  return focused({
+    clients: { lists: 3, bank: 3 },
+    store: { shards: { hash: hashShards, range: 2 }, burstEveryMs: 100 },
+    plan: { faultMs: 2400 },
+    faults: (seed) => [...every(800, 100, 3, (i) => stall(seed + 2 + i, 780)), ...reshaping],
+  });
+}
+
+export const withSplitsUnderLocks: Bias = reshapesUnderLocks(reshapes("split", 250, 100, [1, 2, 3, 4, 5]), 3);
+export const withMergesUnderLocks: Bias = reshapesUnderLocks(reshapes("merge", 300, 100, [1, 3, 5]), 4);
 
 /** Every disk fills up while a stalled router holds locks, which must still be released (R56). */
 export const withFullDisks: Bias = focused({
