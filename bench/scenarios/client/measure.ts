@@ -27,6 +27,8 @@ export interface ClientSample {
   readonly clientCpuUs: number;
   /** Per call, summed over the system's processes. */
   readonly serverCpuUs: number;
+  /** The calls of the caller that completed the fewest, divided by the mean. */
+  readonly slowestShare: number;
   readonly failures: number;
 }
 
@@ -80,6 +82,8 @@ export async function measureClients(
         });
         const { calls, seconds, p50Us, p99Us, failures, lastFailure } = result;
         assertSuccess(running, cell.call, { operations: calls, failures, lastFailure });
+        if (result.sum !== 0)
+          throw new Error(`${running.system}: the accounts sum to ${result.sum}, not to 0`);
         const sample = {
           ...cell,
           system: running.system,
@@ -88,6 +92,7 @@ export async function measureClients(
           p99Us,
           clientCpuUs: result.clientCpuUs / calls,
           serverCpuUs: result.serverCpuUs / calls,
+          slowestShare: result.slowestShare,
           failures,
         };
         log(

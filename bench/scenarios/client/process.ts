@@ -32,6 +32,10 @@ export interface Round {
 
 export interface RoundResult {
   readonly calls: number;
+  /** The calls of the caller that completed the fewest, divided by the mean. */
+  readonly slowestShare: number;
+  /** The sum of all accounts after a round of transfers. Anything but 0 means that one was not atomic. */
+  readonly sum: number;
   readonly failures: number;
   readonly lastFailure: string;
   readonly seconds: number;
@@ -55,11 +59,12 @@ async function run({ call, inFlight, warmUpMs, measureMs, seed, serverPids }: Ro
   let failures = 0;
   let lastFailure = "";
   let running = true;
+  const callsEach = new Uint32Array(inFlight);
   const transfer = (accounts: number): Promise<unknown> => {
     const from = random.below(accounts);
     return store.transfer(`account-${from}`, `account-${(from + 1 + random.below(accounts - 1)) % accounts}`);
   };
-  const caller = async (): Promise<void> => {
+  const caller = async (_: unknown, at: number): Promise<void> => {
     while (running) {
       const key = keys[random.below(keys.length)] as string;
       const startMs = performance.now();
@@ -68,6 +73,7 @@ async function run({ call, inFlight, warmUpMs, measureMs, seed, serverPids }: Ro
         else if (call !== "get") await transfer(call === "transfer" ? Math.max(2, keys.length) : hotAccounts);
         else if ((await store.get(key)) !== spec.valueBytes) throw new Error(`${key} has a wrong value`);
         latencies.record((performance.now() - startMs) * 1000);
+        callsEach[at] = (callsEach[at] ?? 0) + 1;
       } catch (error) {
         failures++;
         lastFailure = String(error);
@@ -82,12 +88,14 @@ async function run({ call, inFlight, warmUpMs, measureMs, seed, serverPids }: Ro
   const before = process.cpuUsage();
   const startMs = performance.now();
   latencies = new Histogram();
+  callsEach.fill(0);
   failures = 0;
   await pause(measureMs);
   running = false;
   const { user, system } = process.cpuUsage(before);
   const result = {
     calls: latencies.total,
+    slowestShare: (Math.min(...callsEach) * inFlight) / latencies.total,
     failures,
     lastFailure,
     seconds: (performance.now() - startMs) / 1000,
@@ -97,7 +105,14 @@ async function run({ call, inFlight, warmUpMs, measureMs, seed, serverPids }: Ro
     serverCpuUs: cpuUs(serverPids) - serverBefore,
   };
   await Promise.all(callers);
-  return result;
+  return { ...result, sum: call === "put" || call === "get" ? 0 : await settledSum() };
+}
+
+/** A transfer whose call timed out may still commit during the first scan. */
+async function settledSum(): Promise<number> {
+  if ((await store.sum("account-")) === 0) return 0;
+  await pause(5_000);
+  return store.sum("account-");
 }
 
 process.on("message", (round: Round) => void run(round).then((result) => process.send?.(result)));

@@ -9,7 +9,7 @@ function sample(system: "kvorum" | "etcd", perSecond: number): ClientSample {
     clientCpuUs: 30,
     serverCpuUs: 90,
   };
-  return { call: "put", inFlight: 64, system, perSecond, failures: 0, ...figures };
+  return { call: "put", inFlight: 64, system, perSecond, failures: 0, slowestShare: 0.5, ...figures };
 }
 
 it("a ratio is the median of the ratios within repetitions, whichever system ran first", () => {
@@ -20,7 +20,7 @@ it("a ratio is the median of the ratios within repetitions, whichever system ran
   ];
   const rows = clientTable(samples).split("\n").slice(2);
   expect(rows.map((row) => row.replaceAll(" ", ""))).toEqual([
-    "|PUT|64|kvorum|4,000|2,000…9,000|1.00|8.0|30|90|3.00|0.25|1.00|",
-    "|PUT|64|etcd|1,000|500…3,000|4.00|8.0|30|90||||",
+    "|PUT|64|kvorum|4,000|2,000…9,000|1.00|8.0|30|90|0.50|3.00|0.25|1.00|",
+    "|PUT|64|etcd|1,000|500…3,000|4.00|8.0|30|90|0.50||||",
   ]);
 });

@@ -9,6 +9,8 @@ export interface Store {
   get(key: string): Promise<number>;
   /** Reads two accounts, and moves 1 between them in a serializable transaction. An absent account has 0. */
   transfer(from: string, to: string): Promise<unknown>;
+  /** The sum of the accounts under the prefix. */
+  sum(prefix: string): Promise<number>;
 }
 
 /** Both clients get the addresses of all nodes, and otherwise their defaults. */
@@ -29,6 +31,11 @@ function kvorumStore(urls: readonly string[]): Store {
         accounts.put(from, (a?.value ?? 0) - 1);
         accounts.put(to, (b?.value ?? 0) + 1);
       }),
+    sum: async (prefix) => {
+      let sum = 0;
+      for await (const { value } of kv.at(prefix, counter).scan({})) sum += value;
+      return sum;
+    },
   };
 }
 
@@ -43,5 +50,7 @@ function etcdStore(urls: readonly string[]): Store {
         const [a, b] = await Promise.all([tx.get(from).number(), tx.get(to).number()]);
         await Promise.all([tx.put(from).value((a ?? 0) - 1), tx.put(to).value((b ?? 0) + 1)]);
       }),
+    sum: async (prefix) =>
+      Object.values(await etcd.getAll().prefix(prefix).numbers()).reduce((a, b) => a + b, 0),
   };
 }
