@@ -5,6 +5,7 @@
 export { decodeEntry, encodeEntry, stampMicrosMax } from "./apply/entry.ts";
 export { ShardState } from "./apply/shard-state.ts";
 export { ShardStateMachine } from "./apply/state-machine.ts";
+export { snapshotSettingsOf } from "./service/cut-handler.ts";
 export { ShardService } from "./service/service.ts";
 export type { ShardSettings } from "./service/write-handler.ts";
 export { KeyOrder } from "./store/key-order.ts";

@@ -2,8 +2,13 @@ import { adminSchemas } from "./admin-schemas.ts";
 import { dataSchemas } from "./data-schemas.ts";
 import { operationSchemas } from "./operation-schemas.ts";
 import { requestSchemas } from "./request-schemas.ts";
+import { snapshotSchemas } from "./snapshot-schemas.ts";
 
-type Schemas = typeof adminSchemas & typeof dataSchemas & typeof operationSchemas & typeof requestSchemas;
+type Schemas = typeof adminSchemas &
+  typeof snapshotSchemas &
+  typeof dataSchemas &
+  typeof operationSchemas &
+  typeof requestSchemas;
 
 /**
  * Every JSON object of the HTTP API, as a JSON Schema (2020-12). The server validates requests against these schemas,
@@ -12,6 +17,7 @@ type Schemas = typeof adminSchemas & typeof dataSchemas & typeof operationSchema
 export const apiSchemas: Schemas = {
   ...dataSchemas,
   ...operationSchemas,
+  ...snapshotSchemas,
   ...requestSchemas,
   ...adminSchemas,
 };

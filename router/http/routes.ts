@@ -16,6 +16,7 @@ import { MultiplexHandler, type MultiplexOptions } from "./handlers/multiplex.ts
 import { type HttpGauges, Pages, type PagesOptions } from "./handlers/pages.ts";
 import { serveRouteTable } from "./handlers/route-table.ts";
 import { ScanHandler } from "./handlers/scan.ts";
+import { SnapshotHandlers } from "./handlers/snapshots.ts";
 import { TransactionHandler } from "./handlers/transaction.ts";
 import { WatchHandler } from "./handlers/watch.ts";
 import { parseJsonObject } from "./request/json-body.ts";
@@ -50,6 +51,7 @@ export class ApiService implements Service {
     const batch = new BatchHandler({ router, nodeName, clock, limits });
     const transaction = new TransactionHandler({ router, nodeName, limits });
     const backup = new BackupHandler({ router, cache, nodeName });
+    const snapshots = new SnapshotHandlers({ router, nodeName });
     const pages = new Pages(options, { ...counts, streams: () => this.#admin.streams + this.#watch.count });
     const multiplex = new MultiplexHandler(multiplexing, (exchange, body) =>
       (exchange.target.name === "txn" ? transaction : this.keys).serve(exchange, body),
@@ -63,6 +65,9 @@ export class ApiService implements Service {
       watch: (exchange) => this.#watch.serve(exchange),
       scan: (exchange) => this.#scan.serve(exchange),
       backup: (exchange) => backup.serve(exchange),
+      snapshots: (exchange, body) => snapshots.open(exchange, body),
+      snapshotById: (exchange) => snapshots.delete(exchange),
+      snapshotRenewal: (exchange, body) => snapshots.renew(exchange, body),
       start: (exchange) => pages.start(exchange),
       healthz: (exchange) => pages.healthz(exchange),
       readyz: (exchange) => pages.readyz(exchange),

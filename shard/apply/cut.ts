@@ -15,6 +15,7 @@ export type CutOutcome =
   | { readonly kind: "void"; readonly reason: string };
 
 const done: CutOutcome = { kind: "done" };
+const locked: CutOutcome = { kind: "void", reason: "a transaction holds a lock" };
 const notOpen: CutOutcome = { kind: "void", reason: "the snapshot is not open" };
 
 /** Applies one step in the life of a snapshot. */
@@ -29,6 +30,7 @@ function applyStep(shard: ShardState, command: CutCommand, { tx, stampMicros }: 
   cuts.close(({ expiresMs }) => expiresMs <= nowMs);
   switch (command.kind) {
     case "hold":
+      if (hasExclusiveLock(shard)) return locked;
       return { kind: "held", heldMicros: cuts.hold(shard.clockMicros), open: cuts.count };
     case "release":
       return release(shard, command, nowMs);
@@ -40,6 +42,11 @@ function applyStep(shard: ShardState, command: CutCommand, { tx, stampMicros }: 
       return wasOpen ? done : notOpen;
     }
   }
+}
+
+/** Such a transaction may be decided, so that its home's cut would have it and this one not (R54). */
+function hasExclusiveLock({ transactions, watermarkMs }: ShardState): boolean {
+  return transactions.locks.hasExclusive(watermarkMs);
 }
 
 /**
@@ -56,6 +63,7 @@ function release(
   // A retry: the first release opened all of its cuts.
   if (command.cuts.some(({ name }) => cuts.find(name) !== undefined)) return done;
   if (!cuts.isHeldSince(heldMicros)) return { kind: "void", reason: "the shard changed while it was held" };
+  if (hasExclusiveLock(shard)) return locked;
   if (cuts.count + command.cuts.length > openMax)
     return { kind: "void", reason: "too many snapshots are open" };
   cuts.open(command, heldMicros, shard.watermarkMs, nowMs);

@@ -30,7 +30,7 @@ export class WriteQueue<Waiter extends Contender> {
   readonly waiting: LockTable<Waiter> = new LockTable();
   /** Prepares that are proposed but not applied. A command proposed after them would meet their locks. */
   readonly proposed: LockTable<Contender> = new LockTable();
-  /** Splits and freezes that wait for the shard to have no parts (R53). While there is one, no prepare runs. */
+  /** Splits, freezes and snapshots that need the shard to have no parts (R53, R54). While there is one, no prepare runs. */
   readonly drains: Set<() => void> = new Set();
   readonly #rows: Pick<Engine, "get">;
 

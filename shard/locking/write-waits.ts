@@ -101,6 +101,26 @@ export class WriteWaits {
     queue.drains.add(end);
   }
 
+  /**
+   * Keeps new prepares out for a snapshot's barrier, until the returned function is called (R54).
+   * @param then - runs once, as soon as the shard has no parts or has another leader
+   */
+  exclude(machine: ShardStateMachine, then: () => void): Cancel {
+    const queue = this.#queueOf(machine);
+    let isNotified = false;
+    const notify = (): void => {
+      if (isNotified) return;
+      isNotified = true;
+      then();
+    };
+    queue.drains.add(notify);
+    if (queue.isDrained) notify();
+    return () => {
+      queue.drains.delete(notify);
+      this.changed(machine);
+    };
+  }
+
   /** Reconsiders the shard's waiters after this turn. Called when its locks or its leader have changed. */
   changed(machine: ShardStateMachine): void {
     const queue = this.#queues.get(machine);

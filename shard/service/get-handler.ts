@@ -25,12 +25,13 @@ export class GetHandler extends ReadHandler<ReadRequest> {
     const { keyspace, key } = request;
     const hasLocks = shard.machine.transactions.locks.size > 0;
     if (hasLocks && this.waitsForLocks(read, keyFootprint(key, "read"), stalenessMs)) return;
-    const { row, expiresMs, bytesRead } = readKey(this.engine, keyspace, key, shard.machine.watermarkMs);
+    const { rows, watermarkMs, clockMicros } = this.stateOf(read);
+    const { row, expiresMs, bytesRead } = readKey(rows, keyspace, key, watermarkMs);
     if (bytesRead > largeBytesMin) this.throttle.spend(bytesRead);
     if (this.divertsForExpiry(read, expiresMs, stalenessMs)) return;
     shard.load.addRead();
     shard.load.sample.add(key);
-    const found = { clockMicros: shard.machine.clockMicros, stalenessMs, row };
+    const found = { clockMicros, stalenessMs, row };
     responder.respond(number, found, appendFoundRow, row?.length);
   }
 }

@@ -48,6 +48,8 @@ export class LocalShards implements StateMachineFactory {
   onChanges: (group: GroupId) => void = () => {};
   /** Called when a shard's transactions or its leader have changed, or it is closed. */
   onLocks: (machine: ShardStateMachine) => void = () => {};
+  /** Called when a shard has open cuts or undo rows. */
+  onCuts: (group: GroupId) => void = () => {};
 
   /**
    * @param expiry - receives the events of all state machines
@@ -92,6 +94,9 @@ export class LocalShards implements StateMachineFactory {
       commands: this.#commands,
     });
     machine.transactions.onChange = () => this.onLocks(machine);
+    machine.cuts.onChange(() => {
+      if (!machine.cuts.isClean) this.onCuts(group);
+    });
     const shard = {
       machine,
       load: new ShardLoad(this.#clock, machine),

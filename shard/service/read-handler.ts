@@ -2,6 +2,7 @@ import { appendReadRejection, type ReadRejection, type ShardDescriptor, type Sha
 import type { GroupHost, ReadOutcome } from "#raft/host";
 import type { Engine } from "#storage";
 import type { Responder } from "#transport";
+import { type ReadState, stateAtCut } from "../apply/read-state.ts";
 import type { OverdueReads } from "../expiry/overdue-reads.ts";
 import { blockerOfRead, type ReadWaits } from "../locking/read-waits.ts";
 import type { Footprint } from "../transactions/footprint.ts";
@@ -99,6 +100,8 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     stalenessMs: number | undefined,
   ): boolean {
     if (expiresMs === Number.POSITIVE_INFINITY || read.hasExpired === true) return false;
+    // Time stands still in a snapshot.
+    if (read.request.cut !== undefined) return false;
     if (stalenessMs !== undefined) {
       if (!this.#overdue.mayBeExpired(expiresMs)) return false;
       reject(read, { kind: "too_stale" });
@@ -123,6 +126,8 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     footprint: Footprint,
     stalenessMs: number | undefined,
   ): boolean {
+    // A cut has no part of an unfinished transaction (R54).
+    if (read.request.cut !== undefined) return false;
     const { machine } = read.shard;
     const { sinceMicros, waitedMs } = read.lockWait ?? { sinceMicros: machine.clockMicros, waitedMs: 0 };
     const part = blockerOfRead(machine, footprint, sinceMicros);
@@ -139,6 +144,14 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
       else reject(read, { kind: how === "closed" ? "no_replica" : how });
     });
     return true;
+  }
+
+  /** The state that a request reads: that of its cut, if it names one, and otherwise the present. */
+  protected stateOf({ request, shard: { machine } }: PendingRead<Request>): ReadState {
+    const cut = request.cut === undefined ? undefined : machine.cuts.find(request.cut);
+    if (cut === undefined)
+      return { rows: this.engine, watermarkMs: machine.watermarkMs, clockMicros: machine.clockMicros };
+    return stateAtCut(this.engine, request.keyspace, cut);
   }
 
   /** Also serves a stale read, with staleness 0, while the replica's staleness is unknown (R19). */
@@ -175,6 +188,8 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     if (descriptor === undefined) return reject(read, { kind: "no_replica" });
     const current = shard.machine.mismatch(request.version, request.keyspace, this.keyOf(request));
     if (current !== undefined) return reject(read, { kind: "epoch_mismatch", current });
+    if (request.cut !== undefined && shard.machine.cuts.find(request.cut) === undefined)
+      return reject(read, { kind: "no_cut" });
     this.serve(read, descriptor, stalenessMs);
   }
 }

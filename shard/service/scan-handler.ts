@@ -32,7 +32,8 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     stalenessMs: number | undefined,
   ): void {
     const { request, shard, responder, number } = read;
-    const page = readPage(this.engine, request, descriptor, shard.machine.watermarkMs, this.order);
+    const { rows, watermarkMs, clockMicros } = this.stateOf(read);
+    const page = readPage(rows, request, descriptor, watermarkMs, rows === this.engine ? this.order : undefined);
     const bytes = page.rows.reduce((sum, { length }) => sum + length, 0);
     this.throttle.spend(bytes + pageCostBytes);
     const hasLocks = shard.machine.transactions.locks.size > 0;
@@ -41,7 +42,6 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     const [first] = page.rows;
     if (first !== undefined) shard.load.sample.add(first);
     shard.load.addRead();
-    const { clockMicros } = shard.machine;
     responder.respond(number, { ...page, clockMicros, stalenessMs }, appendScanPage, bytes);
   }
 }

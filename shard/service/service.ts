@@ -1,5 +1,7 @@
 import {
   changesMethod,
+  cutMethod,
+  defaultSettings,
   type GroupId,
   initialIdempotencyLimits,
   kvMethods,
@@ -17,7 +19,7 @@ import type { GroupHost, StateMachine, StateMachineFactory } from "#raft/host";
 import type { Clock, Logger } from "#runtime";
 import type { Engine } from "#storage";
 import type { Rpc } from "#transport";
-import type { LogCommand } from "../apply/command.ts";
+import type { ClockResult, LogCommand } from "../apply/command.ts";
 import { watermarkSince } from "../apply/command-table.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { OverdueReads } from "../expiry/overdue-reads.ts";
@@ -27,6 +29,8 @@ import type { LockStats } from "../locking/stats.ts";
 import { type SplitSpec, type SplitSuggestion, splitByLoad, splitBySize } from "../stats/split-keys.ts";
 import type { KeyOrder } from "../store/key-order.ts";
 import { ChangesHandler } from "./changes-handler.ts";
+import { CutCleaner } from "./cut-cleaner.ts";
+import { CutHandler, cutProposal, snapshotSettingsOf } from "./cut-handler.ts";
 import { GetHandler } from "./get-handler.ts";
 import { LocalShards, type ShardReport } from "./local-shards.ts";
 import {
@@ -45,6 +49,7 @@ import { ReadThrottle } from "./read-throttle.ts";
 import { ScanHandler } from "./scan-handler.ts";
 import { SnapshotHandler } from "./snapshot-handler.ts";
 import { type ShardSettings, type WriteGate, WriteHandler } from "./write-handler.ts";
+import { WritePauses } from "./write-pauses.ts";
 
 export interface ShardServiceOptions {
   readonly engine: Engine;
@@ -65,10 +70,12 @@ export interface ShardServiceOptions {
  * deadlines; a request waits here only as long as the host makes it.
  */
 export class ShardService implements StateMachineFactory {
+  readonly locking: Locking;
+  readonly pauses: WritePauses;
   readonly #options: ShardServiceOptions;
   readonly #shards: LocalShards;
   readonly #expiry: ExpirySweeper;
-  readonly #locking: Locking;
+  readonly #cutCleaner: CutCleaner;
   #settings: ShardSettings;
   #proposer: Proposer | undefined;
   #changes: ChangesHandler | undefined;
@@ -81,11 +88,16 @@ export class ShardService implements StateMachineFactory {
     this.#settings = options.settings;
     const { engine, clock, commands } = options;
     this.#expiry = new ExpirySweeper(engine, clock, {
-      expire: (group, command, done) => this.#proposeMaintenance(group, expireProposal(command), done),
-      watermark: (group, command, done) => this.#proposeMaintenance(group, watermarkProposal(command), done),
+      expire: (group, command, done) => this.#proposeExpiry(group, expireProposal(command), done),
+      watermark: (group, command, done) => this.#proposeExpiry(group, watermarkProposal(command), done),
     });
     this.#shards = new LocalShards(engine, clock, this.#expiry, commands);
-    this.#locking = new Locking(
+    this.pauses = new WritePauses(clock);
+    this.#cutCleaner = new CutCleaner(this.#shards, clock, (group, done) =>
+      this.#proposeMaintenance(group, cutProposal({ kind: "close", names: [] }), (applied) => done(applied !== undefined)),
+    );
+    this.#shards.onCuts = (group) => this.#cutCleaner.watch(group);
+    this.locking = new Locking(
       engine,
       clock,
       (group, command, done) =>
@@ -94,7 +106,7 @@ export class ShardService implements StateMachineFactory {
         ),
       (machine) => this.#shards.isOpen(machine),
     );
-    this.#shards.onLocks = (machine) => this.#locking.changed(machine);
+    this.#shards.onLocks = (machine) => this.locking.changed(machine);
   }
 
   /** Registers the handlers. It is separate from the constructor because the host needs this object as its factory. */
@@ -107,11 +119,12 @@ export class ShardService implements StateMachineFactory {
       closedReason: (shard) => this.#closedReason(shard),
       clusterVersion,
       beforeWrite: (group) => this.#expiry.beforeWrite(group),
+      pauses: this.pauses,
     };
-    const writes = new WriteHandler(host, this.#shards, gate, clock, this.#locking);
+    const writes = new WriteHandler(host, this.#shards, gate, clock, this.locking);
     const readThrottle = new ReadThrottle(clock);
     const overdue = new OverdueReads(clock, this.#expiry, () => clusterVersion() >= watermarkSince);
-    const delays = { overdue, locks: this.#locking.reads };
+    const delays = { overdue, locks: this.locking.reads };
     const reads = new GetHandler(host, engine, this.#shards, readThrottle, delays);
     const scans = new ScanHandler(host, engine, this.#shards, new ReadThrottle(clock), delays);
     scans.order = this.#options.keyOrder;
@@ -124,6 +137,15 @@ export class ShardService implements StateMachineFactory {
     });
     this.#changes = changes;
     this.#shards.onChanges = (group) => changes.changesReady(group);
+    const cuts = new CutHandler({
+      shards: this.#shards,
+      locks: this.locking.writes,
+      pauses: this.pauses,
+      settings: () => this.#settings.snapshots ?? snapshotSettingsOf(defaultSettings),
+      propose: (group, proposal, done) => this.#proposeMaintenance(group, proposal, done),
+      beforeHold: gate.beforeWrite,
+    });
+    rpc.receive(cutMethod, (...request) => cuts.handle(...request));
     rpc.receive(kvMethods.write, (...request) => writes.handle(...request));
     rpc.receive(kvMethods.read, (...request) => reads.handle(...request));
     rpc.receive(kvMethods.scan, (...request) => scans.handle(...request));
@@ -134,8 +156,10 @@ export class ShardService implements StateMachineFactory {
 
   close(): void {
     this.#expiry.close();
+    this.pauses.close();
+    this.#cutCleaner.close();
     this.#shards.endedLeases.close();
-    this.#locking.settler.close();
+    this.locking.settler.close();
     this.#changes?.close();
     this.#snapshots?.close();
   }
@@ -156,12 +180,12 @@ export class ShardService implements StateMachineFactory {
 
   /** Lets leaders settle the transactions of failed coordinators through the node's router. */
   setResolver(resolver: TxnResolver): void {
-    this.#locking.settler.resolver = resolver;
+    this.locking.settler.resolver = resolver;
   }
 
   /** Counters since the node started, and the transactions that are open in the shards that it leads. */
   get lockStats(): Readonly<LockStats> & { readonly parts: number; readonly commitRecords: number } {
-    return { ...this.#locking.stats, ...this.#shards.openTransactions() };
+    return { ...this.locking.stats, ...this.#shards.openTransactions() };
   }
 
   /** While this node's clock is skewed, it proposes nothing (R25). */
@@ -184,6 +208,12 @@ export class ShardService implements StateMachineFactory {
     return this.#shards.idempotencyWindowMs(
       (this.#settings.requestLimits ?? initialIdempotencyLimits).keepMs,
     );
+  }
+
+  /** The write pauses of the shards led here, and the most open snapshots of any local shard. */
+  get snapshotStats(): Pick<WritePauses, "seconds" | "lapsed"> & { readonly open: number } {
+    const { seconds, lapsed } = this.pauses;
+    return { seconds, lapsed, open: this.#cutCleaner.openMost };
   }
 
   machineOf(group: GroupId): ShardStateMachine | undefined {
@@ -228,18 +258,25 @@ export class ShardService implements StateMachineFactory {
     const shard = this.#shards.get(group);
     const propose = (): void => this.#propose(group, proposal, done);
     if (shard?.machine.leadership.isLeader !== true || proposal.resultIfVoid(shard) !== undefined) propose();
-    else this.#locking.writes.drain(shard.machine, propose);
+    else this.locking.writes.drain(shard.machine, propose);
+  }
+
+  /** Expiry changes data, so it waits for the end of a pause as writes do. */
+  #proposeExpiry(group: GroupId, proposal: Proposal<number>, done: (result: number | undefined) => void): void {
+    const paused = this.pauses.queueOf(group);
+    if (paused === undefined) this.#proposeMaintenance(group, proposal, done);
+    else paused.push(() => this.#proposeMaintenance(group, proposal, done));
   }
 
   /** Proposes a maintenance command. `done` receives undefined if it may not have been applied. */
-  #proposeMaintenance(
+  #proposeMaintenance<Result extends number | ClockResult>(
     group: GroupId,
-    proposal: Proposal<number>,
-    done: (result: number | undefined) => void,
+    proposal: Proposal<Result>,
+    done: (result: Result | undefined) => void,
   ): void {
     const descriptor = this.#shards.get(group)?.descriptor;
     if (descriptor === undefined || this.#closedReason(descriptor) !== undefined) return done(undefined);
-    this.#propose(group, proposal, (outcome) => done(typeof outcome === "number" ? outcome : undefined));
+    this.#propose(group, proposal, (outcome) => done(typeof outcome === "object" && "kind" in outcome ? undefined : outcome));
   }
 
   #propose<Result>(

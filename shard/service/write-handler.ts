@@ -28,8 +28,10 @@ import type { Responder } from "#transport";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import type { Locking } from "../locking/locking.ts";
 import { WriteAdmission } from "./admission.ts";
+import type { SnapshotSettings } from "./cut-handler.ts";
 import type { LocalShard, LocalShards } from "./local-shards.ts";
 import { RejectedWrites } from "./rejected-writes.ts";
+import type { WritePauses } from "./write-pauses.ts";
 
 /** The live settings that the service uses. */
 export interface ShardSettings {
@@ -40,6 +42,7 @@ export interface ShardSettings {
   readonly watch: KeepHistory;
   /** Undefined until the node has received the settings; shards then keep the limits in their logs. */
   readonly requestLimits?: IdempotencyLimits | undefined;
+  readonly snapshots?: SnapshotSettings;
 }
 
 /**
@@ -61,6 +64,7 @@ export interface WriteGate {
   clusterVersion(): number;
   /** May propose commands that must precede the write in the log (R26). */
   beforeWrite(group: GroupId): void;
+  readonly pauses: Pick<WritePauses, "queueOf">;
 }
 
 /** Validates, admits and proposes routers' writes on the leader (R12). `apply/write.ts` applies them once committed. */
@@ -97,7 +101,11 @@ export class WriteHandler {
     const result = this.#validate(command, shard, descriptor);
     if (result !== undefined) this.#reject(shard, responder, number, result);
     else if (releasesLocks(command)) this.#propose(group, command, shard, responder, number);
-    else if (this.#admission.laneOf(command.length).isOpen(this.#gate.settings().maxInflightBytes))
+    else this.#admit(group, command, shard, responder, number);
+  }
+
+  #admit(group: GroupId, command: Uint8Array, shard: LocalShard, responder: Responder, number: number): void {
+    if (this.#admission.laneOf(command.length).isOpen(this.#gate.settings().maxInflightBytes))
       this.#proposeUnlocked(group, command, shard, responder, number);
     else this.#enqueue(group, command, shard, responder, number);
   }
@@ -135,7 +143,7 @@ export class WriteHandler {
     return result === undefined;
   }
 
-  /** Proposes the write once no transaction's lock is in its way. */
+  /** Proposes the write once no snapshot's pause and no transaction's lock is in its way. */
   #proposeUnlocked(
     group: GroupId,
     command: Uint8Array,
@@ -143,7 +151,12 @@ export class WriteHandler {
     responder: Responder,
     number: number,
   ): void {
-    if (this.#locking.writes.concerns(shard.machine, command))
+    const paused = this.#gate.pauses.queueOf(group);
+    if (paused !== undefined)
+      paused.push(() => {
+        if (this.#isStillValid(command, shard, responder, number)) this.#admit(group, command, shard, responder, number);
+      });
+    else if (this.#locking.writes.concerns(shard.machine, command))
       this.#contend(command, shard, responder, number);
     else this.#propose(group, command, shard, responder, number);
   }

@@ -3,6 +3,7 @@ import type { Core, CoreConfig } from "#raft/core";
 import type { GroupHost, StateMachine } from "#raft/host";
 import type { RouteCache, Router } from "#router/routing";
 import type { Clock, Logger, Random } from "#runtime";
+import type { ShardService } from "#shard";
 import type { Engine } from "#storage";
 import type { Wire } from "#transport";
 import type { LimitsPlan, TimingPlan } from "../plan.ts";
@@ -61,6 +62,7 @@ export interface NodeProcess extends RouterProcess {
   readonly nodeId: NodeId;
   readonly settings: Settings;
   readonly host: GroupHost;
+  readonly shards: ShardService;
   /** Returns undefined unless this node is the placement leader. */
   placement(): PlacementView | undefined;
 }

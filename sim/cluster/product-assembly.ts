@@ -57,6 +57,7 @@ export const productAssembly: Assembly = {
           process: {
             nodeId,
             host,
+            shards: node.shards,
             router,
             routes,
             get settings() {

@@ -11,10 +11,7 @@ export interface Observers {
 }
 
 /** Wraps a node's router to record users' requests and their responses in the history. */
-export function observeRouter(
-  router: Router,
-  { history, isUp, noteActivity }: Observers,
-): ObservedRouter & { readonly snapshots: Pick<Router["snapshots"], "open" | "renew" | "close"> } {
+export function observeRouter(router: Router, { history, isUp, noteActivity }: Observers): ObservedRouter {
   const recording =
     <T>(note: (outcome: T) => void, done: (outcome: T) => void) =>
     (outcome: T): void => {
@@ -47,6 +44,7 @@ export function observeRouter(
           recording((outcome) => outcome.kind === "opened" && opened(outcome.id), done),
         );
       },
+      scopeOf: (id) => router.snapshots.scopeOf(id),
       renew: (intent, done) => router.snapshots.renew(intent, recording(noRecord, done)),
       close: (intent, done) => router.snapshots.close(intent, recording(noRecord, done)),
     },

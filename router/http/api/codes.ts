@@ -15,7 +15,7 @@ export const commonCodes: readonly Code[] = [
 export function codesOf(
   { kind, isOpen, path }: Registered,
   method: string,
-  { body, codes = [], headers = [] }: Operation,
+  { body, codes = [], headers = [], query = [] }: Operation,
 ): ReadonlySet<Code> {
   const found = new Set<Code>(codes);
   const add = (...more: readonly Code[]): void => {
@@ -37,6 +37,7 @@ export function codesOf(
   }
   if (headers.includes("Idempotency-Key")) add("idempotency_conflict", "idempotency_expired");
   if (codes.includes("storage_full") || (method === "DELETE" && kind !== "admin")) add("contention");
+  if (query.includes("snapshot")) add("snapshot_gone");
   if (kind === "admin") {
     add("not_acceptable");
     if (path.includes("{")) add("not_found");

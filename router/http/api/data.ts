@@ -7,7 +7,7 @@ export const dataResources = {
     POST: {
       id: "batch",
       summary: "Run a batch of up to 1,000 independent operations, in order per key",
-      query: ["consistency", "max_staleness", "min_revision"],
+      query: ["consistency", "max_staleness", "min_revision", "snapshot"],
       headers: ["Idempotency-Key"],
       body: "Batch",
       responses: { 200: "BatchResults" },
@@ -86,6 +86,7 @@ export const dataResources = {
         "consistency",
         "max_staleness",
         "min_revision",
+        "snapshot",
       ],
       responses: { 200: ["ScannedItem[]", "ScannedLines"] },
     },
@@ -100,8 +101,8 @@ export const dataResources = {
     path: "/v1/backup",
     GET: {
       id: "backUp",
-      summary: "Back up one shard at a single revision",
-      query: ["part"],
+      summary: "Back up one shard at a single revision: its present one, or that of a snapshot",
+      query: ["part", "snapshot"],
       responses: { 200: "BackupPart" },
     },
   },

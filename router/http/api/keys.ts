@@ -5,7 +5,7 @@ export const keyResources = {
     GET: {
       id: "getKey",
       summary: "Get a key",
-      query: ["consistency", "max_staleness", "min_revision"],
+      query: ["consistency", "max_staleness", "min_revision", "snapshot"],
       headers: ["If-Match", "If-None-Match"],
       responses: { 200: "Value", 304: null },
       codes: ["not_found", "precondition_failed"],

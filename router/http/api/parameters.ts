@@ -91,6 +91,10 @@ export const queryKinds = {
     max: 9_007_199_254_740_991,
     description: "Returns the events after the one with this id. The Last-Event-ID header takes precedence",
   },
+  snapshot: {
+    kind: "text",
+    description: "Reads the state at this snapshot. Cannot be combined with a consistency parameter",
+  },
   start: { kind: "bytes", description: "The start of the range, inclusive. Default: the first key" },
   state: { kind: "text", description: "Lists only items in this state" },
   timeout: {
@@ -139,6 +143,11 @@ export const pathKinds = {
   },
   keyspace: { type: "string", description: "The name of the keyspace", example: "users" },
   name: { type: "string", description: "The name of the node or keyspace", example: "n1" },
+  snapshot: {
+    type: "string",
+    description: "The id of the snapshot",
+    example: "lgHEEAABAgMEBQYHCAkKCwwNDg_N6mCRAcQAxAA",
+  },
 } as const;
 
 /** Request headers, with their descriptions. */

@@ -3,6 +3,7 @@ import { dataResources } from "./data.ts";
 import { keyResources } from "./keys.ts";
 import type { Method, Operation, Resource } from "./operation.ts";
 import { pageResources } from "./pages.ts";
+import { snapshotResources } from "./snapshots.ts";
 
 /**
  * `key` is a single key with its raw value; `data` is several keys in JSON. Reads need `read` access, writes to either
@@ -12,13 +13,17 @@ export type Kind = "key" | "data" | "admin" | "page";
 
 const kinds: Readonly<Record<Kind, Readonly<Record<string, Resource>>>> = {
   key: keyResources,
-  data: dataResources,
+  data: { ...dataResources, ...snapshotResources },
   admin: adminResources,
   page: pageResources,
 };
 
 /** Resources that have a handler in routes.ts. The others are forwarded to placement. */
-export type HandledName = keyof typeof keyResources | keyof typeof dataResources | keyof typeof pageResources;
+export type HandledName =
+  | keyof typeof keyResources
+  | keyof typeof dataResources
+  | keyof typeof snapshotResources
+  | keyof typeof pageResources;
 export type ResourceName = HandledName | keyof typeof adminResources;
 
 /** A resource with the properties that are derived from its table. */

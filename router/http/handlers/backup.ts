@@ -41,7 +41,8 @@ export class BackupHandler {
     authoriseRange(grant, "read", { start: noBytes, end: noBytes });
     const part = query.take("part") ?? "";
     const start = part === "" ? firstKey : boundaryOf(part);
-    this.#options.router.snapshot({ keyspace, start, timeoutMs }, (outcome) => {
+    const snapshot = query.take("snapshot");
+    this.#options.router.snapshot({ keyspace, start, timeoutMs, snapshot }, (outcome) => {
       const head = servedHead(outcome, this.#options.nodeName);
       if (outcome.kind === "failed") exchange.fail(problemOf(outcome, head));
       else
@@ -109,7 +110,7 @@ class BackupLines {
   #take(page: SnapshotPage): void {
     const { requestId, response } = this.#exchange;
     if (page.kind === "gone") {
-      const error = problemFields(new Problem("unavailable", page.detail), requestId, undefined);
+      const error = problemFields(new Problem(page.code ?? "unavailable", page.detail), requestId, undefined);
       response.end(`${JSON.stringify({ error })}\n`);
       return;
     }

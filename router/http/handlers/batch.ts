@@ -45,6 +45,8 @@ export class BatchHandler {
     const operations = listOf(parse()).map((value, i) => readOperation(value, `ops[${i}]`, rules));
     if (operations.every(({ name }) => name === "get"))
       exchange.serveAgain = () => this.serve(exchange, body);
+    else if (freshness.snapshot !== undefined)
+      throw new Problem("bad_parameter", 'parameter "snapshot": the batch may contain only gets');
     new Batch(this.#options, { exchange, format, operations, keyspace, timeoutMs, id, freshness }).start();
   }
 }

@@ -36,8 +36,8 @@ export class KeyHandlers {
     const { keyspace, grant, key, query, timeoutMs } = readKeyed(exchange);
     authorise(grant, "read", key);
     const condition = parseConditions(exchange.headers);
-    const { consistency, maxStalenessMs, minRevision } = readFreshness(query);
-    const intent = { keyspace, key, timeoutMs, consistency, maxStalenessMs, minRevision };
+    const { consistency, maxStalenessMs, minRevision, snapshot } = readFreshness(query);
+    const intent = { keyspace, key, timeoutMs, consistency, maxStalenessMs, minRevision, snapshot };
     this.#options.router.read(intent, (outcome) => this.#respondToRead(exchange, condition, outcome));
   }
 

@@ -52,8 +52,16 @@ export function readFreshness(query: Query): ReadSpec {
   const maxStalenessMs = query.take("max_staleness");
   const minRevision = query.take("min_revision");
   const isBounded = maxStalenessMs !== undefined || minRevision !== undefined;
-  const consistency = query.take("consistency") ?? (isBounded ? "stale" : "linearizable");
-  return { consistency, maxStalenessMs, minRevision };
+  const level = query.take("consistency");
+  const snapshot = query.take("snapshot");
+  const consistency = level ?? (isBounded ? "stale" : "linearizable");
+  if (snapshot === undefined) return { consistency, maxStalenessMs, minRevision };
+  if (isBounded || level !== undefined)
+    throw new Problem(
+      "bad_parameter",
+      "snapshot cannot be combined with consistency, max_staleness or min_revision",
+    );
+  return { consistency, snapshot };
 }
 
 /** @throws Problem key_empty, key_too_large */

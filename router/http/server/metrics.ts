@@ -62,7 +62,7 @@ export class HttpMetrics {
     register("kvorum_http_requests_total", this.#requestSamples());
     register(durationName, this.#durationSamples());
     for (const [name, value] of [...values, processValues()].flatMap((group) => Object.entries(group))) {
-      register(name as MetricName, samplesOf(definitions[name as MetricName], value));
+      register(name as MetricName, samplesOf(name as MetricName, value));
     }
     return registry.metrics();
   }
@@ -102,12 +102,29 @@ interface Sample {
   readonly metricName?: string;
 }
 
-function samplesOf(
-  { labels: [label = ""] = [] }: MetricDefinition,
-  value: Required<MetricValues>[MetricName],
-): Sample[] {
+function samplesOf(name: MetricName, value: Required<MetricValues>[MetricName]): Sample[] {
   if (typeof value === "number") return [{ value, labels: {} }];
+  const { type, labels: [label = ""] = [] } = definitions[name];
+  if (type === "histogram") return histogramSamples(name, value);
   return Object.entries(value).map(([kind, count]) => ({ value: count, labels: { [label]: kind } }));
+}
+
+function histogramSamples(
+  name: string,
+  { sum = 0, "+Inf": count = 0, ...below }: Readonly<Record<string, number>>,
+): Sample[] {
+  const bounds = Object.entries(below).sort(([a], [b]) => Number(a) - Number(b));
+  const bucket = (le: string, value: number): Sample => ({
+    metricName: `${name}_bucket`,
+    value,
+    labels: { le },
+  });
+  return [
+    ...bounds.map(([le, value]) => bucket(le, value)),
+    bucket("+Inf", count),
+    { metricName: `${name}_sum`, value: sum, labels: {} },
+    { metricName: `${name}_count`, value: count, labels: {} },
+  ];
 }
 
 function countIn(all: Series[], resource: string, method: string, status: number): void {

@@ -32,7 +32,7 @@ export interface Backend {
     | "stats"
     | "inFlight"
     | "inFlightBytes"
-  >;
+  > & { readonly snapshots: Pick<Router["snapshots"], "open" | "renew" | "close" | "scopeOf"> };
   readonly cache: Pick<RouteCache, "node" | "nodes" | "placementLeader" | "keyspace" | "lookup" | "stats">;
   readonly clock: Clock;
   readonly logger: Logger;

@@ -146,13 +146,14 @@ export class HttpFixture {
       routes: [],
     });
     this.cache = cache;
-    const { stats } = new Router({ ...common, cache, lastSeenMs: () => undefined });
+    const { stats, snapshots } = new Router({ ...common, cache, lastSeenMs: () => undefined });
     this.server = new HttpServer({
       clock: serverClock,
       name: "n1",
       version: "0.0.1",
       router: {
         stats,
+        snapshots,
         clusterVersion: () => supportedClusterVersion,
         inFlight: 0,
         inFlightBytes: 0,

@@ -1,0 +1,30 @@
+/** The resources of snapshots. A snapshot may span keyspaces, so they are not served per keyspace. */
+export const snapshotResources = {
+  snapshots: {
+    path: "/v1/snapshots",
+    isClusterWide: true,
+    POST: {
+      id: "openSnapshot",
+      summary: "Open a snapshot: the state of all shards at one point in time",
+      body: "NewSnapshot",
+      responses: { 201: "Snapshot" },
+      codes: ["no_such_keyspace", "conflict"],
+    },
+  },
+  snapshotById: {
+    path: "/v1/snapshots/{snapshot}",
+    isClusterWide: true,
+    DELETE: { id: "deleteSnapshot", summary: "Delete a snapshot", responses: { 200: "DeletedSnapshot" } },
+  },
+  snapshotRenewal: {
+    path: "/v1/snapshots/{snapshot}/renew",
+    isClusterWide: true,
+    POST: {
+      id: "renewSnapshot",
+      summary: "Keep a snapshot open for another TTL",
+      body: "NoFields",
+      responses: { 200: "RenewedSnapshot" },
+      codes: ["snapshot_gone"],
+    },
+  },
+} as const;

@@ -1,0 +1,87 @@
+import type { GroupId } from "#proto";
+import type { Cancel, Clock } from "#runtime";
+import type { LocalShards } from "./local-shards.ts";
+
+/** The polling period. It bounds how long a snapshot outlives its TTL. */
+const pollEveryMs = 250;
+/** The pause between two slices of a sweep (R13). */
+const sliceEveryMs = 10;
+/** Limits the shards that are cleaned at the same time, so that a thousand expiries do not stall a turn. */
+const inFlightMax = 8;
+
+/**
+ * Proposes the entries that close expired cuts and delete undo rows, in the shards that this node leads. It has no timer
+ * while every local shard is clean.
+ */
+export class CutCleaner {
+  readonly #shards: LocalShards;
+  readonly #clock: Clock;
+  readonly #propose: (group: GroupId, done: (isApplied: boolean) => void) => void;
+  /** The local shards that have cuts or undo rows, in round-robin order. A follower may become the leader. */
+  readonly #watched = new Set<GroupId>();
+  readonly #inFlight = new Set<GroupId>();
+  #timer: { readonly atMs: number; readonly cancel: Cancel } | undefined;
+  #closed = false;
+
+  constructor(
+    shards: LocalShards,
+    clock: Clock,
+    propose: (group: GroupId, done: (isApplied: boolean) => void) => void,
+  ) {
+    this.#shards = shards;
+    this.#clock = clock;
+    this.#propose = propose;
+  }
+
+  /** The highest number of open cuts in any local shard. */
+  get openMost(): number {
+    let most = 0;
+    for (const group of this.#watched)
+      most = Math.max(most, this.#shards.find(group)?.machine.cuts.count ?? 0);
+    return most;
+  }
+
+  watch(group: GroupId): void {
+    this.#watched.add(group);
+    this.#schedule(pollEveryMs);
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#timer?.cancel();
+  }
+
+  #schedule(delayMs: number): void {
+    const atMs = this.#clock.nowMs() + delayMs;
+    if (this.#closed || (this.#timer !== undefined && this.#timer.atMs <= atMs)) return;
+    this.#timer?.cancel();
+    this.#timer = { atMs, cancel: this.#clock.after(delayMs, () => this.#poll()) };
+  }
+
+  #poll(): void {
+    this.#timer = undefined;
+    const nowMs = Math.floor(this.#clock.wallMicros() / 1000);
+    for (const group of [...this.#watched]) {
+      const machine = this.#shards.find(group)?.machine;
+      if (machine === undefined || machine.cuts.isClean) this.#watched.delete(group);
+      else if (
+        machine.leadership.isLeader &&
+        machine.frozen === undefined &&
+        machine.cuts.isCleanupDue(nowMs)
+      )
+        this.#clean(group);
+    }
+    if (this.#watched.size > 0) this.#schedule(pollEveryMs);
+  }
+
+  #clean(group: GroupId): void {
+    if (this.#inFlight.has(group) || this.#inFlight.size >= inFlightMax) return;
+    this.#inFlight.add(group);
+    this.#watched.delete(group);
+    this.#watched.add(group);
+    this.#propose(group, (isApplied) => {
+      this.#inFlight.delete(group);
+      if (isApplied) this.#schedule(sliceEveryMs);
+    });
+  }
+}
