@@ -23,6 +23,7 @@ import { measureReshape } from "./scenarios/reshape/measure.ts";
 import { reshapeReport } from "./scenarios/reshape/report.ts";
 import { measureScale, scaleReport, shardsFor } from "./scenarios/scale.ts";
 import { measureShards, type ShardsResult } from "./scenarios/shards.ts";
+import { measureIdleOpenings, measureSnapshotsUnderLoad, snapshotsReport } from "./scenarios/snapshots.ts";
 import { measureThroughput, type ThroughputOptions } from "./scenarios/throughput.ts";
 import { measureWatchers, watchersReport } from "./scenarios/watchers.ts";
 import { etcdVersion, startEtcd } from "./servers/etcd.ts";
@@ -36,6 +37,7 @@ import {
   isCompleteReshape,
   isCompleteScale,
   isCompleteShards,
+  isCompleteSnapshots,
   isCompleteThroughput,
   isCompleteWatchers,
   isCompleteYcsb,
@@ -80,6 +82,7 @@ async function run(requested: Settings): Promise<void> {
       if (settings.only.includes(growth.part)) await runGrowth(growth, settings, directory, environment);
     if (settings.only.includes("shards")) await runShards(settings, directory, environment);
     if (settings.only.includes("watchers")) await runWatchers(settings, directory, environment);
+    if (settings.only.includes("snapshots")) await runSnapshots(settings, directory, environment);
     if (settings.only.includes("redis")) await runRedis(settings, directory, environment);
     if (settings.only.includes("reshape")) await runReshape(settings, directory, environment);
   } finally {
@@ -225,6 +228,19 @@ async function runWatchers(settings: Settings, directory: string, environment: E
   await scope.end();
   const report = watchersReport({ environment, version, shards, seconds, result });
   publish("watchers", report, settings.docs && isCompleteWatchers(settings));
+}
+
+async function runSnapshots(settings: Settings, directory: string, environment: Environment): Promise<void> {
+  const version = versionOf(root);
+  const start = (name: string, shards: number): Promise<Kvorum> =>
+    startKvorum({ directory: join(directory, `snapshots-${name}`), version, shards, restart: false }, scope);
+  const [few, many] = [settings.shards, Math.max(...settings.shardCounts)];
+  const { puts, openings } = await measureSnapshotsUnderLoad(await start("load", few), few, measuring(settings, []));
+  await scope.end();
+  const idle = await measureIdleOpenings(await start("idle", many), many);
+  await scope.end();
+  const report = snapshotsReport({ ...settings, environment, version, puts, openings: [...openings, idle] });
+  publish("snapshots", report, settings.docs && isCompleteSnapshots(settings));
 }
 
 async function runRedis(settings: Settings, directory: string, environment: Environment): Promise<void> {

@@ -17,6 +17,7 @@ export type Part =
   | "shards"
   | "reshape"
   | "watchers"
+  | "snapshots"
   | "redis";
 
 export interface Settings {
@@ -66,7 +67,7 @@ const parts: readonly Part[] = [
   "scale",
   ...throughputParts,
   ...ycsbWorkloads,
-  ...(["data-growth", "shard-growth", "shards", "reshape", "watchers", "redis"] as const),
+  ...(["data-growth", "shard-growth", "shards", "reshape", "watchers", "snapshots", "redis"] as const),
 ];
 const reshapeParts: readonly ReshapePart[] = ["work", "growth"];
 const systems: readonly System[] = ["kvorum", "etcd"];
@@ -106,7 +107,7 @@ export function parseSettings(argv: readonly string[]): Settings {
     .option("--value-bytes <N>", "value size", count, 128)
     .option("--ycsb-value-bytes <N>", "value size for ycsb-*", count, 1_000)
     .option("--shards <N>", "shard count for put, get, stale and ycsb-*", count, 16)
-    .option("--shard-counts <N,…>", "shards: one cluster for each count", counts, [16, 1000])
+    .option("--shard-counts <N,…>", "shards: one cluster for each count; snapshots: the highest", counts, [16, 1000])
     .option("--kills <N>", "shards: kills per cluster", count, 5)
     .option("--idle-seconds <N>", "shards: length of the idle measurement", positive, 20)
     .option("--load-processes <N>", "load generator processes", count, 1)
@@ -197,6 +198,10 @@ export function isCompleteShards({ only, shardCounts }: Settings): boolean {
 
 export function isCompleteWatchers({ only, watchers }: Settings): boolean {
   return only.includes("watchers") && watchers >= 1_000;
+}
+
+export function isCompleteSnapshots({ only, shards, shardCounts }: Settings): boolean {
+  return only.includes("snapshots") && shards === 16 && Math.max(...shardCounts) === 1000;
 }
 
 export function isCompleteRedis({ only, redisRequests }: Settings): boolean {

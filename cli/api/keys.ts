@@ -1,4 +1,4 @@
-import { consistency, keyspace, maxStaleness, minRevision } from "../args/flags.ts";
+import { consistency, keyspace, maxStaleness, minRevision, snapshot } from "../args/flags.ts";
 import { UsageError } from "../args/setting.ts";
 import type { Context } from "../command.ts";
 import type { Query, Request } from "./request.ts";
@@ -30,6 +30,7 @@ export function freshness({ values }: Pick<Context, "values">): Query {
     consistency: values.get(consistency),
     max_staleness: durationOf(values.get(maxStaleness)),
     min_revision: values.get(minRevision)?.toString(),
+    snapshot: values.get(snapshot),
   };
 }
 

@@ -152,6 +152,20 @@ export const minRevision: Setting<number> = integerSetting(
   0,
   Number.MAX_SAFE_INTEGER,
 );
+export const snapshot: Setting<string> = textSetting({
+  flag: "snapshot",
+  value: "ID",
+  help: "read the state at this snapshot, from kvorum snapshots create",
+});
+export const snapshotTtl: Setting<number> = durationSetting({
+  flag: "ttl",
+  value: "TIME",
+  help: "close the snapshot after TIME unless it is renewed (default 1m, at most 1h)",
+});
+export const consistent: Setting<boolean> = switchSetting({
+  flag: "consistent",
+  help: "back up all shards and keyspaces at one point in time; such a backup starts over instead of resuming",
+});
 export const prefix: Setting<string> = textSetting({
   flag: "prefix",
   value: "PREFIX",
@@ -647,7 +661,10 @@ export const clientSettings: readonly Setting<unknown>[] = [
 /** Flags of the data commands. */
 export const dataSettings: readonly Setting<unknown>[] = [keyspace, ...clientSettings];
 /** Flags of the commands that read keys. */
-export const readSettings: readonly Setting<unknown>[] = [consistency, maxStaleness, minRevision];
+export const readSettings: readonly Setting<unknown>[] = [consistency, maxStaleness, minRevision, snapshot];
+
+/** Flags of `kvorum snapshots`. */
+export const snapshotActionSettings: readonly Setting<unknown>[] = [prefix, start, end, snapshotTtl];
 
 /** Flags of `kvorum nodes`. */
 export const nodeActionSettings: readonly Setting<unknown>[] = [

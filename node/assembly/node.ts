@@ -16,7 +16,7 @@ import type { GroupView } from "#raft/host";
 import { defaultLimits, defaultTiming, Host, type HostLimits, type HostTiming } from "#raft/host";
 import { RouteCache, Router } from "#router/routing";
 import type { Cancel } from "#runtime";
-import { initialRows, KeyOrder, ShardService, type ShardSettings } from "#shard";
+import { initialRows, KeyOrder, ShardService, type ShardSettings, snapshotSettingsOf } from "#shard";
 import { JoinExchange, Mesh, Rpc, windowsFor } from "#transport";
 import { type BootstrapSpec, type Member, writeIdentity } from "../identity/identity.ts";
 import { OtherClusters } from "../identity/other-clusters.ts";
@@ -387,6 +387,7 @@ function shardSettings(settings: Settings): ShardSettings {
     maxValueBytes: settings.max_value_bytes,
     maxInflightBytes: settings.max_inflight_bytes,
     watch: { keepMs: settings.watch_keep_ms, keepBytes: settings.watch_keep_bytes },
+    snapshots: snapshotSettingsOf(settings),
     requestLimits: {
       keepMs: settings.idempotency_keep_ms,
       keepPerShard: settings.idempotency_keep_per_shard,

@@ -95,3 +95,18 @@ it("rejects a backup with a value above max_value_bytes before any change, and r
   });
   expect(JSON.stringify(await rowsOf("files")) === JSON.stringify(before)).toBe(true);
 });
+
+it("reads a snapshot with get, scan and export, and restores a consistent backup", async () => {
+  await kvorum("put s/1 old");
+  const [{ id } = {}] = await kvorum("snapshots create --prefix s/ --ttl 5m");
+  await Promise.all([kvorum("put s/1 new"), kvorum("put s/2 new"), kvorum(`snapshots renew ${id}`)]);
+  const reads = ["get s/1", "scan --prefix s/", "export --prefix s/"];
+  for (const rows of await Promise.all(reads.map((read) => kvorum(`${read} --snapshot ${id}`))))
+    expect(rows).toMatchObject([{ key: "s/1", value: "old" }]);
+  expect(await kvorum(`snapshots rm ${id}`)).toEqual([{ deleted: true }]);
+  expect(await run(`get s/1 --snapshot ${id}`)).toMatchObject({ code: 1, err: expect.stringContaining("snapshot_gone") });
+  const [backup] = await kvorum("backup consistent --consistent");
+  expect(backup?.["keyspaces"]).toContainEqual(expect.objectContaining({ keyspace: "default", consistent: true }));
+  await kvorum("del s/2");
+  expect(await kvorum("restore consistent")).toMatchObject([{ restored: 1 }]);
+});

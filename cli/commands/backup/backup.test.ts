@@ -76,6 +76,29 @@ describe("kvorum backup", () => {
     expect(again).toMatchObject({ code: 1, err: expect.stringContaining("use another directory") });
   });
 
+  it("--consistent reads every part from one snapshot, replaces earlier parts, and deletes the snapshot", async () => {
+    let isGone = true;
+    fixture.respond = (request) => {
+      if (request.url.startsWith("/v1/snapshots")) return { body: '{"id":"s1"}' };
+      if (isGone && request.url.includes("part=")) return problem(410, "snapshot_gone");
+      return serving({ ...request, url: request.url.replace(/[?&]snapshot=s1$/, "") });
+    };
+    const failed = await fixture.kvorum(["backup", folder, "--consistent"]);
+    expect(failed).toMatchObject({ code: 1, err: expect.stringMatching(/^kvorum.*snapshot_gone.*\n$/) });
+    expect(urls().at(-1)).toBe("/v1/snapshots/s1");
+    isGone = false;
+    fixture.requests.length = 0;
+    const done = await fixture.kvorum(["backup", folder, "--consistent"]);
+    expect(done).toMatchObject({ code: 0, err: expect.stringContaining("replacing the 1 parts") });
+    expect(urls().slice(1)).toEqual([
+      "/v1/snapshots",
+      "/v1/backup?snapshot=s1",
+      "/v1/backup?part=62&snapshot=s1",
+      "/v1/ks/users/backup?snapshot=s1",
+      "/v1/snapshots/s1",
+    ]);
+  });
+
   it("writes the same to stdout", async () => {
     fixture.respond = serving;
     const { out } = await fixture.kvorum(["backup", "-"]);

@@ -5,14 +5,16 @@ import { join } from "node:path";
 import { type Api, openApi } from "../../api/api.ts";
 import { fetchAll } from "../../api/documents.ts";
 import { basePath } from "../../api/keys.ts";
-import { json, keyspace } from "../../args/flags.ts";
+import { RequestError } from "../../api/request.ts";
+import { withSnapshot } from "../../api/snapshots.ts";
+import { consistent, json, keyspace } from "../../args/flags.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { checkPart, type PartHead, PartOrder, partPath, partsIn, writePart } from "./parts.ts";
 
 /** The file that marks a backup as complete. */
 export const completeName = "backup.json";
-/** Back-off before each retry of a part. A retry reads a new snapshot of the shard. */
+/** Back-off before each retry of a part. A retry reads the whole part again. */
 const pausesMs = [200, 1_000, 5_000];
 
 interface BackedUp {
@@ -22,6 +24,8 @@ interface BackedUp {
   /** The times of the oldest and the newest snapshot among its parts. */
   readonly from: string;
   readonly to: string;
+  /** All parts of all keyspaces show the same point in time. */
+  readonly consistent?: true;
 }
 
 /** Receives the file of a complete part. */
@@ -86,17 +90,41 @@ async function backUp(context: Context, folder: string, take: PartSink): Promise
   const names = all.flatMap(({ name }) => (name === undefined ? [] : [name]));
   if (wanted !== undefined && !names.includes(wanted))
     throw new CommandError(exitCodes.notFound, `keyspace ${wanted} does not exist`);
-  const done: BackedUp[] = [];
-  for (const name of wanted === undefined ? names : [wanted])
-    done.push(await backUpKeyspace(context, api, { name, folder: join(folder, name), take }));
-  return done;
+  const chosen = wanted === undefined ? names : [wanted];
+  const backUpAll = async (snapshot?: string): Promise<readonly BackedUp[]> => {
+    const done: BackedUp[] = [];
+    for (const name of chosen)
+      done.push(await backUpKeyspace(context, api, { name, folder: join(folder, name), take, snapshot }));
+    return done;
+  };
+  if (!context.values.get(consistent, false)) return backUpAll();
+  return withSnapshot(context, chosen, async (snapshot) => {
+    const at = new Date().toISOString();
+    for (const name of chosen) await discardParts(context, join(folder, name));
+    return (await backUpAll(snapshot)).map((one) => ({ ...one, from: at, to: at, consistent: true }));
+  });
+}
+
+/** The parts of an unfinished run show an earlier time than the snapshot. */
+async function discardParts({ io }: Context, folder: string): Promise<void> {
+  const parts = existsSync(folder) ? await partsIn(folder) : [];
+  if (parts.length > 0) io.err(`kvorum: ${folder}: replacing the ${parts.length} parts of an unfinished backup\n`);
+  // The last part goes first, so that an interruption leaves no gap.
+  for (const path of [...parts].reverse()) await rm(path);
+}
+
+interface KeyspaceJob {
+  readonly name: string;
+  readonly folder: string;
+  readonly take: PartSink;
+  readonly snapshot: string | undefined;
 }
 
 /** Resumes after the parts that an earlier run completed. */
 async function backUpKeyspace(
   { io }: Context,
   api: Api,
-  { name, folder, take }: { readonly name: string; readonly folder: string; readonly take: PartSink },
+  { name, folder, take, snapshot }: KeyspaceJob,
 ): Promise<BackedUp> {
   // Owner only: the backup holds data that the API serves only with a token.
   await mkdir(folder, { recursive: true, mode: 0o700 });
@@ -106,7 +134,7 @@ async function backUpKeyspace(
   let previous: PartHead | undefined;
   for (let part = ""; sum.parts === 0 || part !== ""; ) {
     const path = existing[sum.parts] ?? partPath(folder, sum.parts + 1);
-    if (sum.parts >= existing.length) await fetchPart(io, api, { name, part, path });
+    if (sum.parts >= existing.length) await fetchPart(io, api, { name, snapshot, part, path });
     const checked = await checkPart(path);
     if (previous !== undefined) checkSameHistory(previous, checked);
     previous = checked;
@@ -138,9 +166,9 @@ function checkSameHistory(previous: PartHead, next: PartHead): void {
 async function fetchPart(
   io: Context["io"],
   api: Api,
-  { name, part, path }: { readonly name: string; readonly part: string; readonly path: string },
+  { name, snapshot, part, path }: Pick<KeyspaceJob, "name" | "snapshot"> & Readonly<Record<"part" | "path", string>>,
 ): Promise<void> {
-  const query = part === "" ? {} : { part };
+  const query = { part: part === "" ? undefined : part, snapshot };
   for (const pauseMs of [...pausesMs, undefined]) {
     try {
       return await writePart(
@@ -148,7 +176,8 @@ async function fetchPart(
         await api.lines({ method: "GET", path: `${basePath(name)}/backup`, query }),
       );
     } catch (error) {
-      if (pauseMs === undefined || !(error instanceof CommandError)) throw error;
+      const isGone = error instanceof RequestError && error.problem.code === "snapshot_gone";
+      if (pauseMs === undefined || isGone || !(error instanceof CommandError)) throw error;
       io.err(`kvorum: ${name}: ${error.message}; retrying\n`);
       await io.sleep(pauseMs);
     }

@@ -125,7 +125,7 @@ export const dataCommands: readonly Command[] = [
       "kvorum export --prefix users/ --keyspace app | gzip > users.gz",
     ],
     passes: false,
-    settings: [set.prefix, ...set.dataSettings],
+    settings: [set.prefix, set.snapshot, ...set.dataSettings],
     load: async () => (await import("./scan.ts")).exportRows,
   },
   {
@@ -138,15 +138,30 @@ export const dataCommands: readonly Command[] = [
     load: async () => (await import("./import.ts")).importRows,
   },
   {
+    name: "snapshots",
+    summary: "Create, renew or remove a snapshot: the state of all shards at one point in time",
+    args: ["<action>", "[id]"],
+    examples: [
+      "id=$(kvorum snapshots create --prefix accounts/ --ttl 10m)",
+      "kvorum scan --prefix accounts/ --snapshot $id",
+      "kvorum snapshots rm $id",
+    ],
+    actions: ["create", "renew", "rm"],
+    passes: false,
+    settings: [...set.snapshotActionSettings, ...set.dataSettings],
+    load: async () => (await import("./snapshots.ts")).snapshots,
+  },
+  {
     name: "backup",
-    summary: "Back up keyspaces to a directory or stdout, with a consistent snapshot of each shard",
+    summary: "Back up keyspaces to a directory or stdout; with --consistent, all at one point in time",
     args: ["<dir|->"],
     examples: [
       "kvorum backup /backups/2026-11-21      # after a failure, run it again to resume",
+      "kvorum backup /backups/2026-11-22 --consistent",
       "kvorum backup - --keyspace users | gzip > users.gz",
     ],
     passes: false,
-    settings: set.dataSettings,
+    settings: [set.consistent, ...set.dataSettings],
     load: async () => (await import("../backup/backup.ts")).backup,
   },
   {
