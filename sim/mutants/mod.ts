@@ -15,6 +15,7 @@ import type { Mutant } from "./mutant.ts";
 import { reshapeMutants } from "./reshape-mutants.ts";
 import { serviceMutants } from "./service-mutants.ts";
 import { sessionMutants } from "./session-mutants.ts";
+import { snapshotMutants } from "./snapshot-mutants.ts";
 import { stateMutants } from "./state-mutants.ts";
 import { storageMutants } from "./storage-mutants.ts";
 import { txnMutants } from "./txn-mutants.ts";
@@ -34,6 +35,7 @@ export const mutants: readonly Mutant[] = [
   ...commitMutants,
   ...coordinatorMutants,
   ...sessionMutants,
+  ...snapshotMutants,
   ...historyMutants,
   ...serviceMutants,
   ...diskHealthMutants,

@@ -284,6 +284,15 @@ export const nodeMetrics = {
     type: "gauge",
     help: "How far back idempotency records are complete: the minimum over the shards of this node.",
   },
+  kvorum_snapshots_open: { type: "gauge", help: "The most open snapshots in any shard on this node." },
+  kvorum_snapshot_pause_seconds: {
+    type: "histogram",
+    help: "Time for which opening a snapshot paused the writes of a shard that this node leads.",
+  },
+  kvorum_snapshot_barriers_lapsed_total: {
+    type: "counter",
+    help: "Tries to open a snapshot that this node ended as a shard's leader, after snapshot_pause_ms.",
+  },
   kvorum_shards_led: { type: "gauge", help: "Shards that this node leads." },
   kvorum_placement_leader: { type: "gauge", help: "1 if this node leads the placement group, otherwise 0." },
   kvorum_placement_member: {
@@ -294,5 +303,5 @@ export const nodeMetrics = {
 
 export type MetricName = keyof typeof commonMetrics | keyof typeof nodeMetrics;
 
-/** Current values by metric name. A metric with one label has a value for each value of that label. */
+/** Current values by metric name. A metric with one label has a value for each value of that label. A histogram has a cumulative count for each upper bound, and its `sum`. */
 export type MetricValues = { readonly [Name in MetricName]?: number | Readonly<Record<string, number>> };

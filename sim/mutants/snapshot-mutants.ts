@@ -1,0 +1,92 @@
+import { commandTag, expireTag } from "#proto";
+import type { StateMachine } from "#raft/host";
+import { decodeEntry, ShardStateMachine } from "#shard";
+import type { NodeProcess } from "../cluster/assembly.ts";
+import type { Plan } from "../plan.ts";
+import { planStoreRun } from "../store-plan.ts";
+import type { Mutant } from "./mutant.ts";
+
+const storeRun = ({ seed }: Plan): Plan => planStoreRun(seed);
+
+function patching(patch: (machine: ShardStateMachine) => void): (machine: StateMachine) => StateMachine {
+  return (machine) => {
+    if (machine instanceof ShardStateMachine) patch(machine);
+    return machine;
+  };
+}
+
+/** A release cuts the shard as it is by then, whatever has happened since the hold. */
+function ignoresChanges(machine: ShardStateMachine): void {
+  const { cuts } = machine;
+  const open = cuts.open.bind(cuts);
+  cuts.isHeldSince = () => true;
+  cuts.open = (release, _micros, watermarkMs, nowMs) => open(release, machine.clockMicros, watermarkMs, nowMs);
+}
+
+function neverPauses({ shards }: NodeProcess): void {
+  shards.pauses.queueOf = () => undefined;
+}
+
+/** Most writes pass the pause, as they do after a slow router has let it lapse. */
+function lapsesEarly({ shards: { pauses } }: NodeProcess): void {
+  const queueOf = pauses.queueOf.bind(pauses);
+  let writes = 0;
+  pauses.queueOf = (group) => (writes++ % 4 === 0 ? queueOf(group) : undefined);
+}
+
+/** The saving of undo rows is skipped for entries that expire keys. */
+function expiresWithoutUndo(machine: ShardStateMachine): void {
+  const { cuts } = machine;
+  const [apply, beforeChange] = [machine.apply.bind(machine), cuts.beforeChange.bind(cuts)];
+  let isExpiring = false;
+  cuts.beforeChange = (...change) => (isExpiring ? cuts.endHold() : beforeChange(...change));
+  machine.apply = (entry, ...rest) => {
+    isExpiring = decodeEntry(entry.data).commands.every((command) => commandTag(command) === expireTag);
+    return apply(entry, ...rest);
+  };
+}
+
+export const snapshotMutants: readonly Mutant[] = [
+  {
+    name: "snapshot-without-barrier",
+    about: "R54: each shard is cut at its own time, while writes continue",
+    plan: storeRun,
+    machine: patching(ignoresChanges),
+    node: neverPauses,
+  },
+  {
+    name: "snapshot-without-drain",
+    about: "R54: a shard is cut while it has a part of a transaction that may be decided",
+    plan: storeRun,
+    machine: patching(({ transactions: { locks } }) => {
+      locks.hasExclusive = () => false;
+    }),
+    node: ({ shards }) => {
+      shards.locking.writes.exclude = (_machine, then) => {
+        then();
+        return () => {};
+      };
+    },
+  },
+  {
+    name: "snapshot-ignores-lapse",
+    about: "R54: a release succeeds although the pause has lapsed and writes have resumed",
+    plan: storeRun,
+    machine: patching(ignoresChanges),
+    node: lapsesEarly,
+  },
+  {
+    name: "expiry-without-undo",
+    about: "R55: a key that expires after a cut vanishes from the snapshot",
+    plan: storeRun,
+    machine: patching(expiresWithoutUndo),
+  },
+  {
+    name: "merge-keeps-snapshots",
+    about: "R55: the target of a merge serves its new keys at a cut that their shard no longer had",
+    plan: storeRun,
+    machine: patching(({ cuts }) => {
+      cuts.absorb = () => cuts.endHold();
+    }),
+  },
+];
