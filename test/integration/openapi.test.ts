@@ -144,7 +144,7 @@ const provocations: Readonly<Record<string, (operation: DocumentedOperation) => 
   request_too_large: (operation) => ({ ...example(operation), announced: 9_000_000 }),
   value_too_large: (operation) =>
     operation.path.includes("/kv") ? { ...example(operation), announced: 9_000_000 } : undefined,
-  no_such_keyspace: (operation) => example(operation, { keyspace: "nowhere", name: "nowhere" }),
+  no_such_keyspace: (operation) => operation.path === "/v1/snapshots" ? json(operation.path, { keyspaces: ["nowhere"] }) : example(operation, { keyspace: "nowhere", name: "nowhere" }),
   key_empty: (operation) => (takesKey(operation) ? example(operation, { key: "" }) : undefined),
   key_too_large: (operation) =>
     takesKey(operation) ? example(operation, { key: "k".repeat(4_097) }) : undefined,
@@ -164,6 +164,7 @@ function withHeaders(operation: DocumentedOperation, headers: Record<string, str
 /** Errors that only certain requests cause. */
 const special: Readonly<Record<string, readonly Sent[]>> = {
   not_found: [{ method: "GET", path: "/v1/kv/absent" }],
+  snapshot_gone: [{ method: "GET", path: "/v1/kv/k?snapshot=lgHEAQDN6mCRAcQAxAA" }],
   not_a_number: [
     { method: "PUT", path: "/v1/kv/word", body: "word" },
     { method: "POST", path: "/v1/kv/word?increment=1" },
