@@ -235,7 +235,11 @@ async function runSnapshots(settings: Settings, directory: string, environment: 
   const start = (name: string, shards: number): Promise<Kvorum> =>
     startKvorum({ directory: join(directory, `snapshots-${name}`), version, shards, restart: false }, scope);
   const [few, many] = [settings.shards, Math.max(...settings.shardCounts)];
-  const { puts, openings } = await measureSnapshotsUnderLoad(await start("load", few), few, measuring(settings, []));
+  const { puts, openings } = await measureSnapshotsUnderLoad(
+    await start("load", few),
+    few,
+    measuring(settings, []),
+  );
   await scope.end();
   const idle = await measureIdleOpenings(await start("idle", many), many);
   await scope.end();

@@ -107,7 +107,12 @@ export function parseSettings(argv: readonly string[]): Settings {
     .option("--value-bytes <N>", "value size", count, 128)
     .option("--ycsb-value-bytes <N>", "value size for ycsb-*", count, 1_000)
     .option("--shards <N>", "shard count for put, get, stale and ycsb-*", count, 16)
-    .option("--shard-counts <N,…>", "shards: one cluster for each count; snapshots: the highest", counts, [16, 1000])
+    .option(
+      "--shard-counts <N,…>",
+      "shards: one cluster for each count; snapshots: the highest",
+      counts,
+      [16, 1000],
+    )
     .option("--kills <N>", "shards: kills per cluster", count, 5)
     .option("--idle-seconds <N>", "shards: length of the idle measurement", positive, 20)
     .option("--load-processes <N>", "load generator processes", count, 1)

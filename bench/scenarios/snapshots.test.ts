@@ -2,7 +2,13 @@ import { expect, it } from "vitest";
 import { pauseOf } from "./snapshots.ts";
 
 const page = (fast: number, all: number, sum: number): string =>
-  [`bucket{le="0.01"} ${fast}`, `bucket{le="0.05"} ${all}`, `bucket{le="+Inf"} ${all}`, `sum ${sum}`, `count ${all}`]
+  [
+    `bucket{le="0.01"} ${fast}`,
+    `bucket{le="0.05"} ${all}`,
+    `bucket{le="+Inf"} ${all}`,
+    `sum ${sum}`,
+    `count ${all}`,
+  ]
     .map((line) => `kvorum_snapshot_pause_seconds_${line}\n`)
     .join("");
 

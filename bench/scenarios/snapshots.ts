@@ -16,7 +16,11 @@ const measureMs = 3_000;
 const idleOpens = 5;
 const pauseMetric = "kvorum_snapshot_pause_seconds";
 
-const cases = ["no snapshot", "one snapshot is open", "a client opens and deletes snapshots in a loop"] as const;
+const cases = [
+  "no snapshot",
+  "one snapshot is open",
+  "a client opens and deletes snapshots in a loop",
+] as const;
 type Case = (typeof cases)[number];
 
 interface PutSample {
@@ -74,7 +78,10 @@ export async function measureSnapshotsUnderLoad(
     // The shards delete the old values in the background.
     await delay(id === undefined ? 200 : 1_000);
   }
-  return { puts, openings: [{ name: `${shards} shards, ${writers} writers`, openMs, pause: await pauses(kvorum) }] };
+  return {
+    puts,
+    openings: [{ name: `${shards} shards, ${writers} writers`, openMs, pause: await pauses(kvorum) }],
+  };
 }
 
 /** Opens a few snapshots of a cluster whose shards have quiesced. */
@@ -151,7 +158,14 @@ export interface SnapshotsRun extends SnapshotsResult, Pick<ThroughputOptions, "
   readonly version: string;
 }
 
-export function snapshotsReport({ environment, version, keys, valueBytes, puts, openings }: SnapshotsRun): string {
+export function snapshotsReport({
+  environment,
+  version,
+  keys,
+  valueBytes,
+  puts,
+  openings,
+}: SnapshotsRun): string {
   const about = [
     ...describeEnvironment(environment),
     `- kvorum ${version} on three nodes; ${writers} writers, ${formatNumber(keys)} keys of ${valueBytes} bytes; the median of ${rounds} × ${measureMs / 1000} s`,
@@ -165,7 +179,10 @@ export function snapshotsReport({ environment, version, keys, valueBytes, puts, 
       name,
       formatNumber(rate(name)),
       formatNumber((100 * rate(name)) / rate(cases[0])),
-      formatNumber(middle(name, ({ p99Ms }) => p99Ms), 1),
+      formatNumber(
+        middle(name, ({ p99Ms }) => p99Ms),
+        1,
+      ),
     ]),
   );
   const titles = ["snapshots", "open p50 ms", "open max ms", "pause mean ms", "pause p99 ms, at most"];

@@ -27,7 +27,11 @@ export interface SnapshotSettings extends CutLimits {
 }
 
 export function snapshotSettingsOf(settings: Settings): SnapshotSettings {
-  const { max_open_snapshots: openMax, snapshot_keep_bytes: keepBytes, snapshot_pause_ms: pauseMs } = settings;
+  const {
+    max_open_snapshots: openMax,
+    snapshot_keep_bytes: keepBytes,
+    snapshot_pause_ms: pauseMs,
+  } = settings;
   return { openMax, keepBytes, pauseMs };
 }
 

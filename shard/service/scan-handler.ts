@@ -33,7 +33,13 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
   ): void {
     const { request, shard, responder, number } = read;
     const { rows, watermarkMs, clockMicros } = this.stateOf(read);
-    const page = readPage(rows, request, descriptor, watermarkMs, rows === this.engine ? this.order : undefined);
+    const page = readPage(
+      rows,
+      request,
+      descriptor,
+      watermarkMs,
+      rows === this.engine ? this.order : undefined,
+    );
     const bytes = page.rows.reduce((sum, { length }) => sum + length, 0);
     this.throttle.spend(bytes + pageCostBytes);
     const hasLocks = shard.machine.transactions.locks.size > 0;

@@ -94,7 +94,9 @@ export class ShardService implements StateMachineFactory {
     this.#shards = new LocalShards(engine, clock, this.#expiry, commands);
     this.pauses = new WritePauses(clock);
     this.#cutCleaner = new CutCleaner(this.#shards, clock, (group, done) =>
-      this.#proposeMaintenance(group, cutProposal({ kind: "close", names: [] }), (applied) => done(applied !== undefined)),
+      this.#proposeMaintenance(group, cutProposal({ kind: "close", names: [] }), (applied) =>
+        done(applied !== undefined),
+      ),
     );
     this.#shards.onCuts = (group) => this.#cutCleaner.watch(group);
     this.locking = new Locking(
@@ -262,7 +264,11 @@ export class ShardService implements StateMachineFactory {
   }
 
   /** Expiry changes data, so it waits for the end of a pause as writes do. */
-  #proposeExpiry(group: GroupId, proposal: Proposal<number>, done: (result: number | undefined) => void): void {
+  #proposeExpiry(
+    group: GroupId,
+    proposal: Proposal<number>,
+    done: (result: number | undefined) => void,
+  ): void {
     const paused = this.pauses.queueOf(group);
     if (paused === undefined) this.#proposeMaintenance(group, proposal, done);
     else paused.push(() => this.#proposeMaintenance(group, proposal, done));
@@ -276,7 +282,9 @@ export class ShardService implements StateMachineFactory {
   ): void {
     const descriptor = this.#shards.get(group)?.descriptor;
     if (descriptor === undefined || this.#closedReason(descriptor) !== undefined) return done(undefined);
-    this.#propose(group, proposal, (outcome) => done(typeof outcome === "object" && "kind" in outcome ? undefined : outcome));
+    this.#propose(group, proposal, (outcome) =>
+      done(typeof outcome === "object" && "kind" in outcome ? undefined : outcome),
+    );
   }
 
   #propose<Result>(

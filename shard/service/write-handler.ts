@@ -154,7 +154,8 @@ export class WriteHandler {
     const paused = this.#gate.pauses.queueOf(group);
     if (paused !== undefined)
       paused.push(() => {
-        if (this.#isStillValid(command, shard, responder, number)) this.#admit(group, command, shard, responder, number);
+        if (this.#isStillValid(command, shard, responder, number))
+          this.#admit(group, command, shard, responder, number);
       });
     else if (this.#locking.writes.concerns(shard.machine, command))
       this.#contend(command, shard, responder, number);

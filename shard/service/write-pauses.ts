@@ -85,7 +85,12 @@ export class WritePauses {
       return false;
     }
     if (shard.barriers.size === 0) shard.busySinceMs = nowMs;
-    shard.barriers.set(id, { stepMs, onEnd: [], isHolding: false, cancelTimer: this.#lapseAfter(stepMs, group, id) });
+    shard.barriers.set(id, {
+      stepMs,
+      onEnd: [],
+      isHolding: false,
+      cancelTimer: this.#lapseAfter(stepMs, group, id),
+    });
     return true;
   }
 

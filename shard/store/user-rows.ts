@@ -18,7 +18,12 @@ export interface KeyRead {
 }
 
 /** @throws ProtocolError */
-export function readKey(engine: Pick<Engine, "get">, keyspace: number, key: Uint8Array, watermarkMs: number): KeyRead {
+export function readKey(
+  engine: Pick<Engine, "get">,
+  keyspace: number,
+  key: Uint8Array,
+  watermarkMs: number,
+): KeyRead {
   const row = engine.get("data", dataKey(keyspace, key));
   const expiresMs = expiryOfRow(row);
   const bytesRead = row?.length ?? 0;

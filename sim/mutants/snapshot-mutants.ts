@@ -20,7 +20,8 @@ function ignoresChanges(machine: ShardStateMachine): void {
   const { cuts } = machine;
   const open = cuts.open.bind(cuts);
   cuts.isHeldSince = () => true;
-  cuts.open = (release, _micros, watermarkMs, nowMs) => open(release, machine.clockMicros, watermarkMs, nowMs);
+  cuts.open = (release, _micros, watermarkMs, nowMs) =>
+    open(release, machine.clockMicros, watermarkMs, nowMs);
 }
 
 function neverPauses({ shards }: NodeProcess): void {

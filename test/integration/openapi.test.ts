@@ -144,7 +144,10 @@ const provocations: Readonly<Record<string, (operation: DocumentedOperation) => 
   request_too_large: (operation) => ({ ...example(operation), announced: 9_000_000 }),
   value_too_large: (operation) =>
     operation.path.includes("/kv") ? { ...example(operation), announced: 9_000_000 } : undefined,
-  no_such_keyspace: (operation) => operation.path === "/v1/snapshots" ? json(operation.path, { keyspaces: ["nowhere"] }) : example(operation, { keyspace: "nowhere", name: "nowhere" }),
+  no_such_keyspace: (operation) =>
+    operation.path === "/v1/snapshots"
+      ? json(operation.path, { keyspaces: ["nowhere"] })
+      : example(operation, { keyspace: "nowhere", name: "nowhere" }),
   key_empty: (operation) => (takesKey(operation) ? example(operation, { key: "" }) : undefined),
   key_too_large: (operation) =>
     takesKey(operation) ? example(operation, { key: "k".repeat(4_097) }) : undefined,

@@ -104,9 +104,14 @@ it("reads a snapshot with get, scan and export, and restores a consistent backup
   for (const rows of await Promise.all(reads.map((read) => kvorum(`${read} --snapshot ${id}`))))
     expect(rows).toMatchObject([{ key: "s/1", value: "old" }]);
   expect(await kvorum(`snapshots rm ${id}`)).toEqual([{ deleted: true }]);
-  expect(await run(`get s/1 --snapshot ${id}`)).toMatchObject({ code: 1, err: expect.stringContaining("snapshot_gone") });
+  expect(await run(`get s/1 --snapshot ${id}`)).toMatchObject({
+    code: 1,
+    err: expect.stringContaining("snapshot_gone"),
+  });
   const [backup] = await kvorum("backup consistent --consistent");
-  expect(backup?.["keyspaces"]).toContainEqual(expect.objectContaining({ keyspace: "default", consistent: true }));
+  expect(backup?.["keyspaces"]).toContainEqual(
+    expect.objectContaining({ keyspace: "default", consistent: true }),
+  );
   await kvorum("del s/2");
   expect(await kvorum("restore consistent")).toMatchObject([{ restored: 1 }]);
 });

@@ -108,7 +108,8 @@ async function backUp(context: Context, folder: string, take: PartSink): Promise
 /** The parts of an unfinished run show an earlier time than the snapshot. */
 async function discardParts({ io }: Context, folder: string): Promise<void> {
   const parts = existsSync(folder) ? await partsIn(folder) : [];
-  if (parts.length > 0) io.err(`kvorum: ${folder}: replacing the ${parts.length} parts of an unfinished backup\n`);
+  if (parts.length > 0)
+    io.err(`kvorum: ${folder}: replacing the ${parts.length} parts of an unfinished backup\n`);
   // The last part goes first, so that an interruption leaves no gap.
   for (const path of [...parts].reverse()) await rm(path);
 }
@@ -166,7 +167,12 @@ function checkSameHistory(previous: PartHead, next: PartHead): void {
 async function fetchPart(
   io: Context["io"],
   api: Api,
-  { name, snapshot, part, path }: Pick<KeyspaceJob, "name" | "snapshot"> & Readonly<Record<"part" | "path", string>>,
+  {
+    name,
+    snapshot,
+    part,
+    path,
+  }: Pick<KeyspaceJob, "name" | "snapshot"> & Readonly<Record<"part" | "path", string>>,
 ): Promise<void> {
   const query = { part: part === "" ? undefined : part, snapshot };
   for (const pauseMs of [...pausesMs, undefined]) {
