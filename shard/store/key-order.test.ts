@@ -85,15 +85,24 @@ it("reads only the rows of a short page, with no seek, once their order is known
   const scanAll = (): void => {
     for (let at = 0; at < 4_990; at += 10) {
       const { keys } = fixture.page({ start: numbered(at), end: noBytes, limit: 8 });
-      expect(keys).toEqual(manyKeys.slice(at, at + 8).map(keyText));
+      // A page that misses the cache may be short.
+      expect(keys).toEqual(manyKeys.slice(at, at + Math.max(1, keys.length)).map(keyText));
     }
   };
   scanAll();
-  expect(counts.seeks).toBeLessThan(10 * slots);
+  scanAll();
+  expect(counts.seeks).toBeLessThan(40 * slots);
   fixture.write(manyKeys.slice(0, 1_000));
   counts.seeks = counts.rows = 0;
   scanAll();
   expect(counts).toMatchObject({ seeks: 0, rows: 499 * 8 });
+});
+
+it("reads little more than without the cache for the first scans of a cold shard", () => {
+  const fixture = new Fixture();
+  fixture.write(manyKeys);
+  for (const at of [4_000, 3_000, 2_000]) fixture.page({ start: numbered(at), end: noBytes, limit: 8 });
+  expect(fixture.counts.rows).toBeLessThanOrEqual(3 * 4 * slots);
 });
 
 it("stays within its memory, and stops reading ahead when the keys do not fit", () => {

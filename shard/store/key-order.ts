@@ -5,6 +5,8 @@ import { type FirstKeys, type Interval, KnownKeys } from "./known-keys.ts";
 const defaultBytesMax = 16 * 1024 * 1024;
 /** After this many writes without a scan, a shard's keys are forgotten, and its writes stop paying for them. */
 const writesUnscannedMax = 10_000;
+/** One miss in this many reads ahead. Were all to do so, a burst of scans on a cold cache would time out. */
+const missesPerReadAhead = 4;
 /** The length of the keyspace id and the slot, which precede the user key in a row key. */
 const prefixBytes = 6;
 
@@ -18,6 +20,7 @@ export interface Slots {
 interface Entry extends Slots {
   readonly known: KnownKeys;
   writesUnscanned: number;
+  misses: number;
 }
 
 /**
@@ -44,9 +47,14 @@ export class KeyOrder extends EngineWrapper {
     return this.#bytes;
   }
 
-  /** False while the scanned keys do not fit in the cache, because keys read ahead would be evicted unused. */
-  get readsAhead(): boolean {
-    return this.#credit === undefined || this.#credit > 0;
+  /**
+   * Whether the page that was just missed should read ahead. Never while the scanned keys do not fit in the cache,
+   * because keys read ahead would be evicted unused.
+   */
+  readsAhead(slots: Slots): boolean {
+    if (this.#credit !== undefined && this.#credit <= 0) return false;
+    const misses = this.#find(slots)?.misses ?? 0;
+    return misses % missesPerReadAhead === missesPerReadAhead - 1;
   }
 
   /** @returns the first keys of [from, to) in scan order, or undefined if they are not known */
@@ -55,6 +63,7 @@ export class KeyOrder extends EngineWrapper {
     const first = entry?.known.first(from, to, limit, reverse);
     if (this.#credit !== undefined) this.#credit += first === undefined ? -1 : 1;
     if (entry === undefined) return undefined;
+    if (first === undefined) entry.misses += 1;
     entry.writesUnscanned = 0;
     this.#entries.delete(entry);
     this.#entries.add(entry);
@@ -102,7 +111,7 @@ export class KeyOrder extends EngineWrapper {
 
   /** Replaces the entries that share a slot with the new one, as they do after a split or merge. */
   #create({ keyspace, first, end }: Slots): Entry {
-    const entry = { keyspace, first, end, known: new KnownKeys(), writesUnscanned: 0 };
+    const entry = { keyspace, first, end, known: new KnownKeys(), writesUnscanned: 0, misses: 0 };
     for (let slot = first; slot < end; slot++) {
       const old = this.#bySlot.get(slotId(keyspace, slot));
       if (old !== undefined) this.#forget(old);

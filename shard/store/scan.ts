@@ -91,7 +91,7 @@ function readRows(
       const { rows, rest = known.rest } = pageOf([known.run], wanted, userKeyAt, watermarkMs);
       return { rows, rest, upTo };
     }
-    const { runs, upTo: slotsLeft } = readSlots(engine, request, part, cache?.readsAhead === true);
+    const { runs, upTo: slotsLeft } = readSlots(engine, request, part, cache?.readsAhead(slots) === true);
     if (slotsLeft === undefined) cache?.learn(slots, intervalOf(runs, request));
     const readTo = slotsLeft ?? upTo;
     return { ...pageOf(runs, wanted, userKeyAt, watermarkMs), upTo: readTo };
