@@ -12,6 +12,7 @@ import { Cluster } from "../support/launcher/cluster.ts";
 import { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
 import { Watcher } from "../support/workload/watcher.ts";
+import { runBank } from "./bank.ts";
 import { clocks } from "./environments/clocks.ts";
 import { disks } from "./environments/disks.ts";
 import type { CreateEnvironment } from "./environments/environment.ts";
@@ -28,7 +29,8 @@ const environments: Readonly<Record<string, CreateEnvironment>> = {
   clocks,
 };
 
-const usage = `usage: npm run chaos[:network|:power|:disks|:clocks] -- [--minutes M] [--seed S] [--nodes N] [--shards N]
+const usage = `usage: npm run chaos[:network|:power|:disks|:clocks] -- [--minutes M] [--seed S] [--nodes N] [--shards N] [--bank]
+  --bank runs transactions and snapshots instead of single keys, and also merges and moves shards
   power only: --disks-lie, which must end with a VIOLATION`;
 
 async function main(): Promise<number> {
@@ -39,6 +41,7 @@ async function main(): Promise<number> {
       seed: { type: "string", default: String(cryptoRandom().below(1_000_000)) },
       nodes: { type: "string", default: "3" },
       shards: { type: "string", default: "16" },
+      bank: { type: "boolean", default: false },
       "disks-lie": { type: "boolean", default: false },
     },
   });
@@ -65,7 +68,8 @@ async function main(): Promise<number> {
       disksLie: values["disks-lie"],
     });
     const cluster = await Cluster.startHealthy({ ...places, nodes, shards, folder, defer });
-    failed = !(await rounds(scope, { cluster, faults, minutes, seed: values.seed }));
+    const run = { cluster, faults, minutes, seed: values.seed };
+    failed = !(await (values.bank ? runBank({ ...run, say }) : rounds(scope, run)));
   } finally {
     await scope.end(failed ? "chaos" : undefined);
     if (failed) say("logs: .cache/test/integration/chaos");

@@ -58,12 +58,7 @@ export async function runRound({
     load.start();
     await until("the load runs", () => load.succeeded() > 100);
     late.start();
-    const taken = new Set<Target>();
-    // Two sequences of faults run concurrently, so that faults also overlap.
-    const chains = ["first", "second"].map((label) =>
-      faultChain(random.fork(label), { cluster, faults, taken, injected }),
-    );
-    await Promise.all(chains);
+    await injectFaults(random, cluster, faults, injected);
     await cluster.untilHealthy();
     await router.untilReady();
     const healedMs = performance.now();
@@ -97,6 +92,20 @@ async function checkWatchers(
     (error: Error) => [error.message],
   );
   return [...stuck, ...watchers.flatMap((watcher) => watchViolations(watcher, done, watcher !== late))];
+}
+
+/**
+ * Injects and heals two sequences of faults concurrently, so that faults also overlap.
+ * @param injected - receives the name of each fault
+ */
+export async function injectFaults(
+  random: Random,
+  cluster: Cluster,
+  faults: readonly Fault[],
+  injected: string[],
+): Promise<void> {
+  const ground = { cluster, faults, taken: new Set<Target>(), injected };
+  await Promise.all(["first", "second"].map((label) => faultChain(random.fork(label), ground)));
 }
 
 async function faultChain(

@@ -8,6 +8,7 @@ import { join, resolve } from "node:path";
 import process from "node:process";
 import { setTimeout as delay } from "node:timers/promises";
 import { parseArgs } from "node:util";
+import { Kvorum, KvorumError, op } from "#client";
 import { supportedClusterVersion } from "#proto";
 import type { HttpClient } from "../support/client/http.ts";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";
@@ -15,6 +16,7 @@ import { kvorum } from "../support/launcher/command.ts";
 import { kvorumMain } from "../support/launcher/root.ts";
 import { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
+import { Increments } from "../support/workload/increments.ts";
 import { Recorder } from "../support/workload/recorder.ts";
 import { Workload } from "../support/workload/workload.ts";
 
@@ -49,9 +51,15 @@ async function upgrade(cluster: Cluster): Promise<readonly string[]> {
     cluster.members.filter((member) => !away.has(member)).map(({ client }) => client);
   const load = new Workload({ servers, recorder, limits: { serverMs: 3000, clientMs: 8000 } });
   const before = await versionOf(cluster);
+  const urls = cluster.clients.map(({ url }) => url);
+  const increments = new Increments(new Kvorum({ urls, timeout: "30s" }), 16);
+  const gating: string[] = [];
   load.start();
   try {
     for (const member of cluster.members) {
+      if (before < supportedClusterVersion)
+        for (const name of await workingFeatures(urls))
+          gating.push(`${name} work before ${member.name} is upgraded`);
       away.add(member);
       await replace(cluster, member);
       away.delete(member);
@@ -61,18 +69,49 @@ async function upgrade(cluster: Cluster): Promise<readonly string[]> {
       "the cluster is at this build's version",
       async () => (await versionOf(cluster)) === supportedClusterVersion,
     );
+    const expected = urls.length * Object.keys(features).length;
+    await until(
+      "the new features work on every node",
+      async () => (await workingFeatures(urls)).length === expected,
+    );
+    say(`${Object.keys(features).join(", ")} work`);
   } finally {
-    await load.stop();
+    await Promise.all([load.stop(), increments.stop()]);
   }
   await recorder.readAll(cluster.clients);
   const failed = Object.entries(load.failures()).map(([what, count]) => `${count} × ${what}`);
   say(
     `cluster version ${before} → ${await versionOf(cluster)}; calls that failed: ${failed.join("; ") || "none"}`,
   );
-  const violations = recorder.verdict();
+  const violations = [...gating, ...recorder.verdict(), ...(await increments.violations())];
+  say(`${increments.calls} increments through this build's client`);
   if (violations.length === 0)
     say(`${load.results.length} calls, ${recorder.acknowledged} writes acknowledged, 0 lost, linearizable`);
   return violations;
+}
+
+/** What cluster version 5 adds. */
+const features: Readonly<Record<string, (kv: Kvorum) => Promise<unknown>>> = {
+  "transactions over several shards": (kv) =>
+    kv.txn({ then: Array.from({ length: 20 }, (_, i) => op.put(`upgraded/${i}`, i)) }),
+  snapshots: async (kv) => (await kv.snapshot()).close(),
+  leases: async (kv) => (await kv.lease({ ttl: "10s" })).revoke(),
+};
+
+/** The new features that work, once for each node through which they do. */
+async function workingFeatures(urls: readonly string[]): Promise<readonly string[]> {
+  const working: string[] = [];
+  for (const url of urls) {
+    for (const [name, use] of Object.entries(features)) {
+      try {
+        await use(new Kvorum({ url, retry: false }));
+        working.push(name);
+      } catch (error) {
+        if (!KvorumError.is(error)) throw error;
+      }
+    }
+  }
+  return working;
 }
 
 /** Runs the commands of the upgrade guide. */

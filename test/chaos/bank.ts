@@ -1,0 +1,81 @@
+import { setTimeout as delay } from "node:timers/promises";
+import { type Admin, Kvorum, KvorumError } from "#client";
+import { type Random, seededRandom } from "#runtime";
+import type { Cluster } from "../support/launcher/cluster.ts";
+import { until } from "../support/wait.ts";
+import { Bank } from "../support/workload/bank.ts";
+import type { Fault } from "./faults.ts";
+import { injectFaults, loggedErrors } from "./round.ts";
+
+export interface BankOptions {
+  readonly cluster: Cluster;
+  readonly faults: readonly Fault[];
+  readonly minutes: number;
+  readonly seed: string;
+  readonly say: (line: string) => void;
+}
+
+/** Runs a bank under faults, while shards are split, merged and moved. @returns whether no violation was found */
+export async function runBank({ cluster, faults, minutes, seed, say }: BankOptions): Promise<boolean> {
+  const random = seededRandom(seed);
+  const kv = new Kvorum(cluster.clients.map(({ url }) => url));
+  const bank = new Bank(kv, random.fork("bank"));
+  await bank.start();
+  const endMs = performance.now() + minutes * 60_000;
+  const goesOn = (): boolean => performance.now() < endMs && !bank.hasFailed;
+  const done = { splits: 0, merges: 0, moves: 0 };
+  const reshaping = (async () => {
+    const names = cluster.members.map(({ name }) => name);
+    for (const own = random.fork("reshaping"); goesOn(); await delay(500)) {
+      const kind = await reshape(kv.admin, own, names).catch((error: unknown) => {
+        if (!KvorumError.is(error)) throw error;
+      });
+      if (kind) done[kind] += 1;
+    }
+  })();
+  const violations: string[] = [];
+  let injected = 0;
+  for (let round = 1; goesOn(); round++) {
+    const names: string[] = [];
+    await injectFaults(random.fork(`round ${round}`), cluster, faults, names);
+    await cluster.untilHealthy();
+    const { committed, snapshots } = bank.counts;
+    const isRecovered = (): boolean =>
+      bank.counts.committed > committed + 100 && bank.counts.snapshots > snapshots;
+    await until("transfers and snapshots have recovered", () => isRecovered() || bank.hasFailed);
+    injected += names.length;
+    say(`round ${round}: ${bank.counts.committed} transfers so far; ${names.join(", ")}`);
+  }
+  await reshaping;
+  violations.push(...(await bank.finish()), ...cluster.members.flatMap((one) => one.unexpectedExit ?? []));
+  for (const line of violations.slice(0, 20)) say(`VIOLATION: ${line}`);
+  for (const [what, count] of loggedErrors(cluster.members)) say(`logged ${count} times: ${what}`);
+  const { committed, notApplied, unknown, snapshots, changes } = bank.counts;
+  say(`${injected} faults, ${done.splits} splits, ${done.merges} merges, ${done.moves} moves`);
+  say(`transfers: ${committed} committed, ${notApplied} not applied, ${unknown} unknown`);
+  say(`${snapshots} snapshots summed, ${changes} changes watched, ${violations.length} violations`);
+  return violations.length === 0;
+}
+
+/** Runs one random operation on a shard. @returns its kind, if it was completed @throws KvorumError if it is rejected */
+async function reshape(
+  admin: Admin,
+  random: Random,
+  nodes: readonly string[],
+): Promise<"splits" | "merges" | "moves" | undefined> {
+  const shards = [];
+  for await (const shard of admin.listShards({ keyspace: "default" })) shards.push(shard);
+  const shard = shards[random.below(shards.length)];
+  if (shard === undefined) return undefined;
+  const holders = shard.replicas.map(({ node }) => node);
+  const [from, to] = [holders[random.below(holders.length)], nodes.find((name) => !holders.includes(name))];
+  const next = shards.find(({ start }) => JSON.stringify(start) === JSON.stringify(shard.end));
+  const kind = (["splits", "merges", "merges", "moves"] as const)[random.below(4)];
+  let begun: { readonly operation?: string } | undefined;
+  if (kind === "splits") begun = await admin.splitShard(shard.id);
+  else if (kind === "merges") begun = next && (await admin.mergeShards(shard.id, { with: next.id }));
+  else if (from !== undefined && to !== undefined) begun = await admin.moveReplica(shard.id, { from, to });
+  if (begun?.operation === undefined) return undefined;
+  const { state } = await admin.waitForOperation(begun.operation, { timeout: "30s" });
+  return state === "done" ? kind : undefined;
+}
