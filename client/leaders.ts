@@ -3,10 +3,10 @@ import { RouteTable } from "./route-table.ts";
 
 /** Routes are fetched only after this many calls, so that a short script sends nothing but its own requests. */
 const callsMin = 50;
-/** Routes in use are fetched again after this long. */
-const ageMsMax = 60_000;
-/** After a sign that they are outdated, they are fetched again after this long, plus 1 ms for each shard. */
+/** Routes that may be outdated are fetched again after this long, plus 1 ms for each shard. */
 const ageMsMin = 1_000;
+/** Others are fetched this many times less often. Reads give no sign that a leader has moved. */
+const freshFactor = 10;
 
 /** Splits the path of a key request into the keyspace's path and the escaped key. */
 const keyPath = /^(\/v1(?:\/ks\/[^/]+)?)\/kv\/(.*)/;
@@ -57,7 +57,7 @@ export class Leaders {
       this.#keyspaces.set(space, keyspace);
     }
     const { table, fetchedMs, isOutdated } = keyspace;
-    if (nowMs - fetchedMs > (isOutdated ? ageMsMin + (table?.size ?? 0) : ageMsMax))
+    if (nowMs - fetchedMs > (ageMsMin + (table?.size ?? 0)) * (isOutdated ? 1 : freshFactor))
       this.#refresh(space, keyspace);
     const shard = table?.shardOf(unescape(escaped));
     return shard && { at: this.#addresses.get(shard.leader), shard, keyspace };
@@ -72,7 +72,7 @@ export class Leaders {
 
   /** Avoids an address until the next refresh finds it reachable. */
   onUnreachable(at: number): void {
-    for (const [name, index] of this.#addresses) if (index === at) this.#addresses.delete(name);
+    this.#forget(at);
     for (const keyspace of this.#keyspaces.values()) keyspace.isOutdated = true;
   }
 
@@ -94,13 +94,17 @@ export class Leaders {
   }
 
   #identify(at: number): void {
-    const forget = (): void => {
-      for (const [name, index] of this.#addresses) if (index === at) this.#addresses.delete(name);
-    };
-    this.#options.get("/readyz", at).then(({ status, headers }) => {
-      const name = headers.get("kvorum-served-by");
-      forget();
-      if (status === 200 && name !== null) this.#addresses.set(name, at);
-    }, forget);
+    this.#options.get("/readyz", at).then(
+      ({ status, headers }) => {
+        const name = headers.get("kvorum-served-by");
+        this.#forget(at);
+        if (status === 200 && name !== null) this.#addresses.set(name, at);
+      },
+      () => this.#forget(at),
+    );
+  }
+
+  #forget(at: number): void {
+    for (const [name, index] of this.#addresses) if (index === at) this.#addresses.delete(name);
   }
 }
