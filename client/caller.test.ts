@@ -200,3 +200,15 @@ it("the token function is called before each request", async () => {
     "Bearer t2",
   ]);
 });
+
+it.each(["cross_shard", "contention"])(
+  "R48: %s does not settle an earlier attempt that got no response",
+  async (code) => {
+    const f = new ClientFixture({ timeout: 300 });
+    f.answer = () =>
+      f.received.length === 1
+        ? "silence"
+        : problem(409, code, { outcome: "not_applied", retryable: code === "contention" });
+    expect(await f.settle(f.kv.put("a", 1))).toMatchObject({ code, outcome: "unknown" });
+  },
+);

@@ -293,8 +293,10 @@ class CallState {
 
   failure(last: Failure): KvorumError {
     const { method, path, once } = this.request;
-    // A final 409 or 412 is the recorded result for the idempotency key, so it covers all attempts. Other errors do not.
-    const isSettled = (last.status === 409 || last.status === 412) && !last.retryable;
+    // A final 409 or 412 is the recorded result for the idempotency key, so it covers all attempts. Other errors do not,
+    // and neither does `cross_shard`: during an upgrade, one router may reject what another has committed.
+    const isSettled =
+      (last.status === 409 || last.status === 412) && !last.retryable && last.code !== "cross_shard";
     const outcome = this.#inDoubt && !isSettled ? "unknown" : last.outcome;
     const isWrite = once || (method !== "GET" && method !== "POST");
     return new KvorumError(last.code, `${method} ${path}: ${last.detail}${this.#attemptSummary()}`, {

@@ -17,8 +17,8 @@ export interface PendingRead<Request> {
   readonly number: number;
   /** The leader has expired what was due when the request arrived. */
   readonly hasExpired?: true;
-  /** Set once the read has met a lock: the shard's clock at that time, and how long the read has waited since. */
-  readonly lockWait?: { readonly sinceMicros: number; readonly waitedMs: number };
+  /** Set once the read has met a lock: the shard's clock at that time, and how long and how often it has waited since. */
+  readonly lockWait?: { readonly sinceMicros: number; readonly waitedMs: number; readonly waits: number };
 }
 
 /** What can delay a read after its consistency level is satisfied. */
@@ -37,6 +37,8 @@ export interface ReadDelays {
 export abstract class ReadHandler<Request extends ShardReadParams> {
   protected readonly engine: Engine;
   protected readonly throttle: ReadThrottle;
+  /** Whether a read that has waited for a lock may precede the transactions that were prepared meanwhile. */
+  protected readonly ignoresLaterLocks: boolean = true;
   readonly #host: GroupHost;
   readonly #shards: LocalShards;
   readonly #overdue: OverdueReads;
@@ -129,8 +131,12 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     // A cut has no part of an unfinished transaction (R54).
     if (read.request.cut !== undefined) return false;
     const { machine } = read.shard;
-    const { sinceMicros, waitedMs } = read.lockWait ?? { sinceMicros: machine.clockMicros, waitedMs: 0 };
-    const part = blockerOfRead(machine, footprint, sinceMicros);
+    const { sinceMicros = machine.clockMicros, waitedMs = 0, waits = 0 } = read.lockWait ?? {};
+    const part = blockerOfRead(
+      machine,
+      footprint,
+      this.ignoresLaterLocks ? sinceMicros : machine.clockMicros,
+    );
     if (part === undefined) return false;
     if (stalenessMs !== undefined) {
       reject(read, { kind: "too_stale" });
@@ -138,7 +144,10 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     }
     this.#locks.wait(machine, part, read.request.timeoutMs - waitedMs, (how, tookMs) => {
       if (how === "released")
-        this.#read({ ...read, lockWait: { sinceMicros, waitedMs: waitedMs + tookMs } }, undefined);
+        this.#read(
+          { ...read, lockWait: { sinceMicros, waitedMs: waitedMs + tookMs, waits: waits + 1 } },
+          undefined,
+        );
       else if (how === "too_busy")
         reject(read, { kind: how, detail: "too many reads are waiting for locks" });
       else reject(read, { kind: how === "closed" ? "no_replica" : how });

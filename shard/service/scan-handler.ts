@@ -17,6 +17,8 @@ const pageCostBytes = 64 * 1024;
 export class ScanHandler extends ReadHandler<ScanRequest> {
   /** The cache of key order, if the engine has one. */
   order: KeyOrder | undefined;
+  /** A page could otherwise show a write that followed such a transaction, but not the transaction itself (R45). */
+  protected override readonly ignoresLaterLocks: boolean = false;
 
   protected override parse(message: Uint8Array, start: number, end: number): ScanRequest {
     return decodeScanRequest(message.subarray(start, end));
@@ -31,7 +33,8 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     descriptor: ShardDescriptor,
     stalenessMs: number | undefined,
   ): void {
-    const { request, shard, responder, number } = read;
+    const { shard, responder, number } = read;
+    const request = shortened(read);
     const { rows, watermarkMs, clockMicros } = this.stateOf(read);
     const page = readPage(
       rows,
@@ -50,6 +53,13 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     shard.load.addRead();
     responder.respond(number, { ...page, clockMicros, stalenessMs }, appendScanPage, bytes);
   }
+}
+
+/** A page that keeps meeting locks gets shorter, so that a stream of transactions does not starve the scan. */
+function shortened({ request, lockWait }: PendingRead<ScanRequest>): ScanRequest {
+  const waits = lockWait?.waits ?? 0;
+  if (waits < 2) return request;
+  return { ...request, limit: Math.max(1, Math.floor(Math.min(request.limit, 1_000) / 8 ** (waits - 1))) };
 }
 
 /** The keys that a page reports as present or absent. */

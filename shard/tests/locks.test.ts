@@ -144,6 +144,19 @@ it("R45: reads wait for the part that they meet, and not for the next one", () =
   expect(f.await(scan)).toMatchObject({ kind: "page", rows: [{}, {}, {}] });
 });
 
+it("R45: a scan page also waits for a later part, and gets shorter when it has waited twice", () => {
+  const f = new Fixture();
+  for (const key of ["a", "b"]) f.await(f.step(decideStep(key, { steps: [putOp(key, "1")] }, { parts: [] })));
+  f.await(f.prepare("first", 1));
+  const scan = f.scan(10);
+  f.expectWaiting(scan);
+  f.await(f.step(prepareStep("later", { steps: [putOp("j", "later")] }, { priority: 2 })));
+  f.finish("first");
+  f.expectWaiting(scan);
+  f.finish("later");
+  expect(f.await(scan)).toMatchObject({ kind: "page", rows: [{}], rest: expect.anything() });
+});
+
 it("wait-die: of the transactions that hold locks, the older waits and the younger gives up", () => {
   const f = new Fixture();
   // The holder is not applied yet when the others arrive.

@@ -87,7 +87,8 @@ export class Completion {
     const { stats } = this.#context;
     stats.unknownOutcomes++;
     const failure =
-      this.#unfinished === undefined
+      // A client takes `idempotency_expired` on its first attempt as proof that nothing was applied, and sends a new key.
+      this.#unfinished === undefined && served.replayed
         ? failureOf(
             stats,
             "idempotency_expired",
@@ -97,7 +98,7 @@ export class Completion {
         : failureOf(
             stats,
             "timeout",
-            `the transaction is committed, but results are missing: ${this.#unfinished}`,
+            `the transaction is committed, but results are missing: ${this.#unfinished ?? "they have expired"}`,
             served,
           );
     done({ ...failure, outcome: "unknown" });
