@@ -49,24 +49,19 @@ export async function measureClients(
     scope.defer(() => application.stop());
     return { running, application };
   });
+  const cells = options.clientCalls.flatMap((call) => {
+    const counts = call === "put" || call === "get" ? options.inFlight : [Math.max(...options.inFlight)];
+    return counts.map((inFlight) => ({ call, inFlight }));
+  });
+  // Lone and concurrent calls run different code. Both kinds of transfer run the same.
+  const warmed = cells.filter(({ call }) => call !== "hot-transfer");
   for (const { running, application } of targets) {
     log(`${running.system}: writing ${keys} keys, and warming up`);
     await fill(running, options);
-    const eachMs = (options.clientWarmUpSeconds * 1000) / options.clientCalls.length;
-    const inFlight = Math.max(...options.inFlight);
-    for (const call of options.clientCalls)
-      await application.run({
-        call,
-        inFlight,
-        warmUpMs: eachMs,
-        measureMs: 0,
-        seed: "warm-up",
-        serverPids: [],
-      });
+    const eachMs = (options.clientWarmUpSeconds * 1000) / warmed.length;
+    for (const cell of warmed.toReversed())
+      await application.run({ ...cell, warmUpMs: eachMs, measureMs: 0, seed: "warm-up", serverPids: [] });
   }
-  const cells = options.clientCalls.flatMap((call) =>
-    options.inFlight.map((inFlight) => ({ call, inFlight })),
-  );
   const samples: ClientSample[] = [];
   for (let repetition = 1; repetition <= repetitions; repetition++) {
     for (const cell of cells) {
