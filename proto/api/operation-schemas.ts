@@ -17,6 +17,7 @@ export const operationSchemas = {
           value: { $ref: "#/components/schemas/Bytes" },
           content_type: { type: "string", maxLength: 128 },
           ttl: { $ref: "#/components/schemas/TimeToLive" },
+          lease: { $ref: "#/components/schemas/LeaseId" },
           if_revision: { $ref: "#/components/schemas/PresentRevision" },
         },
       },
@@ -78,6 +79,11 @@ export const operationSchemas = {
       revision: { type: "integer" },
       content_type: { type: "string" },
       expires: { $ref: "#/components/schemas/Expiry" },
+      lease: { $ref: "#/components/schemas/LeaseId" },
+      outlives_lease: {
+        description: "The key is a Consul lock, which the end of its session only releases",
+        type: "boolean",
+      },
     },
     examples: [{ value: "hello", revision: 1795251623667083, content_type: "text/plain" }],
   },
@@ -91,6 +97,11 @@ export const operationSchemas = {
       revision: { $ref: "#/components/schemas/Revision" },
       content_type: { type: "string" },
       expires: { $ref: "#/components/schemas/Expiry" },
+      lease: { $ref: "#/components/schemas/LeaseId" },
+      outlives_lease: {
+        description: "The key is a Consul lock, which the end of its session only releases",
+        type: "boolean",
+      },
     },
     examples: [{ key: "greeting", value: "hello", revision: 1795251623667083, content_type: "text/plain" }],
   },
@@ -160,7 +171,7 @@ export const operationSchemas = {
   },
   Condition: {
     description:
-      "A condition on `key`, with exactly one of `revision`, `value` and `exists`; or the `count` of keys with a `prefix`, or from `start` to before `end`",
+      "A condition on `key`, with exactly one of `revision`, `value` and `exists`; or the `count` of keys with a `prefix`, or from `start` to before `end`; or that a `lease` has not ended",
     type: "object",
     minProperties: 1,
     additionalProperties: false,
@@ -174,6 +185,7 @@ export const operationSchemas = {
       start: { $ref: "#/components/schemas/Bytes" },
       end: { $ref: "#/components/schemas/Bytes" },
       count: { type: "integer", minimum: 0 },
+      lease: { $ref: "#/components/schemas/LeaseId" },
     },
     examples: [
       { key: "lock", exists: false },

@@ -1,5 +1,6 @@
 import { adminSchemas } from "./admin-schemas.ts";
 import { dataSchemas } from "./data-schemas.ts";
+import { leaseSchemas } from "./lease-schemas.ts";
 import { operationSchemas } from "./operation-schemas.ts";
 import { requestSchemas } from "./request-schemas.ts";
 import { snapshotSchemas } from "./snapshot-schemas.ts";
@@ -7,6 +8,7 @@ import { snapshotSchemas } from "./snapshot-schemas.ts";
 type Schemas = typeof adminSchemas &
   typeof snapshotSchemas &
   typeof dataSchemas &
+  typeof leaseSchemas &
   typeof operationSchemas &
   typeof requestSchemas;
 
@@ -17,6 +19,7 @@ type Schemas = typeof adminSchemas &
 export const apiSchemas: Schemas = {
   ...dataSchemas,
   ...operationSchemas,
+  ...leaseSchemas,
   ...snapshotSchemas,
   ...requestSchemas,
   ...adminSchemas,

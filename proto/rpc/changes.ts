@@ -57,6 +57,8 @@ export interface Change {
   readonly contentType?: string;
   /** Set for a put with a TTL: wall-clock time in ms since 1970. */
   readonly expiresMs?: number;
+  /** Set for a put that attaches the key to a lease, or keeps it attached. */
+  readonly lease?: string;
 }
 
 export type ChangesResult =
@@ -126,9 +128,11 @@ const changeTags = { put: 1, delete: 2, expire: 3 } as const;
 const changeKinds = ["put", "delete", "expire"] as const;
 
 export function changeFields(change: Change): readonly unknown[] {
-  const { kind, key, revision, value = null, contentType, expiresMs } = change;
+  const { kind, key, revision, value = null, contentType, expiresMs, lease } = change;
   const fields = [changeTags[kind], key, revision, value];
-  return contentType === undefined ? fields : [...fields, contentType, expiresMs ?? null];
+  return contentType === undefined
+    ? fields
+    : [...fields, contentType, expiresMs ?? null, ...(lease === undefined ? [] : [lease])];
 }
 
 /** @throws ProtocolError; key and value are views */
@@ -139,11 +143,13 @@ export function readChange(fields: unknown): Change {
   const value = f.optional((r) => r.bytes());
   const contentType = f.optional((r) => r.text());
   const expiresMs = f.optional((r) => r.integer());
+  const lease = f.optional((r) => r.text());
   return {
     ...change,
     ...(value === undefined ? {} : { value }),
     ...(contentType === undefined ? {} : { contentType }),
     ...(expiresMs === undefined ? {} : { expiresMs }),
+    ...(lease === undefined ? {} : { lease }),
   };
 }
 

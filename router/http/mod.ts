@@ -19,6 +19,7 @@ export {
 } from "./auth/access.ts";
 export { type NodeName, nodeNames, problemOf, servedHead } from "./handlers/failures.ts";
 export { sandboxHead } from "./handlers/key.ts";
+export { deletableBy } from "./handlers/leases.ts";
 export type { Readiness } from "./handlers/pages.ts";
 export { KeyScheduler, readsMaxOf, type Task } from "./handlers/sequence.ts";
 export { base64OfBytes, bufferOf, jsonOfBytes, textIn } from "./request/byte-values.ts";

@@ -13,6 +13,7 @@ import { BatchHandler } from "./handlers/batch.ts";
 import { nodeNames } from "./handlers/failures.ts";
 import { KeyHandlers } from "./handlers/key.ts";
 import { MultiplexHandler, type MultiplexOptions } from "./handlers/multiplex.ts";
+import { LeaseHandlers } from "./handlers/leases.ts";
 import { type HttpGauges, Pages, type PagesOptions } from "./handlers/pages.ts";
 import { serveRouteTable } from "./handlers/route-table.ts";
 import { ScanHandler } from "./handlers/scan.ts";
@@ -52,6 +53,7 @@ export class ApiService implements Service {
     const transaction = new TransactionHandler({ router, nodeName, limits });
     const backup = new BackupHandler({ router, cache, nodeName });
     const snapshots = new SnapshotHandlers({ router, nodeName });
+    const leases = new LeaseHandlers(router);
     const pages = new Pages(options, { ...counts, streams: () => this.#admin.streams + this.#watch.count });
     const multiplex = new MultiplexHandler(multiplexing, (exchange, body) =>
       (exchange.target.name === "txn" ? transaction : this.keys).serve(exchange, body),
@@ -68,6 +70,9 @@ export class ApiService implements Service {
       snapshots: (exchange, body) => snapshots.open(exchange, body),
       snapshotById: (exchange) => snapshots.delete(exchange),
       snapshotRenewal: (exchange, body) => snapshots.renew(exchange, body),
+      leases: (exchange, body) => leases.serveAll(exchange, body),
+      lease: (exchange) => leases.serveOne(exchange),
+      leaseRenewal: (exchange) => leases.renew(exchange),
       start: (exchange) => pages.start(exchange),
       healthz: (exchange) => pages.healthz(exchange),
       readyz: (exchange) => pages.readyz(exchange),

@@ -20,6 +20,7 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
       note(outcome);
       done(outcome);
     };
+  const { leases } = router;
   const noRecord = (): void => {};
   return {
     get stats() {
@@ -32,6 +33,18 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
       return router.inFlightBytes;
     },
     clusterVersion: router.clusterVersion,
+    leases: {
+      stats: leases.stats,
+      get pendingCleanups() {
+        return leases.pendingCleanups;
+      },
+      grant: (intent, done) => leases.grant(intent, recording(noRecord, done)),
+      renew: (intent, done) => leases.renew(intent, recording(noRecord, done)),
+      revoke: (intent, done) => leases.revoke(intent, recording(noRecord, done)),
+      find: (intent, done) => leases.find(intent, recording(noRecord, done)),
+      show: (intent, done) => leases.show(intent, recording(noRecord, done)),
+      list: (intent, done) => leases.list(intent, recording(noRecord, done)),
+    },
     read: (intent, done) => router.read(intent, recording(history.read(intent), done)),
     execute: (intent, done) => router.execute(intent, recording(history.program(intent), done)),
     scan: (intent, done) => router.scan(intent, recording(history.scan(intent), done)),

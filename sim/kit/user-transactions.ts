@@ -148,8 +148,15 @@ function textOf(value: Uint8Array): string {
   return contentOf({ value, contentType: "bytes" }).replace(/ as bytes$/, "");
 }
 
+/** This history has no leases. It has a delete of unknown outcome for each attached key instead. */
+function withoutLease(op: TxnOp): TxnOp {
+  if (op.kind !== "put") return op;
+  const { lease: _, ...put } = op;
+  return put;
+}
+
 function stepOf(keyspace: string, op: TxnOp): StoreStep {
-  const { key, call } = namedOp(op, (bytes) => nameOf(keyspace, bytes));
+  const { key, call } = namedOp(withoutLease(op), (bytes) => nameOf(keyspace, bytes));
   return call.kind === "put" && "value" in op ? { ...call, key, value: textOf(op.value) } : { ...call, key };
 }
 

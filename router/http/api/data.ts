@@ -31,6 +31,8 @@ export const dataResources = {
         "not_found",
         "cross_shard",
         "contention",
+        "no_such_lease",
+        "conflict",
         "not_a_number",
         "out_of_range",
         "precondition_failed",

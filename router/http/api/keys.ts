@@ -13,11 +13,11 @@ export const keyResources = {
     PUT: {
       id: "putKey",
       summary: "Put a key",
-      query: ["ttl", "keep_ttl", "session"],
+      query: ["ttl", "keep_ttl", "lease", "session"],
       headers: ["If-Match", "If-None-Match", "Idempotency-Key", "Kvorum-Session"],
       body: "Value",
       responses: { 200: "Written" },
-      codes: ["precondition_failed", "unsupported_media_type", "storage_full"],
+      codes: ["precondition_failed", "unsupported_media_type", "storage_full", "no_such_lease", "conflict"],
     },
     POST: {
       id: "changeKey",

@@ -28,6 +28,17 @@ export const commonMetrics = {
     help: "Memory held for slow clients: large responses not yet read, and queued pipelined requests.",
   },
 
+  kvorum_leases_granted_total: {
+    type: "counter",
+    help: "Leases and Consul sessions granted through this router.",
+  },
+  kvorum_leases_renewed_total: { type: "counter", help: "Renewals of leases through this router." },
+  kvorum_leases_revoked_total: { type: "counter", help: "Live leases revoked through this router." },
+  kvorum_leases_pending_cleanups: {
+    type: "gauge",
+    help: "Ended leases whose keys this node still has to delete. It stays above 0 while a shard of such a key is unavailable.",
+  },
+
   kvorum_router_writes_total: { type: "counter", help: "Writes and transactions submitted to the router." },
   kvorum_router_reads_total: { type: "counter", help: "Single-key reads submitted to the router." },
   kvorum_router_scans_total: { type: "counter", help: "Scans and shard snapshots submitted to the router." },

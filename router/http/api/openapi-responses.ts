@@ -6,13 +6,14 @@ import type { ResponseHeader } from "./parameters.ts";
 
 /** Headers that accompany a response body, in addition to those of every response. */
 const headersOf: Readonly<Partial<Record<SchemaName, readonly ResponseHeader[]>>> = {
-  Value: ["ETag", "Kvorum-Expires", "Kvorum-Staleness-Ms"],
+  Value: ["ETag", "Kvorum-Expires", "Kvorum-Lease", "Kvorum-Staleness-Ms"],
   ScannedItem: ["Kvorum-Staleness-Ms", "Kvorum-Shard-Count"],
   Written: ["ETag", "Idempotent-Replay", "Kvorum-Sessions"],
   Deleted: ["Idempotent-Replay", "Kvorum-Sessions"],
   Counted: ["ETag", "Idempotent-Replay", "Kvorum-Sessions"],
   BatchResults: ["Idempotent-Replay", "Kvorum-Shard-Count"],
   TransactionResults: ["Idempotent-Replay", "Kvorum-Sessions"],
+  GrantedLease: ["Location"],
   Begun: ["Location", "Idempotent-Replay"],
   Plan: ["Location", "Idempotent-Replay"],
 };

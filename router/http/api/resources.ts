@@ -1,6 +1,7 @@
 import { adminResources } from "./admin.ts";
 import { dataResources } from "./data.ts";
 import { keyResources } from "./keys.ts";
+import { leaseResources } from "./leases.ts";
 import type { Method, Operation, Resource } from "./operation.ts";
 import { pageResources } from "./pages.ts";
 import { snapshotResources } from "./snapshots.ts";
@@ -13,7 +14,7 @@ export type Kind = "key" | "data" | "admin" | "page";
 
 const kinds: Readonly<Record<Kind, Readonly<Record<string, Resource>>>> = {
   key: keyResources,
-  data: { ...dataResources, ...snapshotResources },
+  data: { ...dataResources, ...leaseResources, ...snapshotResources },
   admin: adminResources,
   page: pageResources,
 };
@@ -22,6 +23,7 @@ const kinds: Readonly<Record<Kind, Readonly<Record<string, Resource>>>> = {
 export type HandledName =
   | keyof typeof keyResources
   | keyof typeof dataResources
+  | keyof typeof leaseResources
   | keyof typeof snapshotResources
   | keyof typeof pageResources;
 export type ResourceName = HandledName | keyof typeof adminResources;

@@ -115,7 +115,11 @@ class BackupLines {
       return;
     }
     const { partition } = this.#opened.keyspace;
-    const lines = page.rows.map(({ key, stored }) => {
+    // Leases are not restored, so a key that would end with its lease is omitted, and any other loses the lease.
+    const rows = page.rows.filter(
+      ({ stored }) => stored.lease === undefined || stored.outlivesLease === true,
+    );
+    const lines = rows.map(({ key, stored: { lease: _, ...stored } }) => {
       const item = { key: jsonOfBytes(decodeKey(key, partition)), value: jsonOfBytes(stored.value) };
       return `${JSON.stringify({ ...item, ...headFields(stored) })}\n`;
     });

@@ -59,6 +59,10 @@ function listOf(value: unknown): readonly unknown[] {
   throw new Problem("bad_request", `a batch can have at most ${operationsMax} operations, not ${ops.length}`);
 }
 
+function hasLease(step: object | undefined): boolean {
+  return step !== undefined && "lease" in step;
+}
+
 interface BatchRequest {
   readonly exchange: Exchange;
   readonly format: Format;
@@ -93,8 +97,13 @@ class Batch {
     this.#sequence = new KeyScheduler({
       readsMax: readsMaxOf(options.limits()),
       // With an idempotency key each operation needs its own record, because a retry may find only some of them
-      // applied.
-      joins: (task, { kind }) => request.id === undefined && !task.isRead && kind !== "get",
+      // applied. A put with a lease is a transaction of its own.
+      joins: (task, step) =>
+        request.id === undefined &&
+        !task.isRead &&
+        step.kind !== "get" &&
+        !hasLease(step) &&
+        !hasLease(task.steps[0]),
       begin: (task) => this.#begin(task),
     });
   }

@@ -6,6 +6,7 @@ import { jsonOfBytes } from "../request/byte-values.ts";
 import { matches, parseConditions } from "../request/conditions.ts";
 import { type KeyedRequest, readContentType, readFreshness, readKeyed } from "../request/data-request.ts";
 import { readWriteIdentity, sessionsOffer } from "../request/write-identity.ts";
+import { readLeaseId } from "../request/lease-id.ts";
 import { type Exchange, fieldValue } from "../server/exchange.ts";
 import { announcesBody } from "../server/linger.ts";
 import { type NodeName, preconditionFailed, problemOf, servedHead } from "./failures.ts";
@@ -47,7 +48,11 @@ export class KeyHandlers {
     authorise(grant, "write", key);
     const contentType = readContentType(exchange);
     const ttlMs = query.take("ttl");
-    if (query.take("keep_ttl") === true) {
+    const lease = query.take("lease");
+    const keepsTtl = query.take("keep_ttl") === true;
+    if (lease !== undefined && (ttlMs !== undefined || keepsTtl))
+      throw new Problem("bad_parameter", "lease cannot be combined with ttl or keep_ttl=true");
+    if (keepsTtl) {
       if (ttlMs !== undefined)
         throw new Problem("bad_parameter", "ttl cannot be combined with keep_ttl=true");
       const step = { kind: "replace", key, value, contentType, lifetime: { kind: "kept" } } as const;
@@ -60,6 +65,7 @@ export class KeyHandlers {
       value,
       contentType,
       ...(ttlMs === undefined ? {} : { ttlMs }),
+      ...(lease === undefined ? {} : { lease: readLeaseId(lease, 'parameter "lease"') }),
       ...conditionField(exchange),
     });
   }
@@ -130,13 +136,14 @@ export class KeyHandlers {
       exchange.fail(new Problem("not_found", "the key does not exist", { head }));
       return;
     }
-    const { revision, contentType, expiresMs, value } = outcome.stored;
+    const { revision, contentType, expiresMs, lease, value } = outcome.stored;
     if (condition?.match !== undefined && !matches(condition.match, revision)) {
       exchange.fail(preconditionFailed(revision, head));
       return;
     }
     head += `ETag: "${revision}"\r\nCache-Control: no-cache\r\n`;
     if (expiresMs !== undefined) head += `Kvorum-Expires: ${new Date(expiresMs).toISOString()}\r\n`;
+    if (lease !== undefined) head += `Kvorum-Lease: ${lease}\r\n`;
     if (condition?.noneMatch !== undefined && matches(condition.noneMatch, revision)) {
       exchange.respond(304, head, noBytes);
       return;

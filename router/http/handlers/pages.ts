@@ -1,7 +1,7 @@
 import { readFile } from "node:fs/promises";
 import { createRequire } from "node:module";
 import type { ApiType } from "#proto";
-import type { RouteCache, Router } from "#router/routing";
+import type { LeaseApi, RouteCache, Router } from "#router/routing";
 import { errorsPage } from "../api/error-texts.ts";
 import type { MetricValues } from "../api/metrics.ts";
 import { openApi } from "../api/openapi.ts";
@@ -21,7 +21,7 @@ export interface PagesOptions {
   /** The name of this node or stateless router. */
   readonly name: string;
   readonly version: string;
-  readonly router: Pick<Router, "stats" | "inFlight" | "inFlightBytes">;
+  readonly router: Pick<Router, "stats" | "inFlight" | "inFlightBytes"> & { readonly leases: LeaseApi };
   readonly cache: Pick<RouteCache, "stats">;
   readonly readiness: () => Readiness;
   /** Returns undefined on a stateless router. */

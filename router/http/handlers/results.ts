@@ -31,8 +31,12 @@ export function headFields({
   revision,
   contentType,
   expiresMs,
+  lease,
+  outlivesLease,
 }: Partial<StoredValue>): Readonly<Record<string, unknown>> {
-  return { revision, content_type: contentType, ...expiryField(expiresMs) };
+  const fields = { revision, content_type: contentType, ...expiryField(expiresMs) };
+  if (lease === undefined) return fields;
+  return { ...fields, lease, ...(outlivesLease === true ? { outlives_lease: true } : {}) };
 }
 
 function expiryField(expiresMs: number | undefined): { expires?: string } {

@@ -2,6 +2,7 @@ import { parseDurationMs, ttlMsMax } from "#proto";
 import { Problem } from "../api/problem.ts";
 import { bytesIn, textIn } from "./byte-values.ts";
 import { checkKey } from "./data-request.ts";
+import { readLeaseId } from "./lease-id.ts";
 
 /** Whether the value is a JSON object or a MessagePack map. */
 export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
@@ -42,6 +43,10 @@ export class OperationFields {
     const value = this.#fields[name];
     if (typeof value === "number" && Number.isSafeInteger(value) && value >= min) return value;
     return bad(name, `must be an integer from ${min} to ${Number.MAX_SAFE_INTEGER}`);
+  }
+
+  lease(): string {
+    return readLeaseId(textIn(this.#fields["lease"]), 'field "lease"');
   }
 
   ttlMs(): number {

@@ -95,7 +95,15 @@ function stepOf(kind: OperationName, fields: OperationFields): TxnOp {
       const contentType = fields.has("content_type")
         ? fields.contentType(contentTypeBytesMax)
         : defaultContentType;
-      return { kind, key, value, contentType, ...ttlField(fields), ...conditionField(fields) };
+      return {
+        kind,
+        key,
+        value,
+        contentType,
+        ...ttlField(fields),
+        ...leaseField(fields),
+        ...conditionField(fields),
+      };
     }
     case "get":
       return { kind, key };
@@ -112,6 +120,12 @@ function ttlField(fields: OperationFields): { ttlMs?: number } {
   return fields.has("ttl") ? { ttlMs: fields.ttlMs() } : {};
 }
 
+function leaseField(fields: OperationFields): { lease?: string } {
+  if (!fields.has("lease")) return {};
+  if (fields.has("ttl")) throw new Problem("bad_parameter", 'field "lease": cannot be combined with "ttl"');
+  return { lease: fields.lease() };
+}
+
 /** `if_revision: 0` requires the key to be absent. */
 function conditionField(fields: OperationFields): { condition?: Condition } {
   return fields.has("if_revision") ? { condition: { match: [fields.integer("if_revision")] } } : {};
@@ -120,7 +134,7 @@ function conditionField(fields: OperationFields): { condition?: Condition } {
 /** Checks that the grant allows the operation and that its value is within the size limit. @throws Problem */
 export function checkStep(step: TxnOp, { grant, valueBytesMax }: OperationRules): void {
   authorise(grant, step.kind === "get" ? "read" : "write", step.key);
-  if (step.kind === "put" && step.value.length > valueBytesMax) {
+  if ((step.kind === "put" || step.kind === "replace") && step.value.length > valueBytesMax) {
     throw new Problem("value_too_large", `a value can have at most ${valueBytesMax} bytes`);
   }
 }

@@ -1,5 +1,5 @@
 import { isName, keyBytesMax, noBytes, prefixEnd, type TxnCompare, type TxnOp, txnOpsMax } from "#proto";
-import type { InKeyspace, RangeCount, TxnRequest } from "#router/routing";
+import { type InKeyspace, leaseGuard, type RangeCount, type TxnRequest } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import { authorise, authoriseRange, type Grant, grantWithin } from "../auth/access.ts";
 import { textIn } from "./byte-values.ts";
@@ -39,7 +39,9 @@ export function readTransaction(value: unknown, rules: OperationRules, grant: Gr
     within("if", i, () =>
       isCount(condition)
         ? counts.push(located(condition, (own) => readCount(condition, own)))
-        : guards.push(located(condition, (own) => readCompare(condition, own))),
+        : guards.push(
+            readLeaseCondition(condition) ?? located(condition, (own) => readCompare(condition, own)),
+          ),
     );
   }
   const branch = (name: string, ops: readonly unknown[]): InKeyspace<TxnOp>[] =>
@@ -102,6 +104,12 @@ function readCompare(value: unknown, { grant }: OperationRules): TxnCompare {
   return kind === "value"
     ? { kind, key, value: fields.bytes(kind) }
     : { kind, key, exists: fields.boolean(kind) };
+}
+
+/** Needs no access to any key: the lease's id is the permission. @returns undefined for another kind of condition */
+function readLeaseCondition(condition: unknown): InKeyspace<TxnCompare> | undefined {
+  if (!isObject(condition) || !("lease" in condition)) return undefined;
+  return leaseGuard(new OperationFields(condition, ["lease"]).lease());
 }
 
 function isCount(condition: unknown): boolean {

@@ -1,5 +1,5 @@
 import { type Metric, Registry } from "prom-client";
-import type { RouteCache, Router } from "#router/routing";
+import type { LeaseApi, RouteCache, Router } from "#router/routing";
 import {
   commonMetrics,
   type MetricDefinition,
@@ -156,10 +156,19 @@ function processValues(): MetricValues {
 }
 
 export function routerValues(
-  { stats, inFlight, inFlightBytes }: Pick<Router, "stats" | "inFlight" | "inFlightBytes">,
+  {
+    stats,
+    inFlight,
+    inFlightBytes,
+    leases,
+  }: Pick<Router, "stats" | "inFlight" | "inFlightBytes"> & { readonly leases: LeaseApi },
   cache: Pick<RouteCache, "stats">,
 ): MetricValues {
   return {
+    kvorum_leases_granted_total: leases.stats.granted,
+    kvorum_leases_renewed_total: leases.stats.renewed,
+    kvorum_leases_revoked_total: leases.stats.revoked,
+    kvorum_leases_pending_cleanups: leases.pendingCleanups,
     kvorum_router_writes_total: stats.writes,
     kvorum_router_reads_total: stats.reads,
     kvorum_router_scans_total: stats.scans,

@@ -1,5 +1,5 @@
 import type { FastifyInstance } from "fastify";
-import type { RouteCache, Router } from "#router/routing";
+import type { LeaseApi, RouteCache, Router } from "#router/routing";
 import type { Clock, Logger } from "#runtime";
 import type { ServerExchange } from "./server-exchange.ts";
 
@@ -32,7 +32,9 @@ export interface Backend {
     | "stats"
     | "inFlight"
     | "inFlightBytes"
-  > & { readonly snapshots: Pick<Router["snapshots"], "open" | "renew" | "close" | "scopeOf"> };
+  > & { readonly leases: LeaseApi } & {
+    readonly snapshots: Pick<Router["snapshots"], "open" | "renew" | "close" | "scopeOf">;
+  };
   readonly cache: Pick<RouteCache, "node" | "nodes" | "placementLeader" | "keyspace" | "lookup" | "stats">;
   readonly clock: Clock;
   readonly logger: Logger;

@@ -146,13 +146,14 @@ export class HttpFixture {
       routes: [],
     });
     this.cache = cache;
-    const { stats, snapshots } = new Router({ ...common, cache, lastSeenMs: () => undefined });
+    const { leases, stats, snapshots } = new Router({ ...common, cache, lastSeenMs: () => undefined });
     this.server = new HttpServer({
       clock: serverClock,
       name: "n1",
       version: "0.0.1",
       router: {
         stats,
+        leases,
         snapshots,
         clusterVersion: () => supportedClusterVersion,
         inFlight: 0,

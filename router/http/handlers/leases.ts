@@ -1,0 +1,142 @@
+import { type ApiType, isLeaseId, type LeaseId, type LeaseMember } from "#proto";
+import type { Failure, Lease, LeaseApi } from "#router/routing";
+import { Problem } from "../api/problem.ts";
+import { type AccessLevel, authorise, type Grant, grantWithin } from "../auth/access.ts";
+import { requireType } from "../request/accept.ts";
+import { jsonOfBytes } from "../request/byte-values.ts";
+import { idempotencyKey } from "../request/idempotency-key.ts";
+import { parseJsonObject } from "../request/json-body.ts";
+import { readLeaseId } from "../request/lease-id.ts";
+import { OperationFields } from "../request/operation-fields.ts";
+import { badParameter } from "../request/query.ts";
+import type { Exchange } from "../server/exchange.ts";
+import { problemOf } from "./failures.ts";
+
+/** A shorter lease would end during a leader election. */
+const leaseTtlMsMin = 1_000;
+const pageItems = 100;
+const noStore = "Cache-Control: no-store\r\n";
+
+/**
+ * `/v1/leases`. A lease belongs to no keyspace, so a token that is restricted to some keys may use it: its random id is
+ * the permission. Only the list, which reveals ids, needs an unrestricted token.
+ */
+export class LeaseHandlers {
+  readonly #router: { readonly leases: LeaseApi };
+
+  constructor(router: { readonly leases: LeaseApi }) {
+    this.#router = router;
+  }
+
+  /** @throws Problem if the request is invalid */
+  serveAll(exchange: Exchange, body: Uint8Array): void {
+    if (exchange.method === "POST") this.#grant(exchange, body);
+    else this.#list(exchange);
+  }
+
+  /** @throws Problem if the request is invalid */
+  serveOne(exchange: Exchange): void {
+    if (exchange.method === "DELETE") this.#revoke(exchange);
+    else this.#show(exchange);
+  }
+
+  /** @throws Problem if the request is invalid */
+  renew(exchange: Exchange): void {
+    const timeoutMs = begin(exchange, "write");
+    this.#router.leases.renew({ lease: leaseOf(exchange), timeoutMs }, (outcome) => {
+      if (outcome.kind === "failed") fail(exchange, outcome);
+      else exchange.json(200, "", { expires: leaseJson(outcome).expires });
+    });
+  }
+
+  #grant(exchange: Exchange, body: Uint8Array): void {
+    const timeoutMs = begin(exchange, "write");
+    const ttlMs = new OperationFields(parseJsonObject(exchange, body), ["ttl"]).ttlMs();
+    if (ttlMs < leaseTtlMsMin)
+      throw new Problem(
+        "bad_parameter",
+        `field "ttl": the TTL of a lease must be at least ${leaseTtlMsMin}ms`,
+      );
+    this.#router.leases.grant({ ttlMs, id: idempotencyKey(exchange), timeoutMs }, (outcome) => {
+      if (outcome.kind === "failed") return fail(exchange, outcome);
+      const { id, expires } = leaseJson(outcome);
+      exchange.json(201, `Location: /v1/leases/${id}\r\n`, { id, expires });
+    });
+  }
+
+  #list(exchange: Exchange): void {
+    const timeoutMs = begin(exchange, "read");
+    authorise(exchange.grant, "read");
+    const query = exchange.query();
+    const after = query.take("cursor");
+    if (after !== undefined && !isLeaseId(after))
+      throw badParameter("cursor", "must be the cursor of a page of leases");
+    this.#router.leases.list({ after, limit: query.take("limit") ?? pageItems, timeoutMs }, (outcome) => {
+      if (outcome.kind === "failed") fail(exchange, outcome);
+      else
+        exchange.json(200, noStore, { items: outcome.leases.map(leaseJson), cursor: outcome.next ?? null });
+    });
+  }
+
+  #show(exchange: Exchange): void {
+    const timeoutMs = begin(exchange, "read");
+    this.#router.leases.show({ lease: leaseOf(exchange), timeoutMs }, (outcome) => {
+      if (outcome.kind === "failed") return fail(exchange, outcome);
+      if (!outcome.keys.every((member) => allows(exchange.grant, "read", member)))
+        return exchange.fail(
+          new Problem("forbidden", "showing a lease needs read access to every attached key"),
+        );
+      const keys = outcome.keys.map(({ keyspace, key }) => ({ keyspace, key: jsonOfBytes(key) }));
+      exchange.json(200, noStore, { ...leaseJson(outcome), keys });
+    });
+  }
+
+  #revoke(exchange: Exchange): void {
+    const timeoutMs = begin(exchange, "write");
+    const intent = { lease: leaseOf(exchange), mayDelete: deletableBy(exchange.grant), timeoutMs };
+    this.#router.leases.revoke(intent, (outcome) => {
+      if (outcome.kind === "failed") fail(exchange, outcome);
+      else exchange.json(200, "", { deleted: outcome.existed });
+    });
+  }
+}
+
+/** The `mayDelete` of a revocation; undefined if the token is not restricted to some keys. */
+export function deletableBy(grant: Grant): ((member: LeaseMember) => boolean) | undefined {
+  if (grant.keyspace === undefined && grant.prefix === undefined) return undefined;
+  return (member) => allows(grant, "write", member);
+}
+
+/** Checks the token's level and the parts that all requests share. @returns the timeout in ms @throws Problem */
+function begin(exchange: Exchange, wanted: AccessLevel): number {
+  authorise({ level: exchange.grant.level }, wanted);
+  requireType(exchange, "application/json");
+  exchange.timeoutMs = exchange.query().timeoutMs();
+  return exchange.timeoutMs;
+}
+
+function allows(grant: Grant, wanted: AccessLevel, { keyspace, key }: LeaseMember): boolean {
+  try {
+    authorise(grantWithin(grant, keyspace), wanted, key);
+    return true;
+  } catch (error) {
+    if (error instanceof Problem) return false;
+    throw error;
+  }
+}
+
+function leaseOf({ target }: Exchange): LeaseId {
+  return readLeaseId(target.captured["lease"], "the path");
+}
+
+function leaseJson({ lease, ttlMs, expiresMs }: Lease): ApiType<"ListedLease"> {
+  return {
+    id: lease,
+    ttl_ms: ttlMs ?? null,
+    expires: expiresMs === undefined ? null : new Date(expiresMs).toISOString(),
+  };
+}
+
+function fail(exchange: Exchange, failure: Failure): void {
+  exchange.fail(problemOf(failure, ""));
+}
