@@ -10,6 +10,7 @@ export interface Item {
   readonly revision: number;
   readonly content_type?: string;
   readonly expires?: string;
+  readonly lease?: string;
 }
 
 class KeyEntry<T> implements Entry<T> {
@@ -18,6 +19,7 @@ class KeyEntry<T> implements Entry<T> {
   declare readonly revision: number;
   declare readonly contentType: string;
   declare readonly expires?: Date;
+  declare readonly lease?: string;
   readonly #key: Key;
 
   constructor(
@@ -26,12 +28,14 @@ class KeyEntry<T> implements Entry<T> {
     revision: number,
     contentType: string,
     expires: Date | string | null | undefined,
+    lease?: string | null | undefined,
   ) {
     this.key = textOf(key);
     this.value = value;
     this.revision = revision;
     this.contentType = contentType;
     if (expires) this.expires = new Date(expires);
+    if (lease) this.lease = lease;
     this.#key = key;
   }
 
@@ -55,10 +59,10 @@ export interface Decoding<T> extends OnInvalid {
 export async function entryOf<T>(
   key: Key,
   { codec, prefix, onInvalid = "throw" }: Decoding<T>,
-  { value, revision, contentType, expires }: Stored,
+  { value, revision, contentType, expires, lease }: Stored,
 ): Promise<Entry<T> | null> {
   try {
-    return new KeyEntry(key, await codec.decode(value, contentType), revision, contentType, expires);
+    return new KeyEntry(key, await codec.decode(value, contentType), revision, contentType, expires, lease);
   } catch (thrown) {
     const isOwn = KvorumError.is(thrown, "invalid_value");
     if (!isOwn && onInvalid === "throw") throw thrown;
@@ -79,20 +83,22 @@ export interface Stored {
   readonly revision: number;
   readonly contentType: string;
   readonly expires?: string | null | undefined;
+  readonly lease?: string | null | undefined;
 }
 
-export function storedOf({ value, revision, content_type, expires }: Item): Stored {
+export function storedOf({ value, revision, content_type, expires, lease }: Item): Stored {
   return {
     value: fromJson(typeof value === "object" && value !== null ? value : `${value ?? ""}`),
     revision,
     contentType: content_type ?? "",
     expires,
+    lease,
   };
 }
 
 /** An entry without its value. */
-export function bareEntry(key: Key, { revision, content_type = "", expires }: Item): Entry<undefined> {
-  return new KeyEntry(key, undefined, revision, content_type, expires);
+export function bareEntry(key: Key, { revision, content_type = "", expires, lease }: Item): Entry<undefined> {
+  return new KeyEntry(key, undefined, revision, content_type, expires, lease);
 }
 
 /** The entry that a successful write created. */

@@ -4,6 +4,7 @@ import { Caller } from "./caller.ts";
 import { anyValue, bytes, type Codec } from "./codec.ts";
 import { defaultFetch, defaultSeams, defaultToken, defaultUrls, overFetch } from "./defaults.ts";
 import { msOf } from "./duration.ts";
+import { grantLease } from "./lease.ts";
 import { acquireLock } from "./lock.ts";
 import type { Operation } from "./operations.ts";
 import type { Fetch, Seams } from "./seams.ts";
@@ -13,7 +14,19 @@ import { runTransaction, type Transaction, type TransactionResult } from "./tran
 import { runCallback } from "./tx-run.ts";
 import type { Tx } from "./tx-types.ts";
 import { TypedKeys } from "./typed-keys.ts";
-import type { Call, Duration, Key, Keys, Lock, LockOptions, Read, Value, Write } from "./types.ts";
+import type {
+  Call,
+  Duration,
+  Key,
+  Keys,
+  Lease,
+  LeaseOptions,
+  Lock,
+  LockOptions,
+  Read,
+  Value,
+  Write,
+} from "./types.ts";
 
 const timeoutMsDefault = 10_000;
 
@@ -142,6 +155,14 @@ export class Kvorum extends TypedKeys<Value> {
    */
   snapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
     return openSnapshot(this.#space.caller, this, this.#options.keyspace ?? "default", options);
+  }
+
+  /**
+   * Grants a lease that renews itself: `await using lease = await kv.lease({ ttl: "10s" })`. The keys that are put with
+   * `{ lease }`, in any keyspace, are deleted together when it ends.
+   */
+  lease(options: LeaseOptions): Promise<Lease> {
+    return grantLease(this.#space.caller, options);
   }
 
   /**

@@ -1,13 +1,9 @@
 import type { Caller } from "./caller.ts";
 import { msOf } from "./duration.ts";
-import { badParameter, KvorumError } from "./errors.ts";
+import { conflict, Renewal, renewableMs } from "./renewal.ts";
 import type { Call, Key, Keys, Lock, LockOptions, Value } from "./types.ts";
 import { atMost, sleep } from "./within.ts";
 
-/**
- * A TTL expires by the leader's clock. The next leader's can be this far ahead: each is within 500 ms of a third clock.
- */
-const skewMs = 1_000;
 /** How often a waiting caller reads the lock. */
 const pollMs = 1_000;
 
@@ -19,10 +15,7 @@ export async function acquireLock(
   { ttl, wait, value = "", ...call }: LockOptions,
 ): Promise<Lock> {
   const { nowMs } = caller.seams;
-  const ttlMs = msOf(ttl);
-  if (ttlMs < 3 * skewMs) {
-    throw badParameter("the ttl of a lock must be at least 3 s");
-  }
+  const ttlMs = renewableMs(ttl, "lock");
   const timeout = Math.min(ttlMs, caller.timeoutMs(call));
   const endMs = nowMs() + (typeof wait === "string" ? msOf(wait) : (wait ?? caller.timeoutMs(call)));
   for (;;) {
@@ -66,7 +59,7 @@ class HeldLock implements Lock {
   readonly #keys: Keys<Value>;
   readonly #key: Key;
   readonly #ttlMs: number;
-  readonly #control = new AbortController();
+  readonly #renewal: Renewal;
 
   /** @param startMs - when the lock was requested; its TTL started no earlier */
   constructor(caller: Caller, keys: Keys<Value>, key: Key, fence: number, ttlMs: number, startMs: number) {
@@ -74,15 +67,18 @@ class HeldLock implements Lock {
     this.#key = key;
     this.fence = fence;
     this.#ttlMs = ttlMs;
-    this.#keep(caller, startMs).catch((reason: unknown) => this.#control.abort(reason));
+    this.#renewal = new Renewal(caller.seams, ttlMs, startMs, async (call) => {
+      const { ok } = await keys.touch(key, ttlMs, { ...call, ifRevision: fence });
+      if (!ok) throw conflict("the lock was lost: it expired or was deleted");
+    });
   }
 
   get lost(): AbortSignal {
-    return this.#control.signal;
+    return this.#renewal.lost;
   }
 
   async release(): Promise<void> {
-    this.#control.abort(conflict("the lock was released"));
+    this.#renewal.stop("the lock was released");
     const options = { ifRevision: this.fence, timeout: this.#ttlMs };
     await this.#keys.delete(this.#key, options).catch(() => {});
   }
@@ -90,22 +86,4 @@ class HeldLock implements Lock {
   [Symbol.asyncDispose](): Promise<void> {
     return this.release();
   }
-
-  /** Renews the lock until that fails. @throws the reason why the lock was lost */
-  async #keep({ seams }: Caller, startMs: number): Promise<never> {
-    const ttlMs = this.#ttlMs;
-    for (let renewedMs = startMs; ; ) {
-      const endMs = renewedMs + ttlMs - skewMs;
-      await sleep(seams, renewedMs + ttlMs / 3 - seams.nowMs(), this.lost);
-      renewedMs = seams.nowMs();
-      const timeout = Math.max(1, endMs - renewedMs);
-      const options = { ifRevision: this.fence, timeout, signal: this.lost };
-      const { ok } = await this.#keys.touch(this.#key, ttlMs, options);
-      if (!ok) throw conflict("the lock was lost: it expired or was deleted");
-    }
-  }
-}
-
-function conflict(message: string): KvorumError {
-  return new KvorumError("conflict", message, { status: 409, retryable: true, outcome: "not_applied" });
 }

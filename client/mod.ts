@@ -23,6 +23,7 @@ export type { Snapshot, SnapshotKeys, SnapshotKeyspace, SnapshotOptions } from "
 export type { Transaction, TransactionResult } from "./transaction.ts";
 export type { Tx, TxKeys, TxScan, TxScanOptions } from "./tx-types.ts";
 export type {
+  Attach,
   Call,
   Change,
   Consistency,
@@ -35,6 +36,8 @@ export type {
   KeepTtl,
   Key,
   Keys,
+  Lease,
+  LeaseOptions,
   Live,
   Lock,
   LockOptions,

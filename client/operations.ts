@@ -3,8 +3,21 @@ import { toJson } from "./bytes.ts";
 import { anyValue, type Codec, contentTypeOf, encodeValue } from "./codec.ts";
 import { countedOf, type Decoding, entryOf, type Item, storedOf } from "./entry.ts";
 import type { Problem } from "./failure.ts";
+import { leaseIdOf } from "./lease.ts";
 import { expectedRevision, ttlOf } from "./space.ts";
-import type { Counted, Done, Duration, Entry, If, Key, Range, Refused, Value } from "./types.ts";
+import type {
+  Attach,
+  Lease,
+  Counted,
+  Done,
+  Duration,
+  Entry,
+  If,
+  Key,
+  Range,
+  Refused,
+  Value,
+} from "./types.ts";
 
 /** An operation of a batch or transaction, created with `op`. `R` is its result. */
 export interface Operation<R> {
@@ -21,7 +34,7 @@ export interface OperationResult extends Item {
   readonly error?: Problem;
 }
 
-export interface PutOperationOptions<T> {
+export interface PutOperationOptions<T> extends Attach {
   readonly ttl?: Duration;
   /** Encodes the value. By default it is encoded as by `Kvorum.put`. */
   readonly codec?: Codec<T>;
@@ -49,7 +62,13 @@ export const op: Operations = {
         value: toJson(await encodeValue(codec, value)),
       };
       return {
-        put: { key: toJson(key), ...fields, ttl: ttlOf(options), if_revision: expectedRevision(options) },
+        put: {
+          key: toJson(key),
+          ...fields,
+          ttl: ttlOf(options),
+          lease: leaseIdOf(options.lease),
+          if_revision: expectedRevision(options),
+        },
       };
     },
     // A put without a condition is never `Refused`.
@@ -93,6 +112,8 @@ export interface Conditions {
   value<T = Value>(key: Key, value: T, codec?: Codec<T>): Condition;
   exists(key: Key): Condition;
   absent(key: Key): Condition;
+  /** The lease has not ended. */
+  lease(lease: Lease | string): Condition;
   /** The range holds exactly `count` keys. */
   count(range: Range, count: number): Condition;
 }
@@ -105,6 +126,7 @@ export const when: Conditions = {
   }),
   exists: (key) => condition(key, { exists: true }),
   absent: (key) => condition(key, { exists: false }),
+  lease: (lease) => ({ body: () => Promise.resolve({ lease: leaseIdOf(lease) }) }),
   count: (range, count) => ({
     body() {
       const { start, end } = boundsOf(range);

@@ -1,5 +1,5 @@
 import type { Codec } from "./codec.ts";
-import type { Duration, Entry, Key, OnInvalid, Range, Value, Writable } from "./types.ts";
+import type { Attach, Duration, Entry, Key, OnInvalid, Range, Value, Writable } from "./types.ts";
 
 export interface TxScanOptions extends OnInvalid {
   readonly reverse?: boolean | undefined;
@@ -19,7 +19,7 @@ export interface TxKeys<T> {
   get(key: Key): Promise<Entry<T> | null>;
   /** Reads a range. The transaction commits only if no key of it was changed, added or removed meanwhile. */
   scan(range: Range, options?: TxScanOptions): TxScan<T>;
-  put<V>(key: Key, value: Writable<T, V>, options?: { readonly ttl?: Duration }): void;
+  put<V>(key: Key, value: Writable<T, V>, options?: { readonly ttl?: Duration } & Attach): void;
   delete(key: Key): void;
   /**
    * Adds `by` (default 1) to a counter at commit. It does not read the key, so it conflicts with no other write. An

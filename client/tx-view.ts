@@ -6,7 +6,7 @@ import { op } from "./operations.ts";
 import { KeyPrefix } from "./ranges.ts";
 import { incremented, type TxBuffer } from "./tx-buffer.ts";
 import type { Tx, TxKeys, TxScan, TxScanOptions } from "./tx-types.ts";
-import type { Duration, Entry, Key, Range, Value } from "./types.ts";
+import type { Attach, Duration, Entry, Key, Range, Value } from "./types.ts";
 
 type Ttl = { readonly ttl?: Duration };
 
@@ -47,7 +47,7 @@ class TxView<T> implements TxKeys<T> {
     return (await Promise.all(entries)).filter((entry) => entry !== null);
   }
 
-  put(key: Key, value: T, options: Ttl = {}): void {
+  put(key: Key, value: T, options: Ttl & Attach = {}): void {
     // Encoding starts now, so that later changes of `value` do not count. The commit or a read reports its failure.
     const encoded = encodeValue(this.#codec, value);
     encoded.catch(() => {});

@@ -3,11 +3,13 @@ import type { Request } from "./caller.ts";
 import { type Codec, contentTypeOf, encodeValue } from "./codec.ts";
 import { bareEntry, countedOf, type Decoding, entryOf, type Item, storedOf } from "./entry.ts";
 import type { Code } from "./errors.ts";
+import { leaseIdOf } from "./lease.ts";
 import { openLive } from "./live.ts";
 import { KeyPrefix } from "./ranges.ts";
 import { Pages, type ScannedItem } from "./scan.ts";
 import { callJson, conditionHeaders, freshness, jsonOf, type Space, ttlOf } from "./space.ts";
 import type {
+  Attach,
   Call,
   Counted,
   Done,
@@ -58,6 +60,7 @@ export class TypedKeys<T> implements Keys<T> {
       revision: Number(headers.get("etag")?.replace(/\D/g, "")),
       contentType: headers.get("content-type") ?? "",
       expires: headers.get("kvorum-expires"),
+      lease: headers.get("kvorum-lease"),
     });
   }
 
@@ -70,13 +73,17 @@ export class TypedKeys<T> implements Keys<T> {
     return entries as { [I in keyof K]: Entry<T> | null };
   }
 
-  put<V>(key: Key, value: Writable<T, V>, options: Write & KeepTtl & If): Promise<Done | Refused>;
-  put<V>(key: Key, value: Writable<T, V>, options?: Write & KeepTtl): Promise<Done>;
-  async put(key: Key, value: T, options: Write & KeepTtl & Partial<If> = {}): Promise<Done | Refused> {
+  put<V>(key: Key, value: Writable<T, V>, options: Write & KeepTtl & Attach & If): Promise<Done | Refused>;
+  put<V>(key: Key, value: Writable<T, V>, options?: Write & KeepTtl & Attach): Promise<Done>;
+  async put(
+    key: Key,
+    value: T,
+    options: Write & KeepTtl & Attach & Partial<If> = {},
+  ): Promise<Done | Refused> {
     const request = {
       method: "PUT",
       path: this.#pathOf(key),
-      query: { ttl: ttlOf(options), keep_ttl: options.keepTtl || undefined },
+      query: { ttl: ttlOf(options), keep_ttl: options.keepTtl || undefined, lease: leaseIdOf(options.lease) },
       headers: { ...conditionHeaders(options), "content-type": contentTypeOf(this.#codec, value) },
       body: await encodeValue(this.#codec, value),
     } as const;

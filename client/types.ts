@@ -80,8 +80,16 @@ export interface Write extends Call {
 }
 
 export interface KeepTtl {
-  /** Keeps the key's current expiry time, or its lack of one. */
+  /** Keeps the key's current expiry time or lease, or its lack of one. */
   readonly keepTtl?: boolean | undefined;
+}
+
+export interface Attach {
+  /**
+   * Attaches the key to a lease, whose end deletes it. Cannot be combined with `ttl` or `keepTtl`. The put throws
+   * `no_such_lease` if the lease has ended, and `conflict` if it already has 256 other keys.
+   */
+  readonly lease?: Lease | string | undefined;
 }
 
 export interface OnInvalid {
@@ -109,6 +117,8 @@ export interface Entry<T> {
   readonly contentType: string;
   /** When the key expires. Absent if it has no TTL. */
   readonly expires?: Date;
+  /** The id of the lease that the key is attached to, if any. */
+  readonly lease?: string;
 }
 
 /** The write was applied at `revision`. */
@@ -236,6 +246,23 @@ export interface Lock extends AsyncDisposable {
   release(): Promise<void>;
 }
 
+export interface LeaseOptions extends Call {
+  /** How long the lease and its keys outlive a crashed holder; at least 3 s. */
+  readonly ttl: Duration;
+}
+
+/** A lease that renews itself until it is revoked or lost. It keeps the process alive until then. */
+export interface Lease extends AsyncDisposable {
+  readonly id: string;
+  /**
+   * Aborted before the lease can have expired, and at the next renewal after another process has revoked it. The reason
+   * says why. A paused process learns this late, so guard important writes with `when.lease`.
+   */
+  readonly lost: AbortSignal;
+  /** Stops the renewals and ends the lease. Resolves once its keys are gone. Disposal does the same, but never throws. */
+  revoke(options?: Call): Promise<void>;
+}
+
 /** Operations on keys whose values have type `T`. Failed calls throw a `KvorumError`. */
 export interface Keys<T> {
   /** Reads a key. @returns null if the key is absent */
@@ -249,9 +276,9 @@ export interface Keys<T> {
     options?: Read & OnInvalid,
   ): Promise<{ [I in keyof K]: Entry<T> | null }>;
   /** Writes a key if the condition is met. An unmet condition is returned as `Refused`, not thrown. */
-  put<V>(key: Key, value: Writable<T, V>, options: Write & KeepTtl & If): Promise<Done | Refused>;
+  put<V>(key: Key, value: Writable<T, V>, options: Write & KeepTtl & Attach & If): Promise<Done | Refused>;
   /** Writes a key. */
-  put<V>(key: Key, value: Writable<T, V>, options?: Write & KeepTtl): Promise<Done>;
+  put<V>(key: Key, value: Writable<T, V>, options?: Write & KeepTtl & Attach): Promise<Done>;
   /** Deletes a key if it is at `ifRevision`. */
   delete(key: Key, options: Write & { readonly ifRevision: number }): Promise<Done | Refused>;
   /** Deletes a key. `deleted` says whether it existed. */
