@@ -108,6 +108,16 @@ export const ttl: Setting<number> = durationSetting({
   value: "TIME",
   help: "expire the key after TIME, such as 30s or 1h",
 });
+export const lease: Setting<string> = textSetting({
+  flag: "lease",
+  value: "ID",
+  help: "attach the key to a lease, whose end deletes it",
+});
+export const leaseTtl: Setting<number> = durationSetting({
+  flag: "ttl",
+  value: "TIME",
+  help: "grant: end the lease after TIME without a renewal; at least 1s",
+});
 export const ifRevision: Setting<number> = integerSetting(
   {
     flag: "if-revision",

@@ -21,6 +21,7 @@ export const dataCommands: readonly Command[] = [
     settings: [
       set.file,
       set.ttl,
+      set.lease,
       set.ifRevision,
       set.ifAbsent,
       set.contentType,
@@ -115,6 +116,21 @@ export const dataCommands: readonly Command[] = [
     ],
     ...document,
     load: async () => (await import("./batch.ts")).txn,
+  },
+  {
+    name: "leases",
+    summary: "List leases, or grant, show, renew or revoke one",
+    args: ["[action]", "[id]"],
+    examples: [
+      "LEASE=$(kvorum leases grant --ttl 30s)",
+      "kvorum put services/api/1 10.0.0.1:80 --lease $LEASE",
+      "kvorum leases renew $LEASE",
+      "kvorum leases revoke $LEASE      # deletes its keys",
+    ],
+    actions: ["grant", "show", "renew", "revoke"],
+    passes: false,
+    settings: [set.leaseTtl, set.idempotencyId, ...set.clientSettings],
+    load: async () => (await import("./leases.ts")).leases,
   },
   {
     name: "export",

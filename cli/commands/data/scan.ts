@@ -15,11 +15,27 @@ const clusterLimitMax = 10_000;
 export const scan: Run = (context) => print(context, context.values.get(json, false));
 
 /** `kvorum export` */
-export const exportRows: Run = (context) => print(context, true);
+export const exportRows: Run = (context) => print(context, true, withoutLease);
 
-async function print(context: Context, asJson: boolean): Promise<number> {
+/** Leases cannot be imported. Like a backup, an export omits the keys that would end with their lease. */
+function withoutLease(row: string): readonly string[] {
+  if (!row.includes('"lease":')) return [row];
+  const { lease, outlives_lease: outlives, ...fields } = asDocument(JSON.parse(row));
+  return lease === undefined || outlives === true ? [JSON.stringify(fields)] : [];
+}
+
+async function print(
+  context: Context,
+  asJson: boolean,
+  convert = (row: string): readonly string[] => [row],
+): Promise<number> {
   for await (const rows of rowsOf(context)) {
-    context.io.out(rows.map((row) => `${asJson ? row : rowText(row)}\n`).join(""));
+    context.io.out(
+      rows
+        .flatMap(convert)
+        .map((row) => `${asJson ? row : rowText(row)}\n`)
+        .join(""),
+    );
     await context.io.flushed();
   }
   return exitCodes.ok;

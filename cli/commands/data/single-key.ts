@@ -3,7 +3,7 @@ import { openApi } from "../../api/api.ts";
 import { asDocument, print } from "../../api/documents.ts";
 import { durationOf, freshness, resourceOf } from "../../api/keys.ts";
 import type { Request } from "../../api/request.ts";
-import { contentType, idempotencyId, ifAbsent, ifRevision, json, ttl } from "../../args/flags.ts";
+import { contentType, idempotencyId, ifAbsent, ifRevision, json, lease, ttl } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
@@ -33,6 +33,7 @@ export const put: Run = async (context) => {
   const body = await readValue(context, context.args[1]);
   return write(context, {
     method: "PUT",
+    query: { lease: context.values.get(lease) },
     body,
     ...(type === undefined ? {} : { headers: { "content-type": type } }),
   });
@@ -84,12 +85,14 @@ function conditionsOf({ values }: Context): Readonly<Record<string, string>> {
 /** Converts the response to a row as `scan --json` prints it: text if the value is UTF-8, otherwise base64. */
 function itemOf(key: string, reply: Reply): object {
   const expires = reply.headers.get("kvorum-expires");
+  const leaseId = reply.headers.get("kvorum-lease");
   return {
     key,
     value: textOrBase64(reply.body),
     revision: Number(/\d+/.exec(reply.headers.get("etag") ?? "")?.[0] ?? Number.NaN),
     content_type: reply.headers.get("content-type") ?? undefined,
     ...(expires === null ? {} : { expires }),
+    ...(leaseId === null ? {} : { lease: leaseId }),
   };
 }
 
