@@ -3,6 +3,7 @@ import { type Backend, type NodeName, nodeNames, Problem, problemOf, servedHead 
 import {
   executeSteps,
   type Failure,
+  type LeaseApi,
   type RangeDeleteIntent,
   type RangeDeleteOutcome,
   type ReadIntent,
@@ -18,6 +19,13 @@ import type { Clock } from "#runtime";
 /** An intent without its timeout, which is derived from the deadline of the request. */
 type WithoutTimeout<Intent> = Omit<Intent, "timeoutMs">;
 export type Succeeded<Outcome> = Exclude<Outcome, Failure>;
+
+type LeaseMethod = "grant" | "renew" | "revoke" | "find" | "list";
+type IntentOf<Method extends LeaseMethod> = Parameters<LeaseApi[Method]>[0];
+type OutcomeOf<Method extends LeaseMethod> = Parameters<Parameters<LeaseApi[Method]>[1]>[0];
+type LeaseMethods = {
+  [Method in LeaseMethod]: (intent: IntentOf<Method>, done: (outcome: OutcomeOf<Method>) => void) => void;
+};
 
 /**
  * Promise-based router calls for one HTTP request. All calls share one deadline. A failed call rejects with the
@@ -73,6 +81,16 @@ export class RouterCalls {
   /** @throws Problem */
   scan(intent: WithoutTimeout<ScanIntent>): Promise<Succeeded<ScanOutcome>> {
     return this.#call<ScanOutcome>((done) => this.#router.scan({ ...intent, timeoutMs: this.leftMs }, done));
+  }
+
+  /** Calls a method of the router's leases. @throws Problem */
+  leases<Method extends LeaseMethod>(
+    method: Method,
+    intent: WithoutTimeout<IntentOf<Method>>,
+  ): Promise<Succeeded<OutcomeOf<Method>>> {
+    const leases: LeaseMethods = this.#router.leases;
+    const timed = { ...intent, timeoutMs: this.leftMs } as IntentOf<Method>;
+    return this.#call<OutcomeOf<Method>>((done) => leases[method](timed, done));
   }
 
   /** Deletes a range and returns the number of deleted keys. @throws Problem, also if keys remain at the deadline */

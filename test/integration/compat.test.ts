@@ -237,3 +237,94 @@ describe("what docs/guides/migrating.md shows", () => {
     expect(words(out + err)).toMatch(new RegExp(`^${parts.join(".+")}$`));
   });
 });
+
+describe("Consul sessions", () => {
+  interface Held extends Item {
+    readonly Session?: string;
+    readonly LockIndex: number;
+  }
+  const call = async <T>(method: string, path: string, body?: unknown): Promise<T> => {
+    const text = typeof body === "string" ? body : JSON.stringify(body);
+    return (await (await fetch(`${consulUrl}/v1/${path}`, { method, body: text })).json()) as T;
+  };
+  const create = async (session: object): Promise<string> =>
+    (await call<{ ID: string }>("PUT", "session/create", session)).ID;
+  const put = (path: string, value = "v"): Promise<boolean> => call("PUT", `kv/${path}`, value);
+  const held = (key: string): Promise<Held> => get(key) as Promise<Held>;
+
+  it("a lock has one holder, survives a plain write, and counts its acquisitions", async () => {
+    const sessions = await Promise.all([1, 2, 3, 4].map(() => create({})));
+    const won = await Promise.all(sessions.map((id) => put(`locks/a?acquire=${id}`)));
+    expect(won.filter(Boolean)).toHaveLength(1);
+    const [holder, other] = [sessions[won.indexOf(true)], sessions[won.indexOf(false)]];
+    expect([await put(`locks/a?acquire=${holder}`, "again"), await put("locks/a", "plain")]).toEqual([
+      true,
+      true,
+    ]);
+    expect(await held("locks/a")).toMatchObject({ Value: "plain", Session: holder, LockIndex: 1 });
+    expect([await put(`locks/a?release=${other}`), await put(`locks/a?release=${holder}`)]).toEqual([
+      false,
+      true,
+    ]);
+    expect(await put(`locks/a?acquire=${other}`)).toBe(true);
+    await call("PUT", `session/destroy/${holder}`);
+    expect(await held("locks/a")).toMatchObject({ Session: other, LockIndex: 2 });
+    const lost = await fetch(`${consulUrl}/v1/kv/locks/b?acquire=${holder}`, { method: "PUT" });
+    expect([lost.status, await lost.text()]).toEqual([500, `invalid session "${holder}"`]);
+  });
+
+  it("the end of a session releases its lock, wakes blocking queries, and starts the lock delay (R62)", async () => {
+    const [holder, next] = await Promise.all([
+      create({ Name: "short", LockDelay: "60s", Node: "web" }),
+      create({}),
+    ]);
+    await put(`locks/c?acquire=${holder}&flags=7`);
+    const before = await held("locks/c");
+    const listed = await fetch(`${consulUrl}/v1/session/node/web`);
+    expect(await listed.json()).toMatchObject([
+      { ID: holder, Name: "short", Behavior: "release", LockDelay: 60e9 },
+    ]);
+    expect((await kvorumBackup()).find(({ key }) => key === "locks/c")).not.toHaveProperty("lease");
+    const blocked = [
+      call<Held[]>("GET", `kv/locks/c?index=${before.ModifyIndex}`),
+      call<Held[]>("GET", `session/node/web?index=${listed.headers.get("x-consul-index")}`),
+    ];
+    expect(await call("PUT", `session/destroy/${holder}`)).toBe(true);
+    const [[released] = [], sessions] = await Promise.all(blocked);
+    expect(released).toMatchObject({ Flags: 7, LockIndex: 1, CreateIndex: before.CreateIndex });
+    expect([released?.Session, sessions]).toEqual([undefined, []]);
+    expect(await put(`locks/c?acquire=${next}`)).toBe(false);
+  });
+
+  it("a session that is not renewed deletes its keys, which can be acquired after the delay", async () => {
+    const [holder, next] = await Promise.all([
+      create({ TTL: "1s", Behavior: "delete", LockDelay: "1ms" }),
+      create({}),
+    ]);
+    const lock = (Key: string, Session: string, Verb = "lock"): object => ({ KV: { Verb, Key, Session } });
+    expect(await call("PUT", "txn", [lock("locks/d", holder), lock("locks/e", holder)])).toMatchObject({
+      Results: [{ KV: { Session: holder, LockIndex: 1 } }, { KV: { Key: "locks/e" } }],
+    });
+    expect(await call("PUT", `session/renew/${holder}`)).toMatchObject([{ ID: holder, TTL: "1s" }]);
+    expect(
+      await call("PUT", "txn", [
+        lock("locks/f", next),
+        lock("locks/d", next, "check-session"),
+        lock("locks/e", next, "unlock"),
+      ]),
+    ).toMatchObject({
+      Errors: [{ OpIndex: 1 }, { OpIndex: 2 }],
+    });
+    await until("the lock is free", () => put(`locks/d?acquire=${next}`));
+    expect([await get("locks/e"), await get("locks/f")]).toEqual([undefined, undefined]);
+    expect(await call("GET", `session/info/${holder}`)).toEqual([]);
+  });
+
+  async function kvorumBackup(): Promise<readonly { key?: string }[]> {
+    const text = await (await fetch(`${base}/v1/ks/consul/backup`)).text();
+    return text
+      .trim()
+      .split("\n")
+      .map((line) => JSON.parse(line));
+  }
+});

@@ -168,6 +168,7 @@ function withHeaders(operation: DocumentedOperation, headers: Record<string, str
 const special: Readonly<Record<string, readonly Sent[]>> = {
   not_found: [{ method: "GET", path: "/v1/kv/absent" }],
   snapshot_gone: [{ method: "GET", path: "/v1/kv/k?snapshot=lgHEAQDN6mCRAcQAxAA" }],
+  no_such_lease: [{ method: "GET", path: "/v1/leases/3f6c1b9e-7a42-d0c5-91e8-5b2a6f04c7d3" }],
   not_a_number: [
     { method: "PUT", path: "/v1/kv/word", body: "word" },
     { method: "POST", path: "/v1/kv/word?increment=1" },

@@ -1,9 +1,15 @@
-import { consulKeyspace as keyspace } from "#proto";
 import { Problem } from "#router/http";
 import type { KeyRange } from "#router/routing";
 import type { CompatRequest } from "../service.ts";
 
 const waitsMax = 5_000;
+
+/** The keys that a query waits on, and the state that its client knows: all changes up to the revision `after`. */
+export type WaitTarget = { readonly keyspace: string; readonly range: KeyRange } & (
+  | { readonly after: number }
+  /** Called once the watch has started, to find a change that came before. */
+  | { readonly isChanged: () => Promise<boolean> }
+);
 
 /** The blocking queries that are waiting for a change. */
 export class BlockingQueries {
@@ -19,12 +25,12 @@ export class BlockingQueries {
   }
 
   /**
-   * Waits for a change in `range` after the revision `after`.
+   * Waits for a change that the client does not know.
    * @returns true if the range has changed, or may have because the watch failed; false if the wait timed out, the
    * server is stopping or the client has disconnected
    * @throws Problem too_busy
    */
-  async changed(request: CompatRequest, range: KeyRange, after: number, waitMs: number): Promise<boolean> {
+  async changed(request: CompatRequest, target: WaitTarget, waitMs: number): Promise<boolean> {
     if (this.#ends.size >= waitsMax)
       throw new Problem("too_busy", `${waitsMax} blocking queries are already waiting on this node`, {
         retryAfterMs: 1_000,
@@ -39,10 +45,24 @@ export class BlockingQueries {
         this.#ends.add(end);
         exchange.response.once("close", end);
         exchange.whenClientEnds(end);
-        const intent = { keyspace, ranges: [range], values: false, initial: false, after, timeoutMs: waitMs };
+        const { keyspace, range } = target;
+        const from = "after" in target ? { after: target.after } : {};
+        const intent = {
+          keyspace,
+          ranges: [range],
+          values: false,
+          initial: false,
+          ...from,
+          timeoutMs: waitMs,
+        };
         backend.router.watch(intent, {
           started: (watch) => {
             close = () => watch.close();
+            if ("isChanged" in target)
+              target.isChanged().then(
+                (isChanged) => isChanged && resolve(true),
+                () => resolve(true),
+              );
           },
           event: ({ kind }) => {
             if (kind === "change") resolve(true);

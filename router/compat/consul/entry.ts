@@ -12,20 +12,37 @@ export interface Entry {
   readonly modifyIndex: number;
   /** The key was given a TTL through another API. A Consul write removes it. */
   readonly hasTtl?: boolean;
+  /** The session that holds the key's lock. */
+  readonly session?: string | undefined;
+  /** How often the lock has been acquired. */
+  readonly lockIndex: number;
 }
 
 /**
- * Encodes Consul's flags and creation index as parameters of the content type. They are stored with the value, and
+ * Encodes Consul's flags, creation index and lock index as parameters of the content type. They are stored with the value, and
  * other APIs still read the value unchanged.
  */
-export function contentTypeOf({ flags, createIndex }: { flags: bigint; createIndex?: number }): string {
+export function contentTypeOf({
+  flags,
+  createIndex,
+  lockIndex,
+}: {
+  flags: bigint;
+  createIndex: number | undefined;
+  lockIndex: number;
+}): string {
   const created = createIndex === undefined ? "" : `; created=${createIndex}`;
-  return `application/octet-stream${flags === 0n ? "" : `; flags=${flags}`}${created}`;
+  const locks = lockIndex === 0 ? "" : `; locks=${lockIndex}`;
+  return `application/octet-stream${flags === 0n ? "" : `; flags=${flags}`}${locks}${created}`;
 }
 
-export function entryOf(key: Uint8Array, { value, revision, contentType, expiresMs }: StoredValue): Entry {
+export function entryOf(
+  key: Uint8Array,
+  { value, revision, contentType, expiresMs, lease }: StoredValue,
+): Entry {
   const flags = /; ?flags=(\d{1,20})\b/.exec(contentType)?.[1] ?? "0";
   const created = /; ?created=(\d{1,16})\b/.exec(contentType)?.[1];
+  const locks = /; ?locks=(\d{1,15})\b/.exec(contentType)?.[1];
   return {
     key,
     value,
@@ -33,6 +50,8 @@ export function entryOf(key: Uint8Array, { value, revision, contentType, expires
     createIndex: created === undefined ? revision : Number(created),
     modifyIndex: revision,
     hasTtl: expiresMs !== undefined,
+    session: lease,
+    lockIndex: Number(locks ?? (lease === undefined ? 0 : 1)),
   };
 }
 
@@ -43,11 +62,12 @@ export const flagsMax: bigint = 2n ** 64n - 1n;
  * @param withValue - if false, `Value` is null
  */
 export function entryJson(
-  { key, value, flags, createIndex, modifyIndex }: Entry,
+  { key, value, flags, createIndex, modifyIndex, session, lockIndex }: Entry,
   withValue: boolean,
 ): string {
   const base64 = withValue && value.length > 0 ? JSON.stringify(base64OfBytes(value).base64) : "null";
-  return `{"LockIndex":0,"Key":${textJson(key)},"Flags":${flags},"Value":${base64},"CreateIndex":${createIndex},"ModifyIndex":${modifyIndex}}`;
+  const holder = session === undefined ? "" : `"Session":"${session}",`;
+  return `{"LockIndex":${lockIndex},"Key":${textJson(key)},"Flags":${flags},"Value":${base64},${holder}"CreateIndex":${createIndex},"ModifyIndex":${modifyIndex}}`;
 }
 
 export function textJson(key: Uint8Array): string {

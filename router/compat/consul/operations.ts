@@ -15,8 +15,10 @@ const verbs = [
   "delete",
   "delete-tree",
   "delete-cas",
+  "lock",
+  "unlock",
+  "check-session",
 ] as const satisfies readonly ConsulOperation["verb"][];
-const sessionVerbs: readonly unknown[] = ["lock", "unlock", "check-session"];
 
 /** Parses the body of `/v1/txn`. @throws Problem that names the invalid operation */
 export function readOperations(body: Uint8Array): readonly ConsulOperation[] {
@@ -33,10 +35,8 @@ function readOperation(item: unknown, at: number): ConsulOperation {
     throw new Problem("bad_request", `operation ${at}: ${why}`);
   };
   const verb = verbs.find((known) => known === fields.get("verb"));
-  if (verb === undefined) {
-    if (sessionVerbs.includes(fields.get("verb"))) fail(noSessions);
+  if (verb === undefined)
     return fail(`must be {"KV":{"Verb":…,"Key":…}}, where Verb is one of ${verbs.join(", ")}`);
-  }
   const text = fields.get("key");
   if (typeof text !== "string") return fail("Key must be a string");
   const key = Buffer.from(text);
@@ -49,22 +49,25 @@ function readOperation(item: unknown, at: number): ConsulOperation {
       : fail(`${name} must be an integer from 0 to 2^53 - 1`);
   };
   if (verb === "check-index" || verb === "delete-cas") return { verb, key, index: integer("index") };
-  if (verb !== "set" && verb !== "cas") return { verb, key };
+  const session = (): string => {
+    const id = fields.get("session");
+    return typeof id === "string" && id !== "" ? id : fail("Session must be the id of a session");
+  };
+  if (verb === "check-session") return { verb, key, session: session() };
+  if (verb !== "set" && verb !== "cas" && verb !== "lock" && verb !== "unlock") return { verb, key };
   const base64 = fields.get("value") ?? "";
   if (typeof base64 !== "string" || !/^[A-Za-z0-9+/]*={0,2}$/.test(base64))
     return fail("Value must be base64-encoded");
   const written = { key, value: Buffer.from(base64, "base64"), flags: BigInt(integer("flags")) };
+  if (verb === "lock" || verb === "unlock") return { verb, ...written, session: session() };
   return verb === "set" ? { verb, ...written } : { verb, ...written, index: integer("index") };
 }
 
 /** Indexes an object's fields by lower-case name, because Consul's field names are case-insensitive. */
-function fieldsOf(value: unknown): ReadonlyMap<string, unknown> {
+export function fieldsOf(value: unknown): ReadonlyMap<string, unknown> {
   if (typeof value !== "object" || value === null) return new Map();
   return new Map(Object.entries(value).map(([name, field]) => [name.toLowerCase(), field]));
 }
-
-export const noSessions =
-  "sessions and session locks are not supported; to take a lock, put a key with a ttl and If-None-Match: * through /v1/kv on the node's main port";
 
 /** @throws Problem bad_parameter */
 export function readFlags(text: string): bigint {

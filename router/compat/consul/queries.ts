@@ -17,12 +17,7 @@ export async function query(request: CompatRequest, blocking: BlockingQueries): 
   authoriseRange(request.grantIn(keyspace), "read", selection.range);
   const { state, index } = await runQuery(request, selection, blocking);
   if (!exchange.admitRead(state.items.reduce((sum, item) => sum + sizeOf(item), 0))) return;
-  const head = [
-    `X-Consul-Index: ${index}`,
-    "X-Consul-KnownLeader: true",
-    `X-Consul-LastContact: ${Math.ceil(state.stalenessMs)}`,
-    "Cache-Control: no-store\r\n",
-  ].join("\r\n");
+  const head = queryHead(index, state.stalenessMs);
   const [first] = state.items;
   if (first === undefined && !(selection.keysOnly && key.length === 0)) exchange.respond(404, head, "");
   else if (first !== undefined && selection.isSingle && parameters.has("raw"))
@@ -31,6 +26,16 @@ export async function query(request: CompatRequest, blocking: BlockingQueries): 
     const list = selection.keysOnly ? keyNames(state, key, separatorOf(request)) : entries(state);
     exchange.respond(200, `${head}Content-Type: application/json\r\n`, `[${list.join(",")}]`);
   }
+}
+
+/** The headers of every response to a query. */
+export function queryHead(index: number, stalenessMs: number): string {
+  return [
+    `X-Consul-Index: ${index}`,
+    "X-Consul-KnownLeader: true",
+    `X-Consul-LastContact: ${Math.ceil(stalenessMs)}`,
+    "Cache-Control: no-store\r\n",
+  ].join("\r\n");
 }
 
 function selectionOf({ parameters }: CompatRequest, key: Uint8Array): Selection {
@@ -59,7 +64,11 @@ async function runQuery(
   // A blocked query holds no memory: `readIfChanged` has dropped the data, and this releases its reservation.
   request.exchange.release();
   request.exchange.disconnectOnRevocation();
-  const isChanged = await blocking.changed(request, selection.range, first, waitMs);
+  const isChanged = await blocking.changed(
+    request,
+    { keyspace, range: selection.range, after: first },
+    waitMs,
+  );
   request.calls.restart();
   const state = await stateOf(request, selection);
   // A present key always reports its own revision: `known` may come from another cluster, and must not vouch for the value.
@@ -108,7 +117,7 @@ function indexOf({ items: [first], clockMicros }: State, { isSingle }: Selection
 }
 
 /** @throws Problem bad_parameter */
-function waitMsOf({ parameters }: CompatRequest): number {
+export function waitMsOf({ parameters }: CompatRequest): number {
   const text = parameters.text("wait");
   if (text === undefined || text === "") return waitMsMax;
   const ms = parseGoDurationMs(text);

@@ -68,8 +68,8 @@ describe("rejected requests", () => {
     JSON.stringify(Array.from({ length: count }, () => ({ KV: { Verb: "get", Key: "a" } })));
 
   it.each([
-    ["PUT", "kv/a?acquire=s", "x", 400, "sessions"],
-    ["PUT", "kv/a?release=s", "x", 400, "sessions"],
+    ["PUT", "kv/a?acquire=s", "x", 500, 'invalid session "s"'],
+    ["PUT", "kv/a?acquire=s&release=s", "x", 400, "acquire and release"],
     ["PUT", "kv/a?flags=-1", "x", 400, "flags"],
     ["PUT", "kv/a?flags=18446744073709551616", "x", 400, "flags"],
     ["PUT", "kv/a?cas=many", "x", 400, "cas"],
@@ -81,12 +81,19 @@ describe("rejected requests", () => {
     ["DELETE", "kv/a?recurse&cas=1", undefined, 400, "recurse and cas"],
     ["POST", "kv/a", "x", 405, "POST"],
     ["PUT", "txn", "{}", 400, "KV"],
-    ["PUT", "txn", '[{"KV":{"Verb":"lock","Key":"a"}}]', 400, "operation 0: sessions"],
+    ["PUT", "txn", '[{"KV":{"Verb":"lock","Key":"a"}}]', 400, "operation 0: Session"],
     ["PUT", "txn", '[{"KV":{"Verb":"set","Key":"a","Value":"?"}}]', 400, "base64"],
     ["PUT", "txn", '[{"KV":{"Verb":"set","Key":"a","Flags":1.5}}]', 400, "flags"],
     ["PUT", "txn", '[{"Node":{}}]', 400, "operation 0"],
     ["PUT", "txn", operations(129), 413, "128"],
-    ["PUT", "session/create", "{}", 404, "/v1/kv"],
+    ["PUT", "session/create", "[]", 400, "JSON object"],
+    ["PUT", "session/create", '{"TTL":"25h"}', 400, "1s to 24h"],
+    ["PUT", "session/create", '{"LockDelay":"soon"}', 400, "LockDelay"],
+    ["PUT", "session/create", '{"Behavior":"keep"}', 400, "Behavior"],
+    ["PUT", "session/create", '{"Checks":["web"]}', 400, "health checks"],
+    ["PUT", "session/create", `{"Name":"${"n".repeat(513)}"}`, 400, "512"],
+    ["PUT", "session/renew/s", undefined, 404, "not found"],
+    ["GET", "catalog/nodes", undefined, 404, "/v1/kv"],
   ])("%s %s", async (method, path, body, status, names) => {
     const { fixture, send } = await serve();
     const response = await send(method, path, body);

@@ -6,20 +6,22 @@ import { Parameters } from "../parameters.ts";
 import { type CompatRequest, type CompatRoute, CompatService } from "../service.ts";
 import { BlockingQueries } from "./blocking-queries.ts";
 import { entryJson } from "./entry.ts";
-import { noSessions, readFlags, readOperations } from "./operations.ts";
+import { readFlags, readOperations } from "./operations.ts";
 import { query } from "./queries.ts";
+import { consulAgent, sessionRoutes } from "./sessions.ts";
 import { prefixSelection } from "./state.ts";
 import { transact } from "./transaction.ts";
-import type { ConsulOperation, Result } from "./txn-builder.ts";
+import { type ConsulOperation, invalidSession, type Result } from "./txn-builder.ts";
 
 const createTimeoutMs = 10_000;
 const createRetryMs = 500;
 /** Limit of requests in flight, excluding blocked queries. Each holds memory even after its client disconnects (R41). */
 const defaultRequestsMax = 2_000;
 
-/** Consul's key-value API over the keyspace `consul`. */
+/** Consul's key-value and session APIs over the keyspace `consul`. */
 export class ConsulService extends CompatService {
-  readonly notFoundText = "this port serves only /v1/kv, /v1/txn and /v1/status of the Consul API";
+  readonly notFoundText =
+    "this port serves only /v1/kv, /v1/txn, /v1/session, /v1/status and /v1/agent/self of the Consul API";
   readonly #backend: Backend;
   readonly #blocking: BlockingQueries;
   readonly #requestsMax: number;
@@ -35,7 +37,7 @@ export class ConsulService extends CompatService {
       PUT: put,
       DELETE: remove,
     };
-    super({ consulKv, consulTxn, consulStatus }, backend);
+    super({ consulKv, consulTxn, consulStatus, consulAgent, ...sessionRoutes(blocking) }, backend);
     this.#blocking = blocking;
     this.#requestsMax = requestsMax;
     this.#backend = backend;
@@ -91,14 +93,19 @@ export class ConsulService extends CompatService {
 /** `PUT /v1/kv/{key}` */
 async function put(request: CompatRequest): Promise<void> {
   const { parameters, body } = request;
-  rejectSessions(request);
   const key = request.key();
   const value = { key, value: body, flags: readFlags(parameters.text("flags") ?? "0") };
+  const given = ["cas", "acquire", "release"].filter((name) => parameters.has(name));
+  if (given.length > 1) throw new Problem("bad_request", `Conflicting flags: ${given.join(" and ")}`);
   const index = parameters.integer("cas");
-  await serveOperation(
-    request,
-    index === undefined ? { verb: "set", ...value } : { verb: "cas", index, ...value },
-  );
+  const session = parameters.text("acquire") ?? parameters.text("release");
+  if (session !== undefined)
+    await serveOperation(request, { verb: parameters.has("acquire") ? "lock" : "unlock", session, ...value });
+  else
+    await serveOperation(
+      request,
+      index === undefined ? { verb: "set", ...value } : { verb: "cas", index, ...value },
+    );
 }
 
 /** `DELETE /v1/kv/{key}` */
@@ -121,13 +128,11 @@ async function remove(request: CompatRequest): Promise<void> {
 }
 
 async function serveOperation(request: CompatRequest, operation: ConsulOperation): Promise<void> {
-  const { kind } = await transact(request, [operation]);
-  request.exchange.json(200, "", kind === "done");
-}
-
-function rejectSessions({ parameters }: CompatRequest): void {
-  for (const name of ["acquire", "release"])
-    if (parameters.has(name)) throw new Problem("bad_parameter", `parameter "${name}": ${noSessions}`);
+  const outcome = await transact(request, [operation]);
+  const why = outcome.kind === "rejected" ? outcome.rejections[0]?.why : undefined;
+  // Clients recognise a lost session by this status and the start of this text.
+  if (why?.startsWith(invalidSession)) request.exchange.respond(500, "Content-Type: text/plain\r\n", why);
+  else request.exchange.json(200, "", outcome.kind === "done");
 }
 
 const consulTxn: CompatRoute = {

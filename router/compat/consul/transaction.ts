@@ -1,7 +1,9 @@
-import { consulKeyspace as keyspace, type Txn, type TxnOpResult } from "#proto";
+import { consulKeyspace as keyspace, leasesSince, type TxnOpResult } from "#proto";
 import { authorise, authoriseRange, Problem } from "#router/http";
+import type { TxnRequest } from "#router/routing";
 import type { CompatRequest } from "../service.ts";
 import { type Entry, entryOf } from "./entry.ts";
+import { lockFactsFor } from "./locks.ts";
 import { prefixSelection, reserve, sizeOf, stateOf } from "./state.ts";
 import { type ConsulOperation, type Rejection, type Result, TxnBuilder } from "./txn-builder.ts";
 
@@ -21,7 +23,9 @@ export async function transact(
 ): Promise<Outcome> {
   for (const operation of operations) check(request, operation);
   for (;;) {
-    const builder = new TxnBuilder(await entriesFor(request, operations));
+    const entries = await entriesFor(request, operations);
+    const hasLeases = request.backend.router.clusterVersion() >= leasesSince;
+    const builder = new TxnBuilder(entries, await lockFactsFor(request, operations), hasLeases);
     for (const [at, operation] of operations.entries()) builder.add(operation, at);
     if (builder.rejections.length > 0) return { kind: "rejected", rejections: builder.rejections };
     const txn = builder.build();
@@ -42,7 +46,7 @@ export async function transact(
  * the index of prefix queries. Revisions never repeat, so keys whose revisions are unchanged all had them at one
  * moment. An absent key gives no such proof.
  */
-async function commit({ calls }: CompatRequest, txn: Txn): Promise<Committed> {
+async function commit({ calls }: CompatRequest, txn: TxnRequest): Promise<Committed> {
   const { guards, steps } = txn;
   if (steps.length > 0 || guards.some((guard) => guard.kind !== "revision" || guard.revision === 0))
     return await calls.run({ keyspace, program: txn });
@@ -67,6 +71,7 @@ const reading: readonly ConsulOperation["verb"][] = [
   "get-tree",
   "check-index",
   "check-not-exists",
+  "check-session",
 ];
 
 /** @throws Problem */

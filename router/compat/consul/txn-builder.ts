@@ -1,13 +1,14 @@
 import {
   equalBytes,
+  consulKeyspace as keyspace,
   latin1Of,
-  type Txn,
-  type TxnCompare,
+  systemKeyspace,
   type TxnOp,
   type TxnOpResult,
   txnOpsMax,
 } from "#proto";
 import { Problem } from "#router/http";
+import { leaseGuard, lockDelayKey, type TxnRequest } from "#router/routing";
 import { contentTypeOf, type Entry } from "./entry.ts";
 
 interface Keyed {
@@ -18,14 +19,28 @@ interface Value {
   readonly flags: bigint;
 }
 
-/** An operation of a Consul transaction. The session verbs are not supported. */
+/** An operation of a Consul transaction. */
 export type ConsulOperation = Keyed &
   (
     | ({ readonly verb: "set" } & Value)
     | ({ readonly verb: "cas"; readonly index: number } & Value)
     | { readonly verb: "get" | "get-or-empty" | "get-tree" | "check-not-exists" | "delete" | "delete-tree" }
     | { readonly verb: "check-index" | "delete-cas"; readonly index: number }
+    | ({ readonly verb: "lock"; readonly session: string } & Value)
+    | ({ readonly verb: "unlock"; readonly session: string } & Value)
+    | { readonly verb: "check-session"; readonly session: string }
   );
+
+/** What `lock` operations depend on, besides their keys. */
+export interface LockFacts {
+  /** The behaviour of each live session, by id. */
+  readonly behaviors: ReadonlyMap<string, "release" | "delete">;
+  /** The keys that are in their lock delay, as `latin1Of(key)`. */
+  readonly delayed: ReadonlySet<string>;
+}
+
+/** The start of the reason for rejecting a session that does not exist. Clients match on it. */
+export const invalidSession = "invalid session";
 
 /** The result of an operation. Deletes have none. */
 export interface Result {
@@ -38,6 +53,11 @@ export interface Rejection {
   readonly at: number;
   readonly why: string;
 }
+
+/** How a value is written: the fields of its operation besides key, value and content type. */
+type WriteKind =
+  | Pick<Extract<TxnOp, { kind: "put" }>, "kind" | "lease" | "outlivesLease">
+  | Pick<Extract<TxnOp, { kind: "replace" }>, "kind" | "lifetime">;
 
 /** An entry as modified by the operations so far. */
 type PendingEntry = Omit<Entry, "createIndex" | "modifyIndex"> & {
@@ -57,12 +77,19 @@ export class TxnBuilder {
   readonly rejections: Rejection[] = [];
   /** Keyed by `latin1Of(key)`, like `#guards` and `#changed`. */
   readonly #entries: Map<string, PendingEntry>;
-  readonly #guards = new Map<string, TxnCompare>();
+  readonly #guards = new Map<string, TxnRequest["guards"][number]>();
+  /** Conditions on sessions and lock delays, which are in the internal keyspace. */
+  readonly #lockGuards: TxnRequest["guards"][number][] = [];
+  readonly #facts: LockFacts;
+  readonly #hasLeases: boolean;
   readonly #changed = new Set<string>();
   readonly #steps: TxnOp[] = [];
   readonly #results: { readonly entry: PendingEntry; readonly withValue: boolean }[] = [];
 
-  constructor(present: readonly Entry[]) {
+  /** @param hasLeases - whether the cluster's version has leases, so that a key may be locked */
+  constructor(present: readonly Entry[], facts: LockFacts, hasLeases: boolean) {
+    this.#facts = facts;
+    this.#hasLeases = hasLeases;
     this.#entries = new Map(present.map((entry) => [latin1Of(entry.key), entry]));
   }
 
@@ -72,8 +99,8 @@ export class TxnBuilder {
   }
 
   /** @throws Problem request_too_large */
-  build(): Txn {
-    const guards = [...this.#guards.values()];
+  build(): TxnRequest {
+    const guards = [...this.#lockGuards, ...this.#guards.values()];
     if (guards.length + this.#steps.length <= txnOpsMax) return { guards, steps: this.#steps, otherwise: [] };
     throw new Problem("request_too_large", `a transaction may read and write at most ${txnOpsMax} keys`);
   }
@@ -119,6 +146,17 @@ export class TxnBuilder {
         if (this.#readGuarded(key) === undefined) return undefined;
         if (!this.#isAt(key, operation.index)) return `failed to delete key ${name}, index is stale`;
         return this.#delete(key);
+      case "lock":
+        return this.#lock(operation, name);
+      case "unlock":
+        if (this.#readGuarded(key)?.session !== operation.session)
+          return `failed to unlock key ${name}, lock isn't held, or is held by another session`;
+        return this.#write(operation, undefined, { kind: "put" });
+      case "check-session":
+        if (this.#readGuarded(key)?.session !== operation.session)
+          return `failed session check for key ${name}, the session does not hold its lock`;
+        this.#addResult(this.#readGuarded(key), false);
+        return undefined;
       case "delete-tree":
         for (const entry of this.#tree(key)) this.#delete(entry.key);
         return undefined;
@@ -148,18 +186,45 @@ export class TxnBuilder {
     return names.flatMap((name) => this.#entries.get(name) ?? []);
   }
 
-  #put({ key, value, flags }: Keyed & Value): undefined {
+  /** Writes a value and leaves the key's lock as it is. */
+  #put(written: Keyed & Value): undefined {
+    const present = this.#entries.get(latin1Of(written.key));
+    if (present !== undefined && present.lockIndex > 0) this.#readGuarded(written.key);
+    // A key that was never locked is written without a condition, and so must keep a lock that is taken meanwhile.
+    const keepsLock = this.#hasLeases && present?.hasTtl !== true;
+    const kept = { kind: "replace", lifetime: { kind: "kept" } } as const;
+    return this.#write(written, present?.session, keepsLock ? kept : { kind: "put" });
+  }
+
+  #lock(operation: Keyed & Value & { readonly session: string }, name: string): string | undefined {
+    const { key, session } = operation;
+    const behavior = this.#facts.behaviors.get(session);
+    if (behavior === undefined) return `${invalidSession} ${JSON.stringify(session.slice(0, 64))}`;
+    if (this.#facts.delayed.has(latin1Of(key))) return `failed to lock key ${name} due to lock delay`;
+    if ((this.#readGuarded(key)?.session ?? session) !== session)
+      return `failed to lock key ${name}, lock is already held`;
+    const delay = { keyspace: systemKeyspace, key: lockDelayKey({ keyspace, key }) };
+    this.#lockGuards.push(leaseGuard(session), { kind: "exists", ...delay, exists: false });
+    const outlives = behavior === "release" ? ({ outlivesLease: true } as const) : {};
+    return this.#write(operation, session, { kind: "put", lease: session, ...outlives });
+  }
+
+  /** @param session - the holder of the key's lock after the write */
+  #write({ key, value, flags }: Keyed & Value, session: string | undefined, kind: WriteKind): undefined {
     const name = latin1Of(key);
     const present = this.#entries.get(name);
     // As in Consul, a write that changes nothing keeps the index and wakes no blocking query.
-    if (present?.flags === flags && present.hasTtl !== true && equalBytes(present.value, value)) {
+    const isSame =
+      present?.flags === flags && present.session === session && equalBytes(present.value, value);
+    if (isSame && present.hasTtl !== true) {
       this.#addResult(this.#readGuarded(key), false);
       return;
     }
-    const createIndex = present?.createIndex;
-    const contentType = contentTypeOf({ flags, ...(createIndex === undefined ? {} : { createIndex }) });
-    const step = this.#steps.push({ kind: "put", key, value, contentType }) - 1;
-    const entry = { key, value, flags, createIndex, modifyIndex: undefined, step };
+    const isAcquired = session !== undefined && session !== present?.session;
+    const lockIndex = (present?.lockIndex ?? 0) + (isAcquired ? 1 : 0);
+    const metadata = { flags, createIndex: present?.createIndex, lockIndex };
+    const step = this.#steps.push({ ...kind, key, value, contentType: contentTypeOf(metadata) }) - 1;
+    const entry = { key, value, ...metadata, session, modifyIndex: undefined, step };
     this.#entries.set(name, entry);
     this.#changed.add(name);
     this.#addResult(entry, false);
@@ -178,4 +243,4 @@ export class TxnBuilder {
   }
 }
 
-const emptyEntry = { value: new Uint8Array(), flags: 0n, createIndex: 0, modifyIndex: 0 };
+const emptyEntry = { value: new Uint8Array(), flags: 0n, createIndex: 0, modifyIndex: 0, lockIndex: 0 };

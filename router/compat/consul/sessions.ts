@@ -1,0 +1,140 @@
+import { isLeaseId, consulKeyspace as keyspace, type LeaseId, systemKeyspace } from "#proto";
+import { type AccessLevel, authorise, deletableBy, Problem } from "#router/http";
+import { type Lease, leaseRange } from "#router/routing";
+import type { CompatRequest, CompatRoute } from "../service.ts";
+import type { BlockingQueries } from "./blocking-queries.ts";
+import { queryHead, waitMsOf } from "./queries.ts";
+import { readSession, sessionJson, sessionOf } from "./session-format.ts";
+
+/** Consul's API has no pagination, so a longer list is rejected. */
+const listedMax = 10_000;
+const pageLeases = 1_000;
+
+/** The routes under `/v1/session`. A session is a lease, with Consul's attributes. */
+export function sessionRoutes(blocking: BlockingQueries): Readonly<Record<string, CompatRoute>> {
+  return {
+    consulSessionCreate: { paths: ["/v1/session/create"], PUT: create },
+    consulSessionDestroy: { paths: ["/v1/session/destroy/:id"], PUT: destroy },
+    consulSessionRenew: { paths: ["/v1/session/renew/:id"], PUT: renew },
+    consulSessionInfo: { paths: ["/v1/session/info/:id"], GET: (request) => info(request, blocking) },
+    consulSessionList: {
+      paths: ["/v1/session/list", "/v1/session/node/:node"],
+      GET: (request) => list(request, blocking),
+    },
+  };
+}
+
+/** The live session with this id, if there is one. @throws Problem */
+export async function findSession({ calls }: CompatRequest, id: string): Promise<Lease | undefined> {
+  if (!isLeaseId(id)) return undefined;
+  const { found } = await calls.leases("find", { lease: id });
+  return found?.session === undefined ? undefined : found;
+}
+
+async function create(request: CompatRequest): Promise<void> {
+  authoriseLevel(request, "write");
+  const { lease } = await request.calls.leases("grant", readSession(request.body, request.backend.name));
+  request.exchange.json(200, "", { ID: lease });
+}
+
+/** As in Consul, destroying a session that does not exist succeeds. */
+async function destroy(request: CompatRequest): Promise<void> {
+  authoriseLevel(request, "write");
+  const { exchange, calls } = request;
+  const lease = idOf(request);
+  if (isLeaseId(lease)) await calls.leases("revoke", { lease, mayDelete: deletableBy(exchange.grant) });
+  exchange.json(200, "", true);
+}
+
+async function renew(request: CompatRequest): Promise<void> {
+  authoriseLevel(request, "write");
+  const lease = idOf(request);
+  if ((await findSession(request, lease)) === undefined)
+    throw new Problem("no_such_lease", `Session id '${lease.slice(0, 64)}' not found`);
+  request.exchange.json(200, "", [sessionJson(await request.calls.leases("renew", { lease }))]);
+}
+
+async function info(request: CompatRequest, blocking: BlockingQueries): Promise<void> {
+  authoriseLevel(request, "read");
+  const id = idOf(request);
+  await serveQuery(request, blocking, isLeaseId(id) ? id : undefined, async () => {
+    const found = await findSession(request, id);
+    return found === undefined ? [] : [found];
+  });
+}
+
+/** The list reveals ids, so it needs a token for all of the keyspace. */
+async function list(request: CompatRequest, blocking: BlockingQueries): Promise<void> {
+  authorise(request.grantIn(keyspace), "read");
+  const node = Buffer.from(request.captured("node")).toString();
+  const isListed = (lease: Lease): boolean =>
+    lease.session !== undefined && (node === "" || sessionOf(lease)?.Node === node);
+  await serveQuery(request, blocking, undefined, async () => {
+    const sessions: Lease[] = [];
+    let after: LeaseId | undefined;
+    do {
+      const page = await request.calls.leases("list", { after, limit: pageLeases });
+      if (sessions.push(...page.leases.filter(isListed)) > listedMax)
+        throw new Problem("request_too_large", `a list may have at most ${listedMax} sessions`);
+      after = page.next;
+    } while (after !== undefined);
+    return sessions;
+  });
+}
+
+/** Responds with the sessions. If the client's index describes them, first blocks until a lease starts or ends. */
+async function serveQuery(
+  request: CompatRequest,
+  blocking: BlockingQueries,
+  watched: LeaseId | undefined,
+  read: () => Promise<readonly Lease[]>,
+): Promise<void> {
+  const { parameters, exchange, calls } = request;
+  const known = parameters.integer("index");
+  const waitMs = waitMsOf(request);
+  let sessions = await read();
+  if (known === indexOf(sessions)) {
+    exchange.disconnectOnRevocation();
+    const isChanged = async (): Promise<boolean> => indexOf(await read()) !== known;
+    await blocking.changed(
+      request,
+      { keyspace: systemKeyspace, range: leaseRange(watched), isChanged },
+      waitMs,
+    );
+    calls.restart();
+    sessions = await read();
+  }
+  exchange.json(200, queryHead(indexOf(sessions), 0), sessions.map(sessionJson));
+}
+
+/**
+ * Sessions are in several shards and leave no trace when they end, so the index is derived from the list itself. It
+ * changes with the list, but can decrease, which Consul's clients must tolerate.
+ */
+function indexOf(sessions: readonly Lease[]): number {
+  return sessions.reduce((newest, { revision }) => Math.max(newest, revision), 1) + sessions.length;
+}
+
+/** A session is not a key, so a token for any part of the keyspace may use it. @throws Problem forbidden */
+function authoriseLevel(request: CompatRequest, wanted: AccessLevel): void {
+  authorise({ level: request.grantIn(keyspace).level }, wanted);
+}
+
+function idOf(request: CompatRequest): string {
+  return Buffer.from(request.captured("id")).toString();
+}
+
+/** `GET /v1/agent/self`. Lock clients read the node's name from it. */
+export const consulAgent: CompatRoute = {
+  paths: ["/v1/agent/self"],
+  GET: (request) => {
+    authoriseLevel(request, "read");
+    const { name } = request.backend;
+    const Config = { Datacenter: "dc1", NodeName: name, Server: true };
+    request.exchange.json(200, "", {
+      Config,
+      Member: { Name: name, Status: 1, Tags: { dc: "dc1" } },
+      Meta: {},
+    });
+  },
+};
