@@ -8,6 +8,7 @@ import { coreMutants } from "./core-mutants.ts";
 import { diskHealthMutants } from "./disk-health-mutants.ts";
 import { historyMutants } from "./history-mutants.ts";
 import { journalMutants } from "./journal-mutants.ts";
+import { leaseMutants } from "./lease-mutants.ts";
 import { lineageMutants } from "./lineage-mutants.ts";
 import { lockMutants } from "./lock-mutants.ts";
 import { mergeMutants } from "./merge-mutants.ts";
@@ -36,6 +37,7 @@ export const mutants: readonly Mutant[] = [
   ...coordinatorMutants,
   ...sessionMutants,
   ...snapshotMutants,
+  ...leaseMutants,
   ...historyMutants,
   ...serviceMutants,
   ...diskHealthMutants,

@@ -1,0 +1,266 @@
+import { describe, expect, it } from "vitest";
+import { leaseKeysMax, leaseRowKey, systemKeyspace } from "#proto";
+import { leaseGuard, type TxnOutcome, type TxnRequest } from "#router/routing";
+import type { AssembledNode } from "../mod.ts";
+import { TestCluster } from "../testing/cluster.ts";
+
+type Leases = AssembledNode["router"]["leases"];
+type OutcomeOf<Method extends "grant" | "renew" | "revoke" | "show" | "list"> = Parameters<
+  Parameters<Leases[Method]>[1]
+>[0];
+type Op = TxnRequest["steps"][number];
+
+const timeoutMs = 5_000;
+const hourMs = 3_600_000;
+const keysOf = (count: number, prefix = "key"): string[] =>
+  Array.from({ length: count }, (_, i) => `${prefix}-${i}`);
+const put = (key: string, more: object = {}): Op => ({
+  kind: "put",
+  key: Buffer.from(key),
+  value: Buffer.from("1"),
+  contentType: "",
+  ...more,
+});
+
+class Cluster extends TestCluster {
+  constructor(shards = 4) {
+    super(["n1", "n2", "n3"], { shards, replicas: 3, partition: "hash" });
+  }
+
+  grant(ttlMs: number, id?: string): string {
+    const outcome = this.wait<OutcomeOf<"grant">>("grant", (done) =>
+      this.any.router.leases.grant({ ttlMs, id, timeoutMs }, done),
+    );
+    if (outcome.kind === "failed") throw new Error(outcome.detail);
+    return outcome.lease;
+  }
+
+  call<Method extends "renew" | "revoke" | "show">(
+    method: Method,
+    lease: string,
+    more: object = {},
+  ): unknown {
+    return this.wait(method, (done) => this.any.router.leases[method]({ lease, timeoutMs, ...more }, done));
+  }
+
+  send(
+    program: Partial<TxnRequest>,
+    done: (outcome: TxnOutcome) => void,
+    id?: string,
+    through = this.any,
+  ): void {
+    const whole = { guards: [], steps: [], otherwise: [], ...program };
+    through.router.execute({ keyspace: "default", program: whole, id, timeoutMs }, done);
+  }
+
+  execute(program: Partial<TxnRequest>, id?: string): TxnOutcome {
+    return this.wait("the transaction", (done) => this.send(program, done, id));
+  }
+
+  attach(lease: string, keys: readonly string[], id?: string): TxnOutcome {
+    return this.execute({ steps: keys.map((key) => put(key, { lease })) }, id);
+  }
+
+  /** The keys that exist, read in one transaction. */
+  present(keys: readonly string[]): readonly string[] {
+    const outcome = this.execute({ steps: keys.map((key) => ({ kind: "get", key: Buffer.from(key) })) });
+    if (outcome.kind === "failed" || outcome.answer.kind !== "done") throw new Error(JSON.stringify(outcome));
+    const { results } = outcome.answer;
+    return keys.filter((_, i) => results[i]?.kind === "found");
+  }
+
+  hasMembers(lease: string): boolean {
+    const intent = {
+      keyspace: systemKeyspace,
+      key: leaseRowKey("members", lease),
+      consistency: "linearizable",
+      timeoutMs,
+    } as const;
+    return (
+      this.wait<{ kind: string }>("read", (done) => this.any.router.read(intent, done)).kind !== "absent"
+    );
+  }
+}
+
+const applied = { kind: "ran", answer: { kind: "done", succeeded: true } };
+const noSuchLease = { kind: "failed", code: "no_such_lease", outcome: "not_applied" };
+
+describe("R61: a key is attached only to a live lease that lists it", () => {
+  it("an ended lease takes no key, selects no other branch, passes no guard and is not renewed", () => {
+    const cluster = new Cluster();
+    const [expired, revoked] = [cluster.grant(1_000), cluster.grant(hourMs)];
+    const guarded = (lease: string): TxnOutcome =>
+      cluster.execute({ guards: [leaseGuard(lease)], steps: [put("guarded")] });
+    expect(guarded(revoked)).toMatchObject(applied);
+    expect(cluster.call("revoke", revoked)).toEqual({ kind: "revoked", existed: true });
+    cluster.clock.advance(2_000);
+    for (const lease of [expired, revoked]) {
+      expect(
+        cluster.execute({ steps: [put("a"), put("b", { lease })], otherwise: [put("c")] }),
+      ).toMatchObject(noSuchLease);
+      expect(guarded(lease)).toMatchObject({ answer: { succeeded: false } });
+      expect(cluster.call("renew", lease)).toMatchObject(noSuchLease);
+      expect(cluster.call("revoke", lease)).toEqual({ kind: "revoked", existed: false });
+    }
+    expect(cluster.present(["a", "b", "c"])).toEqual([]);
+  });
+
+  it("attaches that race a revocation are rejected or deleted with the rest", () => {
+    const cluster = new Cluster();
+    const lease = cluster.grant(hourMs);
+    const outcomes = new Set<string>();
+    let open = 0;
+    for (const [i, key] of keysOf(40).entries()) {
+      open++;
+      const note = (outcome: TxnOutcome): void => {
+        open--;
+        outcomes.add(outcome.kind === "failed" ? outcome.code : outcome.kind);
+      };
+      cluster.send({ steps: [put(key, { lease })] }, note, undefined, cluster.node(`n${1 + (i % 3)}`));
+      if (i === 20) cluster.node("n2").router.leases.revoke({ lease, timeoutMs }, () => {});
+      cluster.clock.advance(1);
+    }
+    cluster.until("all have ended", () => open === 0 && !cluster.hasMembers(lease));
+    expect([...outcomes].sort()).toEqual(["no_such_lease", "ran"]);
+    expect(cluster.present(keysOf(40))).toEqual([]);
+  });
+
+  it("a retry returns the first lease and the first attach, even after the lease has ended", () => {
+    const cluster = new Cluster();
+    const lease = cluster.grant(hourMs, "grant-1");
+    const first = cluster.attach(lease, ["a"], "attach-1");
+    cluster.call("revoke", lease);
+    expect(cluster.grant(hourMs, "grant-1")).toBe(lease);
+    expect(cluster.attach(lease, ["a"], "attach-1")).toMatchObject({
+      replayed: true,
+      answer: first.kind === "ran" && first.answer,
+    });
+    expect(cluster.call("show", lease)).toMatchObject(noSuchLease);
+    expect(cluster.present(["a"])).toEqual([]);
+  });
+
+  it("an idempotency key that is reused after its record has aged out does not revive the lease", () => {
+    const cluster = new Cluster();
+    cluster.admin("config.set", { changes: { idempotency_keep_ms: 5_000 } });
+    const lease = cluster.grant(1_000, "reused");
+    cluster.clock.advance(10_000);
+    expect(cluster.grant(1_000, "reused")).not.toBe(lease);
+  });
+
+  it("the limit counts attached keys only, and a request beyond it changes nothing", () => {
+    const cluster = new Cluster();
+    const lease = cluster.grant(hourMs);
+    const keys = keysOf(leaseKeysMax);
+    const full = {
+      code: "conflict",
+      outcome: "not_applied",
+      detail: expect.stringContaining("256 keys per lease"),
+    };
+    expect(cluster.attach(lease, [...keys, "more"])).toMatchObject(full);
+    expect(cluster.attach(lease, keys)).toMatchObject(applied);
+    expect(cluster.attach(lease, ["key-0", "more"])).toMatchObject(full);
+    expect(cluster.attach(lease, ["key-0"])).toMatchObject(applied);
+    expect(cluster.present(["more"])).toEqual([]);
+    cluster.put("key-1");
+    expect(cluster.attach(lease, ["more"], "once")).toMatchObject(applied);
+    cluster.call("revoke", lease);
+    expect(cluster.present([...keys, "more"])).toEqual(["key-1"]);
+  });
+
+  it("concurrent short-lived keys never fill a lease", () => {
+    const cluster = new Cluster();
+    const lease = cluster.grant(hourMs);
+    for (let round = 0; round < 8; round++) {
+      const keys = keysOf(50, `round-${round}`);
+      const outcomes: TxnOutcome[] = [];
+      for (const key of keys)
+        cluster.send({ steps: [put(key, { lease })] }, (outcome) => outcomes.push(outcome), key);
+      cluster.until("all have ended", () => outcomes.length === keys.length);
+      expect(outcomes.filter(({ kind }) => kind === "failed")).toEqual([]);
+      cluster.execute({ steps: keys.map((key) => ({ kind: "delete", key: Buffer.from(key) })) });
+    }
+  });
+});
+
+describe("R62: the keys of an ended lease are deleted together", () => {
+  it("renewals keep them; after the last one, a reader sees all or none", () => {
+    const cluster = new Cluster();
+    const [lease, keys] = [cluster.grant(2_000), keysOf(12)];
+    cluster.attach(lease, keys);
+    for (let i = 0; i < 4; i++) {
+      cluster.clock.advance(1_000);
+      expect(cluster.call("renew", lease)).toMatchObject({ kind: "renewed", ttlMs: 2_000 });
+    }
+    expect(cluster.call("show", lease)).toMatchObject({ keys: { length: 12 } });
+    cluster.clock.advance(1_900);
+    const counts = new Set<number>();
+    while (!counts.has(0)) counts.add(cluster.present(keys).length);
+    expect([...counts]).toEqual([12, 0]);
+    cluster.until("the list is gone", () => !cluster.hasMembers(lease));
+  });
+
+  it("new leaders find a lease whose end no running node has seen", () => {
+    const cluster = new Cluster();
+    const [lease, keys] = [cluster.grant(1_000), keysOf(12)];
+    cluster.attach(lease, keys);
+    for (const { router } of cluster.nodes.values()) router.leases.reaper.close();
+    cluster.clock.advance(3_000);
+    expect(cluster.call("show", lease)).toMatchObject(noSuchLease);
+    expect(cluster.present(keys)).toEqual(keys);
+    for (const name of ["n1", "n2", "n3"]) cluster.crash(name);
+    for (const name of ["n1", "n2", "n3"]) cluster.start(name);
+    cluster.until("healthy", () => cluster.isHealthy);
+    cluster.until("the keys are gone", () => cluster.present(keys).length === 0);
+  });
+
+  it("keys of other keyspaces go too, and a deleted keyspace does not block the rest", () => {
+    const cluster = new Cluster();
+    for (const name of ["kept", "dropped"]) cluster.admin("keyspaces.create", { name, shards: 1 });
+    const lease = cluster.grant(hourMs);
+    const steps = ["default", "kept", "dropped"].map((keyspace) => put("a", { keyspace, lease }));
+    expect(cluster.execute({ steps })).toMatchObject(applied);
+    cluster.admin("keyspaces.delete", { name: "dropped" });
+    cluster.until("no routes", () => cluster.any.routes.keyspace("dropped") === undefined);
+    expect(cluster.call("revoke", lease)).toEqual({ kind: "revoked", existed: true });
+    const gets = ["default", "kept"].map(
+      (keyspace) => ({ kind: "get", keyspace, key: Buffer.from("a") }) as const,
+    );
+    expect(cluster.execute({ steps: gets })).toMatchObject({
+      answer: { results: [{ kind: "absent" }, { kind: "absent" }] },
+    });
+  });
+
+  it("a restricted caller revokes only a lease whose attached keys it may all delete", () => {
+    const cluster = new Cluster();
+    const lease = cluster.grant(hourMs);
+    const restricted = { mayDelete: ({ key }: { key: Uint8Array }) => String(Buffer.from(key)) === "mine" };
+    cluster.attach(lease, ["mine", "other"]);
+    expect(cluster.call("revoke", lease, restricted)).toMatchObject({
+      code: "forbidden",
+      outcome: "not_applied",
+    });
+    cluster.put("other");
+    expect(cluster.call("revoke", lease, restricted)).toEqual({ kind: "revoked", existed: true });
+    expect(cluster.present(["mine", "other"])).toEqual(["other"]);
+  });
+});
+
+it("R63: the end of a lease deletes only the keys that still name it", () => {
+  const cluster = new Cluster();
+  const [lease, other] = [cluster.grant(hourMs), cluster.grant(hourMs)];
+  const keys = ["put", "touched", "moved", "recreated", "incremented", "replaced", "untouched"];
+  cluster.attach(lease, keys);
+  const changes: Op[] = [
+    put("put"),
+    { kind: "touch", key: Buffer.from("touched"), ttlMs: hourMs },
+    put("moved", { lease: other }),
+    { kind: "delete", key: Buffer.from("recreated") },
+    { kind: "increment", key: Buffer.from("recreated"), by: 1 },
+    { kind: "increment", key: Buffer.from("incremented"), by: 1 },
+    put("replaced", { kind: "replace", lifetime: { kind: "kept" } }),
+  ];
+  for (const change of changes) expect(cluster.execute({ steps: [change] })).toMatchObject(applied);
+  expect(cluster.call("show", lease)).toMatchObject({ keys: { length: 3 } });
+  cluster.call("revoke", lease);
+  expect(cluster.present(keys)).toEqual(["put", "touched", "moved", "recreated"]);
+});

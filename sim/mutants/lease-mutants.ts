@@ -1,0 +1,55 @@
+import { systemKeyspace } from "#proto";
+import type { TxnIntent, TxnRequest } from "#router/routing";
+import type { NodeProcess } from "../cluster/assembly.ts";
+import { planStoreRun } from "../store-plan.ts";
+import type { Mutant } from "./mutant.ts";
+
+type Op = TxnRequest["steps"][number];
+
+/** Rewrites the operations of the transactions that the node's router sends, after leases have added theirs. */
+function rewriteOps(
+  { router: { transactions } }: NodeProcess,
+  change: (op: Op, intent: TxnIntent) => Op,
+): void {
+  const run = transactions.run.bind(transactions);
+  transactions.run = ({ intent, ...rest }) => {
+    const steps = intent.program.steps.map((op) => change(op, intent));
+    run({ ...rest, intent: { ...intent, program: { ...intent.program, steps } } });
+  };
+}
+
+/** Repeats an attach that found its lease ended, this time without checking or changing the lease's rows. */
+function attachesToEndedLease(node: NodeProcess): void {
+  const unchecked = "unchecked";
+  rewriteOps(node, (op, { id }) =>
+    id?.startsWith(unchecked) && op.keyspace === systemKeyspace
+      ? { kind: "get", keyspace: op.keyspace, key: op.key }
+      : op,
+  );
+  const { leases } = node.router;
+  const attach = leases.attach.bind(leases);
+  let repeats = 0;
+  leases.attach = (intent, done) =>
+    attach(intent, (outcome) => {
+      if (outcome.kind !== "failed" || outcome.code !== "no_such_lease") return done(outcome);
+      attach({ ...intent, client: undefined, id: `${unchecked}-${repeats++}` }, done);
+    });
+}
+
+export const leaseMutants: readonly Mutant[] = [
+  {
+    name: "attach-to-ended-lease",
+    about: "R61: a key is attached to a lease that has ended, and is never deleted",
+    plan: ({ seed }) => planStoreRun(seed),
+    node: attachesToEndedLease,
+  },
+  {
+    name: "lease-deletes-detached-key",
+    about: "R63: the end of a lease deletes a listed key that has been overwritten since",
+    plan: ({ seed }) => planStoreRun(seed),
+    node: (node) =>
+      rewriteOps(node, (op) =>
+        op.kind === "evict" ? { kind: "delete", keyspace: op.keyspace, key: op.key } : op,
+      ),
+  },
+];
