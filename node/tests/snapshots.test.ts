@@ -1,0 +1,234 @@
+import { describe, expect, it } from "vitest";
+import { latin1Of, noBytes } from "#proto";
+import type {
+  CloseOutcome,
+  OpenIntent,
+  OpenOutcome,
+  ReadOutcome,
+  RenewOutcome,
+  ScanOutcome,
+  SnapshotOutcome,
+  SnapshotPage,
+} from "#router/routing";
+import type { AssembledNode } from "../mod.ts";
+import { TestCluster } from "../testing/cluster.ts";
+
+const timeoutMs = 10_000;
+const keys = Array.from({ length: 24 }, (_, i) => `k${String(i).padStart(2, "0")}`);
+const whole = { keyspaces: ["default"], ttlMs: 600_000, timeoutMs };
+const gone = { kind: "failed", code: "snapshot_gone" };
+
+class Cluster extends TestCluster {
+  constructor(shards = 4, partition: "hash" | "range" = "hash", names = ["n1", "n2", "n3"]) {
+    super(names, { shards, replicas: 3, partition });
+    this.until("version 5", () => [...this.nodes.values()].every((node) => node.clusterVersion() >= 5));
+  }
+
+  tryOpen(intent: Partial<OpenIntent> = {}, through: AssembledNode = this.any): OpenOutcome {
+    return this.wait("a snapshot", (done) => through.router.snapshots.open({ ...whole, ...intent }, done));
+  }
+
+  open(intent: Partial<OpenIntent> = {}, through: AssembledNode = this.any): string {
+    const outcome = this.tryOpen(intent, through);
+    if (outcome.kind !== "opened") throw new Error(JSON.stringify(outcome));
+    return outcome.id;
+  }
+
+  renew(id: string): RenewOutcome {
+    return this.wait("a renewal", (done) => this.any.router.snapshots.renew({ id, timeoutMs }, done));
+  }
+
+  remove(id: string): CloseOutcome {
+    return this.wait("a close", (done) => this.any.router.snapshots.close({ id, timeoutMs }, done));
+  }
+
+  getAt(snapshot: string, key: string): ReadOutcome {
+    const intent = {
+      keyspace: "default",
+      key: Buffer.from(key),
+      consistency: "linearizable",
+      timeoutMs,
+    } as const;
+    return this.wait("a read", (done) => this.any.router.read({ ...intent, snapshot }, done));
+  }
+
+  /** The values of all keys, in key order, read in small pages. */
+  valuesAt(snapshot: string, through: AssembledNode = this.any): string[] {
+    const common = { keyspace: "default", consistency: "linearizable", snapshot, timeoutMs } as const;
+    const shape = { limit: 10, maxBytes: 2 ** 20, reverse: false, keysOnly: false };
+    const values: string[] = [];
+    for (let start: Uint8Array | undefined = noBytes; start !== undefined; ) {
+      const range = { start, end: noBytes };
+      const page: ScanOutcome = this.wait("a page", (done) =>
+        through.router.scan({ ...common, ...shape, range }, done),
+      );
+      if (page.kind === "failed") throw new Error(page.code);
+      values.push(...page.items.map(({ stored }) => latin1Of(stored.value)));
+      start = page.rest;
+    }
+    return values;
+  }
+
+  putAll(value: string): void {
+    for (const key of keys) expect(this.put(key, value)).toMatchObject({ kind: "put" });
+  }
+
+  /** Runs an admin operation. @returns its final state */
+  operate(operation: string, parameters: Record<string, unknown>): string {
+    this.until("healthy", () => this.isHealthy);
+    const started = this.admin(operation, parameters);
+    expect(started, JSON.stringify(started)).toMatchObject({ kind: "ok" });
+    const id = (started.body as { operation: string }).operation;
+    const state = (): string => (this.admin("operations.get", { id }).body as { state: string }).state;
+    this.until(operation, () => state() !== "running");
+    return state();
+  }
+
+  configure(settings: Record<string, number | boolean>): void {
+    expect(this.admin("config.set", { changes: settings })).toMatchObject({ kind: "ok" });
+    const [[name, value] = ["", 0]] = Object.entries(settings);
+    this.until("settings", () =>
+      [...this.nodes.values()].every((n) => Reflect.get(n.settings, name) === value),
+    );
+  }
+
+  get isClean(): boolean {
+    return [...this.nodes.values()].every(({ host, shards }) =>
+      host.groups().every((group) => shards.machineOf(group)?.cuts.isClean ?? true),
+    );
+  }
+
+  get pauses(): number {
+    return [...this.nodes.values()].reduce(
+      (sum, n) => sum + (n.shards.snapshotStats.seconds["+Inf"] ?? 0),
+      0,
+    );
+  }
+}
+
+describe("a snapshot over all shards", () => {
+  it("R54: shows a prefix of one writer's sequence, through any router, and no write fails", () => {
+    const c = new Cluster();
+    c.putAll("-1");
+    let written = 0;
+    const write = (): void =>
+      c.write(keys[written % keys.length] ?? "", String(written), ({ kind }) => {
+        expect(kind).toBe("put");
+        written += 1;
+        if (snapshots.length < 6) write();
+      });
+    const snapshots: { id: string; before: number; after: number }[] = [];
+    write();
+    for (let i = 0; i < 6; i++) {
+      const before = written;
+      snapshots.push({ id: c.open({}, c.node(`n${(i % 3) + 1}`)), before, after: written });
+    }
+    for (const { id, before, after } of snapshots) {
+      const values = c.valuesAt(id, c.node("n2")).map(Number);
+      const count = Math.max(...values) + 1;
+      const lastOf = (i: number): number =>
+        Math.max(-1, i + keys.length * Math.floor((count - 1 - i) / keys.length));
+      expect(values).toEqual(keys.map((_, i) => lastOf(i)));
+      expect(count).toBeGreaterThanOrEqual(before);
+      expect(count).toBeLessThanOrEqual(after + 1);
+    }
+    expect(written).toBeGreaterThan(2 * keys.length);
+  });
+
+  it("R55: survives a split, a move and the loss of a node, and so does a backup part", () => {
+    const c = new Cluster(1, "hash", ["n1", "n2", "n3", "n4"]);
+    c.configure({ rebalance_enabled: false });
+    c.putAll("old");
+    const id = c.open();
+    c.putAll("new");
+    c.put("created");
+    expect(c.operate("shards.split", { id: 1, ways: 2 })).toBe("done");
+    const hosts = [...c.nodes].filter(([, node]) => node.host.view(1) !== undefined).map(([name]) => name);
+    const [from, crashed = ""] = hosts;
+    const to = [...c.nodes.keys()].find((name) => !hosts.includes(name)) ?? "";
+    expect(c.operate("shards.move", { id: 1, from, to })).toBe("done");
+    c.crash(crashed);
+    c.putAll("newer");
+    expect(c.valuesAt(id, c.node(to))).toEqual(keys.map(() => "old"));
+    expect(c.getAt(id, "created")).toMatchObject({ kind: "absent" });
+    const values: string[] = [];
+    for (let start: Uint8Array = Uint8Array.of(0); start.length > 0; ) {
+      const intent = { keyspace: "default", start, snapshot: id, timeoutMs };
+      const part: SnapshotOutcome = c.wait("a part", (done) => c.any.router.snapshot(intent, done));
+      if (part.kind === "failed") throw new Error(part.detail);
+      const page: SnapshotPage = c.wait("a page", (done) => part.snapshot.next(done));
+      if (page.kind === "page") values.push(...page.rows.map(({ stored }) => latin1Of(stored.value)));
+      start = part.end;
+    }
+    expect(values).toEqual(keys.map(() => "old"));
+    expect(c.remove(id)).toEqual({ kind: "closed", existed: true });
+    expect([c.getAt(id, "k00"), c.renew(id), c.remove(id)]).toMatchObject([gone, gone, { existed: false }]);
+    c.until("no undo row is left", () => c.isClean);
+  });
+
+  it("R55: covers only the shards of its range, and a merge into one of them ends it", () => {
+    const c = new Cluster(1, "range");
+    c.putAll("old");
+    expect(c.operate("shards.split", { id: 1, at: "k10" })).toBe("done");
+    const id = c.open({ range: { start: Buffer.from("k0"), end: Buffer.from("k1") } });
+    expect(c.pauses).toBe(1);
+    expect(c.getAt(id, "k01")).toMatchObject({ kind: "found" });
+    expect(c.getAt(id, "k20")).toMatchObject({
+      code: "bad_parameter",
+      detail: expect.stringContaining("outside"),
+    });
+    const other = [...(c.model?.shards.keys() ?? [])].find((shard) => shard !== 1);
+    expect(c.operate("shards.merge", { id: 1, with: other })).toBe("done");
+    expect(c.getAt(id, "k01")).toMatchObject(gone);
+    c.until("no undo row is left", () => c.isClean);
+  });
+
+  it("is shared by waiting callers, limited by max_open_snapshots, and closed after its TTL", () => {
+    const c = new Cluster(2);
+    c.configure({ max_open_snapshots: 5 });
+    const outcomes: OpenOutcome[] = [];
+    for (let i = 0; i < 7; i++)
+      c.any.router.snapshots.open({ ...whole, ttlMs: 3_000 }, (one) => outcomes.push(one));
+    c.until("all have an outcome", () => outcomes.length === 7);
+    const ids = outcomes.flatMap((outcome) => (outcome.kind === "opened" ? [outcome.id] : []));
+    expect([new Set(ids).size, c.pauses]).toEqual([5, 2]);
+    const refused = { code: "conflict", detail: expect.stringContaining("max_open_snapshots") };
+    expect([outcomes[0], outcomes[1], c.tryOpen()]).toMatchObject([refused, refused, refused]);
+    const [kept = "", left = ""] = ids;
+    c.clock.advance(2_000);
+    expect(c.renew(kept)).toMatchObject({ kind: "renewed" });
+    c.clock.advance(2_000);
+    expect([c.getAt(kept, "k"), c.getAt(left, "k")]).toMatchObject([{ kind: "absent" }, gone]);
+    c.until("all have expired", () => c.isClean);
+    expect(c.any.router.inFlight).toBe(0);
+  });
+
+  it("lets writes resume after its router has died in the barrier", () => {
+    const c = new Cluster();
+    const [router, other] = [c.node("n1"), c.node("n2")];
+    router.router.snapshots.open(whole, () => {});
+    const isHeld = (): boolean =>
+      other.shards.ledShards().some((group) => other.shards.machineOf(group)?.cuts.isActive);
+    while (!isHeld()) c.clock.advance(0.05);
+    c.crash("n1");
+    c.putAll("after");
+    expect(other.shards.snapshotStats.lapsed).toBeGreaterThan(0);
+    expect(c.valuesAt(c.open())).toEqual(keys.map(() => "after"));
+  });
+
+  it("pauses no shard while another has no quorum", () => {
+    const c = new Cluster(2, "hash", ["n1", "n2", "n3", "n4"]);
+    expect(c.admin("keyspaces.create", { name: "one", shards: 1, replicas: 1 })).toMatchObject({
+      kind: "ok",
+    });
+    const lonely = [...(c.model?.shards.values() ?? [])].find((shard) => shard.keyspace?.name === "one");
+    const [name = ""] = [...c.nodes].find(([, node]) => node.host.view(lonely?.descriptor.id ?? 0)) ?? [];
+    c.until("the route is known", () => [...c.nodes.values()].every((node) => node.routes.keyspace("one")));
+    c.crash(name);
+    expect(c.tryOpen({ keyspaces: ["default", "one"], timeoutMs: 3_000 })).toMatchObject({
+      code: "unavailable",
+    });
+    expect(c.pauses).toBe(0);
+    expect(c.tryOpen({ keyspaces: ["none"] })).toMatchObject({ code: "no_such_keyspace" });
+  });
+});
