@@ -63,8 +63,7 @@ async function reshape(
   random: Random,
   nodes: readonly string[],
 ): Promise<"splits" | "merges" | "moves" | undefined> {
-  const shards = [];
-  for await (const shard of admin.listShards({ keyspace: "default" })) shards.push(shard);
+  const shards = await admin.listShards({ keyspace: "default" });
   const shard = shards[random.below(shards.length)];
   if (shard === undefined) return undefined;
   const holders = shard.replicas.map(({ node }) => node);
