@@ -120,10 +120,10 @@ export const withRestartsUnderLocks: Bias = focused({
 
 /** Routers plan their ranges by routes that a split has just outdated. */
 export const withSplitsUnderCounts: Bias = focused({
-  clients: { reservations: 2, randomCalls: 2 },
-  store: { shards: { hash: 2, range: 1 }, burstEveryMs: 30 },
+  clients: { randomCalls: 12 },
+  store: { shards: { hash: 3, range: 1 }, burstEveryMs: 150, jitterMsMax: 100 },
   plan: { faultMs: 1500 },
-  faults: (seed) => [...stalls(seed, 300, 4), ...reshapes("split", 100, 0, [1, 2, 3, 0])],
+  faults: (seed) => [...stalls(seed, 450, 3), ...reshapes("split", 20, 0, [1, 2, 3, 4])],
 });
 
 /** The stalls outlast the half second for which a leader waits for its parts before it proposes a split or a freeze. */

@@ -1,0 +1,3 @@
+import { testMutants } from "./hunt.ts";
+
+testMutants(["fence-lost-on-split", "id-not-checked", "prepare-not-deduplicated"]);
