@@ -9,10 +9,9 @@ import { productAssembly } from "./cluster/product-assembly.ts";
 import { watchRuns } from "./main-watchdog.ts";
 import { hunt } from "./mutants/hunt.ts";
 import { mutants } from "./mutants/mod.ts";
-import { planRun } from "./plan.ts";
 import { describeFailure, describePlan } from "./report.ts";
 import { type RunResult, runSeed } from "./run.ts";
-import { planStoreRun } from "./store-plan.ts";
+import { planMixedRun, planStoreRun } from "./store-plan.ts";
 
 /** A normal run takes seconds. */
 const hangsAfterMs = 240_000;
@@ -61,7 +60,7 @@ interface SearchOptions {
 }
 
 function search(seeds: Iterable<number>, { hashing, minutes, transactions, verbose }: SearchOptions): number {
-  const planOf = transactions ? planStoreRun : planRun;
+  const planOf = transactions ? planStoreRun : planMixedRun;
   const clock = realClock();
   const endMs = minutes === undefined ? Number.POSITIVE_INFINITY : clock.nowMs() + minutes * 60_000;
   const total = new Totals();

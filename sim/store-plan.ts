@@ -106,6 +106,7 @@ function planStore(random: Random, faultKinds: readonly StoreFaultKind[]): Store
     burstEveryMs: pick(random, [200, 300, 400]),
     jitterMsMax: pick(random, [2, 8, 20]),
     timeoutMs: pick(random, [300, 600, 1500, 3000]),
+    statelessShares: { writers: 0.5, readers: 0.4 },
     mustProgress: false,
     faultKinds,
   };

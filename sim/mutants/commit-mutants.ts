@@ -17,6 +17,7 @@ import { ShardStateMachine } from "#shard";
 import { CommandRewriter, underAnotherSession } from "./command-rewriter.ts";
 import type { Mutant } from "./mutant.ts";
 import {
+  withDuplicateConflicts,
   withDuplicateSteps,
   withFullDisks,
   withLateDecides,
@@ -137,7 +138,7 @@ export const commitMutants: readonly Mutant[] = [
   {
     name: "locked-not-recorded",
     about: "R51: a duplicate of a write that met a lock is applied after the release",
-    plan: withDuplicateSteps,
+    plan: withDuplicateConflicts,
     machine: patching((shard) => {
       const record = shard.record.bind(shard);
       shard.record = (attempt, keyHash, effect) => {

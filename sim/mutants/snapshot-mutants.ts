@@ -2,11 +2,13 @@ import { commandTag, expireTag } from "#proto";
 import type { StateMachine } from "#raft/host";
 import { decodeEntry, ShardStateMachine } from "#shard";
 import type { NodeProcess } from "../cluster/assembly.ts";
-import type { Plan } from "../plan.ts";
-import { planStoreRun } from "../store-plan.ts";
 import type { Mutant } from "./mutant.ts";
-
-const storeRun = ({ seed }: Plan): Plan => planStoreRun(seed);
+import {
+  withExpiryAfterSnapshots,
+  withMergesUnderSnapshots,
+  withStalledBarriers,
+  withStalledCommitsUnderSnapshots,
+} from "./store-plans.ts";
 
 function patching(patch: (machine: ShardStateMachine) => void): (machine: StateMachine) => StateMachine {
   return (machine) => {
@@ -51,14 +53,14 @@ export const snapshotMutants: readonly Mutant[] = [
   {
     name: "snapshot-without-barrier",
     about: "R54: each shard is cut at its own time, while writes continue",
-    plan: storeRun,
+    plan: withStalledBarriers,
     machine: patching(ignoresChanges),
     node: neverPauses,
   },
   {
     name: "snapshot-without-drain",
     about: "R54: a shard is cut while it has a part of a transaction that may be decided",
-    plan: storeRun,
+    plan: withStalledCommitsUnderSnapshots,
     machine: patching(({ transactions: { locks } }) => {
       locks.hasExclusive = () => false;
     }),
@@ -72,20 +74,20 @@ export const snapshotMutants: readonly Mutant[] = [
   {
     name: "snapshot-ignores-lapse",
     about: "R54: a release succeeds although the pause has lapsed and writes have resumed",
-    plan: storeRun,
+    plan: withStalledBarriers,
     machine: patching(ignoresChanges),
     node: lapsesEarly,
   },
   {
     name: "expiry-without-undo",
     about: "R55: a key that expires after a cut vanishes from the snapshot",
-    plan: storeRun,
+    plan: withExpiryAfterSnapshots,
     machine: patching(expiresWithoutUndo),
   },
   {
     name: "merge-keeps-snapshots",
     about: "R55: the target of a merge serves its new keys at a cut that their shard no longer had",
-    plan: storeRun,
+    plan: withMergesUnderSnapshots,
     machine: patching(({ cuts }) => {
       cuts.absorb = () => cuts.endHold();
     }),

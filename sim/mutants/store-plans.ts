@@ -38,6 +38,7 @@ function focused({ clients, store, plan, faults }: Focus): Bias {
           hasScratch: false,
           idShare: 0,
         },
+        statelessShares: { writers: 0.6, readers: 0.6 },
         ...{ burstEveryMs: 10, jitterMsMax: 5, timeoutMs: 5000, mustProgress: false, ...store },
       },
     };
@@ -59,6 +60,9 @@ function stalls(seed: number, forMs: number, count: number): Fault[] {
   return every(forMs + 40, 40, count, (i) => stall(seed + 3 * i, forMs));
 }
 
+const stalledWriters = { statelessShares: { writers: 1, readers: 0 } };
+const fastNetwork = { network: { ...network, delayMsMax: 0.5 }, syncMsMax: 0.5 };
+
 const shortStalls = (seed: number): Fault[] => stalls(seed, 60, 12);
 
 function reshapes(
@@ -73,10 +77,10 @@ function reshapes(
 export const withConflicts: Bias = focused({ clients: { randomCalls: 8 }, faults: shortStalls });
 
 export const withBusyReaders: Bias = focused({
-  clients: { randomCalls: 2 },
-  store: { readers: 5, burstEveryMs: 1, jitterMsMax: 1 },
-  plan: { network: { ...network, delayMsMax: 1 } },
-  faults: (seed) => stalls(seed, 30, 14),
+  clients: { randomCalls: 3 },
+  store: { ...stalledWriters, readers: 2, burstEveryMs: 4, jitterMsMax: 1 },
+  plan: { ...fastNetwork, faultMs: 800 },
+  faults: (seed) => every(31, 10, 40, (i) => stall(seed + 3 * i, 25)),
 });
 
 export const withRepeatedRequests: Bias = focused({ clients: { lists: 3 }, store: { idShare: 1 } });
@@ -107,21 +111,21 @@ export const withLateDecides: Bias = lateDecides([]);
 export const withSplitsBeforeDecides: Bias = lateDecides(reshapes("split", 10, 1900, [0, 1, 2, 3]));
 export const withMergesBeforeDecides: Bias = lateDecides(reshapes("merge", 10, 1700, [0, 2]), 2);
 
-/** All nodes restart while the stalled router's parts are locked. */
+/** All nodes restart while a dead router's parts are locked. */
 export const withRestartsUnderLocks: Bias = focused({
   clients: { lists: 6, bank: 6 },
   plan: { faultMs: 2500 },
-  store: { burstEveryMs: 40 },
+  store: { burstEveryMs: 100, timeoutMs: 600 },
   faults: (seed) => [
-    ...stalls(seed, 2000, 1),
-    { kind: "powerLoss", atMs: 150, forMs: 10, target: { node: 0 }, all: true, keep: "random" },
+    { kind: "routerCrash", atMs: 100, forMs: 2000, router: 0, afterPackets: 3 + (seed % 6) },
+    { kind: "powerLoss", atMs: 200, forMs: 10, target: { node: 0 }, all: true, keep: "random" },
   ],
 });
 
 /** Routers plan their ranges by routes that a split has just outdated. */
 export const withSplitsUnderCounts: Bias = focused({
   clients: { randomCalls: 12 },
-  store: { shards: { hash: 3, range: 1 }, burstEveryMs: 150, jitterMsMax: 100 },
+  store: { ...stalledWriters, shards: { hash: 3, range: 1 }, burstEveryMs: 150, jitterMsMax: 100 },
   plan: { faultMs: 1500 },
   faults: (seed) => [...stalls(seed, 450, 3), ...reshapes("split", 20, 0, [1, 2, 3, 4])],
 });
@@ -129,8 +133,8 @@ export const withSplitsUnderCounts: Bias = focused({
 /** The stalls outlast the half second for which a leader waits for its parts before it proposes a split or a freeze. */
 function reshapesUnderLocks(reshaping: readonly Fault[], hashShards: number): Bias {
   return focused({
-    clients: { lists: 3, bank: 3 },
-    store: { shards: { hash: hashShards, range: 2 }, burstEveryMs: 100 },
+    clients: { lists: 5, bank: 5 },
+    store: { shards: { hash: hashShards, range: 2 }, burstEveryMs: 100, timeoutMs: 600 },
     plan: { faultMs: 2400 },
     faults: (seed) => [...every(800, 100, 3, (i) => stall(seed + 2 + i, 780)), ...reshaping],
   });
@@ -139,7 +143,7 @@ function reshapesUnderLocks(reshaping: readonly Fault[], hashShards: number): Bi
 export const withSplitsUnderLocks: Bias = reshapesUnderLocks(reshapes("split", 250, 100, [1, 2, 3, 4, 5]), 3);
 export const withMergesUnderLocks: Bias = reshapesUnderLocks(reshapes("merge", 300, 100, [1, 3, 5]), 4);
 
-/** Every disk fills up while a stalled router holds locks, which must still be released (R56). */
+/** Every disk fills up while a dead router holds locks, which must still be released (R56). */
 export const withFullDisks: Bias = focused({
   clients: { lists: 4, bank: 4 },
   plan: { faultMs: 4500 },
@@ -150,10 +154,24 @@ export const withFullDisks: Bias = focused({
   ],
 });
 
-export const withBusySnapshots: Bias = focused({
-  clients: { orderedWriter: 1, bank: 3, lists: 2 },
-  store: { snapshotReaders: 2, snapshotPauseMsMax: 10, burstEveryMs: 1, jitterMsMax: 1 },
-  plan: { faultMs: 1500, network: { ...network, delayMsMax: 8 } },
+/** The router that opens the snapshots stalls between two shards, while the writers use other routers. */
+export const withStalledBarriers: Bias = focused({
+  clients: { orderedWriter: 1, bank: 1 },
+  store: {
+    statelessShares: { writers: 0, readers: 1 },
+    snapshotReaders: 1,
+    snapshotPauseMsMax: 5,
+    jitterMsMax: 1,
+  },
+  plan: { ...fastNetwork, faultMs: 2500 },
+  faults: (seed) => every(41, 0, 70, (i) => stall(seed + 3 * i, 40)),
+});
+
+export const withStalledCommitsUnderSnapshots: Bias = focused({
+  clients: { bank: 3 },
+  store: { ...stalledWriters, snapshotReaders: 2, snapshotPauseMsMax: 5, jitterMsMax: 1 },
+  plan: { ...fastNetwork, faultMs: 3500 },
+  faults: (seed) => every(255, 10, 15, (i) => stall(seed + 3 * i, 240)),
 });
 
 export const withExpiryAfterSnapshots: Bias = focused({
@@ -183,4 +201,11 @@ export const withBusyLeases: Bias = focused({
   clients: { leases: 4 },
   store: { burstEveryMs: 40 },
   plan: { faultMs: 1500 },
+});
+
+/** All writes share one session, which keeps old sequence numbers valid while their duplicates arrive. */
+export const withDuplicateConflicts: Bias = focused({
+  clients: { randomCalls: 10 },
+  store: { ...stalledWriters, timeoutMs: 400 },
+  plan: { faultMs: 1500, network: { ...network, delayMsMax: 1, duplicate: 0.5, duplicateLateMs: 15 } },
 });

@@ -16,7 +16,7 @@ import type { Entry } from "#raft/core";
 import type { StateMachine, TakeOver } from "#raft/host";
 import { decodeEntry, type ShardStateMachine } from "#shard";
 import type { OverlayBatch } from "#storage";
-import { checkLockedRows } from "../checker/invariants/locked-rows.ts";
+import { checkKeysStay, checkLockedRows } from "../checker/invariants/locked-rows.ts";
 import { RecordedBatch } from "./engine-probe.ts";
 import { MachineWrapper } from "./machine-wrapper.ts";
 import type { Monitor } from "./monitor.ts";
@@ -42,6 +42,8 @@ export class CommitProbe extends MachineWrapper {
     this.#monitor.check(() => {
       const stillHeld = held.filter((part) => this.#shard.transactions.locks.holders.has(part));
       for (const { prepare } of stillHeld) checkLockedRows(this.#changedKeys(tx, from), prepare);
+      for (const { prepare } of stillHeld)
+        checkKeysStay(this.#shard.currentDescriptor, this.#shard.frozen !== undefined, prepare);
       for (const [i, command] of decodeEntry(entry.data).commands.entries()) {
         if (commandTag(command) === operationTags.step)
           this.#observeStep(command, results[i] as WriteResponse);

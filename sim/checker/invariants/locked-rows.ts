@@ -1,4 +1,4 @@
-import { equalBytes, hexOf, inRange, type Prepare, txnKeys } from "#proto";
+import { equalBytes, hexOf, inRange, type Prepare, type ShardDescriptor, txnKeys } from "#proto";
 import { Violation } from "../violation.ts";
 
 /** In a hash keyspace, an encoded key starts with its slot. */
@@ -23,4 +23,14 @@ export function checkLockedRows(changed: readonly Uint8Array[], { txnId, part }:
       "locked keys do not change",
       `${hexOf(key)} changed under a lock of transaction ${txnId}`,
     );
+}
+
+/** Checks that no split or merge takes a part's keys away from its locks (R53). */
+export function checkKeysStay(
+  { id, start, end }: ShardDescriptor,
+  isFrozen: boolean,
+  { txnId, part }: Prepare,
+): void {
+  if (isFrozen || !txnKeys(part.txn).every((key) => inRange(key, start, end)))
+    throw new Violation("locked keys do not move", `shard ${id} gave away a key of transaction ${txnId}`);
 }

@@ -21,6 +21,8 @@ export interface StorePlan {
   readonly burstEveryMs: number;
   /** Each client starts up to this long after the others. */
   readonly jitterMsMax: number;
+  /** The fractions of requests that go through stateless routers, which faults stop at each step of the protocol. */
+  readonly statelessShares: { readonly writers: number; readonly readers: number };
   readonly timeoutMs: number;
   /** No request may fail, and splits must finish under load. */
   readonly mustProgress: boolean;

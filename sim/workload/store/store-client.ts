@@ -44,9 +44,11 @@ export class StoreClient {
   readonly name: string;
   readonly random: Random;
   readonly context: StoreContext;
+  readonly #statelessShare: number;
   #serial = 0;
 
-  constructor(name: string, random: Random, context: StoreContext) {
+  constructor(name: string, random: Random, context: StoreContext, statelessShare: number) {
+    this.#statelessShare = statelessShare;
     this.name = name;
     this.random = random;
     this.context = context;
@@ -72,11 +74,10 @@ export class StoreClient {
   ): Script<T | Failure | undefined> {
     const { endpoints, requests, plan, onFailure } = this.context;
     const all = endpoints();
-    // Faults target the stateless routers at each step of the protocol, so those get half of all requests.
-    const stateless = all.filter(({ isStateless, alive }) => isStateless && alive);
-    const alive =
-      stateless.length > 0 && this.random.chance(0.5) ? stateless : all.filter((one) => one.alive);
-    const endpoint = pickOne(this.random, alive.length > 0 ? alive : all);
+    const wantsStateless = this.random.chance(this.#statelessShare);
+    const alive = all.filter((one) => one.alive);
+    const wanted = alive.filter(({ isStateless }) => isStateless === wantsStateless);
+    const endpoint = pickOne(this.random, [wanted, alive].find(({ length }) => length > 0) ?? all);
     const response = yield* wait<T | Failure | undefined>((done) =>
       requests.send(endpoint, plan.timeoutMs, request, () => `${this.name} ${what}`, done),
     );
@@ -183,7 +184,7 @@ export class StoreClient {
     const { keyspace, key: start } = addressOf(range.start);
     const intent = {
       ...{ ...source, keyspace, range: { start, end: addressOf(range.end).key } },
-      ...{ reverse: this.random.chance(0.3), limit: pickOne(this.random, [2, 1000, 1000]) },
+      ...{ reverse: this.random.chance(0.3), limit: pickOne(this.random, [2, 1000, 1000, 1000, 1000]) },
       ...{ maxBytes: 2 ** 20, keysOnly: false, timeoutMs: this.context.plan.timeoutMs },
     };
     const what = `scan from ${range.start}`;

@@ -88,12 +88,16 @@ export class StoreWorkload {
     let clients = 0;
     for (const [scenario, count] of this.#scenarios) {
       for (let i = 0; i < count; i++)
-        this.#spawn(`t${++clients}`, (client) => this.#repeat(client, () => scenario.act(client)));
+        this.#spawn(`t${++clients}`, "writers", (client) => this.#repeat(client, () => scenario.act(client)));
     }
     for (let i = 1; i <= plan.readers; i++)
-      this.#spawn(`g${i}`, (client) => this.#repeat(client, () => this.#randomCalls.observe(client)));
+      this.#spawn(`g${i}`, "readers", (client) =>
+        this.#repeat(client, () => this.#randomCalls.observe(client)),
+      );
     for (let i = 1; i <= plan.snapshotReaders; i++)
-      this.#spawn(`s${i}`, (client) => this.#repeat(client, () => readSnapshot(client, scenarios)));
+      this.#spawn(`s${i}`, "readers", (client) =>
+        this.#repeat(client, () => readSnapshot(client, scenarios)),
+      );
     for (const watcher of plan.isWatched ? this.watchers.all : []) watcher.start();
   }
 
@@ -105,8 +109,9 @@ export class StoreWorkload {
   /** Reads all keys until that succeeds, and until no key remains that belongs to a lease. */
   startFinalReads(): void {
     for (const [i, scenario] of [...this.#scenarios.keys()].entries())
-      this.#spawn(`last-${i + 1}`, (client) => this.#readFinally(client, scenario));
-    if (this.#scenarios.has(this.#leases)) this.#spawn("last-system", (client) => this.#awaitNoLease(client));
+      this.#spawn(`last-${i + 1}`, "readers", (client) => this.#readFinally(client, scenario));
+    if (this.#scenarios.has(this.#leases))
+      this.#spawn("last-system", "readers", (client) => this.#awaitNoLease(client));
   }
 
   /** Describes a committed change that the watchers have not received, if there is one. */
@@ -129,9 +134,14 @@ export class StoreWorkload {
     return [...this.#scenarios.keys()].reduce((sum, { operations }) => sum + operations.length, 0);
   }
 
-  #spawn(name: string, script: (client: StoreClient) => Script): void {
+  #spawn(name: string, role: "writers" | "readers", script: (client: StoreClient) => Script): void {
     this.#running.set(name, "a request is in flight");
-    const client = new StoreClient(name, this.#random.fork(name), this.#context);
+    const client = new StoreClient(
+      name,
+      this.#random.fork(name),
+      this.#context,
+      this.#context.plan.statelessShares[role],
+    );
     runScript(script(client), () => this.#running.delete(name));
   }
 

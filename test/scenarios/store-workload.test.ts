@@ -1,0 +1,20 @@
+import { expect, it } from "vitest";
+import { describeFailure, planStoreRun, productAssembly, runSeed } from "#sim";
+
+it("transactions, snapshots and leases stay strictly serializable while their router dies (R44 to R55)", () => {
+  const seed = firstSeedWithRouterCrashes();
+  const result = runSeed(seed, { assembly: productAssembly, adjust: () => planStoreRun(seed) });
+  expect(result.violation === undefined || describeFailure(result, "--transactions ")).toBe(true);
+  expect(Object.keys(result.exercised)).toEqual(
+    expect.arrayContaining(["transactions across shards", "snapshots", "attachments to leases"]),
+  );
+});
+
+/** A plan in which only stateless routers fail, so that their locks must be gone within three seconds. */
+function firstSeedWithRouterCrashes(): number {
+  for (let seed = 1; ; seed++) {
+    const { store, nodes } = planStoreRun(seed);
+    if (nodes === 3 && store?.lockMsMax !== undefined && store.faultKinds.includes("routerCrash"))
+      return seed;
+  }
+}
