@@ -47,6 +47,7 @@ export class Opener {
   readonly #callers = new Set<Caller>();
   #isRunning = false;
   #barrier = "";
+  #cancelWait: Cancel | undefined;
   #lastError = "a shard's leader is not responding";
 
   constructor(context: Context, options: OpenerOptions) {
@@ -72,6 +73,7 @@ export class Opener {
 
   /** Fails every caller now. */
   expire(detail: string): void {
+    this.#cancelWait?.();
     this.#fail([...this.#callers], "unavailable", detail);
   }
 
@@ -96,7 +98,7 @@ export class Opener {
       const stepMs = probed.reduce((most, one) => Math.max(most, one.stepMs), 0);
       if (waitMs === 0) return this.#drain(stepMs);
       this.#lastError = "another snapshot has just paused the shards";
-      this.#context.clock.after(waitMs, () => this.#drain(stepMs));
+      this.#after(waitMs, () => this.#drain(stepMs));
     });
   }
 
@@ -156,7 +158,12 @@ export class Opener {
   }
 
   #probeAfter(ms: number): void {
-    this.#context.clock.after(ms, () => this.#probe());
+    this.#after(ms, () => this.#probe());
+  }
+
+  /** A wait may outlast every caller, and must not keep a process alive that is shutting down. */
+  #after(ms: number, run: () => void): void {
+    if (!this.#options.isClosed()) this.#cancelWait = this.#context.clock.after(ms, run);
   }
 
   #cleanUp(step: CutStep): void {
