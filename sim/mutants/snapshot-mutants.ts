@@ -26,6 +26,16 @@ function ignoresChanges(machine: ShardStateMachine): void {
     open(release, machine.clockMicros, watermarkMs, nowMs);
 }
 
+/** Loading a shard replaces its lock table. */
+function overlooksParts({ transactions }: ShardStateMachine): void {
+  const load = transactions.load.bind(transactions);
+  transactions.locks.hasExclusive = () => false;
+  transactions.load = (engine) => {
+    load(engine);
+    transactions.locks.hasExclusive = () => false;
+  };
+}
+
 function neverPauses({ shards }: NodeProcess): void {
   shards.pauses.queueOf = () => undefined;
 }
@@ -61,9 +71,7 @@ export const snapshotMutants: readonly Mutant[] = [
     name: "snapshot-without-drain",
     about: "R54: a shard is cut while it has a part of a transaction that may be decided",
     plan: withStalledCommitsUnderSnapshots,
-    machine: patching(({ transactions: { locks } }) => {
-      locks.hasExclusive = () => false;
-    }),
+    machine: patching(overlooksParts),
     node: ({ shards }) => {
       shards.locking.writes.exclude = (_machine, then) => {
         then();
