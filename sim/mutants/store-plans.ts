@@ -124,10 +124,13 @@ export const withRestartsUnderLocks: Bias = focused({
 
 /** Routers plan their ranges by routes that a split has just outdated. */
 export const withSplitsUnderCounts: Bias = focused({
-  clients: { randomCalls: 12 },
-  store: { ...stalledWriters, shards: { hash: 3, range: 1 }, burstEveryMs: 150, jitterMsMax: 100 },
-  plan: { faultMs: 1500 },
-  faults: (seed) => [...stalls(seed, 450, 3), ...reshapes("split", 20, 0, [1, 2, 3, 4])],
+  clients: { bank: 6 },
+  store: { ...stalledWriters, shards: { hash: 2, range: 1 }, burstEveryMs: 100, jitterMsMax: 80 },
+  plan: { ...fastNetwork, faultMs: 2000 },
+  faults: () => [
+    { kind: "routerDelay", atMs: 395, forMs: 1500, router: 0, afterPackets: 1 },
+    ...reshapes("split", 10, 400, [1, 2, 3]),
+  ],
 });
 
 /** The stalls outlast the half second for which a leader waits for its parts before it proposes a split or a freeze. */

@@ -1,6 +1,11 @@
 /** Applications whose invariants span shards and keyspaces. @module */
 import type { Verdict } from "../../checker/linearizability.ts";
-import { type StoreCondition, type StoreStep, unconditional } from "../../checker/store/history.ts";
+import {
+  type StoreCall,
+  type StoreCondition,
+  type StoreStep,
+  unconditional,
+} from "../../checker/store/history.ts";
 import { checkListAppends } from "../../checker/store/list-append.ts";
 import { pickOne, pickSome, weighted } from "../choices.ts";
 import { isWithin, prefixRange, spreadNames } from "./names.ts";
@@ -44,7 +49,8 @@ export class Bank extends Scenario {
       key,
       by: i === 0 ? -amount : amount,
     }));
-    const kind = weighted(client.random, { increment: 3, swap: 2, audit: 1 });
+    const kind = weighted(client.random, { increment: 3, swap: 2, audit: 1, census: 2 });
+    if (kind === "census") yield* client.run(this, this.#census());
     if (kind === "audit") yield* client.run(this, this.readAll());
     if (kind === "increment")
       yield* client.run(
@@ -61,6 +67,14 @@ export class Bank extends Scenario {
       steps.push({ kind: "put", key, value: String(Number(valueIn(read) ?? 0) + by) });
     }
     yield* client.run(this, { conditions, steps, otherwise: [] });
+  }
+
+  /** Accounts are never deleted, so this count soon always holds, unless a shard counts only part of its range (R46). */
+  #census(): StoreCall {
+    const range = prefixRange("hash:account/");
+    const own = this.keys.filter((key) => isWithin(key, range));
+    const steps = own.slice(0, 1).map((key) => ({ kind: "get" as const, key }));
+    return { conditions: [{ kind: "count", ...range, count: own.length }], steps, otherwise: [] };
   }
 
   protected override flaw(values: readonly (string | undefined)[]): string | undefined {
