@@ -65,7 +65,7 @@ it("keeps the total of two accounts when a leader dies", async () => {
   const leader = await cluster.leaderOf("accounts/bob");
   await Promise.all([transfer(), transfer(), leader.kill()]);
 
-  expect((await kv.get("accounts/ada"))?.value).toBe(-10);
-  expect((await kv.get("accounts/bob"))?.value).toBe(10);
+  expect((await kv.get("accounts/ada"))?.value).toBe("-10");
+  expect((await kv.get("accounts/bob"))?.value).toBe("10");
   await cluster.check();
 });
