@@ -1,8 +1,8 @@
 import { systemKeyspace } from "#proto";
 import type { TxnIntent, TxnRequest } from "#router/routing";
 import type { NodeProcess } from "../cluster/assembly.ts";
-import { planStoreRun } from "../store-plan.ts";
 import type { Mutant } from "./mutant.ts";
+import { withBusyLeases } from "./store-plans.ts";
 
 type Op = TxnRequest["steps"][number];
 
@@ -40,13 +40,13 @@ export const leaseMutants: readonly Mutant[] = [
   {
     name: "attach-to-ended-lease",
     about: "R61: a key is attached to a lease that has ended, and is never deleted",
-    plan: ({ seed }) => planStoreRun(seed),
+    plan: withBusyLeases,
     node: attachesToEndedLease,
   },
   {
     name: "lease-deletes-detached-key",
     about: "R63: the end of a lease deletes a listed key that has been overwritten since",
-    plan: ({ seed }) => planStoreRun(seed),
+    plan: withBusyLeases,
     node: (node) =>
       rewriteOps(node, (op) =>
         op.kind === "evict" ? { kind: "delete", keyspace: op.keyspace, key: op.key } : op,
