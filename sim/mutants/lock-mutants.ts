@@ -3,9 +3,9 @@
  * @module
  */
 import {
+  type CountedRange,
   commandTag,
   compareBytes,
-  type CountedRange,
   mergeTags,
   type ShardDescriptor,
   splitTag,

@@ -97,10 +97,11 @@ export function fingerprintOfRequest({ request, names, routesOf }: Resolved): Fi
   const keyspace = routesOf(names[0]);
   const txn = encodeTxn(request, (key) => encodedIn(keyspace, key));
   if (names.length === 1 && counts.length === 0) return fingerprintOf(txn);
-  const ids = [...guards, ...steps, ...otherwise, ...counts].map(
-    (one) => routesOf(one.keyspace).descriptor.id,
+  // By name, because a retry is the same request even if a keyspace has been deleted and created again (R22).
+  const spaces = [...guards, ...steps, ...otherwise, ...counts].map(
+    (one) => routesOf(one.keyspace).descriptor.name,
   );
-  return fingerprintOf(encode([txn, ids, counts.map(({ start, end, count }) => [start, end, count])]));
+  return fingerprintOf(encode([txn, spaces, counts.map(({ start, end, count }) => [start, end, count])]));
 }
 
 /** @returns undefined if the cache knows no shard for some key */
