@@ -82,7 +82,7 @@ function withStore(plan: Plan): Plan {
 
 /** Moves most faults to a moment at which transactions are in flight. */
 function nearBurst(fault: Fault, { burstEveryMs, jitterMsMax }: StorePlan, random: Random): Fault {
-  if (random.chance(0.2)) return fault;
+  if (fault.atMs > burstEveryMs && random.chance(0.2)) return fault;
   const burstMs = burstEveryMs * Math.max(1, Math.floor(fault.atMs / burstEveryMs));
   return { ...fault, atMs: burstMs - 2 + random.below(jitterMsMax + 12) };
 }
@@ -104,6 +104,7 @@ function planStore(random: Random, faultKinds: readonly StoreFaultKind[]): Store
     hasScratch: faultKinds.includes("deleteKeyspace"),
     idShare: pick(random, [0, 0.2, 0.6]),
     burstEveryMs: pick(random, [200, 300, 400]),
+    startsAtOnce: true,
     jitterMsMax: pick(random, [2, 8, 20]),
     timeoutMs: pick(random, [300, 600, 1500, 3000]),
     statelessShares: { writers: 0.5, readers: 0.4 },

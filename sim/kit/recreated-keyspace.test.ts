@@ -19,7 +19,7 @@ it("replays a transaction after one of its keyspaces was deleted and created aga
   // The other keyspace has only a condition, so the replay needs no result from it.
   const txn = {
     if: [{ keyspace: "other", key: "a", exists: false }],
-    then: [{ op: "increment", key: "n", by: 1 }],
+    then: [{ increment: { key: "n", by: 1 } }],
   };
   await create();
   const first = await send("POST", "/txn", txn);

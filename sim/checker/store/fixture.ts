@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import { seededRandom } from "#runtime";
 import type { KeyResponse } from "../history.ts";
 import type { StoreCall, StoreCondition, StoreOperation, StoreOutcome, StoreStep } from "./history.ts";
 
@@ -56,16 +56,18 @@ export interface Draw {
   readonly lag: number;
 }
 
-export function draws(maxLength: number, lagMax: number): fc.Arbitrary<Draw[]> {
-  const step = fc.record({ key: fc.constantFrom(...keys), writes: fc.boolean() });
-  const draw = fc.record({
-    steps: fc.array(step, { minLength: 1, maxLength: 3 }),
-    before: fc.nat(25),
-    after: fc.nat(25),
-    fate: fc.constantFrom("ran", "ran", "ran", "ran", "unknown", "lost"),
-    lag: fc.nat(lagMax),
+/** Returns `count` random lists of transactions. */
+export function draws(count: number, lengthMax: number, lagMax: number): Draw[][] {
+  const random = seededRandom(count);
+  const some = <T>(max: number, make: () => T): T[] => Array.from({ length: 1 + random.below(max) }, make);
+  const draw = (): Draw => ({
+    steps: some(3, () => ({ key: keys[random.below(keys.length)] ?? "", writes: random.chance(0.5) })),
+    before: random.below(26),
+    after: random.below(26),
+    fate: random.chance(0.7) ? "ran" : random.chance(0.5) ? "unknown" : "lost",
+    lag: random.below(lagMax + 1),
   });
-  return fc.array(draw, { minLength: 2, maxLength, size: "max" });
+  return Array.from({ length: count }, () => some(lengthMax, draw));
 }
 
 /** Runs the transactions one after another on plain objects, and ends with a read of all keys. */

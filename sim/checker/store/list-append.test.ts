@@ -1,4 +1,3 @@
-import fc from "fast-check";
 import { expect, it } from "vitest";
 import { committed, draws, historyOf, withOutcome } from "./fixture.ts";
 import { checkListAppends } from "./list-append.ts";
@@ -59,18 +58,16 @@ it.each([
 });
 
 it("accepts long serial histories with unknown outcomes", () => {
-  const property = fc.property(draws(600, 0), (all) => checkListAppends(historyOf(all, "+")).ok);
-  fc.assert(property, { seed: 1, numRuns: 5 });
+  for (const all of draws(5, 600, 0)) expect(checkListAppends(historyOf(all, "+")).ok).toBe(true);
 });
 
 it("agrees with the search for a serial order if reads lag", () => {
   const verdicts = new Set<boolean>();
-  const property = fc.property(draws(7, 2), (all) => {
+  for (const all of draws(200, 7, 2)) {
     const history = historyOf(all, "+");
     const { ok } = checkListAppends(history);
     verdicts.add(ok);
     expect(ok).toBe(checkSerializable(history).ok);
-  });
-  fc.assert(property, { seed: 1, numRuns: 200 });
+  }
   expect(verdicts.size).toBe(2);
 });

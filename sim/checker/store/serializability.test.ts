@@ -1,4 +1,3 @@
-import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { committed, draws, historyOf, operationOf, withOutcome } from "./fixture.ts";
 import { appliedSteps, isInDoubt, type StoreOperation, type StoreStep, unconditional } from "./history.ts";
@@ -120,18 +119,16 @@ function hasOrder(left: readonly StoreOperation[], state: Readonly<Record<string
 
 describe("generated histories", () => {
   it("are accepted if they come from a serial execution", () => {
-    const property = fc.property(draws(100, 0), (all) => verdictOf(...historyOf(all, "=")) === "valid");
-    fc.assert(property, { seed: 1, numRuns: 10 });
+    for (const all of draws(10, 100, 0)) expect(verdictOf(...historyOf(all, "=")) === "valid").toBe(true);
   });
 
   it("get the verdict of an exhaustive search if their reads lag", () => {
     const verdicts = new Set<string>();
-    const property = fc.property(draws(6, 2), (all) => {
+    for (const all of draws(200, 6, 2)) {
       const history = historyOf(all, "=");
       verdicts.add(verdictOf(...history));
       expect(verdictOf(...history)).toBe(hasOrder(history, {}) ? "valid" : "invalid");
-    });
-    fc.assert(property, { seed: 1, numRuns: 200 });
+    }
     expect(verdicts).toEqual(new Set(["valid", "invalid"]));
   });
 });

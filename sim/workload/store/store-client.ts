@@ -15,7 +15,6 @@ import type { Requests } from "../requests.ts";
 import { coveredRange } from "../scans.ts";
 import { addressOf, isWithin, type NameRange, nameOf, scratchKeyspace } from "./names.ts";
 import type { StorePlan } from "./plan.ts";
-import type { Scenario } from "./scenario.ts";
 import { type Script, together, wait } from "./script.ts";
 import { outcomeOf, requestOf, resultOfRead } from "./translation.ts";
 
@@ -31,6 +30,12 @@ export interface StoreContext {
   readonly count: (what: string, times?: number) => void;
   /** Called with each failure that a router reports. */
   readonly onFailure: (failure: Failure, what: string) => void;
+}
+
+/** A set of keys with all operations on them. */
+export interface KeyHistory {
+  readonly keys: readonly string[];
+  readonly operations: StoreOperation[];
 }
 
 /** What reads returned, by key. */
@@ -87,7 +92,7 @@ export class StoreClient {
   }
 
   /** Records an operation that returns now. */
-  record(scenario: Scenario, called: Moment, call: StoreCall, outcome: StoreOutcome): void {
+  record(scenario: KeyHistory, called: Moment, call: StoreCall, outcome: StoreOutcome): void {
     const { operations } = scenario;
     operations.push({ id: called.order, client: this.name, call, called, returned: this.now(), outcome });
   }
@@ -96,7 +101,7 @@ export class StoreClient {
    * Runs a transaction. Some are sent several times with one idempotency key, concurrently or after a failure. All
    * copies together must have one effect and the same response (R22).
    */
-  *run(scenario: Scenario, call: StoreCall): Script<StoreOutcome> {
+  *run(scenario: KeyHistory, call: StoreCall): Script<StoreOutcome> {
     const { plan } = this.context;
     const called = this.now();
     const operation: StoreOperation = { id: called.order, client: this.name, call, called };
@@ -152,7 +157,7 @@ export class StoreClient {
   }
 
   /** Reads one key outside a transaction, at a random consistency level. @returns undefined after a failure */
-  *read(scenario: Scenario, name: string): Script<KeyResponse | undefined> {
+  *read(scenario: KeyHistory, name: string): Script<KeyResponse | undefined> {
     const called = this.now();
     const consistency = pickOne(this.random, ["linearizable", "linearizable", "leader", "stale"] as const);
     const intent = { ...addressOf(name), consistency, timeoutMs: this.context.plan.timeoutMs };
@@ -164,7 +169,7 @@ export class StoreClient {
   }
 
   /** Reads one page. It counts as a separate read of each key that it covers, because a page is not a transaction. */
-  *scan(scenario: Scenario, range: NameRange): Script<Readings> {
+  *scan(scenario: KeyHistory, range: NameRange): Script<Readings> {
     const called = this.now();
     const consistency = this.random.chance(0.2) ? "stale" : "linearizable";
     const page = yield* this.page(scenario.keys, range, { consistency });
@@ -202,7 +207,7 @@ export class StoreClient {
 
   /** A stale read may take effect as long before its call as the staleness that it reports (R19). */
   #recordReads(
-    scenario: Scenario,
+    scenario: KeyHistory,
     called: Moment,
     stalenessMs: number | undefined,
     readings: Readings,

@@ -148,6 +148,7 @@ export class StoreWorkload {
   *#repeat(client: StoreClient, act: () => Script): Script {
     const { plan, clock } = this.#context;
     const startMs = clock.nowMs();
+    if (plan.startsAtOnce === true) yield* act();
     for (;;) {
       const untilBurstMs = plan.burstEveryMs - ((clock.nowMs() - startMs) % plan.burstEveryMs);
       yield* client.sleep(untilBurstMs + client.random.below(plan.jitterMsMax * 1000) / 1000);
