@@ -354,6 +354,16 @@ export {
   readCutResponse,
 } from "./rpc/cut.ts";
 export {
+  appendOpenedDump,
+  type DumpPageRequest,
+  decodeDumpPageRequest,
+  dumpIdleMs,
+  dumpMethods,
+  encodeDumpPageRequest,
+  type OpenedDump,
+  readOpenedDump,
+} from "./rpc/dump.ts";
+export {
   appendFoundRow,
   appendReadRejection,
   appendReadRequest,
@@ -405,16 +415,6 @@ export {
   type ScanRequest,
   type ScanResponse,
 } from "./rpc/scan.ts";
-export {
-  appendOpenedSnapshot,
-  decodeSnapshotPageRequest,
-  encodeSnapshotPageRequest,
-  type OpenedSnapshot,
-  readOpenedSnapshot,
-  type SnapshotPageRequest,
-  shardSnapshotIdleMs,
-  shardSnapshotMethods,
-} from "./rpc/snapshot.ts";
 export {
   changeSettings,
   defaultSettings,

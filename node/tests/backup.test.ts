@@ -1,20 +1,20 @@
 import { describe, expect, it } from "vitest";
-import type { ShardSnapshotReader, SnapshotOutcome, SnapshotPage } from "#router/routing";
+import type { DumpOutcome, DumpPage, DumpReader } from "#router/routing";
 import type { AssembledNode } from "../mod.ts";
 import { TestCluster } from "../testing/cluster.ts";
 
-type Opened = Exclude<SnapshotOutcome, { kind: "failed" }>;
-type View = Pick<ShardSnapshotReader, "next" | "close">;
+type Opened = Exclude<DumpOutcome, { kind: "failed" }>;
+type View = Pick<DumpReader, "next" | "close">;
 
 class Cluster extends TestCluster {
   open(start: Uint8Array, through: AssembledNode): Opened {
     const intent = { keyspace: "default", start, timeoutMs: 5_000 };
-    const outcome = this.wait<SnapshotOutcome>("a view", (done) => through.router.snapshot(intent, done));
+    const outcome = this.wait<DumpOutcome>("a view", (done) => through.router.dump(intent, done));
     if (outcome.kind !== "opened") throw new Error(JSON.stringify(outcome));
     return outcome;
   }
 
-  page(view: View): SnapshotPage {
+  page(view: View): DumpPage {
     return this.wait("a page", (done) => view.next(done));
   }
 
@@ -33,7 +33,7 @@ class Cluster extends TestCluster {
 const keys = Array.from({ length: 3_000 }, (_, i) => `k${i}`);
 const made = (): Cluster => new Cluster(["n1", "n2", "n3"], { shards: 2, replicas: 3, partition: "hash" });
 
-describe("a shard snapshot", () => {
+describe("a shard dump", () => {
   it("is unaffected by writes while its pages are read, and the parts tile the keyspace", () => {
     const c = made();
     c.putAll(keys, "before");
@@ -41,7 +41,7 @@ describe("a shard snapshot", () => {
     let start: Uint8Array = Uint8Array.of(0);
     let parts = 0;
     do {
-      const { snapshot: view, end, revision } = c.open(start, c.node(`n${(parts % 3) + 1}`));
+      const { dump: view, end, revision } = c.open(start, c.node(`n${(parts % 3) + 1}`));
       for (let isLast = false; !isLast; ) {
         c.putAll(keys.slice(0, 200), "meanwhile");
         const page = c.page(view);
@@ -65,9 +65,9 @@ describe("a shard snapshot", () => {
   it("is released if the next page is not requested in time", () => {
     const c = made();
     c.putAll(keys, "v");
-    const { snapshot: view } = c.open(Uint8Array.of(0), c.node("n1"));
+    const { dump: view } = c.open(Uint8Array.of(0), c.node("n1"));
     expect(c.page(view)).toMatchObject({ kind: "page", isLast: false });
     c.clock.advance(31_000);
-    expect(c.page(view)).toMatchObject({ kind: "gone", detail: "the replica released the snapshot" });
+    expect(c.page(view)).toMatchObject({ kind: "gone", detail: "the replica released the dump" });
   });
 });

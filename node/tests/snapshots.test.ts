@@ -2,13 +2,13 @@ import { describe, expect, it } from "vitest";
 import { latin1Of, noBytes } from "#proto";
 import type {
   CloseOutcome,
+  DumpOutcome,
+  DumpPage,
   OpenIntent,
   OpenOutcome,
   ReadOutcome,
   RenewOutcome,
   ScanOutcome,
-  SnapshotOutcome,
-  SnapshotPage,
 } from "#router/routing";
 import type { AssembledNode } from "../mod.ts";
 import { TestCluster } from "../testing/cluster.ts";
@@ -154,9 +154,9 @@ describe("a snapshot over all shards", () => {
     const values: string[] = [];
     for (let start: Uint8Array = Uint8Array.of(0); start.length > 0; ) {
       const intent = { keyspace: "default", start, snapshot: id, timeoutMs };
-      const part: SnapshotOutcome = c.wait("a part", (done) => c.any.router.snapshot(intent, done));
+      const part: DumpOutcome = c.wait("a part", (done) => c.any.router.dump(intent, done));
       if (part.kind === "failed") throw new Error(part.detail);
-      const page: SnapshotPage = c.wait("a page", (done) => part.snapshot.next(done));
+      const page: DumpPage = c.wait("a page", (done) => part.dump.next(done));
       if (page.kind === "page") values.push(...page.rows.map(({ stored }) => latin1Of(stored.value)));
       start = part.end;
     }

@@ -20,11 +20,11 @@ export type {
   TxnOutcome,
 } from "./outcome.ts";
 export {
+  type DumpIntent,
   type ReadIntent,
   Router,
   type RouterOptions,
   type ScanIntent,
-  type SnapshotIntent,
 } from "./router.ts";
 export { Registration, type RegistrationOptions } from "./routes/registration.ts";
 export {
@@ -35,9 +35,9 @@ export {
 export type { KeyRange } from "./routes/route-map.ts";
 export { encodedIn, type KeyspaceRoutes, type RouteEntry } from "./routes/route-map.ts";
 export { Contributions } from "./scan/contributions.ts";
+export type { DumpOutcome } from "./scan/dump-call.ts";
+export type { DumpPage, DumpReader } from "./scan/dump-reader.ts";
 export type { RangeDeleteIntent } from "./scan/range-delete.ts";
-export type { ShardSnapshotReader, SnapshotPage } from "./scan/shard-snapshot.ts";
-export type { SnapshotOutcome } from "./scan/snapshot-call.ts";
 export type { OpenOutcome } from "./snapshots/opener.ts";
 export type { CloseOutcome, OpenIntent, RenewOutcome } from "./snapshots/snapshots.ts";
 export {

@@ -36,9 +36,9 @@ import {
 import type { RouteCache } from "./routes/route-cache.ts";
 import { encodedIn, type KeyRange, type KeyspaceRoutes } from "./routes/route-map.ts";
 import { SystemKeyspace } from "./routes/system-keyspace.ts";
+import { DumpCall, type DumpOutcome } from "./scan/dump-call.ts";
 import { type KeyspaceAccess, RangeDelete, type RangeDeleteIntent } from "./scan/range-delete.ts";
 import { Scan, type ScanParams } from "./scan/scan.ts";
-import { SnapshotCall, type SnapshotOutcome } from "./scan/snapshot-call.ts";
 import { openPartAtCut } from "./snapshots/backup-part.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { keyspacesOf } from "./transactions/request.ts";
@@ -81,9 +81,9 @@ export interface ScanIntent extends ScanParams {
   readonly timeoutMs: number;
 }
 
-export interface SnapshotIntent {
+export interface DumpIntent {
   readonly keyspace: string;
-  /** An encoded key. The snapshot covers this key's shard, from this key to the end of the shard. */
+  /** An encoded key. The dump covers this key's shard, from this key to the end of the shard. */
   readonly start: Uint8Array;
   /** The id of the snapshot over all shards to read. Default: the shard's present state. */
   readonly snapshot?: string | undefined;
@@ -249,13 +249,13 @@ export class Router {
     });
   }
 
-  /** Opens a point-in-time snapshot of one shard. */
-  snapshot(intent: SnapshotIntent, done: (outcome: SnapshotOutcome) => void): void {
+  /** Opens a dump: the keys of one shard at one revision, for a backup. */
+  dump(intent: DumpIntent, done: (outcome: DumpOutcome) => void): void {
     this.stats.scans++;
     this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs) => {
       const { snapshot: id, start } = intent;
       if (id === undefined)
-        new SnapshotCall(this.#context, keyspace, start, timeoutMs, overheadBytes, done).advance();
+        new DumpCall(this.#context, keyspace, start, timeoutMs, overheadBytes, done).advance();
       else if (!this.#rejectsRead(id, keyspace, { start: noBytes, end: noBytes }, overheadBytes, done)) {
         this.#context.inFlight.leave(overheadBytes);
         openPartAtCut(this.#context, keyspace, { id, start, timeoutMs }, done);

@@ -5,7 +5,8 @@ import {
   type ChangesResult,
   type Consistency,
   decodeTxnResponse,
-  encodeSnapshotPageRequest,
+  dumpMethods,
+  encodeDumpPageRequest,
   encodeTxn,
   encodeWatermark,
   type GroupId,
@@ -14,11 +15,10 @@ import {
   type NodeId,
   noBytes,
   type ReadResponse,
-  readOpenedSnapshot,
+  readOpenedDump,
   readScanResponse,
   type ScanResponse,
   type ShardReadParams,
-  shardSnapshotMethods,
   supportedClusterVersion,
   type TxnOp,
   type WriteResponse,
@@ -139,9 +139,9 @@ class Backlog extends ClusterFixture {
       this.await((done) => this.cluster.node(node).caller.call(method, body, done));
     const request = new ByteWriter();
     appendReadRequest(request, { ...this.#terms(1, "linearizable"), key: Uint8Array.of(0) });
-    const opened = ask(shardSnapshotMethods.open, request.take());
-    const { view } = readOpenedSnapshot(opened, 0, opened.length) as { view: number };
-    const page = ask(shardSnapshotMethods.next, encodeSnapshotPageRequest({ view, page: 0 }));
+    const opened = ask(dumpMethods.open, request.take());
+    const { view } = readOpenedDump(opened, 0, opened.length) as { view: number };
+    const page = ask(dumpMethods.next, encodeDumpPageRequest({ view, page: 0 }));
     const { result } = readScanResponse(page, 0, page.length);
     return result.kind === "page" ? result.rows.map(({ key }) => text(key)) : [];
   }

@@ -2,6 +2,7 @@ import {
   changesMethod,
   cutMethod,
   defaultSettings,
+  dumpMethods,
   type GroupId,
   initialIdempotencyLimits,
   kvMethods,
@@ -12,7 +13,6 @@ import {
   type ShardDescriptor,
   type ShardRates,
   type SplitCommand,
-  shardSnapshotMethods,
   type TxnResolver,
 } from "#proto";
 import type { GroupHost, StateMachine, StateMachineFactory } from "#raft/host";
@@ -31,6 +31,7 @@ import type { KeyOrder } from "../store/key-order.ts";
 import { ChangesHandler } from "./changes-handler.ts";
 import { CutCleaner } from "./cut-cleaner.ts";
 import { CutHandler, cutProposal, snapshotSettingsOf } from "./cut-handler.ts";
+import { DumpHandler } from "./dump-handler.ts";
 import { GetHandler } from "./get-handler.ts";
 import { LocalShards, type ShardReport } from "./local-shards.ts";
 import {
@@ -47,7 +48,6 @@ import {
 } from "./proposer.ts";
 import { ReadThrottle } from "./read-throttle.ts";
 import { ScanHandler } from "./scan-handler.ts";
-import { SnapshotHandler } from "./snapshot-handler.ts";
 import { type ShardSettings, type WriteGate, WriteHandler } from "./write-handler.ts";
 import { WritePauses } from "./write-pauses.ts";
 
@@ -79,7 +79,7 @@ export class ShardService implements StateMachineFactory {
   #settings: ShardSettings;
   #proposer: Proposer | undefined;
   #changes: ChangesHandler | undefined;
-  #snapshots: SnapshotHandler | undefined;
+  #dumps: DumpHandler | undefined;
   #clockBad = false;
   #draining = false;
 
@@ -130,8 +130,8 @@ export class ShardService implements StateMachineFactory {
     const reads = new GetHandler(host, engine, this.#shards, readThrottle, delays);
     const scans = new ScanHandler(host, engine, this.#shards, new ReadThrottle(clock), delays);
     scans.order = this.#options.keyOrder;
-    const snapshots = new SnapshotHandler(host, engine, this.#shards, readThrottle, delays, clock);
-    this.#snapshots = snapshots;
+    const dumps = new DumpHandler(host, engine, this.#shards, readThrottle, delays, clock);
+    this.#dumps = dumps;
     const changes = new ChangesHandler(host, this.#shards, proposer, {
       clock,
       retention: () => this.#settings.watch,
@@ -152,8 +152,8 @@ export class ShardService implements StateMachineFactory {
     rpc.receive(kvMethods.read, (...request) => reads.handle(...request));
     rpc.receive(kvMethods.scan, (...request) => scans.handle(...request));
     rpc.receive(changesMethod, (...request) => changes.handle(...request));
-    rpc.receive(shardSnapshotMethods.open, (...request) => snapshots.handle(...request));
-    rpc.receive(shardSnapshotMethods.next, (...request) => snapshots.next(...request));
+    rpc.receive(dumpMethods.open, (...request) => dumps.handle(...request));
+    rpc.receive(dumpMethods.next, (...request) => dumps.next(...request));
   }
 
   close(): void {
@@ -163,7 +163,7 @@ export class ShardService implements StateMachineFactory {
     this.#shards.endedLeases.close();
     this.locking.settler.close();
     this.#changes?.close();
-    this.#snapshots?.close();
+    this.#dumps?.close();
   }
 
   make(group: GroupId, replica: ReplicaId): StateMachine | undefined {

@@ -3,7 +3,7 @@ import type { Engine, RangeCursor } from "#storage";
 import { dataRange, type KeyRange } from "./owned-rows.ts";
 
 /**
- * Point reads, snapshots and sizes of user rows. Keys are encoded keys. A returned row is opaque to the caller, which
+ * Point reads, dumps and sizes of user rows. Keys are encoded keys. A returned row is opaque to the caller, which
  * sends it to the router as it is. Reads omit rows whose TTL ends at or before the expiry watermark (R26).
  * @module
  */
@@ -43,7 +43,7 @@ export function storedRevision(rows: Pick<Engine, "get">, keyspace: number, key:
 }
 
 /** Iterates over a range of keys as it was when the cursor was created. */
-export class SnapshotCursor {
+export class DumpCursor {
   readonly #cursor: RangeCursor;
   readonly #watermarkMs: number;
 

@@ -48,7 +48,7 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
     read: (intent, done) => router.read(intent, recording(history.read(intent), done)),
     execute: (intent, done) => router.execute(intent, recording(history.program(intent), done)),
     scan: (intent, done) => router.scan(intent, recording(history.scan(intent), done)),
-    snapshot: (intent, done) => router.snapshot(intent, recording(noRecord, done)),
+    dump: (intent, done) => router.dump(intent, recording(noRecord, done)),
     snapshots: {
       open: (intent, done) => {
         const opened = history.openSnapshot();

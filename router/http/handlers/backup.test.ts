@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { expect, it, onTestFinished } from "vitest";
 import type { ScannedRow } from "#proto";
-import type { SnapshotPage } from "#router/routing";
+import type { DumpPage } from "#router/routing";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
 import { type HttpFixture, httpFixtures } from "../testing/fixture.ts";
 
@@ -21,7 +21,7 @@ const row = (key: string, value: string | Uint8Array, expiresMs?: number): Scann
   },
 });
 
-function respondWith(fixture: HttpFixture, pages: SnapshotPage[]): { closed: number } {
+function respondWith(fixture: HttpFixture, pages: DumpPage[]): { closed: number } {
   const seen = { closed: 0 };
   fixture.onView = () => ({
     kind: "opened",
@@ -29,7 +29,7 @@ function respondWith(fixture: HttpFixture, pages: SnapshotPage[]): { closed: num
     origin: 77,
     revision: 1_795_251_623_667_083,
     end: Uint8Array.of(0, 128),
-    snapshot: {
+    dump: {
       next: (done) => void setImmediate(() => done(pages.shift() ?? { kind: "gone", detail: "too many" })),
       close: () => {
         seen.closed += 1;
@@ -67,7 +67,7 @@ it("streams a shard as a header, its keys with their metadata, and a checksum", 
   expect(seen.closed).toBe(1);
 });
 
-it("ends with an error if the snapshot is lost midway, so the part cannot pass as complete", async () => {
+it("ends with an error if the dump is lost midway, so the part cannot pass as complete", async () => {
   const fixture = createFixture();
   respondWith(fixture, [{ kind: "gone", detail: "the replica does not answer any more" }]);
   const { body } = await send(fixture, "/v1/backup");

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { decodeKey, noBytes } from "#proto";
-import type { RouteCache, Router, SnapshotOutcome, SnapshotPage } from "#router/routing";
+import type { DumpOutcome, DumpPage, RouteCache, Router } from "#router/routing";
 import { Problem, problemFields } from "../api/problem.ts";
 import { authoriseRange } from "../auth/access.ts";
 import { requireType } from "../request/accept.ts";
@@ -15,12 +15,12 @@ const firstKey = Uint8Array.of(0);
 const linesType = "application/x-ndjson";
 
 export interface BackupOptions {
-  readonly router: Pick<Router, "snapshot">;
+  readonly router: Pick<Router, "dump">;
   readonly cache: Pick<RouteCache, "keyspace">;
   readonly nodeName: NodeName;
 }
 
-type Opened = Exclude<SnapshotOutcome, { kind: "failed" }>;
+type Opened = Exclude<DumpOutcome, { kind: "failed" }>;
 
 /**
  * `GET /v1/backup`: the contents of one shard at a single revision, as NDJSON. The first line describes the part and
@@ -42,7 +42,7 @@ export class BackupHandler {
     const part = query.take("part") ?? "";
     const start = part === "" ? firstKey : boundaryOf(part);
     const snapshot = query.take("snapshot");
-    this.#options.router.snapshot({ keyspace, start, timeoutMs, snapshot }, (outcome) => {
+    this.#options.router.dump({ keyspace, start, timeoutMs, snapshot }, (outcome) => {
       const head = servedHead(outcome, this.#options.nodeName);
       if (outcome.kind === "failed") exchange.fail(problemOf(outcome, head));
       else
@@ -71,13 +71,13 @@ class BackupLines {
   /** @param shards - the number of shards of the keyspace, according to the route cache */
   begin(head: string, shards: number | undefined): void {
     const { method, response } = this.#exchange;
-    const { snapshot, revision, keyspace, origin, end } = this.#opened;
+    const { dump, revision, keyspace, origin, end } = this.#opened;
     const isOpen = this.#exchange.open(
       200,
       `${head}Cache-Control: no-store\r\nContent-Type: ${linesType}\r\n`,
     );
     if (!isOpen || method === "HEAD") {
-      snapshot.close();
+      dump.close();
       if (isOpen) response.end();
       return;
     }
@@ -102,12 +102,12 @@ class BackupLines {
   }
 
   #next(): void {
-    const { snapshot } = this.#opened;
-    if (this.#exchange.response.destroyed) snapshot.close();
-    else snapshot.next((page) => this.#take(page));
+    const { dump } = this.#opened;
+    if (this.#exchange.response.destroyed) dump.close();
+    else dump.next((page) => this.#take(page));
   }
 
-  #take(page: SnapshotPage): void {
+  #take(page: DumpPage): void {
     const { requestId, response } = this.#exchange;
     if (page.kind === "gone") {
       const error = problemFields(new Problem(page.code ?? "unavailable", page.detail), requestId, undefined);
@@ -126,7 +126,7 @@ class BackupLines {
     const text = lines.join("");
     this.#keys += lines.length;
     if (!page.isLast) return this.#write(text);
-    this.#opened.snapshot.close();
+    this.#opened.dump.close();
     const sha256 = this.#hash.update(text).digest("hex");
     response.end(`${text}${JSON.stringify({ keys: this.#keys, sha256 })}\n`);
   }

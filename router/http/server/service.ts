@@ -24,7 +24,7 @@ export interface Backend {
     | "read"
     | "execute"
     | "scan"
-    | "snapshot"
+    | "dump"
     | "deleteRange"
     | "watch"
     | "admin"

@@ -4,6 +4,8 @@ import { runInNewContext } from "node:vm";
 import { type AdminRequest, supportedClusterVersion, type TxnResult } from "#proto";
 import {
   type AdminOutcome,
+  type DumpIntent,
+  type DumpOutcome,
   type PlainWrite,
   plainWriteOf,
   type RangeDeleteIntent,
@@ -14,8 +16,6 @@ import {
   Router,
   type ScanIntent,
   type ScanOutcome,
-  type SnapshotIntent,
-  type SnapshotOutcome,
   type StepOutcome,
   type TxnIntent,
   type TxnOutcome,
@@ -77,7 +77,7 @@ export class HttpFixture {
   readonly programs: TxnIntent[] = [];
   readonly reads: ReadIntent[] = [];
   readonly scans: ScanIntent[] = [];
-  readonly views: SnapshotIntent[] = [];
+  readonly views: DumpIntent[] = [];
   readonly rangeDeletes: RangeDeleteIntent[] = [];
   readonly adminRequests: AdminRequest[] = [];
   readonly watches: WatchIntent[] = [];
@@ -103,8 +103,8 @@ export class HttpFixture {
     shards: [7, 8],
     nodes: [1, 2],
   });
-  onView: (intent: SnapshotIntent) => SnapshotOutcome = () => {
-    throw new Error("unexpected shard snapshot");
+  onView: (intent: DumpIntent) => DumpOutcome = () => {
+    throw new Error("unexpected dump");
   };
   onRangeDelete: (intent: RangeDeleteIntent) => RangeDeleteOutcome = () => ({
     kind: "range_deleted",
@@ -177,7 +177,7 @@ export class HttpFixture {
           const outcome = this.onScan(intent);
           later(() => done(outcome));
         },
-        snapshot: (intent, done) => {
+        dump: (intent, done) => {
           this.views.push(intent);
           const outcome = this.onView(intent);
           later(() => done(outcome));

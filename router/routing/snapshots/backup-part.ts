@@ -3,9 +3,9 @@ import type { Context } from "../calls/call.ts";
 import type { Failure, PageOutcome } from "../outcome.ts";
 import { originOf } from "../routes/origin.ts";
 import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
+import type { DumpOutcome } from "../scan/dump-call.ts";
+import type { DumpPage } from "../scan/dump-reader.ts";
 import { PageCall } from "../scan/page-call.ts";
-import type { SnapshotPage } from "../scan/shard-snapshot.ts";
-import type { SnapshotOutcome } from "../scan/snapshot-call.ts";
 
 const pageSize = { limit: 1_000, maxBytes: 256 * 1024, strict: false };
 /** The time limit of each page after the first. It outlasts an election or a move. */
@@ -21,7 +21,7 @@ export function openPartAtCut(
   context: Context,
   keyspace: KeyspaceRoutes,
   { id, start, timeoutMs }: { readonly id: string; readonly start: Uint8Array; readonly timeoutMs: number },
-  done: (outcome: SnapshotOutcome) => void,
+  done: (outcome: DumpOutcome) => void,
 ): void {
   const spec = { consistency: "linearizable", reverse: false, keysOnly: false, snapshot: id } as const;
   const read = (keys: KeyRange, limitMs: number, found: (outcome: PageOutcome) => void): void => {
@@ -32,8 +32,8 @@ export function openPartAtCut(
     if (first.kind === "failed") return done(first);
     const { shard, servedBy, attempts, clockMicros: revision, upTo: end = noBytes } = first;
     let from = first.rest;
-    let unread: SnapshotPage | undefined = pageOf(first, from);
-    const next = (found: (page: SnapshotPage) => void): void => {
+    let unread: DumpPage | undefined = pageOf(first, from);
+    const next = (found: (page: DumpPage) => void): void => {
       const page = unread;
       unread = undefined;
       if (page !== undefined) return context.clock.soon(() => found(page));
@@ -46,14 +46,14 @@ export function openPartAtCut(
     };
     const { descriptor } = keyspace;
     const origin = originOf(context.cache.clusterId, descriptor);
-    const snapshot = { next, close: () => {} };
+    const dump = { next, close: () => {} };
     done({
       kind: "opened",
       keyspace: descriptor,
       origin,
       revision,
       end,
-      snapshot,
+      dump,
       shard,
       servedBy,
       attempts,
@@ -61,6 +61,6 @@ export function openPartAtCut(
   });
 }
 
-function pageOf({ rows }: Page, next: Uint8Array | undefined): SnapshotPage {
+function pageOf({ rows }: Page, next: Uint8Array | undefined): DumpPage {
   return { kind: "page", rows, isLast: next === undefined };
 }

@@ -1,25 +1,25 @@
 import { expect, it } from "vitest";
-import { appendScanPage, ByteWriter, decodeSnapshotPageRequest, noBytes } from "#proto";
+import { appendScanPage, ByteWriter, decodeDumpPageRequest, noBytes } from "#proto";
 import { silentLogger, VirtualClock } from "#runtime";
 import type { Rpc, RpcResult } from "#transport";
 import { emptyRouterStats } from "../outcome.ts";
-import { ShardSnapshotReader, type SnapshotPage } from "./shard-snapshot.ts";
+import { type DumpPage, DumpReader } from "./dump-reader.ts";
 
 function opened(answer: (page: number | undefined) => RpcResult) {
   const clock = new VirtualClock();
   const requested: (number | undefined)[] = [];
   const rpc: Pick<Rpc, "call" | "send" | "forget"> = {
     call: (_to, _method, body, _timeoutMs, done) => {
-      const { page } = decodeSnapshotPageRequest(body);
+      const { page } = decodeDumpPageRequest(body);
       requested.push(page);
       clock.after(1, () => done(answer(page)));
     },
     send: () => {},
     forget: () => {},
   };
-  const view = new ShardSnapshotReader({ clock, logger: silentLogger, rpc, stats: emptyRouterStats() }, 1, 7);
-  const next = (): SnapshotPage | undefined => {
-    let found: SnapshotPage | undefined;
+  const view = new DumpReader({ clock, logger: silentLogger, rpc, stats: emptyRouterStats() }, 1, 7);
+  const next = (): DumpPage | undefined => {
+    let found: DumpPage | undefined;
     view.next((page) => {
       found = page;
     });

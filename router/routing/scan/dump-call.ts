@@ -1,35 +1,35 @@
 import {
   appendReadRequest,
   type ByteWriter,
+  dumpMethods,
   type KeyspaceDescriptor,
-  readOpenedSnapshot,
-  shardSnapshotMethods,
+  readOpenedDump,
 } from "#proto";
 import type { Attempt, Context } from "../calls/call.ts";
 import { ReplicaReadCall } from "../calls/replica-read-call.ts";
 import type { Failure, Served } from "../outcome.ts";
 import { originOf } from "../routes/origin.ts";
 import type { KeyspaceRoutes } from "../routes/route-map.ts";
-import { ShardSnapshotReader } from "./shard-snapshot.ts";
+import { DumpReader } from "./dump-reader.ts";
 
-export type SnapshotOutcome =
+export type DumpOutcome =
   | (Served & {
       readonly kind: "opened";
       readonly keyspace: KeyspaceDescriptor;
-      /** The history that the snapshot belongs to: see `originOf`. */
+      /** The history that the dump belongs to: see `originOf`. */
       readonly origin: number;
-      /** The shard's clock at the snapshot, which contains exactly the changes up to this revision. */
+      /** The shard's clock at the dump, which contains exactly the changes up to this revision. */
       readonly revision: number;
       /** The shard's encoded end key. Empty at the end of the keyspace. */
       readonly end: Uint8Array;
-      readonly snapshot: Pick<ShardSnapshotReader, "next" | "close">;
+      readonly dump: Pick<DumpReader, "next" | "close">;
     })
   | Failure;
 
-/** Opens a snapshot on one replica of a shard, starting at an encoded key. */
-export class SnapshotCall extends ReplicaReadCall {
-  readonly method: number = shardSnapshotMethods.open;
-  readonly #done: (outcome: SnapshotOutcome) => void;
+/** Opens a dump on one replica of a shard, starting at an encoded key. */
+export class DumpCall extends ReplicaReadCall {
+  readonly method: number = dumpMethods.open;
+  readonly #done: (outcome: DumpOutcome) => void;
 
   constructor(
     context: Context,
@@ -37,7 +37,7 @@ export class SnapshotCall extends ReplicaReadCall {
     start: Uint8Array,
     timeoutMs: number,
     bytes: number,
-    done: (outcome: SnapshotOutcome) => void,
+    done: (outcome: DumpOutcome) => void,
   ) {
     super(context, keyspace, start, { consistency: "linearizable" }, timeoutMs, bytes);
     this.#done = done;
@@ -48,7 +48,7 @@ export class SnapshotCall extends ReplicaReadCall {
   }
 
   protected override handleResponse(attempt: Attempt, message: Uint8Array, start: number, end: number): void {
-    const response = readOpenedSnapshot(message, start, end);
+    const response = readOpenedDump(message, start, end);
     this.recordResponse(attempt, response.clockMicros);
     if ("result" in response) return this.onRejection(attempt, response.result);
     this.context.hedges.recordResponse();
@@ -59,7 +59,7 @@ export class SnapshotCall extends ReplicaReadCall {
       origin: originOf(this.context.cache.clusterId, this.keyspace.descriptor),
       revision: response.clockMicros,
       end: response.end,
-      snapshot: new ShardSnapshotReader(this.context, attempt.node, response.view),
+      dump: new DumpReader(this.context, attempt.node, response.view),
       ...this.served(attempt),
     });
   }
