@@ -150,9 +150,9 @@ describe("a stock Consul client", () => {
     expect(await consul.kv.keys("t/")).toEqual(["t/a", "t/b"]);
   });
 
-  it("gets an empty session list, and the leader", async () => {
+  it("is told that a session is invalid, and gets the leader", async () => {
     await expect(consul.kv.set({ key: "a", value: "", acquire: "s" })).rejects.toMatchObject({
-      response: { statusCode: 400 },
+      response: { statusCode: 500 },
     });
     const leader = await consul.status.leader();
     expect(await consul.status.peers()).toContain(leader);
