@@ -5,7 +5,7 @@ import { campaign, leaderAddress } from "./recipes/leader.ts";
 import { limitOf } from "./recipes/limits.ts";
 import { save, writeInvoices } from "./recipes/lock.ts";
 import { add, finish, take } from "./recipes/queue.ts";
-import { announce, follow } from "./recipes/services.ts";
+import { follow, register } from "./recipes/services.ts";
 import { Sessions } from "./recipes/sessions.ts";
 import { openFeatures, rollOut } from "./recipes/settings.ts";
 import { transfer } from "./recipes/transfer.ts";
@@ -70,17 +70,23 @@ it("settings: every process sees the current values", async () => {
   await expect(rollOut(kv, "dark", 7)).rejects.toSatisfy((error) => KvorumError.is(error, "invalid_value"));
 });
 
-it("services: a stopped instance leaves the list", async () => {
+it("services: an instance stays listed beyond its TTL, registers again after a loss, and leaves when it stops", async () => {
   const kv = cluster.client();
   using list = await follow(kv, "api");
-  await Promise.all([announce(kv, "api", "10.0.0.1:80"), announce(kv, "api", "10.0.0.2:80")]);
-  await until(() => list.size === 2);
-  for (let second = 0; second < 20; second += 5) {
-    await cluster.advance("5s");
-    await announce(kv, "api", "10.0.0.2:80");
-  }
-  await until(() => list.size === 1);
-  expect([...list.keys()]).toEqual(["10.0.0.2:80"]);
+  const stop = new AbortController();
+  const running = register(kv, "api", "10.0.0.1:80", stop.signal);
+  const leaseOf = async (): Promise<string | undefined> => (await kv.get("addresses/10.0.0.1:80"))?.lease;
+  await until(async () => (await leaseOf()) !== undefined);
+  const first = await leaseOf();
+  // In steps, because a long advance pauses the nodes and the renewals.
+  for (let second = 0; second < 20; second += 5) await cluster.advance("5s");
+  expect([[...list.keys()], await leaseOf()]).toEqual([["10.0.0.1:80"], first]);
+  await cluster.fetch(`${cluster.nodes[0]?.url}/v1/leases/${first}`, { method: "DELETE" });
+  await until(async () => ![first, undefined].includes(await leaseOf()));
+  stop.abort();
+  await running;
+  await until(() => list.size === 0);
+  expect(await leaseOf()).toBeUndefined();
 });
 
 it("limits: a request above the limit gets the time at which to retry", async () => {

@@ -1,11 +1,20 @@
 import type { Kvorum, Live, Value } from "kvorum";
 
-/** Each instance calls this every 5 s. An instance that stops is removed after 15 s. */
-export async function announce(kv: Kvorum, service: string, address: string): Promise<void> {
-  const key = `services/${service}/${address}`;
-  // A touch renews the TTL without notifying watchers.
-  const { ok } = await kv.touch(key, "15s");
-  if (!ok) await kv.put(key, { since: new Date().toISOString() }, { ttl: "15s" });
+/** Keeps an instance registered until `signal` aborts. If the process dies, its keys vanish together within 15 s. */
+export async function register(
+  kv: Kvorum,
+  service: string,
+  address: string,
+  signal: AbortSignal,
+): Promise<void> {
+  while (!signal.aborted) {
+    await using lease = await kv.lease({ ttl: "15s" });
+    await kv.put(`services/${service}/${address}`, { since: new Date().toISOString() }, { lease });
+    await kv.put(`addresses/${address}`, service, { lease });
+    // A lost lease cannot be renewed, so the loop registers again with a new one.
+    const ended = AbortSignal.any([signal, lease.lost]);
+    if (!ended.aborted) await new Promise((resolve) => ended.addEventListener("abort", resolve));
+  }
 }
 
 /** Returns a live map of the instances: `[...list.keys()]` has their addresses. */
