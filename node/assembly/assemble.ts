@@ -64,9 +64,7 @@ function startMember(
   fence.start(entry.isNew ? undefined : roundMs, (rejection) => {
     if (rejection !== undefined) return done({ ok: false, rejection });
     isStarted = true;
-    const node = new AssembledNode(options, identity, fence, entry.members);
-    node.shards.setResolver(node.router.resolver);
-    done({ ok: true, node });
+    done({ ok: true, node: new AssembledNode(options, identity, fence, entry.members) });
   });
   return () => {
     if (!isStarted) fence.kill();
@@ -161,10 +159,10 @@ class Enrollment {
     this.#cancel = requestToJoin({ joins: this.#joins, clock }, request, joinTimeoutMs, (outcome) => {
       if (outcome.kind === "refused") return this.#reject(outcome.detail);
       if (outcome.kind === "joined") {
-        const { clusterId, nodeId, members } = outcome;
+        const { clusterId, nodeId, members, clusterVersion } = outcome;
         const member = { kind: "member", cluster, name, nonce: this.#nonce, clusterId, nodeId } as const;
-        // The response to the node's first report brings the real cluster version.
-        return this.#become({ ...member, clusterVersion: 1 }, members);
+        // The node serves requests before its first report, and would reject what the cluster's version allows.
+        return this.#become({ ...member, clusterVersion }, members);
       }
       const why = outcome.heard ? whyNotAdmitted(this.#options) : "no node of the cluster responds";
       logger.info({ cluster, why }, "still waiting to join the cluster");

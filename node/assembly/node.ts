@@ -89,6 +89,7 @@ export class AssembledNode {
     const settings = { ...shardSettings(defaultSettings), requestLimits: undefined };
     const { engine, rpc, clusterVersion } = this;
     this.shards = new ShardService({ engine, keyOrder, rpc, clock, logger, settings, clusterVersion });
+    this.shards.setResolver(this.router.resolver);
     this.placement = new Placement(this.#placementParts());
     this.host = this.#makeHost(timing);
     this.#others = new OtherClusters({

@@ -138,6 +138,8 @@ export type JoinOutcome =
       readonly clusterId: ClusterId;
       readonly nodeId: NodeId;
       readonly members: readonly NodeId[];
+      /** 1 if the leader's build does not send it. */
+      readonly clusterVersion: number;
     }
   | { readonly kind: "refused"; readonly detail: string }
   /** The request timed out. `heard`: the cluster exists, but no placement leader admitted the node. */

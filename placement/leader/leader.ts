@@ -399,7 +399,13 @@ export class Leader {
       if (typeof result === "string") return;
       if (!result.ok) return reply({ kind: "refused", clusterId, detail: result.detail });
       const members = this.#machine.state.own.replicas.map((r) => r.nodeId);
-      reply({ kind: "joined", clusterId, nodeId: result.value, members });
+      reply({
+        kind: "joined",
+        clusterId,
+        nodeId: result.value,
+        members,
+        clusterVersion: this.#clusterVersion,
+      });
     });
   }
 

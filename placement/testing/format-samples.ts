@@ -98,7 +98,7 @@ const table = { clusterId: "c", version: routes, placementMembers: [1], nodes, k
 export const joinReplies: readonly JoinReply[] = [
   { kind: "member", clusterId: "c" },
   { kind: "member", clusterId: "c", leader: 2 },
-  { kind: "joined", clusterId: "c", nodeId: 5, members: [1] },
+  { kind: "joined", clusterId: "c", nodeId: 5, members: [1], clusterVersion: 5 },
   { kind: "refused", clusterId: "c", detail: "d" },
   { kind: "router", clusterId: "c", members: [1, 2], settings, clusterVersion: 5 },
   {

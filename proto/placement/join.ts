@@ -29,7 +29,12 @@ const records = {
     variants: {
       /** The cluster exists. The reply to a probe, and to a node from any member but the placement leader. */
       member: { clusterId: "string", leader: "positive?" },
-      joined: { clusterId: "string", nodeId: "positive", members: "uint[]" },
+      joined: {
+        clusterId: "string",
+        nodeId: "positive",
+        members: "uint[]",
+        clusterVersion: "ClusterVersion",
+      },
       refused: { clusterId: "string", detail: "string" },
       router: {
         clusterId: "string",
