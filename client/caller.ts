@@ -1,7 +1,7 @@
 import { msOf } from "./duration.ts";
 import { type Attempt, type Code, KvorumError } from "./errors.ts";
 import { type Failure, failureOfError, failureOfResponse } from "./failure.ts";
-import { checkHeader, type HttpFetch, type HttpResponse, type Reply, replyOf } from "./http.ts";
+import { checkHeader, type HttpFetch, type HttpResponse, type Reply, replyOf, withToken } from "./http.ts";
 import { WriteIds } from "./ids.ts";
 import { Leaders } from "./leaders.ts";
 import { Multiplexer, type Outgoing } from "./multiplexer.ts";
@@ -158,12 +158,13 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         } catch (error) {
           options.signal?.throwIfAborted();
           tried = failureOfError(error);
-          this.#leaders?.onUnreachable(at);
         }
         if ("result" in tried) {
           if (at !== leader) this.#first = at;
           return tried.result;
         }
+        // A node that is cut off from the cluster still responds, but only with errors.
+        if (tried.status >= 500) this.#leaders?.onUnreachable(at);
         const isReplaced =
           options.idempotencyKey === undefined &&
           state.rejectsId(tried) &&
@@ -231,8 +232,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   ): Promise<T> {
     return within(this.seams, ms, signal, async (ended) => {
       const token = await this.#options.token();
-      const all = token === undefined ? headers : { ...headers, authorization: `Bearer ${token}` };
-      const init = { method, headers: all, body, signal: ended };
+      const init = { method, headers: withToken(headers, token), body, signal: ended };
       return read(await this.#fetch(this.#options.urls[at] + target, init));
     });
   }

@@ -1,5 +1,5 @@
 import { encodeFrames, type Frame, FrameReader, framesMax, multiplexType } from "./frames.ts";
-import { type HttpFetch, type HttpInit, type HttpResponse, type Reply, replyOf } from "./http.ts";
+import { type HttpFetch, type HttpInit, type HttpResponse, type Reply, replyOf, withToken } from "./http.ts";
 import type { Seams } from "./seams.ts";
 import { timedOut } from "./within.ts";
 
@@ -163,7 +163,7 @@ export class Multiplexer {
       const { method, target, headers, body } = lone?.request ?? multiplexed(attempts);
       const response = await this.#options.fetch(this.#url + target, {
         method,
-        headers: token === undefined ? headers : { ...headers, authorization: `Bearer ${token}` },
+        headers: withToken(headers, token),
         body,
         signal: flight.control.signal,
       });

@@ -33,6 +33,13 @@ it("in Node, calls bypass fetch and reuse their connections", async () => {
   expect(connections()).toBeLessThanOrEqual(2);
 });
 
+it("a token may end in a line break, as one read from a file does", async () => {
+  const { url } = await serve(({ headers }, response) =>
+    response.writeHead(200, { "content-type": "text/plain" }).end(headers.authorization),
+  );
+  expect((await new Kvorum({ url, token: "secret\n", retry: false }).get("a"))?.value).toBe("Bearer secret");
+});
+
 it("a replaced global fetch is used", async () => {
   vi.stubGlobal("fetch", () => Promise.resolve(new Response('{"revision":7}')));
   const { url, connections } = await serve(written);

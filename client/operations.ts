@@ -7,13 +7,13 @@ import { leaseIdOf } from "./lease.ts";
 import { expectedRevision, ttlOf } from "./space.ts";
 import type {
   Attach,
-  Lease,
   Counted,
   Done,
   Duration,
   Entry,
   If,
   Key,
+  Lease,
   Range,
   Refused,
   Value,

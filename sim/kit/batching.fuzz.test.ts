@@ -127,3 +127,16 @@ it("a busy client sends each key to its leader, and follows a failover", async (
   await cluster.advance("1m");
   await expectRouted();
 });
+
+it("a client that only reads avoids a leader's node once it has responded with an error", async () => {
+  await using cluster = await startTestCluster({ shards: 1 });
+  const kv = cluster.client({ timeout: "3s" });
+  await Promise.all(Array.from({ length: 60 }, () => kv.get("k")));
+  await cluster.advance(100);
+  const leader = await cluster.leaderOf("k");
+  cluster.partition([leader]);
+  const before = await counted(cluster, requestsOf("key"));
+  for (let i = 0; i < 4; i++) await kv.get("k");
+  const at = cluster.nodes.indexOf(leader);
+  expect((await counted(cluster, requestsOf("key")))[at]! - before[at]!).toBe(1);
+});
