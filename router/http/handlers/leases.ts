@@ -1,3 +1,4 @@
+import { createHash } from "node:crypto";
 import { type ApiType, isLeaseId, type LeaseId, type LeaseMember } from "#proto";
 import type { Failure, Lease, LeaseApi } from "#router/routing";
 import { Problem } from "../api/problem.ts";
@@ -57,7 +58,7 @@ export class LeaseHandlers {
         "bad_parameter",
         `field "ttl": the TTL of a lease must be at least ${leaseTtlMsMin}ms`,
       );
-    this.#router.leases.grant({ ttlMs, id: idempotencyKey(exchange), timeoutMs }, (outcome) => {
+    this.#router.leases.grant({ ttlMs, id: scopedKey(exchange), timeoutMs }, (outcome) => {
       if (outcome.kind === "failed") return fail(exchange, outcome);
       const { id, expires } = leaseJson(outcome);
       exchange.json(201, `Location: /v1/leases/${id}\r\n`, { id, expires });
@@ -139,4 +140,17 @@ function leaseJson({ lease, ttlMs, expiresMs }: Lease): ApiType<"ListedLease"> {
 
 function fail(exchange: Exchange, failure: Failure): void {
   exchange.fail(problemOf(failure, ""));
+}
+
+/**
+ * The idempotency key of a grant. Whoever knows a lease's id may use it, so a restricted token must not get the lease of
+ * another scope by sending the same key.
+ */
+function scopedKey(exchange: Exchange): string | undefined {
+  const key = idempotencyKey(exchange);
+  const { keyspace, prefix } = exchange.grant;
+  if (key === undefined || (keyspace === undefined && prefix === undefined)) return key;
+  return createHash("sha256")
+    .update(JSON.stringify([keyspace, prefix?.toString("hex"), key]))
+    .digest("hex");
 }
