@@ -135,10 +135,10 @@ export class WakeQueue {
     if (wasQuiesced && !group.quiesced) this.#admitted.set(group, this.#parts.clock.nowMs());
   }
 
-  /** A group without a live quorum would stay active, so only few of them campaign. */
+  /** A group without a live quorum would stay active, so such groups leave half of the window to the others. */
   #isWorthWaking(group: Group): boolean {
     const { scheduler, limits } = this.#parts;
-    return scheduler.active.size < limits.wakeWindow || this.hasLiveQuorum(group);
+    return scheduler.active.size < limits.wakeWindow / 2 || this.hasLiveQuorum(group);
   }
 
   /** A quiesced group without a leader has no timer, so it stays queued whatever its term. */
