@@ -1,8 +1,6 @@
 import {
   concatBytes,
-  dataKey,
   decodeKey,
-  encodedKeyOf,
   type GroupId,
   keyAfter,
   type LeaseId,
@@ -11,8 +9,9 @@ import {
   type ShardDescriptor,
 } from "#proto";
 import type { Cancel, Clock } from "#runtime";
-import type { Engine, Range } from "#storage";
-import { dataRange } from "../store/owned-rows.ts";
+import type { Engine } from "#storage";
+import type { KeyRange } from "../store/owned-rows.ts";
+import { isStored, storedKeys } from "../store/user-rows.ts";
 
 /** Limits of one read of the search (R13), and the pause after it. */
 const slice = { limit: 1_024, maxBytes: 2 ** 20 };
@@ -37,7 +36,7 @@ export class EndedLeases {
   #keyspace: number | undefined;
   #report: (lease: LeaseId) => void = () => {};
   /** The rows that remain to be searched. */
-  readonly #unread = new Map<GroupId, Range>();
+  readonly #unread = new Map<GroupId, KeyRange>();
   #cancelTimer: Cancel | undefined;
 
   constructor(engine: Pick<Engine, "get" | "scan">, clock: Clock, led: LedShards) {
@@ -73,7 +72,7 @@ export class EndedLeases {
   search(group: GroupId): void {
     const shard = this.#ledSystemShard(group);
     if (shard === undefined) return;
-    this.#unread.set(group, dataRange(shard));
+    this.#unread.set(group, shard);
     this.#schedule();
   }
 
@@ -91,22 +90,20 @@ export class EndedLeases {
     });
   }
 
-  #readSlice(group: GroupId, range: Range): void {
+  #readSlice(group: GroupId, range: KeyRange): void {
     this.#unread.delete(group);
     const shard = this.#ledSystemShard(group);
     if (shard === undefined) return;
-    const { rows, finished } = this.#engine.scan(range, slice);
-    const rowKeys = rows.filter((_, i) => i % 2 === 0);
-    for (const rowKey of rowKeys) {
-      const encoded = encodedKeyOf(rowKey);
+    const { keys, finished } = storedKeys(this.#engine, range, slice);
+    for (const encoded of keys) {
       const key = decodeKey(encoded, "hash");
       const lease = leaseOfRowKey("members", key);
       if (lease === undefined) continue;
       const slot = encoded.subarray(0, encoded.length - key.length);
-      const leaseRow = dataKey(shard.keyspace, concatBytes(slot, leaseRowKey("lease", lease)));
-      if (this.#engine.get("data", leaseRow) === undefined) this.#report(lease);
+      if (!isStored(this.#engine, shard.keyspace, concatBytes(slot, leaseRowKey("lease", lease))))
+        this.#report(lease);
     }
-    const last = rowKeys.at(-1);
+    const last = keys.at(-1);
     if (!finished && last !== undefined) this.#unread.set(group, { ...range, start: keyAfter(last) });
   }
 }

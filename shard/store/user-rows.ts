@@ -42,6 +42,21 @@ export function storedRevision(rows: Pick<Engine, "get">, keyspace: number, key:
   return row === undefined ? 0 : revisionOfRow(row);
 }
 
+/** Whether the key has a row, hidden or not. */
+export function isStored(rows: Pick<Engine, "get">, keyspace: number, key: Uint8Array): boolean {
+  return rows.get("data", dataKey(keyspace, key)) !== undefined;
+}
+
+/** The first stored keys of a range, hidden or not. */
+export function storedKeys(
+  engine: Pick<Engine, "scan">,
+  range: KeyRange,
+  limits: { readonly limit: number; readonly maxBytes: number },
+): { readonly keys: readonly Uint8Array[]; readonly finished: boolean } {
+  const { rows, finished } = engine.scan(dataRange(range), limits);
+  return { keys: rows.filter((_, i) => i % 2 === 0).map(encodedKeyOf), finished };
+}
+
 /** Iterates over a range of keys as it was when the cursor was created. */
 export class DumpCursor {
   readonly #cursor: RangeCursor;
