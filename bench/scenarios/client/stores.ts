@@ -39,6 +39,12 @@ function kvorumStore(urls: readonly string[]): Store {
   };
 }
 
+/**
+ * etcd3's `Isolation.RepeatableReads`: concurrent reads whose revisions are checked at the commit, as in `kv.transaction`.
+ * Its default level rejects every transfer between two keys that were last written at different revisions.
+ */
+const repeatableReads = 2;
+
 function etcdStore(urls: readonly string[]): Store {
   const etcd = new Etcd3({ hosts: [...urls] });
   return {
@@ -46,7 +52,7 @@ function etcdStore(urls: readonly string[]): Store {
     get: async (key) => (await etcd.get(key).buffer())?.length ?? 0,
     // By default, etcd3 gives up after 3 conflicts.
     transfer: (from, to) =>
-      etcd.stm({ retries: 10_000 }).transact(async (tx) => {
+      etcd.stm({ retries: 10_000, isolation: repeatableReads }).transact(async (tx) => {
         const [a, b] = await Promise.all([tx.get(from).number(), tx.get(to).number()]);
         await Promise.all([tx.put(from).value((a ?? 0) - 1), tx.put(to).value((b ?? 0) + 1)]);
       }),
