@@ -3,6 +3,7 @@ import { request } from "node:http";
 import { join } from "node:path";
 import { Ajv } from "ajv";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { encodeFrames, multiplexType } from "#client/frames";
 import { openApi } from "#router/http";
 import { type DocumentedOperation, errorsOf, operationsOf } from "../support/client/openapi.ts";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";
@@ -117,6 +118,8 @@ function exampleBody({ requestBody }: DocumentedOperation): readonly [string, st
     string,
     { schema: object },
   ][];
+  if (type === multiplexType)
+    return [type, Buffer.from(encodeFrames([{ head: "GET /v1/kv/greeting", body: "" }])).toString()];
   const { $ref = "" } = schema as { $ref?: string };
   const { schemas } = document["components"] as { schemas: Record<string, { examples?: unknown[] }> };
   return [type, JSON.stringify(schemas[$ref.split("/").at(-1) ?? ""]?.examples?.[0])];
@@ -147,7 +150,9 @@ const provocations: Readonly<Record<string, (operation: DocumentedOperation) => 
   no_such_keyspace: (operation) =>
     operation.path === "/v1/snapshots"
       ? json(operation.path, { keyspaces: ["nowhere"] })
-      : example(operation, { keyspace: "nowhere", name: "nowhere" }),
+      : operation.path === "/v1/txn"
+        ? json(operation.path, { if: [{ keyspace: "nowhere", key: "k", exists: true }] })
+        : example(operation, { keyspace: "nowhere", name: "nowhere" }),
   key_empty: (operation) => (takesKey(operation) ? example(operation, { key: "" }) : undefined),
   key_too_large: (operation) =>
     takesKey(operation) ? example(operation, { key: "k".repeat(4_097) }) : undefined,

@@ -26,7 +26,7 @@ export function codesOf(
   if (isOpen !== true) add("unauthenticated");
   if (path !== "/healthz") add("unavailable");
   if (kind !== "page") add("too_busy", "timeout");
-  if (path.includes("{keyspace}")) add("no_such_keyspace");
+  if (path.includes("{keyspace}") || body === "Transaction") add("no_such_keyspace");
   if (kind === "key") {
     add("key_empty", "key_too_large");
     if (body !== undefined) add("value_too_large", "unsupported_media_type");

@@ -1,6 +1,7 @@
 import { type ApiType, compareBytes, noBytes, prefixEnd, rangesOverlap } from "#proto";
 import type { RouteCache } from "#router/routing";
 import { Problem } from "../api/problem.ts";
+import { requireType } from "../request/accept.ts";
 import { bufferOf } from "../request/byte-values.ts";
 import { readRequest } from "../request/data-request.ts";
 import type { Exchange } from "../server/exchange.ts";
@@ -8,6 +9,7 @@ import type { Exchange } from "../server/exchange.ts";
 /** `GET /v1/routes`: the shards of a keyspace and their leaders, from this router's cache. @throws Problem */
 export function serveRouteTable(exchange: Exchange, cache: Pick<RouteCache, "keyspace" | "node">): void {
   const { keyspace, grant } = readRequest(exchange);
+  requireType(exchange, "application/json");
   const routes = cache.keyspace(keyspace);
   if (routes === undefined) throw new Problem("no_such_keyspace", `this node knows no keyspace ${keyspace}`);
   const { partition, slots } = routes.descriptor;
