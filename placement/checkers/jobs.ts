@@ -85,7 +85,9 @@ export function remainingWork(model: Model, job: JobRow): number {
       return node === undefined ? 0 : groupsOn(model.state, node).length;
     case "delete_keyspace": {
       const shards = new Set(job.shards);
-      const replicas = [...model.nodes.values()].flatMap((n) => [...(n.reported?.replicas.keys() ?? [])]);
+      // A node that is down may never return. If it does, it is told to destroy the replicas then.
+      const awaited = [...model.nodes.values()].filter(({ liveness }) => liveness !== "down");
+      const replicas = awaited.flatMap((n) => [...(n.reported?.replicas.keys() ?? [])]);
       return replicas.filter((group) => shards.has(group)).length;
     }
     default:

@@ -18,3 +18,9 @@ function firstSeedWithRouterCrashes(): number {
       return seed;
   }
 }
+
+it("the deletion of a keyspace does not wait for a node that has lost its disk", () => {
+  const seed = 8_101_082;
+  const result = runSeed(seed, { assembly: productAssembly, adjust: () => planStoreRun(seed) });
+  expect(result.violation === undefined || describeFailure(result, "--transactions ")).toBe(true);
+});
