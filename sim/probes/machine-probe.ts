@@ -35,12 +35,15 @@ export class MachineProbe extends MachineWrapper {
       foreign = { from, to: batch.size };
     });
     if (batch instanceof RecordedBatch) {
-      let hash = batch.size - before - (foreign.to - foreign.from);
+      // The order of distinct rows means nothing, and differs after a reload. Of one row, the last value counts.
+      const rows = new Map<number, number>();
       for (let i = before; i < batch.size; i++) {
         if (i >= foreign.from && i < foreign.to) continue;
-        hash = fingerprint(batch.keys[i] ?? none, hash);
-        hash = fingerprint(batch.values[i] ?? none, hash ^ (batch.families[i]?.length ?? 0));
+        const row = fingerprint(batch.keys[i] ?? none, batch.families[i]?.length ?? 0);
+        rows.set(row, fingerprint(batch.values[i] ?? none, row));
       }
+      let hash = batch.size - before - (foreign.to - foreign.from);
+      for (const value of rows.values()) hash = (hash + value) | 0;
       this.#monitor.check(() => this.#monitor.agreement.changed(this.#group, entry.index, hash, this.#name));
     }
     return results;
