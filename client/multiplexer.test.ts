@@ -30,9 +30,9 @@ describe("concurrent calls", () => {
 
   it.each([
     [3, 3],
-    [500, 10],
+    [500, 8],
   ])(
-    "wait to be sent while a large request has no response after %i ms, but for at most 10",
+    "wait to be sent while a large request has no response after %i ms, but for at most 2 ms per call",
     async (afterMs, sentMs) => {
       const f = new ClientFixture();
       f.answer = () => ({ ...(stream([0, 1, 2, 3].map((i) => written(i, 1))) as object), afterMs });

@@ -10,11 +10,12 @@ const totalLengthMax = 256 * 1024;
 /** How long an address gets plain requests after it has rejected a multiplexed one. */
 const plainMs = 30_000;
 /**
- * After a request with this many attempts, later ones wait for its first response, but at most `holdMsMax`. Without that,
- * the calls of a busy client drift apart into ever smaller requests, each with its own fixed cost on every replica.
+ * After a request with this many attempts, later ones wait for its first response, for a time that grows with its size.
+ * Without that, the calls of a busy client drift apart into ever smaller requests, each with its own fixed cost on every replica.
  */
 const holdingMin = 4;
-const holdMsMax = 10;
+const holdMsPerAttempt = 2;
+const holdMsMax = 25;
 /** How long the end of a response may take after its last frame. */
 const endMs = 1_000;
 
@@ -121,7 +122,7 @@ export class Multiplexer {
       this.#holds -= 1;
       if (this.#holds === 0 && this.#queues.size > 0) this.#scheduleFlush();
     };
-    const cancel = this.#options.seams.after(holdMsMax, release);
+    const cancel = this.#options.seams.after(Math.min(holdMsMax, holdMsPerAttempt * flight.waiting), release);
     flight.release = release;
     this.#holds += 1;
   }
