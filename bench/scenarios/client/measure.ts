@@ -9,6 +9,8 @@ import type { ClientCall } from "./process.ts";
 
 export const clientCalls: readonly ClientCall[] = ["put", "get", "transfer", "hot-transfer"];
 
+const hotFactor = 4;
+
 export interface ClientOptions extends ThroughputOptions {
   readonly clientCalls: readonly ClientCall[];
   readonly inFlight: readonly number[];
@@ -58,9 +60,11 @@ export async function measureClients(
   for (const { running, application } of targets) {
     log(`${running.system}: writing ${keys} keys, and warming up`);
     await fill(running, options);
-    const eachMs = (options.clientWarmUpSeconds * 1000) / warmed.length;
-    for (const cell of warmed.toReversed())
+    const callMs = (options.clientWarmUpSeconds * 1000) / new Set(warmed.map(({ call }) => call)).size;
+    for (const cell of warmed.toReversed()) {
+      const eachMs = callMs / warmed.filter(({ call }) => call === cell.call).length;
       await application.run({ ...cell, warmUpMs: eachMs, measureMs: 0, seed: "warm-up", serverPids: [] });
+    }
   }
   const samples: ClientSample[] = [];
   for (let repetition = 1; repetition <= repetitions; repetition++) {
@@ -71,7 +75,8 @@ export async function measureClients(
         const result = await application.run({
           ...cell,
           warmUpMs,
-          measureMs,
+          // With 10 accounts a transfer queues for seconds, and every caller needs time for a few.
+          measureMs: cell.call === "hot-transfer" ? hotFactor * measureMs : measureMs,
           seed,
           serverPids: running.pids(),
         });
