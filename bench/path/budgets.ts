@@ -26,7 +26,12 @@ const loads: readonly Load[] = [
   { nodes: 9, shards: 48, clients: [576] },
 ].map((cell) => ({
   ...cell,
-  operations: ["put", "get", "stale", ...(cell.shards === 16 ? (["put-keyed", "put-session"] as const) : [])],
+  operations: [
+    "put",
+    "get",
+    "stale",
+    ...(cell.shards === 16 ? (["put-keyed", "put-session", "txn"] as const) : []),
+  ],
   keys: 3_000,
   requests: 2_000,
   syncMs: 0.3,

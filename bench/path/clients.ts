@@ -3,9 +3,9 @@ import { executeSteps } from "#router/routing";
 import { invariant, type Random } from "#runtime";
 import type { Member, PathCluster } from "./cluster.ts";
 
-/** `put-keyed` has a new idempotency key, and `put-session` a sequence number of one session that all clients share. */
-export type Operation = "put" | "put-keyed" | "put-session" | "get" | "stale";
-export const operations: readonly Operation[] = ["put", "get", "stale", "put-keyed", "put-session"];
+/** `put-keyed` has a new idempotency key, and `put-session` a sequence number of one session that all clients share. `txn` is a put under a condition on its key. */
+export type Operation = "put" | "put-keyed" | "put-session" | "txn" | "get" | "stale";
+export const operations: readonly Operation[] = ["put", "get", "stale", "put-keyed", "put-session", "txn"];
 
 /** `leader`: each request goes to the node that leads its key. `any`: each client stays with one node. */
 export type Routing = "leader" | "any";
@@ -124,6 +124,16 @@ export class Clients {
   #send(member: Member, operation: Operation, at: number, done: () => void): void {
     const { router } = member.node;
     const target = { keyspace: "default", key: this.#keys[at] as Uint8Array, timeoutMs: this.#timeoutMs };
+    if (operation === "txn") {
+      const { key, ...rest } = target;
+      const steps = [{ kind: "put", key, value: this.#values[0] as Uint8Array, contentType: "" }] as const;
+      const program = { guards: [{ kind: "exists", key, exists: true }], steps, otherwise: [] } as const;
+      router.execute({ ...rest, program }, ({ kind }) => {
+        invariant(kind === "ran", `a transaction runs; got ${kind}`);
+        done();
+      });
+      return;
+    }
     if (operation !== "get" && operation !== "stale") {
       const value = this.#values[at % this.#values.length] as Uint8Array;
       const steps = [{ kind: "put", key: target.key, value, contentType: "" }] as const;
