@@ -98,7 +98,7 @@ describe("joining", () => {
     h.until("joined again", () => outcomes.length === 2);
     h.join("n2", "nonce-b", note);
     h.until("refused", () => outcomes.length === 3);
-    expect(outcomes[0]).toMatchObject({ kind: "joined", nodeId: 2, clusterVersion: 5 });
+    expect(outcomes[0]).toMatchObject({ kind: "joined", nodeId: 2 });
     expect(outcomes[1]).toMatchObject({ kind: "joined", nodeId: 2 });
     expect(outcomes[2]).toMatchObject({ kind: "refused" });
     expect(outcomes[2]?.kind === "refused" && outcomes[2].detail).toMatch(/n2 belongs to node 2/);

@@ -15,9 +15,8 @@ writeFileSync(join(flag("data"), "arguments.json"), JSON.stringify(process.argv.
 writeFileSync(join(flag("data"), "environment.json"), JSON.stringify(process.env));
 
 const [host, port] = flag("http").split(":");
-const shards = [1, 2].map((id) => ({ id, health: "healthy", leader: "n1" }));
 createServer((request, response) => {
-  const body = request.url === "/readyz" ? {} : { items: shards, cursor: null };
+  const body = request.url === "/readyz" ? {} : { shards: { total: 2, healthy: 2 } };
   response.end(JSON.stringify(body));
 }).listen(Number(port), host);
 

@@ -129,7 +129,7 @@ describe("a rolling upgrade (R11)", () => {
     expect(c.fatal.size).toBe(0);
   });
 
-  it("afterwards an older build is rejected: when it joins, when it starts, and by placement if it missed the upgrade", () => {
+  it("afterwards an older build is rejected: when it joins, and when it starts", () => {
     const tooOld = /this build supports cluster version 1, the cluster is at 2: start a newer build/;
     const c = new Upgrading(names, spec, { supports: 2 });
     expect(c.versions).toEqual([2, 2, 2]);
@@ -140,12 +140,25 @@ describe("a rolling upgrade (R11)", () => {
     c.start("n2", { supports: 1 });
     expect(c.rejections.get("n2")).toMatch(tooOld);
 
-    // Killed before its first response from placement.
+    // A node knows the version as soon as it has joined.
     c.start("n5", { supports: 2 });
     while (!c.nodes.has("n5")) c.clock.step();
-    c.crash("n5");
-    c.start("n5", { supports: 1 });
-    expect(() => c.until("n5 stops", () => false)).toThrow(tooOld);
-    expect([...c.fatal.keys()]).toEqual(["n5"]);
+    expect(c.nodes.get("n5")?.clusterVersion()).toBe(2);
+  });
+
+  it("placement rejects an older build on a node that missed the upgrade", () => {
+    const c = new Upgrading(names, spec, { supports: 1 });
+    c.start("n4", { supports: 2 });
+    while (!c.nodes.has("n4")) c.clock.step();
+    c.crash("n4");
+    for (const name of names) {
+      c.stop(name);
+      c.start(name, { supports: 2 });
+      c.until(`${name} is back`, () => c.nodes.size === 3 && c.isHealthy);
+    }
+    c.until("all know", () => c.versions.every((version) => version === 2));
+    c.start("n4", { supports: 1 });
+    expect(() => c.until("n4 stops", () => false)).toThrow(/supports cluster version 1, the cluster is at 2/);
+    expect([...c.fatal.keys()]).toEqual(["n4"]);
   });
 });

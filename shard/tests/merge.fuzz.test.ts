@@ -25,7 +25,7 @@ describe("shards that split and merge while nodes crash, replicas move and clien
     {
       rule: "keepsSources",
       about: "a source that a lagging target needs is destroyed",
-      among: [36, 10, 13, 19],
+      among: [60, 36, 10, 13, 19],
     },
   ])("detect that $about", ({ rule, among }) => {
     const rules = { ...goodRules, [rule]: false };

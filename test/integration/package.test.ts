@@ -137,7 +137,7 @@ describe("the package as it is packed", () => {
   });
 
   it("runs every command, and what the README shows", async () => {
-    const { http, nats } = await devPorts(2);
+    const { http, nats } = await devPorts(3);
     const environment = { KVORUM_URL: `http://127.0.0.1:${http}` };
     const ran = new Set<string>();
     const kvorum = (line: string, input = ""): Promise<string> => {
@@ -189,7 +189,22 @@ describe("the package as it is packed", () => {
     const login = ["--nats-token-file", join(data, "nats/token")];
     const router = ["router", "--cluster", "dev", "--nats", `nats://127.0.0.1:${nats}`, ...login];
     const viaRouter = async (): Promise<boolean> => (await fetch(`http://127.0.0.1:${http + 1}/v1/kv/a`)).ok;
+    const host = [
+      "host",
+      "--name",
+      "h",
+      "--nodes",
+      "1",
+      "--cluster",
+      "own",
+      "--bootstrap",
+      "--replicas",
+      "1",
+    ];
+    const own = ["--data", join(folder, "host"), "--http", `127.0.0.1:${http + 2}`, ...router.slice(3)];
+    const viaHost = async (): Promise<boolean> => (await fetch(`http://127.0.0.1:${http + 2}/healthz`)).ok;
     await Promise.all([
+      start([...host, ...own], viaHost).then((child) => child.stop()),
       start([...router, "--http", `127.0.0.1:${http + 1}`], viaRouter).then((child) => child.kill()),
       start(["watch", "a", "--initial"], (lines) => lines.includes("put\ta\t1")).then((child) =>
         child.kill(),
@@ -206,6 +221,8 @@ describe("the package as it is packed", () => {
         "nodes",
         "shards",
         "keyspaces",
+        "leases grant --ttl 1m",
+        "snapshots create",
       ],
       ...["operations", "rebalance --dry-run", "config", "locate a", "why a", "version", "completion bash"],
       "nats-config --cluster prod a.example b.example c.example",

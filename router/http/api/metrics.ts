@@ -34,7 +34,7 @@ export const commonMetrics = {
   },
   kvorum_leases_renewed_total: { type: "counter", help: "Renewals of leases through this router." },
   kvorum_leases_revoked_total: { type: "counter", help: "Live leases revoked through this router." },
-  kvorum_leases_pending_cleanups: {
+  kvorum_leases_cleanup_requests: {
     type: "gauge",
     help: "Ended leases whose keys this node still has to delete. It stays above 0 while a shard of such a key is unavailable.",
   },

@@ -168,7 +168,7 @@ export function routerValues(
     kvorum_leases_granted_total: leases.stats.granted,
     kvorum_leases_renewed_total: leases.stats.renewed,
     kvorum_leases_revoked_total: leases.stats.revoked,
-    kvorum_leases_pending_cleanups: leases.pendingCleanups,
+    kvorum_leases_cleanup_requests: leases.pendingCleanups,
     kvorum_router_writes_total: stats.writes,
     kvorum_router_reads_total: stats.reads,
     kvorum_router_scans_total: stats.scans,
