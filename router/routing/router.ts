@@ -377,11 +377,11 @@ export class Router {
       cache.afterRefresh(() => {
         const created = cache.keyspace(name);
         const leftMs = timeoutMs - (clock.nowMs() - startMs);
-        if (created === undefined) reject("no_such_keyspace", `keyspace ${name} does not exist`);
-        else if (this.#closed || leftMs <= 0)
+        if (this.#closed || leftMs < 1)
           reject("unavailable", "the deadline passed while the keyspace was being looked up");
+        else if (created === undefined) reject("no_such_keyspace", `keyspace ${name} does not exist`);
         else start(created, leftMs);
-      });
+      }, timeoutMs);
     }
   }
 }

@@ -182,6 +182,18 @@ describe("fetching", () => {
     expect(received).toBe(10);
   });
 
+  it("a caller waits for a fetch only until its own timeout, and is notified once", () => {
+    const fixture = new Fixture();
+    const received: string[] = [];
+    fixture.cache.afterRefresh(() => received.push("short"), 10);
+    fixture.cache.afterRefresh(() => received.push("long"), 100);
+    fixture.clock.advance(10);
+    expect(received).toEqual(["short"]);
+    fixture.rpc.of(routesMethod)[0]?.reply(encodeRouteTable(table(2, [])));
+    fixture.clock.advance(200);
+    expect(received).toEqual(["short", "long"]);
+  });
+
   it("other processes are served the cached table", () => {
     const fixture = new Fixture();
     fixture.cache.serve();

@@ -278,9 +278,17 @@ export class RouteCache {
     this.#fetch();
   }
 
-  /** Calls `done` after the next fetch, whether or not it succeeds. */
-  afterRefresh(done: () => void): void {
-    this.#waiting.push(done);
+  /** Calls `done` after the next fetch, whether or not it succeeds, and at the latest after `timeoutMs`. */
+  afterRefresh(done: () => void, timeoutMs: number = 2 * fetchTimeoutMs): void {
+    const release = (): void => {
+      cancel();
+      done();
+    };
+    const cancel = this.#options.clock.after(Math.max(0, timeoutMs), () => {
+      this.#waiting.splice(this.#waiting.indexOf(release), 1);
+      done();
+    });
+    this.#waiting.push(release);
     this.refresh();
   }
 

@@ -178,7 +178,7 @@ export class Snapshots {
       );
     };
     // A keyspace may just have been created through another node.
-    if (this.#routesOf(decoded).length < decoded.keyspaces.length) cache.afterRefresh(run);
+    if (this.#routesOf(decoded).length < decoded.keyspaces.length) cache.afterRefresh(run, timeoutMs);
     else run();
   }
 
