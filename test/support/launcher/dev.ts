@@ -45,7 +45,9 @@ export class Dev {
       logPath: join(folder, "dev.log"),
       onLine: (line) => this.lines.push(line),
     });
-    this.clients = [1, 2, 3].map((i) => new HttpClient(`n${i}`, ports.http + i - 1));
+    // `devPorts` reserves a port for each node, directly below that of NATS.
+    const nodes = ports.nats - ports.http;
+    this.clients = Array.from({ length: nodes }, (_, i) => new HttpClient(`n${i + 1}`, ports.http + i));
   }
 
   get ready(): boolean {
