@@ -3,6 +3,7 @@
 import type { Workload } from "../load/mixes.ts";
 import type { System } from "../load/requests.ts";
 import { type BesideSample, besideTable } from "../scenarios/beside.ts";
+import type { FailoverResult } from "../scenarios/failover.ts";
 import type { ShardsResult } from "../scenarios/shards.ts";
 import type { Sample } from "../scenarios/throughput.ts";
 import type { Environment } from "./machine.ts";
@@ -177,37 +178,48 @@ export function shardsReport({ environment, version, idleSeconds, results }: Sha
 
 function shardsTable(results: readonly ShardsResult[]): string {
   const mebibytes = (bytes: number): string => formatNumber(bytes / 2 ** 20);
-  const gaps = (result: ShardsResult): readonly number[] => result.failover.kills.map(({ gapMs }) => gapMs);
+  const gaps = ({ kills }: FailoverResult): readonly number[] => kills.map(({ gapMs }) => gapMs);
   const lines: readonly (readonly [string, (result: ShardsResult) => string])[] = [
     ["time to ready, s", ({ readyMs }) => formatNumber(readyMs / 1000, 1)],
     ["memory of a node (RSS), MiB", ({ nodeResidentBytes }) => mebibytes(nodeResidentBytes)],
     ["memory of nats-server (RSS), MiB", ({ natsResidentBytes }) => mebibytes(natsResidentBytes)],
     ["idle CPU of a node, % of a core", ({ nodeIdlePercent }) => formatNumber(nodeIdlePercent, 1)],
     ["idle CPU of nats-server, % of a core", ({ natsIdlePercent }) => formatNumber(natsIdlePercent, 1)],
-    ["kills", ({ failover }) => formatNumber(failover.kills.length)],
+  ];
+  const failoverLines: readonly (readonly [string, (failover: FailoverResult) => string])[] = [
+    ["kills", (failover) => formatNumber(failover.kills.length)],
     [
       "shards led by the killed node, median",
-      ({ failover }) => formatNumber(median(failover.kills.map(({ led }) => led))),
+      (failover) => formatNumber(median(failover.kills.map(({ led }) => led))),
     ],
-    ["a write to every shard without a kill, ms", ({ failover }) => formatNumber(failover.probeMs)],
-    ["gap until all shards take writes, median, ms", (result) => formatNumber(median(gaps(result)))],
-    ["gap until all shards take writes, largest, ms", (result) => formatNumber(Math.max(...gaps(result)))],
+    ["a write to every shard without a kill, ms", (failover) => formatNumber(failover.probeMs)],
+    ["gap until all shards take writes, median, ms", (failover) => formatNumber(median(gaps(failover)))],
+    [
+      "gap until all shards take writes, largest, ms",
+      (failover) => formatNumber(Math.max(...gaps(failover))),
+    ],
     [
       "gap of the median shard, median, ms",
-      ({ failover }) => formatNumber(median(failover.kills.map(({ medianShardMs }) => medianShardMs))),
+      (failover) => formatNumber(median(failover.kills.map(({ medianShardMs }) => medianShardMs))),
     ],
     [
       "time to full recovery, median, s",
-      ({ failover }) => formatNumber(median(failover.kills.map(({ recoveryMs }) => recoveryMs / 1000)), 1),
+      (failover) => formatNumber(median(failover.kills.map(({ recoveryMs }) => recoveryMs / 1000)), 1),
     ],
-    ["writes acknowledged", ({ failover }) => formatNumber(failover.acknowledged)],
-    ["acknowledged writes lost", ({ failover }) => formatNumber(failover.lost)],
-    ["stale linearizable reads", ({ failover }) => formatNumber(failover.staleReads)],
-    ["requests failed", ({ failover }) => formatNumber(failover.failed)],
+    ["writes acknowledged", (failover) => formatNumber(failover.acknowledged)],
+    ["acknowledged writes lost", (failover) => formatNumber(failover.lost)],
+    ["stale linearizable reads", (failover) => formatNumber(failover.staleReads)],
+    ["requests failed", (failover) => formatNumber(failover.failed)],
   ];
   return markdownTable(
     [{ title: "shards", align: "left" }, ...results.map(({ shards }) => ({ title: formatNumber(shards) }))],
-    lines.map(([title, of]) => [title, ...results.map(of)]),
+    [
+      ...lines.map(([title, of]) => [title, ...results.map(of)]),
+      ...failoverLines.map(([title, of]) => [
+        title,
+        ...results.map(({ failover }) => (failover === undefined ? "-" : of(failover))),
+      ]),
+    ],
   );
 }
 

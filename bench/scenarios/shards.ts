@@ -21,17 +21,17 @@ export interface ShardsResult {
   /** Mean over the nodes, in percent of one core. */
   readonly nodeIdlePercent: number;
   readonly natsIdlePercent: number;
-  readonly failover: FailoverResult;
+  /** Undefined for a cluster that is measured only while idle. */
+  readonly failover: FailoverResult | undefined;
 }
 
 /** The delay before the idle measurement, during which groups quiesce and caches and the JIT settle. */
 const settleMs = 10_000;
-/** A larger cluster is killed only once, because its recovery takes long. */
-const repeatedKillsShardsMax = 2_000;
+/** A write to every shard of a larger cluster at once overloads three nodes that share two cores. */
+const failoverShardsMax = 2_000;
 
 export async function measureShards(kvorum: Kvorum, options: ShardsOptions): Promise<ShardsResult> {
-  const { shards, idleMs, log } = options;
-  const kills = shards > repeatedKillsShardsMax ? 1 : options.kills;
+  const { shards, kills, idleMs, log } = options;
   log(`ready after ${Math.round(kvorum.readyMs)} ms; idle for ${(settleMs + idleMs) / 1000} s`);
   await delay(settleMs);
   const idle = await measureIdle(kvorum, idleMs);
@@ -39,7 +39,8 @@ export async function measureShards(kvorum: Kvorum, options: ShardsOptions): Pro
     `a node: ${Math.round(idle.nodeResidentBytes / 2 ** 20)} MiB, ${idle.nodeIdlePercent.toFixed(1)} % of a core; ` +
       `nats-server: ${Math.round(idle.natsResidentBytes / 2 ** 20)} MiB, ${idle.natsIdlePercent.toFixed(1)} %`,
   );
-  const failover = await measureFailover(kvorum, { kills, shards, log });
+  const failover =
+    shards > failoverShardsMax ? undefined : await measureFailover(kvorum, { kills, shards, log });
   return { shards, readyMs: kvorum.readyMs, ...idle, failover };
 }
 
