@@ -24,7 +24,8 @@ const settings: Readonly<Record<Project, TestProjectInlineConfiguration>> = {
   fuzz: shared,
   cluster: shared,
   system: fromSources,
-  scenarios: shared,
+  // `npm test` runs them at the lowest priority, beside the integration tests.
+  scenarios: { ...fromSources, test: { isolate: false, testTimeout: 600_000 } },
   // One file at a time: clusters of real processes would starve each other of CPU.
   integration: {
     ...fromSources,

@@ -40,9 +40,10 @@ const allStages = [
   { name: "type check of the scripts", command: [bin("tsc"), "-p", "scripts/tsconfig.json"] },
   { name: "lint", command: [bin("biome"), "check", "--diagnostic-level=error", "."] },
   vitest("unit"),
-  // One run for all four keeps every core busy until the last file.
-  vitest("cluster", "fuzz", "scenarios", "system"),
-  // The integration tests mostly wait. The simulation needs one core, and its results do not depend on real time.
+  // One run for all three keeps every core busy until the last file.
+  vitest("cluster", "fuzz", "system"),
+  // The integration tests mostly wait. The results of the simulator do not depend on real time, so it gets what they leave.
+  { ...vitest("scenarios"), isBackground: true },
   {
     name: "simulation (beside the integration tests)",
     command: [process.execPath, "dist/sim/main.js", "--seeds", "20", "--fresh", "2"],
@@ -73,8 +74,7 @@ function run({ command: [program = "", ...args], isBackground = false }) {
       stdio: isBackground ? ["ignore", "pipe", "pipe"] : "inherit",
     });
     running.add(child);
-    if (isBackground && child.pid !== undefined)
-      setPriority(child.pid, constants.priority.PRIORITY_BELOW_NORMAL);
+    if (isBackground && child.pid !== undefined) setPriority(child.pid, constants.priority.PRIORITY_LOW);
     let output = "";
     for (const stream of [child.stdout, child.stderr]) {
       stream?.setEncoding("utf8").on("data", (text) => {
