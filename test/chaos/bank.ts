@@ -24,10 +24,12 @@ export async function runBank({ cluster, faults, minutes, seed, say }: BankOptio
   const endMs = performance.now() + minutes * 60_000;
   const goesOn = (): boolean => performance.now() < endMs && !bank.hasFailed;
   const done = { splits: 0, merges: 0, moves: 0 };
+  // The cluster counts as healthy only with at least the shards that it started with.
+  const shardsMin = (await cluster.shards()).length;
   const reshaping = (async () => {
     const names = cluster.members.map(({ name }) => name);
     for (const own = random.fork("reshaping"); goesOn(); await delay(500)) {
-      const kind = await reshape(kv.admin, own, names).catch((error: unknown) => {
+      const kind = await reshape(kv.admin, own, names, shardsMin).catch((error: unknown) => {
         if (!KvorumError.is(error)) throw error;
       });
       if (kind) done[kind] += 1;
@@ -62,6 +64,7 @@ async function reshape(
   admin: Admin,
   random: Random,
   nodes: readonly string[],
+  shardsMin: number,
 ): Promise<"splits" | "merges" | "moves" | undefined> {
   const shards = await admin.listShards({ keyspace: "default" });
   const shard = shards[random.below(shards.length)];
@@ -69,7 +72,8 @@ async function reshape(
   const holders = shard.replicas.map(({ node }) => node);
   const [from, to] = [holders[random.below(holders.length)], nodes.find((name) => !holders.includes(name))];
   const next = shards.find(({ start }) => JSON.stringify(start) === JSON.stringify(shard.end));
-  const kind = (["splits", "merges", "merges", "moves"] as const)[random.below(4)];
+  const drawn = (["splits", "merges", "merges", "moves"] as const)[random.below(4)];
+  const kind = drawn === "merges" && shards.length <= shardsMin ? "splits" : drawn;
   let begun: { readonly operation?: string } | undefined;
   if (kind === "splits") begun = await admin.splitShard(shard.id);
   else if (kind === "merges") begun = next && (await admin.mergeShards(shard.id, { with: next.id }));
