@@ -1,10 +1,11 @@
-import { isName, noBytes, prefixEnd, systemKeyspace } from "#proto";
+import { isName, systemKeyspace } from "#proto";
 import type { Failure, KeyRange } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import { authoriseRange, type Grant, grantWithin } from "../auth/access.ts";
 import { requireType } from "../request/accept.ts";
 import { rejectConditions } from "../request/conditions.ts";
 import { parseJsonObject } from "../request/json-body.ts";
+import { rangeOf } from "../request/key-range.ts";
 import { OperationFields } from "../request/operation-fields.ts";
 import type { Exchange } from "../server/exchange.ts";
 import type { ServerExchange } from "../server/server-exchange.ts";
@@ -33,7 +34,10 @@ export class SnapshotHandlers {
     const fields = new OperationFields(given, ["keyspaces", "prefix", "start", "end", "ttl"]);
     const scope = {
       keyspaces: keyspacesIn("keyspaces" in given ? given.keyspaces : ["default"]),
-      range: rangeIn(fields),
+      range: rangeOf(
+        (name) => fields.has(name),
+        (name) => fields.bytes(name),
+      ),
     };
     const ttlMs = fields.has("ttl") ? fields.ttlMs() : ttlMsDefault;
     authoriseScope(exchange.grant, scope);
@@ -113,14 +117,4 @@ function keyspacesIn(value: unknown): readonly string[] {
     "no_such_keyspace",
     `${JSON.stringify(invalid.slice(0, 128))} is not a valid keyspace name`,
   );
-}
-
-/** @throws Problem */
-function rangeIn(fields: OperationFields): KeyRange {
-  const bound = (name: string): Uint8Array => (fields.has(name) ? fields.bytes(name) : noBytes);
-  if (!fields.has("prefix")) return { start: bound("start"), end: bound("end") };
-  if (fields.has("start") || fields.has("end"))
-    throw new Problem("bad_parameter", "prefix cannot be combined with start or end");
-  const start = bound("prefix");
-  return { start, end: prefixEnd(start) ?? noBytes };
 }

@@ -4,17 +4,29 @@ import type { KeyRange } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import type { Query } from "./query.ts";
 
+type Bound = "prefix" | "start" | "end";
+
 /**
- * The range selected by `prefix`, or by `start` and `end`; all keys by default. A cursor narrows it to the remainder.
+ * The range selected by `prefix`, or by `start` and `end`; all keys by default.
+ * @param read - called only for a bound that is given
+ * @throws Problem bad_parameter
  */
-export function readKeyRange(query: Query, reverse: boolean): KeyRange {
-  const [prefix, start, end] = [query.take("prefix"), query.take("start"), query.take("end")];
-  if (prefix !== undefined && (start !== undefined || end !== undefined))
+export function rangeOf(has: (name: Bound) => boolean, read: (name: Bound) => Uint8Array): KeyRange {
+  if (!has("prefix"))
+    return { start: has("start") ? read("start") : noBytes, end: has("end") ? read("end") : noBytes };
+  if (has("start") || has("end"))
     throw new Problem("bad_parameter", "prefix cannot be combined with start or end");
-  const range =
-    prefix === undefined
-      ? { start: start ?? noBytes, end: end ?? noBytes }
-      : { start: prefix, end: prefixEnd(prefix) ?? noBytes };
+  const start = read("prefix");
+  return { start, end: prefixEnd(start) ?? noBytes };
+}
+
+/** The range that the query selects. A cursor narrows it to the remainder. */
+export function readKeyRange(query: Query, reverse: boolean): KeyRange {
+  const given = { prefix: query.take("prefix"), start: query.take("start"), end: query.take("end") };
+  const range = rangeOf(
+    (name) => given[name] !== undefined,
+    (name) => given[name] ?? noBytes,
+  );
   const cursor = query.take("cursor");
   if (cursor === undefined) return range;
   const position = positionOf(cursor);

@@ -1,8 +1,9 @@
-import { isName, keyBytesMax, noBytes, prefixEnd, type TxnCompare, type TxnOp, txnOpsMax } from "#proto";
+import { isName, keyBytesMax, type TxnCompare, type TxnOp, txnOpsMax } from "#proto";
 import { type InKeyspace, leaseGuard, type RangeCount, type TxnRequest } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import { authorise, authoriseRange, type Grant, grantWithin } from "../auth/access.ts";
 import { textIn } from "./byte-values.ts";
+import { rangeOf } from "./key-range.ts";
 import { isObject, OperationFields } from "./operation-fields.ts";
 import { type OperationRules, readOperation } from "./operations.ts";
 
@@ -119,16 +120,14 @@ function isCount(condition: unknown): boolean {
 /** As in a scan, a missing or empty bound is unbounded. @throws Problem */
 function readCount(value: unknown, { grant }: OperationRules): RangeCount {
   const fields = new OperationFields(value, countFields);
-  const bound = (name: string, bytesMax: number): Uint8Array => {
-    const bytes = fields.has(name) ? fields.bytes(name) : noBytes;
+  const bound = (name: string): Uint8Array => {
+    const bytes = fields.bytes(name);
+    // The first key after the longest one has one more byte.
+    const bytesMax = name === "end" ? keyBytesMax + 1 : keyBytesMax;
     if (bytes.length <= bytesMax) return bytes;
     throw new Problem("key_too_large", `${name} has ${bytes.length} bytes; the limit is ${bytesMax}`);
   };
-  if (fields.has("prefix") && (fields.has("start") || fields.has("end")))
-    throw new Problem("bad_parameter", "prefix cannot be combined with start or end");
-  const start = bound(fields.has("prefix") ? "prefix" : "start", keyBytesMax);
-  // The first key after the longest one has one more byte.
-  const end = fields.has("prefix") ? (prefixEnd(start) ?? noBytes) : bound("end", keyBytesMax + 1);
+  const { start, end } = rangeOf((name) => fields.has(name), bound);
   authoriseRange(grant, "read", { start, end });
   return { start, end, count: fields.integer("count") };
 }
