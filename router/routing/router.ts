@@ -43,7 +43,7 @@ import { openPartAtCut } from "./snapshots/backup-part.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { keyspacesOf } from "./transactions/request.ts";
 import { Resolver } from "./transactions/resolver.ts";
-import { Transactions } from "./transactions/transactions.ts";
+import { type KeyspaceLookup, Transactions } from "./transactions/transactions.ts";
 import { plainWriteOf, type TxnIntent, txnBytes } from "./txn.ts";
 import type { WatchListener } from "./watch/watch.ts";
 import { Watches, type WatchIntent } from "./watch/watches.ts";
@@ -132,17 +132,18 @@ export class Router {
     };
     this.#watches = new Watches(this.#context);
     this.#relay = new Relay(this.#context);
+    const lookUp: KeyspaceLookup = (request, start, reject) => {
+      const known = cache.keyspace(request.keyspace);
+      if (known === undefined) this.#resolveKeyspace(request, start, reject);
+      else start(known, request.timeoutMs);
+    };
     this.snapshots = new Snapshots(this.#context, {
       clusterVersion: this.clusterVersion,
       isClosed: () => this.#closed,
-      resolve: (...request) => this.#resolveKeyspace(...request),
+      lookUp,
     });
     this.#system = new SystemKeyspace(this.#context, (...request) => this.admin(...request));
-    this.transactions = new Transactions(this.#context, this.clusterVersion, (request, start, reject) => {
-      const known = cache.keyspace(request.keyspace);
-      if (known === undefined) this.#resolveKeyspace(request, start, reject);
-      else start(known);
-    });
+    this.transactions = new Transactions(this.#context, this.clusterVersion, lookUp);
     this.resolver = new Resolver(this.transactions.sender, (...request) => this.admin(...request));
     this.leases = new Leases({
       ...{ clock, random, clusterVersion: this.clusterVersion },

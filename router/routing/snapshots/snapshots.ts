@@ -11,6 +11,7 @@ import type { Context } from "../calls/call.ts";
 import { type Failure, failureOf, snapshotGoneText } from "../outcome.ts";
 import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
 import { cutNameOf, decodeSnapshotId, type SnapshotId, scopeError } from "../routes/snapshot-id.ts";
+import type { KeyspaceLookup } from "../transactions/transactions.ts";
 import { fanOut, type SpanResult, spansOf } from "./fan-out.ts";
 import { Opener, type OpenOutcome } from "./opener.ts";
 
@@ -35,12 +36,7 @@ export type CloseOutcome = { readonly kind: "closed"; readonly existed: boolean 
 export interface SnapshotsOptions {
   readonly clusterVersion: () => number;
   readonly isClosed: () => boolean;
-  /** Resolves a keyspace that is not in the cache. */
-  readonly resolve: (
-    intent: { readonly keyspace: string; readonly timeoutMs: number },
-    found: (keyspace: KeyspaceRoutes, leftMs: number) => void,
-    reject: (code: Code, detail: string) => void,
-  ) => void;
+  readonly lookUp: KeyspaceLookup;
 }
 
 const allKeys: KeyRange = { start: noBytes, end: noBytes };
@@ -98,8 +94,7 @@ export class Snapshots {
   ): { readonly keyspaces: readonly (string | undefined)[]; readonly range: KeyRange } | undefined {
     const decoded = decodeSnapshotId(id);
     if (decoded === undefined) return undefined;
-    const known = this.#routesOf(decoded).map(({ descriptor }) => descriptor);
-    const keyspaces = decoded.keyspaces.map((wanted) => known.find((one) => one.id === wanted)?.name);
+    const keyspaces = decoded.keyspaces.map((one) => this.#context.cache.keyspaceById(one)?.descriptor.name);
     return { keyspaces, range: decoded.range };
   }
 
@@ -132,12 +127,7 @@ export class Snapshots {
       return this.#openerOf(found, intent.range).add(intent.ttlMs, intent.timeoutMs, done);
     const next = (routes: KeyspaceRoutes, timeoutMs: number): void =>
       this.#resolveAndOpen(names, [...found, routes], { ...intent, timeoutMs }, done);
-    const cached = this.#context.cache.keyspace(keyspace);
-    if (cached !== undefined) next(cached, intent.timeoutMs);
-    else
-      this.#options.resolve({ ...intent, keyspace }, next, (code, detail) =>
-        done(this.#failure(code, detail)),
-      );
+    this.#options.lookUp({ ...intent, keyspace }, next, (code, detail) => done(this.#failure(code, detail)));
   }
 
   #openerOf(unsorted: readonly KeyspaceRoutes[], range: KeyRange): Opener {

@@ -14,11 +14,11 @@ import { StepSender } from "./step-sender.ts";
 /** Looks a keyspace up, and asks placement if the cache lacks it. */
 export type KeyspaceLookup = (
   request: { readonly keyspace: string; readonly timeoutMs: number },
-  start: (keyspace: KeyspaceRoutes) => void,
+  start: (keyspace: KeyspaceRoutes, leftMs: number) => void,
   reject: (code: Code, detail: string) => void,
 ) => void;
 
-/** A transaction that the router has admitted. Whoever holds it must release its bytes. */
+/** A transaction that the router has admitted. The code that holds it must release its bytes. */
 export interface Admitted {
   readonly intent: TxnIntent;
   /** The names of its keyspaces, and the routes of the first. */
