@@ -1,4 +1,4 @@
-import { latin1Of } from "../codec/bytes.ts";
+import { hexOf, latin1Of } from "../codec/bytes.ts";
 
 /** A lease's id: 16 bytes, written as a UUID in lower case. Consul clients expect that form of a session id. */
 export type LeaseId = string;
@@ -21,7 +21,7 @@ export function leaseIdOfHex(hex: string): LeaseId {
 }
 
 export function leaseIdOfBytes(bytes: Uint8Array): LeaseId {
-  return leaseIdOfHex(Buffer.from(bytes).toString("hex"));
+  return leaseIdOfHex(hexOf(bytes));
 }
 
 export function bytesOfLeaseId(lease: LeaseId): Uint8Array {

@@ -38,8 +38,7 @@ export function storedExpiryMs(rows: Pick<Engine, "get">, keyspace: number, key:
 
 /** The stored value's revision, hidden or not; 0 without a value. @throws ProtocolError */
 export function storedRevision(rows: Pick<Engine, "get">, keyspace: number, key: Uint8Array): number {
-  const row = rows.get("data", dataKey(keyspace, key));
-  return row === undefined ? 0 : revisionOfRow(row);
+  return revisionOfRow(rows.get("data", dataKey(keyspace, key)));
 }
 
 /** Whether the key has a row, hidden or not. */

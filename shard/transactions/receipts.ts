@@ -1,4 +1,4 @@
-import { concatBytes, escapeKey, keyspaceRow, metaTags } from "#proto";
+import { idempotencyRow } from "../dedup/idempotency/record-row.ts";
 import type { IdempotentRequest } from "../dedup/idempotency/records.ts";
 
 /**
@@ -7,6 +7,6 @@ import type { IdempotentRequest } from "../dedup/idempotency/records.ts";
  */
 export function receiptRequest(keyspace: number, key: Uint8Array, txnId: string): IdempotentRequest {
   const id = Buffer.from(` ${txnId}`);
-  const row = concatBytes(keyspaceRow(metaTags.shardIdempotency, keyspace, escapeKey(key)), id);
+  const row = idempotencyRow(keyspace, key, id);
   return { row, id, fingerprint: { length: 0, checksum: 0 } };
 }

@@ -1,7 +1,7 @@
-import { ByteReader, ByteWriter, bytesOfHex, type GroupId, hexOf, noBytes, ProtocolError } from "#proto";
-import { stateParts, stateRow } from "../../store/state-rows.ts";
+import { ByteReader, ByteWriter, type GroupId, ProtocolError } from "#proto";
+import { stateParts } from "../../store/state-rows.ts";
 import { effectOf, kindOf } from "../sessions/effect.ts";
-import type { SessionRecord } from "../sessions/page.ts";
+import { pageRow, readPageRow, type SessionRecord } from "../sessions/page.ts";
 
 export interface ClientRecord extends SessionRecord {
   readonly sequence: number;
@@ -29,18 +29,9 @@ export interface ClientPage extends Progress {
   isDeleted: boolean;
 }
 
-const sessionBytes = 8;
-const numberBytes = 6;
-
 /** The row key of a page: shard, session, page number. */
 export function clientPageRow(group: GroupId, session: string, number: number): Uint8Array {
-  const row = Buffer.concat([
-    stateRow(group, stateParts.clients),
-    bytesOfHex(session) ?? noBytes,
-    Buffer.alloc(numberBytes),
-  ]);
-  row.writeUIntBE(number, row.length - numberBytes, numberBytes);
-  return row;
+  return pageRow(group, session, number, stateParts.clients);
 }
 
 export function emptyPage(row: Uint8Array, number: number): ClientPage {
@@ -76,8 +67,8 @@ export function decodeClientPage(
   row: Uint8Array,
   value: Uint8Array,
 ): { readonly session: string; readonly page: ClientPage } {
-  const numberAt = row.length - numberBytes;
-  const page = emptyPage(row, Buffer.from(row).readUIntBE(numberAt, numberBytes));
+  const { session, number } = readPageRow(row);
+  const page = emptyPage(row, number);
   const r = new ByteReader(value, "client session page");
   if (r.u8() !== format) throw new ProtocolError("client session page: unknown format");
   page.lowWatermark = r.u64();
@@ -88,5 +79,5 @@ export function decodeClientPage(
     const effect = effectOf(kind, r.u64(), () => new Uint8Array(r.bytes(r.u32())));
     page.records.push({ sequence, effect, keyHash });
   }
-  return { session: hexOf(row.subarray(numberAt - sessionBytes, numberAt)), page };
+  return { session, page };
 }

@@ -31,10 +31,15 @@ const writer = new ByteWriter();
 
 /** The row key for a command under the idempotency key `id`. */
 export function idempotencyRowOf(command: Uint8Array, id: Uint8Array): Uint8Array {
-  const key = escapeKey(commandKey(command));
+  return idempotencyRow(commandKeyspace(command), commandKey(command), id);
+}
+
+/** The row key of a record under an encoded key. */
+export function idempotencyRow(keyspace: number, encodedKey: Uint8Array, id: Uint8Array): Uint8Array {
+  const key = escapeKey(encodedKey);
   const row = Buffer.allocUnsafe(keyAt + key.length + id.length);
   row[0] = metaTags.shardIdempotency;
-  row.writeUInt32BE(commandKeyspace(command), 1);
+  row.writeUInt32BE(keyspace, 1);
   row.set(key, keyAt);
   row.set(id, keyAt + key.length);
   return row;

@@ -89,13 +89,24 @@ const sessionBytes = 8;
 const numberBytes = 6;
 
 /** The row key of a page: shard, session, page number. */
-export function pageRow(group: GroupId, session: string, number: number): Uint8Array {
-  const part = stateRow(group, stateParts.sessions);
+export function pageRow(
+  group: GroupId,
+  session: string,
+  number: number,
+  statePart: number = stateParts.sessions,
+): Uint8Array {
+  const part = stateRow(group, statePart);
   const row = Buffer.allocUnsafe(part.length + sessionBytes + numberBytes);
   row.set(part, 0);
   row.set(bytesOfHex(session) ?? noBytes, part.length);
   row.writeUIntBE(number, part.length + sessionBytes, numberBytes);
   return row;
+}
+
+export function readPageRow(row: Uint8Array): { readonly session: string; readonly number: number } {
+  const numberAt = row.length - numberBytes;
+  const number = Buffer.from(row.buffer, row.byteOffset, row.length).readUIntBE(numberAt, numberBytes);
+  return { session: hexOf(row.subarray(numberAt - sessionBytes, numberAt)), number };
 }
 
 const format = 1;
@@ -127,8 +138,7 @@ export function decodePage(
   row: Uint8Array,
   value: Uint8Array,
 ): { readonly session: string; readonly page: Page } {
-  const numberAt = row.length - numberBytes;
-  const number = Buffer.from(row.buffer, row.byteOffset, row.length).readUIntBE(numberAt, numberBytes);
+  const { session, number } = readPageRow(row);
   const page = new Page(row, number);
   const r = new ByteReader(value, "session page");
   if (r.u8() !== format) throw new ProtocolError("session page: unknown format");
@@ -140,7 +150,7 @@ export function decodePage(
     const keyHash = r.u32();
     page.set(sequence, { effect: effectOf(kind, r.u64(), () => r.bytes(r.u32()).slice()), keyHash });
   }
-  return { session: hexOf(row.subarray(numberAt - sessionBytes, numberAt)), page };
+  return { session, page };
 }
 
 /** FNV-1a hash of a key. It detects a faulty router that uses one sequence number for two keys. */
