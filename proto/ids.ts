@@ -37,3 +37,6 @@ export function isName(text: string): boolean {
 export const systemKeyspace = "_system";
 /** The cluster version from which the internal keyspace may be created. */
 export const systemKeyspaceSince = 5;
+
+/** The label that `kvorum host` gives its nodes. With it, placement never puts two replicas on one host (R60). */
+export const coreLabel = "kvorum/core";

@@ -37,6 +37,7 @@ export {
   addressOf,
   type BootId,
   type ClusterId,
+  coreLabel,
   type GroupId,
   isName,
   type NodeId,
@@ -60,6 +61,7 @@ export {
   rangesOverlap,
   sharedSlot,
   slotBoundary,
+  slotBytes,
   slotOf,
   unescapeKey,
 } from "./keys/keys.ts";

@@ -561,6 +561,8 @@ export const hostName: Setting<string> = {
   ...name,
   help: "name of the host, unique in the cluster; its nodes are NAME-1, NAME-2 and so on",
 };
+/** The most nodes that `kvorum host` runs. */
+export const hostNodesMax = 64;
 export const hostNodes: Setting<number> = integerSetting(
   {
     flag: "nodes",
@@ -568,7 +570,7 @@ export const hostNodes: Setting<number> = integerSetting(
     help: "number of node processes (default: as in the last run, or one per core)",
   },
   1,
-  64,
+  hostNodesMax,
 );
 export const hostData: Setting<string> = {
   ...nodeData,

@@ -1,8 +1,5 @@
 /** Zones and hosts: which nodes should not, and which must not, hold replicas of the same group. @module */
-import type { NodeId } from "#proto";
-
-/** The label that `kvorum host` gives each of its nodes. */
-const coreLabel = "kvorum/core";
+import { coreLabel, type NodeId } from "#proto";
 
 /** A node and its topology labels. */
 export interface Located {

@@ -6,7 +6,8 @@ export type Partition = "hash" | "range";
 
 export const keyBytesMax = 4096;
 
-const slotBytes = 2;
+/** The length of the slot at the start of a hash keyspace's encoded key. */
+export const slotBytes = 2;
 
 /** Maximum length of an encoded key. */
 export const encodedKeyBytesMax: number = keyBytesMax + slotBytes;

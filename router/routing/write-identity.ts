@@ -6,15 +6,13 @@ import {
   idempotencyKeyOf,
   type KvOperation,
   type PlainOperation,
+  slotBytes,
   txnKeys,
 } from "#proto";
 import { encodedIn, type KeyspaceRoutes } from "./routes/route-map.ts";
 import type { TxnIntent } from "./txn.ts";
 
 export type WriteIdentity = Omit<Extract<KvOperation, { readonly program: Uint8Array }>, "kind" | "program">;
-
-/** The length of the slot at the start of a hash keyspace's encoded key. */
-const slotBytes = 2;
 
 /** The identity of a transaction that may span shards. Only an idempotency key can follow it through splits and merges. */
 export function identityOf({ id, client }: TxnIntent): WriteIdentity | undefined {

@@ -8,6 +8,7 @@ import {
   type ShardDescriptor,
   type SplitChild,
   type SplitCommand,
+  slotBytes,
   splitDescriptors,
 } from "#proto";
 import type { ConfState } from "#raft/core";
@@ -18,8 +19,6 @@ import type { ApplyContext, SplitApplied, SplitResult } from "./command.ts";
 import { lockedReason } from "./locks.ts";
 import type { ShardState } from "./shard-state.ts";
 
-/** Length of a boundary in a hash keyspace. */
-const slotBytes = 2;
 /** Limits the children of one split, because every replica opens them all in one turn. */
 const childrenMax = 64;
 

@@ -1,4 +1,4 @@
-import { type CountedRange, type KeyBounds, latin1Of, type Txn } from "#proto";
+import { type CountedRange, type KeyBounds, latin1Of, slotBytes, type Txn } from "#proto";
 
 /** Bounds as strings from `latin1Of`, which sort like their bytes. An empty `end` is unbounded. */
 interface Span {
@@ -19,7 +19,6 @@ export interface Footprint {
   readonly ranges: readonly LockedRange[];
 }
 
-const slotBytes = 2;
 const noKeys: ReadonlyMap<string, boolean> = new Map();
 
 /** Covers both branches, because the branch is not known until the decision. */

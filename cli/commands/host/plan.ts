@@ -1,14 +1,13 @@
 /** Derives the nodes of `kvorum host` from its settings. The module does no I/O. @module */
+
 import { join } from "node:path";
 import { addressText, type HostPort } from "#node/config";
+import { coreLabel } from "#proto";
 import * as set from "../../args/flags.ts";
 import { UsageError, type Values } from "../../args/setting.ts";
 import { flagsOf } from "../dev/child.ts";
 import { nodeOptions } from "../server/server.ts";
 
-/** Placement never puts two replicas on one host in a cluster whose nodes have this label (R60). */
-const coreLabel = "kvorum/core";
-const nodesMax = 64;
 const nameLengthMax = 63;
 const portMax = 65_535;
 /** Only the data directory of a single node has these entries. */
@@ -84,7 +83,7 @@ function countNodes(wanted: number | undefined, { cores, entries }: Machine, dat
     throw new UsageError(
       `--nodes ${wanted}: ${join(dataDir, `node-${existing}`)} holds a node: decommission and remove that node, and then delete its directory`,
     );
-  return wanted ?? (existing > 0 ? existing : Math.min(cores, nodesMax));
+  return wanted ?? (existing > 0 ? existing : Math.min(cores, set.hostNodesMax));
 }
 
 function checkPorts(nodes: readonly HostNode[]): void {

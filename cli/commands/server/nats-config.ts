@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { isIP, isIPv4 } from "node:net";
 import { addressText } from "#node/config";
-import { cluster, natsClient } from "../../args/flags.ts";
+import { cluster, hostNodesMax, natsClient } from "../../args/flags.ts";
 import { canonicalIpv6, UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
@@ -13,9 +13,6 @@ interface User {
   /** Its addresses in NATS subjects: the IDs of its nodes, or `x` followed by a router's name. */
   readonly addresses: readonly string[];
 }
-
-/** The most nodes that `kvorum host` runs. */
-const nodesPerHostMax = 64;
 
 /** `kvorum nats-config` */
 export const natsConfig: Run = ({ values, args, io }) => {
@@ -55,9 +52,9 @@ function userOf(text: string, nodeId?: string): User {
   const [, first, last] = /^([1-9]\d{0,5})-([1-9]\d{0,5})$/.exec(who ?? "")?.map(Number) ?? [];
   if (first !== undefined && last !== undefined) {
     const length = last - first + 1;
-    if (length < 1 || length > nodesPerHostMax)
+    if (length < 1 || length > hostNodesMax)
       throw new UsageError(
-        `expected an ascending range of at most ${nodesPerHostMax} IDs, got ${JSON.stringify(text)}`,
+        `expected an ascending range of at most ${hostNodesMax} IDs, got ${JSON.stringify(text)}`,
       );
     return { host, addresses: Array.from({ length }, (_, at) => String(first + at)) };
   }

@@ -1,8 +1,5 @@
-import { equalBytes, hexOf, inRange, type Prepare, type ShardDescriptor, txnKeys } from "#proto";
+import { equalBytes, hexOf, inRange, type Prepare, type ShardDescriptor, slotBytes, txnKeys } from "#proto";
 import { Violation } from "../violation.ts";
-
-/** In a hash keyspace, an encoded key starts with its slot. */
-const slotBytes = 2;
 
 /**
  * Checks that an entry has changed no key that a part reads, writes or counts (R44). It does not use the lock table.
