@@ -1,7 +1,7 @@
 import type { ApiType, SchemaName } from "#proto";
 import type { Caller, Query, Request } from "./caller.ts";
 import { KvorumError } from "./errors.ts";
-import { jsonOf } from "./space.ts";
+import { jsonOf } from "./http.ts";
 import type { Call } from "./types.ts";
 import { pause } from "./within.ts";
 

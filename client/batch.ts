@@ -4,9 +4,9 @@ import type { Decoding } from "./entry.ts";
 import type { Result } from "./errors.ts";
 import { KvorumError } from "./errors.ts";
 import { errorOfProblem, Unfinished } from "./failure.ts";
-import { replyOf } from "./http.ts";
+import { jsonOf, replyOf } from "./http.ts";
 import { bodiesOf, getOperation, type Operation, type OperationResult } from "./operations.ts";
-import { freshness, jsonOf, type Space } from "./space.ts";
+import { freshness, type Space } from "./space.ts";
 import type { Entry, Key, Read, Write } from "./types.ts";
 
 /** The server's limit for one request. */

@@ -1,5 +1,6 @@
 import type { ApiType, Outcome } from "#proto";
 import { type Code, KvorumError } from "./errors.ts";
+import { jsonOf } from "./http.ts";
 import { timedOut } from "./within.ts";
 
 /** Why one attempt failed. */
@@ -40,7 +41,7 @@ const unconnected = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH
 /** @param body - the body of an error response */
 export function failureOfResponse(status: number, body: Uint8Array): Failure {
   try {
-    return failureOfProblem(status, { ...JSON.parse(new TextDecoder().decode(body)) });
+    return failureOfProblem(status, { ...jsonOf<Problem>({ body }) });
   } catch {
     return failureOfProblem(status, {});
   }

@@ -38,13 +38,18 @@ export async function replyOf(response: HttpResponse): Promise<Reply> {
   };
 }
 
+const decoder = new TextDecoder();
+
+export function jsonOf<T>({ body }: Pick<Reply, "body">): T {
+  return JSON.parse(decoder.decode(body));
+}
+
 /** Adds the token, if there is one. A token that was read from a file may end in a line break. */
 export function withToken(headers: HttpInit["headers"], token: string | undefined): HttpInit["headers"] {
   return token === undefined ? headers : { ...headers, authorization: `Bearer ${token}`.trimEnd() };
 }
 
 /** Guards against header injection. @throws TypeError, as `Headers` does */
-export function checkHeader(name: string, value: string): string {
+export function checkHeader(name: string, value: string): void {
   if (/[^\t -~\x80-\xff]/.test(value)) throw new TypeError(`the header ${name} has an invalid character`);
-  return value;
 }

@@ -1,4 +1,4 @@
-import type { Reply } from "./http.ts";
+import { jsonOf, type Reply } from "./http.ts";
 import { RouteTable } from "./route-table.ts";
 
 /** Routes are fetched only after this many calls, so that a short script sends nothing but its own requests. */
@@ -81,11 +81,11 @@ export class Leaders {
     keyspace.fetchedMs = nowMs();
     keyspace.isOutdated = false;
     get(`${space}/routes`)
-      .then(({ status, body }) => {
+      .then((reply) => {
         // An older cluster has no routes to give. A node that is starting or stopping has none yet.
-        keyspace.isOutdated ||= status >= 500;
-        if (status !== 200) return;
-        keyspace.table = new RouteTable(JSON.parse(new TextDecoder().decode(body)));
+        keyspace.isOutdated ||= reply.status >= 500;
+        if (reply.status !== 200) return;
+        keyspace.table = new RouteTable(jsonOf(reply));
         for (let at = 0; at < addresses; at++) this.#identify(at);
       })
       .catch(() => {

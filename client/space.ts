@@ -1,8 +1,7 @@
-import type { Caller, CallOptions, Query, Reply, Request } from "./caller.ts";
+import type { Caller, CallOptions, Query, Request } from "./caller.ts";
 import { spanOf } from "./duration.ts";
+import { jsonOf } from "./http.ts";
 import type { Consistency, If, Write } from "./types.ts";
-
-const decoder = new TextDecoder();
 
 /** A keyspace, and the `Caller` that sends its requests. */
 export interface Space {
@@ -13,10 +12,6 @@ export interface Space {
 
 export async function callJson<T>(caller: Caller, request: Request, options?: CallOptions): Promise<T> {
   return jsonOf(await caller.call(request, options));
-}
-
-export function jsonOf<T>({ body }: Reply): T {
-  return JSON.parse(decoder.decode(body));
 }
 
 export function freshness(consistency: Consistency | undefined): Query {

@@ -54,7 +54,8 @@ export async function runCallback<R>(
       options.signal?.throwIfAborted();
       if (leftMs() <= 0) throw "error" in result ? result.error : tooSlow();
       const [read, written] = [buffer.ids("read"), "error" in result ? [] : buffer.ids("written")];
-      const updated = written.filter((key) => read.includes(key));
+      const wasRead = new Set(read);
+      const updated = written.filter((key) => wasRead.has(key));
       // Of two commits that update one key, one must fail, and it would hold locks on the server meanwhile.
       const givesWay = place === undefined && queues.hasAny(updated);
       if (!givesWay) place ??= queues.join(updated);

@@ -3,11 +3,12 @@ import type { Request } from "./caller.ts";
 import { type Codec, contentTypeOf, encodeValue } from "./codec.ts";
 import { bareEntry, countedOf, type Decoding, entryOf, type Item, storedOf } from "./entry.ts";
 import type { Code } from "./errors.ts";
+import { jsonOf } from "./http.ts";
 import { leaseIdOf } from "./lease.ts";
 import { openLive } from "./live.ts";
 import { KeyPrefix } from "./ranges.ts";
 import { Pages, type ScannedItem } from "./scan.ts";
-import { callJson, conditionHeaders, freshness, jsonOf, type Space, ttlOf } from "./space.ts";
+import { callJson, conditionHeaders, freshness, type Space, ttlOf } from "./space.ts";
 import type {
   Attach,
   Call,
