@@ -15,7 +15,7 @@ import {
 import type { StateMachine } from "#raft/host";
 import { ShardStateMachine } from "#shard";
 import { CommandRewriter, underAnotherSession } from "./command-rewriter.ts";
-import type { Mutant } from "./mutant.ts";
+import { type Mutant, patching } from "./mutant.ts";
 import {
   withDuplicateConflicts,
   withDuplicateSteps,
@@ -42,13 +42,6 @@ export function rewritingSteps(
     const program = encodeCommitStep(change(commandStep(bytes), machine));
     return encodeCommand({ ...command, operation: { ...command.operation, kind: "step", program } });
   });
-}
-
-function patching(patch: (shard: ShardStateMachine) => void): NonNullable<Mutant["machine"]> {
-  return (machine) => {
-    if (machine instanceof ShardStateMachine) patch(machine);
-    return machine;
-  };
 }
 
 /** Runs `run` while the fence reads as 0 and cannot be raised. */

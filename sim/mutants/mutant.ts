@@ -1,6 +1,7 @@
 import type { GroupId } from "#proto";
 import type { StateMachine } from "#raft/host";
 import type { Clock, Random } from "#runtime";
+import { ShardStateMachine } from "#shard";
 import type { Engine, JournalFiles } from "#storage";
 import type { Wire } from "#transport";
 import type { NodeProcess } from "../cluster/assembly.ts";
@@ -41,4 +42,12 @@ export interface Mutant {
   readonly timing?: Partial<TimingPlan>;
   /** A wiped node keeps its identity and replica records, and returns under its old name. */
   readonly keepsIdentityWhenWiped?: boolean;
+}
+
+/** A `machine` hook that patches the state machine of every shard. */
+export function patching(patch: (shard: ShardStateMachine) => void): NonNullable<Mutant["machine"]> {
+  return (machine) => {
+    if (machine instanceof ShardStateMachine) patch(machine);
+    return machine;
+  };
 }

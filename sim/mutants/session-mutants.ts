@@ -1,8 +1,6 @@
-import type { StateMachine } from "#raft/host";
-import { ShardStateMachine } from "#shard";
 import type { Plan } from "../plan.ts";
 import { withMerges, withSplits, withTransactions } from "./biased-plans.ts";
-import type { Mutant } from "./mutant.ts";
+import { type Mutant, patching } from "./mutant.ts";
 
 /** Every write belongs to a client session, and most are sent again later. */
 const withSessions = (plan: Plan): Plan => ({
@@ -13,21 +11,12 @@ const withSessions = (plan: Plan): Plan => ({
   sessionShare: 1,
 });
 
-function patching(
-  patch: (clients: ShardStateMachine["clients"]) => void,
-): (machine: StateMachine) => StateMachine {
-  return (machine) => {
-    if (machine instanceof ShardStateMachine) patch(machine.clients);
-    return machine;
-  };
-}
-
 export const sessionMutants: readonly Mutant[] = [
   {
     name: "client-session-ignored",
     about: "R59: a client's retry through another router is applied as a new write",
     plan: withSessions,
-    machine: patching((clients) => {
+    machine: patching(({ clients }) => {
       clients.find = () => undefined;
     }),
   },
@@ -35,7 +24,7 @@ export const sessionMutants: readonly Mutant[] = [
     name: "client-watermark-ignored",
     about: "R59: a delayed copy of a client's write is applied after its record was dropped",
     plan: (plan) => ({ ...withSessions(plan), clients: 2, callTimeoutMs: 100 }),
-    machine: patching((clients) => {
+    machine: patching(({ clients }) => {
       const find = clients.find.bind(clients);
       clients.find = (write, keyHash) => {
         const known = find(write, keyHash);
@@ -47,7 +36,7 @@ export const sessionMutants: readonly Mutant[] = [
     name: "split-loses-client-sessions",
     about: "R59: the child of a split does not inherit the sessions of clients",
     plan: (plan) => withSplits(withSessions(plan)),
-    machine: patching((clients) => {
+    machine: patching(({ clients }) => {
       clients.copy = () => () => {};
     }),
   },
@@ -55,7 +44,7 @@ export const sessionMutants: readonly Mutant[] = [
     name: "merge-loses-client-sessions",
     about: "R59: a merge takes over a shard's keys without the sessions of clients",
     plan: (plan) => withMerges(withSessions(plan)),
-    machine: patching((clients) => {
+    machine: patching(({ clients }) => {
       clients.absorb = () => {};
     }),
   },

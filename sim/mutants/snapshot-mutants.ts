@@ -1,21 +1,13 @@
 import { commandTag, expireTag } from "#proto";
-import type { StateMachine } from "#raft/host";
-import { decodeEntry, ShardStateMachine } from "#shard";
+import { decodeEntry, type ShardStateMachine } from "#shard";
 import type { NodeProcess } from "../cluster/assembly.ts";
-import type { Mutant } from "./mutant.ts";
+import { type Mutant, patching } from "./mutant.ts";
 import {
   withExpiryAfterSnapshots,
   withMergesUnderSnapshots,
   withStalledBarriers,
   withStalledCommitsUnderSnapshots,
 } from "./store-plans.ts";
-
-function patching(patch: (machine: ShardStateMachine) => void): (machine: StateMachine) => StateMachine {
-  return (machine) => {
-    if (machine instanceof ShardStateMachine) patch(machine);
-    return machine;
-  };
-}
 
 /** A release cuts the shard as it is by then, whatever has happened since the hold. */
 function ignoresChanges(machine: ShardStateMachine): void {

@@ -41,7 +41,8 @@ export class CommitProbe extends MachineWrapper {
     if (entry.data.length === 0 || !this.#monitor.isFirstApply(this.#group, entry.index)) return results;
     this.#monitor.check(() => {
       const stillHeld = held.filter((part) => this.#shard.transactions.locks.holders.has(part));
-      for (const { prepare } of stillHeld) checkLockedRows(this.#changedKeys(tx, from), prepare);
+      const changed = stillHeld.length === 0 ? [] : this.#changedKeys(tx, from);
+      for (const { prepare } of stillHeld) checkLockedRows(changed, prepare);
       for (const { prepare } of stillHeld)
         checkKeysStay(this.#shard.currentDescriptor, this.#shard.frozen !== undefined, prepare);
       for (const [i, command] of decodeEntry(entry.data).commands.entries()) {

@@ -169,12 +169,11 @@ export class StoreClient {
   }
 
   /** Reads one page. It counts as a separate read of each key that it covers, because a page is not a transaction. */
-  *scan(scenario: KeyHistory, range: NameRange): Script<Readings> {
+  *scan(scenario: KeyHistory, range: NameRange): Script {
     const called = this.now();
     const consistency = this.random.chance(0.2) ? "stale" : "linearizable";
     const page = yield* this.page(scenario.keys, range, { consistency });
     if (page !== undefined) this.#recordReads(scenario, called, page.stalenessMs, page.readings);
-    return page?.readings ?? new Map();
   }
 
   /**
