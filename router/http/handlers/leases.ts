@@ -143,7 +143,7 @@ function fail(exchange: Exchange, failure: Failure): void {
 }
 
 /**
- * The idempotency key of a grant. Whoever knows a lease's id may use it, so a restricted token must not get the lease of
+ * The idempotency key of a grant. A lease's id is the permission to use it, so a restricted token must not get the lease of
  * another scope by sending the same key.
  */
 function scopedKey(exchange: Exchange): string | undefined {

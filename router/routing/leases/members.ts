@@ -58,7 +58,7 @@ function* checkMember(calls: Calls, lease: LeaseId, member: LeaseMember): Proced
 
 /**
  * Removes the members that no longer name the lease. The transaction checks that again, because a key that was attached
- * anew meanwhile must stay listed (R61).
+ * again meanwhile must stay listed (R61).
  */
 export function* pruneMembers(calls: Calls, lease: LeaseId, list: MemberList): Procedure<void> {
   const key = leaseRowKey("members", lease);
