@@ -1,5 +1,15 @@
 import type { DiskSpace } from "./disk/free-space.ts";
-import type { Batch, Engine, Family, Range, RangeCursor, Rows, ScanOptions } from "./engine.ts";
+import type {
+  Batch,
+  BlobBytes,
+  Engine,
+  Family,
+  Range,
+  RangeCursor,
+  Rows,
+  SampledRow,
+  ScanOptions,
+} from "./engine.ts";
 
 /** Base class of engine decorators. Delegates every call to `inner`. */
 export class EngineWrapper implements Engine {
@@ -35,6 +45,26 @@ export class EngineWrapper implements Engine {
 
   approximateSize(range: Range): { readonly bytes: number; readonly keys: number } {
     return this.inner.approximateSize(range);
+  }
+
+  sampledRow(family: Family, key: Uint8Array): SampledRow | undefined {
+    return this.inner.sampledRow(family, key);
+  }
+
+  sampledBytes(range: Range): number {
+    return this.inner.sampledBytes(range);
+  }
+
+  blobBytes(family: Family): BlobBytes {
+    return this.inner.blobBytes(family);
+  }
+
+  flush(done: (error?: Error) => void): void {
+    this.inner.flush(done);
+  }
+
+  compact(range: Range, done: (error?: Error) => void): void {
+    this.inner.compact(range, done);
   }
 
   get syncs(): number {

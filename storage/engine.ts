@@ -56,6 +56,21 @@ export interface RangeCursor {
   close(): void;
 }
 
+/** A row in the sample from which an engine estimates sizes. */
+export interface SampledRow {
+  /** The size of key and value. */
+  readonly bytes: number;
+  /** The number of rows that this one represents. */
+  readonly oneIn: number;
+}
+
+/** The size of the files that hold large values apart from their keys. */
+export interface BlobBytes {
+  readonly total: number;
+  /** The part that no table refers to any more. A file is deleted only when all of it is garbage. */
+  readonly garbage: number;
+}
+
 /**
  * The ordered, durable store of one node. Reads are synchronous and see every earlier `write`. Neither side may modify
  * a byte array after passing it to the other.
@@ -78,6 +93,21 @@ export interface Engine {
   write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void;
   /** A cheap estimate of the number of rows in a range and the size of their keys and values. */
   approximateSize(range: Range): { readonly bytes: number; readonly keys: number };
+  /** The stored row with this key, if it is in the size sample. Needs no I/O, and may lag behind recent writes. */
+  sampledRow(family: Family, key: Uint8Array): SampledRow | undefined;
+  /** The size of a range according to the sample alone. Unlike `approximateSize` it never reads, but may miss small rows. */
+  sampledBytes(range: Range): number;
+  blobBytes(family: Family): BlobBytes;
+  /**
+   * Moves all earlier writes into the tables, and deletes the logs that held them. Reads and writes continue meanwhile.
+   * An error is a `StorageError`, after which no write succeeds (R8). `done` may not run if the engine is closed first.
+   */
+  flush(done: (error?: Error) => void): void;
+  /**
+   * Rewrites the files that hold a range, without the deleted and overwritten rows that no open cursor can see. Reads
+   * and writes continue meanwhile. Errors and `done` are as for `flush`.
+   */
+  compact(range: Range, done: (error?: Error) => void): void;
   /** Syncs completed since the engine was opened. */
   readonly syncs: number;
   /** Free and total bytes of the disk. */

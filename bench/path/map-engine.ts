@@ -148,6 +148,26 @@ export class MapEngine implements Engine {
     return { bytes: 0, keys: 0 };
   }
 
+  sampledRow(): undefined {
+    return undefined;
+  }
+
+  sampledBytes(): number {
+    return 0;
+  }
+
+  blobBytes(): { readonly total: number; readonly garbage: number } {
+    return { total: 0, garbage: 0 };
+  }
+
+  flush(done: () => void): void {
+    done();
+  }
+
+  compact(_range: Range, done: () => void): void {
+    done();
+  }
+
   diskSpace(): { readonly freeBytes: number; readonly totalBytes: number } {
     return { freeBytes: 2 ** 40, totalBytes: 2 ** 40 };
   }

@@ -109,6 +109,7 @@ const only = process.env["SEED"];
 const count = Number(process.env["SEEDS"] ?? 100);
 const seeds = only === undefined ? Array.from({ length: count }, (_, seed) => seed) : [Number(only)];
 
+// Odd seeds also flush, so that crashes interrupt each step of shrinking the journal.
 describe("a journaled engine after crashes", () => {
   it.each(seeds)("recovers a prefix of the batches that includes all synced ones: seed %i", (seed) => {
     const random = seededRandom(seed);
@@ -139,8 +140,15 @@ describe("a journaled engine after crashes", () => {
         const sync = random.chance(0.5);
         engine.write(batch, { sync }, (error) => {
           expect(error).toBeUndefined();
-          if (sync) synced = number;
+          if (sync) synced = Math.max(synced, number);
         });
+        if (seed % 2 === 1 && random.chance(0.04)) {
+          engine.flush((error) => {
+            expect(error).toBeUndefined();
+            synced = Math.max(synced, number);
+          });
+          clock.advance(random.below(60));
+        }
         if (random.chance(0.05)) {
           expect(differences(stateOf(engine), states.at(-1) ?? new Map())).toEqual([]);
         }

@@ -1,4 +1,5 @@
 import type { Cancel, Clock, Random } from "#runtime";
+import { FileSupply, type FreeFile } from "./file-supply.ts";
 import type { JournalFile, JournalFiles } from "./files.ts";
 import type { JournalLimits } from "./limits.ts";
 import { align, type FileId, fileName, recordHeaderBytes, writeRecordHeader } from "./records.ts";
@@ -13,12 +14,6 @@ export interface LiveFile {
   readonly file: JournalFile;
   readonly start: number;
   end: number | undefined;
-}
-
-/** A file that is no longer needed and can be reused. */
-export interface FreeFile {
-  readonly name: string;
-  readonly file: JournalFile;
 }
 
 export interface Recovered {
@@ -53,8 +48,6 @@ const roundsMax = 3;
  * disk is slow and that round has been in flight for longer than this.
  */
 const roundsApartMs = 1;
-/** The first file after opening is smaller than a full one by this factor. Each later file is four times larger. */
-const firstFileShare = 16;
 /** After this much idle time, an empty record is written whose mark shows that the last record was synced (R7). */
 const markAfterMs = 1000;
 
@@ -68,19 +61,13 @@ export class Journal {
   settled: number;
   readonly #options: JournalOptions;
   readonly #live: LiveFile[];
-  readonly #free: FreeFile[];
+  readonly #supply: FileSupply;
   /** Retired files that cannot be reused yet. The first record that declares a file obsolete starts at `from`. */
   readonly #retired: { readonly free: FreeFile; readonly from: number }[] = [];
   /** The file being written, which is the last live one. Undefined until the first record after opening. */
   #current: LiveFile | undefined;
-  /** The next file: empty, synced and ready. */
-  #next: { readonly id: FileId; readonly file: JournalFile } | undefined;
-  #preparing = false;
-  /** Preparing the next file failed, typically on a full disk. It is retried only when the file is needed. */
-  #prepareFailed = false;
-  /** True while a record waits for `#next`. */
-  #needsNext = false;
-  #filesStarted = 0;
+  /** The next record starts a new file, although the current one has space. */
+  #endsEarly = false;
   /** Start of the open record. Its header is filled in when it is written. */
   #begin: number;
   #head: number;
@@ -102,7 +89,11 @@ export class Journal {
   constructor(options: JournalOptions, { live, free, settled }: Recovered) {
     this.#options = options;
     this.#live = live;
-    this.#free = free;
+    this.#supply = new FileSupply(options, free, {
+      nextNumber: () => (live.at(-1)?.id.number ?? 0) + 1,
+      onPrepared: () => this.#startRounds(),
+      onError: (error) => this.#fail(error),
+    });
     this.settled = settled;
     this.tail = new Tail(options.limits.chunkBytes);
     const end = live.at(-1)?.end ?? 0;
@@ -135,6 +126,16 @@ export class Journal {
   /** The files that are still needed, oldest first. */
   get live(): readonly LiveFile[] {
     return this.#live;
+  }
+
+  /** Whether every requested flush has completed. */
+  get isIdle(): boolean {
+    return this.#rounds.length === 0 && this.#flushTo <= this.#begin;
+  }
+
+  /** Whether a change of files takes effect only with another record. */
+  get awaitsRecord(): boolean {
+    return this.#endsEarly || this.#retired.length > 0;
   }
 
   /** Reserves `bytes` contiguous bytes at `head`. The caller writes its rows there and then calls `advance`. */
@@ -172,9 +173,26 @@ export class Journal {
     this.#retired.push({ free: { name: fileName(oldest.id), file: oldest.file }, from: this.#begin });
   }
 
+  /**
+   * Makes the next record start a file of the smallest size. If none can be created, the current file continues.
+   * @param done - receives the number of the file that the next record goes to
+   */
+  startSmallFile(done: (number: number) => void): void {
+    this.#supply.prepareSmall((isReady) => {
+      this.#endsEarly ||= isReady;
+      done((this.#live.at(-1)?.id.number ?? 0) + (isReady ? 1 : 0));
+    });
+  }
+
+  /** Deletes the retired files instead of keeping them for reuse. */
+  removeFreeFiles(done: () => void): void {
+    this.#supply.removeFree(done);
+  }
+
   /** Closes the journal. No I/O is in flight when `done` runs. */
   close(done: () => void): void {
     this.#state = "closed";
+    this.#supply.stop();
     this.#markTimer?.();
     this.#roundTimer?.();
     this.#options.files.close(done);
@@ -233,7 +251,7 @@ export class Journal {
       if (this.#rounds[0] !== round) return;
       while (this.#rounds[0]?.done === true) this.#durable = align(this.#rounds.shift()?.end ?? 0);
       while (this.#durable > (this.#retired[0]?.from ?? this.#durable)) {
-        this.#free.push(...this.#retired.splice(0, 1).map(({ free }) => free));
+        for (const { free } of this.#retired.splice(0, 1)) this.#supply.add(free);
       }
       this.#markLater();
       onDurable();
@@ -248,21 +266,18 @@ export class Journal {
   /** Returns the file for a record, or undefined if none is ready yet. `#startRounds` runs again when that changes. */
   #fileFor(begin: number, bytes: number): LiveFile | undefined {
     const current = this.#current;
-    if (current !== undefined) {
+    if (current !== undefined && !this.#endsEarly) {
       const at = begin - current.start;
       if (at === 0 || at + bytes <= current.file.bytes) {
-        if (at + bytes > current.file.bytes / 2) this.#prepare();
+        if (at + bytes > current.file.bytes / 2) this.#supply.prepare();
         return current;
       }
     }
     // Switch files only when all earlier records are synced, so that only the last file can be torn.
     if (this.#rounds.length > 0) return undefined;
-    this.#needsNext = true;
-    this.#prepare();
-    const next = this.#next;
+    const next = this.#supply.take();
     if (next === undefined) return undefined;
-    this.#needsNext = false;
-    this.#next = undefined;
+    this.#endsEarly = false;
     if (current !== undefined) current.end = this.#durable;
     this.#current = { ...next, start: begin, end: undefined };
     this.#live.push(this.#current);
@@ -273,37 +288,6 @@ export class Journal {
   #endBefore(live: LiveFile): number {
     const before = this.#live.at(this.#live.indexOf(live) - 1);
     return before === undefined || before === live ? 0 : (before.end ?? 0) - before.start;
-  }
-
-  /** Prepares the next file, by reusing a free one or creating one. */
-  #prepare(): void {
-    if (this.#preparing || this.#next !== undefined || (this.#prepareFailed && !this.#needsNext)) return;
-    this.#preparing = true;
-    const { files, random, limits } = this.#options;
-    const share = Math.max(1, firstFileShare / 4 ** this.#filesStarted);
-    const bytes = Math.ceil(limits.fileBytes / share);
-    const id = { number: (this.#live.at(-1)?.id.number ?? 0) + 1, salt: random.below(2 ** 32) };
-    const ready = (file: JournalFile | undefined, error?: Error): void => {
-      this.#preparing = false;
-      if (this.#state !== "open") return;
-      this.#prepareFailed = file === undefined;
-      if (file !== undefined) this.#next = { id, file };
-      else if (this.#needsNext) return this.#fail(error ?? new Error("cannot create a journal file"));
-      this.#startRounds();
-    };
-    this.#filesStarted += 1;
-    // A file that has grown beyond the normal size is not reused.
-    const reusable = this.#free.findIndex(
-      ({ file }) => file.bytes >= bytes && file.bytes <= limits.fileBytes,
-    );
-    const [reused] = reusable < 0 ? [] : this.#free.splice(reusable, 1);
-    // One spare file is enough; delete the others.
-    for (const { name } of this.#free.splice(0)) files.remove(name, (error) => error && this.#fail(error));
-    if (reused === undefined) files.create(fileName(id), bytes, ready);
-    else
-      files.rename(reused.name, fileName(id), (error) =>
-        ready(error === undefined ? reused.file : undefined, error),
-      );
   }
 
   #markLater(): void {
@@ -317,6 +301,7 @@ export class Journal {
   #fail(error: Error): void {
     if (this.#state !== "open") return;
     this.#state = "failed";
+    this.#supply.stop();
     this.#markTimer?.();
     this.#roundTimer?.();
     this.#options.onError(error);

@@ -1,11 +1,21 @@
-import type { Clock, Random } from "#runtime";
-import type { Batch, Engine, Family, Range, RangeCursor, Rows, ScanOptions } from "../engine.ts";
+import type { Cancel, Clock, Random } from "#runtime";
+import type {
+  Batch,
+  BlobBytes,
+  Engine,
+  Family,
+  Range,
+  RangeCursor,
+  Rows,
+  SampledRow,
+  ScanOptions,
+} from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { type Change, overlaid, pageBytes, pageOf, restOf, rowsOf } from "../rows/merged-rows.ts";
 import { OpBatch, rewriteOf, useBatch } from "../rows/op-batch.ts";
 import { stopped, WriteCallbacks } from "../write-callbacks.ts";
 import { logsInBase } from "./base-logs.ts";
-import type { JournalFiles } from "./files.ts";
+import type { Done, JournalFiles } from "./files.ts";
 import { Journal } from "./journal.ts";
 import { type JournalLimits, journalLimits } from "./limits.ts";
 import { Memtable } from "./memtable.ts";
@@ -17,6 +27,9 @@ import { WriteBehind } from "./write-behind.ts";
 
 /** Unsynced rows wait for the next synced write, until this many bytes have accumulated. */
 const unflushedBytesMax = 128 * 1024;
+
+/** Rows reach the base after this time even if no more writes come. Only then can deleted rows free their space. */
+const lagMsMax = 2000;
 
 export interface JournaledOptions {
   readonly files: JournalFiles;
@@ -43,6 +56,10 @@ export class JournaledEngine implements Engine {
   readonly #writeBehind: WriteBehind;
   readonly #pinned: JournaledOptions["pinned"];
   readonly #callbacks: WriteCallbacks = new WriteCallbacks();
+  readonly #clock: Clock;
+  /** The callbacks of flushes and compactions that wait for write-behind. */
+  readonly #maintenance: Set<Done> = new Set();
+  #lagTimer: Cancel | undefined;
   #failed = false;
   #closing: Promise<void> | undefined;
   #onIdle: (() => void) | undefined;
@@ -51,6 +68,7 @@ export class JournaledEngine implements Engine {
   constructor(base: Engine, options: JournaledOptions) {
     const { files, clock, random, limits = journalLimits } = options;
     this.#base = base;
+    this.#clock = clock;
     this.#pinned = options.pinned;
     const logs = logsInBase(base);
     const recovered = replay(base, files, logs);
@@ -59,7 +77,13 @@ export class JournaledEngine implements Engine {
     this.#journal = new Journal({ files, clock, random, limits, onDurable, onError }, recovered);
     this.#memtable = new Memtable(this.#journal, logs, random.below(2 ** 32) | 0);
     const settle = (before: number): void => this.#settle(before);
-    this.#writeBehind = new WriteBehind(this.#journal, this.#memtable, base, limits, { onError, settle });
+    this.#writeBehind = new WriteBehind(
+      this.#journal,
+      this.#memtable,
+      base,
+      { limits, clock },
+      { onError, settle },
+    );
   }
 
   /** Records synced since the engine was opened. */
@@ -145,6 +169,58 @@ export class JournaledEngine implements Engine {
     return mergedSize(this, this.#base, this.#memtable, range, this.#writeBehind.backlogBytes);
   }
 
+  sampledRow(family: Family, key: Uint8Array): SampledRow | undefined {
+    return this.#base.sampledRow(family, key);
+  }
+
+  sampledBytes(range: Range): number {
+    return this.#base.sampledBytes(range);
+  }
+
+  blobBytes(family: Family): BlobBytes {
+    return this.#base.blobBytes(family);
+  }
+
+  /** Leaves one small file, and the files that later writes fill. Live log entries move to the base. */
+  flush(done: Done): void {
+    this.#maintain(done, (whenReady) =>
+      this.#journal.startSmallFile((retireBefore) =>
+        this.#writeBehind.catchUp({
+          withStates: true,
+          retireBefore,
+          done: () => this.#journal.removeFreeFiles(() => whenReady((end) => this.#base.flush(end))),
+        }),
+      ),
+    );
+  }
+
+  compact(range: Range, done: Done): void {
+    this.#maintain(done, (whenReady) =>
+      this.#writeBehind.catchUp({
+        withStates: false,
+        retireBefore: 0,
+        done: () => whenReady((end) => this.#base.compact(range, end)),
+      }),
+    );
+  }
+
+  /** Runs `prepare`, which ends by passing on an operation of the base. A failure of either fails this engine (R8). */
+  #maintain(done: Done, prepare: (whenReady: (operation: (end: Done) => void) => void) => void): void {
+    this.#mustNotBeClosed();
+    if (this.#failed) return done(stopped());
+    // A closure of its own, because a caller may pass the same callback twice.
+    const waiting: Done = (error) => done(error);
+    this.#maintenance.add(waiting);
+    prepare((operation) => {
+      if (this.#failed || this.#closing !== undefined) return;
+      operation((error) => {
+        if (this.#closing !== undefined) return;
+        if (error !== undefined) this.#fail(error);
+        else if (this.#maintenance.delete(waiting)) done();
+      });
+    });
+  }
+
   diskSpace(): { readonly freeBytes: number; readonly totalBytes: number } {
     return this.#base.diskSpace();
   }
@@ -152,6 +228,7 @@ export class JournaledEngine implements Engine {
   /** Makes all writes durable. Rows that have not reached the base are replayed at the next open. */
   close(): Promise<void> {
     this.#closing ??= new Promise((resolve, reject) => {
+      this.#stopWriteBehind();
       this.#onIdle = () => this.#journal.close(() => this.#base.close().then(resolve, reject));
       if (!this.#failed && this.#journal.unflushedBytes > 0) this.#journal.flush();
       this.#checkIdle();
@@ -175,6 +252,16 @@ export class JournaledEngine implements Engine {
       at = end;
     }
     this.#journal.advance(at - from);
+    this.#lagTimer ??= this.#clock.after(lagMsMax, () => {
+      this.#lagTimer = undefined;
+      if (this.#failed || this.#memtable.rows.size === 0) return;
+      this.#writeBehind.catchUp({ withStates: false, retireBefore: 0, done: () => {} });
+    });
+  }
+
+  #stopWriteBehind(): void {
+    this.#lagTimer?.();
+    this.#writeBehind.stop();
   }
 
   /** The pinned row is appended first, so any record that carries the new boundary is recovered together with the row. */
@@ -187,14 +274,18 @@ export class JournaledEngine implements Engine {
   #onDurable(): void {
     this.#callbacks.durable(this.#journal.durable);
     // The callbacks ran first, so that write-behind does not add to their latency.
-    if (!this.#failed) this.#writeBehind.step();
+    this.#writeBehind.step();
     this.#checkIdle();
   }
 
   #fail(cause: Error): void {
     if (this.#failed) return;
     this.#failed = true;
-    this.#callbacks.fail(new StorageError("write_failed", "a write or its sync failed", cause));
+    this.#stopWriteBehind();
+    const error = new StorageError("write_failed", "a write or its sync failed", cause);
+    this.#callbacks.fail(error);
+    for (const done of this.#maintenance) done(error);
+    this.#maintenance.clear();
     this.#checkIdle();
   }
 

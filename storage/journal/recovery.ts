@@ -1,6 +1,7 @@
 import { truncatedRecovery } from "../errors.ts";
+import type { FreeFile } from "./file-supply.ts";
 import type { JournalFile, JournalFiles } from "./files.ts";
-import type { FreeFile, LiveFile, Recovered } from "./journal.ts";
+import type { LiveFile, Recovered } from "./journal.ts";
 import {
   align,
   contentBytesAt,

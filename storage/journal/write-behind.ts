@@ -1,3 +1,4 @@
+import type { Cancel, Clock } from "#runtime";
 import type { Batch, Engine } from "../engine.ts";
 import type { Journal } from "./journal.ts";
 import type { JournalLimits } from "./limits.ts";
@@ -10,6 +11,19 @@ const entriesMin = 64;
 const bytesPerEntry = 64;
 /** Beyond this many state rows, they get the shorter lag, because a scan for one group's state visits all of them. */
 const statesMax = 8192;
+
+/** While a goal waits, a step moves at least this many log entries, unless they exceed `goalBytesMax`. */
+const goalEntries = 1024;
+const goalBytesMax = 2 ** 20;
+
+/** A request to write rows to the base without the usual lag. */
+export interface Goal {
+  /** Whether state rows are included. */
+  readonly withStates: boolean;
+  /** Files numbered below this are retired. Needs `withStates`. */
+  readonly retireBefore: number;
+  readonly done: () => void;
+}
 
 export interface WriteBehindEvents {
   readonly onError: (error: Error) => void;
@@ -35,6 +49,12 @@ export class WriteBehind {
   readonly #events: WriteBehindEvents;
   readonly #rows: RowWalk;
   readonly #states: RowWalk;
+  readonly #clock: Clock;
+  /** Oldest first. Each covers the rows before its position. */
+  readonly #goals: (Goal & { readonly position: number })[] = [];
+  #cancelStep: Cancel | undefined;
+  /** The limit of the journal's size, and the newest file when it was chosen. */
+  #cap = { bytes: 0, file: -1 };
   #stopped = false;
   /** The journal's durable position at the last step. */
   #durable: number;
@@ -47,13 +67,14 @@ export class WriteBehind {
     journal: Journal,
     memtable: Memtable,
     base: Engine,
-    limits: JournalLimits,
+    { limits, clock }: { readonly limits: JournalLimits; readonly clock: Clock },
     events: WriteBehindEvents,
   ) {
     this.#journal = journal;
     this.#memtable = memtable;
     this.#base = base;
     this.#limits = limits;
+    this.#clock = clock;
     this.#events = events;
     this.#durable = journal.durable;
     this.#rows = new RowWalk(journal.tail, memtable, memtable.rows, journal.head);
@@ -65,25 +86,60 @@ export class WriteBehind {
     return this.#journal.head - this.#rows.position;
   }
 
+  /** Works towards `goal` for all rows written so far, also if no more writes come. After `stop`, it never completes. */
+  catchUp(goal: Goal): void {
+    this.#goals.push({ ...goal, position: this.#journal.head });
+    this.#continue();
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#cancelStep?.();
+  }
+
   /** Runs after each journal sync, and does work in proportion to the newly durable bytes. */
   step(): void {
+    if (this.#stopped) return;
+    const [goal] = this.#goals;
     const { durable, head } = this.#journal;
     const { lagBytes } = this.#limits;
     const { expediteTo, states } = this.#memtable;
     const newBytes = durable - this.#durable;
     this.#durable = durable;
     const stateLagBytes = states.size > statesMax ? lagBytes : this.#limits.stateLagBytes;
-    this.#advance(
-      this.#rows,
-      Math.max(head - lagBytes, expediteTo),
-      newBytes,
-      expediteTo > this.#rows.position,
-    );
-    this.#advance(this.#states, head - stateLagBytes, newBytes, false);
+    const rowsTo = Math.max(expediteTo, goal?.position ?? 0);
+    const statesTo = goal?.withStates === true ? goal.position : 0;
+    this.#advance(this.#rows, head - lagBytes, rowsTo, newBytes);
+    this.#advance(this.#states, head - stateLagBytes, statesTo, newBytes);
     if (this.#stopped) return;
     this.#journal.tail.release(this.#inBaseTo);
     if (this.#moving !== undefined) this.#moveEntries(entriesMin + newBytes / bytesPerEntry);
     else if (!this.#syncing) this.#settleOrRetire();
+    this.#continue();
+  }
+
+  /** Completes the goals that are reached, and arranges the next step for the others. */
+  #continue(): void {
+    const journal = this.#journal;
+    while (!this.#stopped && this.#isFirstGoalReached()) this.#goals.shift()?.done();
+    const [goal] = this.#goals;
+    if (goal === undefined || this.#stopped) return;
+    if (journal.durable < goal.position || journal.awaitsRecord) {
+      if (journal.isIdle) journal.flush();
+    } else if (!this.#syncing) {
+      this.#cancelStep ??= this.#clock.after(0, () => {
+        this.#cancelStep = undefined;
+        this.step();
+      });
+    }
+  }
+
+  #isFirstGoalReached(): boolean {
+    const [goal] = this.#goals;
+    if (goal === undefined) return false;
+    if ((goal.withStates ? this.#inBaseTo : this.#rows.position) < goal.position) return false;
+    const { live, awaitsRecord } = this.#journal;
+    return goal.retireBefore === 0 || (!awaitsRecord && (live[0]?.id.number ?? 0) >= goal.retireBefore);
   }
 
   /** Every ordinary row before this position is in the base or superseded. */
@@ -91,11 +147,11 @@ export class WriteBehind {
     return Math.min(this.#rows.position, this.#states.position);
   }
 
-  /** Writes rows before `target` to the base, faster than new rows arrive. Unless expedited, it waits for a full slice. */
-  #advance(walk: RowWalk, target: number, newBytes: number, isExpedited: boolean): void {
+  /** Writes rows before `target` to the base, faster than new rows arrive. Beyond `expediteTo`, it waits for a full slice. */
+  #advance(walk: RowWalk, target: number, expediteTo: number, newBytes: number): void {
     const sliceBytes = Math.ceil(this.#limits.lagBytes / 4);
-    const upTo = Math.min(this.#durable, target);
-    const bytesMin = isExpedited ? 1 : sliceBytes;
+    const upTo = Math.min(this.#durable, Math.max(target, expediteTo));
+    const bytesMin = expediteTo > walk.position ? 1 : sliceBytes;
     const limit = walk.position + 2 * newBytes + sliceBytes;
     while (!this.#stopped && walk.position < limit && upTo - walk.position >= bytesMin) {
       const slice = walk.take(Math.min(upTo, walk.position + sliceBytes));
@@ -103,7 +159,7 @@ export class WriteBehind {
         slice.rows.length === 0 ? undefined : this.#write(fillBatch(this.#base.batch(), slice));
       if (rejection === undefined) continue;
       walk.putBack(slice);
-      this.#stop(rejection);
+      this.#fail(rejection);
     }
   }
 
@@ -119,7 +175,22 @@ export class WriteBehind {
       return;
     }
     const bytes = live.reduce((sum, { file }) => sum + file.bytes, 0);
-    if (bytes > this.#limits.journalBytes) this.#moving = this.#memtable.logs.before(oldest.end ?? 0);
+    if (bytes > this.#bytesMax(bytes) || oldest.id.number < (this.#goals[0]?.retireBefore ?? 0))
+      this.#moving = this.#memtable.logs.before(oldest.end ?? 0);
+  }
+
+  /**
+   * The journal's size limit. On a disk that has no space for the journal to grow to its usual limit, files are reused
+   * as early as possible, because failing to create one stops the node (R36). The disk is checked once per file.
+   */
+  #bytesMax(bytes: number): number {
+    const { journalBytes, fileBytes } = this.#limits;
+    const file = this.#journal.live.at(-1)?.id.number ?? 0;
+    if (file !== this.#cap.file) {
+      const canGrow = this.#base.diskSpace().freeBytes >= journalBytes - bytes + fileBytes;
+      this.#cap = { bytes: canGrow ? journalBytes : fileBytes, file };
+    }
+    return this.#cap.bytes;
   }
 
   /**
@@ -130,7 +201,12 @@ export class WriteBehind {
     const { logs, reader } = this.#memtable;
     const batch = this.#base.batch();
     const moved: LogRow[] = [];
-    for (let rows = 0; rows < rowsMax; rows++) {
+    const hasGoal = this.#goals.length > 0;
+    for (
+      let rows = 0;
+      rows < rowsMax || (hasGoal && rows < goalEntries && batch.bytes < goalBytesMax);
+      rows++
+    ) {
       const next = this.#moving?.next();
       if (next === undefined || next.done === true) {
         this.#moving = undefined;
@@ -145,7 +221,7 @@ export class WriteBehind {
     const rejection = this.#write(batch);
     if (rejection !== undefined) {
       for (const row of moved) logs.put(row, row.position);
-      return this.#stop(rejection);
+      return this.#fail(rejection);
     }
     if (this.#moving === undefined) this.#whenSynced(() => this.#journal.retireOldest());
   }
@@ -155,13 +231,14 @@ export class WriteBehind {
     this.#syncing = true;
     this.#base.write(this.#base.batch(), { sync: true }, (error) => {
       this.#syncing = false;
-      if (error === undefined) run();
-      else this.#stop(error);
+      if (error !== undefined) return this.#fail(error);
+      run();
+      this.#continue();
     });
   }
 
-  #stop(error: Error): void {
-    this.#stopped = true;
+  #fail(error: Error): void {
+    this.stop();
     this.#events.onError(error);
   }
 
@@ -171,7 +248,7 @@ export class WriteBehind {
     let rejection: Error | undefined;
     let hasReturned = false;
     this.#base.write(batch, { sync: false }, (error) => {
-      if (hasReturned && error !== undefined) this.#stop(error);
+      if (hasReturned && error !== undefined) this.#fail(error);
       rejection = error;
     });
     hasReturned = true;

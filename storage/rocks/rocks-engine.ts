@@ -3,12 +3,14 @@ import { type Clock, invariant, type Logger } from "#runtime";
 import type { DiskSpace } from "../disk/free-space.ts";
 import {
   type Batch,
+  type BlobBytes,
   type Engine,
   type Family,
   families,
   type Range,
   type RangeCursor,
   type Rows,
+  type SampledRow,
   type ScanOptions,
 } from "../engine.ts";
 import { StorageError } from "../errors.ts";
@@ -173,6 +175,27 @@ export class RocksEngine implements Engine {
       range.family === "data" ? this.#counted.count(range) : countedSize(this, range);
     if (finished) return counted;
     return { bytes: Math.max(counted.bytes, estimate.bytes), keys: Math.max(counted.keys, estimate.keys) };
+  }
+
+  sampledRow(family: Family, key: Uint8Array): SampledRow | undefined {
+    return this.#samples.find(family, key);
+  }
+
+  sampledBytes(range: Range): number {
+    return this.#samples.estimate(range.family, range.start, range.end).bytes;
+  }
+
+  blobBytes(): BlobBytes {
+    return { total: 0, garbage: 0 };
+  }
+
+  /** This binding can neither flush nor compact, so both only sync. */
+  flush(done: (error?: Error) => void): void {
+    this.write(this.batch(), { sync: true }, done);
+  }
+
+  compact(_range: Range, done: (error?: Error) => void): void {
+    this.flush(done);
   }
 
   diskSpace(): DiskSpace {

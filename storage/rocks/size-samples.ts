@@ -1,4 +1,4 @@
-import type { Family } from "../engine.ts";
+import type { Family, SampledRow } from "../engine.ts";
 import { hashOfKey } from "../rows/key-hash.ts";
 import { keyText } from "../rows/key-text.ts";
 import { SortedMap } from "../rows/sorted-map.ts";
@@ -65,6 +65,20 @@ export class SizeSamples {
     }
     if (isSampled) return before === bytes ? "none" : "put";
     return before === undefined ? "none" : "delete";
+  }
+
+  /** The sample of the row with this key, if it has one. */
+  find(family: Family, key: Uint8Array): SampledRow | undefined {
+    const hash = hashOfKey(key, 0, key.length);
+    let text: string | undefined;
+    for (const { oneIn, sizes } of this.#strata[family]) {
+      if ((hash & (oneIn - 1)) !== 0) break;
+      if (sizes.size === 0) continue;
+      text ??= keyText(key);
+      const bytes = sizes.get(text);
+      if (bytes !== undefined) return { bytes, oneIn };
+    }
+    return undefined;
   }
 
   /** Estimates the rows in [start, end). */

@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { seededRandom, silentLogger, VirtualClock } from "#runtime";
+import { realClock, seededRandom, silentLogger, VirtualClock } from "#runtime";
 import { CachedEngine } from "../cache/cached-engine.ts";
 import type { Engine } from "../engine.ts";
 import { JournaledEngine } from "../journal/journaled-engine.ts";
@@ -60,9 +60,7 @@ engineConformance("JournaledEngine over MemoryEngine", () => {
       new Promise((resolve) => {
         const base = openMemory(disk);
         const files = new MemoryFiles(disk);
-        resolve(
-          new JournaledEngine(base, { files, clock: new VirtualClock(), random: seededRandom(1), limits }),
-        );
+        resolve(new JournaledEngine(base, { files, clock: realClock(), random: seededRandom(1), limits }));
       }),
     () => {},
   );
@@ -72,7 +70,7 @@ engineConformance("JournaledEngine over RocksEngine", () => {
   const dir = mkdtempSync(join(tmpdir(), "kvorum-storage-"));
   return subjectOf(
     async () => {
-      const clock = new VirtualClock();
+      const clock = realClock();
       const base = await openRocks(dir, { logger: silentLogger, clock });
       const files = await openJournalFiles(join(dir, "journal"));
       return new JournaledEngine(base, { files, clock, random: seededRandom(1), limits });

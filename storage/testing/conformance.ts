@@ -39,6 +39,52 @@ export function engineConformance(name: string, open: () => Promise<Subject>): v
       expect(engine.get("data", bytes(1))).toBeUndefined();
     });
 
+    it("keeps live rows, concurrent writes and a cursor's snapshot through a flush and a compaction", async () => {
+      write(engine, (batch) => {
+        for (let i = 0; i < 300; i++) batch.put("data", number(i), Buffer.alloc(i * 16, i));
+      });
+      await completion((done) => engine.flush(done));
+      const cursor = engine.cursor([all("data")]);
+      write(engine, (batch) => {
+        for (let i = 0; i < 299; i++) batch.delete("data", number(i));
+      });
+      const compacted = completion((done) => engine.compact(all("data"), done));
+      put(engine, "data", key("later"), key("1"));
+      await compacted;
+      await completion((done) => engine.compact({ family: "meta", start: key("a"), end: key("b") }, done));
+      expect(cursor.next(1000, 2 ** 24)?.rows).toHaveLength(600);
+      cursor.close();
+      engine = await subject.reopen();
+      const { rows } = engine.scan(all("data"), { limit: 10 });
+      expect(rows.map(text)).toEqual([text(number(299)), text(Buffer.alloc(299 * 16, 299)), "later", "1"]);
+    });
+
+    it("samples rows in proportion to their size, and forgets deleted ones", async () => {
+      const keys = Array.from({ length: 2000 }, (_, i) => number(i));
+      const sampled = (): number =>
+        keys.reduce((sum, at) => {
+          const row = engine.sampledRow("data", at);
+          return sum + (row === undefined ? 0 : row.bytes * row.oneIn);
+        }, 0);
+      for (const value of [Buffer.alloc(94), undefined]) {
+        write(engine, (batch) => {
+          for (const at of keys)
+            value === undefined ? batch.delete("data", at) : batch.put("data", at, value);
+        });
+        await completion((done) => engine.flush(done));
+        const expected = value === undefined ? 0 : 200_000;
+        expect(Math.abs(sampled() - expected)).toBeLessThanOrEqual(expected / 2);
+        expect(engine.sampledBytes(all("data"))).toBe(sampled());
+      }
+    });
+
+    it("closes while a compaction runs", async () => {
+      put(engine, "data", key("a"), key("1"));
+      engine.compact(all("data"), () => {});
+      engine = await subject.reopen();
+      expect(text(engine.get("data", key("a")))).toBe("1");
+    });
+
     it("keeps the families apart", () => {
       for (const family of families) put(engine, family, key("k"), key(family));
       for (const family of families) expect(text(engine.get(family, key("k")))).toBe(family);
@@ -495,6 +541,12 @@ function write(engine: Engine, fill: (batch: ReturnType<Engine["batch"]>) => voi
   const batch = engine.batch();
   fill(batch);
   engine.write(batch, { sync }, (error) => expect(error).toBeUndefined());
+}
+
+function completion(start: (done: (error?: Error) => void) => void): Promise<void> {
+  return new Promise((resolve, reject) =>
+    start((error) => (error === undefined ? resolve() : reject(error))),
+  );
 }
 
 function put(engine: Engine, family: Family, at: Uint8Array, value: Uint8Array): void {

@@ -1,5 +1,15 @@
 import { type Cancel, type Clock, invariant } from "#runtime";
-import type { Batch, Engine, Family, Range, RangeCursor, Rows, ScanOptions } from "../engine.ts";
+import type {
+  Batch,
+  BlobBytes,
+  Engine,
+  Family,
+  Range,
+  RangeCursor,
+  Rows,
+  SampledRow,
+  ScanOptions,
+} from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { keyText } from "../rows/key-text.ts";
 import { OpBatch, useBatch } from "../rows/op-batch.ts";
@@ -113,6 +123,29 @@ class MemoryEngine implements Engine {
     const { start, end } = textRange(range);
     const { count, weight } = this.#rows(range.family).measure(start, end);
     return { bytes: weight, keys: count };
+  }
+
+  sampledRow(family: Family, key: Uint8Array): SampledRow | undefined {
+    const value = this.get(family, key);
+    return value === undefined ? undefined : { bytes: key.length + value.length, oneIn: 1 };
+  }
+
+  sampledBytes(range: Range): number {
+    return this.approximateSize(range).bytes;
+  }
+
+  blobBytes(): BlobBytes {
+    return { total: 0, garbage: 0 };
+  }
+
+  /** There are no logs, so only the effect on durability remains. */
+  flush(done: (error?: Error) => void): void {
+    this.write(this.batch(), { sync: true }, done);
+  }
+
+  /** A deleted row frees its space at once. Like a real compaction, this one takes time, can fail, and syncs all rows. */
+  compact(_range: Range, done: (error?: Error) => void): void {
+    this.flush(done);
   }
 
   diskSpace(): { readonly freeBytes: number; readonly totalBytes: number } {
