@@ -26,7 +26,7 @@ export type {
 } from "./dependencies.ts";
 export { Placement } from "./placement.ts";
 export type { PlacementEvent } from "./state/events.ts";
-export { type BootstrapNode, bootstrapReplica } from "./state/machine.ts";
+export { type BootstrapNode, bootstrapReplica, founderReplica } from "./state/first-replica.ts";
 export type { Counters, KeyspaceSpec } from "./state/records.ts";
 export {
   type PlacementRecovery,

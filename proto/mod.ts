@@ -290,6 +290,15 @@ export {
   replicasOfConf,
 } from "./placement/conf-change.ts";
 export {
+  type Candidate,
+  type Charter,
+  decodeCharter,
+  encodeCharter,
+  type Founder,
+  type FoundingPoll,
+  type FoundingTerms,
+} from "./placement/founding.ts";
+export {
   decodeJoinReply,
   decodeJoinRequest,
   decodeRegisterReply,

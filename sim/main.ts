@@ -6,6 +6,8 @@ import process from "node:process";
 import { parseArgs } from "node:util";
 import { cryptoRandom, realClock } from "#runtime";
 import { productAssembly } from "./cluster/product-assembly.ts";
+import { foundingMutants, huntFounding } from "./founding/mutants.ts";
+import { runFounding } from "./founding/run.ts";
 import { watchRuns } from "./main-watchdog.ts";
 import { hunt } from "./mutants/hunt.ts";
 import { mutants } from "./mutants/mod.ts";
@@ -17,7 +19,8 @@ import { planMixedRun, planStoreRun } from "./store-plan.ts";
 const hangsAfterMs = 240_000;
 
 const usage = `usage: npm run sim -- [--transactions] [--seeds N] [--from S] [--minutes M] [--fresh N] [--verbose]
-       npm run sim -- --mutants [--only NAME,...] [--seeds N] [--from S]`;
+       npm run sim -- --mutants [--only NAME,...] [--seeds N] [--from S]
+       npm run sim -- --founding [--mutants] [--seeds N] [--from S]`;
 
 function main(): number {
   const { values } = parseArgs({
@@ -27,6 +30,7 @@ function main(): number {
       minutes: { type: "string" },
       fresh: { type: "string" },
       transactions: { type: "boolean" },
+      founding: { type: "boolean" },
       mutants: { type: "boolean" },
       only: { type: "string" },
       verbose: { type: "boolean" },
@@ -34,6 +38,8 @@ function main(): number {
   });
   const from = positiveInteger(values.from ?? "1", "--from");
   const seeds = values.seeds === undefined ? undefined : positiveInteger(values.seeds, "--seeds");
+  if (values.founding === true)
+    return (values.mutants === true ? runFoundingMutants : searchFoundings)(from, seeds ?? 300);
   if (values.mutants === true) return runMutants(from, seeds ?? 300, values.only, values.verbose === true);
   const minutes = values.minutes === undefined ? undefined : Number(values.minutes);
   if (minutes !== undefined && !(minutes > 0)) throw new Error("--minutes: expected a positive number");
@@ -133,6 +139,30 @@ function runMutants(from: number, seedsMax: number, only: string | undefined, ve
         ? `mutant ${mutant.name}: missed`
         : `mutant ${mutant.name}: caught (seed ${found.seed})`,
     );
+  }
+  return missed === 0 ? 0 : 1;
+}
+
+function searchFoundings(from: number, seeds: number): number {
+  let [failed, formed] = [0, 0];
+  for (let seed = from; seed < from + seeds; seed++) {
+    const { violation, mustForm, events } = runFounding(seed);
+    if (violation === undefined) formed += Number(mustForm);
+    else {
+      failed += 1;
+      print([`seed ${seed}: ${violation}`, ...events].join("\n  "));
+    }
+  }
+  print(`${seeds} seeds run, ${failed} failed, ${formed} had to form a cluster and did`);
+  return failed === 0 ? 0 : 1;
+}
+
+function runFoundingMutants(from: number, seedsMax: number): number {
+  let missed = 0;
+  for (const mutant of foundingMutants) {
+    const seed = huntFounding(mutant, from, seedsMax);
+    if (seed === undefined) missed += 1;
+    print(`mutant ${mutant.name}: ${seed === undefined ? "missed" : `caught (seed ${seed})`}`);
   }
   return missed === 0 ? 0 : 1;
 }

@@ -467,6 +467,15 @@ export const bootstrap: Setting<boolean> = switchSetting({
   flag: "bootstrap",
   help: "create a new cluster; use it once, on the first node only",
 });
+export const bootstrapExpect: Setting<number> = integerSetting(
+  {
+    flag: "bootstrap-expect",
+    value: "N",
+    help: "create the cluster once N nodes (with kvorum host: N hosts) have started, unless it exists; safe on every node and at every start",
+  },
+  1,
+  99,
+);
 export const shards: Setting<number> = integerSetting(
   {
     flag: "shards",

@@ -34,7 +34,7 @@ export const commands: readonly Command[] = [
     summary: "Run a node",
     args: [],
     examples: [
-      "kvorum node --name n1 --cluster demo --nats nats://10.0.0.9:4222 --data /var/lib/kvorum --http 10.0.0.1:7401 \\\n    --token-file tokens --bootstrap",
+      "kvorum node --name n1 --cluster demo --nats nats://10.0.0.9:4222 --data /var/lib/kvorum --http 10.0.0.1:7401 \\\n    --token-file tokens --bootstrap-expect 3",
     ],
     passes: false,
     settings: [
@@ -44,6 +44,7 @@ export const commands: readonly Command[] = [
       set.http,
       set.labels,
       set.nodeId,
+      set.bootstrapExpect,
       set.bootstrap,
       set.shards,
       set.replicas,
@@ -61,7 +62,7 @@ export const commands: readonly Command[] = [
     summary: "Run a node on each core of this host, and restart those that fail",
     args: [],
     examples: [
-      "kvorum host --name a --cluster demo --nats nats://10.0.0.9:4222 --data /var/lib/kvorum --http 10.0.0.1:7401 \\\n    --token-file tokens --bootstrap --shards 128",
+      "kvorum host --name a --cluster demo --nats nats://10.0.0.9:4222 --data /var/lib/kvorum --http 10.0.0.1:7401 \\\n    --token-file tokens --bootstrap-expect 3 --shards 128",
     ],
     passes: false,
     settings: [
@@ -72,6 +73,7 @@ export const commands: readonly Command[] = [
       set.hostHttp,
       set.labels,
       set.hostNodeId,
+      set.bootstrapExpect,
       set.bootstrap,
       set.shards,
       set.replicas,

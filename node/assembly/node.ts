@@ -1,8 +1,15 @@
-import { bootstrapReplica, joinAsRouter, Placement, type PlacementDependencies } from "#placement";
+import {
+  bootstrapReplica,
+  founderReplica,
+  joinAsRouter,
+  Placement,
+  type PlacementDependencies,
+} from "#placement";
 import {
   type Address,
   addressOf,
   type BootId,
+  type Charter,
   type ClusterId,
   defaultSettings,
   type NodeId,
@@ -18,6 +25,7 @@ import { RouteCache, Router } from "#router/routing";
 import type { Cancel } from "#runtime";
 import { initialRows, KeyOrder, ShardService, type ShardSettings, snapshotSettingsOf } from "#shard";
 import { JoinExchange, Mesh, Rpc, windowsFor } from "#transport";
+import { clusterIdOf } from "../founding/charter.ts";
 import { type BootstrapSpec, type Member, writeIdentity } from "../identity/identity.ts";
 import { OtherClusters } from "../identity/other-clusters.ts";
 import type { DirectoryFence } from "../lineage/fence.ts";
@@ -263,6 +271,7 @@ export class AssembledNode {
     this.#others.start();
     this.#findMembers();
     if (this.#identity.bootstrap !== undefined) this.#createPlacement(this.#identity.bootstrap);
+    if (this.#identity.charter !== undefined) this.#createFoundersPlacement(this.#identity.charter);
   }
 
   /** The internal keyspace is created on first use, so its id is known only once it appears in the routes. */
@@ -300,6 +309,13 @@ export class AssembledNode {
       wallMicros: clock.wallMicros(),
     });
     this.host.create(init, () => {});
+  }
+
+  /** As `#createPlacement`. After a recovery, the charter no longer describes the cluster. */
+  #createFoundersPlacement(charter: Charter): void {
+    const { clusterId, cluster: clusterName } = this.#identity;
+    const init = founderReplica({ clusterId, clusterName }, charter, this.nodeId);
+    if (init !== undefined && clusterIdOf(charter) === clusterId) this.host.create(init, () => {});
   }
 
   /** Whether the routes are loaded and every local group has a leader. */

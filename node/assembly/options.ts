@@ -15,6 +15,10 @@ export interface AssembleOptions {
   /** The ID that the node must have. Default: the next free one. */
   readonly nodeId?: NodeId;
   readonly bootstrap?: BootstrapSpec;
+  /** Founds the cluster with `expect` nodes in all, unless it exists (R64). Excludes `bootstrap`. */
+  readonly founding?: BootstrapSpec & { readonly expect: number };
+  /** Called whenever the reason changes why a node with an empty data directory has not started yet. */
+  readonly onWaiting?: (why: string) => void;
   readonly engine: Engine;
   readonly wire: Wire;
   /** A separate connection for snapshots. Default: `wire`. */

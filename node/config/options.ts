@@ -46,6 +46,8 @@ export interface NodeOptions extends ServerOptions {
   readonly labels: Readonly<Record<string, string>>;
   /** Creates a new cluster. Ignored if the data directory already belongs to a node (R30). */
   readonly bootstrap?: BootstrapOptions;
+  /** Founds a cluster with `expect` nodes in all, unless one exists (R64). Excludes `bootstrap`. */
+  readonly founding?: BootstrapOptions & { readonly expect: number };
 }
 
 export interface RouterOptions extends ServerOptions {

@@ -1,4 +1,12 @@
-import { type ClusterId, encode, FieldReader, type NodeId } from "#proto";
+import {
+  type Charter,
+  type ClusterId,
+  decodeCharter,
+  encode,
+  encodeCharter,
+  FieldReader,
+  type NodeId,
+} from "#proto";
 import { type Batch, type Engine, guardIdentity, identityKey, unguardIdentity } from "#storage";
 
 /** The default keyspace of a new cluster. */
@@ -13,7 +21,16 @@ export interface BootstrapSpec {
  * node (R1). In the state `joining` a join request is in flight, and the nonce makes a retry get the same response.
  */
 export type Identity =
-  | { readonly kind: "joining"; readonly cluster: string; readonly name: string; readonly nonce: string }
+  | {
+      readonly kind: "joining";
+      readonly cluster: string;
+      readonly name: string;
+      readonly nonce: string;
+      /** The directory has seen a cluster of this name, and therefore never founds one (R64). */
+      readonly hasSeenCluster?: true;
+      /** The charter to which the directory last pledged (R64). */
+      readonly pledge?: Charter;
+    }
   | {
       readonly kind: "member";
       readonly cluster: string;
@@ -25,10 +42,13 @@ export type Identity =
       readonly clusterVersion: number;
       /** On the bootstrap node: the input for creating the first replica of placement. */
       readonly bootstrap?: BootstrapSpec;
+      /** On a founder: the input for creating its first replica of placement. */
+      readonly charter?: Charter;
       /** The cluster was recovered under this ID without the node, which must never run in the old cluster again (R43). */
       readonly leftBehindBy?: ClusterId;
     };
 
+export type Joining = Extract<Identity, { kind: "joining" }>;
 export type Member = Extract<Identity, { kind: "member" }>;
 
 /**
@@ -46,7 +66,11 @@ export function readIdentity(engine: Engine): Identity | undefined {
   const f = FieldReader.of(value, "node identity");
   const kind = f.choice(["joining", "member"] as const);
   const base = { cluster: f.text(), name: f.text(), nonce: f.text() };
-  if (kind === "joining") return { kind, ...base };
+  if (kind === "joining") {
+    const seen = f.optional((r) => r.boolean()) === true ? ({ hasSeenCluster: true } as const) : {};
+    const pledge = f.optional((r) => decodeCharter(r.bytes()));
+    return { kind, ...base, ...seen, ...(pledge === undefined ? {} : { pledge }) };
+  }
   const clusterId = f.text();
   const nodeId = f.integer(1);
   const bootstrap = f.optional((r) => {
@@ -59,10 +83,12 @@ export function readIdentity(engine: Engine): Identity | undefined {
   });
   const clusterVersion = f.optional((r) => r.integer(1)) ?? 1;
   const leftBehindBy = f.optional((r) => r.text());
+  const charter = f.optional((r) => decodeCharter(r.bytes()));
   return {
     ...{ kind, ...base, clusterId, nodeId, clusterVersion },
     ...(bootstrap === undefined ? {} : { bootstrap }),
     ...(leftBehindBy === undefined ? {} : { leftBehindBy }),
+    ...(charter === undefined ? {} : { charter }),
   };
 }
 
@@ -80,7 +106,11 @@ export function putIdentity(batch: Batch, identity: Identity): void {
     fields.push(identity.clusterId, identity.nodeId);
     fields.push(bootstrap === undefined ? null : [bootstrap.shards, bootstrap.replicas, bootstrap.partition]);
     fields.push(identity.clusterVersion, identity.leftBehindBy ?? null);
+  } else {
+    fields.push(identity.hasSeenCluster === true);
   }
+  const charter = identity.kind === "member" ? identity.charter : identity.pledge;
+  if (charter !== undefined) fields.push(encodeCharter(charter));
   const row = encode(fields);
   const isGuarded = identity.kind === "member" && identity.clusterVersion >= guardedSince;
   batch.put("meta", identityKey, isGuarded ? guardIdentity(guardReason, row) : row);

@@ -1,6 +1,7 @@
 /** Starts a node or router with real dependencies: RocksDB, NATS, the system clock and the listeners. @module */
 import { mkdir } from "node:fs/promises";
 import { createServer } from "node:net";
+import { serveWhileWaiting } from "#router/http";
 import { type Clock, cryptoRandom, type Logger, realClock } from "#runtime";
 import {
   BallastedEngine,
@@ -44,14 +45,23 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
   const closers: Closer[] = [() => engine.close()];
   try {
     await createBallast(dataDir, { logger });
+    let why = "the node is starting";
+    const onWaiting = (reason: string): void => {
+      why = reason;
+    };
+    const { hosts, corsOrigins } = options;
+    const waiting = { ...credentials, hosts, corsOrigins, http, random: cryptoRandom(), reason: () => why };
+    const freePort = options.founding === undefined ? undefined : await serveWhileWaiting(waiting);
+    if (freePort !== undefined) closers.unshift(freePort);
     const denied = new Latch();
     const wires = await connectBoth(options, options.name, denied);
     closers.unshift(...wires.map((wire) => () => wire.close()));
     const fatal = new Latch();
     const node = await untilJoined<AssembledNode>(denied, (resolve, reject) =>
-      assemble(options, { http, engine, wires, clock, fatal }, resolve, reject),
+      assemble(options, { http, engine, wires, clock, fatal, onWaiting }, resolve, reject),
     );
     closers.unshift(() => new Promise((resolve) => node.stop({ handOver: false }, resolve)));
+    await freePort?.();
     const listeners = await startListeners({ ...options, http }, credentials, {
       kind: "node",
       name: options.name,
@@ -205,15 +215,16 @@ interface NodeParts {
   readonly wires: readonly [Wire, Wire];
   readonly clock: Clock;
   readonly fatal: Latch;
+  readonly onWaiting: (why: string) => void;
 }
 
 function assemble(
   options: NodeOptions,
-  { http, engine, wires: [wire, bulkWire], clock, fatal }: NodeParts,
+  { http, engine, wires: [wire, bulkWire], clock, fatal, onWaiting }: NodeParts,
   resolve: (node: AssembledNode) => void,
   reject: (error: Error) => void,
 ): () => void {
-  const { name, cluster, labels, nodeId, bootstrap, logger } = options;
+  const { name, cluster, labels, nodeId, bootstrap, founding, logger } = options;
   return assembleNode(
     {
       name,
@@ -222,6 +233,8 @@ function assemble(
       labels,
       ...(nodeId === undefined ? {} : { nodeId }),
       ...(bootstrap === undefined ? {} : { bootstrap }),
+      ...(founding === undefined ? {} : { founding }),
+      onWaiting,
       engine,
       wire,
       bulkWire,

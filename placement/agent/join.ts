@@ -19,6 +19,7 @@ import type { JoinExchange, JoinResponse } from "#transport";
 import { isRouterTooOld } from "../model/routers.ts";
 
 type NodeRequest = Extract<JoinRequest, { readonly kind: "node" }>;
+type MemberReply = Exclude<JoinReply, { readonly kind: "candidate" }>;
 
 /** What a cluster member needs to respond to join requests. */
 export interface JoinMember {
@@ -143,7 +144,9 @@ export type JoinOutcome =
     }
   | { readonly kind: "refused"; readonly detail: string }
   /** The request timed out. `heard`: the cluster exists, but no placement leader admitted the node. */
-  | { readonly kind: "no_answer"; readonly heard: boolean };
+  | { readonly kind: "no_answer"; readonly heard: boolean }
+  /** The request timed out, because the node that has the name cannot be replaced yet. */
+  | { readonly kind: "waiting"; readonly detail: string };
 
 /** Requests to join until the placement leader responds or `timeoutMs` passes. The nonce must survive a crash. */
 export function requestToJoin(
@@ -157,7 +160,8 @@ export function requestToJoin(
     onReply: (reply) => {
       if (reply.kind === "joined") outcome = reply;
       else if (reply.kind === "refused") outcome = { kind: "refused", detail: reply.detail };
-      else outcome = { kind: "no_answer", heard: true };
+      else if (reply.kind === "waiting") outcome = { kind: "waiting", detail: reply.detail };
+      else if (outcome.kind !== "waiting") outcome = { kind: "no_answer", heard: true };
       return reply.kind === "joined" || reply.kind === "refused";
     },
     onEnd: () => done(outcome),
@@ -190,7 +194,7 @@ function requestRepeatedly(
   request: JoinRequest,
   timeoutMs: number,
   on: {
-    readonly onReply: (reply: JoinReply) => boolean;
+    readonly onReply: (reply: MemberReply) => boolean;
     readonly onEnd: () => void;
     /** Pauses the timeout while there is no connection. */
     readonly onlyWhileConnected?: boolean;
@@ -230,9 +234,10 @@ function requestRepeatedly(
   return end;
 }
 
-function readReply(body: Uint8Array): JoinReply | undefined {
+function readReply(body: Uint8Array): MemberReply | undefined {
   try {
-    return decodeJoinReply(body);
+    const reply = decodeJoinReply(body);
+    return reply.kind === "candidate" ? undefined : reply;
   } catch (error) {
     if (!(error instanceof ProtocolError)) throw error;
     return undefined;

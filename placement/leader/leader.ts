@@ -21,6 +21,7 @@ import type { Cancel } from "#runtime";
 import type { Sender } from "#transport";
 import type { PendingCheck } from "../admin/context.ts";
 import { fingerprint } from "../admin/fingerprint.ts";
+import { whyNotReplaceable } from "../checkers/replacement.ts";
 import type { PlacementDependencies } from "../dependencies.ts";
 import { AgeTracker } from "../model/ages.ts";
 import type { Liveness } from "../model/liveness.ts";
@@ -33,6 +34,7 @@ import { checkClusterVersion } from "../state/command-versions.ts";
 import { type Command, type CommandResult, encodeCommand, type ProposalOutcome } from "../state/commands.ts";
 import type { EventRing } from "../state/events.ts";
 import type { PlacementMachine } from "../state/machine.ts";
+import { findNode, nextNodeId } from "../state/state.ts";
 import { compactEverywhere } from "./compaction.ts";
 import { RoutePublisher } from "./routes.ts";
 import { plan } from "./schedule.ts";
@@ -385,7 +387,7 @@ export class Leader {
   ): void {
     if (!this.#active) return;
     const { clusterId } = this.#parts;
-    const { kind: _, name: node, ...fields } = request;
+    const { kind: _, name: node, replaces, ...fields } = request;
     const wanted = nodeOf(from);
     if (wanted !== undefined) {
       // Ids are assigned in sequence, so the next id is known only while no proposal is in flight.
@@ -393,6 +395,17 @@ export class Leader {
       const next = this.#nextIdOf(fields.nonce);
       if (wanted > next) return reply({ kind: "member", clusterId, leader: this.#parts.nodeId });
       if (wanted < next) return reply({ kind: "refused", clusterId, detail: idTakenMessage(wanted, next) });
+    }
+    const holder = replaces === true ? findNode(this.#machine.state, node) : undefined;
+    if (holder !== undefined && holder.nonce !== fields.nonce) {
+      if (this.#outstanding > 0) return;
+      const detail =
+        buildTooOldError(fields.supports, this.#clusterVersion) ??
+        whyNotReplaceable(holder, () => this.model());
+      if (detail !== undefined) return reply({ kind: "waiting", clusterId, detail });
+      const reason = `${node} was deleted while down: an empty data directory is joining under its name`;
+      // The node's next request finds the name free.
+      return this.#propose({ name: "node.delete", id: holder.id, force: true, reason });
     }
     this.#propose({ name: "node.join", node, ...fields }, (result) => {
       // The outcome is unknown. The node retries, and its nonce gets the same id.
@@ -411,8 +424,8 @@ export class Leader {
 
   /** Returns the id that a node with this nonce has or would get. */
   #nextIdOf(nonce: string): NodeId {
-    const { nodes, counters } = this.#machine.state;
-    return [...nodes.values()].find((row) => row.nonce === nonce)?.id ?? counters.node;
+    const { state } = this.#machine;
+    return [...state.nodes.values()].find((row) => row.nonce === nonce)?.id ?? nextNodeId(state);
   }
 
   onRegister(from: Sender, request: RegisterRequest): RegisterReply {

@@ -10,14 +10,13 @@ import {
   replicasOfConf,
 } from "#proto";
 import type { ConfChange, ConfState, Entry } from "#raft/core";
-import type { GroupView, ReplicaInit, StateMachine } from "#raft/host";
+import type { GroupView, StateMachine } from "#raft/host";
 import type { Clock } from "#runtime";
 import type { Engine, OverlayBatch, Range } from "#storage";
 import { applyCommand } from "./apply/apply.ts";
 import { type Command, type CommandResult, decodeCommand } from "./commands.ts";
 import type { NewEvent } from "./events.ts";
-import type { KeyspaceSpec } from "./records.ts";
-import { emptyState, ownDescriptor, type PlacementState } from "./state.ts";
+import { ownDescriptor, type PlacementState } from "./state.ts";
 import { loadState, placementRange, Tables } from "./tables.ts";
 
 /** The format version of an entry's data: `[format, timestamp in µs, [command…]]`. */
@@ -167,70 +166,4 @@ function abandonedReason(state: PlacementState, group: GroupId, replica: Replica
     if (isComing) return undefined;
   }
   return `replica ${replica} was removed from group ${group} before it had data`;
-}
-
-export interface BootstrapNode {
-  readonly name: string;
-  readonly http: string;
-  readonly labels: Readonly<Record<string, string>>;
-  readonly version: string;
-  /** The highest cluster version that its build supports. The new cluster starts at this version. */
-  readonly supports: number;
-  readonly nonce: string;
-}
-
-export const bootstrapNodeId: NodeId = 1;
-
-/** Returns the first replica of group 0. The bootstrap node becomes node 1 with replica 1, the only voter. */
-export function bootstrapReplica(options: {
-  readonly clusterId: string;
-  readonly clusterName: string;
-  readonly defaultKeyspace: KeyspaceSpec;
-  readonly node: BootstrapNode;
-  readonly wallMicros: number;
-}): ReplicaInit {
-  const replica: ReplicaId = 1;
-  return {
-    group: placementGroup,
-    replica,
-    conf: { voters: [replica], outgoing: [], learners: [], learnersNext: [], autoLeave: false },
-    index: firstIndex,
-    term: firstTerm,
-    rows: (tx) => writeBootstrapRows(new Tables(emptyState(), tx), options, replica),
-  };
-}
-
-function writeBootstrapRows(
-  tables: Tables,
-  options: Parameters<typeof bootstrapReplica>[0],
-  replicaId: ReplicaId,
-): void {
-  const { node, wallMicros } = options;
-  const nodeId = bootstrapNodeId;
-  tables.putCluster({
-    id: options.clusterId,
-    name: options.clusterName,
-    createdMicros: wallMicros,
-    version: node.supports,
-    defaultKeyspace: options.defaultKeyspace,
-    secret: node.nonce,
-  });
-  tables.putCounters({ node: nodeId + 1, keyspace: 1, shard: 1, replica: replicaId + 1, operation: 1 });
-  tables.putClock(wallMicros);
-  // New keyspaces get the bootstrap's replica count until the setting is changed.
-  tables.putSettings({ ...tables.state.settings, replicas: options.defaultKeyspace.replicas }, 1);
-  tables.putOwn(ownDescriptor(1, [{ replicaId, nodeId, role: "voter" }]));
-  tables.putNode({
-    id: nodeId,
-    name: node.name,
-    http: node.http,
-    labels: node.labels,
-    startLabels: node.labels,
-    weight: 1,
-    membership: "active",
-    nonce: node.nonce,
-    joinedMicros: wallMicros,
-    version: node.version,
-    supports: node.supports,
-  });
 }

@@ -16,7 +16,7 @@ const records = {
     /** The cluster version, which every node supports. It never decreases, and nothing newer is proposed (R11). */
     version: "positive",
     defaultKeyspace: "...KeyspaceSpec",
-    /** Cluster ids are derived from it (R43). It never leaves the members' disks. Empty in older clusters. */
+    /** Cluster ids are derived from it (R43). Only nodes of the cluster ever receive it. Empty in older clusters. */
     secret: "StringOrEmpty",
   },
   /** The next ids to assign. Ids are never reused. */

@@ -87,6 +87,13 @@ export function findNode(state: PlacementState, name: string): NodeRow | undefin
   return undefined;
 }
 
+/** The id of the next node that joins. Founders may have ids above the counter, which skips them (R1). */
+export function nextNodeId({ counters, nodes, deletedNodes }: PlacementState): NodeId {
+  let id = counters.node;
+  while (nodes.has(id) || deletedNodes.has(id)) id += 1;
+  return id;
+}
+
 export function findKeyspace(state: PlacementState, name: string): KeyspaceDescriptor | undefined {
   for (const keyspace of state.keyspaces.values()) if (keyspace.name === name) return keyspace;
   return undefined;

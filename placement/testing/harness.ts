@@ -33,7 +33,7 @@ import { jobView, operationView } from "../admin/views.ts";
 import { type JoinOutcome, requestToJoin } from "../agent/join.ts";
 import type { PlacementDependencies } from "../dependencies.ts";
 import { Placement } from "../placement.ts";
-import { bootstrapNodeId, bootstrapReplica } from "../state/machine.ts";
+import { bootstrapNodeId, bootstrapReplica } from "../state/first-replica.ts";
 import type { KeyspaceSpec } from "../state/records.ts";
 
 /**

@@ -1,5 +1,5 @@
 import { decodeRouteTable, encodeRouteTable, type RouteTable } from "../rpc/routes.ts";
-import { type PlacementTypes, placementTypes } from "./common.ts";
+import { type FoundingTypes, foundingTypes } from "./founding.ts";
 import { type Codec, codecOf, type Field, type TypeOf } from "./schema.ts";
 
 /** The messages with which nodes and stateless routers enter a cluster. @module */
@@ -9,8 +9,8 @@ const records = {
   JoinRequest: {
     tag: "kind",
     variants: {
-      /** Checks before a bootstrap whether the cluster already exists (R30). */
-      probe: {},
+      /** Checks before a bootstrap whether the cluster already exists (R30). Only candidates read `poll` (R64). */
+      probe: { poll: "FoundingPoll?" },
       /** Requests a node id for an empty data directory. A retry with the same nonce gets the same id. */
       node: {
         nonce: "string",
@@ -20,6 +20,8 @@ const records = {
         version: "string",
         /** The highest cluster version that its build supports. */
         supports: "ClusterVersion",
+        /** If another node has the name, the sender waits to replace it. */
+        replaces: "flag",
       },
       router: { supports: "ClusterVersion" },
     },
@@ -44,6 +46,10 @@ const records = {
         settings: "VersionedSettings",
         clusterVersion: "ClusterVersion",
       },
+      /** The reply to a request with `replaces` that cannot be granted yet. */
+      waiting: { clusterId: "string", detail: "string" },
+      /** A candidate's reply to a poll. `boundTo` is the cluster id of the charter that it has pledged to or proposes. */
+      candidate: { round: "string", candidate: "Candidate", boundTo: "string?" },
     },
   },
   /** Subscribes a stateless router to route changes. The router repeats it to stay subscribed. */
@@ -57,10 +63,10 @@ const records = {
   },
 } as const;
 
-type Schema = PlacementTypes & typeof records & { readonly RouteTable: Field<RouteTable> };
+type Schema = FoundingTypes & typeof records & { readonly RouteTable: Field<RouteTable> };
 
 const schema: Schema = {
-  ...placementTypes,
+  ...foundingTypes,
   ...records,
   RouteTable: { write: encodeRouteTable, read: (r) => decodeRouteTable(r.bytes()) },
 };

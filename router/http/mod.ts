@@ -43,3 +43,4 @@ export {
   UnreadResponses,
   unreadBytesSoftMax,
 } from "./server/unread.ts";
+export { serveWhileWaiting } from "./server/waiting-server.ts";

@@ -39,6 +39,14 @@ describe("the nodes of a host", () => {
     );
   });
 
+  it("R64: every node gets --bootstrap-expect, so that it can replace a lost disk", () => {
+    const founding = { expect: 3, shards: 64, replicas: 3, partition: "hash" };
+    expect(plan("--bootstrap-expect 3 --shards 64").map((node) => node.founding)).toEqual([
+      founding,
+      founding,
+    ]);
+  });
+
   it("R30: only the first bootstraps", () => {
     const bootstraps = plan("--bootstrap --shards 64").map((node) => node.bootstrap?.shards);
     expect(bootstraps).toEqual([64, undefined]);

@@ -31,7 +31,7 @@ export interface Machine {
 
 /** @throws UsageError that names a missing or conflicting flag */
 export function planHost(values: Values, machine: Machine): readonly HostNode[] {
-  const { name, dataDir, labels, nodeId, bootstrap } = nodeOptions(values);
+  const { name, dataDir, labels, nodeId, bootstrap, founding } = nodeOptions(values);
   const count = countNodes(values.get(set.hostNodes), machine, dataDir);
   if (`${name}-${count}`.length > nameLengthMax)
     throw new UsageError(`--name: ${name}-${count} is longer than ${nameLengthMax} characters`);
@@ -40,6 +40,7 @@ export function planHost(values: Values, machine: Machine): readonly HostNode[] 
     ...set.natsSettings,
     ...set.tlsSettings,
     ...set.serverSettings,
+    ...(founding === undefined ? [] : [set.bootstrapExpect, set.shards, set.replicas, set.partition]),
   ]);
   const nodes = Array.from({ length: count }, (_, at): HostNode => {
     const addresses = [set.http, ...set.listenerSettings].flatMap((setting) => {

@@ -35,6 +35,13 @@ describe("a node's options", () => {
     expect(node({ bootstrap: "true" }).bootstrap).toEqual({ shards: 16, replicas: 3, partition: "hash" });
   });
 
+  it("--bootstrap-expect takes the first settings and any node id, and excludes --bootstrap", () => {
+    const { founding } = node({ "bootstrap-expect": "3", shards: "4", "node-id": "7" });
+    expect(founding).toEqual({ expect: 3, shards: 4, replicas: 3, partition: "hash" });
+    expect(() => node({ "bootstrap-expect": "3", bootstrap: "true" })).toThrow("pass only one");
+    expect(() => node({ "bootstrap-expect": "0" })).toThrow("--bootstrap-expect");
+  });
+
   it.each(["shards", "replicas", "partition"])(
     "--%s without --bootstrap would be ignored, so it is refused",
     (flag) => {

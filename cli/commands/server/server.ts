@@ -37,10 +37,10 @@ export const router: Run = (context) => {
 
 /** @throws UsageError that names a missing or conflicting flag */
 export function nodeOptions(values: Values): NodeOptions {
-  const bootstrap = bootstrapOptions(values);
+  const creation = creationOptions(values);
   const name = required(values, set.name);
   const nodeId = values.get(set.nodeId);
-  if (bootstrap !== undefined && nodeId !== undefined && nodeId !== 1)
+  if (creation.bootstrap !== undefined && nodeId !== undefined && nodeId !== 1)
     throw new UsageError("--bootstrap creates node 1: omit --node-id");
   return {
     ...serverOptions(values, { node: name }),
@@ -48,7 +48,7 @@ export function nodeOptions(values: Values): NodeOptions {
     dataDir: resolvePath(required(values, set.nodeData)),
     labels: values.get(set.labels, {}),
     ...(nodeId === undefined ? {} : { nodeId }),
-    ...(bootstrap === undefined ? {} : { bootstrap }),
+    ...creation,
   };
 }
 
@@ -106,19 +106,26 @@ function tlsFiles(values: Values): ServerOptions["tls"] {
   return { certFile, keyFile, ...(clientCa === undefined ? {} : { clientCaFile: resolvePath(clientCa) }) };
 }
 
-function bootstrapOptions(values: Values): BootstrapOptions | undefined {
+/** How the node may create its cluster. */
+function creationOptions(values: Values): Pick<NodeOptions, "bootstrap" | "founding"> {
+  const expect = values.get(set.bootstrapExpect);
+  const spec: BootstrapOptions = {
+    shards: values.get(set.shards, 16),
+    replicas: values.get(set.replicas, 3),
+    partition: values.get(set.partition, "hash"),
+  };
   if (values.get(set.bootstrap, false)) {
-    return {
-      shards: values.get(set.shards, 16),
-      replicas: values.get(set.replicas, 3),
-      partition: values.get(set.partition, "hash"),
-    };
+    if (expect !== undefined)
+      throw new UsageError("--bootstrap-expect replaces --bootstrap: pass only one of them");
+    return { bootstrap: spec };
   }
+  if (expect !== undefined) return { founding: { ...spec, expect } };
   for (const setting of [set.shards, set.replicas, set.partition]) {
     // A file or a variable may be shared with the first node. A flag would be silently ignored.
-    if (values.source(setting) === "flag") throw new UsageError(`--${setting.flag} needs --bootstrap`);
+    if (values.source(setting) === "flag")
+      throw new UsageError(`--${setting.flag} needs --bootstrap or --bootstrap-expect`);
   }
-  return undefined;
+  return {};
 }
 
 function required<T>(values: Values, setting: Setting<T>): T {

@@ -1,6 +1,6 @@
 import { buildTooOldError, isName, type Membership } from "#proto";
 import type { CommandOf } from "../commands.ts";
-import { findNode, groupsOn } from "../state.ts";
+import { findNode, groupsOn, nextNodeId } from "../state.ts";
 import type { Tables } from "../tables.ts";
 import { beginJob, cancelJobOf } from "./jobs.ts";
 import { type Applied, done, nameRule, rejected } from "./result.ts";
@@ -26,7 +26,7 @@ export function join(tables: Tables, c: CommandOf<"node.join">, stampMicros: num
         `delete that node first or join under another name`,
     );
   }
-  const id = state.counters.node;
+  const id = nextNodeId(state);
   tables.putCounters({ ...state.counters, node: id + 1 });
   tables.putNode({
     id,

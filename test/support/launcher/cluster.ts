@@ -31,6 +31,10 @@ export interface ClusterOptions {
   readonly environmentOf?: (name: string) => NodeEnvironment;
   /** Additional nats-server configuration. */
   readonly natsConfiguration?: string;
+  /** Flags for every node, in place of `--bootstrap` on the first. */
+  readonly commonFlags?: readonly string[];
+  /** False: the test starts the nodes. */
+  readonly isStarted?: boolean;
   /** Registers a cleanup that runs however the owner ends. */
   readonly defer: (end: () => Promise<void>) => void;
 }
@@ -136,7 +140,10 @@ export class Cluster {
     this.#environmentOf = options.environmentOf ?? (() => ({}));
     const count = options.nodes ?? 3;
     this.members = Array.from({ length: count }, (_, i) =>
-      this.node(`n${i + 1}`, i === 0 ? ["--bootstrap", "--shards", `${this.#shards}`] : []),
+      this.node(
+        `n${i + 1}`,
+        options.commonFlags ?? (i === 0 ? ["--bootstrap", "--shards", `${this.#shards}`] : []),
+      ),
     );
   }
 
@@ -156,7 +163,7 @@ export class Cluster {
     });
     const cluster = new Cluster(options, nats, firstPort);
     options.defer(() => cluster.end());
-    for (const member of cluster.members) member.start();
+    if (options.isStarted !== false) for (const member of cluster.members) member.start();
     return cluster;
   }
 
