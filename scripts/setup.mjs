@@ -4,6 +4,7 @@
 //   node scripts/setup.mjs packages  only the npm packages
 //   node scripts/setup.mjs build     the packages and the build (the simulator needs no nats-server)
 //   node scripts/setup.mjs prepare   the same, as npm's hook: makes the checkout installable
+import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { build } from "./setup/build.mjs";
 import { checkNode, installPackages, installServer, mustPrepare, SetupError } from "./setup/machine.mjs";
@@ -18,6 +19,12 @@ try {
     if (mode === undefined) await installServer();
     if (mode !== "packages" && !build(root))
       throw new SetupError("the build failed: see the compiler's errors above");
+    // npm skips RocksDB's package when it installs a tarball on Node 20, so the tarball carries this platform's library.
+    if (mode === "prepare")
+      spawnSync(process.execPath, ["dist/storage/rocks/rocks-install.js", "--copy"], {
+        cwd: root,
+        stdio: "inherit",
+      });
   }
 } catch (error) {
   if (!(error instanceof SetupError)) throw error;

@@ -1,3 +1,4 @@
+import type { Caches } from "./cache/caches.ts";
 import type { DiskSpace } from "./disk/free-space.ts";
 import type {
   Batch,
@@ -65,6 +66,10 @@ export class EngineWrapper implements Engine {
 
   compact(range: Range, done: (error?: Error) => void): void {
     this.inner.compact(range, done);
+  }
+
+  get caches(): Caches {
+    return this.inner.caches;
   }
 
   get syncs(): number {

@@ -1,3 +1,4 @@
+import type { Caches } from "./cache/caches.ts";
 import type { DiskSpace } from "./disk/free-space.ts";
 
 /** The column families, fixed and shared by all groups of a node (docs/architecture.md). */
@@ -108,6 +109,7 @@ export interface Engine {
    * and writes continue meanwhile. Errors and `done` are as for `flush`.
    */
   compact(range: Range, done: (error?: Error) => void): void;
+  readonly caches: Caches;
   /** Syncs completed since the engine was opened. */
   readonly syncs: number;
   /** Free and total bytes of the disk. */

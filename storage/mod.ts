@@ -5,6 +5,8 @@
  */
 
 export { CachedEngine, type CacheSize } from "./cache/cached-engine.ts";
+export { type Caches, type CacheUsage, noCaches } from "./cache/caches.ts";
+export { memoryBytesMin } from "./cache/memory-plan.ts";
 export {
   BallastedEngine,
   type BallastOptions,
@@ -46,8 +48,7 @@ export {
   recordHeaderBytes,
   writeRecordHeader,
 } from "./journal/records.ts";
-export { openRocks } from "./rocks/load.ts";
-export type { RocksOptions } from "./rocks/rocks.ts";
+export { openRocks, type RocksOptions } from "./rocks/rocks.ts";
 export { keyBytes, keyText } from "./rows/key-text.ts";
 export { OpBatch } from "./rows/op-batch.ts";
 export { OverlayBatch } from "./rows/overlay.ts";

@@ -25,7 +25,7 @@ const modules: Readonly<Record<string, Module>> = {
   proto: { imports: [], packages: ["@msgpack/msgpack"] },
   "raft/core": { imports: [], packages: ["@msgpack/msgpack"] },
   "raft/host": { imports: ["raft/core", ...adapters] },
-  storage: { imports: [], packages: ["@nxtedition/rocksdb"] },
+  storage: { imports: [] },
   transport: { imports: [], packages: ["@nats-io/transport-node"] },
   shard: { imports: [...raft, ...adapters] },
   placement: { imports: [...raft, ...adapters] },
@@ -210,6 +210,14 @@ describe("time, randomness and I/O (R37)", () => {
   it("the check finds them in a real implementation", () => {
     expect(withoutLiterals(read("runtime/clock.ts")).match(realIo)?.length).toBeGreaterThan(3);
   });
+});
+
+it("the lock file lets npm install RocksDB on Node 20: delete `engines` from its entries after an update", () => {
+  const { packages }: { packages: Record<string, { engines?: unknown }> } = JSON.parse(
+    read("package-lock.json"),
+  );
+  const entries = Object.entries(packages).filter(([path]) => path.includes("@harperfast/rocksdb-js-"));
+  expect(entries.map(([, { engines }]) => engines)).toEqual(Array.from({ length: 6 }));
 });
 
 it("the lock file names no host", () => {

@@ -1,9 +1,11 @@
 import { invariant } from "#runtime";
 import {
   type Batch,
+  type Caches,
   type Engine,
   type Family,
   families,
+  noCaches,
   type Range,
   type RangeCursor,
   type Rows,
@@ -45,6 +47,7 @@ class MapBatch implements Batch {
  * what is measured. A scan visits every row of its family. Syncs are asynchronous and may overlap.
  */
 export class MapEngine implements Engine {
+  readonly caches: Caches = noCaches;
   /** Rows put or deleted since the start. */
   rowsWritten = 0;
   syncs = 0;

@@ -1,6 +1,7 @@
 /** Reads the values for `/metrics` from a node's modules. router/http/api/metrics.ts declares the metrics. @module */
 import { diskConditions, placementGroup } from "#proto";
 import type { MetricValues } from "#router/http";
+import type { CacheUsage } from "#storage";
 import type { AssembledNode, AssembledRouter } from "../mod.ts";
 
 export function transportValues({ mesh, rpc }: AssembledNode | AssembledRouter): MetricValues {
@@ -35,6 +36,9 @@ export function transportValues({ mesh, rpc }: AssembledNode | AssembledRouter):
 
 export function nodeValues({ host, engine, shards, placement }: AssembledNode): MetricValues {
   const { lockStats } = shards;
+  const caches = Object.entries(engine.caches.usage());
+  const byCache = (field: keyof CacheUsage): Record<string, number> =>
+    Object.fromEntries(caches.map(([cache, usage]) => [cache, usage[field]]));
   return {
     kvorum_raft_turns_total: host.stats.turns,
     kvorum_raft_synced_turns_total: host.stats.syncedTurns,
@@ -52,6 +56,10 @@ export function nodeValues({ host, engine, shards, placement }: AssembledNode): 
     kvorum_storage_syncs_total: engine.syncs,
     kvorum_storage_sync_p99_seconds: engine.syncP99Ms / 1000,
     kvorum_storage_free_bytes: engine.diskSpace().freeBytes,
+    kvorum_cache_hits_total: byCache("hits"),
+    kvorum_cache_misses_total: byCache("misses"),
+    kvorum_cache_used_bytes: byCache("usedBytes"),
+    kvorum_cache_capacity_bytes: byCache("capacityBytes"),
     kvorum_disk_ailment: Object.fromEntries(
       diskConditions.map((kind) => [kind, host.ailment === kind ? 1 : 0]),
     ),

@@ -1,18 +1,25 @@
 import { invariant } from "#runtime";
-import type { Batch, Engine, Family } from "../engine.ts";
+import type { Batch, Engine, Family, Range, Rows, ScanOptions } from "../engine.ts";
 import { EngineWrapper } from "../engine-wrapper.ts";
 import { OpBatch } from "../rows/op-batch.ts";
+import { nextRowCapacity } from "./cache-balance.ts";
+import type { BlockCache, Caches, CacheUsage } from "./caches.ts";
 import { RowCache } from "./row-cache.ts";
 
 export interface CacheSize {
-  /** Capacity for keys and values. */
+  /** The initial capacity, for keys, values and their index. */
   readonly bytes: number;
   /** Maximum number of rows; a power of two. */
   readonly rows: number;
 }
 
-/** The default size. The memory is committed only as the cache fills. */
-const defaultSize: CacheSize = { bytes: 32 * 1024 * 1024, rows: 2 ** 18 };
+/** The caches are balanced after this many reads. Counting reads instead of time costs an idle node nothing. */
+export const readsPerPeriod = 16_384;
+
+/** The size for a capacity. The index takes at most a fifth of it, and at most 384 MiB because it is copied to grow. */
+export function rowCacheSize(bytes: number): CacheSize {
+  return { bytes, rows: 2 ** (31 - Math.clz32(Math.min(bytes / 128, 2 ** 24))) };
+}
 
 /**
  * Caches recently read user rows, because a hit is much cheaper than a call into RocksDB. All writes pass through this
@@ -20,19 +27,48 @@ const defaultSize: CacheSize = { bytes: 32 * 1024 * 1024, rows: 2 ** 18 };
  */
 export class CachedEngine extends EngineWrapper {
   readonly #rows: RowCache;
+  readonly #blocks: BlockCache | undefined;
+  readonly #caches = { readMisses: 0, usage: () => this.#usage() };
+  #hits = 0;
+  #misses = 0;
+  #readsInPeriod = 0;
+  /** The counters at the start of the period. */
+  #before = { row: { hits: 0, misses: 0 }, block: { hits: 0, misses: 0 } };
 
-  constructor(engine: Engine, { bytes, rows }: CacheSize = defaultSize) {
+  /** @param blocks - the cache of `engine`, with which the row cache shares its memory */
+  constructor(engine: Engine, { bytes, rows }: CacheSize, blocks?: BlockCache) {
     super(engine);
     this.#rows = new RowCache(bytes, rows);
+    this.#blocks = blocks;
+  }
+
+  override get caches(): Caches {
+    return this.#caches;
   }
 
   override get(family: Family, key: Uint8Array): Uint8Array | undefined {
     if (family !== "data") return this.inner.get(family, key);
+    this.#countRead();
     const cached = this.#rows.get(key);
-    if (cached !== undefined) return cached;
+    if (cached !== undefined) {
+      this.#hits += 1;
+      return cached;
+    }
+    this.#misses += 1;
+    this.#caches.readMisses += 1;
     const row = this.inner.get(family, key);
     if (row !== undefined) this.#rows.put(key, row);
     return row;
+  }
+
+  override getMany(family: Family, keys: readonly Uint8Array[]): readonly (Uint8Array | undefined)[] {
+    if (family === "data") this.#countBypass();
+    return this.inner.getMany(family, keys);
+  }
+
+  override scan(range: Range, options: ScanOptions): Rows {
+    if (range.family === "data") this.#countBypass();
+    return this.inner.scan(range, options);
   }
 
   override write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
@@ -42,4 +78,30 @@ export class CachedEngine extends EngineWrapper {
       if (families[i] === "data") this.#rows.update(keys[i] as Uint8Array, values[i]);
     this.inner.write(batch, options, done);
   }
+
+  #countBypass(): void {
+    this.#caches.readMisses += 1;
+    this.#countRead();
+  }
+
+  #countRead(): void {
+    if (++this.#readsInPeriod < readsPerPeriod) return;
+    this.#readsInPeriod = 0;
+    const { row, block } = this.#usage();
+    if (block === undefined) return;
+    const rowBytes = nextRowCapacity(since(this.#before.row, row), since(this.#before.block, block));
+    this.#before = { row, block };
+    this.#rows.resize(rowBytes);
+    this.#blocks?.resize(row.capacityBytes + block.capacityBytes - rowBytes);
+  }
+
+  #usage(): ReturnType<Caches["usage"]> {
+    const { usedBytes, capacityBytes } = this.#rows;
+    const row = { hits: this.#hits, misses: this.#misses, usedBytes, capacityBytes };
+    return this.#blocks === undefined ? { row } : { row, block: this.#blocks.usage() };
+  }
+}
+
+function since(before: Pick<CacheUsage, "hits" | "misses">, now: CacheUsage): CacheUsage {
+  return { ...now, hits: now.hits - before.hits, misses: now.misses - before.misses };
 }

@@ -12,6 +12,7 @@ it("returns the latest row of a key or nothing, however often the buffer wraps",
   for (let i = 0; i < 50_000; i++) {
     const number = random.below(100);
     const key = keyOf(number);
+    if (i % 500 === 0) cache.resize(random.below(8192));
     if (random.below(3) === 0) {
       const row = Buffer.from(random.hex(random.below(40)), "hex");
       rows.set(number, row);
@@ -55,4 +56,22 @@ it("updates an overwritten row in place if the new value fits", () => {
   expect(cache.get(keyOf(1))?.toString()).toBe("next");
   cache.update(keyOf(1), Buffer.from("longer"));
   expect(cache.get(keyOf(1))).toBeUndefined();
+});
+
+it("keeps its rows while it grows, and stays within a smaller capacity", () => {
+  const cache = new RowCache(2 ** 20, 2 ** 14);
+  const found = (from: number, to: number): number => {
+    let count = 0;
+    for (let i = from; i < to; i++) if (cache.get(keyOf(i))?.toString() === String(i).padEnd(200)) count += 1;
+    return count;
+  };
+  expect(cache.usedBytes).toBeLessThan(2 ** 17);
+  cache.resize(2 ** 21);
+  for (let i = 0; i < 7_000; i++) cache.put(keyOf(i), Buffer.from(String(i).padEnd(200)));
+  expect(found(0, 1_000)).toBeGreaterThan(400);
+  expect(cache.usedBytes).toBeGreaterThan(2 ** 20);
+  cache.resize(2 ** 20);
+  expect(cache.usedBytes).toBeLessThanOrEqual(2 ** 20);
+  expect(found(0, 1_000)).toBe(0);
+  expect(found(6_000, 7_000)).toBeGreaterThan(900);
 });

@@ -99,15 +99,22 @@ it("R11: guards the identity row in RocksDB at the first opening, and still read
   }
 });
 
+it("R11: records the new format before RocksDB opens, which already writes in that format", async () => {
+  writeFileSync(join(dir, "format"), "2\n");
+  writeFileSync(join(dir, "rocksdb"), "");
+  await expect(openDataDirectory(dir, options)).rejects.toMatchObject({ code: "open_failed" });
+  expect(readFileSync(join(dir, "format"), "utf8")).toBe("3\n");
+});
+
 it.each([
-  { format: "3\n", message: /has data format 3, and this build reads formats up to 2: start a newer build/ },
+  { format: "4\n", message: /has data format 4, and this build reads formats up to 3: start a newer build/ },
   { format: "2 compressed\n", message: /format names no known format/ },
   { format: "", message: /format names no known format/ },
 ])("R11: rejects the format $format and changes no file", async ({ format, message }) => {
   const engine = await openDataDirectory(dir, options);
   await write(engine, 5);
   await engine.close();
-  expect(readFileSync(join(dir, "format"), "utf8")).toBe("2\n");
+  expect(readFileSync(join(dir, "format"), "utf8")).toBe("3\n");
   writeFileSync(join(dir, "format"), format);
   const before = contents();
 

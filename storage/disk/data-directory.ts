@@ -2,15 +2,16 @@ import { existsSync } from "node:fs";
 import { open, readFile, rename, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { cryptoRandom } from "#runtime";
-import { CachedEngine } from "../cache/cached-engine.ts";
+import { CachedEngine, rowCacheSize } from "../cache/cached-engine.ts";
+import { planMemory } from "../cache/memory-plan.ts";
 import type { Engine } from "../engine.ts";
 import { openFailed, StorageError, truncatedRecovery } from "../errors.ts";
 import type { JournalFiles } from "../journal/files.ts";
 import { JournaledEngine } from "../journal/journaled-engine.ts";
 import { openJournalFiles, syncPath } from "../journal/node-files.ts";
 import { fileName } from "../journal/records.ts";
-import { openRocks } from "../rocks/load.ts";
-import type { RocksOptions } from "../rocks/rocks.ts";
+import { makeDirectory, openRocks, type RocksOptions, spaceOf } from "../rocks/rocks.ts";
+import { loadBinding } from "../rocks/rocks-binding.ts";
 import { rewriteOf } from "../rows/op-batch.ts";
 import { GuardedEngine, identityKey } from "./format-guard.ts";
 
@@ -18,25 +19,36 @@ import { GuardedEngine, identityKey } from "./format-guard.ts";
 const markerName = "journaled";
 
 const formatName = "format";
-/** The newest layout of a data directory that this build reads: 1 is RocksDB alone, 2 has the journal (ADR 18). */
-const supportedFormat = 2;
+/**
+ * The newest layout of a data directory that this build reads: 1 is RocksDB alone, 2 has the journal (ADR 18), and 3 has
+ * the table and blob files of RocksDB 11.
+ */
+const supportedFormat = 3;
 
 /**
  * Opens a node's data directory, creating it if necessary, and returns the journaled engine over RocksDB. After it
- * resolves, builds without a journal reject the directory.
+ * resolves, older builds reject the directory.
  * @throws StorageError `locked` if another engine has it open, `truncated_recovery` if the node must be replaced,
  *   `unknown_format` as `checkFormat` does, and `open_failed` otherwise
  */
 export async function openDataDirectory(dir: string, options: RocksOptions): Promise<Engine> {
-  await checkFormat(dir);
-  let engine: Engine = new GuardedEngine(await openRocks(dir, options));
+  // A build that cannot run here must not lock out the one that can.
+  loadBinding();
+  // RocksDB writes tables in its new format while it opens.
+  await recordFormat(dir);
+  const rocks = await openRocks(dir, options);
+  let engine: Engine = new GuardedEngine(rocks);
   try {
+    // A newer build may have held the lock after the first check.
+    await checkFormat(dir);
     await rewriteIdentity(engine);
-    await recordFormat(dir);
     const files = await openJournalFiles(join(dir, "journal"));
     await ensureJournal(dir, files);
-    engine = new JournaledEngine(new CachedEngine(engine), {
+    const { cacheBytes, journal } = planMemory(options.memoryBytes);
+    engine = new CachedEngine(engine, rowCacheSize(cacheBytes / 2), rocks.blockCache);
+    engine = new JournaledEngine(engine, {
       files,
+      limits: journal,
       clock: options.clock,
       random: cryptoRandom(),
       pinned: { family: "meta", key: identityKey },
@@ -72,14 +84,18 @@ export async function checkFormat(dir: string): Promise<number | undefined> {
   );
 }
 
-/** Checks again, because a newer build may have held the lock after the first check. */
 async function recordFormat(dir: string): Promise<void> {
   if ((await checkFormat(dir)) === supportedFormat) return;
+  makeDirectory(dir);
   const next = join(dir, `${formatName}.new`);
-  await writeFile(next, `${supportedFormat}\n`);
-  await syncPath(next);
-  await rename(next, join(dir, formatName));
-  await syncPath(dir);
+  try {
+    await writeFile(next, `${supportedFormat}\n`);
+    await syncPath(next);
+    await rename(next, join(dir, formatName));
+    await syncPath(dir);
+  } catch (error) {
+    throw openFailed(`${next} cannot be written: ${(error as Error).message}`, error, spaceOf(dir));
+  }
 }
 
 function rewriteIdentity(engine: Engine): Promise<void> {

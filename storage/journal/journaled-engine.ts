@@ -1,4 +1,5 @@
 import type { Cancel, Clock, Random } from "#runtime";
+import type { Caches } from "../cache/caches.ts";
 import type {
   Batch,
   BlobBytes,
@@ -84,6 +85,10 @@ export class JournaledEngine implements Engine {
       { limits, clock },
       { onError, settle },
     );
+  }
+
+  get caches(): Caches {
+    return this.#base.caches;
   }
 
   /** Records synced since the engine was opened. */

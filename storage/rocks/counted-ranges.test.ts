@@ -1,7 +1,6 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import binding from "@nxtedition/rocksdb/binding.js";
 import fc from "fast-check";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
@@ -57,7 +56,7 @@ it("counts what a scan finds, whatever is written and counted in between", () =>
 it("R13: after a mass deletion RocksDB's tombstones are walked once, and sizes stay exact", async () => {
   const dir = mkdtempSync(join(tmpdir(), "kvorum-counted-"));
   const engine = await openRocks(dir, { logger: silentLogger, clock: new VirtualClock() });
-  const query = vi.spyOn(binding, "db_query");
+  const query = vi.spyOn(engine, "scan");
   onTestFinished(async () => {
     query.mockRestore();
     await engine.close();

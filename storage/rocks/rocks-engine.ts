@@ -1,5 +1,5 @@
-import binding, { type Column, type Database, type WriteBatch } from "@nxtedition/rocksdb/binding.js";
 import { type Clock, invariant, type Logger } from "#runtime";
+import { type BlockCache, type Caches, noCaches } from "../cache/caches.ts";
 import type { DiskSpace } from "../disk/free-space.ts";
 import {
   type Batch,
@@ -18,56 +18,46 @@ import { OpBatch, useBatch } from "../rows/op-batch.ts";
 import { stopped, WriteCallbacks } from "../write-callbacks.ts";
 import { CountedRanges } from "./counted-ranges.ts";
 import { countedBytesMax, countedSize } from "./counted-size.ts";
-import { boundsOf } from "./rocks-bounds.ts";
 import { RocksCursor } from "./rocks-cursor.ts";
-import type { RocksWal } from "./rocks-wal.ts";
+import type { RocksDatabase } from "./rocks-database.ts";
 import type { SequenceFile } from "./sequence-file.ts";
 import { SizeSamples } from "./size-samples.ts";
-
-/**
- * An internal column family with the size of every sampled row, keyed by family and key. A sample is written in the
- * same batch as its row, so opening the store restores the size estimates without reading all rows.
- */
-export const samplesFamily = "samples";
 
 /** A range with fewer samples is counted instead of estimated. */
 const samplesMin = 8;
 /** Earlier builds sampled more rows. The first write after opening deletes up to this many of those samples. */
 const surplusSamplesMax = 100_000;
-/** A native batch never shrinks, so one that has grown beyond this size is replaced. */
-const keptBatchBytesMax = 4 * 2 ** 20;
 /** A write that takes longer suppresses the node's heartbeats (R8), so it is logged. */
 const slowMs = 1000;
-const highWaterMarkMax = 2 ** 31 - 1;
 
 /** The resources that `openRocks` passes to the engine. */
 export interface Opened {
-  readonly db: Database;
-  readonly columns: Readonly<Record<string, Column>>;
-  readonly wal: RocksWal;
+  readonly db: RocksDatabase;
+  readonly blockCache: BlockCache;
   readonly sequence: SequenceFile;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly space: () => DiskSpace;
 }
 
-type Refs = Readonly<Record<Family, { readonly column: Column }>>;
-
 /**
  * The RocksDB engine. Batches are written on the main thread and synced in the thread pool with group commit: one sync
  * covers all earlier writes.
  */
 export class RocksEngine implements Engine {
+  /** The `CachedEngine` in front of this one reports `blockCache` together with its own cache. */
+  readonly caches: Caches = noCaches;
+  readonly blockCache: BlockCache;
   readonly #opened: Opened;
-  readonly #columns: Readonly<Record<Family, Column>>;
-  readonly #refs: Refs;
-  readonly #samplesRef: { readonly column: Column };
+  readonly #columns: RocksDatabase["columns"];
   readonly #samples: SizeSamples = new SizeSamples();
+  readonly #surplusSamples: Uint8Array[] = [];
   /** Exact sizes of small ranges of user rows, which every placement report needs. */
   readonly #counted: CountedRanges = new CountedRanges(this, "data");
   readonly #cursors: Set<RocksCursor> = new Set();
-  #native: WriteBatch = binding.batch_init();
   readonly #callbacks: WriteCallbacks = new WriteCallbacks();
+  /** The flushes and compactions in flight. */
+  readonly #jobs: Set<Promise<void>> = new Set();
   /** Batches written since the engine was opened. */
   #written = 0;
   #failed = false;
@@ -77,20 +67,8 @@ export class RocksEngine implements Engine {
 
   constructor(opened: Opened) {
     this.#opened = opened;
-    const of = (name: string): Column => {
-      const column = opened.columns[name];
-      invariant(column !== undefined, "a requested column family was not opened");
-      return column;
-    };
-    this.#columns = { raft: of("raft"), data: of("data"), history: of("history"), meta: of("meta") };
-    const { raft, data, history, meta } = this.#columns;
-    this.#refs = {
-      raft: { column: raft },
-      data: { column: data },
-      history: { column: history },
-      meta: { column: meta },
-    };
-    this.#samplesRef = { column: of(samplesFamily) };
+    this.#columns = opened.db.columns;
+    this.blockCache = opened.blockCache;
     this.#loadSamples();
   }
 
@@ -99,48 +77,32 @@ export class RocksEngine implements Engine {
   }
 
   get(family: Family, key: Uint8Array): Uint8Array | undefined {
-    return this.getMany(family, [key])[0];
+    this.#mustNotBeClosed();
+    return this.#columns[family].get(key);
   }
 
   getMany(family: Family, keys: readonly Uint8Array[]): readonly (Uint8Array | undefined)[] {
     this.#mustNotBeClosed();
-    if (keys.length === 0) return [];
-    try {
-      return binding.db_get_many_sync(this.#opened.db, keys, this.#refs[family]);
-    } catch (error) {
-      throw new StorageError("read_failed", "rows could not be read", error);
-    }
+    return keys.map((key) => this.#columns[family].get(key));
   }
 
   scan(range: Range, options: ScanOptions): Rows {
     this.#mustNotBeClosed();
-    const bounds = boundsOf(range);
-    const { limit, maxBytes = highWaterMarkMax, reverse = false } = options;
+    const { limit, maxBytes = Number.POSITIVE_INFINITY, reverse = false } = options;
     if (!(limit > 0)) return { rows: [], finished: false };
-    if (bounds === undefined) return { rows: [], finished: true };
-    const nativeLimit = Math.min(limit, highWaterMarkMax);
+    const column = this.#columns[range.family];
+    const iterator = column.iterate(range, { reverse, fillCache: true });
+    if (iterator === undefined) return { rows: [], finished: true };
     try {
-      const page = binding.db_query(this.#opened.db, {
-        column: this.#columns[range.family],
-        ...bounds,
-        limit: nativeLimit,
-        reverse,
-        highWaterMarkBytes: Math.min(Math.max(0, maxBytes - 1), highWaterMarkMax),
-        fillCache: true,
-        keyEncoding: "buffer",
-        valueEncoding: "buffer",
-      });
-      return { rows: page.rows, finished: page.finished && page.rows.length < 2 * nativeLimit };
-    } catch (error) {
-      throw new StorageError("read_failed", "a range could not be read", error);
+      return column.read(iterator, limit, maxBytes);
+    } finally {
+      iterator.return();
     }
   }
 
   cursor(ranges: readonly Range[]): RangeCursor {
     this.#mustNotBeClosed();
-    const cursor = new RocksCursor(this.#opened.db, this.#columns, ranges, (closed) =>
-      this.#cursors.delete(closed),
-    );
+    const cursor = new RocksCursor(this.#columns, ranges, (closed) => this.#cursors.delete(closed));
     this.#cursors.add(cursor);
     return cursor;
   }
@@ -185,17 +147,30 @@ export class RocksEngine implements Engine {
     return this.#samples.estimate(range.family, range.start, range.end).bytes;
   }
 
-  blobBytes(): BlobBytes {
-    return { total: 0, garbage: 0 };
+  blobBytes(family: Family): BlobBytes {
+    this.#mustNotBeClosed();
+    const column = this.#columns[family];
+    return {
+      total: column.property("rocksdb.live-blob-file-size"),
+      garbage: column.property("rocksdb.live-blob-file-garbage-size"),
+    };
   }
 
-  /** This binding can neither flush nor compact, so both only sync. */
   flush(done: (error?: Error) => void): void {
-    this.write(this.batch(), { sync: true }, done);
+    this.#runJob(() => this.#opened.db.flush(), done);
   }
 
-  compact(_range: Range, done: (error?: Error) => void): void {
-    this.flush(done);
+  compact({ family, start, end }: Range, done: (error?: Error) => void): void {
+    const { db } = this.#opened;
+    const samples = {
+      start: sampleKeyOf(family, start),
+      end: end === undefined ? Uint8Array.of(families.indexOf(family) + 1) : sampleKeyOf(family, end),
+    };
+    this.#runJob(async () => {
+      if (end !== undefined && Buffer.compare(start, end) >= 0) return;
+      await db.compact(family, { start, ...(end !== undefined && { end }) });
+      await db.compact("samples", samples);
+    }, done);
   }
 
   diskSpace(): DiskSpace {
@@ -208,36 +183,48 @@ export class RocksEngine implements Engine {
   }
 
   async #close(): Promise<void> {
-    // Close the iterators first: using one after its database is closed would crash the process.
     for (const cursor of this.#cursors) cursor.close();
-    const { db, wal, sequence } = this.#opened;
-    await this.#syncing;
+    const { db, sequence } = this.#opened;
+    await Promise.all([this.#syncing, ...this.#jobs]);
     await sequence.close();
-    await wal.close();
-    await new Promise<void>((resolve, reject) => {
-      binding.db_close(db, (error) => {
-        if (error === null || error === undefined) resolve();
-        else reject(new StorageError("write_failed", "the database did not close cleanly", error));
-      });
-    });
+    try {
+      db.close();
+    } catch (error) {
+      // After a failure, which the caller already knows, the final flush is expected to fail too.
+      if (!this.#failed) throw new StorageError("write_failed", "the database did not close cleanly", error);
+    }
   }
 
   #mustNotBeClosed(): void {
     if (this.#closing !== undefined) throw new StorageError("closed", "the engine is closed");
   }
 
-  /** Writes into the page cache: RocksDB appends to its WAL before the call returns. */
+  #runJob(run: () => Promise<void>, done: (error?: Error) => void): void {
+    this.#mustNotBeClosed();
+    if (this.#failed) {
+      done(stopped());
+      return;
+    }
+    const finish = (error?: Error): void => {
+      this.#jobs.delete(job);
+      if (error !== undefined) this.#callbacks.fail(stopped());
+      done(error);
+    };
+    const job: Promise<void> = run().then(
+      () => finish(),
+      (error: unknown) => finish(this.#fail(error)),
+    );
+    this.#jobs.add(job);
+  }
+
   #writeNow(changes: OpBatch): StorageError | undefined {
     const { db, clock, logger } = this.#opened;
     const startMs = clock.nowMs();
     try {
-      this.#fill(changes);
-      binding.batch_write(db, this.#native, { sync: false });
+      db.write((transaction) => this.#fill(changes, transaction));
     } catch (error) {
       return this.#fail(error);
     }
-    if (changes.bytes > keptBatchBytesMax) this.#native = binding.batch_init();
-    else binding.batch_clear(this.#native);
     const tookMs = clock.nowMs() - startMs;
     if (tookMs >= slowMs) logger.warn({ tookMs, bytes: changes.bytes }, "a write was very slow");
     return undefined;
@@ -245,13 +232,13 @@ export class RocksEngine implements Engine {
 
   /** Runs one sync after another while writes are waiting. Each covers all batches written before it started. */
   async #sync(): Promise<void> {
-    const { db, wal, clock, logger, sequence } = this.#opened;
+    const { db, clock, logger, sequence } = this.#opened;
     while (this.#callbacks.hasWaiting) {
       const written = this.#written;
-      const latest = binding.db_get_latest_sequence(db);
+      const latest = db.latestSequence();
       const startMs = clock.nowMs();
       try {
-        await wal.sync();
+        await db.sync();
       } catch (error) {
         if (!this.#failed) this.#callbacks.fail(this.#fail(error));
       }
@@ -271,59 +258,60 @@ export class RocksEngine implements Engine {
     return new StorageError("write_failed", "a write or its sync failed", error);
   }
 
-  #fill(changes: OpBatch): void {
-    const native = this.#native;
-    const { families: of, keys, values } = changes;
+  #fill({ families: of, keys, values }: OpBatch, transaction: number): void {
+    const columns = this.#columns;
+    for (const key of this.#surplusSamples.splice(0)) columns.samples.native.removeSync(key, transaction);
     for (let at = 0; at < keys.length; at++) {
       const family = of[at] as Family;
       const key = keys[at] as Uint8Array;
       const value = values[at];
-      if (value === undefined) binding.batch_del(native, key, this.#refs[family]);
-      else binding.batch_put(native, key, value, this.#refs[family]);
-      this.#sample(family, key, value);
+      if (value === undefined) columns[family].native.removeSync(key, transaction);
+      else columns[family].native.putSync(key, value, transaction);
+      this.#sample(family, key, value, transaction);
     }
   }
 
-  #sample(family: Family, key: Uint8Array, value: Uint8Array | undefined): void {
+  #sample(family: Family, key: Uint8Array, value: Uint8Array | undefined, transaction: number): void {
     const bytes = value === undefined ? undefined : key.length + value.length;
     if (family === "data") this.#counted.change(key, bytes);
     const change = this.#samples.change(family, key, bytes);
     if (change === "none") return;
-    const sampleKey = Buffer.concat([Buffer.of(families.indexOf(family)), key]);
+    const { native } = this.#columns.samples;
     if (change === "delete" || bytes === undefined) {
-      binding.batch_del(this.#native, sampleKey, this.#samplesRef);
+      native.removeSync(sampleKeyOf(family, key), transaction);
       return;
     }
-    const size = Buffer.alloc(4);
+    const size = Buffer.allocUnsafe(4);
     size.writeUInt32BE(bytes);
-    binding.batch_put(this.#native, sampleKey, size, this.#samplesRef);
+    native.putSync(sampleKeyOf(family, key), size, transaction);
   }
 
   #loadSamples(): void {
-    const options = { ...this.#samplesRef, keyEncoding: "buffer", valueEncoding: "buffer" } as const;
-    const iterator = binding.iterator_init(this.#opened.db, options);
-    let surplus = 0;
+    const { samples } = this.#columns;
+    const iterator = samples.iterate({ start: Uint8Array.of() }, { reverse: false, fillCache: false });
+    invariant(iterator !== undefined, "an unbounded range is not empty");
     try {
       for (;;) {
-        const { rows, finished } = binding.iterator_nextv_sync(iterator, 1024);
+        const { rows, finished } = samples.read(iterator, 1024, Number.POSITIVE_INFINITY);
         for (let at = 0; at < rows.length; at += 2) {
           const key = rows[at] as Buffer;
           const family = families[key[0] ?? -1];
           invariant(family !== undefined, "a size sample names an unknown column family");
-          const change = this.#samples.change(
-            family,
-            key.subarray(1),
-            (rows[at + 1] as Buffer).readUInt32BE(),
-          );
-          if (change === "none" && surplus++ < surplusSamplesMax)
-            binding.batch_del(this.#native, key, this.#samplesRef);
+          const bytes = (rows[at + 1] as Buffer).readUInt32BE();
+          const change = this.#samples.change(family, key.subarray(1), bytes);
+          if (change === "none" && this.#surplusSamples.length < surplusSamplesMax)
+            this.#surplusSamples.push(key);
         }
         if (finished) return;
       }
     } catch (error) {
       throw new StorageError("open_failed", "the size samples cannot be read", error);
     } finally {
-      binding.iterator_close(iterator);
+      iterator.return();
     }
   }
+}
+
+function sampleKeyOf(family: Family, key: Uint8Array): Uint8Array {
+  return Buffer.concat([Buffer.of(families.indexOf(family)), key]);
 }

@@ -1,12 +1,10 @@
 import { spawnSync } from "node:child_process";
-import { randomBytes } from "node:crypto";
 import {
   cpSync,
   existsSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
-  readlinkSync,
   rmSync,
   statfsSync,
   statSync,
@@ -15,8 +13,7 @@ import {
 } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { basename, join } from "node:path";
-import binding from "@nxtedition/rocksdb/binding.js";
+import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { type Logger, silentLogger, VirtualClock } from "#runtime";
 import { BallastedEngine, createBallast, releaseBallast } from "../disk/ballast.ts";
@@ -24,7 +21,7 @@ import { memtableBudgetBytes, memtableBudgetFor } from "../disk/free-space.ts";
 import type { Engine } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { openRocks } from "./rocks.ts";
-import { RocksWal } from "./rocks-wal.ts";
+import { RocksDatabase } from "./rocks-database.ts";
 
 let root: string;
 beforeEach(() => {
@@ -179,52 +176,10 @@ describe("syncs in the thread pool", () => {
     expect(outcomes).toEqual(Array.from({ length: 10 }, () => "durable"));
   });
 
-  const linux = process.platform === "linux";
-  it.runIf(linux)("cover every WAL file that was written to, and the folder of a new one", async () => {
-    const synced: string[] = [];
-    const handle = await open(root, "r");
-    const prototype = Object.getPrototypeOf(handle) as FileHandle;
-    await handle.close();
-    const nameOf = (file: FileHandle): string => readlinkSync(`/proc/self/fd/${file.fd}`);
-    for (const call of ["sync", "datasync"] as const) {
-      const original = prototype[call];
-      vi.spyOn(prototype, call).mockImplementation(function (this: FileHandle) {
-        synced.push(basename(nameOf(this)));
-        return original.call(this);
-      });
-    }
-    write();
-    await expect.poll(() => outcomes.length).toBe(1);
-    const before = logs();
-    expect(synced).toEqual(["rocksdb", ...before]);
-    synced.length = 0;
-    // Each full write buffer of `history` starts a new WAL file. The first file is kept because `data` needs it.
-    while (logs().length < 3) {
-      const batch = engine.batch();
-      for (let i = 0; i < 16; i++) batch.put("history", randomBytes(8), Buffer.alloc(64 * 1024));
-      engine.write(batch, { sync: false }, () => {});
-    }
-    const files = logs();
-    write();
-    await expect.poll(() => outcomes.length).toBe(2);
-    expect(synced.filter((name) => name.endsWith(".log"))).toEqual(files);
-    expect(synced).toContain("rocksdb");
-    synced.length = 0;
-    write();
-    await expect.poll(() => outcomes.length).toBe(3);
-    expect(synced).toEqual(files.slice(-1));
-    vi.restoreAllMocks();
-  });
-
-  const logs = (): string[] =>
-    readdirSync(join(root, "rocksdb"))
-      .filter((name) => name.endsWith(".log"))
-      .sort();
-
   it("a failed write stops the engine permanently (R8)", async () => {
     write();
     await expect.poll(() => outcomes.length).toBe(1);
-    const spy = vi.spyOn(binding, "batch_write").mockImplementationOnce(() => {
+    const spy = vi.spyOn(RocksDatabase.prototype, "write").mockImplementationOnce(() => {
       throw new Error("IO error: No space left on device");
     });
     write();
@@ -237,7 +192,7 @@ describe("syncs in the thread pool", () => {
   });
 
   it("a failed sync stops the engine permanently and is never retried (R8)", async () => {
-    const spy = vi.spyOn(RocksWal.prototype, "sync").mockRejectedValue(new Error("EIO"));
+    const spy = vi.spyOn(RocksDatabase.prototype, "sync").mockRejectedValue(new Error("EIO"));
     write();
     write(false);
     write();

@@ -1,4 +1,5 @@
 import { type Cancel, type Clock, invariant } from "#runtime";
+import { type Caches, noCaches } from "../cache/caches.ts";
 import type {
   Batch,
   BlobBytes,
@@ -39,6 +40,7 @@ interface Pending {
 
 /** The in-memory engine. Like a real one, it may lose unsynced writes in a crash (see `MemoryDisk`). */
 class MemoryEngine implements Engine {
+  readonly caches: Caches = noCaches;
   readonly #disk: MemoryDisk;
   readonly #clock: Clock | undefined;
   #state: "open" | "failed" | "closed" = "open";

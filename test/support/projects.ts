@@ -20,8 +20,7 @@ export const projects = ["unit", "fuzz", "cluster", "system", "scenarios", "inte
 /** Returns the content of a file, given its path relative to the repository. */
 export type ReadFile = (path: string) => string;
 
-const systemModule =
-  /^(node:(child_process|https?|net|os|tls|v8|worker_threads)|@nats-io\/.*|@nxtedition\/.*)$/;
+const systemModule = /^(node:(child_process|https?|net|os|tls|v8|worker_threads)|@nats-io\/.*)$/;
 const globalChange =
   /\bvi\.(mock|doMock|resetModules|stubEnv|stubGlobal|useFakeTimers|spyOn\((globalThis|process))/;
 const clusterModule = /^(#sim|kvorum\/testing)$|^\..*(cluster|harness)\.ts$/;

@@ -258,6 +258,22 @@ export const nodeMetrics = {
     help: "99th percentile of the duration of recent disk syncs.",
   },
   kvorum_storage_free_bytes: { type: "gauge", help: "Free space on the disk of the data directory." },
+  kvorum_cache_hits_total: {
+    type: "counter",
+    help: "Lookups that a cache served: of rows in the row cache, and of table blocks in the block cache.",
+    labels: ["cache"],
+  },
+  kvorum_cache_misses_total: {
+    type: "counter",
+    help: "Lookups that a cache could not serve. A write looks up its key too.",
+    labels: ["cache"],
+  },
+  kvorum_cache_used_bytes: { type: "gauge", help: "Memory that a cache occupies.", labels: ["cache"] },
+  kvorum_cache_capacity_bytes: {
+    type: "gauge",
+    help: "Memory that a cache may occupy. It shifts between the caches with their hits.",
+    labels: ["cache"],
+  },
   kvorum_disk_ailment: {
     type: "gauge",
     help: "1 while the disk has this condition (slow_disk, low_space or no_space), otherwise 0.",

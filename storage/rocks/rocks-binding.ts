@@ -1,0 +1,137 @@
+/**
+ * Loads the native library of `@harperfast/rocksdb-js`, and declares the calls that Kvorum uses. The library's
+ * JavaScript layer is not used: it limits keys to 4,096 bytes and needs Node 22 (ADR @ADR@).
+ * @module
+ */
+import { createRequire } from "node:module";
+import { fileURLToPath } from "node:url";
+import { StorageError } from "../errors.ts";
+import { currentPlatform, findLibrary, libraryVersion, packageOf, platforms } from "./rocks-platform.ts";
+
+type Resolve = () => void;
+type Reject = (error: Error) => void;
+
+/** The first handle of a path sets these for all its column families. */
+export interface NativeOptions {
+  readonly mode: "pessimistic";
+  readonly compression: "lz4";
+  readonly compressionForAllColumnFamilies: boolean;
+  readonly writeBufferSize: number;
+  readonly dbWriteBufferSize: number;
+  readonly maxWriteBufferNumber: number;
+  readonly maxWriteBufferSizeToMaintain: number;
+  readonly parallelismThreads: number;
+  readonly maxLogFileSize: number;
+  readonly enableStats: boolean;
+  readonly statsLevel: number;
+}
+
+/** A handle of one column family. All handles of a path share one database, which closes with the last of them. */
+export interface NativeColumn {
+  /** Creates the database and the family if they are missing. */
+  open(path: string, options: NativeOptions & { readonly name: string }): void;
+  close(): void;
+  setDefaultKeyBuffer(buffer: Uint8Array): void;
+  setDefaultValueBuffer(buffer: Uint8Array): void;
+  /** Receives the key length and the value length of an iterator's row, as two 32-bit numbers. */
+  setIteratorState(buffer: Uint8Array): void;
+  /** @returns the value, or its length if it fits the value buffer */
+  getSync(key: Uint8Array, flags: 0, transaction?: number): Buffer | number | undefined;
+  putSync(key: Uint8Array, value: Uint8Array, transaction: number): void;
+  removeSync(key: Uint8Array, transaction: number): void;
+  syncWal(resolve: Resolve, reject: Reject): void;
+  /** Flushes all families. */
+  flush(resolve: Resolve, reject: Reject): void;
+  compact(
+    resolve: Resolve,
+    reject: Reject,
+    start: Uint8Array | undefined,
+    end: Uint8Array | undefined,
+    bottommost: boolean,
+  ): void;
+  /** The last error of a flush or compaction. */
+  getLastError(): (Error & { readonly writesDisabled: boolean }) | null;
+  getDBIntProperty(name: string): number | undefined;
+  getStat(name: string): number;
+}
+
+export interface NativeTransaction {
+  readonly id: number;
+  commitSync(): void;
+  abort(): void;
+}
+
+export interface NativeIterator {
+  /** @returns `ITERATOR_RESULT_FAST` if the row is in the shared buffers; any other number after the last row */
+  next(): number | { readonly key: Buffer; readonly value: Buffer };
+  /** Closes the iterator. */
+  return(): void;
+}
+
+export interface Binding {
+  readonly Database: new () => NativeColumn;
+  readonly Transaction: new (
+    column: NativeColumn,
+    options: { readonly disableSnapshot: boolean },
+  ) => NativeTransaction;
+  /** The bounds are in the key buffer: the start at [0, startTo) and the end at [endFrom, endTo). An empty one is absent. */
+  readonly Iterator: new (
+    column: NativeColumn,
+    flags: number,
+    startTo: number,
+    endFrom: number,
+    endTo: number,
+    options: { readonly fillCache: boolean; readonly asyncIO: boolean },
+  ) => NativeIterator;
+  readonly constants: {
+    readonly ITERATOR_REVERSE_FLAG: number;
+    readonly ITERATOR_INCLUDE_VALUES_FLAG: number;
+    readonly ITERATOR_RESULT_FAST: number;
+  };
+  readonly stats: { readonly StatsLevel: { readonly ExceptHistogramOrTimers: number } };
+  /** Settings of the whole process. The block cache is resized at once. */
+  config(settings: { readonly blockCacheSize: number }): void;
+}
+
+let loaded: Binding | undefined;
+
+/**
+ * Loads the library on first use, so that the client and in-memory clusters run on every platform.
+ * @throws StorageError `open_failed`, whose message says what is missing
+ */
+export function loadBinding(): Binding {
+  if (loaded !== undefined) return loaded;
+  const platform = currentPlatform();
+  loaded = loadLibrary(platform, findLibrary(platform));
+  return loaded;
+}
+
+/** @param path - undefined if the library is not installed */
+export function loadLibrary(platform: string, path: string | undefined): Binding {
+  if (!platforms.includes(platform)) {
+    throw new StorageError(
+      "open_failed",
+      `RocksDB is not prebuilt for ${platform}, only for ${platforms.join(", ")}: run nodes there or in a Linux ` +
+        "container; the client and test clusters do not need RocksDB",
+    );
+  }
+  if (path === undefined) {
+    const installer = fileURLToPath(new URL("rocks-install.js", import.meta.url));
+    throw new StorageError(
+      "open_failed",
+      `RocksDB is missing: npm has not installed ${packageOf(platform)}@${libraryVersion}; to install it, run: node ${installer}`,
+    );
+  }
+  try {
+    return createRequire(import.meta.url)(path) as Binding;
+  } catch (error) {
+    const needs = platform.endsWith("glibc")
+      ? "; it needs glibc 2.34 and the libstdc++ of GCC 12, or newer"
+      : "";
+    throw new StorageError(
+      "open_failed",
+      `RocksDB failed to load: ${(error as Error).message}${needs}`,
+      error,
+    );
+  }
+}

@@ -1,0 +1,107 @@
+import { invariant } from "#runtime";
+import type { Range } from "../engine.ts";
+import { StorageError } from "../errors.ts";
+import type { Binding, NativeColumn, NativeIterator } from "./rocks-binding.ts";
+
+/** The library copies keys and values of up to this size into shared buffers, and allocates larger ones. */
+const sharedBytes = 64 * 1024;
+
+export interface IteratorOptions {
+  readonly reverse: boolean;
+  readonly fillCache: boolean;
+}
+
+/** Reads one column family. Every result is copied out of the shared buffers before the next native call. */
+export class RocksColumn {
+  readonly native: NativeColumn;
+  readonly #binding: Binding;
+  #keys: Buffer = Buffer.allocUnsafeSlow(sharedBytes);
+  readonly #values: Buffer = Buffer.allocUnsafeSlow(sharedBytes);
+  readonly #lengths: Uint32Array = new Uint32Array(new ArrayBuffer(8));
+
+  /** @param native - an open handle */
+  constructor(binding: Binding, native: NativeColumn) {
+    this.#binding = binding;
+    this.native = native;
+    native.setDefaultKeyBuffer(this.#keys);
+    native.setDefaultValueBuffer(this.#values);
+    native.setIteratorState(Buffer.from(this.#lengths.buffer));
+  }
+
+  /** @throws StorageError `read_failed` */
+  get(key: Uint8Array): Uint8Array | undefined {
+    try {
+      const found = this.native.getSync(key, 0);
+      return typeof found === "number" ? copyOf(this.#values, found) : found;
+    } catch (error) {
+      throw new StorageError("read_failed", "a row could not be read", error);
+    }
+  }
+
+  /** A numeric property of RocksDB for this family. */
+  property(name: string): number {
+    const value = this.native.getDBIntProperty(name);
+    invariant(value !== undefined, "RocksDB lacks a property");
+    return value;
+  }
+
+  /**
+   * Opens an iterator on a snapshot of the range. The caller must close it.
+   * @returns undefined if the bounds make the range empty
+   * @throws StorageError `read_failed`
+   */
+  iterate({ start, end }: Omit<Range, "family">, options: IteratorOptions): NativeIterator | undefined {
+    if (end !== undefined && Buffer.compare(start, end) >= 0) return undefined;
+    const endTo = start.length + (end?.length ?? 0);
+    if (endTo > this.#keys.length) {
+      this.#keys = Buffer.allocUnsafeSlow(endTo);
+      this.native.setDefaultKeyBuffer(this.#keys);
+    }
+    this.#keys.set(start);
+    if (end !== undefined) this.#keys.set(end, start.length);
+    const { constants, Iterator } = this.#binding;
+    const flags =
+      constants.ITERATOR_INCLUDE_VALUES_FLAG | (options.reverse ? constants.ITERATOR_REVERSE_FLAG : 0);
+    try {
+      const { fillCache } = options;
+      return new Iterator(this.native, flags, start.length, start.length, endTo, {
+        fillCache,
+        asyncIO: false,
+      });
+    } catch (error) {
+      throw new StorageError("read_failed", "a range could not be read", error);
+    }
+  }
+
+  /**
+   * Reads up to `limit` rows, ending with the row that reaches `maxBytes`.
+   * @throws StorageError `read_failed`
+   */
+  read(iterator: NativeIterator, limit: number, maxBytes: number): { rows: Uint8Array[]; finished: boolean } {
+    const isShared = this.#binding.constants.ITERATOR_RESULT_FAST;
+    const rows: Uint8Array[] = [];
+    let bytes = 0;
+    try {
+      do {
+        const next = iterator.next();
+        if (typeof next === "number" && next !== isShared) return { rows, finished: true };
+        const key = typeof next === "number" ? copyOf(this.#keys, this.#lengths[0] as number) : next.key;
+        const value =
+          typeof next === "number" ? copyOf(this.#values, this.#lengths[1] as number) : next.value;
+        rows.push(key, value);
+        bytes += key.length + value.length;
+      } while (rows.length < 2 * limit && bytes < maxBytes);
+    } catch (error) {
+      throw new StorageError("read_failed", "a range could not be read", error);
+    }
+    return { rows, finished: false };
+  }
+}
+
+function copyOf(shared: Buffer, length: number): Buffer {
+  const copy = Buffer.allocUnsafe(length);
+  // For a few bytes, the loop is cheaper than the view that `copy` creates.
+  if (length > 48) shared.copy(copy, 0, 0, length);
+  else for (let at = 0; at < length; at++) copy[at] = shared[at] as number;
+  return copy;
+}

@@ -1,0 +1,150 @@
+import { realpathSync } from "node:fs";
+import { writeBuffersMax } from "../cache/memory-plan.ts";
+import type { Family, Range } from "../engine.ts";
+import { StorageError } from "../errors.ts";
+import { type Binding, loadBinding, type NativeColumn, type NativeOptions } from "./rocks-binding.ts";
+import { RocksColumn } from "./rocks-column.ts";
+
+/**
+ * The name of an empty column family. RocksDB opens a database only if the caller lists all its families, so a build
+ * that does not read the `format` file fails with this text before it replays or writes anything (R11, ADR @ADR@).
+ */
+export const guardFamily = "data format 3 or later (start a newer build)";
+
+/**
+ * The families of `Engine`, and `samples`, which has the size of every sampled row, keyed by family and key. A sample
+ * is written in the same batch as its row, so opening the store restores the size estimates without reading all rows.
+ */
+export type ColumnName = Family | "samples";
+
+/** The library shares a database between all who open it in one process, so its lock excludes only other processes. */
+const openPaths: Set<string> = new Set();
+
+/** An open RocksDB database: the calls that concern all its column families. */
+export class RocksDatabase {
+  readonly columns: Readonly<Record<ColumnName, RocksColumn>>;
+  readonly #binding: Binding = loadBinding();
+  readonly #path: string;
+  readonly #handles: NativeColumn[] = [];
+  /** Any handle serves for calls on the whole database. */
+  readonly #any: NativeColumn;
+
+  /**
+   * @param path - an existing directory
+   * @param writeBufferBytes - the size of one write buffer
+   * @throws StorageError `locked`, or the library's error
+   */
+  constructor(path: string, writeBufferBytes: number) {
+    this.#path = realpathSync(path);
+    const locked = (cause?: unknown): StorageError =>
+      new StorageError("locked", `${path} is already open in this or another process`, cause);
+    if (openPaths.has(this.#path)) throw locked();
+    const options = this.#optionsFor(writeBufferBytes);
+    const open = (name: string): NativeColumn => {
+      const handle = new this.#binding.Database();
+      handle.open(this.#path, { ...options, name });
+      this.#handles.push(handle);
+      return handle;
+    };
+    const column = (name: ColumnName): RocksColumn => new RocksColumn(this.#binding, open(name));
+    try {
+      this.#any = open(guardFamily);
+      this.columns = {
+        raft: column("raft"),
+        data: column("data"),
+        history: column("history"),
+        meta: column("meta"),
+        samples: column("samples"),
+      };
+    } catch (error) {
+      this.close();
+      throw (error as { code?: unknown }).code === "ERR_DATABASE_LOCKED" ? locked(error) : error;
+    }
+    openPaths.add(this.#path);
+  }
+
+  get isOpen(): boolean {
+    return this.#handles.length > 0;
+  }
+
+  /**
+   * Writes atomically, into the page cache: RocksDB appends to its WAL before the call returns. The library has no
+   * batches, so this is a transaction.
+   * @param fill - stages the changes under the transaction's ID
+   */
+  write(fill: (transaction: number) => void): void {
+    const transaction = new this.#binding.Transaction(this.#any, { disableSnapshot: true });
+    try {
+      fill(transaction.id);
+      transaction.commitSync();
+    } catch (error) {
+      transaction.abort();
+      throw error;
+    }
+  }
+
+  /**
+   * The sequence number of the last write. The library has no call for it, but a new snapshot has that number, and no
+   * other snapshot exists: iterators do not register one.
+   */
+  latestSequence(): number {
+    const transaction = new this.#binding.Transaction(this.#any, { disableSnapshot: false });
+    try {
+      // A transaction takes its snapshot at the first read.
+      this.#any.getSync(Uint8Array.of(0), 0, transaction.id);
+      return this.columns.meta.property("rocksdb.oldest-snapshot-sequence");
+    } finally {
+      transaction.abort();
+    }
+  }
+
+  /** Resolves when all earlier writes are durable. After a failure their state is unknown, so never retry (R8). */
+  async sync(): Promise<void> {
+    await new Promise<void>((resolve, reject) => this.#any.syncWal(resolve, reject));
+    // A flush syncs the WAL too. If that sync failed, this one may have succeeded although pages were lost.
+    const error = this.#any.getLastError();
+    if (error?.writesDisabled === true) throw error;
+  }
+
+  /** Writes the write buffers of all families to table files, after which RocksDB deletes the WAL files. */
+  flush(): Promise<void> {
+    return new Promise((resolve, reject) => this.#any.flush(resolve, reject));
+  }
+
+  /** Rewrites the table and blob files of a range, down to the last level. */
+  compact(name: ColumnName, { start, end }: Omit<Range, "family">): Promise<void> {
+    const from = start.length === 0 ? undefined : start;
+    return new Promise((resolve, reject) =>
+      this.columns[name].native.compact(resolve, reject, from, end, true),
+    );
+  }
+
+  /**
+   * Flushes the write buffers and releases the lock. Iterators must be closed, and asynchronous calls finished.
+   * @throws the library's error if the flush fails
+   */
+  close(): void {
+    openPaths.delete(this.#path);
+    for (const handle of this.#handles.splice(0)) handle.close();
+  }
+
+  #optionsFor(writeBufferBytes: number): NativeOptions {
+    return {
+      // With one writer, locks never conflict, and they cost less than the validation of optimistic transactions.
+      mode: "pessimistic",
+      compression: "lz4",
+      compressionForAllColumnFamilies: true,
+      writeBufferSize: writeBufferBytes,
+      // The families are flushed together. This limit on their sum also bounds the WAL.
+      dbWriteBufferSize: (writeBuffersMax - 1) * writeBufferBytes,
+      maxWriteBufferNumber: writeBuffersMax,
+      // Flushed buffers are kept for conflict checks. This is the minimum; 0 would select the maximum.
+      maxWriteBufferSizeToMaintain: 1,
+      // One flush and two compactions, so that a manual compaction does not hold up the automatic ones.
+      parallelismThreads: 3,
+      maxLogFileSize: 2 ** 20,
+      enableStats: true,
+      statsLevel: this.#binding.stats.StatsLevel.ExceptHistogramOrTimers,
+    };
+  }
+}
