@@ -1,4 +1,4 @@
-/** Divides a node's memory budget (ADR @ADR2@). @module */
+/** Divides a node's memory budget (ADR 34). @module */
 import { type JournalLimits, journalLimits } from "../journal/limits.ts";
 
 const mebibyte = 2 ** 20;

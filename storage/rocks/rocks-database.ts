@@ -7,7 +7,7 @@ import { RocksColumn } from "./rocks-column.ts";
 
 /**
  * The name of an empty column family. RocksDB opens a database only if the caller lists all its families, so a build
- * that does not read the `format` file fails with this text before it replays or writes anything (R11, ADR @ADR@).
+ * that does not read the `format` file fails with this text before it replays or writes anything (R11, ADR 33).
  */
 export const guardFamily = "data format 3 or later (start a newer build)";
 
