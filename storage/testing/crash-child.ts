@@ -13,7 +13,7 @@ export const crashFamilies = ["raft", "data", "meta"] as const;
 
 /** The engines that use a real disk. */
 export type Opener = "RocksEngine" | "JournaledEngine";
-export const openers: Readonly<Record<Opener, typeof openRocks>> = {
+export const openers: Readonly<Record<Opener, typeof openDataDirectory>> = {
   RocksEngine: openRocks,
   JournaledEngine: openDataDirectory,
 };
