@@ -551,6 +551,16 @@ export const natsMaxPending: Setting<number> = bytesSetting(
   },
   2 ** 20,
 );
+/** As in storage, which the command line loads only to run a node. */
+export const memoryBytesMin: number = 256 * 2 ** 20;
+export const memory: Setting<number> = bytesSetting(
+  {
+    flag: "memory",
+    value: "SIZE",
+    help: "memory budget of each node, at least 256MiB (default: the container's limit or half of the host's memory, shared among its nodes)",
+  },
+  memoryBytesMin,
+);
 export const logPretty: Setting<boolean> = switchSetting({
   flag: "log-pretty",
   help: "write human-readable logs instead of JSON",

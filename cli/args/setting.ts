@@ -324,7 +324,8 @@ export function bytesSetting(named: Valued, lowest: number): Setting<number> {
     const match = /^(\d{1,15})(KiB|MiB|GiB)?$/.exec(text);
     const bytes = Number(match?.[1]) * (byteUnits[match?.[2] ?? ""] ?? Number.NaN);
     if (Number.isSafeInteger(bytes) && bytes >= lowest) return bytes;
-    throw new BadValue(`expected a size of at least ${lowest} bytes, such as 64MiB, got ${quote(text)}`);
+    const least = lowest % 2 ** 20 === 0 ? `${lowest / 2 ** 20}MiB` : `${lowest} bytes`;
+    throw new BadValue(`expected a size of at least ${least}, in bytes, KiB, MiB or GiB, got ${quote(text)}`);
   });
 }
 
