@@ -53,6 +53,7 @@ export interface Admin {
   changeSettings(fields: Fields<"Settings">, options?: Call): Returns<"Settings">;
   listKeyspaces(fields?: None, options?: Call): List<"Keyspace">;
   createKeyspace(fields: Fields<"NewKeyspace">, options?: Call): Returns<"Keyspace">;
+  changeKeyspace(keyspace: string, fields: Fields<"KeyspaceChange">, options?: Call): Returns<"Keyspace">;
   removeKeyspace(keyspace: string, fields?: None, options?: Call): Returns<"Begun">;
   compactLogs(fields?: { readonly shard?: number }, options?: Call): Returns<"Snapshots">;
   listEvents(fields?: { readonly since?: number }, options?: Call): List<"Event">;
@@ -94,6 +95,7 @@ const routes: Readonly<Record<Exclude<keyof Admin, "waitForOperation">, string>>
   changeSettings: "PATCH config",
   listKeyspaces: "GET keyspaces",
   createKeyspace: "POST keyspaces",
+  changeKeyspace: "PATCH keyspaces/*",
   removeKeyspace: "DELETE keyspaces/*",
   compactLogs: "POST snapshot?shard",
   listEvents: "GET events",

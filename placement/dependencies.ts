@@ -72,6 +72,8 @@ export interface Capacity {
   readonly bytes: number;
   readonly fsyncP99Ms: number;
   readonly ailment?: DiskCondition | undefined;
+  /** The size of the data in memory. */
+  readonly cachedBytes?: number;
 }
 
 /** This node's route cache. */

@@ -458,6 +458,7 @@ describe("keyspaces", () => {
     const h = stableCluster();
     expect(h.adminOk("keyspaces.create", { name: "logs", partition: "range", shards: 3 })).toEqual({
       name: "logs",
+      tier: "warm",
       partition: "range",
       shards: 3,
       replicas: 3,

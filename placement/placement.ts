@@ -1,5 +1,6 @@
 import {
   type AdminResponse,
+  type ApiType,
   adminMethod,
   decodeAdminRequest,
   decodeNodeReport,
@@ -17,10 +18,12 @@ import {
   type RouteNode,
   type RouteTable,
   type Settings,
+  type Tier,
 } from "#proto";
 import type { GroupView, StateMachine } from "#raft/host";
 import type { Sender } from "#transport";
 import { handleAdmin } from "./admin/admin.ts";
+import { tiersView } from "./admin/tier-views.ts";
 import { Agent } from "./agent/agent.ts";
 import { serveJoins } from "./agent/join.ts";
 import type { PlacementDependencies } from "./dependencies.ts";
@@ -122,6 +125,17 @@ export class Placement {
   /** This node's membership and whether its clock is skewed (R25). */
   get status(): NodeStatus {
     return this.#agent.status;
+  }
+
+  /** This node's tier, as last received. */
+  get tier(): Tier {
+    return this.#agent.tier;
+  }
+
+  /** The cluster's data and reads by tier. Undefined unless this node is the placement leader. */
+  get tiers(): ApiType<"Tiers"> | undefined {
+    const { model } = this;
+    return model === undefined ? undefined : tiersView(model);
   }
 
   /** The placement leader, if known. */

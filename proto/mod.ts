@@ -328,6 +328,7 @@ export {
   type ReportReply,
   type ShardRates,
   type SplitHint,
+  temperatureOf,
 } from "./placement/reports.ts";
 export { type Codec, codecOf, type TypeOf } from "./placement/schema.ts";
 export {
@@ -435,4 +436,5 @@ export {
   storedSettings,
   valueBytesMax,
 } from "./settings.ts";
+export { type KeyspaceTier, keyspaceTiers, type Tier, tierLabel, tiers, tiersSince } from "./tiers.ts";
 export { type AccessLevel, accessLevels, parseTokenLines, tokenComment } from "./token-file.ts";

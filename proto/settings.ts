@@ -60,6 +60,14 @@ export interface Settings {
   readonly snapshot_pause_ms: number;
   /** Size limit of the old values that a shard keeps for one snapshot. A snapshot that needs more is closed. */
   readonly snapshot_keep_bytes: number;
+  /** A shard of a keyspace with the tier `auto` moves to cold nodes after it has been quiet for this long. */
+  readonly cold_after_ms: number;
+  /** A cold shard of a keyspace with the tier `auto` returns to warm nodes after it has been busy for this long. */
+  readonly warm_after_ms: number;
+  /** A shard is quiet while its writes and its reads that miss memory are fewer than this per second. */
+  readonly cold_qps: number;
+  /** A shard is busy while its writes and its reads that miss memory reach this per second. Must be above `cold_qps`. */
+  readonly warm_qps: number;
 }
 
 type SettingName = keyof Settings;
@@ -120,6 +128,10 @@ const rules: Readonly<Record<SettingName, Rule>> = {
   max_open_snapshots: integer(64, 1, 1_000),
   snapshot_pause_ms: integer(500, 10, 10_000),
   snapshot_keep_bytes: integer(256 * mib, kib, 2 ** 40),
+  cold_after_ms: integer(86_400_000, 1_000, 365 * 86_400_000),
+  warm_after_ms: integer(300_000, 1_000, 30 * 86_400_000),
+  cold_qps: integer(1, 1, 10_000_000),
+  warm_qps: integer(10, 2, 10_000_000),
 };
 
 export const defaultSettings: Settings = Object.fromEntries(
@@ -163,5 +175,6 @@ export function changeSettings(
   if (result.down_after_ms < result.suspect_after_ms) {
     return "down_after_ms: must not be below suspect_after_ms";
   }
+  if (result.warm_qps <= result.cold_qps) return "warm_qps: must be above cold_qps";
   return result;
 }

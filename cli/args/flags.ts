@@ -329,6 +329,14 @@ export const keyspaceReplicas: Setting<number> = numberChoiceSetting(
   },
   [1, 3, 5],
 );
+export const keyspaceTier: Setting<"warm" | "cold" | "auto"> = choiceSetting(
+  {
+    flag: "tier",
+    value: "TIER",
+    help: "the nodes that hold the keyspace: warm, cold, or auto by each shard's use (default warm)",
+  },
+  ["warm", "cold", "auto"],
+);
 export const slots: Setting<number> = integerSetting(
   {
     flag: "slots",
@@ -724,6 +732,7 @@ export const keyspaceActionSettings: readonly Setting<unknown>[] = [
   keyspaceShards,
   slots,
   keyspaceReplicas,
+  keyspaceTier,
   yes,
   wait,
 ];

@@ -157,14 +157,15 @@ export const commands: readonly Command[] = [
   },
   {
     name: "keyspaces",
-    summary: "List, create or remove keyspaces",
+    summary: "List, create, change or remove keyspaces",
     args: ["[action]", "[name]"],
     examples: [
       "kvorum keyspaces",
       "kvorum keyspaces create users --shards 4",
+      "kvorum keyspaces set events --tier auto",
       "kvorum keyspaces rm users --yes",
     ],
-    actions: ["create", "rm"],
+    actions: ["create", "set", "rm"],
     passes: false,
     settings: [...set.keyspaceActionSettings, ...set.clientSettings],
     load: async () => (await import("./admin/keyspaces.ts")).keyspaces,

@@ -96,7 +96,16 @@ export class AssembledNode {
     // No request limits until the real settings arrive: the default could make shards drop idempotency records early.
     const settings = { ...shardSettings(defaultSettings), requestLimits: undefined };
     const { engine, rpc, clusterVersion } = this;
-    this.shards = new ShardService({ engine, keyOrder, rpc, clock, logger, settings, clusterVersion });
+    this.shards = new ShardService({
+      engine,
+      keyOrder,
+      rpc,
+      clock,
+      logger,
+      settings,
+      clusterVersion,
+      tier: () => this.placement.tier,
+    });
     this.shards.setResolver(this.router.resolver);
     this.placement = new Placement(this.#placementParts());
     this.host = this.#makeHost(timing);
@@ -141,6 +150,7 @@ export class AssembledNode {
       logger,
       timing,
       limits: this.#hostLimits(),
+      isCold: () => this.placement.tier === "cold",
       factory: {
         make: (group, replica) => {
           const machine =
@@ -229,6 +239,7 @@ export class AssembledNode {
 
   #capacity(): ReturnType<PlacementDependencies["capacity"]> {
     const { freeBytes, totalBytes } = this.engine.diskSpace();
+    const { row, block } = this.engine.caches.usage();
     const { bytes } = this.engine.approximateSize({ family: "data", start: new Uint8Array(0) });
     return {
       diskFreeBytes: freeBytes,
@@ -236,6 +247,7 @@ export class AssembledNode {
       bytes,
       fsyncP99Ms: this.engine.syncP99Ms,
       ailment: this.host.ailment,
+      cachedBytes: Math.round(row.usedBytes + (block?.usedBytes ?? 0)),
     };
   }
 

@@ -36,6 +36,7 @@ export function transportValues({ mesh, rpc }: AssembledNode | AssembledRouter):
 
 export function nodeValues({ host, engine, shards, placement }: AssembledNode): MetricValues {
   const { lockStats } = shards;
+  const tiers = placement.tiers;
   const caches = Object.entries(engine.caches.usage());
   const byCache = (field: keyof CacheUsage): Record<string, number> =>
     Object.fromEntries(caches.map(([cache, usage]) => [cache, usage[field]]));
@@ -75,6 +76,14 @@ export function nodeValues({ host, engine, shards, placement }: AssembledNode): 
     kvorum_snapshot_pause_seconds: shards.snapshotStats.seconds,
     kvorum_snapshot_barriers_lapsed_total: shards.snapshotStats.lapsed,
     kvorum_shards_led: shards.ledShards().length,
+    kvorum_tier_reads_total: shards.readCounts,
+    kvorum_node_cold: placement.tier === "cold" ? 1 : 0,
+    kvorum_tier_bytes: {
+      hot: tiers?.hot.bytes ?? 0,
+      warm: tiers?.warm.bytes ?? 0,
+      cold: tiers?.cold.bytes ?? 0,
+    },
+    kvorum_tier_misplaced_replicas: tiers?.misplaced_replicas ?? 0,
     kvorum_placement_leader: placement.leads ? 1 : 0,
     kvorum_placement_member: host.view(placementGroup) === undefined ? 0 : 1,
   };

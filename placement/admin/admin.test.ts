@@ -33,6 +33,7 @@ describe("bodies", () => {
     const node = h.adminOk("nodes.get", { name: "n2" });
     expect(node).toEqual({
       name: "n2",
+      tier: "warm",
       id: 2,
       state: "up",
       liveness: "up",
@@ -105,7 +106,7 @@ describe("bodies", () => {
 
   it("keyspaces.list, config.get, operations, events", () => {
     expect(h.adminOk<{ items: unknown[] }>("keyspaces.list").items).toEqual([
-      { name: "default", partition: "hash", slots: 256, shards: 16, replicas: 3 },
+      { name: "default", partition: "hash", slots: 256, shards: 16, replicas: 3, tier: "warm" },
     ]);
     expect(h.adminOk("config.get")).toMatchObject({ max_value_bytes: 1_048_576, merge_enabled: false });
     const { items } = h.adminOk<{ items: Record<string, unknown>[] }>("operations.list", { state: "done" });

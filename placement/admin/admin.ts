@@ -13,7 +13,7 @@ import {
   takeShard,
 } from "./context.ts";
 import { fingerprint } from "./fingerprint.ts";
-import { awaitKeyspaceCreated, createKeyspace, deleteKeyspace } from "./keyspaces.ts";
+import { awaitKeyspaceCreated, createKeyspace, deleteKeyspace, patchKeyspace } from "./keyspaces.ts";
 import { findShard, listShards } from "./lookup.ts";
 import {
   decommissionNode,
@@ -140,6 +140,7 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
       parameters.end();
       return model.state.keyspaces.has(id);
     }),
+    "keyspaces.patch": patchKeyspace,
     "keyspaces.delete": deleteKeyspace,
     "config.get": readOnly(({ model }, parameters) => {
       parameters.end();

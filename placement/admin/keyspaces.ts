@@ -1,5 +1,6 @@
-import { defaultSlots, isName, systemKeyspace } from "#proto";
+import { defaultSlots, isName, type KeyspaceTier, keyspaceTiers, systemKeyspace, tiersSince } from "#proto";
 import { defaultKeyspace, planKeyspace } from "../checkers/keyspaces.ts";
+import type { Model } from "../model/model.ts";
 import { nameRule } from "../state/apply/result.ts";
 import { findKeyspace } from "../state/state.ts";
 import {
@@ -11,12 +12,13 @@ import {
   submit,
 } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
+import { keyspaceView } from "./views.ts";
 
 const slotsMax = 65_536;
 /** The initial boundaries of a range keyspace are two bytes long. */
 const shardsMax = 65_536;
 
-/** `{name, partition?, slots?, shards?, replicas?}`. Defaults come from the bootstrap and the `replicas` setting. */
+/** `{name, partition?, slots?, shards?, replicas?, tier?}`. Defaults come from the bootstrap and the `replicas` setting. */
 export function createKeyspace(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
   const defaults = model.state.cluster?.defaultKeyspace;
@@ -28,6 +30,7 @@ export function createKeyspace(context: AdminContext, parameters: Parameters, re
   const shards = parameters.integer("shards", 1, shardsMax) ?? defaultShards;
   const own = parameters.integer("replicas", 1, 5);
   const replicas = own ?? model.settings.replicas;
+  const tier = parameters.choice("tier", keyspaceTiers);
   parameters.end();
   if (!isName(keyspace)) throw new AdminError("bad_parameter", `name: must be ${nameRule}`);
   if (replicas % 2 === 0) throw new AdminError("bad_parameter", "replicas: must be one of 1, 3, 5");
@@ -35,15 +38,42 @@ export function createKeyspace(context: AdminContext, parameters: Parameters, re
   if (findKeyspace(model.state, keyspace) !== undefined) {
     throw new AdminError("conflict", `keyspace ${keyspace} already exists`);
   }
-  const wanted = { keyspace, partition, shards, slots, replicas };
+  const wanted = { keyspace, partition, shards, slots, replicas, ...(isLogged(model, tier) ? { tier } : {}) };
   const command = planKeyspace(model, own === undefined ? wanted : { ...wanted, ownReplicas: true });
   if (typeof command === "string") {
     const reason = `${command}: start more nodes or request fewer replicas`;
     throw new AdminError("blocked", reason, { blockers: [{ reason }] });
   }
   const hash = partition === "hash" ? { slots } : {};
-  const body = { name: keyspace, partition, ...hash, shards, replicas };
+  const body = { name: keyspace, partition, ...hash, shards, replicas, tier: tier ?? "warm" };
   submit(context, { command, status: 201, body, isOperation: false }, respond);
+}
+
+/** `{name, tier}`. The schedulers then move the replicas. */
+export function patchKeyspace(context: AdminContext, parameters: Parameters, respond: Respond): void {
+  const { model } = context;
+  const name = parameters.requiredText("name");
+  const tier = parameters.choice("tier", keyspaceTiers);
+  parameters.end();
+  if (tier === undefined) throw new AdminError("bad_parameter", "tier: missing");
+  if (name === systemKeyspace) throw new AdminError("no_such_keyspace", `keyspace ${name} not found`);
+  const keyspace = requireKeyspace(model, name);
+  const body = { ...keyspaceView(model, keyspace), tier };
+  if (!isLogged(model, tier)) return respond({ kind: "ok", status: 200, body });
+  const command = { name: "keyspace.tier", id: keyspace.id, tier } as const;
+  submit(context, { command, status: 200, body, isOperation: false }, respond);
+}
+
+/**
+ * Whether a requested tier goes into the log. Before the cluster has tiers, every keyspace is warm already.
+ * @throws AdminError blocked for any other tier in such a cluster (R11)
+ */
+function isLogged({ state }: Model, tier: KeyspaceTier | undefined): tier is KeyspaceTier {
+  const version = state.cluster?.version ?? 1;
+  if (tier === undefined || version >= tiersSince) return tier !== undefined;
+  if (tier === "warm") return false;
+  const reason = `tier ${tier} needs cluster version ${tiersSince}, but the cluster is at version ${version}: upgrade every node and router first`;
+  throw new AdminError("blocked", reason, { blockers: [{ reason }] });
 }
 
 /** Delays the response until every shard of the new keyspace has a leader and all its replicas. */

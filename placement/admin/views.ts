@@ -8,9 +8,11 @@ import { buildLayout } from "../planner/build-layout.ts";
 import { etaOf, planDecommission } from "../schedulers/plans.ts";
 import type { PlacementEvent } from "../state/events.ts";
 import type { JobRow, OperationRow, Step, Task } from "../state/records.ts";
+import { tierOfNode, tierOfShard } from "../state/tiers.ts";
 import { canLose } from "./can-lose.ts";
 import { isoOf } from "./iso.ts";
 import { isListed } from "./system-keyspace.ts";
+import { shardTemperature, shardTierView, tiersView } from "./tier-views.ts";
 
 export function clusterView(model: Model): ApiType<"Cluster"> {
   const { state, placement } = model;
@@ -43,6 +45,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
     },
     can_lose: canLose(model),
     config: { ...state.settings },
+    tiers: tiersView(model),
   };
 }
 
@@ -58,6 +61,7 @@ export function nodeView(model: Model, node: NodeModel): ApiType<"Node"> {
     http: reported?.info.http ?? row.http,
     pid: reported?.info.pid ?? null,
     labels: row.labels,
+    tier: tierOfNode(model.state, row.id),
     weight: row.weight,
     version: reported?.info.version ?? row.version,
     supports: reported?.info.supports ?? row.supports,
@@ -90,6 +94,8 @@ export function shardView(model: Model, shard: GroupModel): ApiType<"Shard"> {
     keys: lead?.keys ?? null,
     writes_per_s: load?.writesPerSecond ?? null,
     reads_per_s: load?.readsPerSecond ?? null,
+    tier: tierOfShard(model.state, shard.id),
+    temperature: shardTemperature(model, shard),
     health: shard.health,
     ...(shard.operation === undefined ? {} : { operation: String(shard.operation.id) }),
   };
@@ -141,6 +147,7 @@ export function keyspaceView(model: Model, keyspace: KeyspaceDescriptor): ApiTyp
     ...(keyspace.partition === "hash" ? { slots: keyspace.slots } : {}),
     shards: [...model.shards.values()].filter((s) => s.descriptor.keyspace === keyspace.id).length,
     replicas: keyspace.replicas,
+    tier: keyspace.tier ?? "warm",
   };
 }
 
@@ -298,6 +305,7 @@ export function whyView(model: Model, shard: GroupModel): ApiType<"Why"> {
   return {
     ...locateView(model, shard),
     keyspace: shard.keyspace?.name ?? null,
+    tier: shardTierView(model, shard),
     copysets: [...copysets]
       .filter((nodes) => nodes.length > 0)
       .map((nodes) => nodes.map((node) => nameOf(model, node))),

@@ -16,6 +16,7 @@ import {
   type ReplicaReport,
   type ReportReply,
   type Settings,
+  type Tier,
 } from "#proto";
 import type { GroupView } from "#raft/host";
 import type { Cancel } from "#runtime";
@@ -69,6 +70,7 @@ export class Agent {
   #settingsVersion = 0;
   #status: NodeStatus = { membership: "active", clockBad: false };
   #clusterVersion: number;
+  #tier: Tier = "warm";
 
   /** @param machine - returns the local state machine of group 0, if this node has a replica of it */
   constructor(parts: PlacementDependencies, machine: () => PlacementMachine | undefined) {
@@ -100,6 +102,11 @@ export class Agent {
   /** This node's membership and whether its clock is skewed (R25), as last received. */
   get status(): NodeStatus {
     return this.#status;
+  }
+
+  /** This node's tier, as last received. Placement decides it, because labels can be changed through the admin API. */
+  get tier(): Tier {
+    return this.#tier;
   }
 
   /** The highest cluster version received, including by earlier processes of this node (R11). */
@@ -254,6 +261,8 @@ export class Agent {
     }
     this.#members = reply.members;
     this.#nodesToCheck = reply.ask;
+    this.#tier = reply.cold === true ? "cold" : "warm";
+    this.#reporter.reportsTemperatures = reply.wantTemperatures === true;
     if (reply.clusterVersion > this.#clusterVersion) {
       this.#clusterVersion = reply.clusterVersion;
       this.#parts.events.onClusterVersion(reply.clusterVersion);

@@ -11,6 +11,7 @@ import {
   type ReplicaReport,
   type ShardDescriptor,
   type SplitHint,
+  temperatureOf,
 } from "#proto";
 import type { GroupView } from "#raft/host";
 import type { PlacementDependencies, ShardStats, SplitKeyRequest } from "../dependencies.ts";
@@ -31,6 +32,8 @@ const nearlyCaughtUpLag = 64;
  * groups that were active, have load or have changed, and a few others, so that idle groups cost nothing (R33).
  */
 export class ReplicaReporter {
+  /** Whether placement decides tiers by rates that are otherwise too small to be worth a report. */
+  reportsTemperatures = false;
   readonly #parts: Pick<PlacementDependencies, "host" | "clock" | "shards">;
   readonly #descriptorOf: (group: GroupId) => ShardDescriptor | undefined;
   /** The last report of each replica that placement acknowledged. */
@@ -96,7 +99,11 @@ export class ReplicaReporter {
       }
       const report = this.#describe(view, previous, nowMs);
       if (report === undefined) continue;
-      if (previous === undefined || differs(previous, report)) replicas.push(report);
+      const hasChanged =
+        previous === undefined ||
+        differs(previous, report) ||
+        (this.reportsTemperatures && temperatureDiffers(previous, report));
+      if (hasChanged) replicas.push(report);
       else if (report.load === undefined && report.lead?.splitHint === undefined) this.#touched.delete(group);
     }
     return { replicas, removed };
@@ -264,8 +271,16 @@ function loadDiffers(previous: LoadReport | undefined, now: LoadReport | undefin
     hintDiffers(previous.splitHint, now.splitHint) ||
     differsEnough(previous.writesPerSecond, now.writesPerSecond, 5) ||
     differsEnough(previous.readsPerSecond, now.readsPerSecond, 5) ||
+    differsEnough(previous.missesPerSecond ?? 0, now.missesPerSecond ?? 0, 5) ||
     differsEnough(previous.sustainedPerSecond, now.sustainedPerSecond, 5)
   );
+}
+
+/** The lowest `cold_qps` is 1, and a shard's temperature is the sum over up to five replicas. */
+function temperatureDiffers({ load: previous }: ReplicaReport, { load: now }: ReplicaReport): boolean {
+  if (previous === undefined || now === undefined) return false;
+  const [a, b] = [temperatureOf(previous), temperatureOf(now)];
+  return (a === 0) !== (b === 0) || differsEnough(a, b, 0.15);
 }
 
 function hintDiffers(previous: SplitHint | undefined, now: SplitHint | undefined): boolean {

@@ -60,7 +60,13 @@ export function isAutomatic({ kind, plan }: JobRow): boolean {
 }
 
 /** The kinds of jobs that move replicas. Background balancing pauses while one is running. */
-export const movingJobKinds: ReadonlySet<JobRow["kind"]> = new Set(["rebalance", "scatter", "decommission"]);
+const movingJobKinds: ReadonlySet<JobRow["kind"]> = new Set(["rebalance", "scatter", "decommission"]);
+
+export function isMovingJobRunning(model: Model): boolean {
+  return [...model.state.jobs.values()].some(
+    (job) => job.state === "running" && movingJobKinds.has(job.kind),
+  );
+}
 
 /** Like all background balancing, an automatic rebalance gives way to the operator. */
 function whyYield({ settings, state }: Model): string | undefined {

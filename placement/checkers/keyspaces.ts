@@ -1,9 +1,10 @@
-import { defaultSlots, evenBoundaries, type Partition } from "#proto";
+import { defaultSlots, evenBoundaries, type KeyspaceTier, type Partition } from "#proto";
 import { type Checker, type Model, missingInitialReplicas, nameOf } from "../model/model.ts";
 import { countHosts, needsDistinctHosts } from "../planner/failure-domains.ts";
 import { type Site, spreadShards } from "../planner/initial-placement.ts";
 import type { Command } from "../state/commands.ts";
 import { findKeyspace } from "../state/state.ts";
+import { tierOfNode } from "../state/tiers.ts";
 
 export const defaultKeyspace = "default";
 
@@ -51,9 +52,15 @@ export function planKeyspace(
     readonly slots: number;
     readonly replicas: number;
     readonly ownReplicas?: true;
+    readonly tier?: KeyspaceTier;
   },
 ): Command | string {
-  const sites = usableSites(model, spec.replicas);
+  // A new keyspace with the tier `auto` is about to be written, so it starts warm.
+  const tier = spec.tier === "cold" ? "cold" : "warm";
+  const sites = usableSites(model, spec.replicas).map((site) => ({
+    ...site,
+    isOffTier: tierOfNode(model.state, site.id) !== tier,
+  }));
   const distinctHosts = needsDistinctHosts([...model.state.nodes.values()], spec.replicas);
   const existing = [...model.shards.values()].map(({ descriptor }) =>
     descriptor.replicas.map((r) => r.nodeId),
@@ -68,11 +75,15 @@ export function planKeyspace(
   // The keys of a range keyspace are not known yet, so the first two bytes are divided evenly. Splits adjust this
   // later.
   const bounds = evenBoundaries(partition === "hash" ? slots : prefixes, spec.shards);
-  const names = sites.map((site) => nameOf(model, site.id)).join(", ");
+  const used = new Set(placements.flat());
+  const names = sites
+    .filter(({ id, isOffTier }) => !isOffTier || used.has(id))
+    .map((site) => nameOf(model, site.id))
+    .join(", ");
   const reason = `keyspace ${keyspace}: ${spec.shards} shards with ${replicas} replicas each on ${names}`;
   const own = spec.ownReplicas === true ? ({ ownReplicas: true } as const) : {};
   const command = { keyspace, partition, slots, replicas, bounds, placements, reason, ...own };
-  return { name: "keyspace.create", ...command };
+  return { name: "keyspace.create", ...command, ...(spec.tier === undefined ? {} : { tier: spec.tier }) };
 }
 
 /** Returns the usable nodes. Nodes with an unhealthy disk are included only if the others are too few, or on too few hosts. */

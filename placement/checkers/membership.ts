@@ -14,6 +14,7 @@ import { conflictsWith, type Located, needsDistinctHosts, sharesHost } from "../
 import { lowest } from "../planner/rank.ts";
 import type { Command } from "../state/commands.ts";
 import type { Step } from "../state/records.ts";
+import { tierOfNode } from "../state/tiers.ts";
 
 /** Takes a group without an operation out of its joint configuration, in which it needs two quorums. */
 export const checkJoint: Checker = (model) => {
@@ -58,7 +59,8 @@ export const checkLearners: Checker = (model) => {
 
 /**
  * Keeps the placement group at 1, 3 or 5 voters: as many as `placement_replicas` and the available hosts allow. A
- * voter on a node that is down or leaving is removed only when another node can replace it.
+ * voter on a node that is down or leaving is removed only when another node can replace it. So is a voter on a cold
+ * node, by a healthy node that shares no more zones and hosts with the others.
  */
 export const checkPlacementVoters: Checker = (model) => {
   const { placement } = model;
@@ -114,9 +116,18 @@ function chooseVoters(
     const next = lowest(
       candidates.filter((node) => !chosen.includes(node)),
       (node) => {
-        if (kept.includes(node)) return [Number(sharesHost(node, chosen)), 0];
-        const isAiling = model.nodes.get(node.id)?.reported?.ailment !== undefined;
-        return [Number(sharesHost(node, chosen)), 1, Number(isAiling), conflictsWith(node, chosen)];
+        const [isKept, isCold] = [kept.includes(node), tierOfNode(model.state, node.id) === "cold"];
+        if (isKept && !isCold) return [Number(sharesHost(node, chosen)), 0];
+        const isAiling = !isKept && model.nodes.get(node.id)?.reported?.ailment !== undefined;
+        const conflicts = conflictsWith(node, chosen);
+        return [
+          Number(sharesHost(node, chosen)),
+          1,
+          Number(isAiling),
+          conflicts,
+          Number(isCold),
+          Number(!isKept),
+        ];
       },
     );
     if (next === undefined) break;

@@ -2,6 +2,7 @@ import { areNeighbours, type GroupId } from "#proto";
 import { loadOf } from "../model/load.ts";
 import { ageOf, bytesOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
 import { beginMerge } from "../operators/create.ts";
+import { tierOfShard } from "../state/tiers.ts";
 
 /** A shard is not merged for this long after a split or merge, because the load that caused it may return. */
 const cooldownMs = 600_000;
@@ -9,7 +10,7 @@ const cooldownMs = 600_000;
 const splitHeadroom = 0.5;
 
 /**
- * Merges small, idle, adjacent shards if `merge_enabled` is set. One merge runs at a time, and a keyspace keeps at
+ * Merges small, idle, adjacent shards of one tier if `merge_enabled` is set. One merge runs at a time, and a keyspace keeps at
  * least as many shards as there are usable nodes.
  */
 export const checkMerges: Checker = (model) => {
@@ -26,6 +27,7 @@ export const checkMerges: Checker = (model) => {
         second === undefined ||
         !isFree(first) ||
         !isFree(second) ||
+        tierOfShard(model.state, first.id) !== tierOfShard(model.state, second.id) ||
         !areNeighbours(first.descriptor, second.descriptor)
       )
         continue;

@@ -15,6 +15,7 @@ import { countHosts, needsDistinctHosts } from "../planner/failure-domains.ts";
 import type { Layout } from "../planner/layout.ts";
 import { lowest } from "../planner/rank.ts";
 import type { Command } from "../state/commands.ts";
+import { tierOfShard } from "../state/tiers.ts";
 
 /**
  * Brings each shard to its keyspace's replica count. One joint change adds or removes two voters, so the count
@@ -50,7 +51,11 @@ function grow(model: Model, layout: Layout, shard: GroupModel, limiter: MoveLimi
       [...layout.nodes.keys()].filter(
         (node) => layout.fits(layoutShard, node) && !others.includes(node) && layout.allowsHost(node, others),
       ),
-      (node) => [layout.conflicts([...others, node]), layout.load(node)],
+      (node) => [
+        layout.conflicts([...others, node]),
+        Number(!layout.isInTier(layoutShard, node)),
+        layout.load(node),
+      ],
     );
   const first = choose(held);
   const second = first === undefined ? undefined : choose([...held, first]);
@@ -80,8 +85,8 @@ function shrink(model: Model, layout: Layout, shard: GroupModel, limiter: MoveLi
 }
 
 /**
- * Chooses two replicas to remove: first unavailable or leaving ones, then those that share a zone or host, then by
- * load.
+ * Chooses two replicas to remove: first unavailable or leaving ones, then those that share a zone or host, then
+ * those on the wrong tier, then by load.
  */
 function leastNeeded(model: Model, layout: Layout, shard: GroupModel): NodeId[] {
   const removed: NodeId[] = [];
@@ -90,7 +95,16 @@ function leastNeeded(model: Model, layout: Layout, shard: GroupModel): NodeId[] 
     const there = isAvailable(model, shard, node);
     const stays = isStaying(model.nodes.get(node)?.row.membership ?? "decommissioned");
     const leads = shard.leader?.nodeId === node;
-    return [Number(there), Number(stays), layout.conflicts(rest), Number(leads), -layout.load(node), node];
+    const isInTier = layout.tierOf(node) === tierOfShard(model.state, shard.id);
+    return [
+      Number(there),
+      Number(stays),
+      layout.conflicts(rest),
+      Number(isInTier),
+      Number(leads),
+      -layout.load(node),
+      node,
+    ];
   };
   while (removed.length < 2) {
     const left = layout.on(shard.id).filter((node) => !removed.includes(node));

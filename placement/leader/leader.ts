@@ -28,6 +28,7 @@ import type { Liveness } from "../model/liveness.ts";
 import { buildModel, buildNodes, type Model, type ModelInput, nameOf } from "../model/model.ts";
 import { ReportStore } from "../model/reports.ts";
 import { isRouterTooOld, RouterVersions } from "../model/routers.ts";
+import { TemperatureTracker } from "../model/temperatures.ts";
 import { planOrders } from "../operators/orders.ts";
 import { PlanCache } from "../schedulers/plan-cache.ts";
 import { checkClusterVersion } from "../state/command-versions.ts";
@@ -35,6 +36,7 @@ import { type Command, type CommandResult, encodeCommand, type ProposalOutcome }
 import type { EventRing } from "../state/events.ts";
 import type { PlacementMachine } from "../state/machine.ts";
 import { findNode, nextNodeId } from "../state/state.ts";
+import { tierOfNode } from "../state/tiers.ts";
 import { compactEverywhere } from "./compaction.ts";
 import { RoutePublisher } from "./routes.ts";
 import { plan } from "./schedule.ts";
@@ -71,6 +73,7 @@ export class Leader {
   readonly #ring: EventRing;
   readonly #reports: ReportStore;
   readonly #ages = new AgeTracker();
+  readonly #temperatures = new TemperatureTracker();
   readonly #routes: RoutePublisher;
   readonly #routers = new RouterVersions();
   /** The plans that dry runs returned in this term. */
@@ -218,7 +221,8 @@ export class Leader {
       this.#lastModel,
     );
     this.#lastModel = model;
-    return { ...model, routersSupport: this.#routers.supported(input.nowMs, this.#termStartMs) };
+    const routersSupport = this.#routers.supported(input.nowMs, this.#termStartMs);
+    return { ...model, routersSupport, tierUnits: this.#temperatures.update(model) };
   }
 
   /** Schedules a pass after a report or an applied entry. Changes in quick succession share one pass. */
@@ -324,6 +328,10 @@ export class Leader {
       ask: this.#silentNodes(nowMs),
       members: state.own.replicas.map((r) => r.nodeId),
       orders: wantFull ? [] : this.#takeOrders(node, nowMs),
+      ...(tierOfNode(state, node) === "cold" ? { cold: true } : {}),
+      ...([...state.keyspaces.values()].some(({ tier }) => tier === "auto")
+        ? { wantTemperatures: true }
+        : {}),
     };
   }
 

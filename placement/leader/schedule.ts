@@ -6,12 +6,14 @@ import { checkRepair } from "../checkers/repair.ts";
 import { checkReplicaCount } from "../checkers/replica-count.ts";
 import { raiseClusterVersion, recordEpochs, recordNodes } from "../checkers/reports.ts";
 import { checkSplits, recordSplits } from "../checkers/splits.ts";
+import { checkTemperatures } from "../checkers/temperatures.ts";
 import type { Checker, Model } from "../model/model.ts";
 import { recordMerges } from "../operators/merge.ts";
 import { checkOperations } from "../operators/progress.ts";
 import { balanceLeaders } from "../schedulers/balance-leaders.ts";
 import { balanceReplicas, evacuateFullDisks, separateReplicas } from "../schedulers/balance-replicas.ts";
 import { balanceHotShards } from "../schedulers/hot-shards.ts";
+import { moveToTiers } from "../schedulers/tiers.ts";
 import type { Command } from "../state/commands.ts";
 
 /** These record reported facts in the log. All of them run in every pass. */
@@ -25,7 +27,7 @@ const recorders: readonly Checker[] = [
 ];
 
 /**
- * The checkers and schedulers by priority: cleanup, then safety, then user jobs, then shard sizes, then balance.
+ * The checkers and schedulers by priority: cleanup, then safety, then user jobs, then shard sizes, then tiers and balance.
  * The first one that returns commands ends the pass.
  */
 const checkers: readonly Checker[] = [
@@ -37,9 +39,11 @@ const checkers: readonly Checker[] = [
   checkReplicaCount,
   checkJobs,
   checkSplits,
+  checkTemperatures,
   checkMerges,
   evacuateFullDisks,
   separateReplicas,
+  moveToTiers,
   balanceReplicas,
   balanceHotShards,
   balanceLeaders,

@@ -12,10 +12,11 @@ export type Load = Omit<LoadReport, "version" | "splitHint">;
 /** Undefined while no leader reports on the shard. */
 export function loadOf(model: Pick<Model, "nodes">, shard: GroupModel): Load | undefined {
   if (shard.lead === undefined) return undefined;
-  const sum = { writesPerSecond: 0, readsPerSecond: 0, sustainedPerSecond: 0 };
+  const sum = { writesPerSecond: 0, readsPerSecond: 0, sustainedPerSecond: 0, missesPerSecond: 0 };
   for (const load of loadsByNode(model, shard).values()) {
     sum.writesPerSecond += load.writesPerSecond;
     sum.readsPerSecond += load.readsPerSecond;
+    sum.missesPerSecond += load.missesPerSecond ?? 0;
     sum.sustainedPerSecond += load.sustainedPerSecond;
   }
   return sum;
@@ -34,7 +35,7 @@ export function busiestReplica(
 /**
  * Lists the leader first. Omits a replica that has not applied the last split or merge, because its range differs.
  */
-function loadsByNode({ nodes }: Pick<Model, "nodes">, shard: GroupModel): Map<NodeId, LoadReport> {
+export function loadsByNode({ nodes }: Pick<Model, "nodes">, shard: GroupModel): Map<NodeId, LoadReport> {
   const loads = new Map<NodeId, LoadReport>();
   const { lead, leader, descriptor } = shard;
   if (lead === undefined || leader === undefined) return loads;

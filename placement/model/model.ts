@@ -15,6 +15,7 @@ import type { PlacementState } from "../state/state.ts";
 import type { Ages } from "./ages.ts";
 import { type Liveness, livenessOf } from "./liveness.ts";
 import { clockOffset, type ReportedNode, type ReportStore, skewedClocks } from "./reports.ts";
+import type { TierUnits } from "./tier-unit.ts";
 
 /** A node must have been reporting for this long before it receives leaders. */
 const settledAfterMs = 3_000;
@@ -81,6 +82,8 @@ export interface Model {
   /** All groups except the placement group. */
   readonly shards: ReadonlyMap<GroupId, GroupModel>;
   readonly placement: GroupModel;
+  /** The temperature history of the shards whose keyspace has the tier `auto`. */
+  readonly tierUnits: TierUnits;
 }
 
 export interface ModelInput {
@@ -134,6 +137,7 @@ export function buildModel(input: ModelInput & { readonly ages: Ages }, previous
     nodes,
     shards,
     placement,
+    tierUnits: new Map(),
   };
 }
 

@@ -27,6 +27,7 @@ export interface ReportedNode {
   readonly bytes: number;
   readonly fsyncP99Ms: number;
   readonly ailment?: DiskCondition | undefined;
+  readonly cachedBytes?: number | undefined;
   readonly routes: RouteVersion;
   readonly settingsVersion: number;
   readonly absent: ReadonlySet<NodeId>;
@@ -93,6 +94,7 @@ export class ReportStore {
       bytes: report.bytes,
       fsyncP99Ms: report.fsyncP99Ms,
       ailment: report.ailment,
+      cachedBytes: report.cachedBytes,
       routes: report.routes,
       settingsVersion: report.settingsVersion,
       absent: new Set(report.absent),

@@ -10,8 +10,10 @@ import {
   type Model,
   nameOf,
 } from "../model/model.ts";
+import { lowest } from "../planner/rank.ts";
 import type { Command } from "../state/commands.ts";
 import type { OperationRow, Step } from "../state/records.ts";
+import { tierOfNode } from "../state/tiers.ts";
 import { isSealed, isThawed, mergeOf, mergeOrder } from "./merge.ts";
 import { MoveLimiter } from "./move-limiter.ts";
 
@@ -257,7 +259,7 @@ function isUp(model: Model, group: GroupModel, id: ReplicaId): boolean {
   return replica !== undefined && model.nodes.get(replica.nodeId)?.liveness === "up";
 }
 
-/** Chooses a leader outside `without`: a caught-up voter, preferably on the settled node with the fewest leaders. */
+/** Chooses a leader outside `without`: a caught-up voter, preferably on the settled warm node with the fewest leaders. */
 function chooseSuccessor(
   model: Model,
   group: GroupModel,
@@ -267,8 +269,11 @@ function chooseSuccessor(
     [...model.shards.values()].filter((shard) => shard.leader?.nodeId === node).length;
   const fit = group.descriptor.replicas
     .filter((r) => (r.role === "voter" || r.role === "incoming") && !without.has(r.replicaId))
-    .filter((r) => isCaughtUp(group, r.replicaId) && model.nodes.get(r.nodeId)?.liveness === "up")
-    .map((r) => ({ id: r.replicaId, settled: model.nodes.get(r.nodeId)?.settled, leads: leaders(r.nodeId) }))
-    .sort((a, b) => Number(b.settled) - Number(a.settled) || a.leads - b.leads || a.id - b.id);
-  return fit[0]?.id;
+    .filter((r) => isCaughtUp(group, r.replicaId) && model.nodes.get(r.nodeId)?.liveness === "up");
+  return lowest(fit, ({ nodeId, replicaId }) => [
+    Number(model.nodes.get(nodeId)?.settled !== true),
+    Number(tierOfNode(model.state, nodeId) === "cold"),
+    leaders(nodeId),
+    replicaId,
+  ])?.replicaId;
 }

@@ -12,6 +12,7 @@ import {
   type NodeModel,
 } from "../model/model.ts";
 import type { OperationRow } from "../state/records.ts";
+import { tierOfNode, tierOfShard } from "../state/tiers.ts";
 import { Layout, type LayoutNode, type LayoutShard } from "./layout.ts";
 
 /** Background work leaves a shard alone for this long after a failed move. */
@@ -42,7 +43,8 @@ export function buildLayout(
     const hasUsableDisk =
       ailment === undefined || (ailment === "slow_disk" && options.allowSlowDisks === true);
     const acceptsReplicas = node.usable && hasUsableDisk && !targets.has(node.row.id);
-    return { ...layoutNode(node, options.background ? spareFactor : 1), acceptsReplicas };
+    const tier = tierOfNode(model.state, node.row.id);
+    return { ...layoutNode(node, options.background ? spareFactor : 1), acceptsReplicas, tier };
   });
   const shards = [...model.shards.values()].map((shard): LayoutShard => {
     const free = options.background
@@ -53,6 +55,7 @@ export function buildLayout(
       on: nodesAfter(shard),
       ...(shard.leader === undefined ? {} : { leader: shard.leader.nodeId }),
       bytes: bytesOf(shard),
+      tier: tierOfShard(model.state, shard.id),
       movable: free,
       isMoving: options.background && shard.operation?.kind === "move_replica",
     };

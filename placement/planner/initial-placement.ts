@@ -1,12 +1,14 @@
 import type { NodeId } from "#proto";
 import { formCopysets, Peers } from "./copysets.ts";
-import { conflictsWith, countHosts, type Located, sharesHost } from "./failure-domains.ts";
+import { conflictsAmong, conflictsWith, countHosts, type Located, sharesHost } from "./failure-domains.ts";
 import { leaderMoves } from "./leader-moves.ts";
 import { lowest } from "./rank.ts";
 
 export interface Site extends Located {
   /** The number of replicas that the node already holds. */
   readonly replicas: number;
+  /** The node is not in the new shards' tier. It is used only for lack of nodes, zones or hosts in that tier (R65). */
+  readonly isOffTier?: boolean;
 }
 
 export interface SpreadOptions {
@@ -24,21 +26,27 @@ export interface SpreadOptions {
  * @returns undefined if there are fewer sites, or required hosts, than replicas
  */
 export function spreadShards(
-  sites: readonly Site[],
+  all: readonly Site[],
   shards: number,
   replicas: number,
   { existing = [], distinctHosts = false }: SpreadOptions = {},
 ): NodeId[][] | undefined {
   const canHold = (nodes: readonly Site[]): boolean =>
     (distinctHosts ? countHosts(nodes) : nodes.length) >= replicas;
-  if (!canHold(sites)) return undefined;
+  if (!canHold(all)) return undefined;
+  const conflictsOn = (nodes: readonly Site[]): number =>
+    conflictsAmong(pick(nodes, replicas, distinctHosts, () => []));
+  const inTier = all.filter((site) => site.isOffTier !== true);
+  const sites = canHold(inTier) && conflictsOn(inTier) <= conflictsOn(all) ? inTier : all;
+  const spansTiers = inTier.length > 0 && inTier.length < sites.length;
   const size = existing.reduce((most, on) => Math.max(most, on.length), replicas);
   const formed = formCopysets(sites, new Peers(existing), size);
-  const copysets = formed.every(canHold) ? formed : [sites];
+  const copysets = formed.every(canHold) && !spansTiers ? formed : [sites];
   const counts = new Map(sites.map((site) => [site.id, site.replicas]));
   const countOf = ({ id }: Site): number => counts.get(id) ?? 0;
   const offerOf = (copyset: readonly Site[], shard: number): Site[] =>
     pick(copyset, replicas, distinctHosts, (site) => [
+      Number(site.isOffTier === true),
       countOf(site),
       // Ties are broken in round-robin order.
       (copyset.indexOf(site) + copyset.length - (shard % copyset.length)) % copyset.length,

@@ -1,4 +1,4 @@
-import type { GroupId, NodeId } from "#proto";
+import { type GroupId, type NodeId, type Tier, tiers } from "#proto";
 import { formCopysets, Peers } from "./copysets.ts";
 import { conflictsAmong, type Located, needsDistinctHosts, sharesHost } from "./failure-domains.ts";
 import { lowest } from "./rank.ts";
@@ -11,6 +11,8 @@ export interface LayoutNode {
   readonly acceptsReplicas: boolean;
   /** The space available for new replicas. */
   readonly freeBytes: number;
+  /** Absent means warm. */
+  readonly tier?: Tier;
 }
 
 export interface LayoutShard {
@@ -23,6 +25,8 @@ export interface LayoutShard {
   readonly movable: boolean;
   /** Balancing is moving one of its replicas. */
   readonly isMoving?: boolean;
+  /** The tier on which its replicas belong. Absent means warm. */
+  readonly tier?: Tier;
 }
 
 export interface ReplicaMove {
@@ -42,6 +46,7 @@ const sizeUnitMinBytes = 1024 * 1024;
 export class Layout {
   readonly nodes: ReadonlyMap<NodeId, LayoutNode>;
   readonly shards: ReadonlyMap<GroupId, LayoutShard>;
+  readonly hasBothTiers: boolean;
   readonly #on = new Map<GroupId, NodeId[]>();
   readonly #cost = new Map<NodeId, number>();
   readonly #free = new Map<NodeId, number>();
@@ -54,6 +59,7 @@ export class Layout {
   constructor(nodes: readonly LayoutNode[], shards: readonly LayoutShard[]) {
     this.nodes = new Map(nodes.map((node) => [node.id, node]));
     this.shards = new Map(shards.map((shard) => [shard.id, shard]));
+    this.hasBothTiers = new Set(nodes.map(({ id }) => this.tierOf(id))).size > 1;
     const bytes = shards.reduce((sum, shard) => sum + shard.bytes, 0);
     this.#unit = Math.max(sizeUnitMinBytes, bytes / Math.max(1, shards.length));
     for (const node of nodes) {
@@ -69,27 +75,66 @@ export class Layout {
 
   /** Returns an independent layout in the current state, with the same copysets. */
   copy(): Layout {
+    return this.#copy(undefined);
+  }
+
+  /**
+   * Runs a planner on each tier, and applies its moves to this layout. The planner sees only that tier's shards, and no
+   * other node accepts replicas, so balance is judged within the tier and no move leaves it.
+   */
+  planEachTier(plan: (tier: Layout) => ReplicaMove[]): ReplicaMove[] {
+    if (!this.hasBothTiers) return plan(this);
+    return this.eachTier().flatMap((tier) => plan(tier).map((move) => this.move(move)));
+  }
+
+  /** Returns the layout of each tier that has nodes, as `planEachTier` passes it. */
+  eachTier(): Layout[] {
+    return this.hasBothTiers ? tiers.map((tier) => this.#copy(tier)) : [this];
+  }
+
+  #copy(tier: Tier | undefined): Layout {
+    const isKept = (node: NodeId): boolean => tier === undefined || this.tierOf(node) === tier;
     const nodes = [...this.nodes.values()].map((node) => ({
       ...node,
+      acceptsReplicas: node.acceptsReplicas && isKept(node.id),
       freeBytes: this.#free.get(node.id) ?? 0,
     }));
     const shards = [...this.shards.values()].map((shard) => ({ ...shard, on: this.on(shard.id) }));
-    const copy = new Layout(nodes, shards);
-    copy.#copysets = this.copysets;
+    const copy = new Layout(
+      nodes,
+      shards.filter(({ on }) => on.some(isKept)),
+    );
+    copy.#copysets = this.copysets.filter((copyset) => copyset.every(isKept));
     return copy;
+  }
+
+  tierOf(node: NodeId): Tier {
+    return this.nodes.get(node)?.tier ?? "warm";
+  }
+
+  isInTier(shard: LayoutShard, node: NodeId): boolean {
+    return this.tierOf(node) === (shard.tier ?? "warm");
+  }
+
+  /** Returns the nodes that hold a replica of the shard but are not in its tier. */
+  misplaced(shard: LayoutShard): NodeId[] {
+    return this.on(shard.id).filter((node) => !this.isInTier(shard, node));
   }
 
   peers(): Peers {
     return new Peers(this.#on.values());
   }
 
-  /** The copysets of the nodes that accept replicas. Simulated moves do not change them. */
+  /** The copysets of the nodes that accept replicas, each within one tier. Simulated moves do not change them. */
   get copysets(): readonly (readonly NodeId[])[] {
     if (this.#copysets !== undefined) return this.#copysets;
     const nodes = [...this.nodes.values()].filter((node) => node.acceptsReplicas);
     const placements = [...this.shards.values()].map(({ on }) => on);
     const size = placements.reduce((most, on) => Math.max(most, on.length), 0);
-    const copysets = formCopysets(nodes, new Peers(placements), size);
+    const peers = new Peers(placements);
+    const copysets = tiers
+      .map((tier) => nodes.filter(({ id }) => this.tierOf(id) === tier))
+      .flatMap((members) => (members.length === 0 ? [] : formCopysets(members, peers, size)));
     this.#copysets = copysets.map((copyset) => copyset.map(({ id }) => id).sort((a, b) => a - b));
     return this.#copysets;
   }
@@ -153,6 +198,14 @@ export class Layout {
     );
   }
 
+  /** Whether a move that is not needed for durability may be made: the target fits, and adds no zone or host conflict. */
+  allowsMove(shard: LayoutShard, from: NodeId, to: NodeId): boolean {
+    return (
+      this.fits(shard, to, from) &&
+      this.conflictsAfter(shard.id, from, to) <= this.conflicts(this.on(shard.id))
+    );
+  }
+
   /** Whether R60 allows a replica on `node` in a group whose other replicas are on `others`. */
   allowsHost(node: NodeId, others: readonly NodeId[]): boolean {
     if (
@@ -202,23 +255,27 @@ export class Layout {
   }
 
   /**
-   * Chooses the target for the replica on `from`: the node with the fewest conflicts, then with the lowest load. A node
-   * in the copyset of the shard's other replicas wins if its load is higher by less than half a replica.
+   * Chooses the target for the replica on `from`: the node with the fewest conflicts, then in the shard's tier (R65), then
+   * with the lowest load. A node in the copyset of the shard's other replicas wins if its load is higher by less than half
+   * a replica.
    */
   bestFor(shard: LayoutShard, from: NodeId): NodeId | undefined {
     const targets = [...this.nodes.keys()].filter((node) => this.fits(shard, node, from));
     return lowest(targets, (node) => {
       const shares = this.replicasNear(shard.id, node, from) > 0 ? 0.5 : 1;
-      return [this.conflictsAfter(shard.id, from, node), this.load(node) + shares * this.share(shard, node)];
+      const load = this.load(node) + shares * this.share(shard, node);
+      return [this.conflictsAfter(shard.id, from, node), Number(!this.isInTier(shard, node)), load];
     });
   }
 
-  /** Returns the `spread` of the loads of the nodes that accept replicas. 0 is perfect balance. */
+  /** Returns the `spread` of the loads of the nodes that accept replicas, in the worse tier. 0 is perfect balance. */
   imbalance(): number {
-    const loads = [...this.nodes.values()]
-      .filter((node) => node.acceptsReplicas)
-      .map((node) => this.load(node.id));
-    return spread(loads);
+    const spreads = this.eachTier().map((tier) =>
+      spread(
+        [...tier.nodes.values()].filter((node) => node.acceptsReplicas).map((node) => tier.load(node.id)),
+      ),
+    );
+    return Math.max(...spreads);
   }
 }
 

@@ -88,14 +88,11 @@ function chooseHomes(layout: Layout): Map<LayoutShard, readonly NodeId[]> {
 function moveInto(layout: Layout, shard: LayoutShard, home: readonly NodeId[]): void {
   while (shard.movable) {
     const on = layout.on(shard.id);
-    const before = layout.conflicts(on);
     const moves = on
       // Replicas on nodes that accept none are left to repair and decommissioning.
       .filter((from) => !home.includes(from) && layout.nodes.get(from)?.acceptsReplicas === true)
       .flatMap((from) => home.map((to) => ({ shard: shard.id, from, to })))
-      .filter(
-        ({ from, to }) => layout.fits(shard, to, from) && layout.conflictsAfter(shard.id, from, to) <= before,
-      );
+      .filter(({ from, to }) => layout.allowsMove(shard, from, to));
     const move = lowest(moves, ({ to }) => [layout.load(to) + layout.share(shard, to)]);
     if (move === undefined) return;
     layout.move(move);
@@ -119,13 +116,10 @@ function moveTo(layout: Layout, shard: LayoutShard, wanted: readonly NodeId[]): 
   const moves: ReplicaMove[] = [];
   for (;;) {
     const on = layout.on(shard.id);
-    const before = layout.conflicts(on);
     const possible = on
       .filter((from) => !wanted.includes(from))
       .flatMap((from) => wanted.map((to) => ({ shard: shard.id, from, to })))
-      .filter(
-        ({ from, to }) => layout.fits(shard, to, from) && layout.conflictsAfter(shard.id, from, to) <= before,
-      );
+      .filter(({ from, to }) => layout.allowsMove(shard, from, to));
     const move = lowest(possible, ({ from, to }) => [
       -layout.conflicts([from, to]),
       Number(from === shard.leader),

@@ -63,8 +63,7 @@ export function isUseful(
 ): boolean {
   const difference = layout.load(from) - layout.load(to);
   if (difference < minimumGain * (layout.share(shard, from) + layout.share(shard, to))) return false;
-  if (!layout.fits(shard, to, from) || arrived?.get(shard.id)?.has(from)) return false;
-  return layout.conflictsAfter(shard.id, from, to) <= layout.conflicts(layout.on(shard.id));
+  return arrived?.get(shard.id)?.has(from) !== true && layout.allowsMove(shard, from, to);
 }
 
 /**

@@ -1,6 +1,8 @@
 import { ageOf, type Checker, isCaughtUp, isJoint, type Model, nameOf } from "../model/model.ts";
-import { type LeaderMove, type Leadership, leaderMoves } from "../planner/leader-moves.ts";
+import type { LeaderMove, Leadership } from "../planner/leader-moves.ts";
+import { leaderMovesByTier } from "../planner/leaders-by-tier.ts";
 import type { Command } from "../state/commands.ts";
+import { tierOfNode } from "../state/tiers.ts";
 
 /** The maximum number of concurrent leader transfers. Each one pauses its shard briefly. */
 const transfersMax = 8;
@@ -11,7 +13,7 @@ const transfersOfLargeMax = 128;
 const cooldownMs = 5_000;
 const failureCooldownMs = 60_000;
 
-/** Balances leader counts across the settled nodes. It plans nothing for a balanced cluster. */
+/** Balances leader counts across the settled nodes of each tier. It plans nothing for a balanced cluster. */
 export const balanceLeaders: Checker = (model) => {
   if (!model.settings.rebalance_enabled || !model.warm) return [];
   const running = [...model.state.operations.values()].filter(
@@ -41,7 +43,12 @@ export const balanceLeaders: Checker = (model) => {
     });
   }
   const share = Math.min(Math.floor(model.shards.size * transfersShare), transfersOfLargeMax);
-  const moves = leaderMoves(nodes, leaderships, Math.max(transfersMax, share));
+  const moves = leaderMovesByTier(
+    nodes,
+    (node) => tierOfNode(model.state, node),
+    leaderships,
+    Math.max(transfersMax, share),
+  );
   return moves.flatMap((move): Command[] => {
     const { group, to } = move;
     const target = model.shards.get(group)?.descriptor.replicas.find((r) => r.nodeId === to);
@@ -78,5 +85,7 @@ function groupsInCooldown(model: Model): Set<number> {
 }
 
 export function leaderBalanceReason(model: Model, { from, to, most, fewest }: LeaderMove): string {
+  if (tierOfNode(model.state, from) !== tierOfNode(model.state, to))
+    return `the leader is on cold node ${nameOf(model, from)}: transfer to warm node ${nameOf(model, to)}`;
   return `leaders are unbalanced (${most} on one node, ${fewest} on another): transfer from ${nameOf(model, from)} to ${nameOf(model, to)}`;
 }

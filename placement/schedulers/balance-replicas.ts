@@ -1,8 +1,8 @@
-import { movingJobKinds } from "../checkers/jobs.ts";
+import { isMovingJobRunning } from "../checkers/jobs.ts";
 import { ageOf, type Checker, isStaying, type Model, nameOf } from "../model/model.ts";
 import { beginMoves } from "../operators/create.ts";
 import { buildLayout } from "../planner/build-layout.ts";
-import type { ReplicaMove } from "../planner/layout.ts";
+import type { Layout, ReplicaMove } from "../planner/layout.ts";
 import {
   backgroundTolerance,
   evacuate,
@@ -10,17 +10,12 @@ import {
   planSeparation,
 } from "../planner/replica-moves.ts";
 import { areNodesStarting, hasEmptyNode, regroupForNewNodes } from "./regroup.ts";
+import { dueTierMoves } from "./tiers.ts";
 
 /**
  * The maximum number of moves planned in one pass. Moves that exceed the concurrency limit are planned again later.
  */
 const movesPerPass = 32;
-
-function isMovingJobRunning(model: Model): boolean {
-  return [...model.state.jobs.values()].some(
-    (job) => job.state === "running" && movingJobKinds.has(job.kind),
-  );
-}
 
 /** Separates replicas that share a zone or host, if a better node exists. */
 export const separateReplicas: Checker = (model) => {
@@ -63,16 +58,18 @@ export const evacuateFullDisks: Checker = (model) => {
   );
 };
 
-/** Balances replicas by count, size and node weight. It plans nothing for a balanced cluster. */
+/** Balances replicas by count, size and node weight, within each tier. It plans nothing for a balanced cluster. */
 export const balanceReplicas: Checker = (model) => {
   if (!model.settings.rebalance_enabled || isMovingJobRunning(model)) return [];
   const staying = [...model.nodes.values()].filter(({ row }) => isStaying(row.membership));
   // A suspect node may return, which would make any balancing without it wasted work.
   if (staying.some((node) => node.liveness === "suspect")) return [];
+  // Balancing could move a replica that is about to leave its tier, and would take the turn of that move.
+  if (dueTierMoves(model).length > 0) return [];
   const layout = buildLayout(model, { background: true });
-  const before = new Map([...layout.nodes.keys()].map((node) => [node, layout.load(node)]));
-  const hasNewNode = hasEmptyNode(layout);
-  const moves = planReplicaBalance(layout, backgroundTolerance, movesPerPass);
+  const before = loadsOf(layout);
+  const hasNewNode = layout.eachTier().some(hasEmptyNode);
+  const moves = layout.planEachTier((tier) => planReplicaBalance(tier, backgroundTolerance, movesPerPass));
   if (hasNewNode && moves.length > 0) {
     if (areNodesStarting(model)) return [];
     const job = regroupForNewNodes(model);
@@ -80,6 +77,19 @@ export const balanceReplicas: Checker = (model) => {
   }
   return beginMoves(model, moves, "move_replica", (move) => replicaBalanceReason(model, move, before));
 };
+
+/** The load of each node that accepts replicas, in the units of its own tier. */
+export function loadsOf(layout: Layout): Map<number, number> {
+  return new Map(
+    layout
+      .eachTier()
+      .flatMap((tier) =>
+        [...tier.nodes.values()]
+          .filter((node) => node.acceptsReplicas)
+          .map(({ id }) => [id, tier.load(id)] as const),
+      ),
+  );
+}
 
 export function replicaBalanceReason(
   model: Model,

@@ -1,7 +1,8 @@
-import type { NodeId } from "#proto";
+import { type NodeId, tiers } from "#proto";
 import { type Checker, type GroupModel, isCaughtUp, isIdle, type Model, nameOf } from "../model/model.ts";
 import { beginTransfer } from "../operators/create.ts";
 import type { Command } from "../state/commands.ts";
+import { tierOfNode } from "../state/tiers.ts";
 
 /** A node is hot if its leaders serve at least this many requests per second, … */
 const hotPerSecond = 500;
@@ -24,14 +25,23 @@ interface Swap {
 }
 
 /**
- * Transfers the leader of a busy shard from a hot node to a less loaded one. If that would unbalance the leader
+ * Transfers the leader of a busy shard from a hot node to a less loaded one of its tier. If that would unbalance the leader
  * counts, the leader of a quiet shard moves the other way. Each step narrows the load gap, so the process
  * converges.
  */
 export const balanceHotShards: Checker = (model) => {
   if (!model.settings.rebalance_enabled) return [];
   if ([...model.state.operations.values()].some((row) => row.state === "running")) return [];
-  const nodes = [...model.nodes.values()].filter((node) => node.settled).map((node) => node.row.id);
+  const settled = [...model.nodes.values()].filter((node) => node.settled).map((node) => node.row.id);
+  return tiers.flatMap((tier) =>
+    relieveHottest(
+      model,
+      settled.filter((node) => tierOfNode(model.state, node) === tier),
+    ),
+  );
+};
+
+function relieveHottest(model: Model, nodes: readonly NodeId[]): Command[] {
   const led = new Map(nodes.map((node) => [node, [] as GroupModel[]]));
   for (const shard of model.shards.values()) led.get(shard.leader?.nodeId ?? 0)?.push(shard);
   const load = (node: NodeId): number => (led.get(node) ?? []).reduce((sum, s) => sum + loadOf(s), 0);
@@ -45,7 +55,7 @@ export const balanceHotShards: Checker = (model) => {
     if (swap !== undefined) return commandsOf(model, swap, load(from), load(to));
   }
   return [];
-};
+}
 
 function bestSwap(
   led: ReadonlyMap<NodeId, readonly GroupModel[]>,

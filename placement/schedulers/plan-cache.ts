@@ -1,6 +1,7 @@
 import type { GroupId, NodeId } from "#proto";
 import type { Model } from "../model/model.ts";
 import type { Task } from "../state/records.ts";
+import { tierOfNode, tierOfShard } from "../state/tiers.ts";
 
 export interface PlannedStep {
   readonly action: Task["action"];
@@ -89,10 +90,17 @@ export class PlanCache {
 function fingerprintOf(model: Model, plan: Plan): string {
   const nodes = [...model.nodes.values()].map(({ row, liveness }) => {
     const labels = Object.entries(row.labels).map(([name, value]) => `${name}=${value}`);
-    return [row.id, row.membership, liveness, row.weight, ...labels.sort()].join();
+    return [
+      row.id,
+      row.membership,
+      liveness,
+      row.weight,
+      tierOfNode(model.state, row.id),
+      ...labels.sort(),
+    ].join();
   });
   const shards = [...model.shards.values()].map(({ id, descriptor: { epoch } }) =>
-    [id, epoch.version, epoch.confVersion].join(),
+    [id, epoch.version, epoch.confVersion, tierOfShard(model.state, id)].join(),
   );
   const transfers = plan.steps.filter((step) => step.action === "transfer_leader");
   const leaders = transfers.map(({ shard }) => model.shards.get(shard)?.leader?.nodeId ?? 0);

@@ -1,18 +1,22 @@
-import type { NodeId } from "#proto";
+import { type NodeId, tiers } from "#proto";
 import { hostConflict, newTask } from "../checkers/jobs.ts";
 import { canReplacePlacementVoter } from "../checkers/membership.ts";
 import { tooFewNodes } from "../checkers/replica-count.ts";
 import { canHaveLeader, type GroupModel, isStaying, isVoter, type Model, nameOf } from "../model/model.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { Layout, type ReplicaMove, spread } from "../planner/layout.ts";
-import { type Leadership, leaderMoves } from "../planner/leader-moves.ts";
+import type { Leadership } from "../planner/leader-moves.ts";
+import { leaderMovesByTier } from "../planner/leaders-by-tier.ts";
 import { planRegrouping } from "../planner/regroup.ts";
 import { type Evacuation, evacuate, planReplicaBalance, planSeparation } from "../planner/replica-moves.ts";
+import { planTierMoves } from "../planner/tier-moves.ts";
 import type { Task } from "../state/records.ts";
+import { tierOfNode } from "../state/tiers.ts";
 import { leaderBalanceReason } from "./balance-leaders.ts";
-import { replicaBalanceReason, separationReason } from "./balance-replicas.ts";
+import { loadsOf, replicaBalanceReason, separationReason } from "./balance-replicas.ts";
 import type { Blocker, Plan, PlannedStep } from "./plan-cache.ts";
 import { regroupReason } from "./regroup.ts";
+import { tierMoveReason, tierObstacle } from "./tiers.ts";
 
 /**
  * The time a move takes besides copying data: adding the learner, and entering and leaving the joint configuration.
@@ -20,37 +24,41 @@ import { regroupReason } from "./regroup.ts";
 const moveOverheadMs = 2_000;
 const transferEtaMs = 500;
 
-/** Plans all the work of the background schedulers at once: separate, regroup and balance replicas, and balance leaders. */
+/**
+ * Plans all the work of the background schedulers at once: separate replicas, move them to their tiers, regroup and
+ * balance them, and balance leaders.
+ */
 export function planRebalance(model: Model): Plan {
   const layout = buildLayout(model, { background: false });
   const before = Math.max(layout.imbalance(), leaderSpread(model, leadersNow(model)));
-  const loads = new Map([...layout.nodes.keys()].map((node) => [node, layout.load(node)]));
+  const loads = loadsOf(layout);
   const unlimited = Number.POSITIVE_INFINITY;
   const separations = planSeparation(layout, unlimited).map((move) =>
     moveStep(model, move, separationReason(model, move)),
   );
-  const regrouping = planRegrouping(layout).map((move) =>
-    moveStep(model, move, regroupReason(model, layout, move)),
-  );
-  const balancing = planReplicaBalance(layout, 0, unlimited).map((move) =>
-    moveStep(model, move, replicaBalanceReason(model, move, loads)),
-  );
+  const tiering = planTierMoves(layout).map((move) => moveStep(model, move, tierMoveReason(model, move)));
+  const regrouping = layout
+    .planEachTier(planRegrouping)
+    .map((move) => moveStep(model, move, regroupReason(model, layout, move)));
+  const balancing = layout
+    .planEachTier((tier) => planReplicaBalance(tier, 0, unlimited))
+    .map((move) => moveStep(model, move, replicaBalanceReason(model, move, loads)));
   const leaderships = leadershipsAfter(model, layout);
   const transfers = transferSteps(model, layout, leaderships);
-  const steps = [...separations, ...regrouping, ...balancing, ...transfers];
+  const steps = [...separations, ...tiering, ...regrouping, ...balancing, ...transfers];
   const leaders = new Map(leaderships.map((leadership) => [leadership.group, leadership.leader]));
   for (const { shard, to } of transfers) leaders.set(shard, to);
   const after = Math.max(layout.imbalance(), leaderSpread(model, leaders));
   return {
     kind: "rebalance",
     steps,
-    blockers: rebalanceBlockers(model),
+    blockers: [...rebalanceBlockers(model), ...tierBlockers(model, layout)],
     imbalance: { before: rounded(before), after: rounded(after) },
     etaMs: etaOf(model, steps),
     reason:
       steps.length === 0
         ? `nothing to do: replicas and leaders are balanced across ${layout.nodes.size} nodes`
-        : `move ${steps.length - transfers.length} replicas and transfer ${transfers.length} leaders to balance the nodes`,
+        : `move ${steps.length - transfers.length} replicas and transfer ${transfers.length} leaders to balance the nodes${tiering.length === 0 ? "" : `; ${tiering.length} of the moves change tier`}`,
   };
 }
 
@@ -70,7 +78,10 @@ function leaderSpread(model: Model, leaders: ReadonlyMap<number, NodeId>): numbe
   for (const node of leaders.values()) {
     if (counts.has(node)) counts.set(node, (counts.get(node) ?? 0) + 1);
   }
-  return spread([...counts.values()]);
+  const spreads = tiers.map((tier) =>
+    spread([...counts].filter(([node]) => tierOfNode(model.state, node) === tier).map(([, count]) => count)),
+  );
+  return Math.max(...spreads);
 }
 
 function moveStep(model: Model, move: ReplicaMove, reason: string): PlannedStep {
@@ -79,7 +90,7 @@ function moveStep(model: Model, move: ReplicaMove, reason: string): PlannedStep 
 }
 
 /**
- * Predicts the leaders after the moves. A leader whose replica moves is succeeded by the voter with the fewest
+ * Predicts the leaders after the moves. A leader whose replica moves is succeeded by the warm voter with the fewest
  * leaders.
  */
 function leadershipsAfter(model: Model, layout: Layout): Leadership[] {
@@ -89,7 +100,9 @@ function leadershipsAfter(model: Model, layout: Layout): Leadership[] {
     const { leader } = shard;
     if (leader === undefined) return [];
     const on = layout.on(shard.id);
-    const successors = [...on].sort((a, b) => (counts.get(a) ?? 0) - (counts.get(b) ?? 0) || a - b);
+    const successors = [...on].sort(
+      (a, b) => coldLast(layout, a, b) || (counts.get(a) ?? 0) - (counts.get(b) ?? 0) || a - b,
+    );
     const next = on.includes(leader.nodeId) ? leader.nodeId : (successors[0] ?? leader.nodeId);
     if (next !== leader.nodeId) {
       counts.set(next, (counts.get(next) ?? 0) + 1);
@@ -99,17 +112,23 @@ function leadershipsAfter(model: Model, layout: Layout): Leadership[] {
   });
 }
 
+function coldLast(layout: Layout, a: NodeId, b: NodeId): number {
+  return Number(layout.tierOf(a) === "cold") - Number(layout.tierOf(b) === "cold");
+}
+
 function transferSteps(model: Model, layout: Layout, leaderships: readonly Leadership[]): PlannedStep[] {
   const nodes = [...layout.nodes.values()].filter((node) => node.acceptsReplicas).map((node) => node.id);
-  return leaderMoves(nodes, leaderships, Number.POSITIVE_INFINITY).map((move) => ({
-    action: "transfer_leader",
-    shard: move.group,
-    from: move.from,
-    to: move.to,
-    reason: leaderBalanceReason(model, move),
-    bytes: 0,
-    etaMs: transferEtaMs,
-  }));
+  return leaderMovesByTier(nodes, (node) => layout.tierOf(node), leaderships, Number.POSITIVE_INFINITY).map(
+    (move) => ({
+      action: "transfer_leader",
+      shard: move.group,
+      from: move.from,
+      to: move.to,
+      reason: leaderBalanceReason(model, move),
+      bytes: 0,
+      etaMs: transferEtaMs,
+    }),
+  );
 }
 
 function rebalanceBlockers(model: Model): Blocker[] {
@@ -129,6 +148,20 @@ function rebalanceBlockers(model: Model): Blocker[] {
   }
   blockers.push(...tooFewNodes(model).map((reason) => ({ reason })));
   return [...blockers, ...leaderless(model, [...model.shards.values()])];
+}
+
+/** Reports the shards that a plan leaves outside their tier, with one blocker for each cause. */
+function tierBlockers(model: Model, layout: Layout): Blocker[] {
+  const counts = new Map<string, number>();
+  for (const shard of layout.shards.values()) {
+    const group = model.shards.get(shard.id);
+    if (group === undefined || !shard.movable || layout.misplaced(shard).length === 0) continue;
+    const obstacle = tierObstacle(model, group);
+    counts.set(obstacle, (counts.get(obstacle) ?? 0) + 1);
+  }
+  return [...counts].map(([why, count]) => ({
+    reason: `${count} shards keep replicas outside their tier: ${why}`,
+  }));
 }
 
 /** Reports shards without a quorum. A shard that is only electing a leader will have one when its step is due. */
@@ -253,14 +286,17 @@ export function planScatter(model: Model, shard: GroupModel): PlannedStep[] {
     if (to === undefined) continue;
     const lighter = layout.load(to) + layout.share(layoutShard, to) < layout.load(from);
     const safer = layout.conflictsAfter(shard.id, from, to) - layout.conflicts(layout.on(shard.id));
-    if (safer > 0 || (safer === 0 && !lighter)) continue;
+    const astray = Number(layout.isInTier(layoutShard, from)) - Number(layout.isInTier(layoutShard, to));
+    if ((safer || astray || (lighter ? -1 : 1)) > 0) continue;
     const reason = `scatter shard ${shard.id}: move a replica from ${nameOf(model, from)} to ${nameOf(model, to)}`;
     steps.push(moveStep(model, layout.move({ shard: shard.id, from, to }), reason));
   }
   const counts = (node: NodeId): number =>
     [...leadersNow(model).values()].filter((leader) => leader === node).length;
   const from = shard.leader?.nodeId;
-  const [to] = [...layout.on(shard.id)].sort((a, b) => counts(a) - counts(b) || a - b);
+  const [to] = [...layout.on(shard.id)].sort(
+    (a, b) => coldLast(layout, a, b) || counts(a) - counts(b) || a - b,
+  );
   if (to !== undefined && from !== undefined && to !== from && counts(to) < counts(from)) {
     const reason = `scatter shard ${shard.id}: transfer its leader to ${nameOf(model, to)}, which has the fewest leaders`;
     steps.push({

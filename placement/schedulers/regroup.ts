@@ -24,8 +24,9 @@ export function hasEmptyNode(layout: Layout): boolean {
 export const regroupForNewNodes: Checker = (model) => {
   if (hasAbandonedRebalance(model)) return [];
   const layout = buildLayout(model, { background: false });
-  const movesMax = Math.min(tasksMax, movesFactorMax * replicasForEmptyNodes(layout));
-  const moves = planRegrouping(layout);
+  const needed = layout.eachTier().reduce((sum, tier) => sum + replicasForEmptyNodes(tier), 0);
+  const movesMax = Math.min(tasksMax, movesFactorMax * needed);
+  const moves = layout.planEachTier((tier) => (hasEmptyNode(tier) ? planRegrouping(tier) : []));
   if (moves.length === 0 || moves.length > movesMax) return [];
   const tasks = moves.map(
     (move): Task => ({ ...move, ...newTask, action: "move", reason: regroupReason(model, layout, move) }),

@@ -1,3 +1,4 @@
+import { type Settings, tiersSince } from "#proto";
 import type { Command } from "./commands.ts";
 
 /**
@@ -15,6 +16,9 @@ const since: Readonly<Record<Command["name"], number>> = {
   "cluster.raise": 1,
   "keyspace.create": 1,
   "keyspace.delete": 1,
+  "keyspace.tier": tiersSince,
+  "shards.tier": tiersSince,
+  "shards.quiet": tiersSince,
   "shards.report": 1,
   "shards.born": 1,
   "shards.retire": 1,
@@ -35,10 +39,30 @@ const since: Readonly<Record<Command["name"], number>> = {
   once: 1,
 };
 
+/** Settings that can be changed only from a version on, because an older build would drop them from the command. */
+const settingsSince: ReadonlyMap<string, number> = new Map<keyof Settings, number>([
+  ["cold_after_ms", tiersSince],
+  ["warm_after_ms", tiersSince],
+  ["cold_qps", tiersSince],
+  ["warm_qps", tiersSince],
+]);
+
+/** Names what a command uses, each with the version that it needs. */
+function needsOf(command: Command): (readonly [string, number])[] {
+  const own = [command.name, since[command.name]] as const;
+  if (command.name === "config.set")
+    return [
+      own,
+      ...Object.keys(command.changes).map((name) => [name, settingsSince.get(name) ?? 1] as const),
+    ];
+  if (command.name === "keyspace.create" && command.tier !== undefined) return [["tier", tiersSince]];
+  return [own];
+}
+
 /** Returns the reason why a command may not be proposed yet, or undefined if it may. */
 export function checkClusterVersion(command: Command, clusterVersion: number): string | undefined {
   if (command.name === "once") return checkClusterVersion(command.command, clusterVersion);
-  const needed = since[command.name];
-  if (needed <= clusterVersion) return undefined;
-  return `${command.name} needs cluster version ${needed}, but the cluster is at version ${clusterVersion}: upgrade every node first`;
+  const [what, needed] = needsOf(command).find(([, version]) => version > clusterVersion) ?? [];
+  if (what === undefined) return undefined;
+  return `${what} needs cluster version ${needed}, but the cluster is at version ${clusterVersion}: upgrade every node first`;
 }

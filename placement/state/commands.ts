@@ -11,6 +11,7 @@ const records = {
     tasks: "Task[]",
     plan: "string?",
   },
+  KeyspaceTier: ["warm", "cold", "auto"],
   FinalState: ["done", "failed", "cancelled"],
   PlacementCommand: {
     tag: "name",
@@ -52,7 +53,14 @@ const records = {
         reason: "string",
         /** `replicas` was requested explicitly and does not follow the cluster setting. */
         ownReplicas: "flag",
+        /** Present if it was requested explicitly. */
+        tier: "KeyspaceTier?",
       },
+      "keyspace.tier": { id: "positive", tier: "KeyspaceTier" },
+      /** Changes the tier of shards whose keyspace has the tier `auto`. The schedulers then move their replicas. */
+      "shards.tier": { ids: "positive[]", tier: ["warm", "cold"], reason: "string" },
+      /** Records the quiet time of such shards, so that the next placement leader does not count from zero. */
+      "shards.quiet": { ids: "positive[]", quietMs: "uint" },
       /** Retires the keyspace's shards at once. A job tracks the destruction of their `total` replicas. */
       "keyspace.delete": { id: "positive", total: "uint", reason: "string" },
       /** Records newer epochs that shard leaders have reported. */

@@ -18,6 +18,8 @@ const records = {
     defaultKeyspace: "...KeyspaceSpec",
     /** Cluster ids are derived from it (R43). Only nodes of the cluster ever receive it. Empty in older clusters. */
     secret: "StringOrEmpty",
+    /** Nodes had the label `tier=cold` before the cluster had tiers. It has no effect until a keyspace's tier is set. */
+    ignoresTierLabels: "flag",
   },
   /** The next ids to assign. Ids are never reused. */
   Counters: {
@@ -56,6 +58,10 @@ const records = {
     descriptor: "ShardDescriptor",
     /** Present until all initial replicas have been reported. */
     creation: "ShardCreation?",
+    /** Under the tier `auto`: the shard belongs on cold nodes. */
+    cold: "flag",
+    /** Under the tier `auto`: a warm shard has been quiet for at least this long. */
+    quietMs: "uint?",
   },
 
   // In a command, a new replica has the negated id of its node as a placeholder. Apply assigns the real id.

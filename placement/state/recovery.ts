@@ -7,6 +7,7 @@ import {
   supportedClusterVersion,
 } from "#proto";
 import type { Batch, Engine } from "#storage";
+import { clusterAt, tierFieldsOf } from "./apply/tiers.ts";
 import { type Command, encodeCommand } from "./commands.ts";
 import { encodeEntry } from "./machine.ts";
 import type { Counters } from "./records.ts";
@@ -90,14 +91,15 @@ export function recoverPlacement(
   const { cluster } = state;
   if (cluster === undefined) throw new Error("this node has no placement state");
   const { clusterId: id, secret, recoveredMicros } = recovery;
-  tables.putCluster({ ...cluster, id, secret, version: supportedClusterVersion });
+  tables.putCluster({ ...clusterAt(state, cluster, supportedClusterVersion), id, secret });
   tables.putCounters(recovery.counters);
   tables.putOwn(recovery.own);
   for (const keyspace of [...state.keyspaces.values()]) tables.putKeyspace({ ...keyspace, recoveredMicros });
   const shards = new Set(recovery.shards.map(({ id }) => id));
   for (const id of [...state.shards.keys()]) if (!shards.has(id)) tables.retireShard(id);
   // This drops `creation`, because initial replicas that do not exist yet will never be created.
-  for (const descriptor of recovery.shards) tables.putShard({ descriptor });
+  for (const descriptor of recovery.shards)
+    tables.putShard({ descriptor, ...tierFieldsOf(state.shards.get(descriptor.id) ?? { descriptor }) });
   for (const node of recovery.left) if (!state.nodes.has(node.id)) putNode(tables, node, wallMicros);
   const commands = [...recovery.lost.flatMap(deletionOf), ...recovery.manifest.map(manifestCommand)].map(
     encodeCommand,

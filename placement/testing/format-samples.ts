@@ -52,6 +52,7 @@ export const nodeReports: readonly NodeReport[] = [
       { ...replica, lead: { ...lead, splitHint, frozen: { ...frozen, everywhere: true }, rooted: true } },
     ],
   },
+  { ...report, cachedBytes: 77, replicas: [{ ...replica, load: { ...rates, missesPerSecond: 2.5 } }] },
 ];
 
 const orders: readonly Order[] = [
@@ -77,6 +78,8 @@ export const reportReplies: readonly ReportReply[] = [
   { kind: "not_a_member", detail: "d" },
   { ...accepted, ask: [], members: [1], orders: [] },
   { ...accepted, settings, ask: [4], members: [1, 2, 3], orders },
+  { ...accepted, ask: [], members: [1], orders: [], cold: true },
+  { ...accepted, ask: [], members: [1], orders: [], wantTemperatures: true },
 ];
 
 export const registerReplies: readonly RegisterReply[] = [
@@ -184,6 +187,10 @@ export const commands: readonly Command[] = [
   { name: "job.task", id: 3, task: 1, state: "done", detail: "d" },
   { name: "job.end", id: 3, state: "cancelled", detail: "d" },
   { name: "once", ...request, command: { name: "job.begin", job } },
+  { name: "keyspace.create", keyspace: "k", ...layout, reason: "r", tier: "cold" },
+  { name: "keyspace.tier", id: 3, tier: "auto" },
+  { name: "shards.tier", ids: [4, 5], tier: "cold", reason: "r" },
+  { name: "shards.quiet", ids: [4, 5], quietMs: 9 },
 ];
 
 const identity = { id: 3, name: "n3", nonce: "abc", joinedMicros: 11 };
@@ -206,6 +213,9 @@ export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
   "node, deleted": (t) => t.deleteNode(node),
   keyspace: (t) => t.putKeyspace(keyspace),
   "keyspace, recovered": (t) => t.putKeyspace({ ...keyspace, ownReplicas: true, recoveredMicros: 12 }),
+  "keyspace, auto": (t) => t.putKeyspace({ ...keyspace, tier: "auto" }),
+  "shard, cold": (t) => t.putShard({ descriptor: shard, cold: true }),
+  "shard, quiet": (t) => t.putShard({ descriptor: shard, quietMs: 9 }),
   shard: (t) => t.putShard({ descriptor: shard }),
   "shard, new": (t) =>
     t.putShard({ descriptor: shard, creation: { descriptor: { ...shard, id: 5 }, leader: 9 } }),

@@ -48,6 +48,7 @@ export function modelOf(
     nodes: new Map(models.map((node) => [node.row.id, node])),
     shards: new Map(shards.map((spec) => [spec.id, groupOf(spec)])),
     placement: groupOf({ id: 0, on: parts.voters ?? ids.slice(0, 1) }),
+    tierUnits: new Map(),
   };
 }
 

@@ -51,6 +51,55 @@ export const adminSchemas = {
         properties: { nodes: { type: "integer" }, reason: { type: "string" } },
       },
       config: { $ref: "#/components/schemas/Settings" },
+      tiers: { $ref: "#/components/schemas/Tiers" },
+    },
+  },
+  Tiers: {
+    description:
+      "Data and reads by tier. Hot data is in the memory of any node, and also on a warm or cold disk",
+    type: "object",
+    required: ["hot", "warm", "cold", "misplaced_replicas"],
+    properties: {
+      hot: { $ref: "#/components/schemas/TierUsage" },
+      warm: { $ref: "#/components/schemas/TierUsage" },
+      cold: { $ref: "#/components/schemas/TierUsage" },
+      misplaced_replicas: { description: "Replicas that are not on their shard's tier", type: "integer" },
+      note: { description: "Present while the label `tier=cold` has no effect", type: "string" },
+    },
+  },
+  TierUsage: {
+    type: "object",
+    required: ["nodes", "bytes", "reads_per_s", "read_share"],
+    properties: {
+      nodes: { type: "integer" },
+      bytes: {
+        description: "An estimate of the keys and values, with every replica counted",
+        type: "integer",
+      },
+      reads_per_s: { description: "The average of the last ten seconds", type: "number" },
+      read_share: {
+        description: "The fraction of all reads, or null without reads",
+        type: ["number", "null"],
+      },
+    },
+  },
+  ShardTier: {
+    description:
+      "The tier on which a shard belongs, and why. The times are null unless the keyspace's tier is `auto`",
+    type: "object",
+    required: ["name", "keyspace_tier", "temperature", "quiet_ms", "busy_ms", "misplaced_replicas", "reason"],
+    properties: {
+      name: { type: "string", enum: ["warm", "cold"] },
+      keyspace_tier: { type: "string", enum: ["warm", "cold", "auto"] },
+      temperature: {
+        description:
+          "Writes and reads that miss memory, per second. Under `auto`, that of a whole hash keyspace",
+        type: ["number", "null"],
+      },
+      quiet_ms: { description: "The progress towards `cold_after_ms`", type: ["integer", "null"] },
+      busy_ms: { description: "The progress towards `warm_after_ms`", type: ["integer", "null"] },
+      misplaced_replicas: { type: "integer" },
+      reason: { type: "string" },
     },
   },
   Settings: {
@@ -98,6 +147,11 @@ export const adminSchemas = {
       http: { type: "string" },
       pid: { type: ["integer", "null"] },
       labels: { $ref: "#/components/schemas/Labels" },
+      tier: {
+        description: "`cold` if the label `tier=cold` is in force",
+        type: "string",
+        enum: ["warm", "cold"],
+      },
       weight: { type: "number" },
       version: { type: "string" },
       supports: {
@@ -184,6 +238,8 @@ export const adminSchemas = {
       keys: { type: ["integer", "null"] },
       writes_per_s: { type: ["number", "null"] },
       reads_per_s: { type: ["number", "null"] },
+      tier: { description: "The tier on which the shard belongs", type: "string", enum: ["warm", "cold"] },
+      temperature: { description: "Writes and reads that miss memory, per second", type: ["number", "null"] },
       health: { type: "string", enum: ["healthy", "under_replicated", "leaderless"] },
       operation: { description: "The id of the operation that is running on the shard", type: "string" },
     },
@@ -212,6 +268,7 @@ export const adminSchemas = {
       replicas: { type: "array", items: { type: "string" } },
       epoch: { $ref: "#/components/schemas/Epoch" },
       keyspace: { type: ["string", "null"] },
+      tier: { $ref: "#/components/schemas/ShardTier" },
       copysets: {
         description: "The nodes of each copyset that holds a replica of the shard; normally there is one",
         type: "array",
@@ -237,8 +294,9 @@ export const adminSchemas = {
       slots: { type: "integer" },
       shards: { type: "integer" },
       replicas: { type: "integer" },
+      tier: { type: "string", enum: ["warm", "cold", "auto"] },
     },
-    examples: [{ name: "users", partition: "hash", slots: 256, shards: 16, replicas: 3 }],
+    examples: [{ name: "users", partition: "hash", slots: 256, shards: 16, replicas: 3, tier: "warm" }],
   },
   Blocker: {
     type: "object",

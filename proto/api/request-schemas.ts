@@ -76,8 +76,16 @@ export const requestSchemas = {
       slots: { type: "integer", minimum: 1, maximum: 65536 },
       shards: { type: "integer", minimum: 1, maximum: 65536 },
       replicas: { type: "integer", minimum: 1, maximum: 5 },
+      tier: { type: "string", enum: ["warm", "cold", "auto"] },
     },
     examples: [{ name: "users", partition: "hash", shards: 16 }],
+  },
+  KeyspaceChange: {
+    type: "object",
+    required: ["tier"],
+    additionalProperties: false,
+    properties: { tier: { type: "string", enum: ["warm", "cold", "auto"] } },
+    examples: [{ tier: "auto" }],
   },
   NoFields: { type: "object", additionalProperties: false, properties: {}, examples: [{}] },
 } as const;

@@ -1,6 +1,7 @@
 import { compareBytes, noBytes } from "../codec/bytes.ts";
 import { FieldReader } from "../codec/msgpack.ts";
 import type { GroupId, NodeId, ReplicaId } from "../ids.ts";
+import type { KeyspaceTier } from "../tiers.ts";
 import type { Partition } from "./keys.ts";
 
 /** Like TiKV's region epoch: splits and merges increment `version`, and membership changes increment `confVersion`. */
@@ -49,6 +50,8 @@ export interface KeyspaceDescriptor {
    * that holds one may have seen a state that no longer exists (R43).
    */
   readonly recoveredMicros?: number;
+  /** Absent means `warm`. */
+  readonly tier?: Exclude<KeyspaceTier, "warm">;
 }
 
 const roles = ["voter", "learner", "incoming", "outgoing"] as const;
@@ -83,6 +86,7 @@ export function readDescriptor(value: unknown): ShardDescriptor {
 
 export function keyspaceFields(k: KeyspaceDescriptor): unknown[] {
   const fields = [k.id, k.name, k.partition, k.slots, k.replicas, k.ownReplicas ?? false];
+  if (k.tier !== undefined) return [...fields, k.recoveredMicros ?? null, k.tier];
   return k.recoveredMicros === undefined ? fields : [...fields, k.recoveredMicros];
 }
 
@@ -98,10 +102,12 @@ export function readKeyspace(value: unknown): KeyspaceDescriptor {
   };
   const own = f.optional((r) => r.boolean()) ?? false;
   const recoveredMicros = f.optional((r) => r.integer());
+  const tier = f.optional((r) => r.choice(["cold", "auto"] as const));
   return {
     ...keyspace,
     ...(own ? { ownReplicas: true } : {}),
     ...(recoveredMicros === undefined ? {} : { recoveredMicros }),
+    ...(tier === undefined ? {} : { tier }),
   };
 }
 

@@ -58,6 +58,8 @@ const records = {
     /** The request rate that was sustained throughout the last six seconds. A burst does not raise it. */
     sustainedPerSecond: "number",
     splitHint: "SplitHint?",
+    /** The part of `readsPerSecond` that was not served from memory. Absent if there is none. */
+    missesPerSecond: "number?",
   },
   ReplicaReport: {
     group: "uint",
@@ -110,6 +112,8 @@ const records = {
     /** Groups that no longer have a replica on this node. */
     removed: "uint[]",
     ailment: "Ailment?",
+    /** The data in the node's caches. */
+    cachedBytes: "uint?",
   },
 
   MemberChange: { kind: "MemberChangeKind", id: "positive" },
@@ -169,6 +173,10 @@ const records = {
         /** The nodes of the placement group. */
         members: "uint[]",
         orders: "Order[]",
+        /** The node is in the cold tier. */
+        cold: "flag",
+        /** A keyspace has the tier `auto`, so small changes of temperature must be reported too. */
+        wantTemperatures: "flag",
       },
       not_leader: { leader: "positive?" },
       /** The node must stop: its id was deleted or never assigned, or its build is too old for the cluster. */
@@ -213,6 +221,11 @@ export type NodeReport = TypeOf<Schema, "NodeReport">;
 export type Order = TypeOf<Schema, "Order">;
 export type NodeStatus = TypeOf<Schema, "NodeStatus">;
 export type ReportReply = TypeOf<Schema, "ReportReply">;
+
+/** The requests per second that need the disk: writes, and reads that miss memory. */
+export function temperatureOf(load: Pick<LoadReport, "writesPerSecond" | "missesPerSecond">): number {
+  return load.writesPerSecond + (load.missesPerSecond ?? 0);
+}
 
 const nodeReport = codecOf(schema, "NodeReport");
 export const encodeNodeReport: Codec<NodeReport>["encode"] = nodeReport.encode;

@@ -21,6 +21,8 @@ export interface HostOptions {
   readonly onFatal: (error: Error) => void;
   /** Called after a turn in which a group's role, term or leader changed. */
   readonly onLeadershipChange?: (view: GroupView) => void;
+  /** Whether this node is in the cold tier, where a slow disk is expected (R39). Defaults to never. */
+  readonly isCold?: () => boolean;
   readonly makeCore?: MakeCore;
 }
 

@@ -26,10 +26,11 @@ export class GetHandler extends ReadHandler<ReadRequest> {
     const hasLocks = shard.machine.transactions.locks.size > 0;
     if (hasLocks && this.waitsForLocks(read, keyFootprint(key, "read"), stalenessMs)) return;
     const { rows, watermarkMs, clockMicros } = this.stateOf(read);
+    const missesBefore = this.engine.caches.readMisses;
     const { row, expiresMs, bytesRead } = readKey(rows, keyspace, key, watermarkMs);
     if (bytesRead > largeBytesMin) this.throttle.spend(bytesRead);
     if (this.divertsForExpiry(read, expiresMs, stalenessMs)) return;
-    shard.load.addRead();
+    shard.load.addRead(this.engine.caches.readMisses !== missesBefore);
     shard.load.sample.add(key);
     const found = { clockMicros, stalenessMs, row };
     responder.respond(number, found, appendFoundRow, row?.length);

@@ -38,6 +38,8 @@ export interface ShardReport {
 /** The registry of this node's shards. It creates their state machines and tracks which of them the node leads. */
 export class LocalShards implements StateMachineFactory {
   readonly endedLeases: EndedLeases;
+  /** Called for each read that a local replica serves. */
+  onRead: (missedMemory: boolean) => void = () => {};
   readonly #engine: Engine;
   readonly #clock: Clock;
   readonly #expiry: ShardObserver;
@@ -99,7 +101,7 @@ export class LocalShards implements StateMachineFactory {
     });
     const shard = {
       machine,
-      load: new ShardLoad(this.#clock, machine),
+      load: new ShardLoad(this.#clock, machine, (missedMemory) => this.onRead(missedMemory)),
       size: new ShardSize(machine),
     };
     this.#shards.set(group, shard);

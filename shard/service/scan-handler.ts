@@ -36,6 +36,7 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     const { shard, responder, number } = read;
     const request = shortened(read);
     const { rows, watermarkMs, clockMicros } = this.stateOf(read);
+    const missesBefore = this.engine.caches.readMisses;
     const page = readPage(
       rows,
       request,
@@ -50,7 +51,7 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     if (this.divertsForExpiry(read, earliestExpiryMs(page.rows), stalenessMs)) return;
     const [first] = page.rows;
     if (first !== undefined) shard.load.sample.add(first);
-    shard.load.addRead();
+    shard.load.addRead(this.engine.caches.readMisses !== missesBefore);
     responder.respond(number, { ...page, clockMicros, stalenessMs }, appendScanPage, bytes);
   }
 }

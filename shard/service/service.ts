@@ -13,6 +13,7 @@ import {
   type ShardDescriptor,
   type ShardRates,
   type SplitCommand,
+  type Tier,
   type TxnResolver,
 } from "#proto";
 import type { GroupHost, StateMachine, StateMachineFactory } from "#raft/host";
@@ -26,6 +27,7 @@ import { OverdueReads } from "../expiry/overdue-reads.ts";
 import { ExpirySweeper } from "../expiry/sweeper.ts";
 import { Locking } from "../locking/locking.ts";
 import type { LockStats } from "../locking/stats.ts";
+import type { ReadCounts } from "../stats/load.ts";
 import { type SplitSpec, type SplitSuggestion, splitByLoad, splitBySize } from "../stats/split-keys.ts";
 import type { KeyOrder } from "../store/key-order.ts";
 import { ChangesHandler } from "./changes-handler.ts";
@@ -61,6 +63,8 @@ export interface ShardServiceOptions {
   readonly settings: ShardSettings;
   /** The version that all nodes support (R11). Defaults to 1. */
   readonly clusterVersion?: () => number;
+  /** This node's tier. Defaults to warm. */
+  readonly tier?: () => Tier;
   /** The log commands that this build supports. */
   readonly commands?: readonly LogCommand[];
 }
@@ -72,6 +76,7 @@ export interface ShardServiceOptions {
 export class ShardService implements StateMachineFactory {
   readonly locking: Locking;
   readonly pauses: WritePauses;
+  readonly readCounts: ReadCounts = { hot: 0, warm: 0, cold: 0 };
   readonly #options: ShardServiceOptions;
   readonly #shards: LocalShards;
   readonly #expiry: ExpirySweeper;
@@ -92,6 +97,9 @@ export class ShardService implements StateMachineFactory {
       watermark: (group, command, done) => this.#proposeExpiry(group, watermarkProposal(command), done),
     });
     this.#shards = new LocalShards(engine, clock, this.#expiry, commands);
+    this.#shards.onRead = (missedMemory) => {
+      this.readCounts[missedMemory ? (options.tier?.() ?? "warm") : "hot"] += 1;
+    };
     this.pauses = new WritePauses(clock);
     this.#cutCleaner = new CutCleaner(this.#shards, clock, (group, done) =>
       this.#proposeMaintenance(group, cutProposal({ kind: "close", names: [] }), (applied) =>

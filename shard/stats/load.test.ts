@@ -6,7 +6,7 @@ import { ShardLoad } from "./load.ts";
 function setUp(): { load: ShardLoad; split(): void; serve(seconds: number, perSecond: number): void } {
   const clock = new VirtualClock();
   const shard = { descriptor: testDescriptor };
-  const load = new ShardLoad(clock, shard);
+  const load = new ShardLoad(clock, shard, () => {});
   return {
     load,
     split: () => {
@@ -15,7 +15,7 @@ function setUp(): { load: ShardLoad; split(): void; serve(seconds: number, perSe
     serve: (seconds, perSecond) => {
       for (let second = 0; second < seconds; second++) {
         for (let i = 0; i < perSecond; i++) {
-          load.addRead();
+          load.addRead(i % 4 === 0);
           load.sample.add(Uint8Array.of(i));
         }
         clock.advance(1_000);
@@ -38,7 +38,7 @@ it("a burst raises the average, but is never sustained load", () => {
 it("load is sustained after six seconds, and no longer two seconds after its end", () => {
   const { load, serve } = setUp();
   serve(6, 100);
-  expect(load.rates()).toMatchObject({ readsPerSecond: 60, sustainedPerSecond: 100 });
+  expect(load.rates()).toMatchObject({ readsPerSecond: 60, missesPerSecond: 15, sustainedPerSecond: 100 });
   serve(2, 0);
   expect(load.rates()).toMatchObject({ readsPerSecond: 60, sustainedPerSecond: 0 });
 });

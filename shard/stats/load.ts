@@ -1,4 +1,4 @@
-import type { ShardDescriptor, ShardRates } from "#proto";
+import type { ShardDescriptor, ShardRates, Tier } from "#proto";
 import type { Clock } from "#runtime";
 
 /** Rates are averages over this many seconds. */
@@ -10,7 +10,11 @@ const periodSeconds = 2;
 interface Second {
   writes: number;
   reads: number;
+  misses: number;
 }
+
+/** The reads that a node has served since it started: from memory, and from its disk while it was in each tier. */
+export type ReadCounts = Record<"hot" | Tier, number>;
 
 /**
  * The requests that this replica has served for its shard's present range. A split or merge discards them: they were
@@ -19,12 +23,19 @@ interface Second {
 export class ShardLoad {
   readonly #clock: Clock;
   readonly #shard: { readonly descriptor: ShardDescriptor | undefined };
+  readonly #onRead: (missedMemory: boolean) => void;
   #version = 0;
   #sample = new LoadSample();
   /** Counts by second of the monotonic clock; seconds without a request are absent. */
   readonly #seconds = new Map<number, Second>();
 
-  constructor(clock: Clock, shard: { readonly descriptor: ShardDescriptor | undefined }) {
+  /** @param onRead - called for each read, for the node's totals */
+  constructor(
+    clock: Clock,
+    shard: { readonly descriptor: ShardDescriptor | undefined },
+    onRead: (missedMemory: boolean) => void,
+  ) {
+    this.#onRead = onRead;
     this.#clock = clock;
     this.#shard = shard;
   }
@@ -39,8 +50,11 @@ export class ShardLoad {
     this.#currentSecond().writes += 1;
   }
 
-  addRead(): void {
-    this.#currentSecond().reads += 1;
+  addRead(missedMemory: boolean): void {
+    const second = this.#currentSecond();
+    second.reads += 1;
+    if (missedMemory) second.misses += 1;
+    this.#onRead(missedMemory);
   }
 
   /** Undefined while there is no load. */
@@ -50,13 +64,14 @@ export class ShardLoad {
     const now = this.#clock.nowMs() / 1000;
     const current = Math.floor(now);
     this.#forgetBefore(current - averagedSeconds);
-    let [writes, reads] = [0, 0];
+    let [writes, reads, misses] = [0, 0, 0];
     const periods = new Array<number>(sustainedPeriods).fill(0);
     for (const [second, counts] of this.#seconds) {
       // The oldest second is partly outside the window.
       const weight = Math.min(1, second + averagedSeconds + 1 - now);
       writes += counts.writes * weight;
       reads += counts.reads * weight;
+      misses += counts.misses * weight;
       const period = Math.floor((current - 1 - second) / periodSeconds);
       const before = periods[period];
       if (before !== undefined) periods[period] = before + counts.writes + counts.reads;
@@ -67,6 +82,7 @@ export class ShardLoad {
       writesPerSecond: writes / averagedSeconds,
       readsPerSecond: reads / averagedSeconds,
       sustainedPerSecond: Math.min(...periods) / periodSeconds,
+      ...(misses === 0 ? {} : { missesPerSecond: misses / averagedSeconds }),
     };
   }
 
@@ -76,7 +92,7 @@ export class ShardLoad {
     let counts = this.#seconds.get(second);
     if (counts === undefined) {
       this.#forgetBefore(second - averagedSeconds);
-      counts = { writes: 0, reads: 0 };
+      counts = { writes: 0, reads: 0, misses: 0 };
       this.#seconds.set(second, counts);
     }
     return counts;

@@ -70,6 +70,7 @@ it("rejects a backup with a value above max_value_bytes before any change, and r
     until("the node applies the new limit", async () => (await run(command)).code === 0);
   await kvorum("config set max_value_bytes=4MiB");
   await kvorum("keyspaces create files --slots 4096 --shards 3 --replicas 1");
+  await kvorum("keyspaces set files --tier cold");
   await retried("put large --keyspace files --file large");
   await kvorum("put named 1 --keyspace files --content-type text/plain;name=é");
   const before = await rowsOf("files");
@@ -87,6 +88,7 @@ it("rejects a backup with a value above max_value_bytes before any change, and r
   await retried("put probe --file large");
   expect(await kvorum("restore saved")).toEqual([{ restored: 2, newer: 0, expired: 0 }]);
   expect(await kvorum("keyspaces")).toContainEqual({
+    tier: "cold",
     name: "files",
     partition: "hash",
     slots: 4096,

@@ -75,6 +75,10 @@ describe("actions become requests", () => {
     { argv: "shards scatter 7", want: { method: "POST", url: "/v1/admin/shards/7/scatter" } },
     { argv: "rebalance", want: { method: "POST", url: "/v1/admin/rebalance" } },
     { argv: "keyspaces rm users --yes", want: { method: "DELETE", url: "/v1/admin/keyspaces/users" } },
+    {
+      argv: "keyspaces set users --tier auto",
+      want: { method: "PATCH", url: "/v1/admin/keyspaces/users", body: { tier: "auto" } },
+    },
     { argv: "operations cancel 5", want: { method: "DELETE", url: "/v1/admin/operations/5" } },
   ])("kvorum $argv", async ({ argv, want }) => {
     operating({ state: "done" });
@@ -119,6 +123,8 @@ describe("actions become requests", () => {
     { argv: "shards move 7 --to n2", names: "--from" },
     { argv: "shards merge 7", names: "--with" },
     { argv: "shards split 7 --ways 1", names: "--ways" },
+    { argv: "keyspaces set users", names: "--tier" },
+    { argv: "keyspaces set users --tier hot", names: "--tier" },
     { argv: "keyspaces rm users", names: "--yes" },
     { argv: "operations wait", names: "operation" },
     { argv: "config set split_bytes", names: "K=V" },
@@ -334,8 +340,10 @@ describe("lists", () => {
 
   it("keyspaces", async () => {
     fixture.respond = () =>
-      ok({ items: [{ name: "default", partition: "hash", slots: 256, shards: 16, replicas: 3 }] });
-    expect((await fixture.kvorum(["keyspaces"])).out).toMatch(/^NAME.*\ndefault +hash +256 +16 +3\n$/);
+      ok({
+        items: [{ name: "default", partition: "hash", slots: 256, shards: 16, replicas: 3, tier: "auto" }],
+      });
+    expect((await fixture.kvorum(["keyspaces"])).out).toMatch(/^NAME.*\ndefault +hash +256 +16 +3 +auto\n$/);
   });
 });
 

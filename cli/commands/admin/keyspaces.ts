@@ -14,6 +14,7 @@ const columns: readonly Column<Received<"Keyspace">>[] = [
   { title: "SLOTS", cell: (keyspace) => keyspace.slots, right: true },
   { title: "SHARDS", cell: (keyspace) => keyspace.shards, right: true },
   { title: "REPLICAS", cell: (keyspace) => keyspace.replicas, right: true },
+  { title: "TIER", cell: (keyspace) => keyspace.tier },
 ];
 
 const list: Action = {
@@ -24,7 +25,7 @@ const list: Action = {
 
 const create: Action = {
   names: "name",
-  flags: [set.keyspacePartition, set.keyspaceShards, set.slots, set.keyspaceReplicas],
+  flags: [set.keyspacePartition, set.keyspaceShards, set.slots, set.keyspaceReplicas, set.keyspaceTier],
   run: (context, name) => {
     const { values } = context;
     const body = {
@@ -33,8 +34,24 @@ const create: Action = {
       slots: values.get(set.slots),
       shards: values.get(set.keyspaceShards),
       replicas: values.get(set.keyspaceReplicas),
+      tier: values.get(set.keyspaceTier),
     };
     return change(context, { method: "POST", path: "/v1/admin/keyspaces", body }, `created keyspace ${name}`);
+  },
+};
+
+function pathOf(name: string): string {
+  return `/v1/admin/keyspaces/${encodeURIComponent(name)}`;
+}
+
+const setKeyspace: Action = {
+  names: "keyspace",
+  flags: [set.keyspaceTier],
+  run: (context, name) => {
+    const tier = context.values.get(set.keyspaceTier);
+    if (tier === undefined) throw new UsageError("keyspaces set: give --tier");
+    const done = `keyspace ${name} has the tier ${tier}; its replicas move in the background`;
+    return change(context, { method: "PATCH", path: pathOf(name), body: { tier } }, done);
   },
 };
 
@@ -45,10 +62,13 @@ const rm: Action = {
     if (!context.values.get(set.yes, false)) {
       throw new UsageError(`keyspaces rm: this permanently deletes all data in ${name}: confirm with --yes`);
     }
-    const path = `/v1/admin/keyspaces/${encodeURIComponent(name)}`;
-    return change(context, { method: "DELETE", path }, `removed keyspace ${name}`);
+    return change(context, { method: "DELETE", path: pathOf(name) }, `removed keyspace ${name}`);
   },
 };
 
-/** `kvorum keyspaces [create|rm NAME]` */
-export const keyspaces: Run = withActions("keyspaces", set.keyspaceActionSettings, list, { create, rm });
+/** `kvorum keyspaces [create|set|rm NAME]` */
+export const keyspaces: Run = withActions("keyspaces", set.keyspaceActionSettings, list, {
+  create,
+  set: setKeyspace,
+  rm,
+});

@@ -3,7 +3,7 @@ import type { Received } from "../../api/response-types.ts";
 import { keyspace } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
-import { facts, show } from "../../output/table.ts";
+import { bytesText, facts, show } from "../../output/table.ts";
 import { orWithoutQuorum } from "./without-quorum.ts";
 
 /** `kvorum status` */
@@ -24,9 +24,24 @@ export const status: Run = orWithoutQuorum(async (context) => {
         "can lose",
         `${canLose.nodes ?? "-"} ${canLose.nodes === 1 ? "node" : "nodes"}: ${canLose.reason ?? "-"}`,
       ],
+      ...tierFacts(cluster.tiers),
     ]),
   );
 });
+
+/** A cluster of an earlier release reports no tiers. */
+function tierFacts(tiers: Received<"Cluster">["tiers"]): [string, unknown][] {
+  if (tiers === undefined) return [];
+  const lines = (["hot", "warm", "cold"] as const).map((name): [string, unknown] => {
+    const { nodes, bytes, read_share: share } = tiers[name] ?? {};
+    const place = name === "hot" ? "in memory" : `on ${nodes} ${nodes === 1 ? "node" : "nodes"}`;
+    const reads = share == null ? "no reads" : `${(share * 100).toFixed(1)} % of reads`;
+    return [name, `${bytesText(bytes)} ${place}, ${reads}`];
+  });
+  const { misplaced_replicas: misplaced = 0, note } = tiers;
+  if (misplaced > 0) lines.push(["misplaced", `${misplaced} replicas are not on their shard's tier`]);
+  return note === undefined ? lines : [...lines, ["tiers", note]];
+}
 
 /** `kvorum locate KEY` */
 export const locate: Run = async (context) => {
@@ -41,10 +56,11 @@ export const why: Run = async (context) => {
     ({ at, kind, reason }) => `${show(at)}  ${show(kind)}: ${show(reason)}\n`,
   );
   const lines = decisions.length === 0 ? ["no placement decision is recorded for this shard\n"] : decisions;
-  const copysets = (found.copysets ?? []).map((names): [string, unknown] => ["copyset", names]);
-  if (copysets.length > 1)
+  const details = (found.copysets ?? []).map((names): [string, unknown] => ["copyset", names]);
+  if (details.length > 1)
     lines.push("the shard spans several copysets: kvorum rebalance regroups the shards if many do\n");
-  return print(context, found, () => `${facts([...locationFacts(found), ...copysets])}\n${lines.join("")}`);
+  if (found.tier !== undefined) details.push(["tier", `${found.tier.name}: ${found.tier.reason}`]);
+  return print(context, found, () => `${facts([...locationFacts(found), ...details])}\n${lines.join("")}`);
 };
 
 function findKey<Name extends "Location" | "Why">(context: Context, path: string): Promise<Received<Name>> {

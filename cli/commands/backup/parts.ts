@@ -24,6 +24,8 @@ export interface PartHead {
   readonly slots?: number;
   readonly shards?: number;
   readonly replicas?: number;
+  /** Absent for `warm`. */
+  readonly tier?: "cold" | "auto";
   readonly start: string;
   /** The start of the next part; empty in the keyspace's last part. */
   readonly end: string;
@@ -101,11 +103,12 @@ export class PartReader {
 }
 
 function isHead(fields: Document): fields is Document & PartHead {
-  const { keyspace, partition, start, end, slots, shards, replicas } = fields;
+  const { keyspace, partition, start, end, slots, shards, replicas, tier } = fields;
   return (
     typeof keyspace === "string" &&
     isName(keyspace) &&
     (partition === "hash" || partition === "range") &&
+    (tier === undefined || tier === "cold" || tier === "auto") &&
     [start, end].every((bound) => typeof bound === "string" && /^(?:[\da-f]{2})*$/.test(bound)) &&
     [slots, shards, replicas].every((count) => count === undefined || Number.isSafeInteger(count))
   );

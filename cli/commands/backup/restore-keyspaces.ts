@@ -41,7 +41,7 @@ export class KeyspaceRestorer {
   }
 
   #compare({ name, shape }: SavedKeyspace, found: Received<"Keyspace">): void {
-    const fields = (["partition", "slots", "shards", "replicas"] as const).filter(
+    const fields = (["partition", "slots", "shards", "replicas", "tier"] as const).filter(
       (field) => shape[field] !== undefined && found[field] !== undefined && shape[field] !== found[field],
     );
     if (fields.length === 0) return;

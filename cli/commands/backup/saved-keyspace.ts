@@ -11,6 +11,7 @@ export interface Shape {
   readonly slots?: number | undefined;
   readonly shards?: number | undefined;
   readonly replicas?: number | undefined;
+  readonly tier?: PartHead["tier"];
 }
 
 /** What consecutive parts of a backup show about their keyspace. */
@@ -46,9 +47,9 @@ export class SavedKeyspace {
 
   /** Earlier releases recorded only the partition. Their shard count is the number of parts, and the slots are inferred. */
   get shape(): Shape {
-    const { partition, slots, replicas } = this.#first;
+    const { partition, slots, replicas, tier } = this.#first;
     const shards = this.#isComplete ? this.boundaries.length + 1 : this.#first.shards;
-    return { partition, slots: slots ?? this.#inferredSlots(), shards, replicas };
+    return { partition, slots: slots ?? this.#inferredSlots(), shards, replicas, tier };
   }
 
   /** Whether a new keyspace of this shape has the same boundaries without any split. */

@@ -16,6 +16,7 @@ import {
   retireShards,
   splitShard,
 } from "./shards.ts";
+import { setKeyspaceTier, setShardsQuiet, setShardsTier } from "./tiers.ts";
 
 /** How long, and how many, idempotency records are kept. */
 const idempotencyRetentionMicros = 24 * 3_600_000_000;
@@ -60,6 +61,12 @@ function applyOne(tables: Tables, command: Command, stampMicros: number): Applie
       return createKeyspace(tables, command, stampMicros);
     case "keyspace.delete":
       return deleteKeyspace(tables, command, stampMicros);
+    case "keyspace.tier":
+      return setKeyspaceTier(tables, command, stampMicros);
+    case "shards.tier":
+      return setShardsTier(tables, command, stampMicros);
+    case "shards.quiet":
+      return setShardsQuiet(tables, command);
     case "shards.report":
       return reportShards(tables, command);
     case "shards.born":

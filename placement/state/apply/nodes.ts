@@ -4,6 +4,7 @@ import { findNode, groupsOn, nextNodeId } from "../state.ts";
 import type { Tables } from "../tables.ts";
 import { beginJob, cancelJobOf } from "./jobs.ts";
 import { type Applied, done, nameRule, rejected } from "./result.ts";
+import { clusterAt } from "./tiers.ts";
 
 /** Applies the commands for nodes. @module */
 
@@ -62,7 +63,7 @@ export function raiseVersion(tables: Tables, c: CommandOf<"cluster.raise">, stam
   const outdated = [...nodes.values()].find((row) => row.supports < c.version);
   if (outdated !== undefined)
     return rejected(`${outdated.name} only supports cluster version ${outdated.supports}`);
-  tables.putCluster({ ...cluster, version: c.version });
+  tables.putCluster(clusterAt(tables.state, cluster, c.version));
   const reason = `cluster version raised from ${cluster.version} to ${c.version}, which all nodes support`;
   return done(c.version, { atMicros: stampMicros, kind: "cluster_version_raised", reason });
 }

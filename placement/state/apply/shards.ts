@@ -3,6 +3,7 @@ import {
   type GroupId,
   isName,
   isSameRange,
+  type KeyspaceDescriptor,
   mergedDescriptor,
   noBytes,
   type ShardDescriptor,
@@ -16,6 +17,7 @@ import type { Tables } from "../tables.ts";
 import { beginJob } from "./jobs.ts";
 import { finish } from "./operations.ts";
 import { type Applied, done, nameRule, rejected } from "./result.ts";
+import { mergedRow, obeyTierLabels, tierFieldsOf, withTier } from "./tiers.ts";
 
 /** Applies the commands for keyspaces and shards. @module */
 
@@ -32,14 +34,16 @@ export function createKeyspace(
   if (error !== undefined) return rejected(error);
   const id = state.counters.keyspace;
   tables.putCounters({ ...state.counters, keyspace: id + 1 });
-  tables.putKeyspace({
+  const keyspace: KeyspaceDescriptor = {
     id,
     name: c.keyspace,
     partition: c.partition,
     slots: c.slots,
     replicas: c.replicas,
     ...(c.ownReplicas === true ? { ownReplicas: true } : {}),
-  });
+  };
+  tables.putKeyspace(withTier(keyspace, c.tier ?? "warm"));
+  if (c.tier !== undefined) obeyTierLabels(tables);
   const events: NewEvent[] = [{ atMicros: stampMicros, kind: "keyspace_created", reason: c.reason }];
   for (const [i, nodes] of c.placements.entries()) {
     const { shard, replica } = state.counters;
@@ -141,7 +145,7 @@ export function isNewerDescriptor(reported: ShardDescriptor, known: ShardDescrip
 export function markShardsCreated(tables: Tables, c: CommandOf<"shards.born">): Applied {
   for (const id of c.ids) {
     const row = tables.state.shards.get(id);
-    if (row?.creation !== undefined) tables.putShard({ descriptor: row.descriptor });
+    if (row?.creation !== undefined) tables.putShard({ descriptor: row.descriptor, ...tierFieldsOf(row) });
   }
   return done();
 }
@@ -174,7 +178,7 @@ export function splitShard(tables: Tables, c: CommandOf<"shards.split">, stampMi
   tables.putShard({ ...row, descriptor: split.parent });
   const events: NewEvent[] = [];
   for (const descriptor of split.children) {
-    tables.putShard({ descriptor });
+    tables.putShard({ descriptor, ...tierFieldsOf(row) });
     const reason = `split from shard ${parent.id}: ${operation.reason}`;
     tables.recordDecision(descriptor.id, { atMicros: stampMicros, kind: "shard_created", reason });
     events.push({ atMicros: stampMicros, kind: "shard_created", reason, shard: descriptor.id });
@@ -190,21 +194,21 @@ export function mergeShards(tables: Tables, c: CommandOf<"shards.merge">, stampM
   const row = state.operations.get(c.id);
   const step = row?.steps.find((s) => s.kind === "merge");
   const target = row?.target === undefined ? undefined : state.shards.get(row.target);
-  const source = row === undefined ? undefined : state.shards.get(row.group)?.descriptor;
+  const source = row === undefined ? undefined : state.shards.get(row.group);
   if (row?.state !== "running" || step === undefined || target === undefined || source === undefined)
     return rejected(`merge ${c.id} not found`);
   // Use the versions that the step expected, because later reports may have raised the recorded ones.
   const descriptor = mergedDescriptor(
-    { ...source, epoch: step.source.epoch },
+    { ...source.descriptor, epoch: step.source.epoch },
     { ...target.descriptor, epoch: { ...target.descriptor.epoch, version: step.expected.version } },
   );
-  tables.putShard({ ...target, descriptor });
-  tables.retireShard(source.id, { group: descriptor.id, version: descriptor.epoch.version });
-  const reason = `shard ${source.id} was merged into shard ${descriptor.id}: ${row.reason}`;
+  tables.putShard({ ...mergedRow(target, source), descriptor });
+  tables.retireShard(row.group, { group: descriptor.id, version: descriptor.epoch.version });
+  const reason = `shard ${row.group} was merged into shard ${descriptor.id}: ${row.reason}`;
   tables.recordDecision(descriptor.id, { atMicros: stampMicros, kind: "merge", reason });
   const ended = finish(tables, row, "done", "", stampMicros);
   const events = [
-    { atMicros: stampMicros, kind: "shard_retired", reason, shard: source.id },
+    { atMicros: stampMicros, kind: "shard_retired", reason, shard: row.group },
     { atMicros: stampMicros, kind: "shard_merged", reason, shard: descriptor.id },
   ];
   return { result: ended.result, events: [...ended.events, ...events] };

@@ -10,6 +10,8 @@ import { SlowSyncs } from "./slow-syncs.ts";
 const ticksPerSpace = 4;
 /** Heartbeat intervals between checks of sync latency. */
 const heartbeatsPerSyncs = 10;
+/** Cold nodes may have disks of very different kinds, so their syncs count as slow only from this multiple of `slowSyncMs`. */
+const coldFactor = 5;
 
 /** Monitors this node's disk for low space and slow syncs. An unhealthy node gives up its leaderships (R39). */
 export class Health {
@@ -18,7 +20,10 @@ export class Health {
   readonly #writer: Writer;
   readonly #liveness: Liveness;
   readonly #logger: Logger;
-  readonly #syncs: SlowSyncs;
+  readonly #isCold: (() => boolean) | undefined;
+  readonly #slowSyncMs: number;
+  #cold = false;
+  #syncs: SlowSyncs;
   readonly #spaceEveryMs: number;
   readonly #syncsEveryMs: number;
   #space: FreeSpaceLevel = "enough";
@@ -33,6 +38,7 @@ export class Health {
     readonly liveness: Liveness;
     readonly logger: Logger;
     readonly timing: HostTiming;
+    readonly isCold?: () => boolean;
   }) {
     this.#engine = parts.engine;
     this.#clock = parts.clock;
@@ -40,6 +46,8 @@ export class Health {
     this.#liveness = parts.liveness;
     this.#logger = parts.logger;
     const { tickMs, heartbeatMs, slowSyncMs } = parts.timing;
+    this.#isCold = parts.isCold;
+    this.#slowSyncMs = slowSyncMs;
     this.#syncs = new SlowSyncs(slowSyncMs);
     this.#spaceEveryMs = ticksPerSpace * tickMs;
     this.#syncsEveryMs = heartbeatsPerSyncs * heartbeatMs;
@@ -57,10 +65,16 @@ export class Health {
     return this.#syncMs;
   }
 
+  /** Whether this node's disk is judged as one of the cold tier. */
+  get cold(): boolean {
+    return this.#cold;
+  }
+
   /** Runs on every tick. @returns whether `ailment` changed */
   check(): boolean {
     const before = this.ailment;
     const nowMs = this.#clock.nowMs();
+    this.#followTier();
     if (nowMs - this.#spaceAtMs >= this.#spaceEveryMs) {
       this.#spaceAtMs = nowMs;
       this.#space = freeSpaceLevelOf(this.#engine.diskSpace(), this.#space);
@@ -78,11 +92,19 @@ export class Health {
     return true;
   }
 
+  /** A verdict that was reached by the other tier's standard is void. */
+  #followTier(): void {
+    const cold = this.#isCold?.() ?? false;
+    if (cold === this.#cold) return;
+    this.#cold = cold;
+    this.#syncs = new SlowSyncs(this.#slowSyncMs * (cold ? coldFactor : 1));
+  }
+
   #checkSyncs(): void {
     const syncMs = this.#writer.takeSyncMs();
     if (syncMs !== undefined) {
       this.#syncMs = syncMs;
-      this.#syncs.sample(syncMs, this.#liveness.syncsMs());
+      this.#syncs.sample(syncMs, this.#liveness.syncsMs(this.#cold));
     }
     // An idle node does not sync, so it needs a probe to detect that the disk has recovered.
     if (this.#syncs.slow) this.#writer.probeSync();

@@ -52,13 +52,14 @@ export class Heartbeats {
     if (this.#parts.failStop.stopped || this.#parts.writer.isSlow) return undefined;
     const { sinceSyncMs } = this.#parts.writer;
     const { draining } = this.#parts.failover;
-    const { ailment, syncMs } = this.#parts.health;
+    const { ailment, syncMs, cold } = this.#parts.health;
     return encodeHeartbeat({
       wallMicros: this.#parts.clock.wallMicros(),
       sinceSyncMs,
       draining,
       ailment,
       syncMs,
+      cold,
     });
   }
 }

@@ -21,6 +21,8 @@ export interface Heartbeat {
   readonly ailment?: DiskCondition | undefined;
   /** Its recent sync latency, ms. */
   readonly syncMs?: number | undefined;
+  /** The node is in the cold tier. */
+  readonly cold?: boolean | undefined;
 }
 
 /** The penalty of a draining node (R35), which is higher than that of any disk condition. */
@@ -37,7 +39,14 @@ export function leaderPenaltyOf({ draining, ailment }: Pick<Heartbeat, "draining
 
 export function encodeHeartbeat(heartbeat: Heartbeat): Uint8Array {
   const { wallMicros, sinceSyncMs, draining, ailment = null, syncMs = null } = heartbeat;
-  return encode([wallMicros, sinceSyncMs, draining, ailment, syncMs]);
+  return encode([
+    wallMicros,
+    sinceSyncMs,
+    draining,
+    ailment,
+    syncMs,
+    ...(heartbeat.cold === true ? [true] : []),
+  ]);
 }
 
 /** @throws ProtocolError */
@@ -49,6 +58,7 @@ export function decodeHeartbeat(body: Uint8Array): Heartbeat {
     draining: f.boolean(),
     ailment: f.optional((r) => r.choice(diskConditions)),
     syncMs: f.optional((r) => r.number()),
+    cold: f.optional((r) => r.boolean()),
   };
 }
 
@@ -115,11 +125,11 @@ export class Liveness {
     return this.#withoutSpace.size > 0;
   }
 
-  /** The sync latencies that live peers have reported, in ms. */
-  syncsMs(): readonly number[] {
+  /** The sync latencies that the live peers of one tier have reported, in ms. */
+  syncsMs(ofCold: boolean): readonly number[] {
     const known: number[] = [];
-    for (const [node, { syncMs }] of this.#heartbeats) {
-      if (syncMs !== undefined && !this.#suspected.has(node)) known.push(syncMs);
+    for (const [node, { syncMs, cold = false }] of this.#heartbeats) {
+      if (syncMs !== undefined && cold === ofCold && !this.#suspected.has(node)) known.push(syncMs);
     }
     return known;
   }

@@ -26,7 +26,7 @@ export class SlowSyncs {
   /**
    * Records one sample.
    * @param ownMs - this node's sync latency since the previous sample
-   * @param othersMs - the sync latencies of the nodes that share a group with this one
+   * @param othersMs - the sync latencies of the nodes of its tier that share a group with this one
    */
   sample(ownMs: number, othersMs: readonly number[]): void {
     const median = [...othersMs].sort((a, b) => a - b)[(othersMs.length - 1) >> 1];

@@ -266,6 +266,14 @@ export const adminResources = {
   },
   keyspace: {
     path: "/v1/admin/keyspaces/{name}",
+    PATCH: {
+      id: "changeKeyspace",
+      summary: "Set a keyspace's tier; its replicas move in the background",
+      placementOperation: "keyspaces.patch",
+      body: "KeyspaceChange",
+      responses: { 200: "Keyspace" },
+      codes: ["no_such_keyspace", "blocked"],
+    },
     DELETE: {
       id: "removeKeyspace",
       summary: "Delete a keyspace and all its data",

@@ -321,6 +321,21 @@ export const nodeMetrics = {
     help: "Tries to open a snapshot that this node ended as a shard's leader, after snapshot_pause_ms.",
   },
   kvorum_shards_led: { type: "gauge", help: "Shards that this node leads." },
+  kvorum_tier_reads_total: {
+    type: "counter",
+    help: "Reads that this node served from memory (hot), or from its disk as a warm or cold node.",
+    labels: ["tier"],
+  },
+  kvorum_node_cold: { type: "gauge", help: "1 if this node is in the cold tier, otherwise 0." },
+  kvorum_tier_bytes: {
+    type: "gauge",
+    help: "The cluster's data in memory (hot), and its replicas on warm and on cold nodes. 0 except on the placement leader.",
+    labels: ["tier"],
+  },
+  kvorum_tier_misplaced_replicas: {
+    type: "gauge",
+    help: "Replicas that are not on their shard's tier. 0 except on the placement leader.",
+  },
   kvorum_placement_leader: { type: "gauge", help: "1 if this node leads the placement group, otherwise 0." },
   kvorum_placement_member: {
     type: "gauge",

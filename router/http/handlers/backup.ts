@@ -88,6 +88,7 @@ class BackupLines {
       // A keyspace that inherits the cluster's `replicas` must also inherit it in the cluster into which it is
       // restored.
       replicas: keyspace.ownReplicas === true ? keyspace.replicas : undefined,
+      tier: keyspace.tier,
     };
     const at = new Date().toISOString();
     const bounds = { start: this.#start, end: Buffer.from(end).toString("hex") };

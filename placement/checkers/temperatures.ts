@@ -1,0 +1,74 @@
+import type { GroupId, Tier } from "#proto";
+import type { Checker, Model } from "../model/model.ts";
+import type { TierUnit } from "../model/tier-unit.ts";
+import type { Command } from "../state/commands.ts";
+import { hasColdNodes, tierOfShard } from "../state/tiers.ts";
+
+/** Quiet time is logged in this many steps. A change of the placement leader loses at most one. */
+const quietSteps = 8;
+/** The most changes of tier in one pass. The next pass makes the rest. */
+const changesPerPass = 64;
+
+/**
+ * Decides the tier of the shards of `auto` keyspaces, and logs their quiet time. It moves nothing, and runs even if
+ * `rebalance_enabled` is off, so that a dry run shows the moves that are due.
+ */
+export const checkTemperatures: Checker = (model) => {
+  if (model.tierUnits.size === 0) return [];
+  const units = [...new Set(model.tierUnits.values())];
+  const mayCool = hasColdNodes(model.state);
+  const changes = units.flatMap((unit) => changeOf(model, unit, mayCool) ?? []);
+  return changes.length > 0 ? changes.slice(0, changesPerPass) : logQuietTimes(model, units);
+};
+
+function changeOf({ settings }: Model, unit: TierUnit, mayCool: boolean): Command | undefined {
+  const { cold_after_ms, warm_after_ms, cold_qps, warm_qps } = settings;
+  const change = (tier: Tier, why: string): Command => {
+    const reason = `${subjectOf(unit)} becomes ${tier}: it has been ${why}; ${temperatureText(unit)}`;
+    return { name: "shards.tier", ids: unit.shards, tier, reason };
+  };
+  if (unit.tier === "cold" && unit.busyMs >= warm_after_ms)
+    return change("warm", `at or above warm_qps (${warm_qps}) for warm_after_ms (${warm_after_ms})`);
+  if (unit.tier === "warm" && mayCool && unit.quietMs >= cold_after_ms)
+    return change("cold", `below cold_qps (${cold_qps}) for cold_after_ms (${cold_after_ms})`);
+  return undefined;
+}
+
+/** Rounds down, so that the log never claims more quiet time than there was. */
+function logQuietTimes({ settings }: Model, units: readonly TierUnit[]): Command[] {
+  const stepMs = Math.ceil(settings.cold_after_ms / quietSteps);
+  const due = new Map<number, (readonly GroupId[])[]>();
+  for (const unit of units) {
+    const quietMs = Math.floor(unit.quietMs / stepMs) * stepMs;
+    if (unit.quietMs >= unit.loggedQuietMs && quietMs <= unit.loggedQuietMs) continue;
+    const shards = due.get(quietMs) ?? [];
+    due.set(quietMs, shards);
+    shards.push(unit.shards);
+  }
+  return [...due].map(([quietMs, shards]) => ({ name: "shards.quiet", ids: shards.flat(), quietMs }));
+}
+
+/** Explains, with the current numbers, why a shard belongs on its tier and what would change that. */
+export function tierReason(model: Model, shard: GroupId): string {
+  const unit = model.tierUnits.get(shard);
+  if (unit === undefined) {
+    const name = model.shards.get(shard)?.keyspace?.name;
+    return `keyspace ${name} has the tier ${tierOfShard(model.state, shard)}`;
+  }
+  const { cold_after_ms, warm_after_ms, cold_qps, warm_qps } = model.settings;
+  const progress =
+    unit.tier === "cold"
+      ? `busy (at least ${warm_qps}/s) for ${Math.floor(unit.busyMs)} of the ${warm_after_ms} ms that make it warm`
+      : `quiet (below ${cold_qps}/s) for ${Math.floor(unit.quietMs)} of the ${cold_after_ms} ms that make it cold`;
+  return `${subjectOf(unit)} is ${unit.tier} and has been ${progress}; ${temperatureText(unit)}`;
+}
+
+function subjectOf({ keyspace, shards }: TierUnit): string {
+  return keyspace.partition === "hash" ? `hash keyspace ${keyspace.name}` : `shard ${shards[0]}`;
+}
+
+function temperatureText({ temperature }: TierUnit): string {
+  return temperature === undefined
+    ? "its temperature is unknown"
+    : `its temperature is ${temperature.toFixed(1)} writes and disk reads per second`;
+}

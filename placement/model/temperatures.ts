@@ -1,0 +1,92 @@
+/** How long the shards of `auto` keyspaces have been quiet or busy. @module */
+import { type GroupId, type KeyspaceDescriptor, type Settings, temperatureOf } from "#proto";
+import { tierOfShard } from "../state/tiers.ts";
+import { loadOf } from "./load.ts";
+import type { GroupModel, Model } from "./model.ts";
+import type { TierUnit, TierUnits } from "./tier-unit.ts";
+
+type Observed = Omit<Model, "tierUnits">;
+
+/**
+ * Integrates temperatures on the leader's monotonic clock, and only while reports arrive. A new leader, a split and a
+ * merge resume from the logged quiet time and from no busy time, so they can delay a change of tier but never hasten it.
+ */
+export class TemperatureTracker {
+  #units: TierUnits = new Map();
+  #atMs = 0;
+
+  update(model: Observed): TierUnits {
+    const elapsedMs = model.nowMs - this.#atMs;
+    const units = new Map<GroupId, TierUnit>();
+    for (const shards of groupIntoUnits(model)) {
+      const now = observe(model, shards);
+      if (now === undefined) continue;
+      const before = this.#units.get(now.shards[0] ?? 0);
+      const continues =
+        before?.keyspace === now.keyspace && before.tier === now.tier && before.version === now.version;
+      const unit = continues ? { ...now, ...advance(before, elapsedMs, model.settings) } : now;
+      for (const id of unit.shards) units.set(id, unit);
+    }
+    this.#units = units;
+    this.#atMs = model.nowMs;
+    return units;
+  }
+}
+
+function groupIntoUnits({ shards }: Observed): GroupModel[][] {
+  const units = new Map<GroupModel | KeyspaceDescriptor, GroupModel[]>();
+  for (const shard of shards.values()) {
+    if (shard.keyspace?.tier !== "auto") continue;
+    const key = shard.keyspace.partition === "hash" ? shard.keyspace : shard;
+    const unit = units.get(key) ?? [];
+    units.set(key, unit);
+    unit.push(shard);
+  }
+  return [...units.values()];
+}
+
+/** Describes a unit from the log and the current reports alone. */
+function observe(model: Observed, shards: readonly GroupModel[]): TierUnit | undefined {
+  const [first] = shards;
+  if (first?.keyspace === undefined) return undefined;
+  let temperature = model.warm ? 0 : undefined;
+  let loggedQuietMs = Number.POSITIVE_INFINITY;
+  for (const shard of shards) {
+    const load = loadOf(model, shard);
+    temperature =
+      load === undefined || temperature === undefined ? undefined : temperature + temperatureOf(load);
+    loggedQuietMs = Math.min(loggedQuietMs, model.state.shards.get(shard.id)?.quietMs ?? 0);
+  }
+  return {
+    keyspace: first.keyspace,
+    shards: shards.map(({ id }) => id),
+    tier: tierOfShard(model.state, first.id),
+    version: first.keyspace.partition === "hash" ? 0 : first.descriptor.epoch.version,
+    temperature,
+    quietMs: Math.min(loggedQuietMs, model.settings.cold_after_ms),
+    busyMs: 0,
+    loggedQuietMs,
+  };
+}
+
+/**
+ * A report that changes a temperature triggers an update, so the previous temperature held throughout `elapsedMs`. A burst
+ * costs the quiet time in which `cold_qps` would have allowed its requests; a stray request must not restart a day.
+ */
+function advance(
+  unit: TierUnit,
+  elapsedMs: number,
+  settings: Settings,
+): Pick<TierUnit, "quietMs" | "busyMs"> {
+  const { temperature, tier } = unit;
+  if (temperature === undefined) return { quietMs: unit.quietMs, busyMs: unit.busyMs };
+  const { cold_qps, warm_qps, cold_after_ms, warm_after_ms } = settings;
+  const busyMs = clamp(unit.busyMs + (temperature >= warm_qps ? elapsedMs : -elapsedMs), warm_after_ms);
+  if (tier === "cold" || busyMs === warm_after_ms) return { quietMs: 0, busyMs };
+  const gainMs = temperature < cold_qps ? elapsedMs : (-elapsedMs * temperature) / cold_qps;
+  return { quietMs: clamp(unit.quietMs + gainMs, cold_after_ms), busyMs };
+}
+
+function clamp(value: number, max: number): number {
+  return Math.min(Math.max(value, 0), max);
+}
