@@ -115,7 +115,7 @@ class Run {
       const endpoints = (): readonly Endpoint[] => this.#cluster.endpoints;
       const { clock } = world;
       return new Watcher({
-        ...{ name, keyspace: "default", partition: plan.partition, mayMerge: mayMerge(plan) },
+        ...{ name, keyspace: "default", partition: plan.partition },
         ...{ textOf: valueOfBytes, clock, history: this.#history, endpoints, random: random.fork(name) },
       });
     });

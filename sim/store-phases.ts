@@ -2,7 +2,7 @@ import { entryOf } from "./checker/entry-of.ts";
 import type { History } from "./checker/history.ts";
 import { Violation } from "./checker/violation.ts";
 import type { SimCluster } from "./cluster/cluster.ts";
-import { mayMerge, type Plan } from "./plan.ts";
+import { type Plan } from "./plan.ts";
 import { addressOf, scratchKeyspace, textOf } from "./workload/store/names.ts";
 import type { StorePlan } from "./workload/store/plan.ts";
 import { StoreWorkload } from "./workload/store/store-workload.ts";
@@ -26,7 +26,7 @@ export class StorePhases {
     // A lease that was renewed under a clock that had jumped ahead lasts that much longer.
     this.#healMs = 12_000 + 10 * plan.timing.electionMaxMs;
     this.workload = new StoreWorkload({
-      ...{ plan: store, clock, history, random: random.fork("store"), mayMerge: mayMerge(plan) },
+      ...{ plan: store, clock, history, random: random.fork("store") },
       endpoints: () => cluster.endpoints,
       shardOf: (name) => cluster.shardOf(textOf(addressOf(name).key), addressOf(name).keyspace),
     });

@@ -1,6 +1,7 @@
+import { compareBytes, type ShardDescriptor, tiles } from "#proto";
 import { VirtualCluster } from "#raft/host/testing";
 import { executeSteps, type ReadOutcome, type StepOutcome } from "#router/routing";
-import { silentLogger } from "#runtime";
+import { invariant, silentLogger } from "#runtime";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import type { BootstrapSpec } from "../identity/identity.ts";
 import { type AssembledNode, type AssembleOptions, assembleNode } from "../mod.ts";
@@ -104,6 +105,14 @@ export class TestCluster extends VirtualCluster<string> {
   /** The cluster model of placement's leader. */
   get model(): AssembledNode["placement"]["model"] {
     return [...this.nodes.values()].find((node) => node.placement.leads)?.placement.model;
+  }
+
+  /** The shards of the only keyspace, in key order. They must tile it at all times. */
+  shards(): readonly ShardDescriptor[] {
+    const all = [...(this.model?.shards.values() ?? [])].map(({ descriptor }) => descriptor);
+    all.sort((a, b) => compareBytes(a.start, b.start));
+    invariant(tiles(all), "the shards do not tile the keyspace");
+    return all;
   }
 
   get isHealthy(): boolean {

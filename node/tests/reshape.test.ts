@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { type ShardDescriptor, tiles } from "#proto";
+import { type ShardDescriptor } from "#proto";
 import { TestCluster } from "../testing/cluster.ts";
 
 interface Operation {
@@ -10,14 +10,6 @@ interface Operation {
 
 class Cluster extends TestCluster {
   #written = 0;
-
-  /** The shards of the default keyspace in order. They must tile it at all times. */
-  shards(): readonly { readonly id: number; readonly start: Uint8Array }[] {
-    const all = [...(this.model?.shards.values() ?? [])].map((s) => s.descriptor);
-    all.sort((a, b) => Buffer.compare(a.start, b.start));
-    expect(tiles(all)).toBe(true);
-    return all;
-  }
 
   begin(operation: string, parameters: Record<string, unknown>): string {
     const answer = this.admin(operation, parameters);

@@ -23,10 +23,14 @@ class Watcher {
     this.connect();
   }
 
-  /** Closes the watch and resumes it on another node. */
-  connect(): void {
+  disconnect(): void {
     this.#watch?.close();
     this.isOpen = false;
+  }
+
+  /** Closes the watch and resumes it on another node. */
+  connect(): void {
+    this.disconnect();
     this.#node += 1;
     const { nodes, clock } = this.#cluster;
     const node = nodes.get(names[this.#node % names.length] ?? "");
@@ -69,12 +73,14 @@ function revisionsOf({ delivered }: Watcher): Map<string, readonly number[]> {
 }
 
 it.each(["range", "hash"] as const)(
-  "%s: each change is delivered once, in order, across splits, moves, lost leaders and reconnects (R27)",
+  "%s: each change is delivered once, in order, across splits, merges, moves, lost leaders and reconnects (R27)",
   (partition) => {
     const c = new TestCluster(names, { shards: 3, replicas: 3, partition });
     const steady = new Watcher(c);
+    const absent = new Watcher(c);
     const restless = new Watcher(c);
-    c.until("both watch", () => steady.isOpen && restless.isOpen);
+    c.until("all watch", () => steady.isOpen && restless.isOpen && absent.isOpen);
+    absent.disconnect();
     const acknowledged: string[] = [];
     let written = 0;
     let late: Watcher | undefined;
@@ -92,7 +98,14 @@ it.each(["range", "hash"] as const)(
         return holds();
       });
     const order = (operation: string, parameters: Record<string, unknown>): void => {
-      const { body } = c.admin(operation, parameters) as { body: { operation: string } };
+      let response = c.admin(operation, parameters);
+      // The balancer may be moving one of the shards.
+      for (let tries = 0; response.code === "conflict" && tries < 100; tries++) {
+        c.clock.advance(100);
+        response = c.admin(operation, parameters);
+      }
+      expect(response.kind, JSON.stringify(response)).toBe("ok");
+      const body = response.body as { operation: string };
       writeUntil(operation, () => {
         const { body: seen } = c.admin("operations.get", { id: body.operation });
         return (seen as { state: string }).state !== "running";
@@ -100,6 +113,14 @@ it.each(["range", "hash"] as const)(
     };
 
     order("shards.split", { id: 1, ways: 4 });
+    for (const [source, target] of [
+      [0, 1],
+      [1, 0],
+    ] as const) {
+      const ids = c.shards().map(({ id }) => id);
+      order("shards.merge", { id: ids[source], with: ids[target] });
+      writeUntil("the merge is reported", () => c.shards().length === ids.length - 1);
+    }
     order("nodes.decommission", { name: "n2" });
     order("nodes.recommission", { name: "n2" });
     late = new Watcher(c, true);
@@ -110,12 +131,15 @@ it.each(["range", "hash"] as const)(
       c.start(name);
       writeUntil("the cluster is healthy", () => c.nodes.size === names.length && c.isHealthy);
     }
-    order("shards.split", { id: 2, ways: 2 });
+    order("shards.split", { id: c.shards().at(-1)?.id, ways: 2 });
 
-    const all = [steady, restless];
-    expect([...all, late].map(({ end }) => end)).toEqual([undefined, undefined, undefined]);
+    absent.connect();
+    const all = [steady, restless, absent];
+    expect([...all, late].flatMap(({ end }) => end ?? [])).toEqual([]);
     c.until("every change is delivered", () =>
-      all.every(({ delivered }) => acknowledged.every((change) => delivered.includes(change))),
+      all
+        .map(({ delivered }) => new Set(delivered))
+        .every((has) => acknowledged.every((change) => has.has(change))),
     );
     expect(acknowledged.length).toBeGreaterThan(500);
     const revisions = revisionsOf(steady);
@@ -126,6 +150,7 @@ it.each(["range", "hash"] as const)(
       ).toEqual(delivered);
     }
     expect(revisionsOf(restless)).toEqual(revisions);
+    expect(revisionsOf(absent)).toEqual(revisions);
     // A late watcher has each key's state at its start, and all later changes.
     const isLevel = (): boolean => {
       const known = revisionsOf(late as Watcher);
@@ -138,25 +163,27 @@ it.each(["range", "hash"] as const)(
   },
 );
 
-it("across merges a watch delivers each change once, or reports that history is missing", () => {
-  const c = new TestCluster(names, { shards: 4, replicas: 3, partition: "hash" });
+it("a merged shard's changes are deleted after the retention time, and a watch for them is compacted (R27)", () => {
+  const c = new TestCluster(["n1"], { shards: 2, replicas: 1, partition: "hash" });
+  c.admin("config.set", { changes: { watch_keep_ms: 20_000 } });
+  c.clock.advance(1_000);
   const watcher = new Watcher(c);
   c.until("it watches", () => watcher.isOpen);
-  const acknowledged: string[] = [];
-  const { body } = c.admin("shards.merge", { id: 1, with: 2 }) as { body: { operation: string } };
-  for (let written = 0; written < 200; written++) {
-    const key = `key-${written % 50}`;
-    c.write(key, "", (outcome) => {
-      if (outcome.kind === "put") acknowledged.push(`${key}@${outcome.revision}`);
-    });
-    c.clock.advance(10);
-  }
-  expect(c.admin("operations.get", { id: body.operation }).body).toMatchObject({ state: "done" });
-  const hasAll = (): boolean => acknowledged.every((change) => watcher.delivered.includes(change));
-  c.until(
-    "all changes are delivered, or the watch has ended",
-    () => watcher.end?.startsWith("compacted") === true || hasAll(),
-  );
-  expect(acknowledged).toHaveLength(200);
-  expect(new Set(watcher.delivered).size).toBe(watcher.delivered.length);
+  watcher.disconnect();
+  for (let n = 0; n < 20; n++) c.put(`key-${n}`, Buffer.alloc(2_000));
+  c.admin("shards.merge", { id: 1, with: 2 });
+  c.until("merged", () => c.shards().length === 1 && c.isHealthy);
+  /** The shard ids that have rows in the `history` family. The list of adopted logs is stored under 0. */
+  const logs = (): number[] => {
+    const { rows } = c.nodes
+      .get("n1")!
+      .engine.scan({ family: "history", start: new Uint8Array(0) }, { limit: 1_000 });
+    return [...new Set(rows.filter((_, i) => i % 2 === 0).map((row) => row[7]!))];
+  };
+  expect(logs()).toEqual([0, 1, 2]);
+  c.until("only the live shard has a log", () => logs().length === 1, 120_000);
+  expect(logs()).toEqual(c.shards().map(({ id }) => id));
+  watcher.connect();
+  c.until("the watch ends", () => watcher.end !== undefined);
+  expect(watcher.end).toMatch(/^compacted/);
 });

@@ -44,6 +44,11 @@ export interface ChangesRequest {
   readonly waitMs: number;
   /** Size limit of the response. The first change is returned even if it is larger. */
   readonly maxBytes: number;
+  /**
+   * The shard whose change log is read: `shard` itself, or one that was merged into it. Builds of cluster version 4
+   * neither send nor read this field, and a request without it never gets `merged` or `no_log`.
+   */
+  readonly log?: GroupId;
 }
 
 export interface Change {
@@ -76,9 +81,22 @@ export type ChangesResult =
   /**
    * The requested changes are in the history of `group`, from which this shard split off after revision `at`. Request
    * them there with the same position and range and `until: at`, then resume here. If `group` has no route any more, it
-   * was merged and that history is gone: treat this like `compacted`.
+   * was merged, and another shard has its log.
    */
   | { readonly kind: "before"; readonly group: GroupId; readonly at: number }
+  /**
+   * Up to revision `at`, the keys from `start` to `end` belonged to `group`, which was then merged into the requested
+   * log's shard. Request their changes from that log with `until: at`, and the other keys separately.
+   */
+  | {
+      readonly kind: "merged";
+      readonly group: GroupId;
+      readonly at: number;
+      readonly start: Uint8Array;
+      readonly end: Uint8Array;
+    }
+  /** The shard does not have the requested log, as of its current epoch `version`. */
+  | { readonly kind: "no_log"; readonly version: number }
   /**
    * After the position, this shard does not own the whole range, so it returns no changes. Request each part from its
    * owner with the same position. `current` lists the owners that this node knows, this shard first.
@@ -103,6 +121,7 @@ export function encodeChangesRequest(r: ChangesRequest): Uint8Array {
     r.floor,
     r.waitMs,
     r.maxBytes,
+    ...(r.log === undefined ? [] : [r.log]),
   ]);
 }
 
@@ -113,7 +132,7 @@ export function decodeChangesRequest(bytes: Uint8Array): ChangesRequest {
   const [start, end] = [f.bytes(), f.bytes()];
   const after = f.optional((r) => readPosition(r.any()));
   const until = f.optional((r) => r.integer());
-  return {
+  const request = {
     ...{ shard, version, keyspace, start, end },
     ...(after === undefined ? {} : { after }),
     ...(until === undefined ? {} : { until }),
@@ -122,6 +141,8 @@ export function decodeChangesRequest(bytes: Uint8Array): ChangesRequest {
     waitMs: f.integer(),
     maxBytes: f.integer(1),
   };
+  const log = f.optional((r) => r.integer(1));
+  return log === undefined ? request : { ...request, log };
 }
 
 const changeTags = { put: 1, delete: 2, expire: 3 } as const;
@@ -153,7 +174,16 @@ export function readChange(fields: unknown): Change {
   };
 }
 
-const results = ["changes", "before", "epoch_mismatch", "compacted", "not_now", "no_replica"] as const;
+const results = [
+  "changes",
+  "before",
+  "merged",
+  "no_log",
+  "epoch_mismatch",
+  "compacted",
+  "not_now",
+  "no_replica",
+] as const;
 
 export function encodeChangesResult(result: ChangesResult): Uint8Array {
   switch (result.kind) {
@@ -169,6 +199,10 @@ export function encodeChangesResult(result: ChangesResult): Uint8Array {
     }
     case "before":
       return encode([result.kind, result.group, result.at]);
+    case "merged":
+      return encode([result.kind, result.group, result.at, result.start, result.end]);
+    case "no_log":
+      return encode([result.kind, result.version]);
     case "epoch_mismatch":
       return encode([result.kind, result.current.map(descriptorFields)]);
     case "compacted":
@@ -192,6 +226,10 @@ export function decodeChangesResult(bytes: Uint8Array): ChangesResult {
     }
     case "before":
       return { kind, group: f.integer(1), at: f.integer() };
+    case "merged":
+      return { kind, group: f.integer(1), at: f.integer(), start: f.bytes().slice(), end: f.bytes().slice() };
+    case "no_log":
+      return { kind, version: f.integer() };
     case "epoch_mismatch":
       return { kind, current: f.list(readDescriptor) };
     case "compacted":

@@ -99,6 +99,7 @@ function mergeSource(
 ): MergeResult {
   const { source, index, term } = step;
   invariant(takeOver !== undefined, `shard ${shard.group}: merge applied without a host`);
+  // The host does not delete rows that a live replica owns (R34), so an adopted change log stays.
   takeOver(source.id, { index, term }, namedRanges(source.id));
   const sourceState = sibling(source.id);
   invariant(

@@ -216,7 +216,7 @@ export class ShardState {
   }
 
   /** Becomes `merged` and takes over the state of `source`, whose user rows are already in place (R23, R25). */
-  absorb(source: ShardState, merged: ShardDescriptor, tx: RowWriter): void {
+  absorb(source: ShardState, merged: ShardDescriptor, tx: OverlayBatch): void {
     this.setDescriptor(merged, tx);
     this.sessions.absorb(source.sessions);
     this.cuts.absorb(source.cuts);
@@ -228,7 +228,8 @@ export class ShardState {
     putTakenOver(tx, this.group, this.#takenOver);
     this.raiseWatermark(source.#watermarkMs, tx);
     this.ttls?.keysMerged(this.group);
-    this.history.merge(source.history, source.#clockMicros, merged, this.#clockMicros, tx);
+    const ranges = { source: source.currentDescriptor, merged };
+    this.history.merge(source.history, source.#clockMicros, ranges, this.#clockMicros, tx);
   }
 
   checkpoint(tx: OverlayBatch): void {

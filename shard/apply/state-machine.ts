@@ -225,7 +225,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   }
 
   snapshotRanges(): readonly Range[] {
-    return ownedRanges(this.group, this.descriptor);
+    return [...ownedRanges(this.group, this.descriptor), ...this.history.adopted.ranges()];
   }
 
   nodeOf(replica: ReplicaId): NodeId | undefined {

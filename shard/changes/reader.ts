@@ -2,11 +2,14 @@ import {
   type Change,
   type ChangesRequest,
   type ChangesResult,
+  type GroupId,
   inRange,
   type Position,
   type ShardDescriptor,
 } from "#proto";
 import type { ShardState } from "../apply/shard-state.ts";
+import type { AdoptedLog } from "../history/adopted-logs.ts";
+import type { Chunks } from "../history/chunks.ts";
 import { covers, type Retention, revisionAt } from "../history/retention.ts";
 import { changesOfChunk } from "../store/change-log.ts";
 
@@ -24,38 +27,66 @@ export interface RetainedShard<State extends ShardState = ShardState> {
 
 export type ChangesRejection = Exclude<ChangesResult, { kind: "changes" }>;
 
+export const lagging: ChangesRejection = {
+  kind: "not_now",
+  detail: "this replica has not yet applied a split or merge",
+};
+
 /**
  * Returns the revision of this shard after which a request continues, or a rejection. The shard's range is taken as of
  * that position, so a parent still serves the changes from before a split for the keys that it gave away.
  */
 export function resolvePosition(
-  retained: RetainedShard,
+  { shard, descriptor, retention }: RetainedShard,
   request: ChangesRequest,
   after: Position,
 ): number | ChangesRejection {
-  const { shard, retention } = retained;
-  const place = revisionAt(retention, shard.group, after);
-  const isDone = place !== undefined && request.until !== undefined && place >= request.until;
-  const span = retention.spans.findLast(({ from }) => place !== undefined && from <= place);
-  if (place !== undefined && (isDone || (span !== undefined && covers(span, request)))) return place;
-  return rejectUncovered(retained, request, span === undefined);
-}
-
-/** @param isEarlier - the position precedes this shard's retained history */
-function rejectUncovered(
-  { shard, descriptor, retention }: RetainedShard,
-  request: ChangesRequest,
-  isEarlier: boolean,
-): ChangesRejection {
-  const { origin, spans } = retention;
-  const [first] = spans;
-  if (isEarlier && origin !== undefined && first !== undefined && covers(first, request))
-    return { kind: "before", ...origin };
+  // The router must learn of every merge up to the version that it knows.
+  if (request.log !== undefined && request.version > descriptor.epoch.version) return lagging;
+  const place = placeIn(shard, shard.group, retention, request, after);
+  if (typeof place === "number" || place.kind !== "compacted") return place;
   const isHeld = descriptor.keyspace === request.keyspace && covers(descriptor, request);
   // No other shard has the changes from before a split.
-  if (isHeld || request.until !== undefined)
-    return { kind: "compacted", since: (isEarlier ? first : spans.at(-1))?.from ?? shard.clockMicros };
-  return redirectToHolder(shard, descriptor, request);
+  return isHeld || request.until !== undefined ? place : redirectToHolder(shard, descriptor, request);
+}
+
+/** Reads from the log of a shard that was merged into `shard`. Such a log is complete, so nothing waits for it. */
+export function readAdopted(
+  shard: ShardState,
+  { group, at, retention, chunks }: AdoptedLog,
+  request: ChangesRequest,
+  nowMicros: number,
+): ChangesResult {
+  if (retention === undefined || request.after === undefined) return { kind: "compacted", since: at };
+  const place = placeIn(shard, group, retention, request, request.after);
+  if (typeof place !== "number") return place;
+  const batch = readLog({ retention, chunks, clockMicros: at }, request, place, nowMicros);
+  if ("kind" in batch) return batch;
+  return { kind: "changes", changes: batch.changes, upTo: batch.upTo, more: batch.more };
+}
+
+/** Finds a position in the log of `group`, or names the log that has the changes after it. */
+function placeIn(
+  { history, clockMicros }: ShardState,
+  group: GroupId,
+  retention: Retention,
+  request: ChangesRequest,
+  after: Position,
+): number | ChangesRejection {
+  const { until = Number.POSITIVE_INFINITY, log } = request;
+  // Checked first: if keys were split off and merged back, a token's mark for the merged shard overrides this shard's.
+  const merge =
+    log === undefined ? undefined : history.adopted.lastMerge(group, request, after.revision, until);
+  if (merge !== undefined)
+    return { kind: "merged", group: merge.group, at: merge.at, start: merge.start, end: merge.end };
+  const { origin, spans } = retention;
+  const place = revisionAt(retention, group, after);
+  const span = spans.findLast(({ from }) => place !== undefined && from <= place);
+  if (place !== undefined && (place >= until || (span !== undefined && covers(span, request)))) return place;
+  const [first] = spans;
+  if (span === undefined && origin !== undefined && first !== undefined && covers(first, request))
+    return { kind: "before", ...origin };
+  return { kind: "compacted", since: (span === undefined ? first : spans.at(-1))?.from ?? clockMicros };
 }
 
 /** Rejects a range that this shard does not hold completely. */
@@ -64,8 +95,7 @@ function redirectToHolder(
   own: ShardDescriptor,
   request: ChangesRequest,
 ): ChangesRejection {
-  if (request.version > own.epoch.version)
-    return { kind: "not_now", detail: "this replica has not yet applied a split or merge" };
+  if (request.version > own.epoch.version) return lagging;
   const { version, keyspace, start } = request;
   const missing = shard.holds(keyspace, start) ? own.end : start;
   return { kind: "epoch_mismatch", current: shard.mismatch(version, keyspace, missing) ?? [own] };
@@ -91,14 +121,31 @@ export function readChanges(
   place: number,
   nowMicros: number,
 ): ChangeBatch | ChangesRejection {
+  const log = { retention, chunks: shard.history.chunks, clockMicros: shard.clockMicros };
+  return readLog(log, request, place, nowMicros);
+}
+
+/** A change log that is complete up to revision `clockMicros`. */
+interface ChangeLog {
+  readonly retention: Retention;
+  readonly chunks: Chunks;
+  readonly clockMicros: number;
+}
+
+function readLog(
+  { retention, chunks, clockMicros }: ChangeLog,
+  request: ChangesRequest,
+  place: number,
+  nowMicros: number,
+): ChangeBatch | ChangesRejection {
   const bound = boundOf(retention, request, place);
-  const end = Math.min(bound, shard.clockMicros);
+  const end = Math.min(bound, clockMicros);
   const batch = new BatchBuilder(request, bound);
   let upTo = place;
   let bytesRead = 0;
   const oldest = nowMicros - retention.keepMicros;
   if (place < end) {
-    for (const { from, chunk } of shard.history.chunks.after(place)) {
+    for (const { from, chunk } of chunks.after(place)) {
       if (from > upTo) return { kind: "compacted", since: from };
       for (const change of changesOfChunk(chunk)) {
         const { revision } = change;

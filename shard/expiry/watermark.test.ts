@@ -23,6 +23,7 @@ import {
   type TxnOp,
   type WriteResponse,
 } from "#proto";
+import { OverlayBatch } from "#storage";
 import type { LogCommand } from "../apply/command.ts";
 import { logCommands } from "../apply/command-table.ts";
 import type { MergeOutcome, SplitOutcome } from "../service/proposer.ts";
@@ -307,7 +308,7 @@ describe("R26: the watermark", () => {
   it("of a merged shard is the higher of the two", () => {
     const [target, source] = [new ReplicaFixture(), new ReplicaFixture({ ...testDescriptor, id: 8 })];
     source.apply(1, raise(6_000));
-    target.machine.absorb(source.machine, testDescriptor, target.engine.batch());
+    target.machine.absorb(source.machine, testDescriptor, new OverlayBatch(target.engine));
     expect(target.machine.watermarkMs).toBe(6_000);
   });
 });

@@ -2,6 +2,7 @@ import type { GroupId, KeepHistory, ShardDescriptor } from "#proto";
 import type { Engine, OverlayBatch } from "#storage";
 import type { LoggedChange } from "../store/change-log.ts";
 import type { RowWriter } from "../store/state-rows.ts";
+import { AdoptedLogs } from "./adopted-logs.ts";
 import { Chunks } from "./chunks.ts";
 import {
   childRetention,
@@ -22,6 +23,7 @@ export class History {
   readonly #group: GroupId;
   readonly #engine: Engine;
   readonly chunks: Chunks;
+  readonly adopted: AdoptedLogs;
   #retention: Retention | undefined;
   #isRecording = false;
   #pending: LoggedChange[] = [];
@@ -31,6 +33,7 @@ export class History {
     this.#group = group;
     this.#engine = engine;
     this.chunks = new Chunks(group, engine);
+    this.adopted = new AdoptedLogs(group, engine);
   }
 
   /** The replicated retention state, which may have lapsed. */
@@ -38,8 +41,9 @@ export class History {
     return this.#retention;
   }
 
-  /** Whether retention has lapsed while chunks remain. */
+  /** Whether retention has lapsed while chunks remain, in this shard's log or an adopted one. */
   hasLapsedChunks(nowMicros: number): boolean {
+    if (this.adopted.expired(nowMicros) !== undefined) return true;
     return (
       this.#retention !== undefined && this.#retentionAt(nowMicros) === undefined && !this.chunks.isEmpty
     );
@@ -77,13 +81,28 @@ export class History {
       putRetention(rows, child.id, childRetention(retention, this.#group, child, clockMicros));
   }
 
-  /** Merges `source`, whose last change is at or before `last`. */
-  merge(source: History, last: number, merged: KeyRange, clockMicros: number, tx: RowWriter): void {
+  /** Merges `source`, whose last change is at or before `last`, and adopts its log. */
+  merge(
+    source: History,
+    last: number,
+    ranges: { readonly source: KeyRange; readonly merged: KeyRange },
+    clockMicros: number,
+    tx: OverlayBatch,
+  ): void {
+    source.checkpoint(last, tx);
     const before = this.#retentionAt(clockMicros);
     const other = { group: source.#group, retention: source.#retentionAt(last), last };
-    const retention = mergedRetention(before, other, merged, clockMicros);
+    const retention = mergedRetention(before, other, ranges.merged, clockMicros);
     if (before === undefined) this.#pending = [];
     if (retention !== undefined) this.#setRetention(retention, tx);
+    const log = retention && {
+      ...{ group: source.#group, into: this.#group, at: clockMicros },
+      ...{ start: ranges.source.start, end: ranges.source.end },
+      untilMicros: clockMicros + retention.keepMicros,
+      retention: other.retention,
+      chunks: source.chunks,
+    };
+    this.adopted.adopt(source.adopted, log, tx);
   }
 
   #retentionAt(clockMicros: number): Retention | undefined {
@@ -102,6 +121,7 @@ export class History {
   // Local state
 
   checkpoint(clockMicros: number, tx: OverlayBatch): void {
+    this.adopted.trim(clockMicros, tx);
     if (this.#retention === undefined) return;
     const retention = this.#retentionAt(clockMicros);
     if (retention === undefined) {
@@ -137,5 +157,6 @@ export class History {
     this.#isRecording = this.#retentionAt(clockMicros) !== undefined;
     this.#hasUpdates = true;
     if (this.#retention !== undefined) this.chunks.load();
+    this.adopted.load();
   }
 }

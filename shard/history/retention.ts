@@ -146,23 +146,29 @@ export function covers(range: KeyRange, part: KeyRange): boolean {
 
 const format = 1;
 
-export function putRetention(tx: RowWriter, group: GroupId, t: Retention): void {
-  const value = encode([
-    format,
+export function putRetention(tx: RowWriter, group: GroupId, retention: Retention): void {
+  tx.put("meta", stateRow(group, stateParts.history), encode([format, ...retentionFields(retention)]));
+}
+
+export function retentionFields(t: Retention): readonly unknown[] {
+  return [
     t.untilMicros,
     t.keepMicros,
     t.keepBytes,
     t.spans.map(({ from, start, end }) => [from, start, end]),
     t.origin === undefined ? null : [t.origin.group, t.origin.at],
     t.joined.map(({ group: other, last, at }) => [other, last, at]),
-  ]);
-  tx.put("meta", stateRow(group, stateParts.history), value);
+  ];
 }
 
 /** @throws ProtocolError */
 export function loadRetention(engine: Engine, group: GroupId): Retention | undefined {
   const f = loadPart(engine, group, stateParts.history);
-  if (f === undefined) return undefined;
+  return f && readRetention(f);
+}
+
+/** @throws ProtocolError */
+export function readRetention(f: FieldReader): Retention {
   const times = { untilMicros: f.integer(), keepMicros: f.integer(), keepBytes: f.integer() };
   const spans = f.list((value) => {
     const r = new FieldReader(value, "history span");

@@ -14,7 +14,14 @@ import type { Clock } from "#runtime";
 import type { Responder } from "#transport";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { LongPolls, type Waiter } from "../changes/long-polls.ts";
-import { type ChangeBatch, type RetainedShard, readChanges, resolvePosition } from "../changes/reader.ts";
+import {
+  type ChangeBatch,
+  lagging,
+  type RetainedShard,
+  readAdopted,
+  readChanges,
+  resolvePosition,
+} from "../changes/reader.ts";
 import { isExtensionDue, waitMsMax } from "../history/retention.ts";
 import { HistoryCleaner } from "./history-cleaner.ts";
 import type { LocalShards, ReadyShard } from "./local-shards.ts";
@@ -87,12 +94,44 @@ export class ChangesHandler {
       deadlineMs: this.#gate.clock.nowMs() + waitMs,
       bytes: waiterBytes + request.start.length + request.end.length,
     };
-    if (request.after !== undefined) this.#prepare(poll);
-    else
-      this.#host.read(request.shard, { lease: false, timeoutMs: readTimeoutMs }, (outcome) => {
-        if (outcome.kind === "ready") this.#prepare(poll);
-        else respond(poll, this.#readIndexFailed(poll, outcome));
-      });
+    const serve = (): void => (isForAdoptedLog(request) ? this.#serveAdopted(poll) : this.#prepare(poll));
+    if (!this.#needsReadIndex(request)) return serve();
+    this.#host.read(request.shard, { lease: false, timeoutMs: readTimeoutMs }, (outcome) => {
+      if (outcome.kind === "ready") serve();
+      else respond(poll, this.#readIndexFailed(poll, outcome));
+    });
+  }
+
+  /**
+   * A lagging replica does not know the present revision, the shard's range at a later revision than its own, or whether
+   * the shard has adopted a log.
+   */
+  #needsReadIndex(request: ChangesRequest): boolean {
+    const machine = this.#shards.get(request.shard)?.machine;
+    if (request.after === undefined) return true;
+    if (machine === undefined || request.log === undefined) return false;
+    if (isForAdoptedLog(request)) return machine.history.adopted.find(request.log) === undefined;
+    return request.after.revision > machine.clockMicros;
+  }
+
+  #serveAdopted(poll: Poll): void {
+    const { request, group } = poll;
+    const shard = this.#shards.get(group);
+    if (shard === undefined) return respond(poll, this.#redirect(poll));
+    if (this.#isInstalling(group)) return respond(poll, installing);
+    if (this.#gate.clockBad()) return respond(poll, skewed);
+    const { machine, descriptor } = shard;
+    const log = machine.history.adopted.find(request.log ?? group);
+    const { version } = descriptor.epoch;
+    if (log !== undefined) respond(poll, readAdopted(machine, log, request, this.#gate.clock.wallMicros()));
+    else if (version < request.version) respond(poll, lagging);
+    else if (version > request.version) respond(poll, { kind: "epoch_mismatch", current: [descriptor] });
+    else respond(poll, { kind: "no_log", version });
+  }
+
+  /** A snapshot install has already deleted some rows (R4). */
+  #isInstalling(group: GroupId): boolean {
+    return this.#host.view(group)?.installing !== false;
   }
 
   /** Schedules a check of a shard's polls. The rows of the current turn are not readable until it ends. */
@@ -112,8 +151,11 @@ export class ChangesHandler {
     const { request, group } = poll;
     const shard = this.#shards.get(group);
     if (shard === undefined) return respond(poll, this.#redirect(poll));
-    if (clockBad()) return respond(poll, notNow("this node's clock is skewed"));
+    if (clockBad()) return respond(poll, skewed);
     const { machine } = shard;
+    // A router takes the response as proof of its routes, but a frozen shard may have been merged already.
+    if (request.after === undefined && request.log !== undefined && machine.frozen !== undefined)
+      return respond(poll, notNow("the shard is being merged"));
     const wanted = retention();
     const isDue = isExtensionDue(machine.history.retention, wanted, clock.wallMicros());
     if (!isDue && !request.floor) return this.#check(poll);
@@ -159,9 +201,7 @@ export class ChangesHandler {
     if (shard === undefined) return this.#redirect(poll);
     const { machine, descriptor } = shard;
     const retention = machine.history.retention;
-    // A snapshot install has already deleted some rows (R4).
-    if (this.#host.view(poll.group)?.installing !== false)
-      return notNow("this replica is installing a snapshot");
+    if (this.#isInstalling(poll.group)) return installing;
     if (retention === undefined || retention.untilMicros < machine.clockMicros)
       return redirectToLeader(shard);
     return { shard: machine, descriptor, retention };
@@ -178,6 +218,13 @@ export class ChangesHandler {
     if (rejected.reason === "no_replica") return this.#redirect(poll);
     return notNow("could not obtain a read index", rejected.leaderNode);
   }
+}
+
+const installing = notNow("this replica is installing a snapshot");
+const skewed = notNow("this node's clock is skewed");
+
+function isForAdoptedLog({ log, shard }: ChangesRequest): boolean {
+  return log !== undefined && log !== shard;
 }
 
 function notNow(detail: string, leader?: NodeId): ChangesResult {

@@ -41,6 +41,11 @@ export function chunkRow(group: GroupId, from: number): Uint8Array {
   return row;
 }
 
+/** The row that lists the logs which `group` took over by merges. Group 0 has no change log, so its keys are free. */
+export function adoptedLogsRow(group: GroupId): Uint8Array {
+  return chunkRow(0, group);
+}
+
 export function chunkStartOf(row: Uint8Array): number {
   return Number(Buffer.from(row.buffer, row.byteOffset, row.length).readBigUInt64BE(8));
 }

@@ -28,7 +28,6 @@ export interface WatcherOptions {
   readonly name: string;
   readonly keyspace: string;
   readonly partition: "hash" | "range";
-  readonly mayMerge: boolean;
   readonly textOf: (bytes: Uint8Array) => string;
   readonly onChange?: (key: string, change: WatchedChange) => void;
   readonly clock: VirtualClock;
@@ -133,19 +132,11 @@ export class Watcher {
         return false;
       },
       ended: (code, detail) => {
-        // Changes from before a merge are not retained (ADR 10).
-        if (code === "compacted" && this.#options.mayMerge) this.#restart();
-        else if (code !== "unavailable" && code !== "timeout" && code !== "too_busy")
+        if (code !== "unavailable" && code !== "timeout" && code !== "too_busy")
           throw new Violation("watches can resume", `${this.#options.name}: ${code}: ${detail}`);
         done();
       },
     };
-  }
-
-  #restart(): void {
-    this.#received.clear();
-    this.#startedAt = undefined;
-    this.#token = undefined;
   }
 
   #receive({ kind, key: encoded, revision, value }: Change): void {

@@ -27,7 +27,7 @@ import { type Random, silentLogger } from "#runtime";
 import { Router } from "../router.ts";
 import { RouteCache } from "../routes/route-cache.ts";
 import type { KeyRange } from "../routes/route-map.ts";
-import { isInside } from "../watch/selection.ts";
+import { commonRange, hullOf, isInside } from "../watch/selection.ts";
 import type { WatchEvent } from "../watch/watch.ts";
 import { Fixture, type SentCall, table } from "./fixture.ts";
 
@@ -40,7 +40,7 @@ class ModelShard {
   readonly spans: (KeyRange & { readonly from: number })[];
   readonly origin: { readonly group: GroupId; readonly at: number } | undefined;
   /** Shards that were merged into this one. */
-  readonly joined: { readonly group: GroupId; readonly last: number; readonly at: number }[] = [];
+  readonly joined: { readonly source: ModelShard; readonly last: number; readonly at: number }[] = [];
   /** Frozen for a merge: polls return at once, with the shard's final revision. */
   isFrozen = false;
 
@@ -66,6 +66,9 @@ export class WatchFixture extends Fixture {
   readonly changes: Change[] = [];
   /** The number of no-op entries requested. */
   floors = 0;
+  /** The shards behave as in cluster version 4: they ignore a request's `log`, and adopt none. */
+  isLegacy = false;
+  #lastId: GroupId;
 
   /** @param boundaries - the shard boundaries, as keys of a range keyspace */
   constructor(random: Random, boundaries: readonly string[] = []) {
@@ -77,6 +80,7 @@ export class WatchFixture extends Fixture {
       const [start = noBytes, end = noBytes] = bounds.slice(i, i + 2);
       this.shards.set(i + 1, new ModelShard(this.#describe(i + 1, start, end, 1), this.clock.wallMicros()));
     }
+    this.#lastId = this.shards.size;
     this.rpc.onCall = (call) => {
       // Random latencies reorder the responses.
       if (call.method === changesMethod) this.clock.after(1 + random.below(5), () => this.#answer(call));
@@ -128,7 +132,7 @@ export class WatchFixture extends Fixture {
     const { id, start, end, epoch } = parent.descriptor;
     const clock = this.#stamp(parent);
     const version = epoch.version + 1;
-    const child = this.#describe(this.shards.size + 1, key, end, version);
+    const child = this.#describe(++this.#lastId, key, end, version);
     this.shards.set(child.id, new ModelShard(child, clock, { group: id, at: clock }));
     parent.descriptor = this.#describe(id, start, key, version);
     parent.spans.push({ from: clock, start, end: key });
@@ -145,19 +149,33 @@ export class WatchFixture extends Fixture {
     this.#wake(id);
   }
 
-  /** Merges the frozen `source` into `target`, its left neighbour. */
+  /** Merges the frozen `source` into its neighbour `target`. */
   merge(source: GroupId, target: GroupId): void {
     const [ended, shard] = [this.#shard(source), this.#shard(target)];
-    const { start, epoch } = shard.descriptor;
-    const { end } = ended.descriptor;
-    shard.clock = Math.max(shard.clock, ended.clock);
-    const at = this.#stamp(shard);
-    shard.joined.push({ group: source, last: ended.clock, at });
+    const { start, end } = hullOf(shard.descriptor, ended.descriptor);
+    const version = Math.max(shard.descriptor.epoch.version, ended.descriptor.epoch.version) + 1;
+    const at = Math.max(this.#stamp(shard), ended.clock);
+    shard.joined.push({ source: ended, last: ended.clock, at });
     shard.spans.push({ from: at, start, end });
-    shard.descriptor = this.#describe(target, start, end, epoch.version + 1);
+    shard.descriptor = this.#describe(target, start, end, version);
+    shard.clock = at;
+    ended.clock = at;
     this.shards.delete(source);
     this.#wake(source);
     this.#wake(target);
+  }
+
+  /** Merges the shard of `key` with its left neighbour, if it has one. @param reported - as for `split` */
+  mergeAt(key: string, intoLeft: boolean, reported: boolean): void {
+    const all = [...this.shards.values()].map(({ descriptor }) => descriptor);
+    const right = all.find(({ start, end }) => inRange(Buffer.from(key), start, end));
+    const left = all.find(({ end }) => end.length > 0 && right && compareBytes(end, right.start) === 0);
+    if (left === undefined || right === undefined) return;
+    const [source, target] = intoLeft ? [right.id, left.id] : [left.id, right.id];
+    this.freeze(source);
+    this.merge(source, target);
+    const table = this.#table();
+    if (reported) this.cache.applyTable(table);
   }
 
   /** Gives the router the latest route table. */
@@ -186,7 +204,7 @@ export class WatchFixture extends Fixture {
 
   /** Simulates clock skew between leaders. */
   #stamp(shard: ModelShard): number {
-    const skew = 1_000 * (shard.descriptor.id % 7);
+    const skew = 1_000 * (shard.descriptor.id % 3);
     shard.clock = Math.max(this.clock.wallMicros() + skew, shard.clock + 1);
     return shard.clock;
   }
@@ -213,7 +231,8 @@ export class WatchFixture extends Fixture {
       version !== descriptor.epoch.version ||
       !inRange(start, descriptor.start, descriptor.end)
     ) {
-      const current = descriptor === undefined ? [] : [descriptor];
+      const all = [...this.shards.values()].map((other) => other.descriptor);
+      const current = all.filter((other) => other.id === id || inRange(start, other.start, other.end));
       appendReadRejection(to, { clockMicros, result: { kind: "epoch_mismatch", current } });
       call.reply(to.take());
       return;
@@ -257,14 +276,31 @@ export class WatchFixture extends Fixture {
   }
 
   #resultOf(request: ChangesRequest): ChangesResult {
-    const shard = this.shards.get(request.shard);
-    if (shard === undefined) return this.#holder(request);
+    const host = this.shards.get(request.shard);
+    if (host === undefined) return this.#holder(request);
     if (request.floor) {
       this.floors += 1;
-      this.#stamp(shard);
+      this.#stamp(host);
     }
-    const { descriptor, origin, clock } = shard;
-    const news = request.version === descriptor.epoch.version ? {} : { shard: descriptor };
+    const { descriptor } = host;
+    const { version } = descriptor.epoch;
+    const shard = this.isLegacy ? host : logOf(host, request.log);
+    if (shard === undefined)
+      return request.version === version
+        ? { kind: "no_log", version }
+        : { kind: "epoch_mismatch", current: [descriptor] };
+    const { origin, clock } = shard;
+    const news = request.version === version || shard !== host ? {} : { shard: descriptor };
+    const merge = shard.joined.findLast(
+      ({ source, at }) =>
+        at > (request.after?.revision ?? clock) &&
+        at <= (request.until ?? clock) &&
+        commonRange(source.descriptor, request),
+    );
+    if (merge !== undefined && !this.isLegacy) {
+      const { id: group, start, end } = merge.source.descriptor;
+      return { kind: "merged", group, at: merge.at, start, end };
+    }
     const after = request.after === undefined ? clock : placeOf(request.after, shard);
     if (origin !== undefined && after < origin.at) return { kind: "before", ...origin };
     // A shard still serves the earlier history of a range that it has split off.
@@ -287,8 +323,14 @@ export class WatchFixture extends Fixture {
   }
 }
 
+/** The shard itself, or the one with that id among those that it absorbed. */
+function logOf(shard: ModelShard, id: GroupId | undefined): ModelShard | undefined {
+  if (shard.descriptor.id === id) return shard;
+  return shard.joined.map(({ source }) => logOf(source, id)).find((log) => log !== undefined);
+}
+
 function placeOf({ revision, of }: Position, { descriptor, joined, origin }: ModelShard): number {
-  const ended = joined.find(({ group }) => group === of);
+  const ended = joined.find(({ source }) => source.descriptor.id === of);
   if (ended !== undefined) return revision >= ended.last ? ended.at : 0;
   return of === undefined || of === descriptor.id || origin?.group !== of
     ? revision

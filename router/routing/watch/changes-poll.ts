@@ -15,7 +15,8 @@ import { Request, type RpcFailure } from "#transport";
 import type { Context } from "../calls/call.ts";
 import { chooseReplica } from "../calls/replica-choice.ts";
 import { WheelTimer } from "../calls/timer-wheel.ts";
-import type { KeyRange } from "../routes/route-map.ts";
+import { isWhole } from "../routes/route-cache.ts";
+import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
 
 /** How long past the poll's wait time a response may arrive. */
 const graceMs = 1_000;
@@ -28,11 +29,12 @@ const unavailableAfterMs = 30_000;
 /** The fields of a poll that do not depend on the shard. */
 export interface PollParams extends Omit<ChangesRequest, "shard" | "version" | "keyspace" | "start" | "end"> {
   readonly range: KeyRange;
+  readonly log: GroupId;
 }
 
 export type PollResult =
-  | Extract<ChangesResult, { kind: "changes" | "before" | "compacted" }>
-  /** The shard no longer owns the whole range. The route cache has been updated. */
+  | Extract<ChangesResult, { kind: "changes" | "before" | "merged" | "no_log" | "compacted" }>
+  /** The shard has split, merged or gone. The route cache has been updated. */
   | { readonly kind: "moved" }
   | { readonly kind: "unavailable"; readonly detail: string };
 
@@ -42,7 +44,7 @@ export type PollResult =
  */
 export class ChangesPoll extends WheelTimer {
   readonly #context: Context;
-  readonly #keyspace: number;
+  readonly #routes: KeyspaceRoutes;
   readonly #shard: GroupId;
   readonly #params: PollParams;
   readonly #done: (result: PollResult) => void;
@@ -55,14 +57,14 @@ export class ChangesPoll extends WheelTimer {
 
   constructor(
     context: Context,
-    keyspace: number,
+    routes: KeyspaceRoutes,
     shard: GroupId,
     params: PollParams,
     done: (result: PollResult) => void,
   ) {
     super();
     this.#context = context;
-    this.#keyspace = keyspace;
+    this.#routes = routes;
     this.#shard = shard;
     this.#params = params;
     this.#done = done;
@@ -80,7 +82,9 @@ export class ChangesPoll extends WheelTimer {
   override run(): void {
     const silent = this.#attempt;
     if (silent === undefined) {
-      this.#send();
+      const isGone = this.#context.cache.shard(this.#shard) === undefined && isWhole(this.#routes);
+      if (isGone) this.#finish({ kind: "moved" });
+      else this.#send();
       return;
     }
     this.#context.rpc.forget(silent);
@@ -102,7 +106,7 @@ export class ChangesPoll extends WheelTimer {
     }
     const { range, ...rest } = this.#params;
     const { version } = route.shard.epoch;
-    const of = { shard: this.#shard, version, keyspace: this.#keyspace };
+    const of = { shard: this.#shard, version, keyspace: this.#routes.descriptor.id };
     const body = encodeChangesRequest({ ...of, ...range, ...rest });
     const attempt = new PollAttempt(this, node, version, nowMs, body);
     this.#attempt = attempt;
@@ -168,10 +172,14 @@ export class ChangesPoll extends WheelTimer {
         cache.refresh();
         this.#tryAnother(attempt.node, "the replica has moved");
         return;
+      case "changes":
+        // A mark applies to the keys that its shard owned at that revision, so it must not pass an unknown merge (R27).
+        if (result.shard !== undefined && result.shard.epoch.version > attempt.version)
+          this.#moved(attempt, [result.shard]);
+        else this.#finish(result);
+        return;
       default:
         this.#finish(result);
-        // The result is valid for the requested range, so deliver it before a route update replaces the cursors.
-        if (result.kind === "changes" && result.shard !== undefined) cache.heal([result.shard]);
     }
   }
 

@@ -1,7 +1,7 @@
 import type { Change, GroupId } from "#proto";
 import type { Context } from "../calls/call.ts";
 import { WheelTimer } from "../calls/timer-wheel.ts";
-import type { KeyRange } from "../routes/route-map.ts";
+import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
 import { ChangesPoll, type PollResult } from "./changes-poll.ts";
 import { hullOf, isInside } from "./selection.ts";
 
@@ -19,9 +19,9 @@ export interface Subscriber {
   readonly values: boolean;
   /**
    * Receives all changes in the feed's range that follow the feed's previous revision.
-   * @param before - that previous revision
+   * @param upTo - the feed's new revision
    */
-  take(changes: readonly Change[], before: number): void;
+  take(changes: readonly Change[], upTo: number): void;
   /** The feed has ended. The subscriber must continue by polling on its own. */
   dropped(): void;
 }
@@ -32,7 +32,7 @@ export interface Subscriber {
  */
 export class Feed extends WheelTimer {
   readonly #context: Context;
-  readonly #keyspace: number;
+  readonly #routes: KeyspaceRoutes;
   readonly #shard: GroupId;
   readonly #ended: () => void;
   readonly #subscribers = new Set<Subscriber>();
@@ -46,10 +46,10 @@ export class Feed extends WheelTimer {
   #floorAtMs: number | undefined;
   #lastFloorMs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: Context, keyspace: number, shard: GroupId, upTo: number, ended: () => void) {
+  constructor(context: Context, routes: KeyspaceRoutes, shard: GroupId, upTo: number, ended: () => void) {
     super();
     this.#context = context;
-    this.#keyspace = keyspace;
+    this.#routes = routes;
     this.#shard = shard;
     this.#upTo = upTo;
     this.#ended = ended;
@@ -99,13 +99,14 @@ export class Feed extends WheelTimer {
     this.#sentAtMs = nowMs;
     const params = {
       range: this.#range,
+      log: this.#shard,
       after: { revision: this.#upTo, of: this.#shard },
       values: this.#values,
       floor,
       waitMs: floor ? 0 : waitMs,
       maxBytes: responseBytesMax,
     };
-    this.#poll = new ChangesPoll(this.#context, this.#keyspace, this.#shard, params, (result) => {
+    this.#poll = new ChangesPoll(this.#context, this.#routes, this.#shard, params, (result) => {
       if (floor) this.#floorAtMs = undefined;
       this.#take(result);
     });
@@ -120,10 +121,9 @@ export class Feed extends WheelTimer {
       for (const subscriber of subscribers) subscriber.dropped();
       return;
     }
-    const before = this.#upTo;
-    this.#upTo = Math.max(before, result.upTo);
+    this.#upTo = Math.max(this.#upTo, result.upTo);
     for (const subscriber of [...this.#subscribers])
-      if (this.#subscribers.has(subscriber)) subscriber.take(result.changes, before);
+      if (this.#subscribers.has(subscriber)) subscriber.take(result.changes, this.#upTo);
     if (this.#poll === undefined && this.#subscribers.size > 0) this.#sendSoon();
   }
 
@@ -159,11 +159,11 @@ export class Feeds {
    * Subscribes to all changes after `upTo`.
    * @returns undefined if the shard's feed is already past that revision
    */
-  join(keyspace: number, shard: GroupId, upTo: number, subscriber: Subscriber): Feed | undefined {
+  join(routes: KeyspaceRoutes, shard: GroupId, upTo: number, subscriber: Subscriber): Feed | undefined {
     let feed = this.#feeds.get(shard);
     // A token can name any revision. A feed that started from a future revision must not block other watches.
     if (feed === undefined || feed.upTo > upTo + aheadMax) {
-      const created = new Feed(this.#context, keyspace, shard, upTo, () => {
+      const created = new Feed(this.#context, routes, shard, upTo, () => {
         if (this.#feeds.get(shard) === created) this.#feeds.delete(shard);
       });
       this.#feeds.set(shard, created);

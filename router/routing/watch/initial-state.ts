@@ -69,15 +69,17 @@ export class InitialState {
   /** Requests the next page, unless one is buffered or in flight. */
   readNext(): void {
     const { cursors } = this.#owner;
-    if (this.#cursor !== undefined && !cursors.includes(this.#cursor)) {
-      // The shard's range has changed, so the page may now span two shards.
-      this.discard();
+    /** A page may span a whole shard, so it needs the shard's only cursor. */
+    const isOnly = (cursor: ShardCursor): boolean =>
+      cursors.includes(cursor) && cursors.every((other) => other === cursor || other.shard !== cursor.shard);
+    if (this.#cursor !== undefined && !isOnly(this.#cursor)) {
+      this.end();
       this.#cursor = undefined;
     }
     if (this.#call !== undefined || this.#page !== undefined || this.iterator.isExhausted) return;
     const params = this.iterator.params();
     const cursor = cursors.find(({ range }) => inRange(params.start, range.start, range.end));
-    if (cursor === undefined) return;
+    if (cursor === undefined || !isOnly(cursor)) return;
     if (cursor !== this.#cursor) this.#cursor?.limitTo(Number.POSITIVE_INFINITY);
     this.#cursor = cursor;
     cursor.limitTo(cursor.upTo);
@@ -92,7 +94,7 @@ export class InitialState {
     this.#deliveredRows = 0;
   }
 
-  /** Unpauses the cursor after the last key has been delivered. */
+  /** Discards the page and unpauses the cursor. */
   end(): void {
     this.discard();
     this.#cursor?.limitTo(Number.POSITIVE_INFINITY);

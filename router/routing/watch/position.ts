@@ -1,4 +1,4 @@
-import type { GroupId } from "#proto";
+import type { Change, GroupId } from "#proto";
 
 /** A token names at most this many shards, in addition to its low watermark and its origin (R27). */
 export const marksMax = 63;
@@ -11,10 +11,12 @@ export interface WatchPosition {
    */
   readonly floor: number;
   /**
-   * For each of these shards, exactly the changes up to its revision have been delivered. A mark also applies to shards
-   * that split off after that revision, unless they have a mark of their own.
+   * For the keys that each of these shards owned at its revision, exactly the changes up to that revision have been
+   * delivered. If several marks apply to a key, that of its latest owner counts.
    */
   readonly marks: Marks;
+  /** The changes at revision `floor` + 1 have been delivered from the logs of the shards up to this id. */
+  readonly lastLog?: GroupId;
 }
 
 export type Marks = ReadonlyMap<GroupId, number>;
@@ -28,6 +30,10 @@ export interface ShardPosition {
   readonly lastDelivered: number;
   /** The next changes may be in the history of a shard from which this one split off. */
   readonly mayReadParent: boolean;
+  /** A mark of `shard` at `upTo` would apply to these keys: no later merge brought them to the shard. */
+  readonly canMark: boolean;
+  /** The next change to deliver. */
+  readonly next: Change | undefined;
 }
 
 /**
@@ -39,7 +45,7 @@ export function positionOf(positions: readonly ShardPosition[], previous: Marks)
   const floor = floorOf(positions);
   const marks = new Map<GroupId, number>();
   if (positions.length <= marksMax) {
-    for (const { shard, upTo } of positions) marks.set(shard, Math.min(upTo, marks.get(shard) ?? upTo));
+    for (const { shard, upTo } of positions) marks.set(shard, upTo);
   } else {
     for (const [shard, revision] of previous) if (revision > floor) marks.set(shard, revision);
     for (const { shard, lastDelivered } of positions)
@@ -59,8 +65,6 @@ export function canDeliver(
   revision: number,
 ): boolean {
   const others = positions.filter((other) => other !== shardPosition);
-  // Two cursors on the same shard share one mark.
-  if (others.some(({ shard, upTo }) => shard === shardPosition.shard && upTo < revision)) return false;
   // Delivery in revision order moves only the low watermark, and needs no mark.
   if (positions.length <= marksMax || others.every(({ upTo }) => upTo >= revision - 1)) return true;
   const floor = floorOf(positions);
@@ -70,6 +74,11 @@ export function canDeliver(
   return others.filter(({ lastDelivered }) => lastDelivered > floor).length < marksMax;
 }
 
-function floorOf(positions: readonly ShardPosition[]): number {
+/** Whether a shard has several cursors. @param positions - in key order */
+export function sharesShard(positions: readonly ShardPosition[]): boolean {
+  return positions.some(({ shard }, i) => shard === positions[i + 1]?.shard);
+}
+
+export function floorOf(positions: readonly ShardPosition[]): number {
   return positions.reduce((floor, { upTo }) => Math.min(floor, upTo), Number.MAX_SAFE_INTEGER);
 }

@@ -1,9 +1,11 @@
 import { type Change, type Code, type GroupId, inRange, type Position } from "#proto";
 import type { Context } from "../calls/call.ts";
-import type { KeyRange } from "../routes/route-map.ts";
+import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
 import { ChangesPoll, type PollResult } from "./changes-poll.ts";
 import type { Feed, Feeds, Subscriber } from "./feed.ts";
-import type { ShardPosition } from "./position.ts";
+import { LogPoll } from "./log-poll.ts";
+import type { ShardPosition, WatchPosition } from "./position.ts";
+import { isInside, type Selection } from "./selection.ts";
 
 /** Size limit of a response to a cursor's own poll. */
 const responseBytesMax = 64 * 1024;
@@ -14,30 +16,28 @@ const waitMs = 100;
 export interface CursorOwner {
   readonly context: Context;
   readonly feeds: Feeds;
-  /** The keyspace id. */
-  readonly keyspace: number;
+  readonly routes: KeyspaceRoutes;
+  readonly selection: Selection;
   readonly values: boolean;
   /** Backpressure: the client accepts no events at present. */
   readonly isFull: boolean;
   /** An event is waiting for other shards' revisions to advance. */
   readonly isBlocked: boolean;
-  /** @param key - encoded */
-  wants(key: Uint8Array): boolean;
-  /** The revision that the watch's resume token records for a shard, if any. */
-  resumedAt(shard: GroupId): number | undefined;
+  /** Whether a change from the log of shard `log` is to be delivered. */
+  wants(change: Change, log: GroupId): boolean;
+  /** Called before a cursor loses `canMark`. */
+  savePosition(): void;
+  /** Replaces a cursor, because only its keys in `source` were in a merged shard. */
+  divide(cursor: ShardCursor, source: KeyRange): void;
   /** Called when there may be something to deliver or to request. */
   advance(): void;
   fail(code: Code, detail: string): void;
 }
 
-/** Where a cursor starts. */
-export interface CursorStart {
-  readonly after: Position;
-  /**
-   * The position is the token's low watermark: the token has no mark for this shard, but may have one for an ancestor.
-   */
-  readonly isFloor: boolean;
-}
+/** Where a cursor starts: after a position of its own, or where a token's marks put its keys. */
+export type CursorStart =
+  | { readonly after: Position; readonly canMark: boolean }
+  | { readonly token: WatchPosition };
 
 /**
  * A watch's position in one shard's history. The cursor polls on its own until it has caught up, then subscribes to the
@@ -45,44 +45,58 @@ export interface CursorStart {
  */
 export class ShardCursor implements ShardPosition, Subscriber {
   readonly shard: GroupId;
+  /** The shard's epoch version when the watch last matched its cursors to the routes. */
+  version: number;
   readonly range: KeyRange;
+  canMark = true;
   readonly #owner: CursorOwner;
-  #upTo: number;
+  #upTo = 0;
   /** The shard that `#upTo` refers to, if that shard was merged into this one. */
   #of: GroupId | undefined;
-  #isFloor: boolean;
+  /** Set until the cursor has found the mark that applies to its keys, or that none does. */
+  #token: WatchPosition | undefined;
+  /** `#upTo` is the token's mark for the log that is being polled. */
+  #isAtMark = false;
   #lastDelivered = 0;
   /** Changes up to this revision are not delivered. */
   #skipped = 0;
   /** The shard has confirmed that its history reaches back to the cursor's start. */
   #hasStarted = false;
-  /** The last response came from the cursor's own shard, not from an ancestor. */
-  #isOwn = false;
+  /** The revision from which the cursor has been reading its own shard's log, not that of an earlier owner. */
+  #ownFrom: number | undefined;
   /** The cursor starts at the present, and has not yet learned that revision. */
   #isFromNow: boolean;
   /** Buffered changes. Those from `#at` on are undelivered; after them, the cursor is at `#bufferEnd`. */
   #changes: readonly Change[] = [];
+  #log: GroupId;
   #at = 0;
   #bufferEnd = 0;
   #feed: Feed | undefined;
-  #poll: ChangesPoll | undefined;
+  #poll: ChangesPoll | LogPoll | undefined;
   /** The last poll reached the head of the history. */
   #mayFollow = false;
   #waitMs = 0;
   /** No change after this revision is delivered. */
   #limit = Number.POSITIVE_INFINITY;
-  /** Set while the next changes are in the history of a parent shard, up to the split at revision `at`. */
+  /** Set while the next changes are in the log of an earlier owner of the keys, up to revision `at`. */
   #before: { readonly group: GroupId; readonly at: number } | undefined;
 
   /** @param start - absent to start at the present */
-  constructor(owner: CursorOwner, shard: GroupId, range: KeyRange, start?: CursorStart) {
+  constructor(owner: CursorOwner, shard: GroupId, version: number, range: KeyRange, start?: CursorStart) {
     this.shard = shard;
+    this.version = version;
     this.range = range;
     this.#owner = owner;
+    this.#log = shard;
     this.#isFromNow = start === undefined;
-    this.#upTo = start?.after.revision ?? 0;
-    this.#of = start?.after.of;
-    this.#isFloor = start?.isFloor ?? false;
+    if (start !== undefined && "token" in start) {
+      this.#token = start.token;
+      this.#seekMark(shard, Number.POSITIVE_INFINITY);
+    } else if (start !== undefined) {
+      this.#upTo = start.after.revision;
+      this.#of = start.after.of;
+      this.canMark = start.canMark;
+    }
   }
 
   get values(): boolean {
@@ -94,7 +108,7 @@ export class ShardCursor implements ShardPosition, Subscriber {
   }
 
   get upTo(): number {
-    return this.isCaughtUp ? Math.max(this.#upTo, this.#feed?.upTo ?? 0) : this.#upTo;
+    return this.#upTo;
   }
 
   get lastDelivered(): number {
@@ -102,22 +116,44 @@ export class ShardCursor implements ShardPosition, Subscriber {
   }
 
   get mayReadParent(): boolean {
-    return !this.#isOwn;
+    return this.#ownFrom === undefined;
   }
 
-  /** Where a replacement cursor would start. Undefined means at the present. */
-  get rest(): CursorStart | undefined {
-    return this.#isFromNow ? undefined : { after: this.#position, isFloor: this.#isFloor };
+  /** The shard from whose log `next` came. */
+  get log(): GroupId {
+    return this.#log;
+  }
+
+  get isFromNow(): boolean {
+    return this.#isFromNow;
+  }
+
+  /**
+   * Where a replacement cursor would start.
+   * @param shard - the replacement's shard, unless it is a part of a divided cursor
+   * @param isMerged - this cursor's shard is gone. A build of cluster version 4 then needs its id to continue.
+   */
+  restIn(shard: GroupId | undefined, isMerged: boolean): CursorStart {
+    if (this.#token !== undefined) return { token: this.#token };
+    const after = isMerged ? { of: this.shard, ...this.#position } : this.#position;
+    return { after, canMark: this.canMark && shard === this.shard };
+  }
+
+  /** Whether reading the shard's own log again from `revision` would deliver nothing twice. */
+  canRewindTo(revision: number): boolean {
+    return this.#ownFrom !== undefined && revision >= Math.max(this.#ownFrom, this.#lastDelivered);
   }
 
   get #position(): Position {
-    const revision = this.upTo;
+    const revision = this.#upTo;
     return this.#of === undefined ? { revision } : { revision, of: this.#of };
   }
 
   /** Skips changes up to `revision`, which precede the start of the watch. */
   skip(revision: number): void {
     this.#skipped = revision;
+    while (this.next !== undefined && this.next.revision <= revision) this.#at += 1;
+    this.#updateUpTo();
   }
 
   /** The next change to deliver. */
@@ -144,11 +180,6 @@ export class ShardCursor implements ShardPosition, Subscriber {
     return this.#poll !== undefined;
   }
 
-  /** The cursor is subscribed to the feed and has nothing left to deliver. */
-  get isCaughtUp(): boolean {
-    return this.#feed !== undefined && this.next === undefined;
-  }
-
   /** The cursor holds a response of its own in memory, or is waiting for one. */
   get isReading(): boolean {
     return this.#poll !== undefined || (this.#feed === undefined && this.next !== undefined);
@@ -157,10 +188,7 @@ export class ShardCursor implements ShardPosition, Subscriber {
   /** Delivers nothing after `revision`, which must not be below `upTo`. */
   limitTo(revision: number): void {
     const mayFollow = this.#mayFollow;
-    this.#upTo = this.upTo;
-    this.#poll?.cancel();
-    this.#poll = undefined;
-    this.#leave();
+    this.close();
     this.#limit = revision;
     this.#waitMs = 0;
     this.#mayFollow = mayFollow;
@@ -174,18 +202,19 @@ export class ShardCursor implements ShardPosition, Subscriber {
   /** Subscribes to the feed if the cursor has caught up with it. */
   follow(): void {
     if (!this.#mayFollow || this.#limit < Number.POSITIVE_INFINITY) return;
-    const { feeds, keyspace } = this.#owner;
-    this.#feed = feeds.join(keyspace, this.shard, this.#upTo, this);
+    const { feeds, routes } = this.#owner;
+    this.#feed = feeds.join(routes, this.shard, this.#upTo, this);
     this.#mayFollow = this.#feed !== undefined;
   }
 
   /** Starts a poll of its own. */
   read(): void {
-    const { context, keyspace, values } = this.#owner;
+    const { context, routes, values } = this.#owner;
     const before = this.#before;
     const until = before?.at ?? this.#limit;
     const params = {
       range: this.range,
+      log: before?.group ?? this.shard,
       ...(this.#isFromNow ? {} : { after: this.#position }),
       ...(until === Number.POSITIVE_INFINITY ? {} : { until }),
       values,
@@ -193,11 +222,15 @@ export class ShardCursor implements ShardPosition, Subscriber {
       waitMs: this.#waitMs,
       maxBytes: responseBytesMax,
     };
-    this.#poll = new ChangesPoll(context, keyspace, before?.group ?? this.shard, params, (result) => {
+    const done = (result: PollResult): void => {
       this.#poll = undefined;
       this.#onResponse(result);
       this.#owner.advance();
-    });
+    };
+    this.#poll =
+      before === undefined
+        ? new ChangesPoll(context, routes, this.shard, params, done)
+        : new LogPoll(context, routes, params, done);
   }
 
   /** Advances the clock of an idle shard. */
@@ -221,19 +254,16 @@ export class ShardCursor implements ShardPosition, Subscriber {
     this.#leave();
   }
 
-  take(changes: readonly Change[], before: number): void {
+  take(changes: readonly Change[], upTo: number): void {
     const { next } = this;
-    const upTo = this.#feed?.upTo ?? before;
-    if (next === undefined) this.#upTo = Math.max(this.#upTo, before);
-    const undelivered = changes.filter((change) => this.#isUndelivered(change));
-    if (undelivered.length === 0) this.#bufferEnd = upTo;
-    else if (next !== undefined || this.#owner.isFull) this.#leave();
-    else this.#buffer(undelivered, upTo);
+    const undelivered = changes.filter((change) => this.#isUndelivered(change, this.shard));
+    if (undelivered.length > 0 && (next !== undefined || this.#owner.isFull)) this.#leave();
+    else if (next === undefined) this.#buffer(undelivered, this.shard, upTo);
+    else this.#bufferEnd = upTo;
     if (undelivered.length > 0 || this.#owner.isBlocked) this.#owner.advance();
   }
 
   dropped(): void {
-    this.#upTo = this.upTo;
     this.#feed = undefined;
     this.#mayFollow = false;
     this.#owner.advance();
@@ -251,7 +281,10 @@ export class ShardCursor implements ShardPosition, Subscriber {
         this.#onChanges(result);
         return;
       case "before":
-        this.#readParent(result);
+        this.#onSplit(result);
+        return;
+      case "merged":
+        this.#onMerge(result);
         return;
       case "compacted":
         this.#owner.fail("compacted", `shard ${this.shard} no longer retains the requested changes`);
@@ -267,9 +300,12 @@ export class ShardCursor implements ShardPosition, Subscriber {
   #onChanges({ changes, upTo, more }: Extract<PollResult, { kind: "changes" }>): void {
     const before = this.#before;
     this.#hasStarted = true;
-    this.#isOwn = before === undefined;
-    this.#isFloor = false;
+    this.#token = undefined;
     this.#of = undefined;
+    if (before === undefined) {
+      this.#ownFrom ??= Math.max(this.#upTo, upTo);
+      this.canMark = true;
+    }
     if (this.#isFromNow) {
       this.#isFromNow = false;
       this.#mayFollow = true;
@@ -281,22 +317,48 @@ export class ShardCursor implements ShardPosition, Subscriber {
     this.#waitMs = more || isDone || reached > this.#upTo ? 0 : waitMs;
     this.#mayFollow = before === undefined && !more;
     if (isDone) this.#before = undefined;
-    const undelivered = changes.filter((change) => this.#isUndelivered(change));
-    this.#buffer(undelivered, reached);
+    const log = before?.group ?? this.shard;
+    const undelivered = changes.filter((change) => this.#isUndelivered(change, log));
+    this.#buffer(undelivered, log, reached);
   }
 
-  /** A mark that the parent had before the split also covers this shard's keys. */
-  #readParent({ group, at }: Extract<PollResult, { kind: "before" }>): void {
-    const known = this.#isFloor ? this.#owner.resumedAt(group) : undefined;
-    if (known !== undefined && known <= at) {
-      this.#isFloor = false;
-      this.#upTo = Math.max(this.#upTo, known);
+  /** The polled shard split off from `group` after the position. Its mark, if it has one, applies to all its keys. */
+  #onSplit({ group, at }: Extract<PollResult, { kind: "before" }>): void {
+    if (this.#before === undefined) this.canMark = true;
+    if (this.#isAtMark) this.#token = undefined;
+    if (this.#of === this.#before?.group) this.#of = undefined;
+    this.#readEarlier(group, at);
+  }
+
+  /** A merge after the position brought keys to the polled shard. That shard's mark does not apply to them. */
+  #onMerge(source: Extract<PollResult, { kind: "merged" }>): void {
+    this.#of = undefined;
+    if (!isInside(this.range, source)) return this.#owner.divide(this, source);
+    if (this.#before === undefined) {
+      this.#owner.savePosition();
+      this.canMark = false;
     }
-    this.#before = this.#upTo < at ? { group, at } : undefined;
+    this.#readEarlier(source.group, source.at);
   }
 
-  #buffer(changes: readonly Change[], afterwards: number): void {
+  #readEarlier(group: GroupId, at: number): void {
+    this.#ownFrom = undefined;
+    this.#seekMark(group, at);
+    this.#before = this.#upTo < at ? { group, at } : undefined;
+    if (this.#before === undefined) this.#token = undefined;
+  }
+
+  /** Moves to the token's mark for `group`, if that shard still owned the keys then, and else to the low watermark. */
+  #seekMark(group: GroupId, ownedUntil: number): void {
+    if (this.#token === undefined) return;
+    const mark = this.#token.marks.get(group) ?? Number.NaN;
+    this.#isAtMark = mark <= ownedUntil;
+    this.#upTo = this.#isAtMark ? mark : this.#token.floor;
+  }
+
+  #buffer(changes: readonly Change[], log: GroupId, afterwards: number): void {
     this.#changes = changes;
+    this.#log = log;
     this.#at = 0;
     this.#bufferEnd = afterwards;
     this.#updateUpTo();
@@ -307,9 +369,9 @@ export class ShardCursor implements ShardPosition, Subscriber {
     this.#upTo = Math.max(this.#upTo, this.next === undefined ? this.#bufferEnd : this.next.revision - 1);
   }
 
-  #isUndelivered({ key, revision }: Change): boolean {
-    if (revision <= Math.max(this.#upTo, this.#skipped)) return false;
-    return inRange(key, this.range.start, this.range.end) && this.#owner.wants(key);
+  #isUndelivered(change: Change, log: GroupId): boolean {
+    if (change.revision <= Math.max(this.#upTo, this.#skipped)) return false;
+    return inRange(change.key, this.range.start, this.range.end) && this.#owner.wants(change, log);
   }
 }
 

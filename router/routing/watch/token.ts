@@ -19,9 +19,11 @@ export interface TokenContent {
 }
 
 const formats = { changes: 1, initial: 2 } as const;
+/** Added to the format if the position has a `lastLog`. Builds of cluster version 4 reject such a token. */
+const withLastLog = 2;
 
 /**
- * Encodes a token: the format byte, the selection's fingerprint, the low watermark, and the marks as varints. The
+ * Encodes a token: the format byte, the selection's fingerprint, the low watermark, and the marks and `lastLog` as varints. The
  * initial format adds the range index and the next key. A very long key is truncated to fit, so a few rows may be
  * delivered again.
  *
@@ -30,9 +32,10 @@ const formats = { changes: 1, initial: 2 } as const;
  * the origin.
  */
 export function encodeToken(selection: Uint8Array, { position, origin, iterator }: TokenContent): string {
-  const { floor, marks } = position;
+  const { floor, marks, lastLog } = position;
   const hasOrigin = origin !== undefined && marks.size < pairsMax;
-  writer.u8(iterator === undefined ? formats.changes : formats.initial);
+  const format = iterator === undefined ? formats.changes : formats.initial;
+  writer.u8(lastLog === undefined ? format : format + withLastLog);
   writer.bytes(selection);
   writer.u64(floor);
   writer.u8(marks.size + (hasOrigin ? 1 : 0));
@@ -44,6 +47,7 @@ export function encodeToken(selection: Uint8Array, { position, origin, iterator 
     writeNumber(shard);
     writeNumber(revision - floor);
   }
+  if (lastLog !== undefined) writeNumber(lastLog);
   if (iterator !== undefined) {
     writer.u8(iterator.range);
     writer.bytes(iterator.next.subarray(0, bytesMax - writer.length));
@@ -69,7 +73,8 @@ export function decodeToken(token: string): DecodedToken | undefined {
 }
 
 function read(bytes: ByteReader): DecodedToken | undefined {
-  const format = bytes.u8();
+  const first = bytes.u8();
+  const format = first > formats.initial ? first - withLastLog : first;
   if (format !== formats.changes && format !== formats.initial) return undefined;
   const selection = bytes.bytes(fingerprintBytes);
   const floor = bytes.u64();
@@ -81,7 +86,8 @@ function read(bytes: ByteReader): DecodedToken | undefined {
   if (!isExact || marks.size < count) return undefined;
   const origin = [...marks.keys()].find((shard) => shard >= originMin);
   if (origin !== undefined) marks.delete(origin);
-  const content = { selection, position: { floor, marks }, ...(origin === undefined ? {} : { origin }) };
+  const position = format === first ? { floor, marks } : { floor, marks, lastLog: readNumber(bytes) };
+  const content = { selection, position, ...(origin === undefined ? {} : { origin }) };
   if (format === formats.changes) return bytes.remaining === 0 ? content : undefined;
   return { ...content, iterator: { range: bytes.u8(), next: bytes.bytes(bytes.remaining) } };
 }

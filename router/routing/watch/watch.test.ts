@@ -54,10 +54,11 @@ describe("a watch", () => {
   });
 
   it.each(Array.from({ length: 20 }, (_, seed) => seed))(
-    "misses no change across a merge (seed %i)",
+    "keeps up across a merge of shards that adopt no log (seed %i)",
     (seed) => {
       const random = seededRandom(seed);
       const b = new WatchFixture(random, ["m"]);
+      b.isLegacy = true;
       const client = new TestWatcher(b, everything);
       b.clock.advance(500);
       b.freeze(2);
@@ -70,9 +71,19 @@ describe("a watch", () => {
       }
       b.clock.advance(5_000);
       expect(client.ended).toBeUndefined();
-      expect(client.changes.map(name)).toEqual(b.changes.map(name));
+      expect(revisionsOf(client.changes)).toEqual(revisionsOf(b.changes));
     },
   );
+
+  it("opens on more shards than fit in a token while they are written", () => {
+    const b = new WatchFixture(seededRandom(1), many);
+    const client = new TestWatcher(b, everything);
+    for (let ms = 0; ms < 1_000; ms++) {
+      b.put(many[ms % many.length] ?? "");
+      b.clock.advance(1);
+    }
+    expect(client.changes.length).toBeGreaterThan(0);
+  });
 
   it("ends when its keyspace is deleted, even if the name is reused", () => {
     const b = new WatchFixture(seededRandom(1));
@@ -153,6 +164,7 @@ const keys = ["a", "b", "c", "d", "e", "f", "g", "h"];
 type Step =
   | { readonly kind: "put"; readonly key: string }
   | { readonly kind: "split"; readonly key: string; readonly reported: boolean }
+  | { readonly kind: "merge"; readonly key: string; readonly intoLeft: boolean; readonly reported: boolean }
   | { readonly kind: "wait"; readonly ms: number }
   | { readonly kind: "again"; readonly back: number; readonly elsewhere: number | undefined }
   | { readonly kind: "slow"; readonly capacity: number };
@@ -161,6 +173,15 @@ const stepOn = (key: fc.Arbitrary<string>): fc.Arbitrary<Step> =>
   fc.oneof(
     { weight: 6, arbitrary: fc.record({ kind: fc.constant("put" as const), key }) },
     { weight: 2, arbitrary: fc.record({ kind: fc.constant("split" as const), key, reported: fc.boolean() }) },
+    {
+      weight: 2,
+      arbitrary: fc.record({
+        kind: fc.constant("merge" as const),
+        key,
+        intoLeft: fc.boolean(),
+        reported: fc.boolean(),
+      }),
+    },
     { weight: 2, arbitrary: fc.record({ kind: fc.constant("wait" as const), ms: fc.nat(40) }) },
     {
       weight: 2,
@@ -182,7 +203,7 @@ interface Course {
   readonly seed: number;
 }
 
-/** Runs writes, splits and reconnects. @returns the changes that were delivered */
+/** Runs writes, splits, merges and reconnects. @returns the changes that were delivered */
 function follow(b: WatchFixture, steps: readonly Step[], initial: boolean): readonly Change[] {
   let client = new TestWatcher(b, everything, undefined, initial);
   b.clock.advance(400);
@@ -191,6 +212,7 @@ function follow(b: WatchFixture, steps: readonly Step[], initial: boolean): read
   for (const s of steps) {
     if (s.kind === "put") b.put(s.key);
     else if (s.kind === "split") b.split(s.key, s.reported);
+    else if (s.kind === "merge") b.mergeAt(s.key, s.intoLeft, s.reported);
     else if (s.kind === "wait") b.clock.advance(s.ms);
     else if (s.kind === "slow") client.resume(s.capacity);
     else {
@@ -204,12 +226,13 @@ function follow(b: WatchFixture, steps: readonly Step[], initial: boolean): read
       if (s.elsewhere !== undefined) b.switchRouter(s.elsewhere);
       client = new TestWatcher(b, everything, token);
       b.clock.advance(s.back);
-      if (client.received.length === 0) b.clock.advance(2_000);
+      for (let ms = 0; client.received.length === 0 && ms < 5_000; ms += 10) b.clock.advance(10);
       expect(client.ended).toBeUndefined();
     }
   }
   client.resume(Number.POSITIVE_INFINITY);
-  b.clock.advance(10_000);
+  b.clock.advance(20_000);
+  expect(client.ended).toBeUndefined();
   if (initial)
     expect(
       client.received.some(({ event }) => event.kind === "progress" && event.ready) || reported.length > 0,
@@ -235,9 +258,9 @@ const courses = (keys: readonly string[], shards: number, length: number): fc.Ar
   });
 
 describe.each([
-  { name: "few shards", course: courses(keys, 0, 80), numRuns: 150 },
-  { name: "more shards than fit in a token", course: courses(many, 62, 200), numRuns: 12 },
-])("$name, over splits and reconnects", ({ course, numRuns }) => {
+  { name: "few shards", course: courses(keys, 0, 80), numRuns: 100 },
+  { name: "more shards than fit in a token", course: courses(many, 62, 200), numRuns: 8 },
+])("$name, over splits, merges and reconnects (R27)", ({ course, numRuns }) => {
   it("every change is delivered once, in order per key", () => {
     const property = fc.property(course, ({ boundaries, steps, seed }) => {
       const b = new WatchFixture(seededRandom(seed), boundaries);

@@ -1,14 +1,16 @@
-import { type Change, type Code, decodeKey, type GroupId, isSameRange, type ShardDescriptor } from "#proto";
+import { type Change, type Code, decodeKey, type GroupId, type ShardDescriptor } from "#proto";
 import type { Context } from "../calls/call.ts";
 import { WheelTimer } from "../calls/timer-wheel.ts";
 import { isWhole } from "../routes/route-cache.ts";
-import type { KeyspaceRoutes } from "../routes/route-map.ts";
+import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
+import { continuedIn, divided, joined } from "./cursor-layout.ts";
 import type { Feeds } from "./feed.ts";
 import { InitialState } from "./initial-state.ts";
 import { KeyIterator } from "./key-iterator.ts";
-import { canDeliver, type Marks, marksMax, positionOf } from "./position.ts";
-import { commonRange, type Selection } from "./selection.ts";
-import { type CursorOwner, type CursorStart, ShardCursor } from "./shard-cursor.ts";
+import { marksMax, sharesShard } from "./position.ts";
+import { PositionTracker } from "./position-tracker.ts";
+import type { Selection } from "./selection.ts";
+import { type CursorOwner, ShardCursor } from "./shard-cursor.ts";
 import { encodeToken, type TokenContent } from "./token.ts";
 
 /** Maximum interval between progress events. The API promises 5 s. */
@@ -60,20 +62,20 @@ export class Watch extends WheelTimer implements CursorOwner {
   isFull = false;
   isBlocked = false;
   readonly routes: KeyspaceRoutes;
+  readonly selection: Selection;
   readonly #spec: WatchSpec;
   readonly #listener: WatchListener;
   readonly #closed: (watch: Watch) => void;
   cursors: readonly ShardCursor[] = [];
-  /** The marks of the resume token, or of the cursors that the current ones replaced. */
-  #marks: Marks;
+  readonly #tracker: PositionTracker;
   /** Changes up to this revision precede the start of the watch. */
   #start = 0;
   #isOpen = false;
   #isClosed = false;
   #isProgressDue = true;
   /**
-   * The token names a shard that is not in the routes: it split off recently, or was merged away. Cursors only ask for
-   * the current revision until every shard has confirmed its range, which proves that the routes are complete.
+   * The token names a shard that has no selected keys by the routes, so a split or merge lies between the two. Cursors only
+   * ask for the current revision until every shard has confirmed its range, which proves that the routes are complete.
    */
   #areRoutesStale: boolean;
   /** Undefined if the initial state was not requested or has been delivered. */
@@ -95,16 +97,16 @@ export class Watch extends WheelTimer implements CursorOwner {
     this.#spec = spec;
     this.#listener = listener;
     this.#closed = closed;
-    this.#marks = spec.from?.position.marks ?? new Map();
-    this.#areRoutesStale = [...this.#marks.keys()].some((shard) => context.cache.shard(shard) === undefined);
     const { selection, from, initial } = spec;
+    this.selection = selection;
+    this.#tracker = new PositionTracker(from?.position);
+    this.#areRoutesStale = [...(from?.position.marks.keys() ?? [])].some((id) => {
+      const route = context.cache.shard(id);
+      return route === undefined || selection.within(route.shard) === undefined;
+    });
     if (from === undefined ? initial : from.iterator !== undefined)
       this.#initial = new InitialState(this, new KeyIterator(selection, routes.descriptor, from?.iterator));
     this.#setTimer(spec.timeoutMs);
-  }
-
-  get keyspace(): number {
-    return this.routes.descriptor.id;
   }
 
   /** The shards that hold selected keys, in key order. */
@@ -112,13 +114,20 @@ export class Watch extends WheelTimer implements CursorOwner {
     return this.cursors.map((cursor) => cursor.shard);
   }
 
-  wants(key: Uint8Array): boolean {
+  wants({ key, revision }: Change, log: GroupId): boolean {
+    if (this.#tracker.wasDelivered(revision, log)) return false;
     if (this.#initial !== undefined) return this.#initial.iterator.hasPassed(key);
-    return this.#spec.selection.rangeOf(key) >= 0;
+    return this.selection.rangeOf(key) >= 0;
   }
 
-  resumedAt(shard: GroupId): number | undefined {
-    return this.#spec.from?.position.marks.get(shard);
+  savePosition(): void {
+    if (this.#isOpen) this.#tracker.save(this.cursors);
+  }
+
+  divide(cursor: ShardCursor, source: KeyRange): void {
+    this.#replaceCursors(
+      this.cursors.flatMap((other) => (other === cursor ? divided(this, cursor, source) : other)),
+    );
   }
 
   /** Rebuilds the cursors to match the current shards. */
@@ -130,60 +139,57 @@ export class Watch extends WheelTimer implements CursorOwner {
       return;
     }
     if (!isWhole(this.routes)) {
+      for (const cursor of this.cursors.filter((cursor) => this.#isOutdated(cursor))) {
+        cursor.discard();
+        cursor.close();
+      }
       cache.refresh();
       return;
     }
-    const cursors = this.routes.sorted.flatMap(({ shard }) => this.#cursorsIn(shard));
-    const before = this.cursors;
-    if (cursors.length === before.length && cursors.every((cursor, i) => cursor === before[i])) return;
-    if (before.length > 0) this.#marks = positionOf(before, this.#marks).marks;
-    this.cursors = cursors;
-    for (const cursor of before) if (!cursors.includes(cursor)) cursor.close();
+    this.#replaceCursors(this.routes.sorted.flatMap(({ shard }) => this.#cursorsIn(shard)));
     this.advance();
   }
 
-  /** The cursors of one shard. Normally there is one; after a merge there are several until all have caught up. */
-  #cursorsIn(shard: ShardDescriptor): ShardCursor[] {
-    const range = this.#spec.selection.within(shard);
+  /** The cursor's shard may have keys that belong to other cursors. Its mark must not move until that is known. */
+  #isOutdated({ shard, version }: ShardCursor): boolean {
+    return (this.context.cache.shard(shard)?.shard.epoch.version ?? version) !== version;
+  }
+
+  #cursorsIn(shard: ShardDescriptor): readonly ShardCursor[] {
+    const range = this.selection.within(shard);
     if (range === undefined) return [];
-    if (this.cursors.length === 0) return [new ShardCursor(this, shard.id, range, this.#startOf(shard.id))];
-    const cursors = this.cursors.flatMap((cursor) => {
-      const common = commonRange(cursor.range, range);
-      if (common === undefined) return [];
-      const stays = cursor.shard === shard.id && isSameRange(cursor.range, common);
-      return [stays ? cursor : new ShardCursor(this, shard.id, common, this.#resumePointOf(cursor))];
-    });
-    const [first] = cursors;
-    // A cursor that subscribed at a later revision has delivered changes that the others have yet to receive.
-    const areCaughtUp =
-      cursors.length > 1 && cursors.every((cursor) => cursor.isCaughtUp && cursor.upTo === first?.upTo);
-    return areCaughtUp && first !== undefined
-      ? [new ShardCursor(this, shard.id, range, first.rest)]
-      : cursors;
+    const { version } = shard.epoch;
+    if (this.#isOpen) {
+      const continued = continuedIn(this, shard, this.cursors);
+      for (const cursor of continued) cursor.version = version;
+      return continued;
+    }
+    const kept = this.cursors.filter((cursor) => cursor.shard === shard.id && cursor.version === version);
+    if (kept.length > 0) return kept;
+    // Nothing has been delivered, so the watch can start again.
+    const token = this.#areRoutesStale ? undefined : this.#spec.from?.position;
+    this.#start = 0;
+    return [new ShardCursor(this, shard.id, version, range, token && { token })];
   }
 
-  /** A shard that no longer exists was merged into another, whose revisions are not comparable with its own. */
-  #resumePointOf({ rest, shard }: ShardCursor): CursorStart | undefined {
-    if (rest === undefined || this.context.cache.shard(shard) !== undefined) return rest;
-    return { after: { of: shard, ...rest.after }, isFloor: false };
-  }
-
-  #startOf(shard: GroupId): CursorStart | undefined {
-    const { from } = this.#spec;
-    if (from === undefined || this.#areRoutesStale) return undefined;
-    const revision = from.position.marks.get(shard);
-    return { after: { revision: revision ?? from.position.floor }, isFloor: revision === undefined };
+  #replaceCursors(cursors: readonly ShardCursor[]): void {
+    const before = this.cursors;
+    if (cursors.length === before.length && cursors.every((cursor, i) => cursor === before[i])) return;
+    this.savePosition();
+    this.cursors = cursors;
+    for (const cursor of before) if (!cursors.includes(cursor)) cursor.close();
   }
 
   advance(): void {
     if (this.#isClosed || this.isFull) return;
-    if (this.#areRoutesStale && this.cursors.every((cursor) => cursor.hasStarted)) {
+    if (this.#areRoutesStale && this.#haveAllStarted()) {
       this.#restartFromToken();
       return;
     }
     if (this.#isOpen || this.#mayOpen()) {
       this.isBlocked = !this.#deliver();
       if (this.isBlocked) this.#bumpClocks();
+      if (sharesShard(this.cursors)) this.#replaceCursors(joined(this, this.cursors));
     }
     this.#readNext();
   }
@@ -191,15 +197,19 @@ export class Watch extends WheelTimer implements CursorOwner {
   /** The routes are now at least as new as the token, so its marks can position the cursors. */
   #restartFromToken(): void {
     this.#areRoutesStale = false;
-    this.#marks = this.#spec.from?.position.marks ?? new Map();
-    for (const cursor of this.cursors) cursor.close();
-    this.cursors = [];
+    this.#replaceCursors([]);
     this.followRoutes();
+  }
+
+  #haveAllStarted(): boolean {
+    return (
+      this.cursors.length > 0 && this.cursors.every((cursor) => cursor.hasStarted) && isWhole(this.routes)
+    );
   }
 
   /** Whether every shard has confirmed that its history reaches back to the watch's start. */
   #mayOpen(): boolean {
-    if (this.#areRoutesStale || !this.cursors.every((cursor) => cursor.hasStarted)) return false;
+    if (this.#areRoutesStale || !this.#haveAllStarted()) return false;
     if (this.#spec.from !== undefined || this.cursors.length <= marksMax) return true;
     // Each shard is at a different revision, and a token cannot hold them all. The watch starts at the highest.
     if (this.#start === 0) {
@@ -229,10 +239,11 @@ export class Watch extends WheelTimer implements CursorOwner {
       const change = cursor?.next;
       const page = this.#initial?.ready;
       if (page !== undefined && (change === undefined || page.revision < change.revision)) {
-        if (!canDeliver(this.cursors, this.#marks, page.cursor, page.revision)) return false;
+        if (!this.#tracker.canDeliver(this.cursors, page.cursor, page.revision)) return false;
         this.#deliverFromPage();
       } else if (cursor !== undefined && change !== undefined) {
-        if (!canDeliver(this.cursors, this.#marks, cursor, change.revision)) return false;
+        if (!this.#tracker.canDeliver(this.cursors, cursor, change.revision)) return false;
+        this.#tracker.recordDelivered(change.revision, cursor.log);
         cursor.shift();
         this.#sendChange(change);
       } else return true;
@@ -260,7 +271,7 @@ export class Watch extends WheelTimer implements CursorOwner {
 
   #send(event: WatchEvent): void {
     if (!this.#isOpen) this.#open();
-    const position = positionOf(this.cursors, this.#marks);
+    const position = this.#tracker.positionOf(this.cursors);
     const iterator = this.#initial === undefined ? {} : { iterator: this.#initial.iterator.position };
     const { selection, origin } = this.#spec;
     if (this.#listener.event(event, encodeToken(selection.fingerprint, { position, origin, ...iterator })))
@@ -278,18 +289,20 @@ export class Watch extends WheelTimer implements CursorOwner {
   /** Subscribes idle cursors to their feeds, or starts their polls, beginning with those furthest behind. */
   #readNext(): void {
     if (this.#isClosed || this.isFull) return;
-    for (const cursor of this.cursors) if (cursor.isIdle) cursor.follow();
+    // Called first, because it may unpause a cursor.
+    if (this.#isOpen) this.#initial?.readNext();
+    const mayRead = (cursor: ShardCursor): boolean => cursor.isIdle && !this.#isOutdated(cursor);
+    for (const cursor of this.cursors) if (mayRead(cursor)) cursor.follow();
     let busy = this.cursors.filter((cursor) => cursor.isReading).length;
     let polling = this.cursors.filter((cursor) => cursor.isPolling).length;
-    const idle = this.cursors.filter((cursor) => cursor.isIdle);
+    const idle = this.cursors.filter(mayRead);
     for (const cursor of idle.sort((a, b) => a.upTo - b.upTo)) {
       // Always allow one poll: buffered cursors may be waiting for this one, and would otherwise deadlock.
-      if (cursor.rest !== undefined && busy >= readsMax && polling > 0) continue;
+      if (!cursor.isFromNow && busy >= readsMax && polling > 0) continue;
       cursor.read();
       busy += 1;
       polling += 1;
     }
-    if (this.#isOpen) this.#initial?.readNext();
   }
 
   /** Resumes delivery after backpressure. */
@@ -341,8 +354,8 @@ function newest(cursors: readonly ShardCursor[]): number {
   return cursors.reduce((max, { next, upTo }) => Math.max(max, next?.revision ?? upTo), 0);
 }
 
-/** The cursor whose next change has the lower revision. */
+/** The cursor whose next change has the lower revision, or at the same revision the lower log. */
 function earlier(a: ShardCursor | undefined, b: ShardCursor): ShardCursor | undefined {
   if (b.next === undefined) return a;
-  return a?.next === undefined || b.next.revision < a.next.revision ? b : a;
+  return a?.next === undefined || (b.next.revision - a.next.revision || b.log - a.log) < 0 ? b : a;
 }

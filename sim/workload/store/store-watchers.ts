@@ -13,13 +13,13 @@ export class StoreWatchers {
   /** The delivered puts as reads, by revision and key. */
   readonly #sightings = new Map<string, StoreOperation>();
 
-  constructor(scenarios: readonly Scenario[], context: StoreContext, random: Random, mayMerge: boolean) {
+  constructor(scenarios: readonly Scenario[], context: StoreContext, random: Random) {
     this.#scenarios = scenarios;
     this.#context = context;
     const { clock, history, endpoints } = context;
     const watcherOf = (keyspace: (typeof keyspaces)[number]): Watcher =>
       new Watcher({
-        ...{ name: `watcher of ${keyspace}`, keyspace, partition: keyspace, mayMerge, textOf },
+        ...{ name: `watcher of ${keyspace}`, keyspace, partition: keyspace, textOf },
         ...{ clock, history, endpoints, random: random.fork(keyspace) },
         onChange: (key, change) => this.#receive(`${keyspace}:${key}`, change),
       });

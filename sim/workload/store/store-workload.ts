@@ -29,7 +29,6 @@ const oldVersionCodes: ReadonlySet<string> = new Set(["cross_shard", "not_implem
 
 export interface StoreWorkloadOptions extends Omit<StoreContext, "requests" | "count" | "onFailure"> {
   readonly random: Random;
-  readonly mayMerge: boolean;
 }
 
 /** Closed-loop clients that run transactions across shards and keyspaces, read snapshots and hold leases. */
@@ -50,7 +49,7 @@ export class StoreWorkload {
   #rejection: string | undefined;
   #stopped = false;
 
-  constructor({ random, mayMerge, ...shared }: StoreWorkloadOptions) {
+  constructor({ random, ...shared }: StoreWorkloadOptions) {
     this.#random = random;
     this.#context = {
       ...shared,
@@ -68,12 +67,7 @@ export class StoreWorkload {
     this.#scenarios = new Map(
       clients.filter(([, count]) => count > 0).map(([name, count]) => [all[name], count]),
     );
-    this.watchers = new StoreWatchers(
-      [...this.#scenarios.keys()],
-      this.#context,
-      random.fork("watchers"),
-      mayMerge,
-    );
+    this.watchers = new StoreWatchers([...this.#scenarios.keys()], this.#context, random.fork("watchers"));
   }
 
   /** Describes the clients that have not finished, or returns undefined if all have. */
@@ -190,6 +184,7 @@ export class StoreWorkload {
       const page = yield* client.send<ScanOutcome>("list leases", (router, done) =>
         router.scan(intent, done),
       );
+      if (page?.kind === "failed") this.#running.set(client.name, page.detail);
       if (page?.kind !== "scanned") continue;
       const [left] = page.items;
       if (left === undefined && page.rest === undefined) return;
