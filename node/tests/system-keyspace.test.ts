@@ -37,6 +37,12 @@ describe("the internal keyspace", () => {
     expect(putInternal(cluster)).toMatchObject({ kind: "put" });
   });
 
+  it("is created while one of three nodes is drained", () => {
+    const cluster = new TestCluster(names, spec);
+    expect(cluster.admin("nodes.drain", { name: "n3" })).toMatchObject({ kind: "ok" });
+    expect(putInternal(cluster)).toMatchObject({ kind: "put" });
+  });
+
   it("R11: is not created below version 5", () => {
     const cluster = new TestCluster(names, spec, { supports: 4 });
     expect(putInternal(cluster)).toMatchObject({

@@ -1,6 +1,6 @@
 import { defaultSlots, evenBoundaries, systemKeyspace, systemKeyspaceSince } from "#proto";
 import { planKeyspace } from "../checkers/keyspaces.ts";
-import type { GroupModel, Model } from "../model/model.ts";
+import type { GroupModel, Model, NodeModel } from "../model/model.ts";
 import type { Command } from "../state/commands.ts";
 import { findKeyspace } from "../state/state.ts";
 import { type AdminContext, type Respond, submit } from "./context.ts";
@@ -22,18 +22,19 @@ export function ensureSystemKeyspace(context: AdminContext, parameters: Paramete
   submit(context, { command: planSystemKeyspace(model), status: 200, body: {}, isOperation: false }, respond);
 }
 
-/** One shard, which splits like any other. A node that is down gets a replica if the others are a quorum. */
+/** One shard, which splits like any other. A node that is down or drained gets a replica if a quorum is up. */
 function planSystemKeyspace(model: Model): Command {
   const { replicas } = model.settings;
   const spec = { keyspace: systemKeyspace, partition: "hash", slots: defaultSlots(1), replicas } as const;
   const planned = planKeyspace(model, { ...spec, shards: 1 });
   if (typeof planned !== "string") return planned;
-  const active = [...model.nodes.values()].filter(({ row }) => row.membership === "active");
-  const usable = active.filter((node) => node.usable);
-  if (active.length < replicas || usable.length <= replicas / 2) throw new AdminError("blocked", planned);
-  const nodes = [...usable, ...active.filter((node) => !node.usable)]
-    .slice(0, replicas)
-    .map(({ row }) => row.id);
+  const rank = ({ usable, liveness, row }: NodeModel): number =>
+    usable ? 0 : (row.membership === "decommissioning" ? 3 : 1) + Number(liveness !== "up");
+  const members = [...model.nodes.values()].filter(({ row }) => row.membership !== "decommissioned");
+  const chosen = members.sort((a, b) => rank(a) - rank(b)).slice(0, replicas);
+  const up = chosen.filter(({ liveness }) => liveness === "up");
+  if (chosen.length < replicas || up.length <= replicas / 2) throw new AdminError("blocked", planned);
+  const nodes = chosen.map(({ row }) => row.id);
   const reason = `keyspace ${systemKeyspace}: 1 shard with ${replicas} replicas`;
   return {
     name: "keyspace.create",

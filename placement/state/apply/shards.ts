@@ -4,6 +4,7 @@ import {
   isName,
   isSameRange,
   type KeyspaceDescriptor,
+  type Membership,
   mergedDescriptor,
   noBytes,
   type ShardDescriptor,
@@ -75,11 +76,14 @@ function validatePlacements(tables: Tables, c: CommandOf<"keyspace.create">): st
     if (compareBytes(c.bounds[i - 1] ?? noBytes, c.bounds[i] ?? noBytes) >= 0)
       return "boundaries are not in ascending order";
   }
+  // Leases and transactions must not have to wait for a drain or a decommission to end.
+  const mayHold = (membership: Membership = "decommissioned"): boolean =>
+    c.keyspace === systemKeyspace ? membership !== "decommissioned" : membership === "active";
   for (const on of c.placements) {
     if (on.length !== c.replicas || new Set(on).size !== on.length) {
       return `each shard needs ${c.replicas} different nodes`;
     }
-    const gone = on.find((node) => nodes.get(node)?.membership !== "active");
+    const gone = on.find((node) => !mayHold(nodes.get(node)?.membership));
     if (gone !== undefined) return `node ${gone} is no longer active`;
   }
   return undefined;
