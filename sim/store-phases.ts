@@ -2,7 +2,7 @@ import { entryOf } from "./checker/entry-of.ts";
 import type { History } from "./checker/history.ts";
 import { Violation } from "./checker/violation.ts";
 import type { SimCluster } from "./cluster/cluster.ts";
-import { type Plan } from "./plan.ts";
+import type { Plan } from "./plan.ts";
 import { addressOf, scratchKeyspace, textOf } from "./workload/store/names.ts";
 import type { StorePlan } from "./workload/store/plan.ts";
 import { StoreWorkload } from "./workload/store/store-workload.ts";

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { type ShardDescriptor } from "#proto";
+import type { ShardDescriptor } from "#proto";
 import { TestCluster } from "../testing/cluster.ts";
 
 interface Operation {
