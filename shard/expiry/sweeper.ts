@@ -1,6 +1,6 @@
 import type { GroupId } from "#proto";
 import type { GroupView } from "#raft/host";
-import type { Cancel, Clock } from "#runtime";
+import { type Clock, EarliestTimer } from "#runtime";
 import type { Engine } from "#storage";
 import type { ShardObserver, ShardStateMachine } from "../apply/state-machine.ts";
 import { type ExpiryLog, ShardExpiry } from "./led-shard.ts";
@@ -26,8 +26,7 @@ export class ExpirySweeper implements ShardObserver {
   readonly #led: Map<GroupId, ShardExpiry> = new Map();
   /** The shards that may have a TTL, in round-robin order. */
   readonly #active: Set<ShardExpiry> = new Set();
-  #timer: { readonly atMs: number; readonly cancel: Cancel } | undefined;
-  #closed = false;
+  readonly #timer: EarliestTimer;
   /** The wall clock minus the monotonic clock at the last reading. */
   #aheadMs: number | undefined;
   #ignoreJumpUntilMs = 0;
@@ -38,6 +37,7 @@ export class ExpirySweeper implements ShardObserver {
   constructor(engine: Pick<Engine, "get" | "scan">, clock: Clock, log: ExpiryLog) {
     this.#engine = engine;
     this.#clock = clock;
+    this.#timer = new EarliestTimer(clock, () => this.#poll());
     this.#log = log;
   }
 
@@ -47,8 +47,7 @@ export class ExpirySweeper implements ShardObserver {
   }
 
   close(): void {
-    this.#closed = true;
-    this.#timer?.cancel();
+    this.#timer.close();
   }
 
   leadershipChanged(machine: ShardStateMachine, { role, applied, lastIndex }: GroupView): void {
@@ -105,22 +104,15 @@ export class ExpirySweeper implements ShardObserver {
   #activate(shard: ShardExpiry): void {
     if (this.#active.has(shard)) return;
     this.#active.add(shard);
-    this.#schedule(0);
-  }
-
-  #schedule(delayMs: number): void {
-    const atMs = this.#clock.nowMs() + delayMs;
-    if (this.#closed || (this.#timer !== undefined && this.#timer.atMs <= atMs)) return;
-    this.#timer?.cancel();
-    this.#timer = { atMs, cancel: this.#clock.after(delayMs, () => this.#poll()) };
+    this.#timer.schedule(0);
   }
 
   #poll(): void {
-    this.#timer = undefined;
     const startMs = this.#clock.nowMs();
     const isMoreLeft = this.#work(startMs, this.#trustedWallMs());
     const tookMs = this.#clock.nowMs() - startMs;
-    if (this.#active.size > 0) this.#schedule(isMoreLeft ? Math.max(1, tookMs * idleRatio) : pollEveryMs);
+    if (this.#active.size > 0)
+      this.#timer.schedule(isMoreLeft ? Math.max(1, tookMs * idleRatio) : pollEveryMs);
   }
 
   /** Works for one slice. @returns whether more work is due now */
@@ -142,7 +134,7 @@ export class ExpirySweeper implements ShardObserver {
     // A failed proposal is retried at the next poll.
     if (expired === undefined) return;
     this.#expired += expired;
-    this.#schedule(0);
+    this.#timer.schedule(0);
   }
 
   /**

@@ -1,5 +1,5 @@
 import type { GroupId } from "#proto";
-import type { Cancel, Clock } from "#runtime";
+import { type Clock, EarliestTimer } from "#runtime";
 import type { LocalShards } from "./local-shards.ts";
 
 /** The polling period. It bounds how long a snapshot outlives its TTL. */
@@ -20,8 +20,7 @@ export class CutCleaner {
   /** The local shards that have cuts or undo rows, in round-robin order. A follower may become the leader. */
   readonly #watched = new Set<GroupId>();
   readonly #inFlight = new Set<GroupId>();
-  #timer: { readonly atMs: number; readonly cancel: Cancel } | undefined;
-  #closed = false;
+  readonly #timer: EarliestTimer;
 
   constructor(
     shards: LocalShards,
@@ -30,6 +29,7 @@ export class CutCleaner {
   ) {
     this.#shards = shards;
     this.#clock = clock;
+    this.#timer = new EarliestTimer(clock, () => this.#poll());
     this.#propose = propose;
   }
 
@@ -43,23 +43,14 @@ export class CutCleaner {
 
   watch(group: GroupId): void {
     this.#watched.add(group);
-    this.#schedule(pollEveryMs);
+    this.#timer.schedule(pollEveryMs);
   }
 
   close(): void {
-    this.#closed = true;
-    this.#timer?.cancel();
-  }
-
-  #schedule(delayMs: number): void {
-    const atMs = this.#clock.nowMs() + delayMs;
-    if (this.#closed || (this.#timer !== undefined && this.#timer.atMs <= atMs)) return;
-    this.#timer?.cancel();
-    this.#timer = { atMs, cancel: this.#clock.after(delayMs, () => this.#poll()) };
+    this.#timer.close();
   }
 
   #poll(): void {
-    this.#timer = undefined;
     const nowMs = Math.floor(this.#clock.wallMicros() / 1000);
     for (const group of [...this.#watched]) {
       const machine = this.#shards.find(group)?.machine;
@@ -71,7 +62,7 @@ export class CutCleaner {
       )
         this.#clean(group);
     }
-    if (this.#watched.size > 0) this.#schedule(pollEveryMs);
+    if (this.#watched.size > 0) this.#timer.schedule(pollEveryMs);
   }
 
   #clean(group: GroupId): void {
@@ -81,7 +72,7 @@ export class CutCleaner {
     this.#watched.add(group);
     this.#propose(group, (isApplied) => {
       this.#inFlight.delete(group);
-      if (isApplied) this.#schedule(sliceEveryMs);
+      if (isApplied) this.#timer.schedule(sliceEveryMs);
     });
   }
 }

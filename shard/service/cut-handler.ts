@@ -19,6 +19,7 @@ import type { CutApplied } from "../apply/cut.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import type { WriteWaits } from "../locking/write-waits.ts";
 import type { LocalShards } from "./local-shards.ts";
+import { notLeader } from "./not-leader.ts";
 import { noopProposal, type Proposal } from "./proposer.ts";
 import type { WritePauses } from "./write-pauses.ts";
 
@@ -94,7 +95,7 @@ export class CutHandler {
     }
     const pending = { request, machine, responder, number };
     const current = machine.mismatch(version, keyspace, key);
-    if (!machine.leadership.isLeader) reject(pending, notLeader(machine));
+    if (!machine.leadership.isLeader) reject(pending, redirectFrom(machine));
     else if (current !== undefined) reject(pending, { kind: "epoch_mismatch", current });
     else this.#serve(pending);
     // The queued writes follow the release in the log at once. They do not wait for it to be committed.
@@ -135,7 +136,7 @@ export class CutHandler {
     const admitPrepares = locks.exclude(machine, () =>
       // The entry wakes a quiesced group, which would otherwise prolong the pause.
       propose(machine.group, noopProposal, (clockMicros) => {
-        if (clockMicros === undefined) reject(pending, notLeader(machine));
+        if (clockMicros === undefined) reject(pending, redirectFrom(machine));
         else respond(pending, { kind: "done" });
       }),
     );
@@ -149,7 +150,7 @@ export class CutHandler {
   #apply(pending: PendingStep, command: CutCommand): void {
     const { machine, request } = pending;
     this.#options.propose(request.shard, cutProposal(command), (applied) => {
-      if (applied === undefined) return reject(pending, notLeader(machine));
+      if (applied === undefined) return reject(pending, redirectFrom(machine));
       const { cut, shard } = applied;
       if (cut === undefined) return reject(pending, { kind: "epoch_mismatch", current: [shard] });
       const { openMax } = this.#options.settings();
@@ -178,7 +179,7 @@ function reject({ machine, responder, number }: PendingStep, result: ReadRejecti
   responder.respond(number, { clockMicros: machine.clockMicros, result }, appendReadRejection);
 }
 
-function notLeader({ leadership }: ShardStateMachine): ReadRejection {
+function redirectFrom({ leadership }: ShardStateMachine): ReadRejection {
   const { isLeader, leaderNode: leader } = leadership;
-  return isLeader || leader === undefined ? { kind: "not_leader" } : { kind: "not_leader", leader };
+  return notLeader(isLeader ? undefined : leader);
 }

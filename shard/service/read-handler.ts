@@ -7,6 +7,7 @@ import type { OverdueReads } from "../expiry/overdue-reads.ts";
 import { blockerOfRead, type ReadWaits } from "../locking/read-waits.ts";
 import type { Footprint } from "../transactions/footprint.ts";
 import type { LocalShard, LocalShards } from "./local-shards.ts";
+import { notLeader } from "./not-leader.ts";
 import type { ReadThrottle } from "./read-throttle.ts";
 
 /** A read request and the destination of its response. */
@@ -222,8 +223,4 @@ function resultOf(outcome: Exclude<ReadOutcome, { kind: "ready" }>): ReadRejecti
     default:
       return notLeader(outcome.leaderNode);
   }
-}
-
-function notLeader(leader: number | undefined): ReadRejection {
-  return leader === undefined ? { kind: "not_leader" } : { kind: "not_leader", leader };
 }

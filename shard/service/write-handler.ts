@@ -30,6 +30,7 @@ import type { Locking } from "../locking/locking.ts";
 import { WriteAdmission } from "./admission.ts";
 import type { SnapshotSettings } from "./cut-handler.ts";
 import type { LocalShard, LocalShards } from "./local-shards.ts";
+import { notLeader } from "./not-leader.ts";
 import { RejectedWrites } from "./rejected-writes.ts";
 import type { WritePauses } from "./write-pauses.ts";
 
@@ -301,8 +302,4 @@ function resultOf(outcome: Exclude<ProposeOutcome, { kind: "applied" }>): WriteR
     default:
       return notLeader(outcome.leaderNode);
   }
-}
-
-function notLeader(leader: number | undefined): WriteResult {
-  return leader === undefined ? { kind: "not_leader" } : { kind: "not_leader", leader };
 }
