@@ -203,9 +203,14 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   }
 
   /** Builds the HTTP request of an attempt that may take `ms`. @throws TypeError if a header is invalid */
-  #outgoing({ request, id, sequence, startedMs }: CallState, { trace }: CallOptions, ms: number): Outgoing {
+  #outgoing(
+    { request, id, sequence, startedMs }: CallState,
+    { trace, traceparent }: CallOptions,
+    ms: number,
+  ): Outgoing {
     const headers = { ...request.headers };
     if (id) headers["idempotency-key"] = id;
+    if (traceparent) headers["traceparent"] = traceparent;
     if (trace !== undefined) headers["kvorum-trace"] = "1";
     for (const name in headers) checkHeader(name, headers[name] ?? "");
     const isInSession = sequence > 0 && !id;

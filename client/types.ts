@@ -59,6 +59,8 @@ export interface Call {
   readonly signal?: AbortSignal | undefined;
   /** Time limit for the whole call, including retries. Default: the client's `timeout`. */
   readonly timeout?: Duration | undefined;
+  /** A W3C `traceparent`, which the server's log of slow requests shows. */
+  readonly traceparent?: string | undefined;
   /** Receives the response's `Server-Timing` header, which shows where the server spent its time. */
   readonly trace?: ((serverTiming: string) => void) | undefined;
 }

@@ -383,6 +383,8 @@ export {
   appendWriteResponse,
   type Consistency,
   kvMethods,
+  type LeaderTiming,
+  leaderTimingSince,
   type ReadRejection,
   type ReadRequest,
   type ReadResponse,

@@ -573,6 +573,11 @@ export const logPretty: Setting<boolean> = switchSetting({
   flag: "log-pretty",
   help: "write human-readable logs instead of JSON",
 });
+export const slowRequest: Setting<number> = durationSetting({
+  flag: "slow-request",
+  value: "DURATION",
+  help: "log requests that take at least this long, and where their time went (default 500ms)",
+});
 export const logLevel: Setting<"debug" | "info" | "warn" | "error"> = choiceSetting(
   {
     flag: "log-level",
@@ -679,6 +684,7 @@ export const serverSettings: readonly Setting<unknown>[] = [
   tokenFile,
   insecure,
   compat,
+  slowRequest,
   logPretty,
   logLevel,
 ];

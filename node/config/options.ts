@@ -26,6 +26,8 @@ export interface ServerOptions {
   readonly insecure: boolean;
   /** The NATS server's max_pending. Flow control keeps each receive window below half of it (R28). */
   readonly natsMaxPendingBytes: number;
+  /** Requests that take at least this long are logged. */
+  readonly slowRequestMs: number;
   readonly logger: Logger;
 }
 

@@ -1,6 +1,6 @@
 /** The HTTP, Consul and Redis listeners of a node or router. @module */
 import { ConsulService, legacyService, RedisServer } from "#router/compat";
-import { HttpServer, type HttpServerOptions } from "#router/http";
+import { HttpServer, type HttpServerOptions, nodeNames, SlowLog } from "#router/http";
 import { cryptoRandom, realClock } from "#runtime";
 import { localView } from "../assembly/local-view.ts";
 import { addressText, type HostPort } from "../config/address.ts";
@@ -39,6 +39,13 @@ export async function startListeners(
     cache: service.routes,
     logger,
     random: cryptoRandom(),
+    slowLog: new SlowLog({
+      thresholdMs: options.slowRequestMs,
+      clock,
+      logger,
+      nodeName: nodeNames(backend.name, service.routes),
+      endedCall: () => service.router.endedCall(),
+    }),
     limits: () => {
       const { max_value_bytes: maxValueBytes, max_inflight_bytes: maxInflightBytes } = service.settings;
       return { maxValueBytes, maxInflightBytes };

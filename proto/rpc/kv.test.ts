@@ -161,3 +161,15 @@ describe("arbitrary bytes", () => {
     );
   });
 });
+
+it("a write response carries the leader's timing, once and before a result", () => {
+  const timing = { queueMs: 1, snapshotMs: 2, lockMs: 3, commitMs: 4 };
+  const response = { clockMicros: 9, result: { kind: "put", revision: 9 }, timing } as const;
+  const to = new ByteWriter();
+  appendWriteResponse(to, response);
+  const bytes = to.take();
+  expect(readWriteResponse(bytes, 0, bytes.length)).toEqual(response);
+  const twice = Buffer.concat([bytes.subarray(0, 17), bytes]);
+  for (const bad of [bytes.subarray(0, 17), twice])
+    expect(() => readWriteResponse(bad, 0, bad.length)).toThrow(ProtocolError);
+});

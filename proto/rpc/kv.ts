@@ -15,6 +15,7 @@ import { cutNameLength } from "../log/cut.ts";
  * ```
  * write request:  u64 shard | command
  * write response: u8 kind | u64 clock | u64 revision | for a transaction: its encoded response
+ *   before it, if slow: u8 8 | u32 each: ms queued, paused by a snapshot, waiting for locks, committing
  * read request:   u64 shard | u64 version | u64 minimum revision | u32 keyspace | u32 timeout in ms
  * u32 maximum staleness in ms | u8 consistency, plus 128 if the name of a cut follows | key
  * read response:  u8 kind | u64 clock | u32 staleness in ms | the stored row
@@ -33,7 +34,11 @@ const writeKinds = {
   ran: 5,
   replayed: 6,
   locked: 7,
+  timed: 8,
 } as const;
+const timingBytes = 17;
+/** The cluster version from which a write response may carry a `LeaderTiming`. */
+export const leaderTimingSince = 5;
 const readKinds = { found: 1, absent: 2 } as const;
 /** Means "no limit" in a request and "not reported" in a response. */
 const noStaleness = 0xffffffff;
@@ -83,6 +88,20 @@ export type WriteResult =
 export interface WriteResponse {
   readonly clockMicros: number;
   readonly result: WriteResult;
+  /** Only for a write that was slow on its leader. */
+  readonly timing?: LeaderTiming;
+}
+
+/** Where a write's time went on its leader, in ms. */
+export interface LeaderTiming {
+  /** Waiting for admission (R42). */
+  readonly queueMs: number;
+  /** Waiting for a snapshot's barrier. */
+  readonly snapshotMs: number;
+  /** Waiting for transactions' locks. */
+  readonly lockMs: number;
+  /** From its log entry to its result: replication, sync and apply. */
+  readonly commitMs: number;
 }
 
 /** Writes a request that asks a shard to propose `command`. */
@@ -95,7 +114,12 @@ export function appendWriteRequest(to: ByteWriter, shard: GroupId, command: KvCo
 export const requestedShard = (message: Uint8Array, start: number): GroupId => readU64(message, start);
 export const requestHeaderBytes = 8;
 
-export function appendWriteResponse(to: ByteWriter, { clockMicros, result }: WriteResponse): void {
+export function appendWriteResponse(to: ByteWriter, { clockMicros, result, timing }: WriteResponse): void {
+  if (timing !== undefined) {
+    to.u8(writeKinds.timed);
+    for (const ms of [timing.queueMs, timing.snapshotMs, timing.lockMs, timing.commitMs])
+      to.u32(Math.min(Math.round(ms), 0xffffffff));
+  }
   switch (result.kind) {
     case "put":
     case "precondition_failed":
@@ -133,6 +157,7 @@ export function readWriteResponse(message: Uint8Array, start: number, end: numbe
   const kind = message[start];
   if (kind === rare) return readRare(message, start + 1, end, rareWrites);
   if (end - start < 17) throw new ProtocolError("write response: too short");
+  if (kind === writeKinds.timed) return readTimedResponse(message, start, end);
   const clockMicros = safe(readU64(message, start + 1));
   const revision = safe(readU64(message, start + 9));
   switch (kind) {
@@ -156,6 +181,15 @@ export function readWriteResponse(message: Uint8Array, start: number, end: numbe
     default:
       throw new ProtocolError(`write response: unknown kind ${kind}`);
   }
+}
+
+function readTimedResponse(message: Uint8Array, start: number, end: number): WriteResponse {
+  const rest = start + timingBytes;
+  if (rest >= end || message[rest] === writeKinds.timed)
+    throw new ProtocolError("write response: no result follows the timing");
+  const at = (field: number): number => readU32(message, start + 1 + 4 * field);
+  const timing = { queueMs: at(0), snapshotMs: at(1), lockMs: at(2), commitMs: at(3) };
+  return { ...readWriteResponse(message, rest, end), timing };
 }
 
 export type Consistency = "linearizable" | "leader" | "stale";

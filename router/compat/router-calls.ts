@@ -36,9 +36,12 @@ export class RouterCalls {
   readonly #router: Backend["router"];
   readonly #clock: Clock;
   readonly #timeoutMs: number;
+  readonly #onEnded: () => void;
   #deadlineMs: number;
 
-  constructor({ router, cache, name, clock }: Backend, timeoutMs: number) {
+  /** @param onEnded - called in the callback of each call */
+  constructor({ router, cache, name, clock }: Backend, timeoutMs: number, onEnded: () => void) {
+    this.#onEnded = onEnded;
     this.#router = router;
     this.#clock = clock;
     this.nodeName = nodeNames(name, cache);
@@ -108,7 +111,12 @@ export class RouterCalls {
   async #call<Outcome extends { readonly kind: string }>(
     send: (done: (outcome: Outcome) => void) => void,
   ): Promise<Succeeded<Outcome>> {
-    const outcome = await new Promise<Outcome>(send);
+    const outcome = await new Promise<Outcome>((resolve) =>
+      send((ended) => {
+        this.#onEnded();
+        resolve(ended);
+      }),
+    );
     if (!isFailure(outcome)) return outcome as Succeeded<Outcome>;
     throw problemOf(outcome, servedHead(outcome, this.nodeName));
   }

@@ -32,7 +32,7 @@ export class CompatRequest {
     this.backend = backend;
     this.parameters = new Parameters(exchange.target.query);
     exchange.timeoutMs = this.parameters.timeoutMs;
-    this.calls = new RouterCalls(backend, this.parameters.timeoutMs);
+    this.calls = new RouterCalls(backend, this.parameters.timeoutMs, () => exchange.keepEndedCall());
   }
 
   /** Returns a decoded path parameter, empty if it is absent. @throws Problem bad_request */

@@ -35,6 +35,7 @@ export { firstReadWindow, nextReadWindow } from "./server/read-window.ts";
 export { HttpServer, type HttpServerOptions } from "./server/server.ts";
 export type { ServerExchange } from "./server/server-exchange.ts";
 export type { Backend, HttpLimits, Service } from "./server/service.ts";
+export { SlowLog } from "./server/slow-log.ts";
 export { renewIdentity, secureOptions, type TlsIdentity } from "./server/tls.ts";
 export {
   countedBytesMin,

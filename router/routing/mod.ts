@@ -6,6 +6,7 @@
 export type { AdminOutcome } from "./calls/admin-call.ts";
 export type { RouterLimits } from "./calls/in-flight.ts";
 export type { ReadSpec } from "./calls/replica-read-call.ts";
+export type { CallTiming } from "./calls/timing.ts";
 export type { GrantIntent, LeaseApi } from "./leases/leases.ts";
 export { type Lease, leaseGuard, leaseRange, lockDelayKey } from "./leases/rows.ts";
 export type {

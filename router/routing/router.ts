@@ -20,6 +20,7 @@ import type { ReadSpec } from "./calls/replica-read-call.ts";
 import { RetryBudget } from "./calls/retry-budget.ts";
 import { CallsByShard } from "./calls/shard-calls.ts";
 import { TimerWheel } from "./calls/timer-wheel.ts";
+import type { CallTiming } from "./calls/timing.ts";
 import { payloadBytes, WriteCall } from "./calls/write-call.ts";
 import { attachesKeys } from "./leases/attach.ts";
 import { Leases } from "./leases/leases.ts";
@@ -128,6 +129,7 @@ export class Router {
       shards: new CallsByShard(random),
       hedges: new RetryBudget(),
       resends: new RetryBudget(),
+      ended: { current: undefined },
       self: options.self,
     };
     this.#watches = new Watches(this.#context);
@@ -160,6 +162,11 @@ export class Router {
   /** Forwards a request on behalf of another router that cannot reach the leader. */
   relay(...request: Parameters<RequestHandler>): void {
     this.#relay.handle(...request);
+  }
+
+  /** Inside a request's `done`: the timing of the call to a shard that has ended the request, if one has. */
+  endedCall(): CallTiming | undefined {
+    return this.#context.ended.current?.timing();
   }
 
   /** The number of requests in flight. */

@@ -33,6 +33,7 @@ import type { LocalShard, LocalShards } from "./local-shards.ts";
 import { notLeader } from "./not-leader.ts";
 import { RejectedWrites } from "./rejected-writes.ts";
 import type { WritePauses } from "./write-pauses.ts";
+import { type Waits, WriteTiming } from "./write-timing.ts";
 
 /** The live settings that the service uses. */
 export interface ShardSettings {
@@ -76,12 +77,14 @@ export class WriteHandler {
   readonly #clock: Clock;
   readonly #locking: Locking;
   readonly #admission: WriteAdmission;
+  readonly #timing: WriteTiming;
   readonly #rejected: RejectedWrites = new RejectedWrites();
 
   constructor(host: GroupHost, shards: LocalShards, gate: WriteGate, clock: Clock, locking: Locking) {
     this.#locking = locking;
     this.#clock = clock;
     this.#admission = new WriteAdmission(clock);
+    this.#timing = new WriteTiming(clock, () => gate.clusterVersion());
     this.#host = host;
     this.#shards = shards;
     this.#gate = gate;
@@ -105,10 +108,17 @@ export class WriteHandler {
     else this.#admit(group, command, shard, responder, number);
   }
 
-  #admit(group: GroupId, command: Uint8Array, shard: LocalShard, responder: Responder, number: number): void {
+  #admit(
+    group: GroupId,
+    command: Uint8Array,
+    shard: LocalShard,
+    responder: Responder,
+    number: number,
+    waits?: Waits,
+  ): void {
     if (this.#admission.laneOf(command.length).isOpen(this.#gate.settings().maxInflightBytes))
-      this.#proposeUnlocked(group, command, shard, responder, number);
-    else this.#enqueue(group, command, shard, responder, number);
+      this.#proposeUnlocked(group, command, shard, responder, number, waits);
+    else this.#enqueue(group, command, shard, responder, number, waits);
   }
 
   /** Queues the write, within the configured limit, so that the router need not send it again. */
@@ -118,7 +128,9 @@ export class WriteHandler {
     shard: LocalShard,
     responder: Responder,
     number: number,
+    waits: Waits | undefined,
   ): void {
+    const waited = this.#timing.wait("queueMs", waits);
     const timeOut = (): void =>
       this.#reject(shard, responder, number, {
         kind: "too_busy",
@@ -126,7 +138,7 @@ export class WriteHandler {
       });
     const enter = (): void => {
       if (this.#isStillValid(command, shard, responder, number))
-        this.#proposeUnlocked(group, command, shard, responder, number);
+        this.#proposeUnlocked(group, command, shard, responder, number, waited());
     };
     const queued = { bytes: command.length, enter, timeOut };
     const lane = this.#admission.laneOf(command.length);
@@ -151,26 +163,36 @@ export class WriteHandler {
     shard: LocalShard,
     responder: Responder,
     number: number,
+    waits: Waits | undefined,
   ): void {
     const paused = this.#gate.pauses.queueOf(group);
-    if (paused !== undefined)
+    if (paused !== undefined) {
+      const waited = this.#timing.wait("snapshotMs", waits);
       paused.push(() => {
         if (this.#isStillValid(command, shard, responder, number))
-          this.#admit(group, command, shard, responder, number);
+          this.#admit(group, command, shard, responder, number, waited());
       });
-    else if (this.#locking.writes.concerns(shard.machine, command))
-      this.#contend(command, shard, responder, number);
-    else this.#propose(group, command, shard, responder, number);
+    } else if (this.#locking.writes.concerns(shard.machine, command))
+      this.#contend(command, shard, responder, number, waits);
+    else this.#propose(group, command, shard, responder, number, waits);
   }
 
-  #contend(command: Uint8Array, shard: LocalShard, responder: Responder, number: number): void {
+  #contend(
+    command: Uint8Array,
+    shard: LocalShard,
+    responder: Responder,
+    number: number,
+    waits: Waits | undefined,
+  ): void {
     const { machine } = shard;
+    const waited = this.#timing.wait("lockMs", waits);
     this.#locking.writes.enter(machine, {
       command,
       timeoutMs: this.#queueTimeoutMs(command, shard),
       propose: (hasWaited, done) => {
         if (hasWaited && !this.#isStillValid(command, shard, responder, number)) done?.();
-        else this.#propose(machine.group, command, shard, responder, number, done);
+        else
+          this.#propose(machine.group, command, shard, responder, number, hasWaited ? waited() : waits, done);
       },
       reject: (result) => this.#reject(shard, responder, number, result),
     });
@@ -213,6 +235,7 @@ export class WriteHandler {
     shard: LocalShard,
     responder: Responder,
     number: number,
+    waits?: Waits,
     done?: () => void,
   ): void {
     if (commandId(command).length > 0) this.#proposeLimits(group, shard);
@@ -227,7 +250,8 @@ export class WriteHandler {
         const response = outcome.result as WriteResponse;
         if (response.result.kind === "locked") this.#locking.stats.conflicts += 1;
         const bytes = response.result.kind === "ran" ? response.result.answer.length : 0;
-        responder.respond(number, response, appendWriteResponse, bytes);
+        const timed = this.#timing.annotate(response, group, outcome.index, waits);
+        responder.respond(number, timed, appendWriteResponse, bytes);
       } else this.#reject(shard, responder, number, resultOf(outcome));
     });
   }

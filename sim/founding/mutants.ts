@@ -19,18 +19,18 @@ export const foundingMutants: readonly FoundingMutant[] = [
   {
     name: "majority-founds",
     violates: twoClusters,
-    firstSeed: 1,
+    firstSeed: 6,
     adjust: ({ founding, ...options }) =>
       founding === undefined
         ? options
         : { ...options, founding: { ...founding, expect: Math.floor(founding.expect / 2) + 1 } },
   },
-  { name: "pledge-not-synced", violates: twoClusters, firstSeed: 1, adjust: withoutPledgeSync },
-  { name: "silence-releases-pledge", violates: twoClusters, firstSeed: 1, adjust: withSilenceAsRelease },
+  { name: "pledge-not-synced", violates: twoClusters, firstSeed: 17, adjust: withoutPledgeSync },
+  { name: "silence-releases-pledge", violates: twoClusters, firstSeed: 17, adjust: withSilenceAsRelease },
   {
     name: "decision-not-learned",
     violates: "R64: no cluster formed",
-    firstSeed: 1,
+    firstSeed: 2,
     adjust: (options) =>
       withInbox(options, (handler) => (subject, data, noResponders) => {
         if (!isMemberResponse(data)) handler(subject, data, noResponders);

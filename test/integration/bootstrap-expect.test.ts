@@ -9,12 +9,12 @@ import { until } from "../support/wait.ts";
 
 const scope = testScope();
 
-it("R64: nodes with the same flags wait, form one cluster, and replace one that lost its disk", async () => {
+it("R64: nodes with the same flags wait, form one cluster, replace one that lost its disk, and log slow requests", async () => {
   const folder = scope.folder();
   const cluster = await Cluster.start({
     folder,
     shards: 2,
-    commonFlags: ["--bootstrap-expect", "3", "--shards", "2"],
+    commonFlags: ["--bootstrap-expect", "3", "--shards", "2", "--slow-request", "100ms"],
     defer: (end) => scope.defer(end),
     isStarted: false,
   });
@@ -54,4 +54,10 @@ it("R64: nodes with the same flags wait, form one cluster, and replace one that 
     "n3=3",
   ]);
   expect(textOf(await n1.client.call("GET", "/v1/kv/a"))).toBe("1");
+
+  // Without a quorum, a write lasts until its timeout.
+  await Promise.all([n2.kill(), n3.kill()]);
+  const traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
+  await n1.client.call("PUT", "/v1/kv/a?timeout=300ms", { body: "2", headers: { traceparent } });
+  await n1.process.untilLogged(new RegExp(`${traceparent}.*phases_ms.*slow request`));
 });

@@ -151,6 +151,7 @@ export function flagsOf(values: Values, settings: readonly Setting<unknown>[]): 
     const value: unknown = values.get(setting);
     if (value === undefined || value === false) return [];
     if (value === true) return [`--${setting.flag}`];
+    if (setting.value === "DURATION") return [`--${setting.flag}`, `${value}ms`];
     const texts: readonly unknown[] = Array.isArray(value) ? value : [value];
     return texts.flatMap((text) => [
       `--${setting.flag}`,

@@ -47,6 +47,10 @@ describe("the nodes of a host", () => {
     ]);
   });
 
+  it("every node gets the threshold of slow requests", () => {
+    expect(plan("--slow-request 2s").map((node) => node.slowRequestMs)).toEqual([2_000, 2_000]);
+  });
+
   it("R30: only the first bootstraps", () => {
     const bootstraps = plan("--bootstrap --shards 64").map((node) => node.bootstrap?.shards);
     expect(bootstraps).toEqual([64, undefined]);

@@ -87,6 +87,7 @@ function serverOptions(values: Values, logFields: object): ServerOptions {
     hasStrictForms: values.get(set.compat) === "seeds-strict",
     ...(consulHttp === undefined ? {} : { consulHttp }),
     natsMaxPendingBytes: values.get(set.natsMaxPending, natsMaxPendingBytes),
+    slowRequestMs: values.get(set.slowRequest, 500),
     logger: stderrLogger({
       level: values.get(set.logLevel, "info"),
       pretty: values.get(set.logPretty, false),

@@ -35,6 +35,7 @@ export interface RedisServerOptions {
   readonly clusterVersion: () => number;
   /** Accounts for the memory held for clients, shared by all listeners. */
   readonly unread: SessionOptions["unread"];
+  readonly slowLog?: SessionOptions["slowLog"];
 }
 
 /** A listener for the Redis protocol. Databases map to keyspaces, and each command is routed to the shards of its keys. */
@@ -64,6 +65,7 @@ export class RedisServer {
       databases: new Databases(router),
       cursors: new Cursors(random),
       unread,
+      slowLog: options.slowLog,
     };
     const [connections, sockets] = [this.#connections, this.#sockets];
     // One listener for all sockets: `once` with a closure costs several hundred bytes per connection (R41).

@@ -1,5 +1,5 @@
 import { latin1Of, marksSince } from "#proto";
-import { authorise, checkKey, type Grant, grantWithin } from "#router/http";
+import { authorise, checkKey, type Grant, grantWithin, type SlowLog } from "#router/http";
 import type { ReadSpec } from "#router/routing";
 import type { Clock, Random } from "#runtime";
 import { type ClientContext, clientCommands } from "./client-commands.ts";
@@ -34,6 +34,7 @@ export interface SessionOptions
   readonly cursors: Cursors;
   readonly random: Random;
   readonly clock: Clock;
+  readonly slowLog?: SlowLog | undefined;
 }
 
 const sessionCommands = {
@@ -124,17 +125,23 @@ export class Session {
    */
   serve(command: Command, responder: Responder): void {
     this.#inFlight += 1;
+    const { clock, slowLog } = this.#options;
+    const name = nameOf(command.args[0]);
+    // A whole number needs no allocation in the closure.
+    const startMs = Math.floor(clock.nowMs());
     const respond = (reply: Reply): void => {
+      if (slowLog !== undefined && clock.nowMs() - startMs >= slowLog.thresholdMs)
+        logSlow(slowLog, startMs, name, reply);
       this.#inFlight -= 1;
       if (this.#inFlight === 0) this.#isExclusive = false;
       responder.respond(reply);
     };
     try {
-      this.#serve(command, { respond, reserve: responder.reserve, isBlocking: responder.isBlocking });
+      this.#serve(name, command, { respond, reserve: responder.reserve, isBlocking: responder.isBlocking });
     } catch (error) {
       const rejection = rejectionOf(error);
       // A command that could not be queued makes `EXEC` abort.
-      if (this.#isInMulti && !unqueuedCommands.includes(nameOf(command.args[0]))) this.#transaction?.break();
+      if (this.#isInMulti && !unqueuedCommands.includes(name)) this.#transaction?.break();
       respond(rejection);
     }
   }
@@ -145,8 +152,7 @@ export class Session {
   }
 
   /** @throws ReplyError, Problem */
-  #serve({ args, bytes, isTooLarge }: Command, responder: Responder): void {
-    const name = nameOf(args[0]);
+  #serve(name: string, { args, bytes, isTooLarge }: Command, responder: Responder): void {
     const known = allCommands.get(name);
     if (known === undefined) throw unknownCommand(args);
     if (isTooLarge) throw new ReplyError("ERR the command is too long: see max_value_bytes");
@@ -344,6 +350,15 @@ function isSessionCommand(name: string): name is SessionCommand {
 
 export function nameOf(argument: Uint8Array | undefined): string {
   return argument === undefined || argument.length > 128 ? "" : latin1Of(argument).toUpperCase();
+}
+
+/** Logs no argument, and only the first word of an error, because both may contain keys, values or passwords. */
+function logSlow(slowLog: SlowLog, startMs: number, name: string, reply: Reply): void {
+  slowLog.add(startMs, () => ({
+    resource: "redis",
+    command: allCommands.has(name) ? name : "unknown",
+    code: reply instanceof ReplyError ? reply.message.split(" ", 1)[0] : undefined,
+  }));
 }
 
 const scriptCommands = ["EVAL", "EVAL_RO", "EVALSHA", "EVALSHA_RO", "SCRIPT", "FCALL", "FCALL_RO"];

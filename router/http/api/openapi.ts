@@ -36,7 +36,13 @@ export function openApi(version: string): Json {
 
 function describePath(variant: Variant, responses: Responses): Json {
   const inPath = [...variant.path.matchAll(/\{(\w+)\}/g)].map(([, name]) => `path.${name}`);
-  const common = [...inPath, ...(isByQuery(variant) ? ["key"] : []), "X-Request-Id", "Kvorum-Trace"];
+  const common = [
+    ...inPath,
+    ...(isByQuery(variant) ? ["key"] : []),
+    "X-Request-Id",
+    "Kvorum-Trace",
+    "traceparent",
+  ];
   const operations = variant.methods.flatMap((method) => {
     const operation = operationOf(variant, method);
     return operation === undefined

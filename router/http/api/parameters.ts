@@ -171,6 +171,7 @@ export const requestHeaders = {
     "For client libraries, in place of Idempotency-Key: `ID.SEQUENCE.LOWEST.START` identifies the write within a client session. Needs `session=true`",
   "Kvorum-Trace": "`1` adds a Server-Timing header to the response",
   "Last-Event-ID": "Resumes the stream after this event",
+  traceparent: "The W3C trace context that the log of slow requests shows for this request",
   "X-Request-Id": "An id to use for this request in the response and in logs",
 } as const;
 

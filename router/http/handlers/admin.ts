@@ -75,6 +75,7 @@ export class AdminHandlers {
   /** Polls an operation until it finishes. At the deadline, sends the response with which the operation started. */
   #wait(exchange: ServerExchange, waiting: Waiting): void {
     const { id, outcome, deadlineMs, pauseMs } = waiting;
+    exchange.isLongPoll = true;
     const { clock, router } = this.#options;
     const leftMs = deadlineMs - clock.nowMs();
     if (exchange.response.destroyed) return;

@@ -1,5 +1,6 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { errorCodes, noBytes, type Outcome } from "#proto";
+import type { CallTiming } from "#router/routing";
 import type { Clock, Logger } from "#runtime";
 import type { Operation } from "../api/operation.ts";
 import { type QueryName, responseHeaders } from "../api/parameters.ts";
@@ -9,7 +10,9 @@ import { fullGrant, type Grant } from "../auth/access.ts";
 import type { BodyBudget } from "../request/body.ts";
 import { Query } from "../request/query.ts";
 import type { Target } from "../request/target.ts";
+import { readTraceparent } from "../request/traceparent.ts";
 import type { HttpMetrics } from "./metrics.ts";
+import type { SlowLog } from "./slow-log.ts";
 import { tooMuchUnreadText, type UnreadResponses } from "./unread.ts";
 
 /** State that all exchanges of a server share. */
@@ -19,6 +22,7 @@ export interface ExchangeOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: HttpMetrics;
+  readonly slowLog?: SlowLog | undefined;
   readonly budget: BodyBudget;
   readonly unread: UnreadResponses;
   /** Open streams and long polls. */
@@ -65,6 +69,10 @@ export abstract class Exchange {
   isBlocking: () => boolean = never;
   /** The request's `timeout`, once its handler has parsed it. */
   timeoutMs = 0;
+  /** The request waits on purpose, so it is never slow. */
+  isLongPoll = false;
+  #lastCall: CallTiming | undefined = undefined;
+  #failedOutcome: Outcome | undefined = undefined;
   #admissionDeadlineMs: number | undefined = undefined;
   readonly #options: ExchangeOptions;
   readonly #startMs: number;
@@ -148,11 +156,8 @@ export abstract class Exchange {
     }
     if (more.close === true) this.#closing = true;
     head += `Content-Type: application/problem+json\r\nKvorum-Code: ${code}\r\nCache-Control: no-store\r\n`;
-    this.respond(
-      errorCodes[code].status,
-      head,
-      problemJson(problem, this.requestId, this.#outcomeOf(problem)),
-    );
+    this.#failedOutcome = this.#outcomeOf(problem);
+    this.respond(errorCodes[code].status, head, problemJson(problem, this.requestId, this.#failedOutcome));
   }
 
   /** Responds with a thrown `Problem`. Any other error is a bug: it is logged, and the response is `internal`. */
@@ -190,6 +195,11 @@ export abstract class Exchange {
     if (this.reservedBytes > 0) this.#options.budget.release(this);
   }
 
+  /** Keeps the call that has just ended for the log of slow requests. Needed only if the response is sent after its callback. */
+  keepEndedCall(): void {
+    this.#lastCall = this.#options.slowLog?.endedCall();
+  }
+
   protected get clock(): Clock {
     return this.#options.clock;
   }
@@ -211,11 +221,30 @@ export abstract class Exchange {
       status,
       ms,
     );
+    const { slowLog } = this.#options;
+    if (slowLog !== undefined && ms >= slowLog.thresholdMs) this.#logSlow(slowLog, status, head);
     this.release();
     let completeHead = `${head}Kvorum-Request-Id: ${this.requestId}\r\n`;
     if (this.allowedOrigin !== undefined) completeHead += originHead(this.allowedOrigin);
     if (this.headers["kvorum-trace"] === "1") completeHead += timingHead(ms, head);
     return completeHead;
+  }
+
+  /** Names the route, not the URL, which may contain a key or a token. */
+  #logSlow(slowLog: SlowLog, status: number, head: string): void {
+    const { name, compatRoute } = this.target;
+    // Each request inside a multiplexed one is logged by itself.
+    if (this.isLongPoll || name === "watch" || name === "multiplex") return;
+    const describe = (): object => ({
+      method: this.method,
+      resource: name ?? compatRoute ?? "none",
+      status,
+      code: /^Kvorum-Code: (\w+)/m.exec(head)?.[1],
+      outcome: this.#failedOutcome,
+      request_id: this.requestId,
+      traceparent: readTraceparent(this.headers["traceparent"]),
+    });
+    slowLog.add(this.#startMs, describe, this.#lastCall);
   }
 
   protected get ended(): boolean {

@@ -73,8 +73,9 @@ export class ServerExchange extends Exchange implements OpenStream {
     return true;
   }
 
-  /** Registers a long-lived request, so that it is disconnected if its token's permissions change. */
+  /** Registers a long-lived request, so that it is disconnected if its token's permissions change, and is not logged as slow. */
   disconnectOnRevocation(): void {
+    this.isLongPoll = true;
     if (this.response.destroyed) return;
     this.#streams.add(this);
     this.response.once("close", () => this.#streams.delete(this));

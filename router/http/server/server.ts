@@ -13,11 +13,13 @@ import type { ExchangeOptions } from "./exchange.ts";
 import { HttpListener, type ListenerOptions, missingHost } from "./listener.ts";
 import { HttpMetrics } from "./metrics.ts";
 import type { Backend, Service } from "./service.ts";
+import type { SlowLog } from "./slow-log.ts";
 import type { TlsIdentity } from "./tls.ts";
 import { UnreadResponses } from "./unread.ts";
 
 export interface HttpServerOptions extends Backend, GateRules, Omit<PagesOptions, keyof Backend> {
   readonly random: Random;
+  readonly slowLog?: SlowLog;
   /** If absent, the server speaks plain HTTP. */
   readonly tls?: TlsIdentity;
   /** Creates a compatibility API that shares the port with Kvorum's own. */
@@ -53,6 +55,7 @@ export class HttpServer {
       clock,
       logger,
       metrics,
+      slowLog: options.slowLog,
       budget,
       unread,
       streams: new Set(),

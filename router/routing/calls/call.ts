@@ -3,6 +3,7 @@ import {
   appendRelayHeader,
   type ByteWriter,
   type GroupId,
+  type LeaderTiming,
   type NodeId,
   ProtocolError,
   relayMethod,
@@ -18,6 +19,7 @@ import type { Peers } from "./peers.ts";
 import type { RetryBudget } from "./retry-budget.ts";
 import { type CallsByShard, ShardCall, type ShardCalls } from "./shard-calls.ts";
 import type { TimerWheel } from "./timer-wheel.ts";
+import type { CallTiming, EndedCall } from "./timing.ts";
 
 /** How long a call waits for a response before it hedges or probes. Well below the duration of a failover (R21). */
 const retryTimeoutMinMs = 300;
@@ -46,6 +48,7 @@ export interface Context {
   readonly hedges: RetryBudget;
   /** Budget for writes resent to a slow leader. */
   readonly resends: RetryBudget;
+  readonly ended: EndedCall;
   /** This process's node; undefined in a stateless router. */
   readonly self: NodeId | undefined;
 }
@@ -65,6 +68,8 @@ export class Attempt extends Request {
   readonly deadlineMicros: number;
   /** The previous attempt of the same call that is still in flight. */
   older: Attempt | undefined;
+  /** From the response to a slow write. */
+  onLeader: LeaderTiming | undefined;
 
   constructor(
     call: Call,
@@ -118,6 +123,7 @@ export abstract class Call extends ShardCall {
   /** Encoded. */
   protected readonly key: Uint8Array;
   readonly deadlineMs: number;
+  readonly #timeoutMs: number;
   /** The bytes charged to the router's in-flight limit. */
   readonly #bytes: number;
   /** The attempts in flight, newest first, linked by `older`. */
@@ -131,6 +137,8 @@ export abstract class Call extends ShardCall {
   #backoffs = 0;
   /** Attempts that were sent and will never get a response. */
   protected lostAttempts = 0;
+  /** The attempt whose response is being handled. */
+  #responded: Attempt | undefined;
 
   /** @param key - encoded */
   constructor(context: Context, keyspace: KeyspaceRoutes, key: Uint8Array, timeoutMs: number, bytes: number) {
@@ -139,6 +147,7 @@ export abstract class Call extends ShardCall {
     this.keyspace = keyspace;
     this.key = key;
     this.deadlineMs = context.clock.nowMs() + timeoutMs;
+    this.#timeoutMs = timeoutMs;
     this.#bytes = bytes;
   }
 
@@ -164,6 +173,7 @@ export abstract class Call extends ShardCall {
       for (let open = this.latest; open !== undefined; open = open.older)
         this.context.peers.recordTimeout(open.node, open.sentAtMs);
       this.expire("no response before the deadline");
+      this.context.ended.current = undefined;
       return;
     }
     const route = cache.lookup(this.keyspace, this.key);
@@ -186,6 +196,7 @@ export abstract class Call extends ShardCall {
   /** @internal */
   onResponse(attempt: Attempt, message: Uint8Array, start: number, end: number): void {
     this.#close(attempt);
+    this.#responded = attempt;
     try {
       this.handleResponse(attempt, message, start, end);
     } catch (error) {
@@ -195,6 +206,8 @@ export abstract class Call extends ShardCall {
       logger.warn({ node: attempt.node, err: error }, "malformed response from a shard");
       this.onMalformed(attempt);
     }
+    if (this.finished) this.context.ended.current = undefined;
+    else this.#responded = undefined;
   }
 
   /** @internal */
@@ -202,6 +215,7 @@ export abstract class Call extends ShardCall {
     this.#close(attempt);
     if (reason === "unreachable") this.context.peers.recordUnreachable(attempt.node);
     this.onNoResponse(attempt, reason, sent);
+    if (this.finished) this.context.ended.current = undefined;
   }
 
   /** @internal The relay could not reach the target either. */
@@ -209,6 +223,7 @@ export abstract class Call extends ShardCall {
     this.#close(attempt);
     this.context.peers.clearRelay(attempt.target);
     this.onNoResponse(attempt, "unreachable", sent);
+    if (this.finished) this.context.ended.current = undefined;
   }
 
   protected send(attempt: Attempt, bytes: number): void {
@@ -307,10 +322,35 @@ export abstract class Call extends ShardCall {
     };
   }
 
+  /** Where the time went, for a call that has just ended. */
+  timing(): CallTiming {
+    const { cache, clock } = this.context;
+    const nowMs = clock.nowMs();
+    const startMs = this.deadlineMs - this.#timeoutMs;
+    let oldest = this.latest;
+    while (oldest?.older !== undefined) oldest = oldest.older;
+    const attempt = this.#responded ?? oldest;
+    const route = attempt?.route ?? cache.lookup(this.keyspace, this.key);
+    const sentAtMs = attempt?.sentAtMs ?? nowMs;
+    return {
+      startMs,
+      keyspace: this.keyspace.descriptor.name,
+      shard: route?.shard.id,
+      leader: route?.leader,
+      node: attempt?.target,
+      attempts: this.attempts,
+      retryMs: sentAtMs - startMs,
+      retryReason: this.lastError,
+      attemptMs: nowMs - sentAtMs,
+      onLeader: this.#responded?.onLeader,
+    };
+  }
+
   /** Releases the call's timer, RPCs and in-flight bytes. */
   protected end(): void {
     const { inFlight, rpc, wheel } = this.context;
     this.finished = true;
+    this.context.ended.current = this;
     wheel.clear(this);
     this.shardCalls?.leave(this);
     for (let open = this.latest; open !== undefined; open = open.older) rpc.forget(open);

@@ -231,6 +231,7 @@ export class WriteCall extends Call {
   protected override handleResponse(attempt: Attempt, message: Uint8Array, start: number, end: number): void {
     const response = readWriteResponse(message, start, end);
     this.recordResponse(attempt, response.clockMicros);
+    attempt.onLeader = response.timing;
     this.#handleResult(attempt, response);
   }
 
