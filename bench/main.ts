@@ -11,6 +11,7 @@ import { measureBeside } from "./scenarios/beside.ts";
 import { measureClients } from "./scenarios/client/measure.ts";
 import { clientReport } from "./scenarios/client/report.ts";
 import {
+  buildComparison,
   dataGrowth,
   type Growth,
   growthReport,
@@ -18,6 +19,7 @@ import {
   type Size,
   shardGrowth,
 } from "./scenarios/growth.ts";
+import { measureMemory, memoryReport } from "./scenarios/memory.ts";
 import { measureRedis, type RedisTarget, redisReport } from "./scenarios/redis.ts";
 import { measureReshape } from "./scenarios/reshape/measure.ts";
 import { reshapeReport } from "./scenarios/reshape/report.ts";
@@ -33,6 +35,7 @@ import type { RunningSystem } from "./servers/served.ts";
 import {
   hasThroughput,
   isCompleteClient,
+  isCompleteMemory,
   isCompleteRedis,
   isCompleteReshape,
   isCompleteScale,
@@ -78,13 +81,14 @@ async function run(requested: Settings): Promise<void> {
     if (hasThroughput(settings)) await runThroughput(settings, directory, environment);
     if (ycsbWorkloads.some((part) => settings.only.includes(part)))
       await runYcsb(settings, directory, environment);
-    for (const growth of [dataGrowth(settings), shardGrowth(settings)])
+    for (const growth of [dataGrowth(settings), shardGrowth(settings), buildComparison(settings)])
       if (settings.only.includes(growth.part)) await runGrowth(growth, settings, directory, environment);
     if (settings.only.includes("shards")) await runShards(settings, directory, environment);
     if (settings.only.includes("watchers")) await runWatchers(settings, directory, environment);
     if (settings.only.includes("snapshots")) await runSnapshots(settings, directory, environment);
     if (settings.only.includes("redis")) await runRedis(settings, directory, environment);
     if (settings.only.includes("reshape")) await runReshape(settings, directory, environment);
+    if (settings.only.includes("memory")) await runMemory(settings, directory, environment);
   } finally {
     await scope.end();
   }
@@ -190,9 +194,9 @@ async function runGrowth(
   environment: Environment,
 ): Promise<void> {
   const version = versionOf(root);
-  const start = ({ amount, shards }: Size): Promise<Kvorum> => {
+  const start = ({ amount, ...size }: Size): Promise<Kvorum> => {
     const own = join(directory, `${growth.part}-${amount}`);
-    return startKvorum({ directory: own, version, shards, restart: false }, scope);
+    return startKvorum({ ...size, directory: own, version, nodes: growth.nodes, restart: false }, scope);
   };
   const { repetitions, growthSeconds: seconds } = settings;
   const samples = await measureGrowth(growth, start, {
@@ -202,6 +206,28 @@ async function runGrowth(
   await scope.end();
   const report = growthReport({ environment, version, growth, repetitions, seconds, samples });
   publish(growth.part, report, settings.docs && growth.isComplete);
+}
+
+async function runMemory(settings: Settings, directory: string, environment: Environment): Promise<void> {
+  const { shards, memoryMib, memoryDataMib, memoryValueBytes: valueBytes } = settings;
+  const version = versionOf(root);
+  const options = {
+    directory: join(directory, "memory"),
+    version,
+    nodes: 1,
+    shards,
+    restart: false,
+    memoryMib,
+  };
+  const keys = Math.ceil((memoryDataMib * 2 ** 20) / valueBytes);
+  const phases = await measureMemory(await startKvorum(options, scope), {
+    ...measuring(settings, []),
+    keys,
+    valueBytes,
+  });
+  await scope.end();
+  const report = memoryReport({ ...settings, environment, version, phases });
+  publish("memory", report, settings.docs && isCompleteMemory(settings));
 }
 
 async function runShards(settings: Settings, directory: string, environment: Environment): Promise<void> {

@@ -19,6 +19,7 @@ describe("the command line", () => {
         ...["client", "scale", "put", "put-keyed", "get", "stale", "beside"],
         ...["ycsb-a", "ycsb-b", "ycsb-c", "ycsb-d", "ycsb-e", "ycsb-f"],
         ...["data-growth", "shard-growth", "shards", "reshape", "watchers", "snapshots", "redis"],
+        "memory",
       ],
       systems: ["kvorum", "etcd"],
       repetitions: 5,

@@ -1,5 +1,5 @@
 /** The command line of `npm run bench`. @module */
-import { Command } from "commander";
+import { Command, InvalidArgumentError } from "commander";
 import { atMost, count, counts, positive, someOf } from "./arguments.ts";
 import { type Workload, ycsbWorkloads } from "./load/mixes.ts";
 import { keysMax, type System } from "./load/requests.ts";
@@ -14,6 +14,8 @@ export type Part =
   | "beside"
   | "data-growth"
   | "shard-growth"
+  | "builds"
+  | "memory"
   | "shards"
   | "reshape"
   | "watchers"
@@ -45,6 +47,12 @@ export interface Settings {
   readonly growthMib: readonly number[];
   readonly growthShards: readonly number[];
   readonly growthSeconds: number;
+  readonly growthNodes: number;
+  /** A built checkout. */
+  readonly baseline?: string;
+  readonly memoryMib: number;
+  readonly memoryDataMib: number;
+  readonly memoryValueBytes: number;
   readonly reshapeParts: readonly ReshapePart[];
   readonly reshapeMib: number;
   readonly reshapeShards: number;
@@ -68,7 +76,10 @@ const parts: readonly Part[] = [
   ...throughputParts,
   ...ycsbWorkloads,
   ...(["data-growth", "shard-growth", "shards", "reshape", "watchers", "snapshots", "redis"] as const),
+  "memory",
 ];
+/** `builds` runs only if `--only` names it. */
+const namedParts: readonly Part[] = [...parts, "builds"];
 const reshapeParts: readonly ReshapePart[] = ["work", "growth"];
 const systems: readonly System[] = ["kvorum", "etcd"];
 
@@ -76,7 +87,7 @@ const systems: readonly System[] = ["kvorum", "etcd"];
 export function parseSettings(argv: readonly string[]): Settings {
   const command = new Command("npm run bench --")
     .description("measure Kvorum, and etcd if it is installed, and update docs/benchmarks.md")
-    .option("--only <PARTS>", `any of ${parts.join(", ")}`, someOf(parts), parts)
+    .option("--only <PARTS>", `any of ${namedParts.join(", ")}`, someOf(namedParts), parts)
     .option("--systems <NAMES>", `any of ${systems.join(", ")}`, someOf(systems), systems)
     .option("--repetitions <N>", "repetitions of each measurement", count, 5)
     .option("--seconds <N>", "length of each measurement", positive, 5)
@@ -138,7 +149,25 @@ export function parseSettings(argv: readonly string[]): Settings {
       "only print the results; by default each complete section of docs/benchmarks.md is updated",
     )
     .exitOverride();
-  return withReshapeOptions(command).parse(argv, { from: "user" }).opts<Settings>();
+  return withStorageOptions(withReshapeOptions(command)).parse(argv, { from: "user" }).opts<Settings>();
+}
+
+function withStorageOptions(command: Command): Command {
+  const oneOrThree = (text: string): number => {
+    if (text !== "1" && text !== "3") throw new InvalidArgumentError("expected 1 or 3");
+    return Number(text);
+  };
+  return command
+    .option(
+      "--growth-nodes <N>",
+      "data-growth, shard-growth, builds: nodes per cluster, 1 or 3",
+      oneOrThree,
+      3,
+    )
+    .option("--baseline <DIR>", "builds: a built checkout to compare this one with")
+    .option("--memory-mib <N>", "memory: the node's budget", count, 512)
+    .option("--memory-data-mib <N>", "memory: data size", count, 5120)
+    .option("--memory-value-bytes <N>", "memory: value size", atMost(2 ** 20), 4096);
 }
 
 function withReshapeOptions(command: Command): Command {
@@ -190,7 +219,11 @@ export function hasThroughput({ only }: Settings): boolean {
 }
 
 export function isCompleteDataGrowth({ only, growthMib }: Settings): boolean {
-  return only.includes("data-growth") && [100, 1024].every((mebibytes) => growthMib.includes(mebibytes));
+  return only.includes("data-growth") && growthMib[0] === 100 && Math.max(...growthMib) >= 1024;
+}
+
+export function isCompleteMemory({ memoryMib, memoryDataMib }: Settings): boolean {
+  return memoryMib === 512 && memoryDataMib >= 5120;
 }
 
 export function isCompleteShardGrowth({ only, growthShards }: Settings): boolean {

@@ -1,5 +1,7 @@
-/** How the cost of a write scales with the amount of data and with the number of shards. @module */
+/** How the cost of a write scales with the amount of data and the number of shards, and differs between builds. @module */
+import { resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
+import { writeAll } from "../load/bulk.ts";
 import type { Environment } from "../report/machine.ts";
 import { describeEnvironment } from "../report/report.ts";
 import { median } from "../report/statistics.ts";
@@ -8,7 +10,7 @@ import { Admin } from "../servers/admin.ts";
 import type { Kvorum } from "../servers/kvorum.ts";
 import { cpuUs } from "../servers/proc.ts";
 import { isCompleteDataGrowth, isCompleteShardGrowth, type Part, type Settings } from "../settings.ts";
-import { fill, measure, type Sample, type ThroughputOptions } from "./throughput.ts";
+import { measure, type Sample, type ThroughputOptions } from "./throughput.ts";
 
 /** One of the clusters that are compared. */
 export interface Size {
@@ -16,6 +18,10 @@ export interface Size {
   readonly amount: number;
   readonly shards: number;
   readonly keys: number;
+  /** Shown in place of `amount`. */
+  readonly name?: string;
+  /** The `kvorum` command of another build. */
+  readonly main?: string;
 }
 
 export interface Growth {
@@ -24,6 +30,7 @@ export interface Growth {
   readonly title: string;
   /** Describes what is held constant. */
   readonly constant: string;
+  readonly nodes: number;
   readonly sizes: readonly Size[];
   readonly valueBytes: number;
   readonly connections: readonly number[];
@@ -47,6 +54,7 @@ export function dataGrowth(settings: Settings): Growth {
     part: "data-growth",
     title: "data, MiB",
     constant: `${shards} shards`,
+    nodes: settings.growthNodes,
     sizes: growthMib.map((amount) => ({ amount, shards, keys: Math.ceil((amount * 2 ** 20) / valueBytes) })),
     valueBytes,
     connections: [64],
@@ -60,10 +68,30 @@ export function shardGrowth(settings: Settings): Growth {
     part: "shard-growth",
     title: "shards",
     constant: `${formatNumber(keys)} keys`,
+    nodes: settings.growthNodes,
     sizes: growthShards.map((shards) => ({ amount: shards, shards, keys })),
     valueBytes,
     connections,
     isComplete: isCompleteShardGrowth(settings),
+  };
+}
+
+/** Compares this build with the one in `--baseline`, or with itself, which shows the noise. */
+export function buildComparison(settings: Settings): Growth {
+  const { baseline, shards, keys, valueBytes, growthNodes } = settings;
+  const other = baseline === undefined ? {} : { main: resolve(baseline, "dist/node/main.js") };
+  return {
+    part: "builds",
+    title: "build",
+    constant: `${shards} shards and ${formatNumber(keys)} keys`,
+    nodes: growthNodes,
+    sizes: [
+      { amount: 1, name: "baseline", shards, keys, ...other },
+      { amount: 2, name: "this one", shards, keys },
+    ],
+    valueBytes,
+    connections: [64],
+    isComplete: false,
   };
 }
 
@@ -80,7 +108,7 @@ export async function measureGrowth(
     const kvorum = await start(size);
     const load = { ...options, keys, valueBytes };
     await disableReshaping(kvorum);
-    await fill(kvorum, load);
+    await writeAll({ hosts: kvorum.hosts, keys, valueBytes });
     await measureWrites(kvorum, 64, 0, { ...load, measureMs: jitWarmUpMs });
     clusters.push({ amount, kvorum, load });
   }
@@ -145,7 +173,7 @@ export function growthReport({
 }: GrowthRun): string {
   const about = [
     ...describeEnvironment(environment),
-    `- kvorum ${version} with ${growth.constant} on three nodes, each of which holds all the data`,
+    `- kvorum ${version} with ${growth.constant} on ${growth.nodes === 1 ? "one node" : "three nodes, each of which holds all the data"}`,
     `- values of ${growth.valueBytes} bytes overwritten, ${repetitions} × ${seconds} s in each cluster, in turns`,
   ];
   const rows = growth.connections.flatMap((count) => {
@@ -153,7 +181,7 @@ export function growthReport({
       samples.filter(({ connections, amount }) => connections === count && amount === size?.amount);
     return growth.sizes.map((size) => [
       String(count),
-      formatNumber(size.amount),
+      size.name ?? formatNumber(size.amount),
       ...figures(of(size), of(growth.sizes[0])),
     ]);
   });

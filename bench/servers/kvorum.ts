@@ -19,6 +19,10 @@ export interface KvorumOptions {
   readonly syncDelayMs?: number;
   /** The first node's Redis listener. By default there is none. */
   readonly redisPort?: number;
+  /** The memory budget of each node. By default the nodes choose it. */
+  readonly memoryMib?: number;
+  /** The `kvorum` command of another build. */
+  readonly main?: string;
 }
 
 export interface Kvorum extends RunningSystem {
@@ -37,10 +41,12 @@ export async function startKvorum(options: KvorumOptions, scope: Scope): Promise
   const flags = [
     ...["--nodes", `${nodeCount}`, "--shards", `${shards}`, restart ? "--restart" : "--no-restart"],
     ...(redisPort === undefined ? [] : ["--redis", `127.0.0.1:${redisPort}`]),
+    ...(options.memoryMib === undefined ? [] : ["--memory", `${options.memoryMib}MiB`]),
   ];
   const environment = { ...inheritedEnvironment(), ...slowSyncEnvironment(root, directory, syncDelayMs) };
   const startedMs = performance.now();
-  const dev = new Dev({ folder: directory, ports, flags, environment });
+  const { main } = options;
+  const dev = new Dev({ folder: directory, ports, flags, environment, ...(main !== undefined && { main }) });
   scope.defer(() => {
     dev.close();
     return dev.process.stop();

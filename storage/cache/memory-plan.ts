@@ -11,8 +11,11 @@ export const writeBuffersMax = 3;
 /** What a busy node needs outside storage: code, the V8 heap, requests in flight, and the allocator's free lists. */
 const runtime = { bytes: 256 * mebibyte, shareOfRest: 0.4 };
 const storageBytesMin = 32 * mebibyte;
-/** Larger buffers would lengthen a restart, which replays them from the WAL. */
-const writeBufferBytesMax = 128 * mebibyte;
+/**
+ * Every fourth flush starts a compaction whose cost grows with the data, so larger buffers make writes cheaper. They also
+ * lengthen the restart after a crash, which replays them from the WAL.
+ */
+const writeBufferBytesMax = 512 * mebibyte;
 
 export interface MemoryPlan {
   /** The size of each of RocksDB's write buffers. */

@@ -39,6 +39,7 @@ export async function supervise(
 /** @throws UsageError for conflicting flags */
 export function devOptions(values: Values, command: readonly string[]): DevOptions {
   const dataDir = dataDirOf(values);
+  const memoryBytes = values.get(set.memory);
   const tokenFile = values.get(set.tokenFile);
   const token = tokenFile === undefined ? undefined : adminToken(tokenFile);
   return {
@@ -54,6 +55,7 @@ export function devOptions(values: Values, command: readonly string[]): DevOptio
     fresh: values.get(set.fresh, false),
     restart: values.get(set.restart, true),
     command,
+    ...(memoryBytes === undefined ? {} : { memoryBytes }),
     nodeFlags: flagsOf(values, set.serverSettings),
     firstNodeFlags: flagsOf(values, set.listenerSettings),
     ...(token === undefined ? {} : { token }),

@@ -2,6 +2,7 @@
  * The supervisor of `kvorum dev`: starts, monitors, restarts and stops one nats-server and N node processes.
  * @module
  */
+import { memoryFlags } from "../server/memory.ts";
 import { type ChildProcess, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import type { EventEmitter } from "node:events";
@@ -37,6 +38,8 @@ export interface DevOptions {
   readonly restart: boolean;
   /** A program to run once the cluster is ready. The cluster stops when it exits. */
   readonly command: readonly string[];
+  /** The memory budget of each node. By default the nodes share the machine. */
+  readonly memoryBytes?: number;
   /** Flags for every node. */
   readonly nodeFlags: readonly string[];
   /** Flags for node 1 only, because a port can be bound only once. */
@@ -223,6 +226,7 @@ class DevCluster {
       "node",
       ...Object.entries(flags).flat(),
       ...(number === 1 && !this.#marker.bootstrapped ? bootstrap : []),
+      ...memoryFlags(this.#options.memoryBytes, this.#plan.nodes),
       ...this.#options.nodeFlags,
       ...(number === 1 ? this.#options.firstNodeFlags : []),
     ];

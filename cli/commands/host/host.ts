@@ -7,15 +7,18 @@ import type { Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { portsInUse } from "../dev/ports.ts";
 import { stderrLogger } from "../server/logger.ts";
+import { memoryFlags } from "../server/memory.ts";
 import { type HostNode, planHost } from "./plan.ts";
 import { HostSupervisor } from "./supervisor.ts";
 
 /** `kvorum host` */
 export const host: Run = async ({ values, environment }) => {
-  const nodes = planHost(values, {
+  const planned = planHost(values, {
     cores: availableParallelism(),
     entries: entriesOf(values.get(set.hostData)),
   });
+  const memory = memoryFlags(values.get(set.memory), planned.length);
+  const nodes = planned.map((node) => ({ ...node, flags: [...node.flags, ...memory] }));
   await checkAddressesFree(nodes);
   const logger = stderrLogger({
     level: values.get(set.logLevel, "info"),

@@ -1,13 +1,14 @@
 import { setFlagsFromString } from "node:v8";
 
-/** V8's own maximum growth factor, 4, as a percentage above 1. */
-const heapFlag = "--heap-growing-percent=300";
+/** Below this memory budget, a heap of four times its live size would not fit. */
+const roomyBytes = 2 ** 30;
 
 /**
- * Lets the heap grow to four times its live size before a full collection. By default V8 gives a slowly filling heap
- * little headroom, so streaming a snapshot causes several full collections per second. Each pauses the event loop for 5
- * to 25 ms, which dominates request latency while a replica moves. V8 reads the flag again after each collection.
+ * Lets the heap grow to four times its live size, V8's own maximum, before a full collection; or to twice that size on
+ * a small budget. By default V8 gives a slowly filling heap little headroom, so streaming a snapshot causes several full
+ * collections per second. Each pauses the event loop for 5 to 25 ms, which dominates request latency while a replica
+ * moves. V8 reads the flag again after each collection.
  */
-export function letHeapGrow(): void {
-  setFlagsFromString(heapFlag);
+export function letHeapGrow(memoryBytes: number = roomyBytes): void {
+  setFlagsFromString(`--heap-growing-percent=${memoryBytes < roomyBytes ? 100 : 300}`);
 }

@@ -22,6 +22,8 @@ export interface DevOptions {
   readonly flags?: readonly string[];
   /** The arguments after `--`. */
   readonly command?: readonly string[];
+  /** The `kvorum` command of another build. */
+  readonly main?: string;
   readonly environment?: Readonly<Record<string, string>>;
 }
 
@@ -32,12 +34,12 @@ export class Dev {
   readonly process: ManagedProcess;
   readonly clients: readonly HttpClient[];
 
-  constructor({ folder, ports, flags = [], command = [], environment = {} }: DevOptions) {
+  constructor({ folder, ports, flags = [], command = [], environment = {}, main = kvorumMain }: DevOptions) {
     assertBuilt();
     this.data = join(folder, "data");
     this.process = new ManagedProcess({
       command: [
-        ...[process.execPath, kvorumMain, "dev", "--data", this.data],
+        ...[process.execPath, main, "dev", "--data", this.data],
         ...["--http-port", `${ports.http}`, "--nats-port", `${ports.nats}`, ...flags],
         ...(command.length === 0 ? [] : ["--", ...command]),
       ],

@@ -1,0 +1,38 @@
+/** The default of `--memory` (ADR 34). @module */
+import { totalmem } from "node:os";
+import { memoryBytesMin } from "../../args/flags.ts";
+
+const mebibyte = 2 ** 20;
+/** For a supervisor, and the nats-server of `kvorum dev`. */
+const supervisorBytes = 128 * mebibyte;
+
+export interface MachineMemory {
+  readonly totalBytes: number;
+  /** The limit of this process's control group. Without a limit it is undefined, 0 or beyond `totalBytes`. */
+  readonly limitBytes: number | undefined;
+}
+
+export function machineMemory(): MachineMemory {
+  return { totalBytes: totalmem(), limitBytes: process.constrainedMemory() };
+}
+
+/**
+ * The budget of each node: a share of the container's limit, or else of half of the host's memory. The other half is
+ * left to the page cache and other programs. It is never below the least budget, so that a small machine still starts.
+ * @param supervised - the number of nodes that a supervisor starts; undefined for a node on its own
+ */
+export function defaultMemoryBytes(
+  { totalBytes, limitBytes = 0 }: MachineMemory,
+  supervised?: number,
+): number {
+  const isLimited = limitBytes > 0 && limitBytes < totalBytes;
+  const available = isLimited
+    ? limitBytes - (supervised === undefined ? 0 : supervisorBytes)
+    : totalBytes / 2;
+  return Math.max(memoryBytesMin, Math.floor(available / (supervised ?? 1) / mebibyte) * mebibyte);
+}
+
+/** The flag with which a supervisor passes the budget to each of its `nodes`. */
+export function memoryFlags(givenBytes: number | undefined, nodes: number): readonly string[] {
+  return ["--memory", String(givenBytes ?? defaultMemoryBytes(machineMemory(), nodes))];
+}
