@@ -45,7 +45,7 @@ export class TestCluster extends VirtualCluster<string> {
         cluster: "test",
         http: `127.0.0.1:74${name.slice(1).padStart(2, "0")}`,
         labels: {},
-        engine: openMemory(disk, { clock: this.clock }),
+        engine: options.engine ?? openMemory(disk, { clock: this.clock }),
         wire: this.network.wire(name),
         clock: this.clock,
         random: this.random.fork(`${name}/${this.boots}`),

@@ -1,6 +1,6 @@
 /** What the admin API and the metrics report about tiers. @module */
 import { type ApiType, temperatureOf } from "#proto";
-import { tierReason } from "../checkers/temperatures.ts";
+import { tierProgress, tierReason } from "../checkers/temperatures.ts";
 import { loadOf, loadsByNode } from "../model/load.ts";
 import { bytesOf, type GroupModel, isVoter, type Model } from "../model/model.ts";
 import { buildLayout } from "../planner/build-layout.ts";
@@ -72,7 +72,7 @@ export function shardTierView(model: Model, shard: GroupModel): ApiType<"ShardTi
     quiet_ms: unit === undefined ? null : Math.floor(unit.quietMs),
     busy_ms: unit === undefined ? null : Math.floor(unit.busyMs),
     misplaced_replicas: misplaced,
-    reason: tierReason(model, shard.id) + rest,
+    reason: tierReason(model, shard.id) + (unit === undefined ? "" : `; ${tierProgress(model, unit)}`) + rest,
   };
 }
 

@@ -16,6 +16,7 @@ class Fixture {
   readonly #tables: Tables;
   #tracker = new TemperatureTracker();
   #nowMs = 0;
+  #moves = 0;
   /** The changes of tier so far. */
   readonly changes: string[] = [];
 
@@ -34,6 +35,14 @@ class Fixture {
     return [1, 2].map((id) => tierOfShard(this.#base.state, id));
   }
 
+  moveReplicas(): void {
+    this.#moves += 1;
+  }
+
+  setColdAfter(ms: number): void {
+    Object.assign(this.#base, { settings: { ...this.#base.settings, cold_after_ms: ms } });
+  }
+
   changeLeader(): void {
     this.#tracker = new TemperatureTracker();
   }
@@ -44,7 +53,8 @@ class Fixture {
     const shards = [...this.#base.shards].map(([id, { lead, ...shard }]) => {
       const writesPerSecond = id === 1 ? temperature : 0;
       const report = writesPerSecond === undefined ? {} : { lead: { ...lead!, writesPerSecond } };
-      return [id, { ...shard, keyspace, ...report }] as const;
+      const descriptor = { ...shard.descriptor, epoch: { version: 1, confVersion: 1 + this.#moves } };
+      return [id, { ...shard, descriptor, keyspace, ...report }] as const;
     });
     const stepMs = Math.min(durationMs / 4, 10 * minute);
     for (let ms = 0; ms <= durationMs; ms += stepMs) {
@@ -107,6 +117,19 @@ describe("under the tier auto", () => {
       return f.tiers[0];
     });
     expect(seen).toEqual([...Array(7).fill("warm"), "cold", "cold"]);
+  });
+
+  it("a shard does not cool while moves keep discarding its counts of requests", () => {
+    const f = new Fixture("range");
+    f.setColdAfter(2000);
+    f.run(1000, 50);
+    for (let i = 0; i < 5; i++) {
+      f.moveReplicas();
+      f.run(8000, 0);
+    }
+    expect(f.tiers[0]).toBe("warm");
+    f.run(8000, 0);
+    expect(f.tiers[0]).toBe("cold");
   });
 
   it("time without reports does not count as quiet", () => {

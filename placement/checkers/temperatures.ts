@@ -48,19 +48,25 @@ function logQuietTimes({ settings }: Model, units: readonly TierUnit[]): Command
   return [...due].map(([quietMs, shards]) => ({ name: "shards.quiet", ids: shards.flat(), quietMs }));
 }
 
-/** Explains, with the current numbers, why a shard belongs on its tier and what would change that. */
+/** Explains, with the current numbers, why a shard belongs on its tier. */
 export function tierReason(model: Model, shard: GroupId): string {
   const unit = model.tierUnits.get(shard);
   if (unit === undefined) {
     const name = model.shards.get(shard)?.keyspace?.name;
     return `keyspace ${name} has the tier ${tierOfShard(model.state, shard)}`;
   }
-  const { cold_after_ms, warm_after_ms, cold_qps, warm_qps } = model.settings;
+  const { cold_qps, warm_qps } = model.settings;
+  return `${subjectOf(unit)} is ${unit.tier}; ${temperatureText(unit)} (quiet below ${cold_qps}, busy from ${warm_qps})`;
+}
+
+/** Describes how far a unit is from changing its tier. */
+export function tierProgress({ settings }: Model, unit: TierUnit): string {
+  const { cold_after_ms, warm_after_ms } = settings;
   const progress =
     unit.tier === "cold"
-      ? `busy (at least ${warm_qps}/s) for ${Math.floor(unit.busyMs)} of the ${warm_after_ms} ms that make it warm`
-      : `quiet (below ${cold_qps}/s) for ${Math.floor(unit.quietMs)} of the ${cold_after_ms} ms that make it cold`;
-  return `${subjectOf(unit)} is ${unit.tier} and has been ${progress}; ${temperatureText(unit)}`;
+      ? `busy for ${Math.floor(unit.busyMs)} of the ${warm_after_ms} ms that make it warm`
+      : `quiet for ${Math.floor(unit.quietMs)} of the ${cold_after_ms} ms that make it cold`;
+  return `it has been ${progress}`;
 }
 
 function subjectOf({ keyspace, shards }: TierUnit): string {

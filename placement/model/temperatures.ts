@@ -1,9 +1,12 @@
 /** How long the shards of `auto` keyspaces have been quiet or busy. @module */
-import { type GroupId, type KeyspaceDescriptor, type Settings, temperatureOf } from "#proto";
+import { type GroupId, type KeyspaceDescriptor, temperatureOf } from "#proto";
 import { tierOfShard } from "../state/tiers.ts";
 import { loadOf } from "./load.ts";
 import type { GroupModel, Model } from "./model.ts";
 import type { TierUnit, TierUnits } from "./tier-unit.ts";
+
+/** A move, split or merge discards the counts of requests. The rates are complete again after the time that they average. */
+const restMs = 10_000;
 
 type Observed = Omit<Model, "tierUnits">;
 
@@ -13,10 +16,10 @@ type Observed = Omit<Model, "tierUnits">;
  */
 export class TemperatureTracker {
   #units: TierUnits = new Map();
+  #keyspaces: ReadonlySet<number> = new Set();
   #atMs = 0;
 
   update(model: Observed): TierUnits {
-    const elapsedMs = model.nowMs - this.#atMs;
     const units = new Map<GroupId, TierUnit>();
     for (const shards of groupIntoUnits(model)) {
       const now = observe(model, shards);
@@ -24,10 +27,15 @@ export class TemperatureTracker {
       const before = this.#units.get(now.shards[0] ?? 0);
       const continues =
         before?.keyspace === now.keyspace && before.tier === now.tier && before.version === now.version;
-      const unit = continues ? { ...now, ...advance(before, elapsedMs, model.settings) } : now;
+      // A new shard of a known keyspace is the child of a split.
+      const isReshaped =
+        before === undefined ? this.#keyspaces.has(now.keyspace.id) : before.epochs !== now.epochs;
+      const restsUntilMs = isReshaped ? model.nowMs + restMs : (before?.restsUntilMs ?? 0);
+      const unit = { ...now, ...(continues ? advance(before, this.#atMs, model) : {}), restsUntilMs };
       for (const id of unit.shards) units.set(id, unit);
     }
     this.#units = units;
+    this.#keyspaces = new Set([...units.values()].map(({ keyspace }) => keyspace.id));
     this.#atMs = model.nowMs;
     return units;
   }
@@ -46,7 +54,7 @@ function groupIntoUnits({ shards }: Observed): GroupModel[][] {
 }
 
 /** Describes a unit from the log and the current reports alone. */
-function observe(model: Observed, shards: readonly GroupModel[]): TierUnit | undefined {
+function observe(model: Observed, shards: readonly GroupModel[]): Omit<TierUnit, "restsUntilMs"> | undefined {
   const [first] = shards;
   if (first?.keyspace === undefined) return undefined;
   let temperature = model.warm ? 0 : undefined;
@@ -62,6 +70,7 @@ function observe(model: Observed, shards: readonly GroupModel[]): TierUnit | und
     shards: shards.map(({ id }) => id),
     tier: tierOfShard(model.state, first.id),
     version: first.keyspace.partition === "hash" ? 0 : first.descriptor.epoch.version,
+    epochs: shards.reduce((sum, { descriptor: { epoch } }) => sum + epoch.version + epoch.confVersion, 0),
     temperature,
     quietMs: Math.min(loggedQuietMs, model.settings.cold_after_ms),
     busyMs: 0,
@@ -70,20 +79,22 @@ function observe(model: Observed, shards: readonly GroupModel[]): TierUnit | und
 }
 
 /**
- * A report that changes a temperature triggers an update, so the previous temperature held throughout `elapsedMs`. A burst
+ * A report that changes a temperature triggers an update, so the previous temperature held since `sinceMs`. A burst
  * costs the quiet time in which `cold_qps` would have allowed its requests; a stray request must not restart a day.
  */
 function advance(
   unit: TierUnit,
-  elapsedMs: number,
-  settings: Settings,
+  sinceMs: number,
+  { nowMs, settings }: Observed,
 ): Pick<TierUnit, "quietMs" | "busyMs"> {
   const { temperature, tier } = unit;
+  const elapsedMs = nowMs - sinceMs;
   if (temperature === undefined) return { quietMs: unit.quietMs, busyMs: unit.busyMs };
   const { cold_qps, warm_qps, cold_after_ms, warm_after_ms } = settings;
   const busyMs = clamp(unit.busyMs + (temperature >= warm_qps ? elapsedMs : -elapsedMs), warm_after_ms);
   if (tier === "cold" || busyMs === warm_after_ms) return { quietMs: 0, busyMs };
-  const gainMs = temperature < cold_qps ? elapsedMs : (-elapsedMs * temperature) / cold_qps;
+  const restedMs = Math.max(0, nowMs - Math.max(sinceMs, unit.restsUntilMs));
+  const gainMs = temperature < cold_qps ? restedMs : (-elapsedMs * temperature) / cold_qps;
   return { quietMs: clamp(unit.quietMs + gainMs, cold_after_ms), busyMs };
 }
 

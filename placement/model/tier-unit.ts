@@ -10,6 +10,10 @@ export interface TierUnit {
   readonly tier: Tier;
   /** The range version of a single shard; 0 for a hash keyspace. */
   readonly version: number;
+  /** The sum of the shards' epochs, which rises with every move, split and merge. */
+  readonly epochs: number;
+  /** Until this time on the leader's clock, the temperature may be too low, so no quiet time is gained. */
+  readonly restsUntilMs: number;
   /** Writes and reads that miss memory, per second. Undefined while a shard has no leader. */
   readonly temperature: number | undefined;
   /** The time below `cold_qps`, less a charge for the requests above it. At most `cold_after_ms`; 0 in the cold tier. */
