@@ -4,7 +4,7 @@ import { ShardStateMachine } from "#shard";
 import type { Range } from "#storage";
 import type { Plan } from "../plan.ts";
 import { MachineWrapper } from "../probes/machine-wrapper.ts";
-import { withMoves, withSnapshots, withSplits } from "./biased-plans.ts";
+import { withMerges, withMoves, withSnapshots, withSplits } from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
 
 const withWatchers = (plan: Plan): Plan => ({ ...plan, watchers: 2 });
@@ -30,6 +30,12 @@ function keepsChildRanges(machine: StateMachine): StateMachine {
   return machine;
 }
 
+/** After a merge, the target does not know about the source's changes. */
+function dropsSourceHistory(machine: StateMachine): StateMachine {
+  if (machine instanceof ShardStateMachine) machine.history.adopted.adopt = () => {};
+  return machine;
+}
+
 class OmitsHistory extends MachineWrapper {
   override snapshotRanges(): readonly Range[] {
     return super.snapshotRanges().filter(({ family }) => family !== "history");
@@ -42,6 +48,12 @@ export const historyMutants: readonly Mutant[] = [
     about: "R27: the child of a split cannot find the earlier changes of its keys",
     plan: (plan) => withWatchers(withSplits(plan)),
     machine: dropsChildHistory,
+  },
+  {
+    name: "history-lost-on-merge",
+    about: "R27: the target of a merge cannot serve the earlier changes of the source's keys",
+    plan: (plan) => withWatchers(withMerges(plan)),
+    machine: dropsSourceHistory,
   },
   {
     name: "parent-tells-beyond-its-split",

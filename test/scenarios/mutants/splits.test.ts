@@ -8,4 +8,5 @@ testMutants([
   "session-lost-on-split",
   "split-loses-dedup",
   "history-lost-on-split",
+  "history-lost-on-merge",
 ]);
