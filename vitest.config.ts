@@ -19,13 +19,15 @@ const fromSources = {
 /** The files of a project share their workers, so that each module is loaded and compiled once per core. */
 const shared = { ...fromSources, test: { isolate: false } };
 
+/** `npm test` runs these projects at the lowest priority, beside the integration tests. */
+const background = { ...fromSources, test: { isolate: false, testTimeout: 600_000, hookTimeout: 600_000 } };
+
 const settings: Readonly<Record<Project, TestProjectInlineConfiguration>> = {
   unit: shared,
-  fuzz: shared,
-  cluster: shared,
+  fuzz: background,
+  cluster: background,
   system: fromSources,
-  // `npm test` runs them at the lowest priority, beside the integration tests.
-  scenarios: { ...fromSources, test: { isolate: false, testTimeout: 600_000 } },
+  scenarios: background,
   // One file at a time: clusters of real processes would starve each other of CPU.
   integration: {
     ...fromSources,

@@ -94,5 +94,4 @@ it.each(fixed === undefined ? [1, 2, 3, 4, 5, 6] : [Number(fixed)])(
     const table = h.leader()?.placement.routes;
     for (const node of h.nodes.values()) expect(node.routes.table).toEqual(table);
   },
-  60_000,
 );

@@ -40,10 +40,9 @@ const allStages = [
   { name: "type check of the scripts", command: [bin("tsc"), "-p", "scripts/tsconfig.json"] },
   { name: "lint", command: [bin("biome"), "check", "--diagnostic-level=error", "."] },
   vitest("unit"),
-  // One run for all three keeps every core busy until the last file.
-  vitest("cluster", "fuzz", "system"),
-  // The integration tests mostly wait. The results of the simulator do not depend on real time, so it gets what they leave.
-  { ...vitest("scenarios"), isBackground: true },
+  vitest("system"),
+  // The integration tests mostly wait. Results under a virtual clock do not depend on real time, so those tests get what is left.
+  { ...vitest("cluster", "fuzz", "scenarios"), isBackground: true },
   {
     name: "simulation (beside the integration tests)",
     command: [process.execPath, "dist/sim/main.js", "--seeds", "20", "--fresh", "2"],

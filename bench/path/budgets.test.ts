@@ -19,4 +19,4 @@ it("a request costs no more than its budget", () => {
     [...measured].map(([cell, counts]) => [cell, { ...counts, buffers: counts.buffers * 2 }]),
   );
   expect(excesses(budgetsFor(measured), doubled)).toHaveLength(measured.size);
-}, 180_000);
+});

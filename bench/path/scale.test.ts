@@ -10,4 +10,4 @@ it("an idle node sends as few packets among twelve nodes as among three", () => 
   expect(packets[3]).toBeLessThanOrEqual(26);
   expect(packets[0]).toBeLessThanOrEqual(26 + 20 + 2 * 12);
   expect(packets.at(-1)).toBeGreaterThanOrEqual(20);
-}, 60_000);
+});

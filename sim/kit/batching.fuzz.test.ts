@@ -39,51 +39,47 @@ async function inject(cluster: TestCluster, kv: Kvorum, random: Random): Promise
   }
 }
 
-it.each(seeds)(
-  "R22, R24: batched increments count exactly once under faults (seed %i)",
-  { timeout: 120_000 },
-  async (seed) => {
-    await using cluster = await startTestCluster({ seed, shards: 3 });
-    const random = seededRandom(seed);
-    const kv = cluster.client();
-    const counters = Array.from({ length: 8 }, (_, i) => ({
-      key: `n${i}`,
-      values: [] as number[],
-      unknown: 0,
-    }));
-    const increment = async (counter: (typeof counters)[number]): Promise<void> => {
-      try {
-        const timeout = random.below(4) === 0 ? 300 : 20_000;
-        counter.values.push((await kv.increment(counter.key, 1, { timeout })).value);
-      } catch (error) {
-        if (!KvorumError.is(error)) throw error;
-        if (error.outcome !== "not_applied") counter.unknown += 1;
-      }
-    };
-    for (let round = 0; round < 6; round++) {
-      const calls = Promise.all(
-        Array.from({ length: 24 }, async (_, i) => {
-          for (let n = 0; n < 2; n++) await increment(counters[i % counters.length]!);
-        }),
-      );
-      // The fault meets calls that are in flight.
-      await cluster.advance(random.below(6));
-      const heal = await inject(cluster, kv, random);
-      await cluster.advance(500 + random.below(3_000));
-      await heal();
-      await calls;
+it.each(seeds)("R22, R24: batched increments count exactly once under faults (seed %i)", async (seed) => {
+  await using cluster = await startTestCluster({ seed, shards: 3 });
+  const random = seededRandom(seed);
+  const kv = cluster.client();
+  const counters = Array.from({ length: 8 }, (_, i) => ({
+    key: `n${i}`,
+    values: [] as number[],
+    unknown: 0,
+  }));
+  const increment = async (counter: (typeof counters)[number]): Promise<void> => {
+    try {
+      const timeout = random.below(4) === 0 ? 300 : 20_000;
+      counter.values.push((await kv.increment(counter.key, 1, { timeout })).value);
+    } catch (error) {
+      if (!KvorumError.is(error)) throw error;
+      if (error.outcome !== "not_applied") counter.unknown += 1;
     }
-    await cluster.advance("2s");
-    for (const { key, values, unknown } of counters) {
-      const total = Number((await kv.get(key))?.value);
-      expect(new Set(values).size).toBe(values.length);
-      expect(total).toBeGreaterThanOrEqual(values.length);
-      expect(total).toBeLessThanOrEqual(values.length + unknown);
-    }
-    expect(Math.max(...(await counted(cluster, requestsOf("multiplex"))))).toBeGreaterThan(0);
-    await cluster.check();
-  },
-);
+  };
+  for (let round = 0; round < 6; round++) {
+    const calls = Promise.all(
+      Array.from({ length: 24 }, async (_, i) => {
+        for (let n = 0; n < 2; n++) await increment(counters[i % counters.length]!);
+      }),
+    );
+    // The fault meets calls that are in flight.
+    await cluster.advance(random.below(6));
+    const heal = await inject(cluster, kv, random);
+    await cluster.advance(500 + random.below(3_000));
+    await heal();
+    await calls;
+  }
+  await cluster.advance("2s");
+  for (const { key, values, unknown } of counters) {
+    const total = Number((await kv.get(key))?.value);
+    expect(new Set(values).size).toBe(values.length);
+    expect(total).toBeGreaterThanOrEqual(values.length);
+    expect(total).toBeLessThanOrEqual(values.length + unknown);
+  }
+  expect(Math.max(...(await counted(cluster, requestsOf("multiplex"))))).toBeGreaterThan(0);
+  await cluster.check();
+});
 
 it("a stalled shard delays only its own keys", async () => {
   await using cluster = await startTestCluster({ shards: 6 });
