@@ -1,3 +1,4 @@
+import type { KeyspaceTier } from "#proto";
 import { type Random, seededRandom } from "#runtime";
 import { type Fault, type FaultKind, faultKinds, planFaults } from "./faults/schedule.ts";
 import type { StorePlan } from "./workload/store/plan.ts";
@@ -75,6 +76,17 @@ export interface LimitsPlan {
   readonly windowBytes: number;
 }
 
+/** Cold nodes, and the tiers that the default keyspace is given. */
+export interface TiersPlan {
+  readonly coldNodes: readonly string[];
+  /** Added to each of their syncs. */
+  readonly coldSyncMs: number;
+  readonly coldQps: number;
+  readonly warmQps: number;
+  /** Times count from the start of the fault phase. */
+  readonly changes: readonly { readonly atMs: number; readonly tier: KeyspaceTier }[];
+}
+
 /** The machines and their network. */
 export interface MachinesPlan {
   readonly nodes: number;
@@ -94,6 +106,7 @@ export interface MachinesPlan {
   readonly busyShare: number;
   /** The cluster version that the nodes support until they are upgraded. Default: that of this build. */
   readonly initialVersion?: number;
+  readonly tiers?: TiersPlan;
 }
 
 /** All parameters of a run. A plan is a function of the seed alone. */

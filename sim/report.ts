@@ -5,7 +5,12 @@ import type { RunResult } from "./run.ts";
 export function describePlan(plan: Plan): string {
   const { nodes, replicas, shards, partition, clients, keys, timing, faultKinds } = plan;
   const kinds = [...faultKinds, ...(plan.store?.faultKinds ?? [])];
-  return `seed ${plan.seed}: ${nodes} nodes, ${replicas} replicas, ${shards} ${partition} shards, ${plan.statelessRouters} routers, ${clients} clients, ${keys} keys, election ${timing.electionMinMs} ms, faults ${kinds.join(" ") || "none"}${describeStore(plan)}`;
+  return `seed ${plan.seed}: ${nodes} nodes, ${replicas} replicas, ${shards} ${partition} shards, ${plan.statelessRouters} routers, ${clients} clients, ${keys} keys, election ${timing.electionMinMs} ms, faults ${kinds.join(" ") || "none"}${describeStore(plan)}${describeTiers(plan)}`;
+}
+
+function describeTiers({ tiers }: Plan): string {
+  if (tiers === undefined) return "";
+  return `; cold nodes ${tiers.coldNodes.join(" ")}, tiers ${tiers.changes.map(({ tier }) => tier).join(" ")}`;
 }
 
 function describeStore({ store }: Plan): string {

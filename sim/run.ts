@@ -16,6 +16,7 @@ import { mayMerge, type Plan, planRun } from "./plan.ts";
 import { Monitor } from "./probes/monitor.ts";
 import { Trace } from "./probes/trace.ts";
 import { StorePhases } from "./store-phases.ts";
+import { TierPhases } from "./tier-phases.ts";
 import { allOf } from "./workload/keys.ts";
 import { knownChanges, Watcher } from "./workload/watcher.ts";
 import { Workload } from "./workload/workload.ts";
@@ -76,6 +77,7 @@ class Run {
   readonly #workload: Workload;
   readonly #watchers: readonly Watcher[];
   readonly #store: StorePhases | undefined;
+  readonly #tiers: TierPhases | undefined;
   #events = 0;
 
   constructor(plan: Plan, options: RunOptions) {
@@ -119,6 +121,7 @@ class Run {
         ...{ textOf: valueOfBytes, clock, history: this.#history, endpoints, random: random.fork(name) },
       });
     });
+    this.#tiers = plan.tiers && new TierPhases(plan.tiers, this.#cluster);
     this.#store =
       plan.store &&
       new StorePhases(plan, plan.store, this.#cluster, this.#history, (...wait) => this.#await(...wait));
@@ -147,7 +150,7 @@ class Run {
         ({ answer: response }) => response !== undefined && isCertain(response),
       ).length,
       faults: faults.counts,
-      exercised: { ...this.#store?.workload.counts, ...this.#monitor.commits.counts },
+      exercised: { ...this.#store?.workload.counts, ...this.#monitor.commits.counts, ...this.#tiers?.counts },
       elections: this.#monitor.leaders.elections,
       statesCompared: this.#monitor.agreement.statesCompared,
       virtualMs: this.#clock.nowMs(),
@@ -171,6 +174,7 @@ class Run {
     cluster.setNetwork({ ...calmLink, ...this.#plan.network });
     this.#workload.start();
     this.#store?.start();
+    this.#tiers?.start();
     for (const watcher of this.#watchers) watcher.start();
     cluster.faults.schedule(this.#plan.faults);
     const faultsMs = this.#clock.nowMs();
@@ -207,6 +211,7 @@ class Run {
     );
     const { servesAfterMs = Number.POSITIVE_INFINITY } = this.#plan;
     checkService(this.#history, faultsMs + servesAfterMs, healedMs);
+    this.#tiers?.settle((...wait) => this.#await(...wait));
     this.#checkKeysExpire();
     this.#checkShardsServe();
     this.#checkWatchDelivery();

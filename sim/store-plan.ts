@@ -7,6 +7,7 @@ import { type Fault, type FaultKind, planFaults } from "./faults/schedule.ts";
 import { type StoreFaultKind, storeFaultKinds } from "./faults/store-faults.ts";
 import { planStoreFaults } from "./faults/store-schedule.ts";
 import { type Plan, pick, planRun, type TimingPlan } from "./plan.ts";
+import { withTiers } from "./tier-plan.ts";
 import type { StorePlan } from "./workload/store/plan.ts";
 
 /** Long enough for a lease to expire, and for a leader to resolve a part, while clients still run. */
@@ -38,9 +39,9 @@ function slowed(timing: TimingPlan, factor: number): TimingPlan {
   return { ...timing, ...Object.fromEntries(entries) };
 }
 
-/** Gives every fourth seed the store workload, in place of half its clients and half its duration. */
+/** Gives every fourth seed the store workload, in place of half its clients and half its duration, and some of the others cold nodes. */
 export function planMixedRun(seed: number): Plan {
-  if (seed % 4 !== 0) return planRun(seed);
+  if (seed % 4 !== 0) return withTiers(planRun(seed));
   const plan = planRun(seed, storeFaultMs);
   return withStore({ ...plan, clients: Math.ceil(plan.clients / 2) });
 }

@@ -32,6 +32,7 @@ export interface NodeParts extends ProcessParts {
   };
   /** The cluster version of the build. Undefined for the current build. */
   readonly supports: number | undefined;
+  readonly isCold: boolean;
   readonly engine: Engine;
   readonly timing: TimingPlan;
   readonly limits: LimitsPlan;
@@ -54,6 +55,12 @@ export interface RouterProcess {
 export interface PlacementView {
   readonly shards: readonly ShardDescriptor[];
   readonly nodes: readonly { readonly name: string; readonly membership: string }[];
+  /** The placement group. */
+  readonly own: ShardDescriptor;
+  /** The ids of the keyspaces whose tier is `cold` or `auto`. */
+  readonly coldKeyspaces: readonly number[];
+  /** The reasons of the latest decisions about each shard. */
+  readonly decisions: readonly string[];
   /** The number of running operations and jobs. */
   readonly running: number;
 }

@@ -25,7 +25,7 @@ export const productAssembly: Assembly = {
         name,
         cluster,
         http: `${name}:80`,
-        labels: { host: name },
+        labels: { host: name, ...(parts.isCold ? { tier: "cold" } : {}) },
         ...(bootstrap === undefined ? {} : { bootstrap }),
         ...(supports === undefined ? {} : { supports }),
         engine,
@@ -96,10 +96,15 @@ export const productAssembly: Assembly = {
 
 function viewOf(model: AssembledNode["placement"]["model"]): PlacementView | undefined {
   if (model === undefined) return undefined;
-  const { nodes, operations, jobs } = model.state;
+  const { nodes, operations, jobs, own, keyspaces, decisions } = model.state;
   return {
     shards: [...model.shards.values()].map((shard) => shard.descriptor),
     nodes: [...nodes.values()].map(({ name, membership }) => ({ name, membership })),
+    own,
+    coldKeyspaces: [...keyspaces.values()].filter(({ tier }) => tier !== undefined).map(({ id }) => id),
+    get decisions() {
+      return [...decisions.values()].flat().map(({ reason }) => reason);
+    },
     running: [...operations.values(), ...jobs.values()].filter(({ state }) => state === "running").length,
   };
 }

@@ -79,7 +79,8 @@ export class SimNode implements Endpoint {
     this.#random = random.fork(`node ${options.name}`);
     const syncs = this.#random.fork("syncs");
     const micros = plan.syncMsMax * 1000;
-    this.#syncDelayMs = () => (micros === 0 ? 0 : syncs.below(micros + 1) / 1000);
+    const coldMs = plan.tiers?.coldNodes.includes(this.name) === true ? plan.tiers.coldSyncMs : 0;
+    this.#syncDelayMs = () => coldMs + (micros === 0 ? 0 : syncs.below(micros + 1) / 1000);
     this.#disk = options.copy?.disk ?? this.#newDisk();
     const offsetMicros = 1000 * plan.wallOffsetMsMax;
     this.#wallOffsetMicros = this.#random.below(2 * offsetMicros + 1) - offsetMicros;
@@ -192,6 +193,7 @@ export class SimNode implements Endpoint {
         ? { bootstrap: { shards: plan.shards, replicas: plan.replicas, partition: plan.partition } }
         : {}),
       supports: this.supports,
+      isCold: plan.tiers?.coldNodes.includes(copy?.of ?? this.name) === true,
       engine,
       timing: { ...plan.timing, ...mutant?.timing },
       limits: plan.limits,

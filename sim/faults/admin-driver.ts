@@ -64,7 +64,7 @@ export class AdminDriver {
   }
 
   #merge(id: GroupId): (() => void) | undefined {
-    const shards = this.#placement()?.shards ?? [];
+    const shards = this.placement()?.shards ?? [];
     const shard = shards.find((other) => other.id === id);
     const isNext = (a: ShardDescriptor, b: ShardDescriptor): boolean =>
       a.keyspace === b.keyspace && a.end.length > 0 && equalBytes(a.end, b.start);
@@ -76,7 +76,8 @@ export class AdminDriver {
     return this.#submit("shards.merge", { id, with: other.id }) ? () => {} : undefined;
   }
 
-  #placement(): PlacementView | undefined {
+  /** Undefined while placement has no leader. */
+  placement(): PlacementView | undefined {
     return this.#cluster
       .nodes()
       .map(({ process }) => process?.placement())
@@ -94,8 +95,13 @@ export class AdminDriver {
 
   /** Changes cluster settings, retrying until the change is accepted. */
   configure(settings: Readonly<Record<string, unknown>>, done: () => void): void {
+    this.insist("config.set", { changes: settings }, done);
+  }
+
+  /** Retries a request until it is accepted. */
+  insist(operation: string, parameters: Readonly<Record<string, unknown>>, done: () => void): void {
     const submit = (): void => {
-      if (!this.#submit("config.set", { changes: settings }, (ok) => (ok ? done() : again()))) again();
+      if (!this.#submit(operation, parameters, (ok) => (ok ? done() : again()))) again();
     };
     const again = (): void => void this.#world.clock.after(100, submit);
     submit();
@@ -104,14 +110,14 @@ export class AdminDriver {
   /** Reactivates all nodes. Returns true once all are active and no operation is running. */
   settle(): boolean {
     this.activate();
-    const model = this.#placement();
+    const model = this.placement();
     return model?.running === 0 && model.nodes.every(({ membership }) => membership === "active");
   }
 
   /** Undrains or recommissions every node that is not active. */
   activate(): void {
     const nowMs = this.#world.clock.nowMs();
-    const model = this.#placement();
+    const model = this.placement();
     if (model === undefined || nowMs - this.#activatedAtMs < activateEveryMs) return;
     this.#activatedAtMs = nowMs;
     for (const { name, membership } of model.nodes) {
