@@ -43,6 +43,8 @@ export interface BootstrapOptions {
 export interface NodeOptions extends ServerOptions {
   readonly name: string;
   readonly dataDir: string;
+  /** The resident memory that the process may use. */
+  readonly memoryBytes: number;
   /** The ID that the NATS login is restricted to, if any. */
   readonly nodeId?: number;
   readonly labels: Readonly<Record<string, string>>;

@@ -16,6 +16,7 @@ import type { Context, Run } from "../../command.ts";
 import { letHeapGrow } from "./heap.ts";
 import { serveUntilStopped } from "./lifecycle.ts";
 import { stderrLogger } from "./logger.ts";
+import { defaultMemoryBytes, machineMemory } from "./memory.ts";
 import { natsAccess } from "./nats-access.ts";
 
 /** Internal: the file descriptor of the pipe through which a supervisor stops its nodes, and learns that they started. */
@@ -46,6 +47,7 @@ export function nodeOptions(values: Values): NodeOptions {
     ...serverOptions(values, { node: name }),
     name,
     dataDir: resolvePath(required(values, set.nodeData)),
+    memoryBytes: values.get(set.memory) ?? defaultMemoryBytes(machineMemory()),
     labels: values.get(set.labels, {}),
     ...(nodeId === undefined ? {} : { nodeId }),
     ...creation,
@@ -142,12 +144,12 @@ export function isLoopback(host: string): boolean {
 
 function serve(
   context: Context,
-  options: ServerOptions,
+  options: ServerOptions & { readonly memoryBytes?: number },
   start: () => Promise<RunningServer>,
 ): Promise<number> {
   const { environment, io } = context;
   const { logger } = options;
-  letHeapGrow();
+  letHeapGrow(options.memoryBytes);
   for (const event of ["uncaughtException", "unhandledRejection"]) {
     process.on(event, (error: unknown) => {
       // The state after an uncaught error is unknown: exit, and let the next start recover from the disk (R8).
