@@ -80,9 +80,10 @@ class Fixture extends TestCluster {
   }
 
   settle(): void {
-    const isIdle = ({ shards: { lockStats } }: TestCluster["any"]): boolean =>
-      lockStats.parts + lockStats.commitRecords === 0;
-    this.until("no part or commit record is left", () => [...this.nodes.values()].every(isIdle), 3_000);
+    const hasNo = (kind: "parts" | "commitRecords") => (): boolean =>
+      [...this.nodes.values()].every(({ shards }) => shards.lockStats[kind] === 0);
+    this.until("no lock is left", hasNo("parts"), 3_000);
+    this.until("no commit record is left", hasNo("commitRecords"), 6_000);
   }
 }
 

@@ -6,8 +6,11 @@ import type { Part } from "../transactions/transaction-state.ts";
 import type { LockStats } from "./stats.ts";
 
 const pollEveryMs = 250;
-/** How long after the first poll that finds it a part or a commit record is left to its coordinator. */
-const graceMs = 750;
+/**
+ * How long after the first poll that finds it an item is left to its coordinator. A commit record holds no lock. If it
+ * were settled as early as a part, an overloaded cluster would finish most transactions twice.
+ */
+const graceMs = { parts: 750, commits: 4_000 } as const;
 /** Limit of the parts, and of the commit records, that the node settles at once. */
 const inFlightMax = 1_024;
 
@@ -96,7 +99,7 @@ export class Settler {
   ): void {
     const nowMs = this.#clock.nowMs();
     const dueMs = this.#dueMs.get(item);
-    if (dueMs === undefined) this.#dueMs.set(item, nowMs + graceMs);
+    if (dueMs === undefined) this.#dueMs.set(item, nowMs + graceMs[kind]);
     if (dueMs === undefined || dueMs > nowMs || this.#inFlight[kind] >= inFlightMax) return;
     this.#dueMs.set(item, Number.POSITIVE_INFINITY);
     this.#inFlight[kind] += 1;
