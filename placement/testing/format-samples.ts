@@ -89,10 +89,22 @@ export const registerReplies: readonly RegisterReply[] = [
   { kind: "not_leader", leader: 3 },
 ];
 
+const terms = {
+  expect: 3,
+  shards: 4,
+  replicas: 5,
+  partition: "hash",
+  version: "1.2.3",
+  supports: 6,
+} as const;
+const founder = { name: "n1", nonce: "abc", http: "h:1", labels: {}, id: 7 };
+const proposal = { secret: "s", wallMicros: 8, terms, founders: [founder] };
+
 export const joinRequests: readonly JoinRequest[] = [
   { kind: "probe" },
   { kind: "router", supports: 5 },
   { kind: "node", nonce: "abc", name: "n1", ...build },
+  { kind: "probe", poll: { round: "r", proposal, isClosing: true } },
 ];
 
 const nodes = [{ id: 1, name: "n1", http: "h:1" }];
@@ -112,6 +124,8 @@ export const joinReplies: readonly JoinReply[] = [
     clusterVersion: 5,
     routes: { ...table, routes: [{ shard, leader: 2 }] },
   },
+  { kind: "waiting", clusterId: "c", detail: "d" },
+  { kind: "candidate", round: "r", candidate: { ...founder, terms }, boundTo: "c" },
 ];
 
 const steps: readonly Step[] = [
