@@ -27,6 +27,8 @@ import { measureScale, scaleReport, shardsFor } from "./scenarios/scale.ts";
 import { measureShards, type ShardsResult } from "./scenarios/shards.ts";
 import { measureIdleOpenings, measureSnapshotsUnderLoad, snapshotsReport } from "./scenarios/snapshots.ts";
 import { measureThroughput, type ThroughputOptions } from "./scenarios/throughput.ts";
+import { measureTiers } from "./scenarios/tiers/measure.ts";
+import { tiersReport, tiersShortfalls } from "./scenarios/tiers/report.ts";
 import { measureWatchers, watchersReport } from "./scenarios/watchers.ts";
 import { etcdVersion, startEtcd } from "./servers/etcd.ts";
 import { type Kvorum, startKvorum } from "./servers/kvorum.ts";
@@ -42,6 +44,7 @@ import {
   isCompleteShards,
   isCompleteSnapshots,
   isCompleteThroughput,
+  isCompleteTiers,
   isCompleteWatchers,
   isCompleteYcsb,
   parseSettings,
@@ -86,6 +89,7 @@ async function run(requested: Settings): Promise<void> {
     if (settings.only.includes("shards")) await runShards(settings, directory, environment);
     if (settings.only.includes("watchers")) await runWatchers(settings, directory, environment);
     if (settings.only.includes("snapshots")) await runSnapshots(settings, directory, environment);
+    if (settings.only.includes("tiers")) await runTiers(settings, directory, environment);
     if (settings.only.includes("redis")) await runRedis(settings, directory, environment);
     if (settings.only.includes("reshape")) await runReshape(settings, directory, environment);
     if (settings.only.includes("memory")) await runMemory(settings, directory, environment);
@@ -271,6 +275,20 @@ async function runSnapshots(settings: Settings, directory: string, environment: 
   await scope.end();
   const report = snapshotsReport({ ...settings, environment, version, puts, openings: [...openings, idle] });
   publish("snapshots", report, settings.docs && isCompleteSnapshots(settings));
+}
+
+async function runTiers(settings: Settings, directory: string, environment: Environment): Promise<void> {
+  const { seed, tiersMib, tiersSeconds, tiersReadsPerSecond: readsPerSecond } = settings;
+  const size = { bytes: tiersMib * 2 ** 20, loadMs: tiersSeconds * 1000, readsPerSecond };
+  const result = await measureTiers({ ...size, directory: join(directory, "tiers"), seed, log, scope });
+  await scope.end();
+  publish(
+    "tiers",
+    tiersReport(environment, versionOf(root), result),
+    settings.docs && isCompleteTiers(settings),
+  );
+  const shortfalls = tiersShortfalls(result);
+  if (shortfalls.length > 0) throw new Error(`tiers: ${shortfalls.join("; ")}`);
 }
 
 async function runRedis(settings: Settings, directory: string, environment: Environment): Promise<void> {

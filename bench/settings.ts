@@ -20,6 +20,7 @@ export type Part =
   | "reshape"
   | "watchers"
   | "snapshots"
+  | "tiers"
   | "redis";
 
 export interface Settings {
@@ -59,6 +60,9 @@ export interface Settings {
   readonly reshapeLimitMib: number;
   readonly reshapeValueKib: number;
   readonly reshapeQuietSeconds: number;
+  readonly tiersMib: number;
+  readonly tiersSeconds: number;
+  readonly tiersReadsPerSecond: number;
   readonly watchers: number;
   readonly redisRequests: number;
   readonly seed: number;
@@ -75,7 +79,16 @@ const parts: readonly Part[] = [
   "scale",
   ...throughputParts,
   ...ycsbWorkloads,
-  ...(["data-growth", "shard-growth", "shards", "reshape", "watchers", "snapshots", "redis"] as const),
+  ...([
+    "data-growth",
+    "shard-growth",
+    "shards",
+    "reshape",
+    "watchers",
+    "snapshots",
+    "tiers",
+    "redis",
+  ] as const),
   "memory",
 ];
 /** `builds` runs only if `--only` names it. */
@@ -137,6 +150,9 @@ export function parseSettings(argv: readonly string[]): Settings {
     .option("--growth-shards <N,…>", "shard-growth: one cluster for each count", counts, [3, 16, 1000])
     .option("--growth-seconds <N>", "data-growth, shard-growth: length of each measurement", positive, 15)
     .option("--watchers <N>", "watchers: number of clients", count, 1_000)
+    .option("--tiers-mib <N>", "tiers: data size", count, 96)
+    .option("--tiers-seconds <N>", "tiers: time in which the data is written", positive, 80)
+    .option("--tiers-reads-per-second <N>", "tiers: rate of reads", count, 300)
     .option("--redis-requests <N>", "redis: requests per measurement", count, 100_000)
     .option("--seed <N>", "seed for keys and values", count, 1)
     .option(
@@ -240,6 +256,10 @@ export function isCompleteWatchers({ only, watchers }: Settings): boolean {
 
 export function isCompleteSnapshots({ only, shards, shardCounts }: Settings): boolean {
   return only.includes("snapshots") && shards === 16 && Math.max(...shardCounts) === 1000;
+}
+
+export function isCompleteTiers({ tiersMib }: Settings): boolean {
+  return tiersMib >= 96;
 }
 
 export function isCompleteRedis({ only, redisRequests }: Settings): boolean {

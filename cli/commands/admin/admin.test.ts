@@ -347,6 +347,19 @@ describe("lists", () => {
   });
 });
 
+it("status shows the bytes and the share of reads of each tier", async () => {
+  const hot = { nodes: 6, bytes: 2048, read_share: 0.9 };
+  const tiers = {
+    hot,
+    warm: { ...hot, nodes: 5, read_share: 0.1 },
+    cold: { nodes: 1, bytes: 0, read_share: 0 },
+  };
+  fixture.respond = () => ok({ tiers: { ...tiers, misplaced_replicas: 2 } });
+  expect((await fixture.kvorum(["status"])).out).toMatch(
+    /^hot .*KiB in memory, 90.0 % of reads\nwarm .*KiB on 5 nodes, 10.0 % of reads\ncold .* on 1 node, 0.0 % of reads\nmisplaced +2 replicas/m,
+  );
+});
+
 it("why shows the location and the decisions", async () => {
   fixture.respond = () =>
     ok({
