@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { nextRowCapacity, shareMin } from "./cache-balance.ts";
 import type { CacheUsage } from "./caches.ts";
-import { memoryBytesMin, planMemory, writeBuffersMax } from "./memory-plan.ts";
+import { memoryBytesMin, planMemory, writeBufferBytesFor, writeBuffersMax } from "./memory-plan.ts";
 
 const full = (capacityBytes: number, hits: number, misses = 1_000): CacheUsage => ({
   hits,
@@ -47,4 +47,12 @@ it("a budget leaves room for the runtime, and a larger one gives storage no less
     expect(bytes).toBeLessThan(0.7 * budget);
     before = bytes;
   }
+});
+
+it("the write buffer grows with the store, up to its limit", () => {
+  const mebibytes = [0, 1_200, 10_240].map(
+    (stored) => writeBufferBytesFor(stored * 2 ** 20, 2 ** 29) / 2 ** 20,
+  );
+  expect(mebibytes).toEqual([32, 100, 512]);
+  expect(writeBufferBytesFor(0, 2 ** 23)).toBe(2 ** 23);
 });

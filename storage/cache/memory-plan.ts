@@ -5,20 +5,17 @@ const mebibyte = 2 ** 20;
 
 /** The least budget of a node. */
 export const memoryBytesMin: number = 256 * mebibyte;
-/** One write buffer is filled while the others wait for their flush. With all of them full, a write blocks. */
-export const writeBuffersMax = 3;
+/** While a write buffer is flushed, the following ones are flushed at half its size, so all take at most twice that size. */
+export const writeBuffersMax = 2;
 
 /** What a busy node needs outside storage: code, the V8 heap, requests in flight, and the allocator's free lists. */
 const runtime = { bytes: 256 * mebibyte, shareOfRest: 0.4 };
 const storageBytesMin = 32 * mebibyte;
-/**
- * Every fourth flush starts a compaction whose cost grows with the data, so larger buffers make writes cheaper. They also
- * lengthen the restart after a crash, which replays them from the WAL.
- */
+/** A larger buffer would lengthen the restart after a crash, which replays it from the WAL. */
 const writeBufferBytesMax = 512 * mebibyte;
 
 export interface MemoryPlan {
-  /** The size of each of RocksDB's write buffers. */
+  /** The limit for RocksDB's write buffer. */
   readonly writeBufferBytes: number;
   /** The row cache and the block cache together. */
   readonly cacheBytes: number;
@@ -28,7 +25,7 @@ export interface MemoryPlan {
 /** @param budgetBytes - the resident memory that the whole process may use; at least `memoryBytesMin` */
 export function planMemory(budgetBytes: number = 512 * mebibyte): MemoryPlan {
   const storageBytes = Math.max(storageBytesMin, (budgetBytes - runtime.bytes) * (1 - runtime.shareOfRest));
-  const writeBufferBytes = wholeMebibytes(Math.min(storageBytes / 6, writeBufferBytesMax));
+  const writeBufferBytes = wholeMebibytes(Math.min(storageBytes / 4, writeBufferBytesMax));
   // The memtable holds the rows within the lag, and an index of the log entries in all files.
   const journal = {
     ...journalLimits,
@@ -39,6 +36,15 @@ export function planMemory(budgetBytes: number = 512 * mebibyte): MemoryPlan {
     storageBytes - writeBuffersMax * writeBufferBytes - journal.stateLagBytes,
   );
   return { writeBufferBytes, cacheBytes, journal };
+}
+
+/**
+ * The size of the write buffer for a store. Every fourth flush starts a compaction whose cost grows with the store, so
+ * a buffer that grows in proportion keeps the cost of a write level. A small store keeps a small buffer, because RocksDB
+ * reserves its size on disk for the WAL.
+ */
+export function writeBufferBytesFor(storedBytes: number, limitBytes: number): number {
+  return Math.min(limitBytes, Math.max(32 * mebibyte, wholeMebibytes(storedBytes / 12)));
 }
 
 function wholeMebibytes(bytes: number): number {

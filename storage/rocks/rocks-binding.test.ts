@@ -1,11 +1,13 @@
 import { randomBytes } from "node:crypto";
 import {
   closeSync,
+  cpSync,
   mkdtempSync,
   openSync,
   readdirSync,
   readFileSync,
   realpathSync,
+  renameSync,
   rmSync,
   statSync,
   writeFileSync,
@@ -16,7 +18,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
-import type { Engine } from "../engine.ts";
+import { type Engine, families } from "../engine.ts";
 import { openRocks } from "./rocks.ts";
 import { loadBinding, loadLibrary } from "./rocks-binding.ts";
 import { guardFamily } from "./rocks-database.ts";
@@ -37,13 +39,13 @@ describe("the native library", () => {
 
   it("names the supported platforms on another one", () => {
     expect(() => loadLibrary("linux-s390x-glibc", undefined)).toThrow(
-      /not prebuilt for linux-s390x-glibc, only for .*linux-arm64-musl/,
+      /not prebuilt for linux-s390x-glibc, only for .*linux-arm64-glibc.*container with glibc/,
     );
   });
 
   it("names the missing package and the command that installs it", () => {
-    expect(() => loadLibrary("linux-arm64-musl", undefined)).toThrow(
-      /rocksdb-js-linux-arm64-musl@2.* run: node .*rocks-install\.js$/,
+    expect(() => loadLibrary("linux-arm64-glibc", undefined)).toThrow(
+      /rocksdb-js-linux-arm64-glibc@2.* run: node .*rocks-install\.js$/,
     );
   });
 
@@ -120,13 +122,67 @@ describe("RocksDB behind the native library", () => {
     },
   );
 
+  it("a flush empties the WAL, whichever families were written and also after a crash", async () => {
+    const walBytes = (): number => files(".log").reduce((sum, path) => sum + statSync(path).size, 0);
+    const writeAll = (): void => {
+      const batch = engine.batch();
+      for (const family of families) batch.put(family, randomBytes(8), randomBytes(40_000));
+      engine.write(batch, { sync: false }, () => {});
+    };
+    writeAll();
+    cpSync(join(root, "rocksdb"), join(root, "crashed"), { recursive: true });
+    await flush();
+    expect(walBytes()).toBe(0);
+    await engine.close();
+    rmSync(join(root, "rocksdb"), { recursive: true });
+    renameSync(join(root, "crashed"), join(root, "rocksdb"));
+    engine = await open();
+    writeAll();
+    await flush();
+    expect(walBytes()).toBe(0);
+  });
+
+  it("a small store reserves little disk space for its WAL, whatever the memory budget", async () => {
+    await engine.close();
+    engine = await openRocks(root, { logger: silentLogger, clock: new VirtualClock(), memoryBytes: 2 ** 36 });
+    await put([[randomBytes(8), randomBytes(8)]]);
+    expect(files(".log").reduce((sum, path) => sum + statSync(path).blocks * 512, 0)).toBeLessThan(
+      40 * 2 ** 20,
+    );
+  });
+
+  it("commits every batch while flushes replace the write buffers", async () => {
+    for (let round = 0; round < 5; round++) {
+      let isFlushed = false;
+      const flushed = flush().then(() => {
+        isFlushed = true;
+      });
+      while (!isFlushed) await put(Array.from({ length: 500 }, (_, at) => [Buffer.of(at), Buffer.of(round)]));
+      await flushed;
+      expect(engine.get("data", Buffer.of(7))).toEqual(Buffer.of(round));
+    }
+  });
+
+  it("closes during a flush and a compaction, and keeps its rows", async () => {
+    await put(Array.from({ length: 200 }, () => [randomBytes(8), randomBytes(4_000)]));
+    const jobs = Promise.allSettled([
+      flush(),
+      promisify((done: (error?: Error) => void) => engine.compact(everything, done))(),
+    ]);
+    await engine.close();
+    for (const job of await jobs)
+      if (job.status === "rejected") expect(job.reason).toMatchObject({ code: "closed" });
+    engine = await open();
+    expect(engine.scan(everything, { limit: 999 }).rows.length).toBe(400);
+  });
+
   it("R8: a sync fails after an error in a flush or compaction", async () => {
     const handle = new (loadBinding().Database)() as unknown as {
       open(path: string, options: object): void;
       setLastError(error: object): void;
       close(): void;
     };
-    handle.open(realpathSync(join(root, "rocksdb")), { mode: "pessimistic" });
+    handle.open(realpathSync(join(root, "rocksdb")), { mode: "optimistic" });
     handle.setLastError({ message: "IO error: fdatasync", severity: 2, writesDisabled: true });
     handle.close();
     await expect(put([])).rejects.toMatchObject({

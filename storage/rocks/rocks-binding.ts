@@ -13,11 +13,11 @@ type Reject = (error: Error) => void;
 
 /** The first handle of a path sets these for all its column families. */
 export interface NativeOptions {
-  readonly mode: "pessimistic";
+  readonly mode: "optimistic";
   readonly compression: "lz4";
   readonly compressionForAllColumnFamilies: boolean;
   readonly writeBufferSize: number;
-  readonly dbWriteBufferSize: number;
+  readonly arenaBlockSize: number;
   readonly maxWriteBufferNumber: number;
   readonly maxWriteBufferSizeToMaintain: number;
   readonly parallelismThreads: number;
@@ -40,7 +40,7 @@ export interface NativeColumn {
   putSync(key: Uint8Array, value: Uint8Array, transaction: number): void;
   removeSync(key: Uint8Array, transaction: number): void;
   syncWal(resolve: Resolve, reject: Reject): void;
-  /** Flushes all families. */
+  /** Flushes only this family. */
   flush(resolve: Resolve, reject: Reject): void;
   compact(
     resolve: Resolve,
@@ -89,8 +89,12 @@ export interface Binding {
     readonly ITERATOR_RESULT_FAST: number;
   };
   readonly stats: { readonly StatsLevel: { readonly ExceptHistogramOrTimers: number } };
-  /** Settings of the whole process. The block cache is resized at once. */
-  config(settings: { readonly blockCacheSize: number }): void;
+  /** Settings of the whole process. The sizes take effect at once, also on open databases. */
+  config(settings: {
+    readonly occValidation?: "serial";
+    readonly blockCacheSize?: number;
+    readonly writeBufferManagerSize?: number;
+  }): void;
 }
 
 let loaded: Binding | undefined;
@@ -111,8 +115,8 @@ export function loadLibrary(platform: string, path: string | undefined): Binding
   if (!platforms.includes(platform)) {
     throw new StorageError(
       "open_failed",
-      `RocksDB is not prebuilt for ${platform}, only for ${platforms.join(", ")}: run nodes there or in a Linux ` +
-        "container; the client and test clusters do not need RocksDB",
+      `RocksDB is not prebuilt for ${platform}, only for ${platforms.join(", ")}: run nodes there, or in a ` +
+        "container with glibc such as node:24-bookworm-slim; the client and test clusters do not need RocksDB",
     );
   }
   if (path === undefined) {

@@ -1,5 +1,5 @@
 import { realpathSync } from "node:fs";
-import { writeBuffersMax } from "../cache/memory-plan.ts";
+import { writeBufferBytesFor } from "../cache/memory-plan.ts";
 import type { Family, Range } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { type Binding, loadBinding, type NativeColumn, type NativeOptions } from "./rocks-binding.ts";
@@ -25,21 +25,26 @@ export class RocksDatabase {
   readonly columns: Readonly<Record<ColumnName, RocksColumn>>;
   readonly #binding: Binding = loadBinding();
   readonly #path: string;
+  readonly #writeBufferBytesMax: number;
   readonly #handles: NativeColumn[] = [];
   /** Any handle serves for calls on the whole database. */
   readonly #any: NativeColumn;
 
   /**
    * @param path - an existing directory
-   * @param writeBufferBytes - the size of one write buffer
+   * @param writeBufferBytesMax - the limit for the write buffer, which grows with the data
    * @throws StorageError `locked`, or the library's error
    */
-  constructor(path: string, writeBufferBytes: number) {
+  constructor(path: string, writeBufferBytesMax: number) {
+    this.#writeBufferBytesMax = writeBufferBytesMax;
     this.#path = realpathSync(path);
     const locked = (cause?: unknown): StorageError =>
       new StorageError("locked", `${path} is already open in this or another process`, cause);
     if (openPaths.has(this.#path)) throw locked();
-    const options = this.#optionsFor(writeBufferBytes);
+    // With one writer no transaction conflicts, and this validation needs no locks.
+    this.#binding.config({ occValidation: "serial" });
+    this.#sizeWriteBuffer(0);
+    const options = this.#options();
     const open = (name: string): NativeColumn => {
       const handle = new this.#binding.Database();
       handle.open(this.#path, { ...options, name });
@@ -61,6 +66,7 @@ export class RocksDatabase {
       throw (error as { code?: unknown }).code === "ERR_DATABASE_LOCKED" ? locked(error) : error;
     }
     openPaths.add(this.#path);
+    this.#sizeWriteBuffer();
   }
 
   get isOpen(): boolean {
@@ -100,6 +106,7 @@ export class RocksDatabase {
 
   /** Resolves when all earlier writes are durable. After a failure their state is unknown, so never retry (R8). */
   async sync(): Promise<void> {
+    this.#sizeWriteBuffer();
     await new Promise<void>((resolve, reject) => this.#any.syncWal(resolve, reject));
     // A flush syncs the WAL too. If that sync failed, this one may have succeeded although pages were lost.
     const error = this.#any.getLastError();
@@ -107,8 +114,10 @@ export class RocksDatabase {
   }
 
   /** Writes the write buffers of all families to table files, after which RocksDB deletes the WAL files. */
-  flush(): Promise<void> {
-    return new Promise((resolve, reject) => this.#any.flush(resolve, reject));
+  async flush(): Promise<void> {
+    this.#sizeWriteBuffer();
+    for (const { native } of Object.values(this.columns))
+      await new Promise<void>((resolve, reject) => native.flush(resolve, reject));
   }
 
   /** Rewrites the table and blob files of a range, down to the last level. */
@@ -120,7 +129,7 @@ export class RocksDatabase {
   }
 
   /**
-   * Flushes the write buffers and releases the lock. Iterators must be closed, and asynchronous calls finished.
+   * Flushes the write buffers and releases the lock. It cancels compactions. Iterators must be closed, and syncs finished.
    * @throws the library's error if the flush fails
    */
   close(): void {
@@ -128,16 +137,29 @@ export class RocksDatabase {
     for (const handle of this.#handles.splice(0)) handle.close();
   }
 
-  #optionsFor(writeBufferBytes: number): NativeOptions {
+  /** The limit applies to the sum over all families, which are flushed together. It therefore bounds the WAL too. */
+  #sizeWriteBuffer(storedBytes = this.#storedBytes()): void {
+    this.#binding.config({
+      writeBufferManagerSize: writeBufferBytesFor(storedBytes, this.#writeBufferBytesMax),
+    });
+  }
+
+  #storedBytes(): number {
+    const { data } = this.columns;
+    return data.property("rocksdb.live-sst-files-size") + data.property("rocksdb.live-blob-file-size");
+  }
+
+  #options(): NativeOptions {
     return {
-      // With one writer, locks never conflict, and they cost less than the validation of optimistic transactions.
-      mode: "pessimistic",
+      // In pessimistic mode, RocksDB keeps the WAL files that it has replayed at startup.
+      mode: "optimistic",
       compression: "lz4",
       compressionForAllColumnFamilies: true,
-      writeBufferSize: writeBufferBytes,
-      // The families are flushed together. This limit on their sum also bounds the WAL.
-      dbWriteBufferSize: (writeBuffersMax - 1) * writeBufferBytes,
-      maxWriteBufferNumber: writeBuffersMax,
+      writeBufferSize: this.#writeBufferBytesMax,
+      // Each family takes memory in these steps, which must be small beside the smallest write buffer.
+      arenaBlockSize: 256 * 1024,
+      // One is filled while the others wait for their flush. With all of them full, a write blocks.
+      maxWriteBufferNumber: 3,
       // Flushed buffers are kept for conflict checks. This is the minimum; 0 would select the maximum.
       maxWriteBufferSizeToMaintain: 1,
       // One flush and two compactions, so that a manual compaction does not hold up the automatic ones.

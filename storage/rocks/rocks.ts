@@ -2,7 +2,7 @@ import { mkdirSync, statfsSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock, Logger } from "#runtime";
 import { planMemory } from "../cache/memory-plan.ts";
-import { type DiskSpace, memtableBudgetBytes, memtableBudgetFor } from "../disk/free-space.ts";
+import { type DiskSpace, memtableBudgetFor } from "../disk/free-space.ts";
 import { openFailed, StorageError } from "../errors.ts";
 import { RocksBlockCache } from "./rocks-block-cache.ts";
 import { RocksDatabase } from "./rocks-database.ts";
@@ -30,7 +30,8 @@ function open(dir: string, { logger, clock, memoryBytes }: RocksOptions): RocksE
   const path = join(dir, "rocksdb");
   makeDirectory(path);
   const { writeBufferBytes, cacheBytes } = planMemory(memoryBytes);
-  const db = openDatabase(path, Math.min(writeBufferBytes, writeBufferLimitFor(spaceOf(path))));
+  // The ballast must cover the flush at the next opening, which limits the write buffer on a small disk.
+  const db = openDatabase(path, Math.min(writeBufferBytes, memtableBudgetFor(spaceOf(path))));
   try {
     const sequence = new SequenceFile(dir, clock, logger);
     sequence.check(db.latestSequence());
@@ -40,15 +41,6 @@ function open(dir: string, { logger, clock, memoryBytes }: RocksOptions): RocksE
     db.close();
     throw error;
   }
-}
-
-/** The WAL and a flush must stay small beside the free space, and the ballast must cover the flush at the next opening. */
-function writeBufferLimitFor(space: DiskSpace): number {
-  return Math.floor(
-    memtableBudgetFor(space) === memtableBudgetBytes.large
-      ? space.freeBytes / 128
-      : memtableBudgetBytes.small / 4,
-  );
 }
 
 export function spaceOf(path: string): DiskSpace {
