@@ -1,13 +1,21 @@
 // Prepares a fresh machine: installs the npm packages and nats-server, and builds. It imports only Node's own modules,
 // because no package is installed yet, and returns quickly when everything is in place.
 //   node scripts/setup.mjs           all steps
+//   node scripts/setup.mjs test      the same, and Chromium for the browser tests
 //   node scripts/setup.mjs packages  only the npm packages
 //   node scripts/setup.mjs build     the packages and the build (the simulator needs no nats-server)
 //   node scripts/setup.mjs prepare   the same, as npm's hook: makes the checkout installable
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { build } from "./setup/build.mjs";
-import { checkNode, installPackages, installServer, mustPrepare, SetupError } from "./setup/machine.mjs";
+import {
+  checkNode,
+  installBrowser,
+  installPackages,
+  installServer,
+  mustPrepare,
+  SetupError,
+} from "./setup/machine.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const [, , mode] = process.argv;
@@ -16,9 +24,11 @@ try {
   if (mode !== "prepare" || mustPrepare(root)) {
     checkNode();
     installPackages(root);
-    if (mode === undefined) await installServer();
+    if (mode === undefined || mode === "test") await installServer();
     if (mode !== "packages" && !build(root))
       throw new SetupError("the build failed: see the compiler's errors above");
+    // After the build, so that the other tests can run if this fails.
+    if (mode === "test") await installBrowser();
     // npm skips RocksDB's package when it installs a tarball on Node 20, so the tarball carries this platform's library.
     if (mode === "prepare")
       spawnSync(process.execPath, ["dist/storage/rocks/rocks-install.js", "--copy"], {

@@ -106,7 +106,7 @@ async function perform(stage) {
   return isBackground ? heading + output : "";
 }
 
-const setupArgs = ["scripts/setup.mjs", ...(isFast ? ["packages"] : [])];
+const setupArgs = ["scripts/setup.mjs", isFast ? "packages" : "test"];
 const setup = spawnSync(process.execPath, setupArgs, { cwd: root, stdio: "inherit" });
 results.push({
   name: "set-up",

@@ -3,11 +3,13 @@ import { accessSync, constants, existsSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline/promises";
 import {
+  chromium,
   isYes,
+  natsServer,
   needsPreparing,
   nodeProblem,
   packagesAreStale,
-  planServer,
+  planInstall,
   serverCandidates,
 } from "./plan.mjs";
 
@@ -74,29 +76,45 @@ export function installPackages(root) {
 }
 
 /** Installs a nats-server through the system's package manager, when there is none. */
-export async function installServer() {
-  if (findServer() !== undefined) return;
-  const plan = planServer({
-    root: process.getuid?.() === 0,
-    terminal: process.stdin.isTTY === true && process.stdout.isTTY === true,
-    has: (program) => findProgram(program) !== undefined,
-  });
+export function installServer() {
+  return install(natsServer, findServer);
+}
+
+/** Installs Chromium likewise. test/support/launcher/chromium.ts looks in the same places. */
+export function installBrowser() {
+  const names = ["chromium", "chromium-browser", "google-chrome"];
+  return install(chromium, () => process.env["KVORUM_TEST_CHROMIUM"] ?? names.map(findProgram).find(Boolean));
+}
+
+/**
+ * @param {import("./plan.mjs").Program} wanted
+ * @param {() => string | undefined} find - returns its path, if it is installed
+ */
+async function install(wanted, find) {
+  if (find() !== undefined) return;
+  const { name } = wanted;
+  const plan = planInstall(
+    {
+      root: process.getuid?.() === 0,
+      terminal: process.stdin.isTTY === true && process.stdout.isTTY === true,
+      has: (program) => findProgram(program) !== undefined,
+    },
+    wanted,
+  );
   if (plan.kind === "cannot") throw new SetupError(plan.message);
   const commands = plan.steps.map((step) => step.command.join(" "));
-  say(`nats-server was not found; to install it: ${commands.join(" && ")}`);
+  say(`${name} was not found; to install it: ${commands.join(" && ")}`);
   if (plan.ask && !(await confirm("Run this now? [y/N] "))) {
-    throw new SetupError(`Kvorum needs a nats-server: run ${commands.at(-1)}`);
+    throw new SetupError(`${name} is needed: run ${commands.at(-1)}`);
   }
   for (const { command, optional } of plan.steps) {
     const [program = "", ...args] = command;
     const done = run(program, args, undefined, { DEBIAN_FRONTEND: "noninteractive" });
     if (!done && !optional)
-      throw new SetupError(`${command.join(" ")} failed: install nats-server and start again`);
+      throw new SetupError(`${command.join(" ")} failed: install ${name} and start again`);
   }
-  if (findServer() === undefined) {
-    throw new SetupError(
-      "nats-server was installed but is not found: put the folder that holds it on your PATH",
-    );
+  if (find() === undefined) {
+    throw new SetupError(`${name} was installed but is not found: put the folder that holds it on your PATH`);
   }
 }
 

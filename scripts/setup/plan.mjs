@@ -59,76 +59,67 @@ export function serverCandidates(path) {
  */
 
 /**
- * The package managers that offer nats-server, with their install commands.
- * @type {ReadonlyArray<{ program: string, needsRoot: boolean, steps: Step[] }>}
+ * @typedef {object} Program
+ * @property {string} name - of the program and of its package
+ * @property {string} byHand - how to get it without a package manager
+ * @property {string[]} [notFrom] - the package managers that do not offer it
+ */
+
+/** @type {Program} */
+export const natsServer = {
+  name: "nats-server",
+  byHand: "put the nats-server binary (https://github.com/nats-io/nats-server/releases) on your PATH",
+};
+
+/** Only the tests need it. @type {Program} */
+export const chromium = {
+  name: "chromium",
+  byHand: "set KVORUM_TEST_CHROMIUM to the path of Chromium or Chrome",
+  notFrom: ["brew"],
+};
+
+/**
+ * The package managers, with the arguments that install a package.
+ * @type {ReadonlyArray<{ program: string, needsRoot: boolean, update?: string[], install: string[] }>}
  */
 const managers = [
-  {
-    program: "apt-get",
-    needsRoot: true,
-    steps: [
-      { command: ["apt-get", "update"], optional: true },
-      { command: ["apt-get", "install", "-y", "nats-server"], optional: false },
-    ],
-  },
-  {
-    program: "dnf",
-    needsRoot: true,
-    steps: [{ command: ["dnf", "install", "-y", "nats-server"], optional: false }],
-  },
-  {
-    program: "zypper",
-    needsRoot: true,
-    steps: [{ command: ["zypper", "--non-interactive", "install", "nats-server"], optional: false }],
-  },
-  { program: "apk", needsRoot: true, steps: [{ command: ["apk", "add", "nats-server"], optional: false }] },
-  {
-    program: "pacman",
-    needsRoot: true,
-    steps: [{ command: ["pacman", "-S", "--noconfirm", "nats-server"], optional: false }],
-  },
-  {
-    program: "brew",
-    needsRoot: false,
-    steps: [{ command: ["brew", "install", "nats-server"], optional: false }],
-  },
+  { program: "apt-get", needsRoot: true, update: ["update"], install: ["install", "-y"] },
+  { program: "dnf", needsRoot: true, install: ["install", "-y"] },
+  { program: "zypper", needsRoot: true, install: ["--non-interactive", "install"] },
+  { program: "apk", needsRoot: true, install: ["add"] },
+  { program: "pacman", needsRoot: true, install: ["-S", "--noconfirm"] },
+  { program: "brew", needsRoot: false, install: ["install"] },
 ];
 
 /** @param {string[]} command */
 const line = (command) => command.join(" ");
 
 /**
- * Plans the installation of nats-server. Nothing runs as root without the user's confirmation, unless the process
+ * Plans the installation of a program. Nothing runs as root without the user's confirmation, unless the process
  * is already root and has no terminal.
  * @param {{ root: boolean, terminal: boolean, has: (program: string) => boolean }} machine
+ * @param {Program} wanted
  * @returns {Plan}
  */
-export function planServer(machine) {
-  const manager = managers.find(({ program }) => machine.has(program));
-  if (manager === undefined) {
-    return {
-      kind: "cannot",
-      message:
-        "nats-server was not found, and no package manager offers it: put the nats-server binary (https://github.com/nats-io/nats-server/releases) on your PATH",
-    };
-  }
+export function planInstall(machine, { name, byHand, notFrom = [] }) {
+  const manager = managers.find(({ program }) => machine.has(program) && !notFrom.includes(program));
+  if (manager === undefined)
+    return { kind: "cannot", message: `${name} was not found, and no package manager offers it: ${byHand}` };
+  const { program, update } = manager;
   const asOther = manager.needsRoot && !machine.root;
-  const install = line(manager.steps.at(-1)?.command ?? []);
-  if (asOther && !machine.has("sudo")) {
-    return { kind: "cannot", message: `nats-server was not found; run as root: ${install}` };
-  }
+  const install = [program, ...manager.install, name];
+  if (asOther && !machine.has("sudo"))
+    return { kind: "cannot", message: `${name} was not found; run as root: ${line(install)}` };
+  const prefix = asOther ? ["sudo"] : [];
+  const last = { command: [...prefix, ...install], optional: false };
   if (!machine.terminal && !machine.root) {
-    const prefix = asOther ? "sudo " : "";
     return {
       kind: "cannot",
-      message: `nats-server was not found, and there is no terminal to confirm its installation; run: ${prefix}${install}`,
+      message: `${name} was not found, and there is no terminal to confirm its installation; run: ${line(last.command)}`,
     };
   }
-  const steps = manager.steps.map(({ command, optional }) => ({
-    command: asOther ? ["sudo", ...command] : command,
-    optional,
-  }));
-  return { kind: "run", steps, ask: machine.terminal };
+  const before = update === undefined ? [] : [{ command: [...prefix, program, ...update], optional: true }];
+  return { kind: "run", steps: [...before, last], ask: machine.terminal };
 }
 
 /**

@@ -1,11 +1,13 @@
 import { describe, expect, it } from "vitest";
 import {
+  chromium,
   isYes,
+  natsServer,
   needsPreparing,
   nodeProblem,
   packagesAreStale,
   planBuild,
-  planServer,
+  planInstall,
   serverCandidates,
 } from "./plan.mjs";
 
@@ -72,6 +74,8 @@ describe("finding a nats-server", () => {
 
 describe("getting a nats-server", () => {
   const apt = having("apt-get", "sudo");
+  /** @param {Parameters<typeof planInstall>[0]} machine */
+  const planServer = (machine) => planInstall(machine, natsServer);
 
   it("root without a terminal is not prompted", () => {
     const plan = planServer({ root: true, terminal: false, has: apt });
@@ -108,6 +112,15 @@ describe("getting a nats-server", () => {
   it("only an explicit yes confirms", () => {
     expect(["y", "Y", "yes\n"].every(isYes)).toBe(true);
     expect(["", "n", "yep", "no"].some(isYes)).toBe(false);
+  });
+});
+
+it("the tests' browser comes from apt, and otherwise from a variable", () => {
+  const plan = planInstall({ root: true, terminal: false, has: having("apt-get") }, chromium);
+  expect(plan.kind === "run" && plan.steps.at(-1)?.command).toEqual(["apt-get", "install", "-y", "chromium"]);
+  expect(planInstall({ root: false, terminal: true, has: having("brew") }, chromium)).toEqual({
+    kind: "cannot",
+    message: expect.stringContaining("KVORUM_TEST_CHROMIUM"),
   });
 });
 
