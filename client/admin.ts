@@ -27,6 +27,7 @@ export interface Admin {
   changeNode(node: string, fields: Fields<"NodeChange">, options?: Call): Returns<"Begun">;
   removeNode(node: string, fields?: { readonly force?: boolean }, options?: Call): Returns<"RemovedNode">;
   drainNode(node: string, fields?: Fields<"Drain">, options?: Call): Returns<"Begun">;
+  compactNode(node: string, fields?: None, options?: Call): Returns<"Compaction">;
   undrainNode(node: string, fields?: None, options?: Call): Returns<"Begun">;
   decommissionNode(node: string, fields?: PlanOptions, options?: Call): Returns<"Plan">;
   recommissionNode(node: string, fields?: None, options?: Call): Returns<"Begun">;
@@ -75,6 +76,7 @@ const routes: Readonly<Record<Exclude<keyof Admin, "waitForOperation">, string>>
   changeNode: "PATCH nodes/*",
   removeNode: "DELETE nodes/*",
   drainNode: "POST nodes/*/drain",
+  compactNode: "POST nodes/*/compact",
   undrainNode: "POST nodes/*/undrain",
   decommissionNode: "POST nodes/*/decommission?dry_run",
   recommissionNode: "POST nodes/*/recommission",

@@ -23,12 +23,14 @@ import {
 import type { GroupView, StateMachine } from "#raft/host";
 import type { Sender } from "#transport";
 import { handleAdmin } from "./admin/admin.ts";
+import type { AdminContext } from "./admin/context.ts";
 import { tiersView } from "./admin/tier-views.ts";
 import { Agent } from "./agent/agent.ts";
 import { serveJoins } from "./agent/join.ts";
 import type { PlacementDependencies } from "./dependencies.ts";
 import { compactHere, readCompaction } from "./leader/compaction.ts";
 import { Leader } from "./leader/leader.ts";
+import { callStorage } from "./leader/node-storage.ts";
 import type { Model } from "./model/model.ts";
 import { EventRing, type PlacementEvent } from "./state/events.ts";
 import { PlacementMachine } from "./state/machine.ts";
@@ -235,12 +237,13 @@ export class Placement {
     if (leader === undefined) return redirect();
     leader.whenCurrent((model) => {
       if (model === undefined) return redirect();
-      const context = {
+      const context: AdminContext = {
         model,
         events: this.#ring,
         plans: leader.plans,
         command: leader.command.bind(leader),
         compact: leader.compact.bind(leader),
+        storage: (...call) => callStorage(this.#parts.rpc, ...call),
         waitFor: leader.waitFor.bind(leader),
       };
       handleAdmin(context, request.operation, request.parameters, respond);

@@ -399,6 +399,16 @@ export {
   type WriteResult,
 } from "./rpc/kv.ts";
 export {
+  type Compaction,
+  type DiskUsage,
+  nodeStorageMethod,
+  nodeStorageVersion,
+  type StorageRequest,
+  type StorageStatus,
+  storageRequestCodec,
+  storageStatusCodec,
+} from "./rpc/node-storage.ts";
+export {
   appendRelayHeader,
   type RelayHeader,
   readRelayHeader,

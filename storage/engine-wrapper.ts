@@ -7,6 +7,7 @@ import type {
   Family,
   Range,
   RangeCursor,
+  Reclamation,
   Rows,
   SampledRow,
   ScanOptions,
@@ -66,6 +67,10 @@ export class EngineWrapper implements Engine {
 
   compact(range: Range, done: (error?: Error) => void): void {
     this.inner.compact(range, done);
+  }
+
+  get reclamation(): Reclamation {
+    return this.inner.reclamation;
   }
 
   get caches(): Caches {

@@ -72,6 +72,16 @@ export interface BlobBytes {
   readonly garbage: number;
 }
 
+export interface Reclamation {
+  /** An estimate of the deleted rows that no compaction has freed yet, before compression. */
+  readonly garbageBytes: number;
+  /** Ranges compacted since the engine was opened. */
+  readonly compactions: number;
+}
+
+/** The state of an engine that tracks no garbage. */
+export const noReclamation: Reclamation = { garbageBytes: 0, compactions: 0 };
+
 /**
  * The ordered, durable store of one node. Reads are synchronous and see every earlier `write`. Neither side may modify
  * a byte array after passing it to the other.
@@ -109,6 +119,7 @@ export interface Engine {
    * and writes continue meanwhile. Errors and `done` are as for `flush`.
    */
   compact(range: Range, done: (error?: Error) => void): void;
+  readonly reclamation: Reclamation;
   readonly caches: Caches;
   /** Syncs completed since the engine was opened. */
   readonly syncs: number;

@@ -15,6 +15,7 @@ export {
   releaseBallast,
 } from "./disk/ballast.ts";
 export { checkFormat, openDataDirectory } from "./disk/data-directory.ts";
+export { measureDataDirectory } from "./disk/disk-usage.ts";
 export { guardIdentity, identityKey, unguardIdentity } from "./disk/format-guard.ts";
 export {
   type DiskSpace,
@@ -27,8 +28,10 @@ export {
   type Engine,
   type Family,
   families,
+  noReclamation,
   type Range,
   type RangeCursor,
+  type Reclamation,
   type Rows,
   type ScanOptions,
 } from "./engine.ts";
@@ -48,6 +51,10 @@ export {
   recordHeaderBytes,
   writeRecordHeader,
 } from "./journal/records.ts";
+export { compactAll } from "./reclaim/full-compaction.ts";
+export type { ReclaimLimits } from "./reclaim/limits.ts";
+export { liveBytes } from "./reclaim/plan.ts";
+export { withReclamation } from "./reclaim/reclaiming-engine.ts";
 export { openRocks, type RocksOptions } from "./rocks/rocks.ts";
 export { keyBytes, keyText } from "./rows/key-text.ts";
 export { OpBatch } from "./rows/op-batch.ts";

@@ -71,7 +71,7 @@ const real: readonly RegExp[] = [
   /^router\/compat\/redis\/(server|connection)\.ts$/,
   /^transport\/nats\//,
   /^storage\/rocks\/(rocks[^/]*|sequence-file)\.ts$/,
-  /^storage\/disk\/(ballast|data-directory)\.ts$/,
+  /^storage\/disk\/(ballast|data-directory|disk-usage)\.ts$/,
   /^storage\/journal\/node-files\.ts$/,
   /^adapters\/(unstorage|express-session)\.ts$/,
   /^client\/(defaults|node-fetch|testing\/fixture)\.ts$/,

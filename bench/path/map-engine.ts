@@ -6,8 +6,10 @@ import {
   type Family,
   families,
   noCaches,
+  noReclamation,
   type Range,
   type RangeCursor,
+  type Reclamation,
   type Rows,
   type ScanOptions,
 } from "#storage";
@@ -48,6 +50,7 @@ class MapBatch implements Batch {
  */
 export class MapEngine implements Engine {
   readonly caches: Caches = noCaches;
+  readonly reclamation: Reclamation = noReclamation;
   /** Rows put or deleted since the start. */
   rowsWritten = 0;
   syncs = 0;

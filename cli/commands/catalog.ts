@@ -193,6 +193,15 @@ export const commands: readonly Command[] = [
     load: async () => (await import("./admin/operations.ts")).rebalance,
   },
   {
+    name: "compact",
+    summary: "Compact the stores of all nodes or the named ones, one at a time, to free disk space",
+    args: ["[nodes...]"],
+    examples: ["kvorum compact", "kvorum compact n1 n2", "kvorum compact --no-wait"],
+    passes: false,
+    settings: [set.wait, ...set.clientSettings],
+    load: async () => (await import("./admin/compact.ts")).compact,
+  },
+  {
     name: "config",
     summary: "List, get or set cluster settings",
     args: ["[action]", "[settings...]"],

@@ -9,7 +9,7 @@ import { show } from "./table.ts";
 const drawMs = 250;
 const pollMs = 1_000;
 /** Consecutive polls that may fail, for example while placement elects a leader. */
-const failuresMax = 30;
+export const failuresMax = 30;
 const barColumns = 24;
 
 /**
@@ -19,23 +19,23 @@ const barColumns = 24;
  */
 export async function follow(context: Context, id: string, done: string): Promise<number> {
   const { io } = context;
-  const display = io.errIsTerminal ? bar(io) : lines(io);
+  const display = progressDisplay(io);
   let failures = 0;
   for (;;) {
     const found = await poll(context, id);
     if (found instanceof CommandError) {
       failures += 1;
       if (failures > failuresMax) throw found;
-      display.show({ state: "running", blocked_by: found.message });
+      display.show(progressOf({ state: "running", blocked_by: found.message }));
     } else {
       failures = 0;
-      display.show(found);
       if (found.state !== "running") {
         display.end();
         return ended(context, found, done);
       }
+      display.show(progressOf(found));
     }
-    await io.sleep(io.errIsTerminal ? drawMs : pollMs);
+    await io.sleep(display.intervalMs);
   }
 }
 
@@ -59,19 +59,40 @@ function ended(context: Context, operation: Received<"Operation">, done: string)
   );
 }
 
-interface ProgressDisplay {
-  show(operation: Received<"Operation">): void;
+export interface Progress {
+  /** From 0 to 1. */
+  readonly share: number;
+  readonly text: string;
+  /** Without a terminal, a line is printed whenever this changes. */
+  readonly stage: string;
+}
+
+export interface ProgressDisplay {
+  /** The time between two polls. */
+  readonly intervalMs: number;
+  show(progress: Progress): void;
   end(): void;
+}
+
+/** Shows progress on stderr: a bar on a terminal, lines otherwise. */
+export function progressDisplay(io: Io): ProgressDisplay {
+  return io.errIsTerminal ? bar(io) : lines(io);
+}
+
+function progressOf(operation: Received<"Operation">): Progress {
+  const stage = JSON.stringify([operation.steps_done, operation.blocked_by]);
+  return { share: Number(operation.progress ?? 0), text: statusText(operation), stage };
 }
 
 /** A progress bar that is redrawn in place. */
 function bar(io: Io): ProgressDisplay {
   const erase = "\r\u001b[K";
   return {
-    show(operation) {
-      const share = Math.min(1, Math.max(0, Number(operation.progress ?? 0)));
+    intervalMs: drawMs,
+    show(progress) {
+      const share = Math.min(1, Math.max(0, progress.share));
       const full = Math.round(share * barColumns);
-      const text = `[${"#".repeat(full)}${"-".repeat(barColumns - full)}] ${statusText(operation)}`;
+      const text = `[${"#".repeat(full)}${"-".repeat(barColumns - full)}] ${progress.text}`;
       // A line that wraps could not be erased.
       io.err(erase + text.slice(0, Math.max(20, io.errColumns - 1)));
     },
@@ -85,12 +106,11 @@ function bar(io: Io): ProgressDisplay {
 function lines(io: Io): ProgressDisplay {
   let last = "";
   return {
-    show(operation) {
-      const { steps_done: steps, blocked_by: blocked, state } = operation;
-      const now = JSON.stringify([steps, blocked, state]);
-      if (now === last || state !== "running") return;
-      last = now;
-      io.err(`${statusText(operation)}\n`);
+    intervalMs: pollMs,
+    show({ text, stage }) {
+      if (stage === last) return;
+      last = stage;
+      io.err(`${text}\n`);
     },
     end() {},
   };

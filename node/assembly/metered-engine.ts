@@ -4,15 +4,20 @@ import { type Batch, type Engine, EngineWrapper } from "#storage";
 /** The number of recent syncs in the sample. */
 const window = 512;
 
-/** Measures the latency of synced writes, for reports and metrics. */
+/** Measures the latency of synced writes, for reports and metrics, and counts the bytes written. */
 export class MeteredEngine extends EngineWrapper {
   readonly #clock: Clock;
   readonly #durationsMs: number[] = [];
   #at = 0;
+  #writtenBytes = 0;
 
   constructor(engine: Engine, clock: Clock) {
     super(engine);
     this.#clock = clock;
+  }
+
+  get writtenBytes(): number {
+    return this.#writtenBytes;
   }
 
   /** The 99th percentile of recent syncs; 0 before the first. */
@@ -22,6 +27,7 @@ export class MeteredEngine extends EngineWrapper {
   }
 
   override write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
+    this.#writtenBytes += batch.bytes;
     if (!options.sync) return this.inner.write(batch, options, done);
     const startMs = this.#clock.nowMs();
     this.inner.write(batch, options, (error) => {

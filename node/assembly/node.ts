@@ -14,9 +14,12 @@ import {
   defaultSettings,
   type NodeId,
   type NodeInfo,
+  nodeStorageMethod,
   placementGroup,
   relayMethod,
   type Settings,
+  storageRequestCodec,
+  storageStatusCodec,
   systemKeyspace,
 } from "#proto";
 import type { GroupView } from "#raft/host";
@@ -29,6 +32,7 @@ import { clusterIdOf } from "../founding/charter.ts";
 import { type BootstrapSpec, type Member, writeIdentity } from "../identity/identity.ts";
 import { OtherClusters } from "../identity/other-clusters.ts";
 import type { DirectoryFence } from "../lineage/fence.ts";
+import { DiskKeeper } from "./disk-keeper.ts";
 import { isExpectedReplica } from "./expected-replica.ts";
 import { MeteredEngine } from "./metered-engine.ts";
 import { type AssembleOptions, supportedVersionOf } from "./options.ts";
@@ -47,6 +51,7 @@ export class AssembledNode {
   readonly clusterId: ClusterId;
   readonly boot: BootId;
   readonly engine: MeteredEngine;
+  readonly disk: DiskKeeper;
   readonly mesh: Mesh;
   readonly rpc: Rpc;
   readonly host: Host;
@@ -109,6 +114,7 @@ export class AssembledNode {
     this.shards.setResolver(this.router.resolver);
     this.placement = new Placement(this.#placementParts());
     this.host = this.#makeHost(timing);
+    this.disk = new DiskKeeper({ ...options.disk, engine, host: this.host, clock, logger });
     this.#others = new OtherClusters({
       ...{ identity, placement: this.placement, engine, mesh: this.mesh, joins: this.#joins, clock, logger },
       halt: () => this.kill(),
@@ -280,6 +286,10 @@ export class AssembledNode {
     this.host.start();
     this.shards.start(this.host);
     this.placement.start();
+    this.disk.start();
+    this.rpc.serve(nodeStorageMethod, (_from, body, reply) =>
+      this.disk.serve(storageRequestCodec.decode(body), (status) => reply(storageStatusCodec.encode(status))),
+    );
     this.#others.start();
     this.#findMembers();
     if (this.#identity.bootstrap !== undefined) this.#createPlacement(this.#identity.bootstrap);
@@ -394,6 +404,7 @@ export class AssembledNode {
     this.#stopped = true;
     this.#cancelSearch();
     this.#others.stop();
+    this.disk.stop();
     this.placement.stop();
     this.routes.close();
     this.router.close();

@@ -4,6 +4,7 @@ import type { Clock, Logger, Random } from "#runtime";
 import type { Engine } from "#storage";
 import type { TransportLimits, Wire } from "#transport";
 import type { BootstrapSpec } from "../identity/identity.ts";
+import type { DiskOptions } from "./disk-keeper.ts";
 
 /** A node's identity and its injected dependencies. */
 export interface AssembleOptions {
@@ -20,6 +21,8 @@ export interface AssembleOptions {
   /** Called whenever the reason changes why a node with an empty data directory has not started yet. */
   readonly onWaiting?: (why: string) => void;
   readonly engine: Engine;
+  /** Default: the disk is reported as empty, and only the Raft logs shrink when the node is quiet. */
+  readonly disk?: DiskOptions;
   readonly wire: Wire;
   /** A separate connection for snapshots. Default: `wire`. */
   readonly bulkWire?: Wire;

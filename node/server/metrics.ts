@@ -34,7 +34,7 @@ export function transportValues({ mesh, rpc }: AssembledNode | AssembledRouter):
   };
 }
 
-export function nodeValues({ host, engine, shards, placement }: AssembledNode): MetricValues {
+export function nodeValues({ disk, host, engine, shards, placement }: AssembledNode): MetricValues {
   const { lockStats } = shards;
   const tiers = placement.tiers;
   const caches = Object.entries(engine.caches.usage());
@@ -61,6 +61,9 @@ export function nodeValues({ host, engine, shards, placement }: AssembledNode): 
     kvorum_cache_misses_total: byCache("misses"),
     kvorum_cache_used_bytes: byCache("usedBytes"),
     kvorum_cache_capacity_bytes: byCache("capacityBytes"),
+    kvorum_storage_disk_bytes: disk.usage,
+    kvorum_storage_reclaimable_bytes: engine.reclamation.garbageBytes,
+    kvorum_storage_compactions_total: engine.reclamation.compactions,
     kvorum_disk_ailment: Object.fromEntries(
       diskConditions.map((kind) => [kind, host.ailment === kind ? 1 : 0]),
     ),

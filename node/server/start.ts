@@ -8,6 +8,7 @@ import {
   checkFormat,
   createBallast,
   type Engine,
+  measureDataDirectory,
   openDataDirectory,
   releaseBallast,
 } from "#storage";
@@ -236,6 +237,7 @@ function assemble(
       ...(founding === undefined ? {} : { founding }),
       onWaiting,
       engine,
+      disk: { measure: (done) => void measureDataDirectory(options.dataDir).then(done) },
       wire,
       bulkWire,
       clock,

@@ -54,6 +54,8 @@ describe("bodies", () => {
       joined_at: expect.stringMatching(/^2023-11-14T22:/),
       clock_off: false,
       ailment: null,
+      disk: null,
+      compaction: null,
     });
   });
 

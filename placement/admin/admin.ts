@@ -9,12 +9,12 @@ import {
   type Respond,
   readOnly,
   replayOf,
-  takeNode,
   takeShard,
 } from "./context.ts";
 import { fingerprint } from "./fingerprint.ts";
 import { awaitKeyspaceCreated, createKeyspace, deleteKeyspace, patchKeyspace } from "./keyspaces.ts";
 import { findShard, listShards } from "./lookup.ts";
+import { compactNode, getNode } from "./node-storage.ts";
 import {
   decommissionNode,
   deleteNode,
@@ -102,11 +102,8 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
       parameters.end();
       return list([...model.nodes.values()].map((node) => nodeView(model, node)));
     }),
-    "nodes.get": readOnly(({ model }, parameters) => {
-      const node = takeNode(model, parameters);
-      parameters.end();
-      return nodeView(model, node);
-    }),
+    "nodes.get": getNode,
+    "nodes.compact": compactNode,
     "nodes.patch": patchNode,
     "nodes.drain": drainNode,
     "nodes.undrain": undrainNode,

@@ -1,4 +1,4 @@
-import type { AdminResponse, GroupId } from "#proto";
+import type { AdminResponse, GroupId, NodeId, StorageRequest, StorageStatus } from "#proto";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
 import type { PlanCache } from "../schedulers/plan-cache.ts";
 import type { Command, ProposalOutcome } from "../state/commands.ts";
@@ -14,6 +14,8 @@ export interface AdminContext {
   readonly command: (command: Command, done: (result: ProposalOutcome) => void) => void;
   /** Compacts the logs of these shards' replicas. `done` receives the number of compacted replicas. */
   readonly compact: (shards: readonly GroupId[], done: (count: number) => void) => void;
+  /** Calls a node's storage service. `done` receives undefined if the node does not respond. */
+  readonly storage: (node: NodeId, request: StorageRequest, done: (status?: StorageStatus) => void) => void;
   /** Waits briefly until `missing` returns undefined. `done` receives its last result. */
   readonly waitFor: (missing: PendingCheck, done: (missing: string | undefined) => void) => void;
   /** The request's idempotency key and fingerprint. */

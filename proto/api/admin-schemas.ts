@@ -173,6 +173,57 @@ export const adminSchemas = {
         type: ["string", "null"],
         enum: ["slow_disk", "low_space", "no_space", null],
       },
+      disk: {
+        description: "Not in lists. Null if the node does not respond, or below cluster version 5",
+        anyOf: [{ $ref: "#/components/schemas/DiskUsage" }, { type: "null" }],
+      },
+      compaction: {
+        description: "Not in lists. The latest requested compaction since the node started",
+        anyOf: [{ $ref: "#/components/schemas/Compaction" }, { type: "null" }],
+      },
+    },
+  },
+  DiskUsage: {
+    description: "The sizes of the files in a node's data directory",
+    type: "object",
+    required: [
+      "total_bytes",
+      "tables_bytes",
+      "blobs_bytes",
+      "wal_bytes",
+      "journal_bytes",
+      "ballast_bytes",
+      "other_bytes",
+      "reclaimable_bytes",
+    ],
+    properties: {
+      total_bytes: { type: "integer" },
+      tables_bytes: { description: "Keys, and values below 2 KiB", type: "integer" },
+      blobs_bytes: { description: "Larger values", type: "integer" },
+      wal_bytes: { description: "RocksDB's write-ahead log", type: "integer" },
+      journal_bytes: { description: "Recent writes and Raft logs", type: "integer" },
+      ballast_bytes: { description: "Space that is reserved for a restart on a full disk", type: "integer" },
+      other_bytes: { type: "integer" },
+      reclaimable_bytes: {
+        description:
+          "An estimate of the deleted data that no compaction has freed yet, before compression. Not a part of the total",
+        type: "integer",
+      },
+    },
+  },
+  Compaction: {
+    description: "A compaction of a node's store that an operator requested",
+    type: "object",
+    required: ["state", "started_at", "done_bytes", "total_bytes", "error"],
+    properties: {
+      state: { type: "string", enum: ["running", "done", "failed"] },
+      started_at: { type: "string" },
+      done_bytes: { type: "integer" },
+      total_bytes: {
+        description: "An estimate of the node's live data, before compression",
+        type: "integer",
+      },
+      error: { description: "Why it failed", type: ["string", "null"] },
     },
   },
   Labels: {

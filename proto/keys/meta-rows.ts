@@ -13,6 +13,7 @@ export const metaTags = {
   hostStaging: 0x05,
   hostLeftover: 0x06,
   nodeLineage: 0x07,
+  storageGarbage: 0x08,
   shardState: 0x10,
   shardDedup: 0x11,
   shardIdempotency: 0x12,

@@ -179,6 +179,18 @@ export class Host implements GroupHost {
 
   // ---- Node operations
 
+  /** Returns a function that compacts every log up to the entry that is applied now, unless an absent node needs it. */
+  prepareCompaction(): (done: () => void) => void {
+    return this.#parts.compactions.prepareAll(this.#parts.registry.all());
+  }
+
+  /** An estimate of the size of all logs, which needs no I/O. */
+  get logBytes(): number {
+    let bytes = 0;
+    for (const { log } of this.#parts.registry.all()) bytes += log.knownBytes;
+    return Math.max(bytes, this.#options.engine.sampledBytes({ family: "raft", start: new Uint8Array(0) }));
+  }
+
   view(id: GroupId): GroupView | undefined {
     return this.#parts.registry.get(id);
   }

@@ -34,6 +34,8 @@ export interface NodeParts extends ProcessParts {
   readonly supports: number | undefined;
   readonly isCold: boolean;
   readonly engine: Engine;
+  /** The current size of the journal's files. */
+  readonly journalBytes: () => number;
   readonly timing: TimingPlan;
   readonly limits: LimitsPlan;
   readonly overrides: NodeHooks;

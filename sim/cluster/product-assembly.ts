@@ -1,6 +1,14 @@
 import { type AssembledNode, assembleNode, assembleRouter } from "#node";
 import type { Assembly, NodeParts, PlacementView, ProcessParts } from "./assembly.ts";
 
+/** Nodes shrink their logs and journals in every lull, so that faults interrupt that too. */
+const quiet = {
+  intervalMs: 1500,
+  writtenBytesMax: 64 * 1024,
+  flushBytesMin: 96 * 1024,
+  logBytesMin: 64 * 1024,
+};
+
 /** Assembles nodes and routers as in production, on a simulated clock, disk and network. */
 export const productAssembly: Assembly = {
   node(parts: NodeParts, done) {
@@ -29,6 +37,11 @@ export const productAssembly: Assembly = {
         ...(bootstrap === undefined ? {} : { bootstrap }),
         ...(supports === undefined ? {} : { supports }),
         engine,
+        disk: {
+          measure: (found) =>
+            found({ tables: 0, blobs: 0, wal: 0, journal: parts.journalBytes(), ballast: 0, other: 0 }),
+          quiet,
+        },
         wire,
         bulkWire,
         clock,

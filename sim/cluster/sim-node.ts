@@ -195,6 +195,7 @@ export class SimNode implements Endpoint {
       supports: this.supports,
       isCold: plan.tiers?.coldNodes.includes(copy?.of ?? this.name) === true,
       engine,
+      journalBytes: () => this.#disk.folder.bytes,
       timing: { ...plan.timing, ...mutant?.timing },
       limits: plan.limits,
       overrides: copy === undefined ? this.#hooks(boot, site, nodeClock) : noHooks,

@@ -1,4 +1,4 @@
-import type { Clock, Random } from "#runtime";
+import { type Clock, type Random, silentLogger } from "#runtime";
 import {
   CachedEngine,
   type CacheSize,
@@ -6,6 +6,8 @@ import {
   JournaledEngine,
   type JournalFiles,
   type JournalLimits,
+  type ReclaimLimits,
+  withReclamation,
 } from "#storage";
 import { type MemoryDisk, MemoryFiles, openMemory } from "#storage/testing";
 
@@ -21,6 +23,15 @@ const limits: JournalLimits = {
 /** Small enough that cached rows are evicted quickly. */
 const cacheSize: CacheSize = { bytes: 16 * 1024, rows: 64 };
 
+/** Small enough that most runs compact, in several slices. */
+const reclaimLimits: ReclaimLimits = {
+  garbageBytesMin: 1024,
+  garbageBytesMax: 8 * 1024,
+  sliceBytes: 16 * 1024,
+  pauseMs: 600,
+  intervalMs: 3000,
+};
+
 /** The storage components that a mutant may replace. */
 export interface StorageParts {
   readonly base: Engine;
@@ -28,7 +39,7 @@ export interface StorageParts {
 }
 
 /**
- * Opens a simulated disk with the production storage stack: journal, row cache and base engine.
+ * Opens a simulated disk with the production storage stack: journal, row cache, reclamation and base engine.
  * @throws StorageError `open_failed` if the disk is full or failing
  */
 export function openSimStorage(
@@ -37,10 +48,11 @@ export function openSimStorage(
   random: Random,
   mutate: (parts: StorageParts) => StorageParts = (parts) => parts,
 ): Engine {
-  const opened = openMemory(disk, { clock });
+  let opened = openMemory(disk, { clock });
   try {
     const { base, files } = mutate({ base: opened, files: new MemoryFiles(disk, clock) });
-    return new JournaledEngine(new CachedEngine(base, cacheSize), { files, clock, random, limits });
+    opened = withReclamation(base, { clock, logger: silentLogger, limits: reclaimLimits });
+    return new JournaledEngine(new CachedEngine(opened, cacheSize), { files, clock, random, limits });
   } catch (error) {
     void opened.close();
     throw error;

@@ -1,5 +1,5 @@
 import { execFile } from "node:child_process";
-import { open, stat, statfs, unlink } from "node:fs/promises";
+import { open, stat, statfs, truncate, unlink } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import type { Logger } from "#runtime";
@@ -68,14 +68,17 @@ export async function createBallast(dir: string, options: BallastOptions): Promi
 
 /**
  * Grows the ballast with the bytes written. Opening RocksDB flushes the memtables of the previous run, and the ballast
- * must free enough space for that. It grows in steps because test and trial nodes never write that much.
+ * must free enough space for that. It grows in steps because test and trial nodes never write that much. A
+ * flush empties the memtables, so the ballast then shrinks to what the writes since its start require.
  */
 export class BallastedEngine extends EngineWrapper {
   readonly #dir: string;
   readonly #logger: Logger;
   #writtenBytes = 0;
+  /** The value of `#writtenBytes` at the start of the last completed flush. */
+  #flushedBytes = 0;
   #ballastBytes = defaultBytes;
-  #growing: Promise<unknown> = Promise.resolve();
+  #resizing: Promise<unknown> = Promise.resolve();
 
   constructor(engine: Engine, dir: string, logger: Logger) {
     super(engine);
@@ -85,20 +88,47 @@ export class BallastedEngine extends EngineWrapper {
 
   override write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
     this.#writtenBytes += batch.bytes;
-    while (this.#ballastBytes < Math.min(2 * this.#writtenBytes, memtableBudgetBytes.large)) this.#double();
+    if (this.#ballastBytes < this.#neededBytes) this.#grow();
     this.inner.write(batch, options, done);
   }
 
-  override async close(): Promise<void> {
-    await Promise.all([this.inner.close(), this.#growing]);
+  override flush(done: (error?: Error) => void): void {
+    const flushedBytes = this.#writtenBytes;
+    this.inner.flush((error) => {
+      if (error !== undefined) return done(error);
+      this.#flushedBytes = Math.max(this.#flushedBytes, flushedBytes);
+      this.#ballastBytes = defaultBytes;
+      const bytes = this.#nextBytes();
+      const path = join(this.#dir, fileName);
+      // Extending a file by `truncate` would allocate no blocks.
+      this.#resize(async () => (await sizeOf(path)) > bytes && truncate(path, bytes));
+      void this.#resizing.then(() => done());
+    });
   }
 
-  #double(): void {
-    this.#ballastBytes *= 2;
-    const options = { logger: this.#logger, bytes: this.#ballastBytes };
-    this.#growing = this.#growing
-      .then(() => createBallast(this.#dir, options))
-      .catch((error: unknown) => this.#logger.warn({ error }, "the ballast file could not be enlarged"));
+  override async close(): Promise<void> {
+    await Promise.all([this.inner.close(), this.#resizing]);
+  }
+
+  get #neededBytes(): number {
+    return Math.min(2 * (this.#writtenBytes - this.#flushedBytes), memtableBudgetBytes.large);
+  }
+
+  /** Doubles the target size until it suffices. @returns the new target */
+  #nextBytes(): number {
+    while (this.#ballastBytes < this.#neededBytes) this.#ballastBytes *= 2;
+    return this.#ballastBytes;
+  }
+
+  #grow(): void {
+    const options = { logger: this.#logger, bytes: this.#nextBytes() };
+    this.#resize(() => createBallast(this.#dir, options));
+  }
+
+  #resize(change: () => Promise<unknown>): void {
+    this.#resizing = this.#resizing
+      .then(change)
+      .catch((error: unknown) => this.#logger.warn({ error }, "the ballast file could not be resized"));
   }
 }
 

@@ -10,6 +10,7 @@ import type { JournalFiles } from "../journal/files.ts";
 import { JournaledEngine } from "../journal/journaled-engine.ts";
 import { openJournalFiles, syncPath } from "../journal/node-files.ts";
 import { fileName } from "../journal/records.ts";
+import { withReclamation } from "../reclaim/reclaiming-engine.ts";
 import { makeDirectory, openRocks, type RocksOptions, spaceOf } from "../rocks/rocks.ts";
 import { loadBinding } from "../rocks/rocks-binding.ts";
 import { rewriteOf } from "../rows/op-batch.ts";
@@ -37,7 +38,7 @@ export async function openDataDirectory(dir: string, options: RocksOptions): Pro
   // RocksDB writes tables in its new format while it opens.
   await recordFormat(dir);
   const rocks = await openRocks(dir, options);
-  let engine: Engine = new GuardedEngine(rocks);
+  let engine: Engine = new GuardedEngine(withReclamation(rocks, options));
   try {
     // A newer build may have held the lock after the first check.
     await checkFormat(dir);

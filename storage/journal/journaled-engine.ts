@@ -7,6 +7,7 @@ import type {
   Family,
   Range,
   RangeCursor,
+  Reclamation,
   Rows,
   SampledRow,
   ScanOptions,
@@ -85,6 +86,10 @@ export class JournaledEngine implements Engine {
       { limits, clock },
       { onError, settle },
     );
+  }
+
+  get reclamation(): Reclamation {
+    return this.#base.reclamation;
   }
 
   get caches(): Caches {

@@ -7,8 +7,10 @@ import {
   type Engine,
   type Family,
   families,
+  noReclamation,
   type Range,
   type RangeCursor,
+  type Reclamation,
   type Rows,
   type SampledRow,
   type ScanOptions,
@@ -47,6 +49,7 @@ export interface Opened {
 export class RocksEngine implements Engine {
   /** The `CachedEngine` in front of this one reports `blockCache` together with its own cache. */
   readonly caches: Caches = noCaches;
+  readonly reclamation: Reclamation = noReclamation;
   readonly blockCache: BlockCache;
   readonly #opened: Opened;
   readonly #columns: RocksDatabase["columns"];

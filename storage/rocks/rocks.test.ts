@@ -20,6 +20,7 @@ import { BallastedEngine, createBallast, releaseBallast } from "../disk/ballast.
 import { memtableBudgetBytes, memtableBudgetFor } from "../disk/free-space.ts";
 import type { Engine } from "../engine.ts";
 import { StorageError } from "../errors.ts";
+import { MemoryDisk, openMemory } from "../testing/mod.ts";
 import { openRocks } from "./rocks.ts";
 import { RocksDatabase } from "./rocks-database.ts";
 
@@ -269,6 +270,28 @@ describe("the ballast (R36)", () => {
     expect(await sizeAfter(1)).toBe(4096);
     expect(await sizeAfter(33)).toBe(128 * 2 ** 20);
     expect(await sizeAfter(257)).toBe(memtableBudgetBytes.large);
+  });
+
+  it("shrinks with a flush to what the writes since its start require, and grows again", async () => {
+    const engine = new BallastedEngine(openMemory(new MemoryDisk()), root, silentLogger);
+    const write = (mebibytes: number): void => {
+      const batch = engine.batch();
+      batch.put("data", Buffer.from("k"), Buffer.alloc(mebibytes * 2 ** 20));
+      engine.write(batch, { sync: false }, () => {});
+    };
+    const sizeAfterFlush = async (): Promise<number> => {
+      await new Promise((resolve) => engine.flush(resolve));
+      return statSync(join(root, "ballast")).size / 2 ** 20;
+    };
+    writeFileSync(join(root, "ballast"), "");
+    truncateSync(join(root, "ballast"), memtableBudgetBytes.large);
+    write(33);
+    expect(await sizeAfterFlush()).toBe(64);
+    const flushed = sizeAfterFlush();
+    write(33);
+    await flushed;
+    await engine.close();
+    expect(statSync(join(root, "ballast")).size).toBe(128 * 2 ** 20);
   });
 
   it("need not grow on a small disk, where RocksDB's memtable budget is smaller", () => {

@@ -5,7 +5,7 @@ import { SortedMap } from "../rows/sorted-map.ts";
 
 /** One in this many small rows is sampled. Part of the on-disk format, because it chose the stored samples. */
 const smallOneIn = 32;
-/** All user rows of at least this size are sampled. Also part of the on-disk format. */
+/** All rows of at least this size are sampled. Also part of the on-disk format. */
 const largeBytes = 32 * 1024;
 
 /** The estimated size of a range. */
@@ -30,16 +30,16 @@ interface Stratum {
  * An in-memory sample of keys and row sizes, which estimates the size of any range without reading it. The binding does
  * not expose RocksDB's own estimate.
  *
- * As in FoundationDB's byte sample, a larger user row is more likely to be sampled. A few large rows can outweigh
+ * As in FoundationDB's byte sample, a larger row is more likely to be sampled. A few large rows can outweigh
  * thousands of small ones, while each sample costs a string that every full garbage collection visits.
  */
 export class SizeSamples {
   /** Ordered from the largest rows to the smallest. */
   readonly #strata: Readonly<Record<Family, readonly Stratum[]>> = {
-    raft: [stratum(smallOneIn)],
-    data: [1, 2, 4, 8, smallOneIn].map(stratum),
-    history: [stratum(smallOneIn)],
-    meta: [stratum(smallOneIn)],
+    raft: newStrata(),
+    data: newStrata(),
+    history: newStrata(),
+    meta: newStrata(),
   };
 
   /**
@@ -94,6 +94,10 @@ export class SizeSamples {
     }
     return sum;
   }
+}
+
+function newStrata(): readonly Stratum[] {
+  return [1, 2, 4, 8, smallOneIn].map(stratum);
 }
 
 function stratum(oneIn: number): Stratum {

@@ -6,6 +6,7 @@ import { CachedEngine } from "../cache/cached-engine.ts";
 import type { Engine } from "../engine.ts";
 import { JournaledEngine } from "../journal/journaled-engine.ts";
 import { openJournalFiles } from "../journal/node-files.ts";
+import { withReclamation } from "../reclaim/reclaiming-engine.ts";
 import { openRocks } from "../rocks/rocks.ts";
 import { engineConformance } from "./conformance.ts";
 import { MemoryDisk } from "./memory-disk.ts";
@@ -45,10 +46,14 @@ const limits = {
   stateLagBytes: 8192,
 };
 
-engineConformance("CachedEngine over MemoryEngine", () => {
+engineConformance("CachedEngine over reclamation over MemoryEngine", () => {
+  const options = { clock: new VirtualClock(), logger: silentLogger };
   const disk = new MemoryDisk();
   return subjectOf(
-    () => new Promise((resolve) => resolve(new CachedEngine(openMemory(disk), { bytes: 4096, rows: 16 }))),
+    () =>
+      new Promise((resolve) =>
+        resolve(new CachedEngine(withReclamation(openMemory(disk), options), { bytes: 4096, rows: 16 })),
+      ),
     () => {},
   );
 });

@@ -1,15 +1,17 @@
 import { type Cancel, type Clock, invariant } from "#runtime";
 import { type Caches, noCaches } from "../cache/caches.ts";
-import type {
-  Batch,
-  BlobBytes,
-  Engine,
-  Family,
-  Range,
-  RangeCursor,
-  Rows,
-  SampledRow,
-  ScanOptions,
+import {
+  type Batch,
+  type BlobBytes,
+  type Engine,
+  type Family,
+  noReclamation,
+  type Range,
+  type RangeCursor,
+  type Reclamation,
+  type Rows,
+  type SampledRow,
+  type ScanOptions,
 } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { keyText } from "../rows/key-text.ts";
@@ -41,6 +43,7 @@ interface Pending {
 /** The in-memory engine. Like a real one, it may lose unsynced writes in a crash (see `MemoryDisk`). */
 class MemoryEngine implements Engine {
   readonly caches: Caches = noCaches;
+  readonly reclamation: Reclamation = noReclamation;
   readonly #disk: MemoryDisk;
   readonly #clock: Clock | undefined;
   #state: "open" | "failed" | "closed" = "open";

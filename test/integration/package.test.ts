@@ -218,6 +218,7 @@ describe("the package as it is packed", () => {
         "del visits",
         "scan",
         "status",
+        "compact",
         "nodes",
         "shards",
         "keyspaces",

@@ -1,11 +1,12 @@
 import { openApi } from "../../api/api.ts";
-import { fetchAll, printList, showOne } from "../../api/documents.ts";
+import { fetchAll, fetchOne, print, printList } from "../../api/documents.ts";
 import type { Received } from "../../api/response-types.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
-import { bytesText, type Column } from "../../output/table.ts";
+import { diskFacts } from "../../output/disk.ts";
+import { bytesText, type Column, facts } from "../../output/table.ts";
 import { change, changeByPlan } from "./change.ts";
 import { orWithoutQuorum } from "./without-quorum.ts";
 
@@ -41,7 +42,11 @@ const list: Action = {
 const show: Action = {
   names: "node",
   flags: [],
-  run: (context, name) => showOne(context, pathOf(name)),
+  run: async (context, name) => {
+    const node = await fetchOne<"Node">(context, pathOf(name));
+    const { disk, compaction, ...rest } = node;
+    return print(context, node, () => facts([...Object.entries(rest), ...diskFacts(disk, compaction)]));
+  },
 };
 
 const drain: Action = {

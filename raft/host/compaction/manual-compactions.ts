@@ -9,7 +9,7 @@ import { clampTarget } from "./compaction.ts";
 export type CompactDone = (compacted: boolean) => void;
 
 interface PendingCompaction {
-  /** The applied index at the latest request. The core has advanced past it by the turn that compacts. */
+  /** At most the applied index at the latest request. The core has advanced past it by the turn that compacts. */
   to: number;
   readonly done: CompactDone[];
 }
@@ -38,12 +38,34 @@ export class ManualCompactions {
     return this.#requests.size > 0;
   }
 
-  request(group: Group, done: CompactDone): void {
+  request(group: Group, done: CompactDone, to: number = group.log.applied.index): void {
     const request = this.#requests.get(group) ?? { to: 0, done: [] };
-    request.to = group.log.applied.index;
+    request.to = Math.max(request.to, to);
     request.done.push(done);
     this.#requests.set(group, request);
     this.#parts.scheduler.schedule();
+  }
+
+  /**
+   * Notes the applied indexes, and returns a function that compacts up to them. The caller leaves enough time in
+   * between for live replicas to receive those entries. While a node is suspected, only entries that all members are
+   * known to have are compacted, or it would need a snapshot of every group.
+   */
+  prepareAll(groups: Iterable<Group>): (done: () => void) => void {
+    const noted = [...groups].map((group) => ({ group, applied: group.log.applied.index }));
+    // One group at a time, which bounds the work of a turn (R13).
+    const run = (done: () => void): void => {
+      for (let next = noted.pop(); next !== undefined; next = noted.pop()) {
+        const { group, applied } = next;
+        if (group.closed || group.installing) continue;
+        const to = this.#parts.liveness.anySuspected
+          ? Math.min(applied, group.logAge.replicatedIndex)
+          : applied;
+        if (to >= group.log.firstIndex()) return this.request(group, () => run(done), to);
+      }
+      done();
+    };
+    return run;
   }
 
   /** Adds one slice of each compaction to the turn's batch. Callbacks run after the engine has accepted the batch. */

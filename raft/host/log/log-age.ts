@@ -6,6 +6,11 @@ export class LogAge {
   #markedIndex = 0;
   #markedAtBytes = Number.NEGATIVE_INFINITY;
 
+  /** All members have the log up to this index. 0 if that is not known. */
+  get replicatedIndex(): number {
+    return this.#replicatedIndex;
+  }
+
   /** Records that all members have the log up to `index`. */
   replicated(index: number): void {
     this.#replicatedIndex = index;

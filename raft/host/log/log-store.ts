@@ -127,6 +127,11 @@ export class LogStore implements LogReader {
     return this.#bytes;
   }
 
+  /** Like `bytes`, but 0 for a log that has not been measured yet. */
+  get knownBytes(): number {
+    return this.#bytes ?? 0;
+  }
+
   firstIndex(): number {
     return this.#truncated.index + 1;
   }

@@ -22,7 +22,7 @@ export const adminResources = {
     path: "/v1/admin/nodes/{name}",
     GET: {
       id: "getNode",
-      summary: "Get a node",
+      summary: "Get a node, and what its disk holds",
       placementOperation: "nodes.get",
       responses: { 200: "Node" },
     },
@@ -40,6 +40,16 @@ export const adminResources = {
       placementOperation: "nodes.delete",
       query: ["force"],
       responses: { 200: "RemovedNode" },
+    },
+  },
+  nodeCompact: {
+    path: "/v1/admin/nodes/{name}/compact",
+    POST: {
+      id: "compactNode",
+      summary:
+        "Start to compact a node's store, unless that is running; the node's `compaction` shows the progress",
+      placementOperation: "nodes.compact",
+      responses: { 202: "Compaction" },
     },
   },
   nodeDrain: {

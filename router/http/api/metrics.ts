@@ -274,6 +274,19 @@ export const nodeMetrics = {
     help: "Memory that a cache may occupy. It shifts between the caches with their hits.",
     labels: ["cache"],
   },
+  kvorum_storage_disk_bytes: {
+    type: "gauge",
+    help: "Size of the files in the data directory (tables, blobs, wal, journal, ballast or other), measured every 10 s.",
+    labels: ["kind"],
+  },
+  kvorum_storage_reclaimable_bytes: {
+    type: "gauge",
+    help: "Estimated size of the deleted data that no compaction has freed yet, before compression.",
+  },
+  kvorum_storage_compactions_total: {
+    type: "counter",
+    help: "Key ranges compacted after deletes or on request. RocksDB's own compactions are not counted.",
+  },
   kvorum_disk_ailment: {
     type: "gauge",
     help: "1 while the disk has this condition (slow_disk, low_space or no_space), otherwise 0.",

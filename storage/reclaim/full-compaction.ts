@@ -1,0 +1,33 @@
+import { noBytes } from "#proto";
+import { type Engine, families, type Range } from "../engine.ts";
+import { type ReclaimLimits, reclaimLimits } from "./limits.ts";
+import { firstSlice } from "./plan.ts";
+
+export interface FullCompactionEvents {
+  /** Called after each slice with the live bytes that it held. Returning false ends the compaction without `done`. */
+  readonly onSlice: (liveBytes: number) => boolean;
+  /** @param failure - why the compaction ended early */
+  readonly done: (failure?: string) => void;
+}
+
+/** Compacts all families in slices, and stops before a slice for which the disk has no space. */
+export function compactAll(
+  engine: Engine,
+  { onSlice, done }: FullCompactionEvents,
+  limits: ReclaimLimits = reclaimLimits,
+): void {
+  const ranges: Range[] = families.map((family) => ({ family, start: noBytes }));
+  const next = (): void => {
+    const range = ranges.shift();
+    if (range === undefined) return done();
+    const slice = firstSlice(engine, range, limits);
+    if (slice.missingBytes > 0)
+      return done(`the disk needs ${Math.ceil(slice.missingBytes / 2 ** 20)} MiB more free space to compact`);
+    if (slice.rest !== undefined) ranges.unshift(slice.rest);
+    engine.compact(slice.range, (error) => {
+      if (error !== undefined) done(error.message);
+      else if (onSlice(slice.liveBytes)) next();
+    });
+  };
+  next();
+}

@@ -1,0 +1,123 @@
+import type { Rows } from "../engine.ts";
+import { keyText } from "../rows/key-text.ts";
+import { SortedMap } from "../rows/sorted-map.ts";
+import { firstEndingAfter, overlapping, type Span } from "./spans.ts";
+
+/** One in this many deletes is sampled. */
+const deletesOneIn = 32;
+/** Beyond this many samples, neighbours are merged. */
+const samplesMax = 2048;
+/** With fewer tombstones, stepping over them costs no more than another seek. */
+const tombstonesMin = 64;
+/** Beyond this many gaps, all are forgotten and learned again. */
+const gapsMax = 1024;
+
+/** The key ranges of one family that are known to have no rows, and are likely to have many tombstones. */
+export class Gaps {
+  /** Sampled deleted keys, each with the number of tombstones that it represents. */
+  #tombstones: SortedMap<number> = newSamples();
+  #deletes = 0;
+  /** Disjoint, not adjacent, in key order. */
+  #gaps: Span[] = [];
+
+  get isUnused(): boolean {
+    return this.#tombstones.weight < tombstonesMin;
+  }
+
+  /** Whether a scan of `span` can meet enough tombstones to matter. */
+  concern({ start, end }: Span): boolean {
+    return start < end && this.#tombstones.measure(start, end).weight >= tombstonesMin;
+  }
+
+  deleted(key: Uint8Array): void {
+    if (++this.#deletes % deletesOneIn !== 0) return;
+    // A key that is deleted again still has one tombstone per file.
+    const text = keyText(key);
+    if (this.#tombstones.get(text) === undefined) this.#tombstones.set(text, deletesOneIn);
+    if (this.#tombstones.size > samplesMax) this.#thin();
+  }
+
+  /** Must be called for every put. */
+  written(key: Uint8Array): void {
+    if (this.#gaps.length === 0) return;
+    const text = keyText(key);
+    const at = firstEndingAfter(this.#gaps, text);
+    const gap = this.#gaps[at];
+    if (gap === undefined || gap.start > text) return;
+    const pieces = [
+      { start: gap.start, end: text },
+      { start: `${text}\0`, end: gap.end },
+    ];
+    this.#gaps.splice(at, 1, ...pieces.filter((piece) => this.concern(piece)));
+    if (this.#gaps.length > gapsMax) this.#gaps = [];
+  }
+
+  /** The parts of `span` outside the gaps, in key order. */
+  around(span: Span): Span[] {
+    const parts: Span[] = [];
+    let { start } = span;
+    for (const gap of this.#gaps.slice(...overlapping(this.#gaps, span))) {
+      if (start < gap.start) parts.push({ start, end: gap.start });
+      start = gap.end;
+    }
+    if (start < span.end) parts.push({ start, end: span.end });
+    return parts;
+  }
+
+  /** Records the gaps between the rows that a scan of `part`, which overlaps no gap, has just returned. */
+  learn(part: Span, { rows, finished }: Rows, reverse: boolean): void {
+    const count = rows.length / 2;
+    const keyAt = (i: number): string => keyText(rows[2 * (reverse ? count - 1 - i : i)] as Uint8Array);
+    if (!finished && count === 0) return;
+    // The scan saw nothing beyond its last row.
+    const seen = finished
+      ? part
+      : reverse
+        ? { ...part, start: keyAt(0) }
+        : { ...part, end: keyAt(count - 1) };
+    if (!this.concern(seen)) return;
+    let { start } = seen;
+    for (let i = 0; i <= count; i++) {
+      const end = i < count ? keyAt(i) : seen.end;
+      if (this.concern({ start, end })) this.#add({ start, end });
+      start = `${end}\0`;
+    }
+  }
+
+  /** Returns a function that forgets the tombstones which a compaction of `span` that starts now will remove. */
+  compacting({ start, end }: Span): () => void {
+    const removed: string[] = [];
+    this.#tombstones.walk(start, end, false, (key) => removed.push(key) > 0);
+    return () => {
+      for (const key of removed) this.#tombstones.delete(key);
+      this.#gaps = this.#gaps.filter((gap) => this.concern(gap));
+    };
+  }
+
+  #add(gap: Span): void {
+    if (this.#gaps.length >= gapsMax) this.#gaps = [];
+    const at = firstEndingAfter(this.#gaps, gap.start);
+    const before = this.#gaps[at - 1]?.end === gap.start ? this.#gaps[at - 1] : undefined;
+    const after = this.#gaps[at]?.start === gap.end ? this.#gaps[at] : undefined;
+    const [from, to] = [before === undefined ? at : at - 1, after === undefined ? at : at + 1];
+    this.#gaps.splice(from, to - from, { start: (before ?? gap).start, end: (after ?? gap).end });
+  }
+
+  /** Merges runs of samples up to four times the average weight, which at least halves their number. */
+  #thin(): void {
+    const thinned = newSamples();
+    const weightMax = (4 * this.#tombstones.weight) / samplesMax;
+    let last: { readonly key: string; readonly weight: number } | undefined;
+    this.#tombstones.walk("", undefined, false, (key, weight) => {
+      if (last === undefined || last.weight + weight > weightMax) last = { key, weight };
+      else last = { key: last.key, weight: last.weight + weight };
+      thinned.set(last.key, last.weight);
+      return true;
+    });
+    this.#tombstones = thinned;
+  }
+}
+
+function newSamples(): SortedMap<number> {
+  return new SortedMap((_key, tombstones) => tombstones);
+}

@@ -1,0 +1,112 @@
+/** Decides which ranges are worth a compaction, and divides a range into slices that fit on the disk. @module */
+import { noBytes } from "#proto";
+import { type Engine, type Family, families, type Range } from "../engine.ts";
+import { boundBytesMax, type Garbage, sumOf } from "./garbage-map.ts";
+import type { ReclaimLimits } from "./limits.ts";
+import { rangeOf, type Span, spanOf } from "./spans.ts";
+
+type Sizes = Pick<Engine, "sampledBytes" | "blobBytes" | "diskSpace">;
+
+/** A compaction may rewrite this many live bytes per byte that it frees, which bounds its write amplification. */
+const livePerGarbage = 2;
+/** The same bounds for what it rewrites outside its range: tables at the ends of the range, and blobs. */
+const familyPerGarbage = 16;
+const blobsPerGarbage = 8;
+
+export function liveBytes(engine: Pick<Engine, "sampledBytes">, only: readonly Family[] = families): number {
+  return only.reduce((sum, family) => sum + engine.sampledBytes({ family, start: noBytes }), 0);
+}
+
+/**
+ * A compaction moves all blobs that its tables refer to, and one table can refer to gigabytes of them. Any compaction
+ * is therefore assumed to move all blobs of the family.
+ */
+function liveBlobBytes(engine: Sizes, family: Family): number {
+  const { total, garbage } = engine.blobBytes(family);
+  return Math.min(total - garbage, liveBytes(engine, [family]));
+}
+
+/** Returns the first run of spans whose garbage pays for rewriting the live rows among them. */
+export function chooseSpan(
+  engine: Sizes,
+  family: Family,
+  spans: readonly Garbage[],
+  { garbageBytesMin, garbageBytesMax }: ReclaimLimits,
+): Span | undefined {
+  const bytesMin = Math.max(
+    garbageBytesMin,
+    Math.min(garbageBytesMax, liveBytes(engine, [family]) / familyPerGarbage),
+    liveBlobBytes(engine, family) / blobsPerGarbage,
+  );
+  const search = (run: readonly Garbage[]): Span | undefined => {
+    const [first, last, bytes] = [run[0], run.at(-1), sumOf(run)];
+    if (first === undefined || last === undefined || bytes < bytesMin) return undefined;
+    const span = { start: first.start, end: last.end };
+    if (engine.sampledBytes(rangeOf(family, span)) <= livePerGarbage * bytes) return span;
+    const half = run.length >> 1;
+    return half === 0 ? undefined : (search(run.slice(0, half)) ?? search(run.slice(half)));
+  };
+  return search(spans);
+}
+
+/**
+ * Whether blob files are worth a compaction of the whole family. A blob file holds values in write order, so compacting
+ * a range can leave its garbage in files that other ranges still refer to.
+ */
+export function hasBlobGarbage(engine: Sizes, family: Family, limits: ReclaimLimits): boolean {
+  const { total, garbage } = engine.blobBytes(family);
+  return garbage >= limits.garbageBytesMax && total - garbage <= livePerGarbage * garbage;
+}
+
+export interface Slice {
+  readonly range: Range;
+  /** What follows the slice; undefined if it is the last. */
+  readonly rest: Range | undefined;
+  readonly liveBytes: number;
+  /** The free space that the disk lacks for it, or 0. A compaction that fills the disk would stop the node (R8). */
+  readonly missingBytes: number;
+}
+
+/** Returns the first part of `range` that one call of `Engine.compact` should cover. */
+export function firstSlice(engine: Sizes, range: Range, limits: ReclaimLimits): Slice {
+  const { family } = range;
+  const { freeBytes } = engine.diskSpace();
+  const blobBytes = liveBlobBytes(engine, family);
+  // A slice that is smaller than the blobs would move the same blobs again.
+  const bytesMax = Math.max(
+    Math.min(limits.sliceBytes, freeBytes / 4),
+    limits.garbageBytesMax,
+    2 * blobBytes,
+  );
+  const whole = spanOf(range);
+  const end = sliceEnd(whole, bytesMax, (to) => engine.sampledBytes(rangeOf(family, { ...whole, end: to })));
+  const slice = rangeOf(family, { ...whole, end });
+  const bytes = engine.sampledBytes(slice);
+  // Old files are deleted only after the new ones are complete. Half a slice covers the write buffers and the range's ends.
+  const writtenBytes = Math.min(liveBytes(engine), bytes + blobBytes + limits.sliceBytes / 2);
+  return {
+    range: slice,
+    rest: end === whole.end ? undefined : rangeOf(family, { ...whole, start: end }),
+    liveBytes: bytes,
+    missingBytes: Math.max(0, writtenBytes + 4 * limits.garbageBytesMin - freeBytes),
+  };
+}
+
+/** Searches, byte by byte, for a key before which the span has between half of `bytesMax` and all of it. */
+function sliceEnd(span: Span, bytesMax: number, bytesBefore: (end: string) => number): string {
+  if (bytesBefore(span.end) <= bytesMax) return span.end;
+  const sizeAt = (key: string): number => {
+    if (key <= span.start) return 0;
+    return key < span.end ? bytesBefore(key) : Number.POSITIVE_INFINITY;
+  };
+  let key = "";
+  while (key.length < boundBytesMax && sizeAt(key) < bytesMax / 2) {
+    let byte = 0;
+    for (let bit = 128; bit > 0; bit >>= 1)
+      if (sizeAt(key + String.fromCharCode(byte + bit)) <= bytesMax) byte += bit;
+    key += String.fromCharCode(byte);
+  }
+  if (sizeAt(key) > 0 && key < span.end) return key;
+  // The rows share a longer prefix, so they stay together.
+  return span.end;
+}

@@ -1,0 +1,190 @@
+import { expect, it } from "vitest";
+import { metaTags, noBytes } from "#proto";
+import { seededRandom, silentLogger, VirtualClock } from "#runtime";
+import type { BlobBytes, Family, Range } from "../engine.ts";
+import type { Done } from "../journal/files.ts";
+import { MemoryDisk } from "../testing/memory-disk.ts";
+import { openMemory } from "../testing/memory-engine.ts";
+import { TombstoneEngine } from "../testing/tombstone-engine.ts";
+import { compactAll } from "./full-compaction.ts";
+import { decodeGarbage, encodeGarbage, GarbageMap, spansMax, sumOf } from "./garbage-map.ts";
+import { withReclamation } from "./reclaiming-engine.ts";
+
+const limits = {
+  garbageBytesMin: 4096,
+  garbageBytesMax: 32_768,
+  sliceBytes: 200_000,
+  pauseMs: 3000,
+  intervalMs: 30_000,
+};
+const rowBytes = 1000;
+
+class Base extends TombstoneEngine {
+  blobs: BlobBytes = { total: 0, garbage: 0 };
+
+  override blobBytes(family: Family): BlobBytes {
+    return family === "data" ? this.blobs : super.blobBytes(family);
+  }
+
+  override compact(range: Range, done: Done): void {
+    if (range.start.length === 0) this.blobs = { total: this.blobs.total - this.blobs.garbage, garbage: 0 };
+    super.compact(range, done);
+  }
+}
+
+function keyOf(i: number): Buffer {
+  return Buffer.from(String(i).padStart(6, "0"));
+}
+
+/** A store with rows 0 to `rows`. */
+function open(rows: number, disk: MemoryDisk = new MemoryDisk()) {
+  const clock = new VirtualClock();
+  const base = new Base(openMemory(disk, { clock }));
+  const engine = withReclamation(base, { clock, logger: silentLogger, limits });
+  const change = (from: number, to: number, bytes?: number, step = 1): void => {
+    const batch = engine.batch();
+    for (let i = from; i < to; i += step) {
+      if (bytes === undefined) batch.delete("data", keyOf(i));
+      else batch.put("data", keyOf(i), Buffer.alloc(bytes - 6));
+    }
+    engine.write(batch, { sync: true }, (error) => expect(error).toBeUndefined());
+  };
+  change(0, rows, rowBytes);
+  return { disk, clock, base, engine, change };
+}
+
+it.each([
+  ["deleted", undefined],
+  ["replaced by small ones", 20],
+])("compacts rows that were %s once, after the writes pause, and leaves the other rows alone", (_, bytes) => {
+  const { clock, base, engine, change } = open(2000);
+  for (let i = 500; i < 1000; i += 100) {
+    change(i, i + 100, bytes);
+    clock.advance(1000);
+  }
+  expect(base.compacted).toEqual([]);
+  expect(engine.reclamation.garbageBytes).toBeGreaterThanOrEqual(500 * rowBytes);
+  clock.advance(600_000);
+  expect(base.dead.weight).toBe(0);
+  expect(base.rewrittenBytes).toBe(500 * (bytes ?? 0));
+  expect(engine.reclamation).toEqual({ garbageBytes: 0, compactions: 1 });
+});
+
+it("finds an emptied range among scattered deletes, which are not worth a compaction", () => {
+  const { clock, base, change } = open(8000);
+  change(0, 8000, undefined, 16);
+  clock.advance(60_000);
+  expect(base.compacted).toEqual([]);
+  change(3000, 3300);
+  clock.advance(60_000);
+  expect(base.dead.measure("003000", "003300").count).toBeLessThan(30);
+  expect(base.rewrittenBytes).toBeLessThan(2 * 400 * rowBytes);
+});
+
+it("bounds garbage and write amplification under deletes that never pause", () => {
+  const { clock, base, change } = open(2000);
+  const random = seededRandom(1);
+  const gone = new Set<number>();
+  while (gone.size < 1800) {
+    const i = random.below(2000);
+    if (gone.has(i)) continue;
+    gone.add(i);
+    change(i, i + 1);
+    clock.advance(200);
+  }
+  expect(base.dead.weight).toBeLessThan(400 * rowBytes);
+  expect(base.rewrittenBytes).toBeLessThan(2.3 * 1800 * rowBytes);
+});
+
+it("remembers garbage through a power loss", () => {
+  const { disk, change } = open(1000);
+  change(0, 500);
+  disk.crash(seededRandom(1), { keep: "none" });
+  const { clock, base, engine } = open(0, disk);
+  clock.advance(10_000);
+  expect(base.compacted).toEqual([{ family: "data", start: keyOf(0), end: Buffer.from("000499\0") }]);
+  expect(engine.scan({ family: "meta", start: noBytes }, { limit: 9 }).rows).toEqual([]);
+});
+
+it("waits for a cursor that can see the deleted rows", () => {
+  const { clock, base, engine, change } = open(1000);
+  const cursor = engine.cursor([{ family: "data", start: noBytes }]);
+  change(0, 1000);
+  clock.advance(120_000);
+  expect(base.compacted).toEqual([]);
+  cursor.close();
+  clock.advance(10_000);
+  expect(base.dead.weight).toBe(0);
+});
+
+it("R36: starts no compaction that could fill the disk, but one that writes nothing", () => {
+  const { disk, clock, base, engine, change } = open(1000);
+  change(0, 1000, undefined, 2);
+  disk.faults.occupiedBytes = disk.freeBytes - 50_000;
+  clock.advance(120_000);
+  const failures: unknown[] = [];
+  compactAll(engine, { onSlice: () => true, done: (failure) => failures.push(failure) }, limits);
+  expect(failures).toEqual(["the disk needs 1 MiB more free space to compact"]);
+  expect(base.compacted).toEqual([]);
+  change(1, 1000, undefined, 2);
+  disk.faults.occupiedBytes += disk.freeBytes - 50_000;
+  clock.advance(10_000);
+  expect(base.dead.weight).toBe(0);
+});
+
+it("compacts the whole family if blob files keep the garbage of a range", () => {
+  const { clock, base, change } = open(1000);
+  change(0, 500);
+  base.blobs = { total: 1000 * rowBytes, garbage: 500 * rowBytes };
+  clock.advance(600_000);
+  expect(base.compacted.map(({ start }) => start.length)).toEqual([6, 0]);
+});
+
+it("a full compaction covers every key in slices of bounded size, and takes turns with an automatic one", () => {
+  const { disk, clock, base, engine, change } = open(2000);
+  change(0, 2000, undefined, 2);
+  disk.faults.syncDelayMs = () => 1000;
+  const slices: number[] = [];
+  const failures: unknown[] = [];
+  compactAll(
+    engine,
+    { onSlice: (bytes) => slices.push(bytes) > 0, done: (why) => failures.push(why) },
+    limits,
+  );
+  clock.advance(600_000);
+  expect(failures).toEqual([undefined]);
+  expect(base.dead.weight).toBe(0);
+  expect(Math.max(...slices)).toBeLessThanOrEqual(limits.sliceBytes);
+  expect(slices.reduce((sum, bytes) => sum + bytes)).toBeGreaterThanOrEqual(1000 * rowBytes);
+  expect(engine.reclamation.garbageBytes).toBe(0);
+});
+
+it("R8: stops compacting after an error, and later writes fail", () => {
+  const { disk, clock, base, engine, change } = open(1000);
+  change(0, 1000);
+  disk.faults.failSyncs = true;
+  clock.advance(600_000);
+  expect(base.compacted).toHaveLength(1);
+  const errors: unknown[] = [];
+  engine.write(engine.batch(), { sync: false }, (error) => errors.push(error));
+  expect(errors).toMatchObject([{ code: "stopped" }]);
+});
+
+it("keeps the garbage map small for any keys, and its row readable", () => {
+  const map = new GarbageMap(() => 0);
+  const random = seededRandom(1);
+  for (let i = 0; i < 2000; i++) map.addRow(Buffer.alloc(random.below(4000), random.below(256)), 10, 0);
+  map.addRow(Buffer.alloc(200, 255), 10, 0);
+  expect(map.spans.length).toBeLessThanOrEqual(spansMax);
+  expect(sumOf(map.spans)).toBe(20_010);
+  expect(decodeGarbage(encodeGarbage(map.spans))).toEqual(map.spans);
+});
+
+it("opens with a damaged garbage row", () => {
+  const { disk, engine } = open(0);
+  const batch = engine.batch();
+  batch.put("meta", Buffer.of(metaTags.storageGarbage, 1), Buffer.from("damaged"));
+  engine.write(batch, { sync: true }, () => {});
+  disk.crash(seededRandom(1));
+  expect(open(0, disk).engine.reclamation.garbageBytes).toBe(0);
+});

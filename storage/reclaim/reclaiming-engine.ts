@@ -1,0 +1,267 @@
+import { metaTags, noBytes } from "#proto";
+import { type Cancel, type Clock, invariant, type Logger } from "#runtime";
+import {
+  type Batch,
+  type Engine,
+  type Family,
+  families,
+  type Range,
+  type RangeCursor,
+  type Reclamation,
+} from "../engine.ts";
+import { EngineWrapper } from "../engine-wrapper.ts";
+import type { Done } from "../journal/files.ts";
+import { OpBatch } from "../rows/op-batch.ts";
+import { stopped } from "../write-callbacks.ts";
+import { GapSkippingEngine } from "./gap-skipping-engine.ts";
+import { decodeGarbage, encodeGarbage, type Garbage, GarbageMap, sumOf } from "./garbage-map.ts";
+import { type ReclaimLimits, reclaimLimits } from "./limits.ts";
+import { chooseSpan, firstSlice, hasBlobGarbage } from "./plan.ts";
+import { rangeOf, spanOf } from "./spans.ts";
+
+/** A tombstone counts as this much garbage. That exceeds its size, because it also slows scans. */
+const tombstoneBytes = 128;
+/** One in this many deletes records the tombstones of all of them. */
+const tombstonesOneIn = 32;
+
+export interface ReclaimOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Tests and the simulator use small limits. */
+  readonly limits?: ReclaimLimits;
+}
+
+/** Wraps a base engine, so that deleted rows neither keep their space nor slow scans. */
+export function withReclamation(base: Engine, options: ReclaimOptions): Engine {
+  return new ReclaimingEngine(new GapSkippingEngine(base), options);
+}
+
+interface FamilyState {
+  readonly family: Family;
+  readonly rowKey: Uint8Array;
+  readonly map: GarbageMap;
+  /** Taken from the map by the compaction in flight. It stays in the stored row until that completes. */
+  taken: readonly Garbage[];
+  deletes: number;
+  unsavedBytes: number;
+  isStored: boolean;
+  /** When garbage was last added. */
+  addedMs: number;
+  /** The latest time for the next examination; undefined while nothing has changed since the last. */
+  dueMs: number | undefined;
+  /** The blob garbage that the last compaction of the whole family left. */
+  blobGarbageLeft: number;
+}
+
+/**
+ * Compacts the ranges in which rows were deleted or replaced by much smaller ones (ADR 36). RocksDB compacts only in
+ * response to writes, so it would keep such rows indefinitely. Every kind of deletion passes through this engine, which
+ * estimates the garbage by key range from the size sample, without reading. The estimate is stored and survives restarts.
+ */
+class ReclaimingEngine extends EngineWrapper {
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #limits: ReclaimLimits;
+  readonly #states: Readonly<Record<Family, FamilyState>>;
+  /** The numbers of the open cursors, oldest first. */
+  readonly #cursors: Set<number> = new Set();
+  #cursorsOpened = 0;
+  /** Compactions run one at a time. The first is in flight. */
+  readonly #queue: (() => void)[] = [];
+  #compactions = 0;
+  #timer: Cancel | undefined;
+  /** After a compaction, the next automatic one waits for as long as it took. */
+  #restUntilMs = 0;
+  #lacksSpace = false;
+  #stopped = false;
+
+  constructor(engine: Engine, { clock, logger, limits = reclaimLimits }: ReclaimOptions) {
+    super(engine);
+    this.#clock = clock;
+    this.#logger = logger;
+    this.#limits = limits;
+    this.#states = {
+      raft: this.#load("raft"),
+      data: this.#load("data"),
+      history: this.#load("history"),
+      meta: this.#load("meta"),
+    };
+    for (const state of Object.values(this.#states)) if (state.isStored) this.#examineLater(state);
+  }
+
+  override get reclamation(): Reclamation {
+    const spans = Object.values(this.#states).flatMap(({ map, taken }) => [...map.spans, ...taken]);
+    return { garbageBytes: sumOf(spans), compactions: this.#compactions };
+  }
+
+  override write(batch: Batch, options: { readonly sync: boolean }, done: Done): void {
+    invariant(batch instanceof OpBatch, "the batch was created by a different kind of engine");
+    const { families: of, keys, values, size } = batch;
+    for (let i = 0; i < size; i++) this.#account(of[i] as Family, keys[i] as Uint8Array, values[i]);
+    // A restart forgets at most this much, because the estimate is written together with the deletes.
+    for (const family of families) {
+      const state = this.#states[family];
+      if (state.unsavedBytes >= this.#limits.garbageBytesMin) this.#addRow(batch, state);
+    }
+    this.inner.write(batch, options, done);
+  }
+
+  override cursor(ranges: readonly Range[]): RangeCursor {
+    const cursor = this.inner.cursor(ranges);
+    const number = this.#cursorsOpened++;
+    this.#cursors.add(number);
+    return {
+      next: (limit, maxBytes) => cursor.next(limit, maxBytes),
+      close: () => {
+        cursor.close();
+        if (!this.#cursors.delete(number)) return;
+        for (const state of Object.values(this.#states))
+          if (state.map.spans.some(({ cursors }) => cursors > number)) this.#examineLater(state);
+      },
+    };
+  }
+
+  override compact(range: Range, done: Done): void {
+    this.#enqueue(() => this.#run(range, false, done));
+  }
+
+  override close(): Promise<void> {
+    this.#stop();
+    return this.inner.close();
+  }
+
+  #load(family: Family): FamilyState {
+    const rowKey = Uint8Array.of(metaTags.storageGarbage, families.indexOf(family));
+    const map = new GarbageMap((span) => this.inner.sampledBytes(rangeOf(family, span)));
+    const row = this.inner.get("meta", rowKey);
+    for (const garbage of row === undefined ? [] : decodeGarbage(row)) map.add(garbage);
+    const counts = { deletes: 0, unsavedBytes: 0, blobGarbageLeft: 0, addedMs: this.#clock.nowMs() };
+    return { family, rowKey, map, taken: [], isStored: row !== undefined, dueMs: undefined, ...counts };
+  }
+
+  /** Other overwrites are left to RocksDB, whose own compactions keep pace with the bytes written. */
+  #account(family: Family, key: Uint8Array, value: Uint8Array | undefined): void {
+    const old = this.inner.sampledRow(family, key);
+    if (value !== undefined && (old === undefined || old.bytes <= 2 * (key.length + value.length))) return;
+    const state = this.#states[family];
+    let bytes = old === undefined ? 0 : old.bytes * old.oneIn;
+    if (value === undefined && ++state.deletes % tombstonesOneIn === 0)
+      bytes += tombstonesOneIn * tombstoneBytes;
+    if (bytes === 0) return;
+    state.map.addRow(key, bytes, this.#cursorsOpened);
+    state.unsavedBytes += bytes;
+    state.addedMs = this.#clock.nowMs();
+    this.#examineLater(state);
+  }
+
+  #addRow(batch: Batch, state: FamilyState): void {
+    const spans = [...state.map.spans, ...state.taken];
+    const isWorthStoring = sumOf(spans) >= this.#limits.garbageBytesMin;
+    if (isWorthStoring) batch.put("meta", state.rowKey, encodeGarbage(spans));
+    else if (state.isStored) batch.delete("meta", state.rowKey);
+    state.isStored = isWorthStoring;
+    state.unsavedBytes = 0;
+  }
+
+  #save(state: FamilyState): void {
+    if (this.#stopped) return;
+    const batch = this.inner.batch();
+    this.#addRow(batch, state);
+    if (batch.size > 0) this.inner.write(batch, { sync: false }, (error) => error && this.#stop());
+  }
+
+  #examineLater(state: FamilyState): void {
+    state.dueMs ??= this.#clock.nowMs() + this.#limits.intervalMs;
+    if (this.#stopped) return;
+    this.#timer ??= this.#clock.after(this.#limits.pauseMs / 3, () => {
+      this.#timer = undefined;
+      this.#tick();
+    });
+  }
+
+  #tick(): void {
+    const nowMs = this.#clock.nowMs();
+    for (const state of Object.values(this.#states)) {
+      if (state.dueMs === undefined) continue;
+      const isDue = nowMs >= Math.min(state.dueMs, state.addedMs + this.#limits.pauseMs);
+      const isFree = !this.#stopped && this.#queue.length === 0 && nowMs >= this.#restUntilMs;
+      if (isDue && isFree) this.#examine(state);
+      else this.#examineLater(state);
+    }
+  }
+
+  #examine(state: FamilyState): void {
+    const { family, map } = state;
+    state.dueMs = undefined;
+    const oldestCursor = this.#oldestCursor;
+    const unpinned = map.spans.filter(({ cursors }) => cursors <= oldestCursor);
+    const span = chooseSpan(this.inner, family, unpinned, this.#limits);
+    const isForBlobs =
+      span === undefined &&
+      hasBlobGarbage(this.inner, family, this.#limits) &&
+      this.inner.blobBytes(family).garbage > 2 * state.blobGarbageLeft;
+    if (span === undefined && !isForBlobs) return;
+    const range = span === undefined ? { family, start: noBytes } : rangeOf(family, span);
+    const startMs = this.#clock.nowMs();
+    this.#enqueue(() =>
+      this.#run(range, true, (error) => {
+        if (error !== undefined) return;
+        const nowMs = this.#clock.nowMs();
+        this.#restUntilMs = nowMs + (this.#lacksSpace ? this.#limits.pauseMs : nowMs - startMs);
+        if (isForBlobs && !this.#lacksSpace) state.blobGarbageLeft = this.inner.blobBytes(family).garbage;
+      }),
+    );
+  }
+
+  get #oldestCursor(): number {
+    return this.#cursors.values().next().value ?? this.#cursorsOpened;
+  }
+
+  #enqueue(start: () => void): void {
+    if (this.#queue.push(start) === 1) start();
+  }
+
+  /** @param inSlices - false if the caller has already divided its range, and checked the free space */
+  #run(range: Range, inSlices: boolean, done: Done): void {
+    const state = this.#states[range.family];
+    state.taken = state.map.take(spanOf(range), this.#oldestCursor);
+    const end = (isComplete: boolean, error?: Error): void => {
+      if (error !== undefined) this.#stop();
+      if (!isComplete) for (const garbage of state.taken) state.map.add(garbage);
+      state.taken = [];
+      if (isComplete) this.#save(state);
+      this.#examineLater(state);
+      done(error);
+      this.#queue.shift();
+      this.#queue[0]?.();
+    };
+    const next = (rest: Range | undefined): void => {
+      if (this.#stopped) return end(false, stopped());
+      if (rest === undefined) return end(true);
+      const slice = inSlices ? firstSlice(this.inner, rest, this.#limits) : undefined;
+      if (slice !== undefined && !this.#fits(slice.missingBytes)) return end(false);
+      this.inner.compact(slice?.range ?? rest, (error) => {
+        if (error !== undefined) return end(false, error);
+        this.#compactions += 1;
+        next(slice?.rest);
+      });
+    };
+    next(range);
+  }
+
+  #fits(missingBytes: number): boolean {
+    if (missingBytes > 0 && !this.#lacksSpace)
+      this.#logger.warn(
+        { missingBytes },
+        "deleted data cannot be compacted until the disk has more free space",
+      );
+    this.#lacksSpace = missingBytes > 0;
+    return !this.#lacksSpace;
+  }
+
+  /** After an error the base rejects all writes, which stops the node (R8). */
+  #stop(): void {
+    this.#stopped = true;
+    this.#timer?.();
+  }
+}

@@ -1,0 +1,58 @@
+import { invariant } from "#runtime";
+import type { Batch, Range, RangeCursor, Rows, ScanOptions } from "../engine.ts";
+import { EngineWrapper } from "../engine-wrapper.ts";
+import type { Done } from "../journal/files.ts";
+import { keyText } from "../rows/key-text.ts";
+import { OpBatch } from "../rows/op-batch.ts";
+import { SortedMap } from "../rows/sorted-map.ts";
+
+/** Counts, for the `data` family, what RocksDB would keep of deleted rows until a compaction, and what that would cost. */
+export class TombstoneEngine extends EngineWrapper {
+  /** The bytes of dead rows, by key. */
+  readonly dead: SortedMap<number> = new SortedMap((_key, bytes) => bytes);
+  /** The tombstones that scans have stepped over. */
+  steps = 0;
+  /** The live bytes that compactions have rewritten. */
+  rewrittenBytes = 0;
+  readonly compacted: Range[] = [];
+  #cursors = 0;
+
+  override write(batch: Batch, options: { readonly sync: boolean }, done: Done): void {
+    invariant(batch instanceof OpBatch, "the batch was created by a different kind of engine");
+    for (const [i, key] of batch.keys.entries()) {
+      const old = batch.families[i] === "data" ? this.inner.get("data", key) : undefined;
+      if (old !== undefined) this.dead.set(keyText(key), key.length + old.length);
+    }
+    this.inner.write(batch, options, done);
+  }
+
+  override scan(range: Range, options: ScanOptions): Rows {
+    const page = this.inner.scan(range, options);
+    const last = page.finished ? undefined : page.rows.at(-2);
+    const [start, end] =
+      options.reverse === true ? [last ?? range.start, range.end] : [range.start, last ?? range.end];
+    this.steps += this.dead.measure(keyText(start), end && keyText(end)).count;
+    return page;
+  }
+
+  override cursor(ranges: readonly Range[]): RangeCursor {
+    const cursor = this.inner.cursor(ranges);
+    this.#cursors += 1;
+    return { next: (...limits) => cursor.next(...limits), close: () => void this.#cursors-- };
+  }
+
+  override compact(range: Range, done: Done): void {
+    this.compacted.push(range);
+    this.rewrittenBytes += this.inner.sampledBytes(range);
+    const keys: string[] = [];
+    if (range.family === "data" && this.#cursors === 0)
+      this.dead.walk(
+        keyText(range.start),
+        range.end && keyText(range.end),
+        false,
+        (key) => keys.push(key) > 0,
+      );
+    for (const key of keys) this.dead.delete(key);
+    this.inner.compact(range, done);
+  }
+}
