@@ -9,10 +9,10 @@ export const memoryBytesMin: number = 256 * mebibyte;
 export const writeBuffersMax = 2;
 
 /** What a busy node needs outside storage: code, the V8 heap, requests in flight, and the allocator's free lists. */
-const runtime = { bytes: 256 * mebibyte, shareOfRest: 0.4 };
+const runtime = { bytes: 352 * mebibyte, shareOfRest: 0.3 };
 const storageBytesMin = 32 * mebibyte;
 /** A larger buffer would lengthen the restart after a crash, which replays it from the WAL. */
-const writeBufferBytesMax = 512 * mebibyte;
+const writeBufferBytesMax = 1024 * mebibyte;
 
 export interface MemoryPlan {
   /** The limit for RocksDB's write buffer. */
@@ -25,7 +25,7 @@ export interface MemoryPlan {
 /** @param budgetBytes - the resident memory that the whole process may use; at least `memoryBytesMin` */
 export function planMemory(budgetBytes: number = 512 * mebibyte): MemoryPlan {
   const storageBytes = Math.max(storageBytesMin, (budgetBytes - runtime.bytes) * (1 - runtime.shareOfRest));
-  const writeBufferBytes = wholeMebibytes(Math.min(storageBytes / 4, writeBufferBytesMax));
+  const writeBufferBytes = wholeMebibytes(Math.min(0.3 * storageBytes, writeBufferBytesMax));
   // The memtable holds the rows within the lag, and an index of the log entries in all files.
   const journal = {
     ...journalLimits,

@@ -59,8 +59,6 @@ export class RocksEngine implements Engine {
   readonly #counted: CountedRanges = new CountedRanges(this, "data");
   readonly #cursors: Set<RocksCursor> = new Set();
   readonly #callbacks: WriteCallbacks = new WriteCallbacks();
-  /** The flushes and compactions in flight. */
-  readonly #jobs: Set<Promise<void>> = new Set();
   /** Batches written since the engine was opened. */
   #written = 0;
   #failed = false;
@@ -188,7 +186,7 @@ export class RocksEngine implements Engine {
   async #close(): Promise<void> {
     for (const cursor of this.#cursors) cursor.close();
     const { db, sequence } = this.#opened;
-    await Promise.all([this.#syncing, ...this.#jobs]);
+    await this.#syncing;
     await sequence.close();
     try {
       db.close();
@@ -208,16 +206,16 @@ export class RocksEngine implements Engine {
       done(stopped());
       return;
     }
-    const finish = (error?: Error): void => {
-      this.#jobs.delete(job);
-      if (error !== undefined) this.#callbacks.fail(stopped());
-      done(error);
-    };
-    const job: Promise<void> = run().then(
-      () => finish(),
-      (error: unknown) => finish(this.#fail(error)),
+    run().then(
+      () => done(),
+      (cause: unknown) => {
+        // Closing cancels the job.
+        if (this.#closing !== undefined) return done(new StorageError("closed", "the engine is closed"));
+        const error = this.#fail(cause);
+        this.#callbacks.fail(stopped());
+        done(error);
+      },
     );
-    this.#jobs.add(job);
   }
 
   #writeNow(changes: OpBatch): StorageError | undefined {

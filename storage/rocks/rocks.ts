@@ -2,7 +2,7 @@ import { mkdirSync, statfsSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock, Logger } from "#runtime";
 import { planMemory } from "../cache/memory-plan.ts";
-import { type DiskSpace, memtableBudgetFor } from "../disk/free-space.ts";
+import { type DiskSpace, memtableBudgetBytes } from "../disk/free-space.ts";
 import { openFailed, StorageError } from "../errors.ts";
 import { RocksBlockCache } from "./rocks-block-cache.ts";
 import { RocksDatabase } from "./rocks-database.ts";
@@ -30,8 +30,9 @@ function open(dir: string, { logger, clock, memoryBytes }: RocksOptions): RocksE
   const path = join(dir, "rocksdb");
   makeDirectory(path);
   const { writeBufferBytes, cacheBytes } = planMemory(memoryBytes);
-  // The ballast must cover the flush at the next opening, which limits the write buffer on a small disk.
-  const db = openDatabase(path, Math.min(writeBufferBytes, memtableBudgetFor(spaceOf(path))));
+  // On a small disk, the WAL and a flush must leave most of the free space unused.
+  const diskLimit = Math.max(memtableBudgetBytes.small, Math.floor(spaceOf(path).freeBytes / 16));
+  const db = openDatabase(path, Math.min(writeBufferBytes, diskLimit));
   try {
     const sequence = new SequenceFile(dir, clock, logger);
     sequence.check(db.latestSequence());
