@@ -4,6 +4,7 @@
  * @module
  */
 
+export { clusterView } from "./admin/views.ts";
 export {
   type JoinDependencies,
   type JoinOutcome,

@@ -5,6 +5,7 @@ import {
   addressSetting,
   bracketHint,
   bytesSetting,
+  canonicalIpv6,
   choiceSetting,
   durationSetting,
   integerSetting,
@@ -460,6 +461,21 @@ export const http: Setting<HostPort> = addressSetting({
   flag: "http",
   value: "HOST:PORT",
   help: "address to serve HTTP on",
+});
+export const advertise: Setting<string> = textSetting(
+  {
+    flag: "advertise",
+    value: "HOST",
+    help: "name or IP address at which others reach this node's HTTP port (default: the host of --http)",
+  },
+  (text) =>
+    /^\w[\w.-]{0,252}$/.test(text) || canonicalIpv6(text) !== undefined
+      ? undefined
+      : `expected a host name or an IP address, without a port or brackets, got ${JSON.stringify(text)}`,
+);
+export const undrain: Setting<boolean> = switchSetting({
+  flag: "undrain",
+  help: "if the node is drained when it starts, end the drain; for supervisors that drain a node before they stop it",
 });
 export const redis: Setting<HostPort> = addressSetting({
   flag: "redis",

@@ -37,6 +37,7 @@ import { isExpectedReplica } from "./expected-replica.ts";
 import { MeteredEngine } from "./metered-engine.ts";
 import { type AssembleOptions, supportedVersionOf } from "./options.ts";
 import { routesNotReadyReasons } from "./readiness.ts";
+import { undrainAtStart } from "./undrain.ts";
 
 /** How long a stopping node waits for its leader transfers. */
 const handOverMs = 4_000;
@@ -66,6 +67,7 @@ export class AssembledNode {
   readonly #others: OtherClusters;
   #members: readonly NodeId[];
   #cancelSearch: Cancel = () => {};
+  #cancelUndrain: Cancel = () => {};
   /** The node is shutting down and must not become a leader again. */
   #stopping = false;
   #stopped = false;
@@ -291,6 +293,8 @@ export class AssembledNode {
       this.disk.serve(storageRequestCodec.decode(body), (status) => reply(storageStatusCodec.encode(status))),
     );
     this.#others.start();
+    if (this.#options.undrain === true)
+      this.#cancelUndrain = undrainAtStart({ ...this.#options, router: this.router });
     this.#findMembers();
     if (this.#identity.bootstrap !== undefined) this.#createPlacement(this.#identity.bootstrap);
     if (this.#identity.charter !== undefined) this.#createFoundersPlacement(this.#identity.charter);
@@ -403,6 +407,7 @@ export class AssembledNode {
     if (this.#stopped) return;
     this.#stopped = true;
     this.#cancelSearch();
+    this.#cancelUndrain();
     this.#others.stop();
     this.disk.stop();
     this.placement.stop();

@@ -20,6 +20,8 @@ export interface AssembleOptions {
   readonly founding?: BootstrapSpec & { readonly expect: number };
   /** Called whenever the reason changes why a node with an empty data directory has not started yet. */
   readonly onWaiting?: (why: string) => void;
+  /** Ends a drain that is in force when the node starts. */
+  readonly undrain?: boolean;
   readonly engine: Engine;
   /** Default: the disk is reported as empty, and only the Raft logs shrink when the node is quiet. */
   readonly disk?: DiskOptions;

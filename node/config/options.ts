@@ -43,6 +43,10 @@ export interface BootstrapOptions {
 export interface NodeOptions extends ServerOptions {
   readonly name: string;
   readonly dataDir: string;
+  /** The host at which others reach the HTTP port. Default: that of `http`. */
+  readonly advertise?: string;
+  /** Ends a drain that is in force when the node starts. */
+  readonly undrain?: boolean;
   /** The resident memory that the process may use. */
   readonly memoryBytes: number;
   /** The ID that the NATS login is restricted to, if any. */

@@ -2,6 +2,7 @@
 import { ConsulService, legacyService, RedisServer } from "#router/compat";
 import { HttpServer, type HttpServerOptions, nodeNames, SlowLog } from "#router/http";
 import { cryptoRandom, realClock } from "#runtime";
+import { healthValues } from "../assembly/health.ts";
 import { localView } from "../assembly/local-view.ts";
 import { addressText, type HostPort } from "../config/address.ts";
 import type { ServerOptions } from "../config/options.ts";
@@ -55,7 +56,10 @@ export async function startListeners(
       return { ready: reasons.length === 0, reasons };
     },
     localView: () => (backend.kind === "node" ? localView(backend.node, backend.name, clock) : undefined),
-    collect: () => [transportValues(service), backend.kind === "node" ? nodeValues(backend.node) : {}],
+    collect: () => [
+      transportValues(service),
+      ...(backend.kind === "node" ? [nodeValues(backend.node), healthValues(backend.node)] : []),
+    ],
     corsOrigins,
     hosts,
     compatService: legacyService({ isStrict: options.hasStrictForms }),

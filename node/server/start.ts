@@ -230,7 +230,8 @@ function assemble(
     {
       name,
       cluster,
-      http: addressText(http),
+      http: addressText({ ...http, host: options.advertise ?? http.host }),
+      undrain: options.undrain ?? false,
       labels,
       ...(nodeId === undefined ? {} : { nodeId }),
       ...(bootstrap === undefined ? {} : { bootstrap }),

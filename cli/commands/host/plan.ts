@@ -37,6 +37,8 @@ export function planHost(values: Values, machine: Machine): readonly HostNode[] 
     throw new UsageError(`--name: ${name}-${count} is longer than ${nameLengthMax} characters`);
   const common = flagsOf(values, [
     set.cluster,
+    set.advertise,
+    set.undrain,
     ...set.natsSettings,
     ...set.tlsSettings,
     ...set.serverSettings,

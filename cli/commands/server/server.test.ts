@@ -31,6 +31,11 @@ describe("a node's options", () => {
     expect(node({}).bootstrap).toBeUndefined();
   });
 
+  it("an advertised name is accepted in the Host header, and has no port", () => {
+    expect(node({ advertise: "a.example", host: "b" }).hosts).toEqual(["b", "a.example"]);
+    expect(() => node({ advertise: "a.example:7401" })).toThrow("without a port");
+  });
+
   it("a bootstrap has 16 shards of three replicas by default", () => {
     expect(node({ bootstrap: "true" }).bootstrap).toEqual({ shards: 16, replicas: 3, partition: "hash" });
   });

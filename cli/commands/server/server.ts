@@ -43,9 +43,13 @@ export function nodeOptions(values: Values): NodeOptions {
   const nodeId = values.get(set.nodeId);
   if (creation.bootstrap !== undefined && nodeId !== undefined && nodeId !== 1)
     throw new UsageError("--bootstrap creates node 1: omit --node-id");
+  const server = serverOptions(values, { node: name });
+  const advertise = values.get(set.advertise);
   return {
-    ...serverOptions(values, { node: name }),
+    ...server,
+    ...(advertise === undefined ? {} : { advertise, hosts: [...server.hosts, advertise] }),
     name,
+    undrain: values.get(set.undrain, false),
     dataDir: resolvePath(required(values, set.nodeData)),
     memoryBytes: values.get(set.memory) ?? defaultMemoryBytes(machineMemory()),
     labels: values.get(set.labels, {}),

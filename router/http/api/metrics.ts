@@ -333,6 +333,21 @@ export const nodeMetrics = {
     type: "counter",
     help: "Tries to open a snapshot that this node ended as a shard's leader, after snapshot_pause_ms.",
   },
+  kvorum_node_ready: { type: "gauge", help: "1 if /readyz reports this node as ready, otherwise 0." },
+  kvorum_cluster_nodes: {
+    type: "gauge",
+    help: "Nodes that are up, suspect or down; draining ones also count as draining. Only placement's leader exports it.",
+    labels: ["state"],
+  },
+  kvorum_cluster_shards: {
+    type: "gauge",
+    help: "Shards that are healthy, under_replicated or leaderless. Only placement's leader exports it.",
+    labels: ["state"],
+  },
+  kvorum_cluster_can_lose_nodes: {
+    type: "gauge",
+    help: "Nodes that can fail while every group keeps its quorum. Only placement's leader exports it.",
+  },
   kvorum_shards_led: { type: "gauge", help: "Shards that this node leads." },
   kvorum_tier_reads_total: {
     type: "counter",

@@ -1,0 +1,24 @@
+import { clusterView } from "#placement";
+import type { MetricValues } from "#router/http";
+import type { AssembledNode } from "./node.ts";
+
+/** The metrics that alerts need. Only placement's leader knows the cluster's health; other nodes export no sample of it. */
+export function healthValues(node: AssembledNode): MetricValues {
+  const { model } = node.placement;
+  const own = { kvorum_node_ready: node.ready() ? 1 : 0 };
+  if (model === undefined)
+    return { ...own, kvorum_cluster_nodes: {}, kvorum_cluster_shards: {}, kvorum_cluster_can_lose_nodes: {} };
+  const { nodes, shards, can_lose: canLose } = clusterView(model);
+  const { total: _, ...byHealth } = shards;
+  return {
+    ...own,
+    kvorum_cluster_nodes: {
+      up: nodes.up,
+      suspect: nodes.suspect,
+      down: nodes.down,
+      draining: nodes.draining,
+    },
+    kvorum_cluster_shards: byHealth,
+    kvorum_cluster_can_lose_nodes: canLose.nodes,
+  };
+}
