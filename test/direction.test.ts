@@ -41,7 +41,7 @@ const modules: Readonly<Record<string, Module>> = {
     packages: ["express", "express-rate-limit", "express-session", "keyv", "kvorum", "unstorage"],
   },
   node: { imports: [...product, "client"], packages: ["fastify", "prom-client"] },
-  cli: { imports: [...adapters, "client", "node"], packages: ["pino"] },
+  cli: { imports: [...adapters, "client", "node"], packages: ["pino", "@peculiar/x509", "reflect-metadata"] },
   sim: { imports: [...product, "client", "node"] },
   web: { imports: ["client"] },
   bench: {
@@ -50,7 +50,7 @@ const modules: Readonly<Record<string, Module>> = {
   },
   test: {
     imports: [...product, "client", "node", "sim"],
-    packages: ["ajv", "connect-redis", "consul", "ioredis", "redis"],
+    packages: ["ajv", "connect-redis", "consul", "ioredis", "redis", "yaml"],
   },
 };
 

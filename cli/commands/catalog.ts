@@ -1,6 +1,7 @@
 import * as set from "../args/flags.ts";
 import type { Command } from "../command.ts";
 import { dataCommands } from "./data/catalog.ts";
+import { initCommand } from "./init/command.ts";
 
 const client = { passes: false, settings: set.clientSettings };
 
@@ -44,6 +45,8 @@ export const commands: readonly Command[] = [
       set.nodeData,
       set.memory,
       set.http,
+      set.advertise,
+      set.undrain,
       set.labels,
       set.nodeId,
       set.bootstrapExpect,
@@ -74,6 +77,8 @@ export const commands: readonly Command[] = [
       set.hostData,
       set.memory,
       set.hostHttp,
+      set.advertise,
+      set.undrain,
       set.labels,
       set.hostNodeId,
       set.bootstrapExpect,
@@ -107,6 +112,7 @@ export const commands: readonly Command[] = [
     ],
     load: async () => (await import("./server/server.ts")).router,
   },
+  initCommand,
   {
     name: "nats-config",
     summary: "Print a nats-server.conf for a cluster's hosts: a full mesh with mutual TLS",

@@ -226,6 +226,7 @@ describe("the package as it is packed", () => {
         "snapshots create",
       ],
       ...["operations", "rebalance --dry-run", "config", "locate a", "why a", "version", "completion bash"],
+      "init a.example b.example c.example",
       "nats-config --cluster prod a.example b.example c.example",
     ];
     await Promise.all([

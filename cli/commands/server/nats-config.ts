@@ -7,7 +7,7 @@ import type { Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
 
 /** The NATS user that a certificate for `host` maps to. */
-interface User {
+export interface NatsUser {
   /** A DNS name, or an IP address as it was typed, without brackets. */
   readonly host: string;
   /** Its addresses in NATS subjects: the IDs of its nodes, or `x` followed by a router's name. */
@@ -31,7 +31,7 @@ export const natsConfig: Run = ({ values, args, io }) => {
     if (other !== undefined)
       throw new UsageError(`${other.host} and ${host} have the same host or the same ID`);
   }
-  io.out(natsConfiguration(name, servers, users));
+  io.out(natsConfiguration(name, servers, users, newSecret()));
   return Promise.resolve(exitCodes.ok);
 };
 
@@ -40,7 +40,7 @@ function identityOf(host: string): string {
 }
 
 /** Parses `HOST[=WHO]`. @param nodeId - the default for WHO @throws UsageError */
-function userOf(text: string, nodeId?: string): User {
+function userOf(text: string, nodeId?: string): NatsUser {
   const [typed = "", who = nodeId, ...rest] = text.split("=");
   const host = typed.replace(/^\[(.*:.*)\]$/, "$1");
   const isName = /^(?=.*[a-z])[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i.test(host);
@@ -64,11 +64,28 @@ function userOf(text: string, nodeId?: string): User {
   throw new UsageError(`expected ${wanted}, got ${JSON.stringify(text)}`);
 }
 
-/** One file serves all hosts: nats-server ignores the route to itself, and identifies clients by their certificates. */
-function natsConfiguration(name: string, servers: readonly User[], users: readonly User[]): string {
+/** 256 random bits in hexadecimal. */
+export function newSecret(): string {
+  return randomBytes(32).toString("hex");
+}
+
+/** @returns the secret in a file of `natsConfiguration`, or undefined if it has none */
+export function routeSecretOf(configuration: string): string | undefined {
+  return /user: server, password: "(\w+)"/.exec(configuration)?.[1];
+}
+
+/**
+ * One file serves all hosts: nats-server ignores the route to itself, and identifies clients by their certificates.
+ * @param secret - the password of routes. A route may publish on any subject, so a node's certificate alone must not be
+ *   enough to open one.
+ */
+export function natsConfiguration(
+  name: string,
+  servers: readonly NatsUser[],
+  users: readonly NatsUser[],
+  secret: string,
+): string {
   const hosts = servers.map(({ host }) => host);
-  // A route may publish on any subject, so a node's certificate alone must not be enough to open one.
-  const secret = randomBytes(32).toString("hex");
   const tls = (verify: string): string => `tls {
     cert_file: "/etc/kvorum/cert.pem"
     key_file: "/etc/kvorum/key.pem"
@@ -99,7 +116,7 @@ ${hosts.map((host) => `    "nats-route://server:${secret}@${addressText({ host, 
 `;
 }
 
-function userLines(cluster: string, { host, addresses }: User): string {
+function userLines(cluster: string, { host, addresses }: NatsUser): string {
   const publish = addresses.flatMap((each) => [
     `kvorum.${cluster}.*.${each}`,
     `kvorum-bulk.${cluster}.*.${each}`,

@@ -1,0 +1,133 @@
+/** The contents of a cluster's folder. The module does no file I/O. @module */
+import { isIPv6 } from "node:net";
+import { join } from "node:path";
+import { addressText } from "#node/config";
+import { type NatsUser, natsConfiguration, newSecret } from "../server/nats-config.ts";
+import { createAuthority, issueCertificate, type KeyedCertificate } from "./certificates.ts";
+import { type Host, nodeIdsOf } from "./hosts.ts";
+import { deployScript, installScript } from "./scripts.ts";
+import { natsUnit, nodeUnit } from "./units.ts";
+
+export interface File {
+  readonly text: string;
+  readonly mode: number;
+}
+
+/** Files by their path in a folder. */
+export type Files = Readonly<Record<string, File>>;
+
+/** What a new host takes over from its cluster. */
+export interface Cluster {
+  readonly name: string;
+  readonly authority: KeyedCertificate;
+  readonly routeSecret: string;
+  /** The text of the token file. */
+  readonly tokens: string;
+  /** Keys of the configuration file; a host's own keys override them. */
+  readonly settings: Readonly<Record<string, unknown>>;
+  /** The hosts that already have a folder. */
+  readonly hosts: readonly Host[];
+}
+
+type Labels = Readonly<Record<string, string>>;
+
+const httpPort = 7401;
+const natsPort = 4222;
+
+const plain = (text: string): File => ({ text, mode: 0o644 });
+const secret = (text: string): File => ({ text, mode: 0o600 });
+const script = (text: string): File => ({ text, mode: 0o755 });
+const json = (value: object): string => `${JSON.stringify(value, null, 2)}\n`;
+
+/** @param dir - the absolute path that the folder will have */
+export async function newClusterFiles(
+  name: string,
+  hosts: readonly Host[],
+  {
+    dir,
+    shards,
+    labels,
+  }: { readonly dir: string; readonly shards: number | undefined; readonly labels: Labels },
+): Promise<Files> {
+  const authority = await createAuthority(name);
+  const tokens = { admin: newSecret(), write: newSecret(), read: newSecret() };
+  const cluster: Cluster = {
+    name,
+    authority,
+    routeSecret: newSecret(),
+    tokens: Object.entries(tokens)
+      .map(([role, token]) => `${token} ${role}\n`)
+      .join(""),
+    settings: {
+      bootstrap_expect: hosts.length,
+      ...(shards === undefined ? {} : { shards }),
+      ...(hosts.length < 3 ? { replicas: 1 } : {}),
+      data: "/var/lib/kvorum",
+      token_file: "/etc/kvorum/tokens",
+      tls_cert: "/etc/kvorum/cert.pem",
+      tls_key: "/etc/kvorum/key.pem",
+      nats_tls_ca: "/etc/kvorum/ca.pem",
+      nats_tls_cert: "/etc/kvorum/cert.pem",
+      nats_tls_key: "/etc/kvorum/key.pem",
+    },
+    hosts: [],
+  };
+  const url = hosts.map(({ host }) => httpUrlOf(host));
+  const hostFiles = Object.entries(await newHostFiles(cluster, hosts, labels));
+  return {
+    ".gitignore": plain("*\n"),
+    "ca.pem": plain(authority.cert),
+    "ca.key": secret(authority.key),
+    "admin.json": secret(json({ url, tls_ca: join(dir, "ca.pem"), token: tokens.admin })),
+    ...Object.fromEntries(
+      Object.entries(tokens).map(([role, token]) => [`${role}.token`, secret(`${token}\n`)]),
+    ),
+    "deploy.sh": script(deployScript),
+    ...Object.fromEntries(hostFiles.map(([path, file]) => [`hosts/${path}`, file])),
+  };
+}
+
+export function httpUrlOf(host: string): string {
+  return `https://${addressText({ host, port: httpPort })}`;
+}
+
+/**
+ * Returns a folder for each added host. Its NATS server opens the routes to all others. Its nodes log in only to the
+ * servers that are added with it, because the older servers do not know them. No existing host therefore changes.
+ */
+export async function newHostFiles(cluster: Cluster, added: readonly Host[], labels: Labels): Promise<Files> {
+  const users = [...cluster.hosts, ...added].map(
+    (each): NatsUser => ({ host: each.host, addresses: nodeIdsOf(each).map(String) }),
+  );
+  const natsServer = secret(natsConfiguration(cluster.name, users, users, cluster.routeSecret));
+  const files: Record<string, File> = {};
+  for (const each of added) {
+    const { host, nodeId, nodes } = each;
+    const { cert, key } = await issueCertificate(cluster.authority, host);
+    const settings = {
+      cluster: cluster.name,
+      ...cluster.settings,
+      name: `n${nodeId}`,
+      node_id: nodeId,
+      nodes: nodes > 1 ? nodes : undefined,
+      labels: { host, ...labels },
+      // A host's own name may resolve to loopback there, or to the address of a NAT.
+      http: addressText({ host: isIPv6(host) ? "::" : "0.0.0.0", port: httpPort }),
+      advertise: host,
+      nats: added.map((server) => `tls://${addressText({ host: server.host, port: natsPort })}`),
+    };
+    const own: Files = {
+      "ca.pem": plain(cluster.authority.cert),
+      "cert.pem": plain(cert),
+      "key.pem": secret(key),
+      tokens: secret(cluster.tokens),
+      "kvorum.json": plain(json(settings)),
+      "nats-server.conf": natsServer,
+      "kvorum.service": plain(nodeUnit(each)),
+      "kvorum-nats.service": plain(natsUnit(each)),
+      "install.sh": script(installScript),
+    };
+    for (const [name, file] of Object.entries(own)) files[`${host}/${name}`] = file;
+  }
+  return files;
+}

@@ -1,0 +1,26 @@
+/** The flags of `kvorum init`. @module */
+import * as set from "../../args/flags.ts";
+import { type Setting, switchSetting, textSetting } from "../../args/setting.ts";
+
+export const initCluster: Setting<string> = { ...set.cluster, help: "name of the cluster (default prod)" };
+export const initDir: Setting<string> = textSetting({
+  flag: "dir",
+  value: "DIR",
+  help: "folder to create, or with --add to extend (default: kvorum- and the cluster's name)",
+});
+export const initAdd: Setting<boolean> = switchSetting({
+  flag: "add",
+  help: "add the hosts to the cluster of an existing folder; no other host needs a change",
+});
+export const initNodes: Setting<number> = {
+  ...set.hostNodes,
+  help: "nodes on each of these hosts; more than 1 uses kvorum host (default 1)",
+};
+export const initNodeId: Setting<number> = {
+  ...set.nodeId,
+  help: "with --add: ID of the first new node (default: the highest ID in the folder, plus 1)",
+};
+export const initLabels: Setting<Readonly<Record<string, string>>> = {
+  ...set.labels,
+  help: "further labels for the nodes of these hosts, such as zone=b",
+};

@@ -1,0 +1,243 @@
+import { spawnSync } from "node:child_process";
+import { createPrivateKey, X509Certificate } from "node:crypto";
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { basename, join } from "node:path";
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { silentLogger } from "#runtime";
+import { connectNats, freePort, startNatsServer } from "#transport";
+import { fileKey, resolve } from "../../args/setting.ts";
+import { CliFixture, type Outcome } from "../../testing/fixture.ts";
+import { commands } from "../catalog.ts";
+import { planHost } from "../host/plan.ts";
+import { nodeOptions } from "../server/server.ts";
+import { createFolders } from "./folder.ts";
+
+const three = ["a.example", "10.0.0.2", "[2001:DB8:0::3]"];
+const top = mkdtempSync(join(tmpdir(), "kvorum-init-"));
+let fixture: CliFixture;
+let parent: string;
+let dir: string;
+
+beforeAll(async () => {
+  fixture = await CliFixture.open();
+});
+beforeEach(() => {
+  parent = mkdtempSync(join(top, "case-"));
+  dir = join(parent, "my cluster");
+});
+afterAll(() => {
+  fixture.close();
+  rmSync(top, { recursive: true });
+});
+
+const init = (...args: string[]): Promise<Outcome> => fixture.kvorum(["init", "--dir", dir, ...args]);
+const read = (path: string): string => readFileSync(join(dir, path), "utf8");
+
+function contents(): Record<string, string> {
+  const paths = readdirSync(dir, { recursive: true, encoding: "utf8" });
+  return Object.fromEntries(
+    paths.filter((path) => statSync(join(dir, path)).isFile()).map((path) => [path, read(path)]),
+  );
+}
+
+/** Resolves a written configuration file as `command` does, which must know each of its keys. */
+function valuesOf(command: string, path: string) {
+  const { settings } = commands.find(({ name }) => name === command)!;
+  const file = { path, keys: JSON.parse(read(path)) };
+  return resolve(
+    settings,
+    { flags: new Map(), environment: {}, file },
+    settings.map(({ flag }) => fileKey(flag)),
+  );
+}
+
+describe("a new cluster", () => {
+  it("has a valid node configuration for each host, and one for the operator", async () => {
+    expect(await init("--shards", "8", "--labels", "zone=z", ...three)).toMatchObject({ code: 0, err: "" });
+    expect(readdirSync(parent)).toEqual(["my cluster"]);
+    expect(nodeOptions(valuesOf("node", "hosts/2001:db8::3/kvorum.json"))).toMatchObject({
+      name: "n3",
+      nodeId: 3,
+      cluster: "prod",
+      labels: { host: "2001:db8::3", zone: "z" },
+      http: { host: "::", port: 7401 },
+      advertise: "2001:db8::3",
+      natsUrls: ["tls://a.example:4222", "tls://10.0.0.2:4222", "tls://[2001:db8::3]:4222"],
+      founding: { expect: 3, shards: 8, replicas: 3 },
+    });
+    valuesOf("status", "admin.json");
+    const { token, url, tls_ca: ca } = JSON.parse(read("admin.json"));
+    expect(read("hosts/a.example/tokens")).toContain(`${token} admin\n`);
+    expect([url[2], ca]).toEqual(["https://[2001:db8::3]:7401", join(dir, "ca.pem")]);
+  });
+
+  it("keeps each secret in files of mode 0600, prints none, and gives no host the authority's key", async () => {
+    const { out } = await init(...three);
+    const isSecret = /PRIVATE KEY|[\da-f]{64}/;
+    expect(out).not.toMatch(isSecret);
+    const secrets = Object.entries(contents()).filter(([, text]) => isSecret.test(text));
+    expect(secrets).toHaveLength(5 + 3 * 3);
+    for (const [path] of secrets) expect(statSync(join(dir, path)).mode & 0o777, path).toBe(0o600);
+    expect(statSync(dir).mode & 0o777).toBe(0o700);
+    expect(secrets.filter(([, text]) => text === read("ca.key")).map(([path]) => path)).toEqual(["ca.key"]);
+  });
+
+  it("has certificates that name only their own host", async () => {
+    const long = `${"x".repeat(63)}.${"y".repeat(60)}.org`;
+    await init(...three, long);
+    const authority = new X509Certificate(read("ca.pem"));
+    const names = ["a.example", "10.0.0.2", "2001:db8::3", long].map((host) => {
+      const certificate = new X509Certificate(read(`hosts/${host}/cert.pem`));
+      expect(certificate.verify(authority.publicKey) && !certificate.ca).toBe(true);
+      expect(certificate.checkPrivateKey(createPrivateKey(read(`hosts/${host}/key.pem`)))).toBe(true);
+      return certificate.subjectAltName;
+    });
+    expect(names).toEqual([
+      "DNS:a.example",
+      "IP Address:10.0.0.2",
+      "IP Address:2001:DB8:0:0:0:0:0:3",
+      `DNS:${long}`,
+    ]);
+  });
+
+  it("has a NATS server that admits its own host, and not one of another authority", async () => {
+    await init("127.0.0.1");
+    const [own, other] = [join(dir, "hosts/127.0.0.1"), join(parent, "other/hosts/127.0.0.1")];
+    await fixture.kvorum(["init", "--dir", join(parent, "other"), "127.0.0.1"]);
+    const configuration = read("hosts/127.0.0.1/nats-server.conf")
+      .replace(/^port: 4222$/m, "")
+      .replaceAll("/etc/kvorum", own)
+      .replaceAll(/\b6222\b/g, `${await freePort()}`)
+      .replace("cluster {", "cluster { host: 127.0.0.1");
+    const server = await startNatsServer({ port: await freePort(), configuration });
+    onTestFinished(() => server.stop());
+    const connect = (folder: string) =>
+      connectNats({
+        servers: [`tls://127.0.0.1:${server.port}`],
+        name: "test",
+        logger: silentLogger,
+        timeoutMs: folder === own ? 30_000 : 1,
+        tls: {
+          caFile: join(dir, "ca.pem"),
+          certificate: { certFile: join(folder, "cert.pem"), keyFile: join(folder, "key.pem") },
+        },
+      });
+    await (await connect(own)).close();
+    await expect(connect(other)).rejects.toThrow("no connection to NATS");
+  });
+
+  it("runs several nodes on each host with --nodes", async () => {
+    await init("--nodes", "4", "a", "b", "c");
+    expect(read("hosts/b/kvorum.service")).toContain("/kvorum host --config");
+    const nodes = planHost(valuesOf("host", "hosts/b/kvorum.json"), { cores: 64, entries: [] });
+    expect(nodes.map(({ flags }) => flags[flags.indexOf("--node-id") + 1])).toEqual(["5", "6", "7", "8"]);
+    expect(nodes[3]?.flags.join(" ")).toContain("--advertise b");
+    expect(read("hosts/b/nats-server.conf")).toContain("kvorum.prod.*.12");
+  });
+
+  it("has one replica, and says so, with fewer than three hosts", async () => {
+    expect((await init("a", "b")).out).toContain("no host may fail");
+    expect(JSON.parse(read("hosts/a/kvorum.json"))).toMatchObject({ replicas: 1, bootstrap_expect: 2 });
+  });
+
+  it("is never written over an existing folder", async () => {
+    await init(...three);
+    const before = contents();
+    expect(await init("d.example")).toMatchObject({
+      code: 1,
+      err: expect.stringContaining("already exists"),
+    });
+    expect(contents()).toEqual(before);
+  });
+
+  it.each([
+    ...[
+      "",
+      "a..b",
+      "a.",
+      "a_b",
+      "a b",
+      "../x",
+      "a;id",
+      "$(id)",
+      'a"',
+      "a\nb",
+      "root@a",
+      "a:7401",
+      "a=2",
+      "bücher.example",
+    ]
+      .concat("1.2.3", "10.0.0.256", "0x7f", "fe80::1%eth0", "x".repeat(64), `${"x.".repeat(64)}x`)
+      .map((host): [string[], string] => [["ok", host], "expected an IP address or a host name"]),
+    [["a", "A"], "a is given twice"],
+    [["2001:db8::1", "[2001:db8:0::1]"], "is given twice"],
+    [["a", "localhost"], "loopback"],
+    [["0.0.0.0"], "not the address of one host"],
+    [["--node-id", "2", "a"], "--node-id needs --add"],
+    [["--labels", "host=h", "a"], "the label host"],
+    [Array.from({ length: 100 }, (_, at) => `h${at}`), "at most 99 hosts"],
+  ])("is not written for the arguments %j", async (args, message) => {
+    expect(await init(...args)).toMatchObject({ code: 2, err: expect.stringContaining(message) });
+    expect(readdirSync(parent)).toEqual([]);
+  });
+
+  it("has a deploy script that checks its arguments before it contacts a host", async () => {
+    await init(...three);
+    const deploy = (...args: string[]): string =>
+      spawnSync(join(dir, "deploy.sh"), args, { encoding: "utf8" }).stderr;
+    expect(deploy("missing.tgz")).toContain("missing.tgz does not exist");
+    expect(deploy("z.example")).toContain("z.example has no folder");
+  });
+});
+
+describe("--add", () => {
+  it("gives a host the next ID, the cluster's secrets and edited settings, and changes no other file", async () => {
+    await init("--shards", "8", ...three);
+    const edited = { ...JSON.parse(read("hosts/a.example/kvorum.json")), log_level: "warn" };
+    writeFileSync(join(dir, "hosts/a.example/kvorum.json"), `\ufeff${JSON.stringify(edited)}\r\n`);
+    const before = contents();
+    expect(await init("--add", "d.example")).toMatchObject({
+      code: 0,
+      out: expect.stringContaining("node 4"),
+    });
+    expect(contents()).toMatchObject(before);
+    const options = nodeOptions(valuesOf("node", "hosts/d.example/kvorum.json"));
+    expect(options).toMatchObject({ name: "n4", nodeId: 4, natsUrls: ["tls://d.example:4222"] });
+    expect(options.founding).toBeUndefined();
+    expect(read("hosts/d.example/kvorum.json")).toContain('"log_level": "warn"');
+    expect(read("hosts/d.example/tokens")).toBe(read("hosts/a.example/tokens"));
+    const route = /nats-route:.*a\.example:6222/.exec(read("hosts/a.example/nats-server.conf"))![0];
+    expect(read("hosts/d.example/nats-server.conf")).toContain(route);
+    const certificate = new X509Certificate(read("hosts/d.example/cert.pem"));
+    expect(certificate.verify(new X509Certificate(read("ca.pem")).publicKey)).toBe(true);
+  });
+
+  it.each([
+    [["d.example", "A.example"], "a.example already has a folder"],
+    [["--node-id", "3", "d.example"], "ID 3 is taken"],
+    [["--cluster", "other", "d.example"], "belongs to the cluster prod"],
+    [["--shards", "4", "d.example"], "only to a new cluster"],
+  ])("writes nothing for the arguments %j", async (args, message) => {
+    await init(...three);
+    const before = contents();
+    expect((await init("--add", ...args)).err).toContain(message);
+    expect(contents()).toEqual(before);
+  });
+
+  it("names a missing folder, and a key that does not fit the authority", async () => {
+    expect((await init("--add", "d.example")).err).toContain("is not a folder of kvorum init");
+    await init(...three);
+    writeFileSync(join(dir, "ca.key"), read("hosts/a.example/key.pem"));
+    expect((await init("--add", "d.example")).err).toContain("the key does not belong to the certificate");
+  });
+});
+
+it("a failure after the first folder leaves none of them, and no temporary file", () => {
+  mkdirSync(dir);
+  const file = { text: "x", mode: 0o600 };
+  expect(() => createFolders(parent, { "a/x": file, [`${basename(dir)}/x`]: file })).toThrow(
+    "already exists",
+  );
+  expect(readdirSync(parent, { recursive: true })).toEqual([basename(dir)]);
+});

@@ -1,0 +1,112 @@
+/** The shell scripts that install a host's folder. They are the same for every cluster. @module */
+
+/** Runs on the operator's machine. */
+export const deployScript = `#!/bin/sh
+# Copies each host's folder to that host over ssh, and runs its install.sh as root.
+#   deploy.sh [kvorum-VERSION.tgz] [HOST...]
+# Without a tarball, only the configuration is installed. Without hosts, all are installed.
+# SSH_USER names the login, which must be root or be allowed to use sudo without a password.
+set -eu
+
+fail() { echo "deploy.sh: $*" >&2; exit 1; }
+
+tarball=
+case "\${1:-}" in
+*.tgz)
+  [ -f "$1" ] || fail "$1 does not exist"
+  tarball=$(CDPATH='' cd -- "$(dirname -- "$1")" && pwd)/$(basename -- "$1")
+  shift
+  ;;
+esac
+CDPATH='' cd -- "$(dirname -- "$0")/hosts"
+[ $# -gt 0 ] || set -- *
+for host in "$@"; do
+  case "$host" in -* | */*) fail "$host is neither a host nor a tarball (.tgz)" ;; esac
+  [ -f "$host/install.sh" ] || fail "$host has no folder: create it with kvorum init --add"
+done
+
+pack() {
+  if [ -z "$tarball" ]; then
+    tar -cf - -C "$1" .
+  else
+    tar -cf - -C "$1" . -C "$(dirname "$tarball")" "./$(basename "$tarball")"
+  fi
+}
+
+for host in "$@"; do
+  echo "== $host"
+  pack "$host" | ssh -- "\${SSH_USER:+$SSH_USER@}$host" '
+    set -e
+    folder=$(mktemp -d)
+    trap "rm -rf $folder" EXIT
+    tar -xmof - -C "$folder"
+    if [ "$(id -u)" = 0 ]; then sh "$folder/install.sh"; else sudo -n sh "$folder/install.sh"; fi
+  ' || fail "$host is not installed: correct the cause, and repeat this command"
+done
+`;
+
+/** Runs on a host. Its checks come before its first change. */
+export const installScript = `#!/bin/sh
+# Installs this folder on its host, and starts the services. Run it as root:
+#   sh install.sh [kvorum-VERSION.tgz]      (default: a tarball in this folder, if there is one)
+# It can be repeated. Running services reload their tokens and certificates, and are not restarted.
+set -eu
+umask 022
+# The services find their programs in these folders only.
+export PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
+
+fail() { echo "install.sh: $*" >&2; exit 1; }
+has() { command -v "$1" >/dev/null; }
+
+[ "$(id -u)" = 0 ] || fail "run it as root"
+here=$(CDPATH='' cd -- "$(dirname -- "$0")" && pwd)
+[ $# -gt 0 ] || for file in "$here"/*.tgz; do [ ! -f "$file" ] || set -- "$file"; done
+[ $# = 0 ] || [ -f "$1" ] || fail "$1 does not exist"
+[ $# -gt 0 ] || [ -x /usr/local/bin/kvorum ] || fail "kvorum is not installed yet: pass its tarball"
+has systemctl || fail "this host has no systemd"
+{ has node && has npm; } || fail "install Node 20.19 or newer with npm, in /usr/bin or /usr/local/bin"
+node -e 'const [major, minor] = process.versions.node.split("."); process.exit(major * 1000 + +minor < 20019 ? 1 : 0)' ||
+  fail "Kvorum needs Node 20.19 or newer, and this host has $(node --version)"
+has nats-server || has apt-get || fail "install nats-server 2.9 or newer"
+if systemctl is-active --quiet nats-server; then
+  fail "nats-server.service is running, and Kvorum's own server needs its port: systemctl disable --now nats-server"
+fi
+if [ -f /etc/kvorum/ca.pem ] && [ "$(cat /etc/kvorum/ca.pem)" != "$(cat "$here/ca.pem")" ]; then
+  fail "/etc/kvorum belongs to a cluster with another certificate authority"
+fi
+
+if ! has nats-server; then
+  apt-get update -qq
+  DEBIAN_FRONTEND=noninteractive apt-get install -qq nats-server
+  # The package starts a server without authentication.
+  systemctl disable --now nats-server
+fi
+[ $# = 0 ] || npm install --global --prefix /usr/local --no-fund --no-audit --loglevel error "$(realpath "$1")"
+# npm may skip this hook, and ignores its failure. It has nothing to do if the library of this platform is in place.
+node /usr/local/lib/node_modules/kvorum/dist/storage/rocks/rocks-install.js
+
+# Two users, so that neither program can read the other's secret.
+for user in kvorum kvorum-nats; do
+  id "$user" >/dev/null 2>&1 || useradd --system --user-group --home-dir /nonexistent --shell /usr/sbin/nologin "$user"
+done
+cd "$here"
+install -d /etc/kvorum
+install -m 644 ca.pem cert.pem kvorum.json /etc/kvorum
+install -m 640 -g kvorum key.pem /etc/kvorum
+install -m 600 -o kvorum tokens /etc/kvorum
+install -m 600 -o kvorum-nats nats-server.conf /etc/kvorum
+install -m 644 kvorum.service kvorum-nats.service /etc/systemd/system
+
+systemctl daemon-reload
+systemctl enable --quiet kvorum-nats kvorum
+systemctl reload-or-restart kvorum-nats kvorum
+# A node opens its port while it waits for the other founders.
+node -e '
+  const { hostname, port } = new URL("tcp://" + JSON.parse(fs.readFileSync("kvorum.json", "utf8").trim()).http);
+  const connect = () => net.connect(port, hostname.replace(/[[\\]]/g, ""), () => process.exit(0)).on("error", retry);
+  const retry = () => setTimeout(connect, 200);
+  setTimeout(() => process.exit(1), 60000);
+  connect();
+' || fail "the node has not opened its port within a minute: see journalctl -u kvorum -u kvorum-nats"
+echo "the node is running"
+`;
