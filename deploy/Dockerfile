@@ -1,0 +1,37 @@
+# Build from the root of a checkout:
+#   docker build -f deploy/Dockerfile -t kvorum .
+ARG NODE_VERSION=24
+
+# The package is JavaScript, so it is built once, on the builder's own platform.
+FROM --platform=$BUILDPLATFORM node:${NODE_VERSION}-bookworm-slim AS build
+WORKDIR /src
+COPY . .
+RUN --mount=type=cache,target=/root/.npm \
+    npm ci \
+    && npm pack \
+    && mkdir /package \
+    && tar -xzf kvorum-*.tgz -C /package --strip-components=1 \
+    && cp package-lock.json /package
+
+FROM node:${NODE_VERSION}-bookworm-slim
+LABEL org.opencontainers.image.title=Kvorum org.opencontainers.image.licenses=Apache-2.0
+# The same image runs the NATS servers.
+RUN apt-get update \
+    && apt-get install -y --no-install-recommends nats-server \
+    && rm -rf /var/lib/apt/lists/*
+WORKDIR /opt/kvorum
+COPY --from=build /package .
+# npm chooses the RocksDB library of the target platform.
+RUN --mount=type=cache,target=/root/.npm \
+    npm ci --omit=dev \
+    && ln -s /opt/kvorum/dist/node/main.js /usr/local/bin/kvorum \
+    && install -d -o 1000 -g 1000 /var/lib/kvorum \
+    && kvorum --version
+
+# The data is in a subdirectory, because the root of a volume may belong to another user.
+ENV KVORUM_DATA=/var/lib/kvorum/data GLIBC_TUNABLES=glibc.malloc.hugetlb=1
+USER 1000:1000
+WORKDIR /var/lib/kvorum
+EXPOSE 7401
+ENTRYPOINT ["kvorum"]
+CMD ["--help"]

@@ -1,0 +1,99 @@
+{{- define "kvorum.natsTls" -}}
+{{- if .Values.tls.enabled -}}
+tls { cert_file: "/etc/kvorum/tls/tls.crt", key_file: "/etc/kvorum/tls/tls.key", ca_file: "/etc/kvorum/tls/ca.crt" }
+{{- end -}}
+{{- end -}}
+
+{{- define "kvorum.natsConfig" -}}
+port: 4222
+http_port: 8222
+max_pending: 256MB
+ping_interval: "1s"
+ping_max: 2
+write_deadline: "1s"
+authorization { token: $QUOTED_TOKEN }
+{{ include "kvorum.natsTls" . }}
+cluster {
+  name: "{{ include "kvorum.name" . }}"
+  port: 6222
+  authorization { user: server, password: $QUOTED_TOKEN }
+  routes: $ROUTES
+  {{ include "kvorum.natsTls" . }}
+}
+{{- end -}}
+
+{{- $name := printf "%s-nats" (include "kvorum.name" .) }}
+{{- $nats := list . "nats" }}
+{{- $routes := list }}
+{{- range splitList "," (include "kvorum.natsHosts" .) }}
+{{- $routes = append $routes (printf "nats-route://server:$(TOKEN)@%s:6222" .) }}
+{{- end }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}
+  labels: {{- include "kvorum.labels" $nats | nindent 4 }}
+data:
+  nats-server.conf: | {{- include "kvorum.natsConfig" . | nindent 4 }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {{- include "kvorum.labels" $nats | nindent 4 }}
+spec:
+  replicas: {{ .Values.nats.replicaCount }}
+  serviceName: {{ $name }}
+  podManagementPolicy: Parallel
+  minReadySeconds: 15
+  selector:
+    matchLabels: {{- include "kvorum.selector" $nats | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "kvorum.selector" $nats | nindent 8 }}
+      annotations:
+        checksum/config: {{ include "kvorum.natsConfig" . | sha256sum | quote }}
+    spec:
+      {{- include "kvorum.podSettings" $nats | nindent 6 }}
+      containers:
+        - name: nats
+          {{- include "kvorum.image" . | nindent 10 }}
+          {{- include "kvorum.containerSecurity" . | nindent 10 }}
+          command: [nats-server]
+          args:
+            - -c
+            - /etc/nats/nats-server.conf
+            - --cluster_advertise
+            - $(POD_NAME).{{ $name }}.{{ include "kvorum.domain" . }}:6222
+          env:
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: TOKEN
+              valueFrom: { secretKeyRef: { name: {{ include "kvorum.authSecret" . | quote }}, key: nats-token } }
+            # nats-server parses a variable as configuration, so a token that starts with a digit needs quotes.
+            - { name: QUOTED_TOKEN, value: '"$(TOKEN)"' }
+            - { name: ROUTES, value: {{ toJson $routes | squote }} }
+          ports:
+            - { name: client, containerPort: 4222 }
+            - { name: route, containerPort: 6222 }
+            - { name: monitor, containerPort: 8222 }
+          livenessProbe:
+            httpGet: { path: /healthz, port: monitor }
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /healthz, port: monitor }
+            periodSeconds: 3
+            timeoutSeconds: 3
+          resources: {{ toJson .Values.nats.resources }}
+          volumeMounts:
+            - { name: config, mountPath: /etc/nats, readOnly: true }
+            {{- if .Values.tls.enabled }}
+            - { name: tls, mountPath: /etc/kvorum/tls, readOnly: true }
+            {{- end }}
+      volumes:
+        - { name: config, configMap: { name: {{ $name }} } }
+        {{- if .Values.tls.enabled }}
+        - name: tls
+          secret: { secretName: {{ include "kvorum.tlsSecret" . | quote }}, defaultMode: 288 } # 0440
+        {{- end }}

@@ -1,0 +1,118 @@
+{{- $name := include "kvorum.name" . }}
+{{- $node := list . "node" }}
+{{- $scheme := .Values.tls.enabled | ternary "HTTPS" "HTTP" }}
+{{- $isReplicated := ge (int .Values.replicaCount) 3 }}
+{{- $nats := list }}
+{{- range splitList "," (include "kvorum.natsHosts" .) }}
+{{- $nats = append $nats (printf "%s://%s:4222" ($.Values.tls.enabled | ternary "tls" "nats") .) }}
+{{- end }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+  labels: {{- include "kvorum.labels" $node | nindent 4 }}
+spec:
+  replicas: {{ .Values.replicaCount }}
+  serviceName: {{ $name }}-nodes
+  # No node is ready before it has a quorum, so the pods must not wait for each other. Updates still go one by one.
+  podManagementPolicy: Parallel
+  # Time for a restarted node to catch up before the next one stops.
+  minReadySeconds: 15
+  selector:
+    matchLabels: {{- include "kvorum.selector" $node | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- include "kvorum.selector" $node | nindent 8 }}
+      annotations: {{ toJson .Values.podAnnotations }}
+    spec:
+      {{- include "kvorum.podSettings" $node | nindent 6 }}
+      # The drain takes at most 25 s, and the shutdown 10 s.
+      terminationGracePeriodSeconds: 45
+      containers:
+        - name: kvorum
+          {{- include "kvorum.image" . | nindent 10 }}
+          {{- include "kvorum.containerSecurity" . | nindent 10 }}
+          args: [node, --undrain]
+          env:
+            - name: KVORUM_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: NODE_NAME
+              valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
+            - { name: KVORUM_LABELS, value: "host=$(NODE_NAME)" }
+            - { name: KVORUM_CLUSTER, value: {{ quote $name }} }
+            - { name: KVORUM_BOOTSTRAP_EXPECT, value: {{ quote .Values.replicaCount }} }
+            - { name: KVORUM_SHARDS, value: {{ quote .Values.shards }} }
+            - { name: KVORUM_REPLICAS, value: {{ $isReplicated | ternary 3 1 | quote }} }
+            - { name: KVORUM_HTTP, value: "0.0.0.0:7401" }
+            - { name: KVORUM_ADVERTISE, value: "$(KVORUM_NAME).{{ $name }}-nodes.{{ include "kvorum.domain" . }}" }
+            - { name: KVORUM_HOST, value: {{ include "kvorum.hosts" . | quote }} }
+            - { name: KVORUM_TOKEN_FILE, value: /etc/kvorum/auth/tokens }
+            - { name: KVORUM_NATS, value: {{ join "," $nats | quote }} }
+            - { name: KVORUM_NATS_TOKEN_FILE, value: /etc/kvorum/auth/nats-token }
+            {{- if .Values.tls.enabled }}
+            - { name: KVORUM_TLS_CERT, value: /etc/kvorum/tls/tls.crt }
+            - { name: KVORUM_TLS_KEY, value: /etc/kvorum/tls/tls.key }
+            - { name: KVORUM_TLS_CA, value: /etc/kvorum/tls/ca.crt }
+            - { name: KVORUM_NATS_TLS_CA, value: /etc/kvorum/tls/ca.crt }
+            {{- end }}
+            # For the kvorum command inside the pod.
+            - { name: KVORUM_URL, value: "{{ lower $scheme }}://$(KVORUM_ADVERTISE):7401" }
+            - name: KVORUM_TOKEN
+              valueFrom: { secretKeyRef: { name: {{ include "kvorum.authSecret" . | quote }}, key: admin-token } }
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+          ports:
+            - { name: http, containerPort: 7401 }
+          # /healthz needs no quorum, so that an outage does not restart the surviving pods.
+          startupProbe:
+            httpGet: { path: /healthz, port: http, scheme: {{ $scheme }} }
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 300
+          livenessProbe:
+            httpGet: { path: /healthz, port: http, scheme: {{ $scheme }} }
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { path: /readyz, port: http, scheme: {{ $scheme }} }
+            periodSeconds: 3
+            timeoutSeconds: 3
+            failureThreshold: 3
+          {{- if $isReplicated }}
+          lifecycle:
+            # --undrain ends this drain at the next start. The pause lets the Service stop sending requests.
+            preStop:
+              exec:
+                command:
+                  - sh
+                  - -c
+                  - kvorum nodes drain "$KVORUM_NAME" --for {{ .Values.drainFor }} --timeout 20s; code=$?; sleep 3; exit $code
+          {{- end }}
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/kvorum }
+            - { name: tmp, mountPath: /tmp }
+            - { name: auth, mountPath: /etc/kvorum/auth, readOnly: true }
+            {{- if .Values.tls.enabled }}
+            - { name: tls, mountPath: /etc/kvorum/tls, readOnly: true }
+            {{- end }}
+      volumes:
+        - { name: tmp, emptyDir: {} }
+        - name: auth
+          secret: { secretName: {{ include "kvorum.authSecret" . | quote }}, defaultMode: 288 } # 0440
+        {{- if .Values.tls.enabled }}
+        - name: tls
+          secret: { secretName: {{ include "kvorum.tlsSecret" . | quote }}, defaultMode: 288 }
+        {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with .Values.persistence.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: { storage: {{ quote .Values.persistence.size }} }

@@ -1,0 +1,41 @@
+{{- $name := include "kvorum.name" . }}
+{{- if not .Values.auth.existingSecret }}
+{{- $data := (lookup "v1" "Secret" .Release.Namespace (include "kvorum.authSecret" .)).data }}
+{{- if not $data }}
+{{- $data = dict "nats-token" (randAlphaNum 43 | b64enc) }}
+{{- $file := "" }}
+{{- range $role := list "admin" "write" "read" }}
+{{- $token := randAlphaNum 43 }}
+{{- $_ := set $data (printf "%s-token" $role) (b64enc $token) }}
+{{- $file = printf "%s%s %s\n" $file $token $role }}
+{{- end }}
+{{- $_ := set $data "tokens" (b64enc $file) }}
+{{- end }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ include "kvorum.authSecret" . }}
+  labels: {{- include "kvorum.labels" (list . "node") | nindent 4 }}
+data: {{- toYaml $data | nindent 2 }}
+{{- end }}
+
+{{- if and .Values.tls.enabled (not .Values.tls.existingSecret) }}
+{{- $data := (lookup "v1" "Secret" .Release.Namespace (include "kvorum.tlsSecret" .)).data }}
+{{- if not $data }}
+{{- $domain := include "kvorum.domain" . }}
+{{- $pods := list (printf "*.%s-nodes.%s" $name $domain) (printf "*.%s-nats.%s" $name $domain) }}
+{{- $names := concat (splitList "," (include "kvorum.hosts" .)) $pods (list "localhost") }}
+{{- $ca := genCA (printf "%s CA" $name) 3650 }}
+{{- $cert := genSignedCert $name (list "127.0.0.1") $names 3650 $ca }}
+{{- $data = dict "ca.crt" (b64enc $ca.Cert) "tls.crt" (b64enc $cert.Cert) "tls.key" (b64enc $cert.Key) }}
+{{- end }}
+---
+apiVersion: v1
+kind: Secret
+type: kubernetes.io/tls
+metadata:
+  name: {{ include "kvorum.tlsSecret" . }}
+  labels: {{- include "kvorum.labels" (list . "node") | nindent 4 }}
+data: {{- toYaml $data | nindent 2 }}
+{{- end }}

@@ -1,0 +1,67 @@
+image:
+  # Required. No image is published: build deploy/Dockerfile, and push it to your registry.
+  repository: ""
+  # Default: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+# The number of nodes. Below 3, a new cluster has one replica of each key. Decommission a node before you lower it.
+replicaCount: 3
+# The number of shards of a new cluster.
+shards: 16
+clusterDomain: cluster.local
+
+# Further flags of `kvorum node`, as variables: [{ name: KVORUM_LOG_LEVEL, value: debug }]
+extraEnv: []
+# Further names by which clients call the cluster, such as that of an Ingress.
+hosts: []
+
+resources:
+  requests: { cpu: "1", memory: 2Gi }
+  # A node sizes its caches by this limit.
+  limits: { memory: 2Gi }
+
+persistence:
+  size: 50Gi
+  # Default: the cluster's default class.
+  storageClass: ""
+
+# `required` keeps two pods of a kind off one Kubernetes node. `preferred` lets a small test cluster start.
+antiAffinity: required
+nodeSelector: {}
+tolerations: []
+podAnnotations: {}
+
+# How long a stopped pod may stay away before its replicas are rebuilt on other nodes.
+drainFor: 10m
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+auth:
+  # A Secret with the keys `tokens` (a token file), `admin-token` and `read-token` (two of its tokens), and `nats-token`
+  # (letters and digits only). Default: the chart generates one, and keeps it across upgrades.
+  existingSecret: ""
+
+tls:
+  # Encrypts HTTP and NATS.
+  enabled: false
+  # A Secret with `tls.crt`, `tls.key` and `ca.crt`. Default: the chart generates one, and keeps it across upgrades.
+  existingSecret: ""
+
+nats:
+  replicaCount: 3
+  resources:
+    requests: { cpu: 250m, memory: 128Mi }
+    limits: { memory: 1Gi }
+
+# Both need the Prometheus Operator. `labels` must match the selectors of your Prometheus.
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+prometheusRule:
+  enabled: false
+  labels: {}

@@ -1,0 +1,308 @@
+# promtool test rules deploy/monitoring/alerts.test.yml
+rule_files: [alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - series: up{job="kvorum", instance="a"}
+        values: 1x10 0x20
+    alert_rule_test:
+      - { alertname: KvorumDown, eval_time: 10m }
+      - alertname: KvorumDown
+        eval_time: 14m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: No Kvorum node can be scraped.
+              runbook: docs/guides/monitoring.md#kvorumdown
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_placement_leader{job="kvorum", instance="a"}
+        values: 1x10 0x20
+      - series: kvorum_placement_leader{job="kvorum", instance="b"}
+        values: 0x30
+    alert_rule_test:
+      - { alertname: KvorumNoQuorum, eval_time: 10m }
+      - alertname: KvorumNoQuorum
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum }
+            exp_annotations:
+              summary: Placement has no leader.
+              runbook: docs/guides/monitoring.md#kvorumnoquorum
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_cluster_shards{job="kvorum", instance="a", state="leaderless"}
+        values: 0x10 2x20
+      - series: kvorum_cluster_shards{job="kvorum", instance="a", state="healthy"}
+        values: 16x30
+    alert_rule_test:
+      - { alertname: KvorumShardsLeaderless, eval_time: 10m }
+      - alertname: KvorumShardsLeaderless
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum }
+            exp_annotations:
+              summary: Some shards have no leader, so their keys are unavailable.
+              runbook: docs/guides/monitoring.md#kvorumshardsleaderless
+
+  - interval: 1m
+    input_series:
+      - series: up{job="kvorum", instance="a"}
+        values: 1x10 0x20
+    alert_rule_test:
+      - { alertname: KvorumNodeUnreachable, eval_time: 12m }
+      - alertname: KvorumNodeUnreachable
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a }
+            exp_annotations:
+              summary: a cannot be scraped.
+              runbook: docs/guides/monitoring.md#kvorumnodeunreachable
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_node_ready{job="kvorum", instance="a"}
+        values: 1x10 0x20
+    alert_rule_test:
+      - { alertname: KvorumNodeNotReady, eval_time: 14m }
+      - alertname: KvorumNodeNotReady
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a }
+            exp_annotations:
+              summary: a runs but is not ready.
+              runbook: docs/guides/monitoring.md#kvorumnodenotready
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_process_uptime_seconds{job="kvorum", instance="a"}
+        values: 100 160 5 65 5 65 5 65
+    alert_rule_test:
+      - { alertname: KvorumNodeRestarting, eval_time: 5m }
+      - alertname: KvorumNodeRestarting
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a }
+            exp_annotations:
+              summary: a has restarted three times in 30 minutes.
+              runbook: docs/guides/monitoring.md#kvorumnoderestarting
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_cluster_shards{job="kvorum", instance="a", state="under_replicated"}
+        values: 0x10 4x30
+    alert_rule_test:
+      - { alertname: KvorumShardsUnderReplicated, eval_time: 24m }
+      - alertname: KvorumShardsUnderReplicated
+        eval_time: 27m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum }
+            exp_annotations:
+              summary: Some shards have lacked a replica for 15 minutes.
+              runbook: docs/guides/monitoring.md#kvorumshardsunderreplicated
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_cluster_can_lose_nodes{job="kvorum", instance="a"}
+        values: 1x10 0x40
+    alert_rule_test:
+      - { alertname: KvorumNoFaultTolerance, eval_time: 39m }
+      - alertname: KvorumNoFaultTolerance
+        eval_time: 42m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum }
+            exp_annotations:
+              summary: The failure of one more node would make data unavailable.
+              runbook: docs/guides/monitoring.md#kvorumnofaulttolerance
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_cluster_nodes{job="kvorum", instance="a", state="draining"}
+        values: 0x10 1x130
+    alert_rule_test:
+      - { alertname: KvorumNodeLeftDrained, eval_time: 2h }
+      - alertname: KvorumNodeLeftDrained
+        eval_time: 135m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum }
+            exp_annotations:
+              summary: A node has been drained for two hours.
+              runbook: docs/guides/monitoring.md#kvorumnodeleftdrained
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_raft_elections_won_total{job="kvorum", instance="a"}
+        values: 0+1x20 40+20x30
+      - series: kvorum_raft_groups{job="kvorum", instance="a"}
+        values: 17x50
+    alert_rule_test:
+      - { alertname: KvorumFrequentElections, eval_time: 20m }
+      - alertname: KvorumFrequentElections
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a }
+            exp_annotations:
+              summary: Leaders on a keep changing.
+              runbook: docs/guides/monitoring.md#kvorumfrequentelections
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_tier_misplaced_replicas{job="kvorum", instance="a"}
+        values: 0x10 3x380
+    alert_rule_test:
+      - { alertname: KvorumReplicasInWrongTier, eval_time: 6h }
+      - alertname: KvorumReplicasInWrongTier
+        eval_time: 380m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum }
+            exp_annotations:
+              summary: Some replicas have been outside their tier for six hours.
+              runbook: docs/guides/monitoring.md#kvorumreplicasinwrongtier
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_router_unavailable_total{job="kvorum", instance="a"}
+        values: 0+1x40
+      - series: kvorum_router_timeouts_total{job="kvorum", instance="a"}
+        values: 0x15 100+100x25
+      - series: kvorum_router_reads_total{job="kvorum", instance="a"}
+        values: 0+500x40
+      - series: kvorum_router_writes_total{job="kvorum", instance="a"}
+        values: 0+500x40
+      - series: kvorum_router_scans_total{job="kvorum", instance="a"}
+        values: 0x40
+      - series: kvorum_router_admin_total{job="kvorum", instance="a"}
+        values: 0x40
+    alert_rule_test:
+      - { alertname: KvorumRequestsFailing, eval_time: 15m }
+      - alertname: KvorumRequestsFailing
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum, instance: a }
+            exp_annotations:
+              summary: Over 1 % of the requests through a time out or find no replica.
+              runbook: docs/guides/monitoring.md#kvorumrequestsfailing
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_router_too_busy_total{job="kvorum", instance="a"}
+        values: 0+6x15 690+600x25
+    alert_rule_test:
+      - { alertname: KvorumOverloaded, eval_time: 15m }
+      - alertname: KvorumOverloaded
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a }
+            exp_annotations:
+              summary: a rejects requests as too busy.
+              runbook: docs/guides/monitoring.md#kvorumoverloaded
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_http_request_duration_seconds_bucket{job="kvorum", instance="a", resource="key", le="0.5"}
+        values: 0+100x15 1590+90x25
+      - series: kvorum_http_request_duration_seconds_bucket{job="kvorum", instance="a", resource="key", le="1"}
+        values: 0+100x41
+      - series: kvorum_http_request_duration_seconds_bucket{job="kvorum", instance="a", resource="key", le="+Inf"}
+        values: 0+100x41
+    alert_rule_test:
+      - { alertname: KvorumSlowRequests, eval_time: 15m }
+      - alertname: KvorumSlowRequests
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a, resource: key }
+            exp_annotations:
+              summary: Over 1 % of the key requests to a take more than 500 ms.
+              runbook: docs/guides/monitoring.md#kvorumslowrequests
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_disk_ailment{job="kvorum", instance="a", kind="no_space"}
+        values: 0x10 1x20
+    alert_rule_test:
+      - { alertname: KvorumDiskFull, eval_time: 10m }
+      - alertname: KvorumDiskFull
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum, instance: a, kind: no_space }
+            exp_annotations:
+              summary: The disk of a is full.
+              runbook: docs/guides/monitoring.md#kvorumdiskfull
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_disk_ailment{job="kvorum", instance="a", kind="low_space"}
+        values: 0x10 1x20
+    alert_rule_test:
+      - { alertname: KvorumDiskLow, eval_time: 14m }
+      - alertname: KvorumDiskLow
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a, kind: low_space }
+            exp_annotations:
+              summary: The disk of a is nearly full.
+              runbook: docs/guides/monitoring.md#kvorumdisklow
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_storage_free_bytes{job="kvorum", instance="a"}
+        values: 100000x120 99800-200x300
+      - series: kvorum_process_uptime_seconds{job="kvorum", instance="a"}
+        values: 0+60x421
+    alert_rule_test:
+      - { alertname: KvorumDiskFilling, eval_time: 2h }
+      - alertname: KvorumDiskFilling
+        eval_time: 6h
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a }
+            exp_annotations:
+              summary: The disk of a will be full within a day.
+              runbook: docs/guides/monitoring.md#kvorumdiskfilling
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_storage_reclaimable_bytes{job="kvorum", instance="a"}
+        values: 10x10 900x80
+      - series: kvorum_storage_free_bytes{job="kvorum", instance="a"}
+        values: 500x91
+    alert_rule_test:
+      - { alertname: KvorumSpaceNotReclaimed, eval_time: 1h }
+      - alertname: KvorumSpaceNotReclaimed
+        eval_time: 75m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a }
+            exp_annotations:
+              summary: a holds more deleted data than it has free space.
+              runbook: docs/guides/monitoring.md#kvorumspacenotreclaimed
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_disk_ailment{job="kvorum", instance="a", kind="slow_disk"}
+        values: 0x10 1x20
+    alert_rule_test:
+      - { alertname: KvorumSlowDisk, eval_time: 19m }
+      - alertname: KvorumSlowDisk
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a, kind: slow_disk }
+            exp_annotations:
+              summary: The disk of a syncs much more slowly than the others.
+              runbook: docs/guides/monitoring.md#kvorumslowdisk
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_cache_misses_total{job="kvorum", instance="a", cache="block"}
+        values: 0+120000x200
+      - series: kvorum_cache_hits_total{job="kvorum", instance="a", cache="block"}
+        values: 0+240000x90 21600000x110
+    alert_rule_test:
+      - { alertname: KvorumCacheTooSmall, eval_time: 90m }
+      - alertname: KvorumCacheTooSmall
+        eval_time: 3h
+        exp_alerts:
+          - exp_labels: { severity: info, job: kvorum, instance: a, cache: block }
+            exp_annotations:
+              summary: Most block reads of a miss its cache.
+              runbook: docs/guides/monitoring.md#kvorumcachetoosmall

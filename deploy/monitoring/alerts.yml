@@ -1,0 +1,160 @@
+# Prometheus alert rules for Kvorum. The name of the scrape job must contain "kvorum".
+# The runbook is docs/guides/monitoring.md, and the tests are in alerts.test.yml.
+groups:
+  - name: kvorum-availability
+    rules:
+      - alert: KvorumDown
+        expr: absent(up{job=~".*kvorum.*"} == 1)
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "No Kvorum node can be scraped."
+          runbook: docs/guides/monitoring.md#kvorumdown
+      - alert: KvorumNoQuorum
+        expr: max by (job, namespace) (kvorum_placement_leader{job=~".*kvorum.*"}) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Placement has no leader."
+          runbook: docs/guides/monitoring.md#kvorumnoquorum
+      - alert: KvorumShardsLeaderless
+        expr: max by (job, namespace) (kvorum_cluster_shards{job=~".*kvorum.*", state="leaderless"}) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Some shards have no leader, so their keys are unavailable."
+          runbook: docs/guides/monitoring.md#kvorumshardsleaderless
+      - alert: KvorumNodeUnreachable
+        expr: up{job=~".*kvorum.*"} == 0
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot be scraped."
+          runbook: docs/guides/monitoring.md#kvorumnodeunreachable
+      - alert: KvorumNodeNotReady
+        expr: kvorum_node_ready{job=~".*kvorum.*"} == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} runs but is not ready."
+          runbook: docs/guides/monitoring.md#kvorumnodenotready
+      - alert: KvorumNodeRestarting
+        expr: resets(kvorum_process_uptime_seconds{job=~".*kvorum.*"}[30m]) >= 3
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has restarted three times in 30 minutes."
+          runbook: docs/guides/monitoring.md#kvorumnoderestarting
+  - name: kvorum-replication
+    rules:
+      - alert: KvorumShardsUnderReplicated
+        expr: max by (job, namespace) (kvorum_cluster_shards{job=~".*kvorum.*", state="under_replicated"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Some shards have lacked a replica for 15 minutes."
+          runbook: docs/guides/monitoring.md#kvorumshardsunderreplicated
+      - alert: KvorumNoFaultTolerance
+        expr: max by (job, namespace) (kvorum_cluster_can_lose_nodes{job=~".*kvorum.*"}) == 0
+        for: 30m
+        labels: { severity: critical }
+        annotations:
+          summary: "The failure of one more node would make data unavailable."
+          runbook: docs/guides/monitoring.md#kvorumnofaulttolerance
+      - alert: KvorumNodeLeftDrained
+        expr: max by (job, namespace) (kvorum_cluster_nodes{job=~".*kvorum.*", state="draining"}) > 0
+        for: 2h
+        labels: { severity: warning }
+        annotations:
+          summary: "A node has been drained for two hours."
+          runbook: docs/guides/monitoring.md#kvorumnodeleftdrained
+      - alert: KvorumFrequentElections
+        expr: increase(kvorum_raft_elections_won_total{job=~".*kvorum.*"}[15m]) > 3 * kvorum_raft_groups{job=~".*kvorum.*"}
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Leaders on {{ $labels.instance }} keep changing."
+          runbook: docs/guides/monitoring.md#kvorumfrequentelections
+      - alert: KvorumReplicasInWrongTier
+        expr: max by (job, namespace) (kvorum_tier_misplaced_replicas{job=~".*kvorum.*"}) > 0
+        for: 6h
+        labels: { severity: warning }
+        annotations:
+          summary: "Some replicas have been outside their tier for six hours."
+          runbook: docs/guides/monitoring.md#kvorumreplicasinwrongtier
+  - name: kvorum-requests
+    rules:
+      - alert: KvorumRequestsFailing
+        expr: |
+          (rate(kvorum_router_unavailable_total{job=~".*kvorum.*"}[5m])
+            + rate(kvorum_router_timeouts_total{job=~".*kvorum.*"}[5m]))
+          > 0.01 * (rate(kvorum_router_reads_total{job=~".*kvorum.*"}[5m])
+            + rate(kvorum_router_writes_total{job=~".*kvorum.*"}[5m])
+            + rate(kvorum_router_scans_total{job=~".*kvorum.*"}[5m])
+            + rate(kvorum_router_admin_total{job=~".*kvorum.*"}[5m]))
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Over 1 % of the requests through {{ $labels.instance }} time out or find no replica."
+          runbook: docs/guides/monitoring.md#kvorumrequestsfailing
+      - alert: KvorumOverloaded
+        expr: rate(kvorum_router_too_busy_total{job=~".*kvorum.*"}[5m]) > 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} rejects requests as too busy."
+          runbook: docs/guides/monitoring.md#kvorumoverloaded
+      - alert: KvorumSlowRequests
+        expr: histogram_quantile(0.99, rate(kvorum_http_request_duration_seconds_bucket{job=~".*kvorum.*", resource="key"}[5m])) > 0.5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Over 1 % of the key requests to {{ $labels.instance }} take more than 500 ms."
+          runbook: docs/guides/monitoring.md#kvorumslowrequests
+  - name: kvorum-storage
+    rules:
+      - alert: KvorumDiskFull
+        expr: kvorum_disk_ailment{job=~".*kvorum.*", kind="no_space"} == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full."
+          runbook: docs/guides/monitoring.md#kvorumdiskfull
+      - alert: KvorumDiskLow
+        expr: kvorum_disk_ailment{job=~".*kvorum.*", kind="low_space"} == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is nearly full."
+          runbook: docs/guides/monitoring.md#kvorumdisklow
+      - alert: KvorumDiskFilling
+        expr: |
+          predict_linear(kvorum_storage_free_bytes{job=~".*kvorum.*"}[6h], 86400) < 0
+          and kvorum_process_uptime_seconds{job=~".*kvorum.*"} > 3600
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} will be full within a day."
+          runbook: docs/guides/monitoring.md#kvorumdiskfilling
+      - alert: KvorumSpaceNotReclaimed
+        expr: kvorum_storage_reclaimable_bytes{job=~".*kvorum.*"} > kvorum_storage_free_bytes{job=~".*kvorum.*"}
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} holds more deleted data than it has free space."
+          runbook: docs/guides/monitoring.md#kvorumspacenotreclaimed
+      - alert: KvorumSlowDisk
+        expr: kvorum_disk_ailment{job=~".*kvorum.*", kind="slow_disk"} == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} syncs much more slowly than the others."
+          runbook: docs/guides/monitoring.md#kvorumslowdisk
+      - alert: KvorumCacheTooSmall
+        expr: |
+          rate(kvorum_cache_misses_total{job=~".*kvorum.*", cache="block"}[15m]) > 1000
+          and rate(kvorum_cache_misses_total{job=~".*kvorum.*", cache="block"}[15m]) > rate(kvorum_cache_hits_total{job=~".*kvorum.*", cache="block"}[15m])
+        for: 1h
+        labels: { severity: info }
+        annotations:
+          summary: "Most block reads of {{ $labels.instance }} miss its cache."
+          runbook: docs/guides/monitoring.md#kvorumcachetoosmall

@@ -1,0 +1,179 @@
+/** Runs the commands, environment and files of the Dockerfile, the Compose file and the chart as plain processes. @module */
+import { chownSync } from "node:fs";
+import { beforeAll, expect, it } from "vitest";
+import { fileScope, testScope } from "../support/launcher/test-scope.ts";
+import { until } from "../support/wait.ts";
+import { buildImage, Container, type ContainerSpec, type Image } from "./container.ts";
+import { Network } from "./machine.ts";
+import { metricNamesIn, monitoringQueries } from "./monitoring.ts";
+import { dataOf, type Pod, parseManifests, podsOf, probeCommand } from "./pods.ts";
+import { requireTools, tool } from "./tools.ts";
+
+const images = fileScope();
+const scope = testScope();
+const slowly = { everyMs: 1_000, limitMs: 120_000 };
+let image: Image;
+
+beforeAll(async () => {
+  requireTools("docker-compose", "helm", "curl", "git");
+  image = await buildImage(images);
+});
+
+/** @returns its stdout */
+async function run(container: Container, line: string, environment = {}): Promise<string> {
+  const { code, out, err } = await container.exec(line.split(" "), environment);
+  if (code !== 0) throw new Error(`${line}: ${out}${err}`);
+  return out;
+}
+
+function untilHealthy(container: Container, environment = {}): Promise<string> {
+  const poll = async (): Promise<string | false> => {
+    const status = JSON.parse(await run(container, "kvorum status --json", environment));
+    return (
+      status.shards.healthy === 16 &&
+      status.can_lose.nodes === 1 &&
+      status.nodes.draining === 0 &&
+      status.cluster_id
+    );
+  };
+  return until("the cluster is healthy", poll, slowly);
+}
+
+interface Service {
+  readonly entrypoint: string[] | null;
+  readonly command: string[];
+  readonly environment?: Record<string, string>;
+  readonly configs: { readonly source: string; readonly target?: string }[];
+  readonly volumes?: { readonly target: string }[];
+  readonly ports?: { readonly host_ip: string; readonly target: number }[];
+  readonly healthcheck?: { readonly test: string[] };
+}
+
+it("the Compose file forms a cluster on loopback ports, which keeps its data across down and up", async () => {
+  const compose = ["docker-compose", "-f", "deploy/compose.yaml", "config", "--format", "json"];
+  await expect(tool(compose)).rejects.toThrow("KVORUM_TOKEN is missing a value");
+  const login = { KVORUM_TOKEN: "1e5-token" };
+  const file: { services: Record<string, Service>; configs: Record<string, { content: string }> } =
+    JSON.parse(await tool(compose, login));
+  const services = Object.entries(file.services);
+  expect(services.flatMap(([, { ports = [] }]) => ports.map((port) => port.host_ip))).toEqual(
+    Array(3).fill("127.0.0.1"),
+  );
+  expect(image.user).toBe("1000:1000");
+  const volume = (): string => {
+    const folder = scope.folder();
+    // A new volume takes its owner from the image.
+    chownSync(folder, 1000, 1000);
+    return folder;
+  };
+  const specs = services.map(
+    ([name, { entrypoint, command, environment = {}, volumes = [], configs }]): ContainerSpec => ({
+      name,
+      entrypoint: entrypoint ?? undefined,
+      args: command,
+      environment,
+      mounts: Object.fromEntries(volumes.map(({ target }) => [target, volume()])),
+      files: Object.fromEntries(
+        configs.map(({ source, target }) => [target ?? `/${source}`, file.configs[source]!.content]),
+      ),
+    }),
+  );
+  const network = await Network.create(
+    scope,
+    services.map(([name]) => [name]),
+  );
+  const up = async (): Promise<Container[]> => {
+    const containers = await Promise.all(specs.map((spec) => Container.start(scope, network, image, spec)));
+    for (const [at, [name, { healthcheck }]] of services.entries()) {
+      if (healthcheck === undefined) continue;
+      await until(
+        `${name} is healthy`,
+        async () => (await containers[at]!.exec(healthcheck.test.slice(1))).code === 0,
+        slowly,
+      );
+    }
+    return containers;
+  };
+  const first = await up();
+  const id = await untilHealthy(first[0]!, login);
+  await run(first[0]!, "kvorum put a kept", login);
+  await expect(run(first[0]!, "kvorum get a")).rejects.toThrow("unauthenticated");
+  for (const container of first.slice(0, 3)) expect(await container.stop()).toBe(0);
+  await first[3]!.stop();
+  const [n1] = await up();
+  expect(await untilHealthy(n1!, login)).toBe(id);
+  for (const [name, { ports = [] }] of services)
+    for (const { target } of ports)
+      expect(await run(n1!, `kvorum get a --url ${name}:${target}`, login)).toContain("kept");
+});
+
+it.each([{ tls: true }, { tls: false }])(
+  "the chart forms a cluster, and a pod drains, restarts and leads again (TLS: $tls)",
+  async ({ tls }) => {
+    const values = `image.repository=kvorum,tls.enabled=${tls}`;
+    const manifests = parseManifests(
+      await tool(["helm", "template", "db", "deploy/helm/kvorum", "-n", "ns", "--set", values]),
+    );
+    const pods = podsOf(scope, manifests, "ns");
+    const service = "db-kvorum.ns.svc";
+    const network = await Network.create(
+      scope,
+      pods.map(({ spec, dnsName }) => [
+        spec.name,
+        dnsName,
+        ...(spec.name === "db-kvorum-1" ? [service] : []),
+      ]),
+    );
+    const running = new Map<Pod, Container>();
+    const passes = async (
+      pod: Pod,
+      kind: "startupProbe" | "livenessProbe" | "readinessProbe",
+    ): Promise<boolean> => {
+      const probe = pod.container[kind] ?? pod.container.livenessProbe;
+      return (
+        (await running.get(pod)!.exec(probeCommand(pod.container, probe, network.addressOf(pod.dnsName))))
+          .code === 0
+      );
+    };
+    const start = async (pod: Pod): Promise<void> => {
+      running.set(pod, await Container.start(scope, network, image, pod.spec));
+      await until(`${pod.spec.name} has started`, () => passes(pod, "startupProbe"), slowly);
+    };
+    const [first, second, last] = pods.filter(({ spec }) => !spec.name.includes("nats")) as [Pod, Pod, Pod];
+
+    // Without the last pod, the others are alive but not ready.
+    await Promise.all(pods.filter((pod) => pod !== last).map(start));
+    expect([await passes(first, "livenessProbe"), await passes(first, "readinessProbe")]).toEqual([
+      true,
+      false,
+    ]);
+    await start(last);
+    for (const pod of pods)
+      await until(`${pod.spec.name} is ready`, () => passes(pod, "readinessProbe"), slowly);
+    const client = running.get(first)!;
+    const id = await untilHealthy(client);
+    const url = `${tls ? "https" : "http"}://${service}:7401`;
+    const tokens = dataOf(manifests, "Secret", "db-kvorum-auth");
+    await run(client, `kvorum put a kept --url ${url}`, { KVORUM_TOKEN: tokens["write-token"] });
+
+    const nodeOf = async (pod: Pod) =>
+      JSON.parse(await run(client, `kvorum nodes show ${pod.spec.name} --json`));
+    await until("the last pod leads shards", async () => (await nodeOf(last)).leaders > 0, slowly);
+    expect(await running.get(last)!.exec(last.container.lifecycle!.preStop.exec.command)).toMatchObject({
+      code: 0,
+    });
+    expect(await nodeOf(last)).toMatchObject({ state: "draining", leaders: 0, http: `${last.dnsName}:7401` });
+    expect(await running.get(last)!.stop()).toBe(0);
+    await start(last);
+    await until("the last pod leads shards again", async () => (await nodeOf(last)).leaders > 0, slowly);
+    expect(await untilHealthy(client)).toBe(id);
+
+    // The nodes go on through the other NATS servers.
+    await running.get(pods.find(({ spec }) => spec.name.endsWith("nats-0"))!)!.stop();
+    expect(await run(running.get(second)!, "kvorum get a --timeout 1m")).toContain("kept");
+
+    const scrape = ["curl", "-sSfk", "-H", `Authorization: Bearer ${tokens["read-token"]}`, `${url}/metrics`];
+    const { out } = await client.exec(scrape);
+    expect(metricNamesIn(monitoringQueries()).filter((name) => !out.includes(`# TYPE ${name} `))).toEqual([]);
+  },
+);

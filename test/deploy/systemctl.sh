@@ -1,0 +1,39 @@
+#!/bin/sh
+# Stands in for systemctl on a Machine, where no systemd runs. It runs a unit's own ExecStart and ExecReload lines with the
+# unit's user, groups, environment and state directory. It does not apply the unit's other restrictions.
+set -eu
+verb=$1
+shift
+[ "${1:-}" != --quiet ] || shift
+
+field() { sed -n "s/^$1=//p" "/etc/systemd/system/$unit.service"; }
+is_active() { [ -f "/run/$unit.pid" ] && kill -0 "$(cat "/run/$unit.pid")" 2>/dev/null; }
+
+start() {
+  user=$(field User)
+  state=$(field StateDirectory)
+  [ -z "$state" ] || install -d -o "$user" -g "$user" -m "$(field StateDirectoryMode)" "/var/lib/$state"
+  # shellcheck disable=SC2046 # the fields are lists of words
+  setsid setpriv --reuid "$user" --regid "$user" --groups "$(field SupplementaryGroups | grep . || echo "$user")" --no-new-privs \
+    env -i -C / PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin $(field Environment) $(field ExecStart) \
+    >>"/var/log/$unit.log" 2>&1 </dev/null &
+  echo $! >"/run/$unit.pid"
+}
+
+stop() {
+  kill "$(cat "/run/$unit.pid")"
+  while is_active; do sleep 0.1; done
+}
+
+case "$verb" in
+daemon-reload) exit ;;
+enable) exec /usr/bin/systemctl --root=/ enable --quiet "$@" ;;
+esac
+for unit in "$@"; do
+  case "$verb" in
+  is-active) is_active ;;
+  restart) stop && start ;;
+  reload-or-restart) if is_active; then MAINPID=$(cat "/run/$unit.pid") sh -c "$(field ExecReload)"; else start; fi ;;
+  *) echo "systemctl: $verb is not supported" >&2 && exit 1 ;;
+  esac
+done
