@@ -217,7 +217,7 @@ it("the lock file lets npm install RocksDB on Node 20: delete `engines` from its
     read("package-lock.json"),
   );
   const entries = Object.entries(packages).filter(([path]) => path.includes("@harperfast/rocksdb-js-"));
-  expect(entries.map(([, { engines }]) => engines)).toEqual(Array.from({ length: 6 }));
+  expect(entries.map(([, { engines }]) => engines)).toEqual(Array.from({ length: 4 }));
 });
 
 it("the lock file names no host", () => {

@@ -12,7 +12,12 @@ import { type Credentials, readCredentials } from "./credentials.ts";
 import { nodeValues, transportValues } from "./metrics.ts";
 
 export type Backend =
-  | { readonly kind: "node"; readonly name: string; readonly node: AssembledNode }
+  | {
+      readonly kind: "node";
+      readonly name: string;
+      readonly node: AssembledNode;
+      readonly memoryBytes: number;
+    }
   | { readonly kind: "router"; readonly name: string; readonly router: AssembledRouter };
 
 export interface Listeners {
@@ -58,7 +63,9 @@ export async function startListeners(
     localView: () => (backend.kind === "node" ? localView(backend.node, backend.name, clock) : undefined),
     collect: () => [
       transportValues(service),
-      ...(backend.kind === "node" ? [nodeValues(backend.node), healthValues(backend.node)] : []),
+      ...(backend.kind === "node"
+        ? [nodeValues(backend.node, backend.memoryBytes), healthValues(backend.node)]
+        : []),
     ],
     corsOrigins,
     hosts,

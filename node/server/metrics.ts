@@ -34,7 +34,10 @@ export function transportValues({ mesh, rpc }: AssembledNode | AssembledRouter):
   };
 }
 
-export function nodeValues({ disk, host, engine, shards, placement }: AssembledNode): MetricValues {
+export function nodeValues(
+  { disk, host, engine, shards, placement }: AssembledNode,
+  memoryBytes: number,
+): MetricValues {
   const { lockStats } = shards;
   const tiers = placement.tiers;
   const caches = Object.entries(engine.caches.usage());
@@ -57,6 +60,7 @@ export function nodeValues({ disk, host, engine, shards, placement }: AssembledN
     kvorum_storage_syncs_total: engine.syncs,
     kvorum_storage_sync_p99_seconds: engine.syncP99Ms / 1000,
     kvorum_storage_free_bytes: engine.diskSpace().freeBytes,
+    kvorum_memory_budget_bytes: memoryBytes,
     kvorum_cache_hits_total: byCache("hits"),
     kvorum_cache_misses_total: byCache("misses"),
     kvorum_cache_used_bytes: byCache("usedBytes"),

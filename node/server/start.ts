@@ -35,14 +35,18 @@ const connectTimeoutMs = 30_000;
  *   unreachable or the HTTP port is in use
  */
 export async function startNode(options: NodeOptions): Promise<RunningNode> {
-  const { logger, dataDir } = options;
+  const { logger, dataDir, memoryBytes } = options;
   const clock = realClock();
   const credentials = await readCredentials(options);
   const http = await reservePort(options);
   await mkdir(dataDir, { recursive: true });
   await checkFormat(dataDir);
   await releaseBallast(dataDir, { logger });
-  const engine = new BallastedEngine(await openDataDirectory(dataDir, { logger, clock }), dataDir, logger);
+  const engine = new BallastedEngine(
+    await openDataDirectory(dataDir, { logger, clock, memoryBytes }),
+    dataDir,
+    logger,
+  );
   const closers: Closer[] = [() => engine.close()];
   try {
     await createBallast(dataDir, { logger });
@@ -67,6 +71,7 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
       kind: "node",
       name: options.name,
       node,
+      memoryBytes,
     });
     return running(listeners, node, engine, wires, fatal);
   } catch (error) {

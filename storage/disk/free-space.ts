@@ -32,20 +32,8 @@ export function freeSpaceLevelOf(
   return freeBytes < low * (before === "enough" ? 1 : hysteresis) ? "low" : "enough";
 }
 
-/**
- * RocksDB's memtable budget for user rows. It also sets the size of the first level, so a larger budget means that
- * values are compacted and compressed less often. The cost is a larger WAL, and a flush of up to this size when the
- * database opens.
- */
+/** The least and the largest size of the ballast, which makes room for the flush of the write buffer at an opening. */
 export const memtableBudgetBytes: { readonly small: number; readonly large: number } = {
   small: 64 * 2 ** 20,
   large: 512 * 2 ** 20,
 };
-
-/**
- * Chooses the budget when a database opens: the larger one if its WAL and the ballast leave most of the free space
- * unused.
- */
-export function memtableBudgetFor({ freeBytes }: DiskSpace): number {
-  return freeBytes >= 8 * lowBytesMax ? memtableBudgetBytes.large : memtableBudgetBytes.small;
-}

@@ -38,8 +38,8 @@ describe("the native library", () => {
   });
 
   it("names the supported platforms on another one", () => {
-    expect(() => loadLibrary("linux-s390x-glibc", undefined)).toThrow(
-      /not prebuilt for linux-s390x-glibc, only for .*linux-arm64-glibc.*container with glibc/,
+    expect(() => loadLibrary("linux-x64-musl", undefined)).toThrow(
+      /not prebuilt for linux-x64-musl, only for .*linux-arm64-glibc.*container with glibc/,
     );
   });
 

@@ -6,14 +6,12 @@ import { fileURLToPath } from "node:url";
 /** The version of the platform packages in package.json. */
 export const libraryVersion = "2.15.0";
 
-/** The platforms that have a package. */
+/** The platforms that have a working package. Those named for musl are linked against glibc, and cannot load there. */
 export const platforms: readonly string[] = [
   "darwin-arm64",
   "darwin-x64",
   "linux-arm64-glibc",
-  "linux-arm64-musl",
   "linux-x64-glibc",
-  "linux-x64-musl",
 ];
 
 /** The platform of this process, in the form of `platforms`. */

@@ -17,7 +17,7 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { type Logger, silentLogger, VirtualClock } from "#runtime";
 import { BallastedEngine, createBallast, releaseBallast } from "../disk/ballast.ts";
-import { memtableBudgetBytes, memtableBudgetFor } from "../disk/free-space.ts";
+import { memtableBudgetBytes } from "../disk/free-space.ts";
 import type { Engine } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { MemoryDisk, openMemory } from "../testing/mod.ts";
@@ -257,7 +257,7 @@ describe("the ballast (R36)", () => {
   it("grows to RocksDB's memtable budget after enough writes", async ({ skip }) => {
     const sizeAfter = async (mebibytes: number): Promise<number> => {
       const rocks = await openRocks(root, { logger: silentLogger, clock: new VirtualClock() });
-      const isRoomy = memtableBudgetFor(rocks.diskSpace()) === memtableBudgetBytes.large;
+      const isRoomy = rocks.diskSpace().freeBytes >= 2 ** 34;
       const engine = new BallastedEngine(rocks, root, silentLogger);
       const batch = engine.batch();
       batch.put("data", Buffer.from("k"), Buffer.alloc(mebibytes * 2 ** 20));
@@ -292,10 +292,6 @@ describe("the ballast (R36)", () => {
     await flushed;
     await engine.close();
     expect(statSync(join(root, "ballast")).size).toBe(128 * 2 ** 20);
-  });
-
-  it("need not grow on a small disk, where RocksDB's memtable budget is smaller", () => {
-    expect(memtableBudgetFor({ freeBytes: 2 ** 33, totalBytes: 2 ** 40 })).toBe(memtableBudgetBytes.small);
   });
 
   it("is skipped with a warning if little space is free", async () => {

@@ -29,7 +29,7 @@ beforeAll(async () => {
   folder = scope.folder();
   ports = await devPorts();
   const startMs = performance.now();
-  dev = start();
+  dev = start({ flags: ["--memory", "1GiB"] });
   await dev.untilReady();
   printFigure(`ready after ${Math.round(performance.now() - startMs)} ms`);
   [n1, n2, n3] = dev.clients as [HttpClient, HttpClient, HttpClient];
@@ -77,6 +77,23 @@ it("dev from nothing: 16 shards of three voters, every node reads every node's w
     `leaders: ${[...leadersPerNode(shards)].map(([name, count]) => `${name} ${count}`).join(", ")}`,
   );
   expect([...leadersPerNode(shards).keys()].sort()).toEqual(["n1", "n2", "n3"]);
+});
+
+it("--memory reaches each node and sizes its caches, whose misses are counted", async () => {
+  await n2.call("GET", "/v1/kv/never-written?consistency=stale");
+  const page = textOf(await n2.call("GET", "/metrics"));
+  const metric = (name: string, labels = ""): number =>
+    Number(
+      page
+        .split("\n")
+        .find((line) => line.startsWith(`kvorum_${name}${labels} `))
+        ?.split(" ")[1],
+    );
+  const [row, block] = ['{cache="row"}', '{cache="block"}'];
+  expect(metric("memory_budget_bytes")).toBe(2 ** 30);
+  expect(metric("cache_capacity_bytes", row) + metric("cache_capacity_bytes", block)).toBe(184 * 2 ** 20);
+  expect(metric("cache_misses_total", row)).toBeGreaterThan(0);
+  expect(metric("cache_hits_total", block)).toBeGreaterThanOrEqual(0);
 });
 
 it("a NATS client without dev's token can neither read nor publish, and a router with a wrong token reports it and exits", async () => {

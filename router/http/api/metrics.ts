@@ -258,6 +258,10 @@ export const nodeMetrics = {
     help: "99th percentile of the duration of recent disk syncs.",
   },
   kvorum_storage_free_bytes: { type: "gauge", help: "Free space on the disk of the data directory." },
+  kvorum_memory_budget_bytes: {
+    type: "gauge",
+    help: "The memory budget of the node: --memory, or its default.",
+  },
   kvorum_cache_hits_total: {
     type: "counter",
     help: "Lookups that a cache served: of rows in the row cache, and of table blocks in the block cache.",
