@@ -79,9 +79,10 @@ export class InitialState {
     if (this.#call !== undefined || this.#page !== undefined || this.iterator.isExhausted) return;
     const params = this.iterator.params();
     const cursor = cursors.find(({ range }) => inRange(params.start, range.start, range.end));
-    if (cursor === undefined || !isOnly(cursor)) return;
+    // While the next page has to wait, a paused cursor would keep the others from catching up.
     if (cursor !== this.#cursor) this.#cursor?.limitTo(Number.POSITIVE_INFINITY);
-    this.#cursor = cursor;
+    this.#cursor = cursor !== undefined && isOnly(cursor) ? cursor : undefined;
+    if (cursor === undefined || this.#cursor === undefined) return;
     cursor.limitTo(cursor.upTo);
     this.#send(cursor, params);
   }

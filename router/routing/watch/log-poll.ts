@@ -41,6 +41,9 @@ export class LogPoll {
   #send(shard: GroupId): ChangesPoll {
     return new ChangesPoll(this.#context, this.#routes, shard, this.#params, (result) => {
       if (result.kind === "no_log") this.#without.set(shard, result.version);
+      // A build of cluster version 4 responds from its own log, and may refer back to where the search began.
+      else if (result.kind === "before" && result.at >= (this.#params.until ?? 0))
+        return this.#done({ kind: "compacted", since: result.at });
       else if (result.kind !== "moved") return this.#done(result);
       const next = this.#nextShard();
       if (next === undefined && isWhole(this.#routes)) this.#done({ kind: "compacted", since: 0 });

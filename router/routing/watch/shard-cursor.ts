@@ -345,7 +345,9 @@ export class ShardCursor implements ShardPosition, Subscriber {
     this.#ownFrom = undefined;
     this.#seekMark(group, at);
     this.#before = this.#upTo < at ? { group, at } : undefined;
-    if (this.#before === undefined) this.#token = undefined;
+    if (this.#before !== undefined) return;
+    this.#token = undefined;
+    this.#of = undefined;
   }
 
   /** Moves to the token's mark for `group`, if that shard still owned the keys then, and else to the low watermark. */

@@ -146,6 +146,25 @@ describe("a token of another history (R27, R43)", () => {
     expect(resume(b, token)).toBe("compacted");
   });
 
+  it("without an origin is compacted once one of its shards has been merged", () => {
+    const b = new WatchFixture(seededRandom(1), ["m"]);
+    const token = issue(b);
+    b.mergeAt("m", true, true);
+    expect([resume(b, token), resume(b, withoutOrigin(token))]).toEqual(["resumed", "compacted"]);
+  });
+
+  it("is compacted if shards that adopt no log have merged the parent of its keys", () => {
+    const b = new WatchFixture(seededRandom(1), ["c"]);
+    b.isLegacy = true;
+    const ranges = [{ start: Buffer.from("x"), end: Buffer.from("y") }];
+    const client = new TestWatcher(b, ranges);
+    b.clock.advance(100);
+    client.close();
+    b.split("m", true);
+    b.mergeAt("c", true, true);
+    expect(resume(b, client.received.at(-1)?.token ?? "", ranges)).toBe("compacted");
+  });
+
   it("without an origin resumes with all of its 64 shards named", () => {
     const b = new WatchFixture(seededRandom(1), many.slice(0, 63));
     const { selection } = decodeToken(issue(b)) ?? expect.unreachable();

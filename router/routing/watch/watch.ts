@@ -196,6 +196,13 @@ export class Watch extends WheelTimer implements CursorOwner {
 
   /** The routes are now at least as new as the token, so its marks can position the cursors. */
   #restartFromToken(): void {
+    const { origin, position } = this.#spec.from ?? {};
+    const namesMergedShard = [...(position?.marks.keys() ?? [])].some(
+      (id) => this.context.cache.shard(id) === undefined,
+    );
+    // In a token of cluster version 4, the target's mark may be past the merge while the source's is not.
+    if (origin === undefined && namesMergedShard)
+      return this.fail("compacted", "a shard of the token was merged");
     this.#areRoutesStale = false;
     this.#replaceCursors([]);
     this.followRoutes();
