@@ -221,9 +221,10 @@ function planKeyspace(
   state: StoredPlacement,
   counters: { -readonly [K in keyof Counters]: Counters[K] },
 ): readonly ShardPlan[] {
-  const found = newestShards(surveys).filter(
-    (shard) => shard.keyspace === id && !state.retired.includes(shard.id),
-  );
+  // A snapshot of a merge's target removes the source's replicas, so a source must not be revived.
+  const merged = surveys.flatMap(({ shards }) => shards.flatMap(({ takenOver = [] }) => takenOver));
+  const retired = new Set([...state.retired, ...merged]);
+  const found = newestShards(surveys).filter((shard) => shard.keyspace === id && !retired.has(shard.id));
   const { kept, gaps } = tile(found);
   const plans = kept.map((shard): ShardPlan => {
     const { replica, hasQuorum, ...descriptor } = shard;

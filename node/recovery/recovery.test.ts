@@ -3,7 +3,7 @@ import { encodeConfContext } from "#proto";
 import type { StepOutcome } from "#router/routing";
 import { type Random, seededRandom } from "#runtime";
 import { Cluster } from "../testing/recovery.ts";
-import { type Recovery, RecoveryError } from "./plan.ts";
+import { planRecovery, type Recovery, RecoveryError } from "./plan.ts";
 
 const spec = { shards: 4, replicas: 3, partition: "hash" } as const;
 
@@ -143,6 +143,15 @@ describe("two of three nodes permanently lost", () => {
     c.start("n5");
     c.until("both serve", () => c.nodes.size === 2 && c.node("n4").ready() && c.node("n5").ready());
     expect(expectKept(c, plan, written)).toBe(0);
+  });
+
+  it("a shard that a surviving replica has merged is not revived, although placement has not retired it", () => {
+    const c = new Cluster(three, spec);
+    for (const name of three) c.crash(name);
+    const survey = c.survey("n1");
+    const shards = survey.shards.map((shard) => (shard.group === 1 ? { ...shard, takenOver: [2] } : shard));
+    expect(planRecovery([survey]).shards.map(({ id }) => id)).toContain(2);
+    expect(planRecovery([{ ...survey, shards }]).shards.map(({ id }) => id)).not.toContain(2);
   });
 
   it("a recovery is rejected if no node is lost", () => {

@@ -19,6 +19,8 @@ export interface Survey {
 
 export interface SurveyedShard extends StoredReplica {
   readonly descriptor: ShardDescriptor;
+  /** The shards that were merged into this one. Absent in the surveys of cluster version 4. */
+  readonly takenOver?: readonly number[];
   /** The last applied timestamp. The replica has every acknowledged write up to this revision. */
   readonly keptMicros: number;
   /** The last timestamp in the log. Entries after `keptMicros` may have been overwritten on other replicas. */
@@ -51,5 +53,11 @@ function shardOf(engine: Engine, replica: StoredReplica): SurveyedShard | undefi
   if (descriptor === undefined) return undefined;
   const last = lastUnapplied(engine, replica);
   const stampMicros = last === undefined ? 0 : decodeEntry(last).stampMicros;
-  return { ...replica, descriptor, keptMicros, logMicros: Math.max(keptMicros, stampMicros) };
+  return {
+    ...replica,
+    descriptor,
+    takenOver: state.takenOver(),
+    keptMicros,
+    logMicros: Math.max(keptMicros, stampMicros),
+  };
 }
