@@ -1,4 +1,4 @@
-import { type GroupModel, isVoter, type Model, quorumsOf } from "../model/model.ts";
+import { type GroupModel, type Model, quorumsOf } from "../model/model.ts";
 import type { NodeRow } from "../state/records.ts";
 
 /**
@@ -13,9 +13,9 @@ export function whyNotReplaceable(holder: NodeRow, modelOf: () => Model): string
   if (holder.downSinceMicros === undefined) return notDown;
   const model = modelOf();
   if (!model.warm || model.nodes.get(holder.id)?.liveness !== "down") return notDown;
+  // A listed learner may have become a voter that placement has not learned of.
   const needy = [model.placement, ...model.shards.values()].find(
-    (group) =>
-      group.descriptor.replicas.some((r) => isVoter(r) && r.nodeId === holder.id) && !hasQuorum(model, group),
+    (group) => group.descriptor.replicas.some((r) => r.nodeId === holder.id) && !hasQuorum(model, group),
   );
   if (needy === undefined) return undefined;
   const what = needy === model.placement ? "placement" : `shard ${needy.id}`;
