@@ -123,6 +123,7 @@ describe("three warm and three cold nodes", () => {
       ["keyspaces.patch", { name: "default", tier: "cold" }],
       ["keyspaces.create", { name: "k", tier: "auto" }],
       ["config.set", { changes: { cold_after_ms: 5000 } }],
+      ["config.set", { changes: { snapshot_pause_ms: 100 } }],
     ] as const)
       expect(JSON.stringify(c.admin(operation, parameters))).toMatch(/needs cluster version 5/);
     for (const name of [...cold, ...warm]) {

@@ -1,4 +1,4 @@
-import { type Settings, tiersSince } from "#proto";
+import { type Settings, snapshotsSince, tiersSince } from "#proto";
 import type { Command } from "./commands.ts";
 
 /**
@@ -41,6 +41,9 @@ const since: Readonly<Record<Command["name"], number>> = {
 
 /** Settings that can be changed only from a version on, because an older build would drop them from the command. */
 const settingsSince: ReadonlyMap<string, number> = new Map<keyof Settings, number>([
+  ["max_open_snapshots", snapshotsSince],
+  ["snapshot_keep_bytes", snapshotsSince],
+  ["snapshot_pause_ms", snapshotsSince],
   ["cold_after_ms", tiersSince],
   ["warm_after_ms", tiersSince],
   ["cold_qps", tiersSince],
