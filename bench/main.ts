@@ -26,6 +26,7 @@ import { reshapeReport } from "./scenarios/reshape/report.ts";
 import { measureScale, scaleReport, shardsFor } from "./scenarios/scale.ts";
 import { measureShards, type ShardsResult } from "./scenarios/shards.ts";
 import { measureIdleOpenings, measureSnapshotsUnderLoad, snapshotsReport } from "./scenarios/snapshots.ts";
+import { measureSpace, spaceReport } from "./scenarios/space.ts";
 import { measureThroughput, type ThroughputOptions } from "./scenarios/throughput.ts";
 import { measureTiers } from "./scenarios/tiers/measure.ts";
 import { tiersReport, tiersShortfalls } from "./scenarios/tiers/report.ts";
@@ -90,6 +91,7 @@ async function run(requested: Settings): Promise<void> {
     if (settings.only.includes("watchers")) await runWatchers(settings, directory, environment);
     if (settings.only.includes("snapshots")) await runSnapshots(settings, directory, environment);
     if (settings.only.includes("tiers")) await runTiers(settings, directory, environment);
+    if (settings.only.includes("space")) await runSpace(settings, directory, environment);
     if (settings.only.includes("redis")) await runRedis(settings, directory, environment);
     if (settings.only.includes("reshape")) await runReshape(settings, directory, environment);
     if (settings.only.includes("memory")) await runMemory(settings, directory, environment);
@@ -289,6 +291,19 @@ async function runTiers(settings: Settings, directory: string, environment: Envi
   );
   const shortfalls = tiersShortfalls(result);
   if (shortfalls.length > 0) throw new Error(`tiers: ${shortfalls.join("; ")}`);
+}
+
+async function runSpace(settings: Settings, directory: string, environment: Environment): Promise<void> {
+  const { shards, seed, spaceMib } = settings;
+  const version = versionOf(root);
+  const options = { directory: join(directory, "space"), version, shards, restart: false };
+  const result = await measureSpace(await startKvorum(options, scope), {
+    bytes: spaceMib * 2 ** 20,
+    seed,
+    log,
+  });
+  await scope.end();
+  publish("space", spaceReport(environment, version, result), settings.docs && spaceMib >= 1024);
 }
 
 async function runRedis(settings: Settings, directory: string, environment: Environment): Promise<void> {

@@ -18,7 +18,17 @@ describe("the command line", () => {
       only: [
         ...["client", "scale", "put", "put-keyed", "get", "stale", "beside"],
         ...["ycsb-a", "ycsb-b", "ycsb-c", "ycsb-d", "ycsb-e", "ycsb-f"],
-        ...["data-growth", "shard-growth", "shards", "reshape", "watchers", "snapshots", "tiers", "redis"],
+        ...[
+          "data-growth",
+          "shard-growth",
+          "shards",
+          "reshape",
+          "watchers",
+          "snapshots",
+          "tiers",
+          "space",
+          "redis",
+        ],
         "memory",
       ],
       systems: ["kvorum", "etcd"],

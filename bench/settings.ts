@@ -21,6 +21,7 @@ export type Part =
   | "watchers"
   | "snapshots"
   | "tiers"
+  | "space"
   | "redis";
 
 export interface Settings {
@@ -64,6 +65,7 @@ export interface Settings {
   readonly tiersSeconds: number;
   readonly tiersReadsPerSecond: number;
   readonly watchers: number;
+  readonly spaceMib: number;
   readonly redisRequests: number;
   readonly seed: number;
   /** The directory for the servers' data during the run. */
@@ -87,6 +89,7 @@ const parts: readonly Part[] = [
     "watchers",
     "snapshots",
     "tiers",
+    "space",
     "redis",
   ] as const),
   "memory",
@@ -153,6 +156,7 @@ export function parseSettings(argv: readonly string[]): Settings {
     .option("--tiers-mib <N>", "tiers: data size", count, 96)
     .option("--tiers-seconds <N>", "tiers: time in which the data is written", positive, 80)
     .option("--tiers-reads-per-second <N>", "tiers: rate of reads", count, 300)
+    .option("--space-mib <N>", "space: size of the JSON values", count, 1024)
     .option("--redis-requests <N>", "redis: requests per measurement", count, 100_000)
     .option("--seed <N>", "seed for keys and values", count, 1)
     .option(
