@@ -26,6 +26,11 @@ export interface Admin {
   getNode(node: string, fields?: None, options?: Call): Returns<"Node">;
   changeNode(node: string, fields: Fields<"NodeChange">, options?: Call): Returns<"Begun">;
   removeNode(node: string, fields?: { readonly force?: boolean }, options?: Call): Returns<"RemovedNode">;
+  drainNode(
+    node: string,
+    fields: Fields<"Drain"> & { readonly dry_run: true },
+    options?: Call,
+  ): Returns<"Plan">;
   drainNode(node: string, fields?: Fields<"Drain">, options?: Call): Returns<"Begun">;
   compactNode(node: string, fields?: None, options?: Call): Returns<"Compaction">;
   undrainNode(node: string, fields?: None, options?: Call): Returns<"Begun">;
@@ -57,7 +62,7 @@ export interface Admin {
   changeKeyspace(keyspace: string, fields: Fields<"KeyspaceChange">, options?: Call): Returns<"Keyspace">;
   removeKeyspace(keyspace: string, fields?: None, options?: Call): Returns<"Begun">;
   compactLogs(fields?: { readonly shard?: number }, options?: Call): Returns<"Snapshots">;
-  listEvents(fields?: { readonly since?: number }, options?: Call): List<"Event">;
+  listEvents(fields?: { readonly since?: number; readonly last?: number }, options?: Call): List<"Event">;
   listShardEvents(shard: number, fields?: { readonly since?: number }, options?: Call): List<"Event">;
   /**
    * Waits until an operation is done, within the call's `timeout`. A replica move can take minutes.
@@ -75,7 +80,7 @@ const routes: Readonly<Record<Exclude<keyof Admin, "waitForOperation">, string>>
   getNode: "GET nodes/*",
   changeNode: "PATCH nodes/*",
   removeNode: "DELETE nodes/*",
-  drainNode: "POST nodes/*/drain",
+  drainNode: "POST nodes/*/drain?dry_run",
   compactNode: "POST nodes/*/compact",
   undrainNode: "POST nodes/*/undrain",
   decommissionNode: "POST nodes/*/decommission?dry_run",

@@ -241,6 +241,8 @@ export class Placement {
         model,
         events: this.#ring,
         plans: leader.plans,
+        loads: leader.loads,
+        routers: () => leader.routers,
         command: leader.command.bind(leader),
         compact: leader.compact.bind(leader),
         storage: (...call) => callStorage(this.#parts.rpc, ...call),

@@ -399,6 +399,19 @@ export {
   type WriteResult,
 } from "./rpc/kv.ts";
 export {
+  type ActivitySample,
+  decodeActivity,
+  decodeMonitorRequest,
+  decodeNodeView,
+  encodeActivity,
+  encodeMonitorRequest,
+  encodeNodeView,
+  type MonitorRequest,
+  monitorMethod,
+  monitorSince,
+  type NodeView,
+} from "./rpc/monitor.ts";
+export {
   type Compaction,
   type DiskUsage,
   nodeStorageMethod,

@@ -1,4 +1,5 @@
 /** The HTTP, Consul and Redis listeners of a node or router. @module */
+import { fileURLToPath } from "node:url";
 import { ConsulService, legacyService, RedisServer } from "#router/compat";
 import { HttpServer, type HttpServerOptions, nodeNames, SlowLog } from "#router/http";
 import { cryptoRandom, realClock } from "#runtime";
@@ -10,6 +11,10 @@ import { packageVersion } from "../config/version.ts";
 import type { AssembledNode, AssembledRouter } from "../mod.ts";
 import { type Credentials, readCredentials } from "./credentials.ts";
 import { nodeValues, transportValues } from "./metrics.ts";
+import { createMonitor } from "./monitor.ts";
+
+/** The build writes the dashboard to dist/web/. */
+const dashboardFolder = fileURLToPath(new URL("../../web", import.meta.url));
 
 export type Backend =
   | {
@@ -37,6 +42,8 @@ export async function startListeners(
   const { http, consulHttp, logger, corsOrigins, hosts } = options;
   const service = backend.kind === "node" ? backend.node : backend.router;
   const clock = realClock();
+  const ownView = () => (backend.kind === "node" ? localView(backend.node, backend.name, clock) : undefined);
+  const monitor = createMonitor({ name: backend.name, service, clock, localView: ownView });
   const settings: HttpServerOptions = {
     clock,
     name: backend.name,
@@ -60,13 +67,14 @@ export async function startListeners(
       const reasons = service.notReadyReasons();
       return { ready: reasons.length === 0, reasons };
     },
-    localView: () => (backend.kind === "node" ? localView(backend.node, backend.name, clock) : undefined),
+    localView: ownView,
     collect: () => [
       transportValues(service),
       ...(backend.kind === "node"
         ? [nodeValues(backend.node, backend.memoryBytes), healthValues(backend.node)]
         : []),
     ],
+    dashboard: { folder: dashboardFolder, monitor },
     corsOrigins,
     hosts,
     compatService: legacyService({ isStrict: options.hasStrictForms }),
@@ -86,6 +94,7 @@ export async function startListeners(
     await server.close();
     throw error;
   }
+  const stopSampling = monitor.start(() => server.dataLatencies);
   const scheme = credentials.tls === undefined ? "http" : "https";
   return {
     url: `${scheme}://${addressText({ host: http.host, port })}`,
@@ -96,7 +105,10 @@ export async function startListeners(
         if (tokens !== undefined) one?.replaceTokens(tokens);
       }
     },
-    close: async () => void (await Promise.all([server.close(), redis?.close()])),
+    close: async () => {
+      stopSampling();
+      await Promise.all([server.close(), redis?.close()]);
+    },
   };
 }
 

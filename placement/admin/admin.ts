@@ -26,6 +26,7 @@ import {
 import { cancelOperation } from "./operations.ts";
 import { AdminError, Parameters } from "./parameters.ts";
 import { rebalance } from "./rebalance.ts";
+import { loadHistory, shardMap } from "./shard-map.ts";
 import { mergeShards, moveReplica, scatterShard, splitShard, transferLeader } from "./shards.ts";
 import { takeSnapshots } from "./snapshot.ts";
 import { ensureSystemKeyspace } from "./system-keyspace.ts";
@@ -121,7 +122,14 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
     "shards.scatter": scatterShard,
     "shards.split": splitShard,
     "shards.merge": mergeShards,
-    "shards.why": readOnly(({ model }, parameters) => whyView(model, findShard(model, parameters))),
+    "shards.why": readOnly(({ model }, parameters) => {
+      const shard = parameters.has("id") ? takeShard(model, parameters) : findShard(model, parameters);
+      parameters.end();
+      return whyView(model, shard);
+    }),
+    "shardMap.get": readOnly(shardMap),
+    "loadHistory.get": readOnly(loadHistory),
+    "routers.list": readOnly(({ routers }) => routers()),
     locate: readOnly(({ model }, parameters) => locateView(model, findShard(model, parameters))),
     rebalance,
     snapshot: takeSnapshots,
@@ -165,12 +173,13 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
     "events.list": readOnly(({ model, events }, parameters) => {
       const since = parameters.integer("since", 0) ?? 0;
       const shard = parameters.integer("shard", 1);
+      const last = parameters.integer("last", 1) ?? Number.POSITIVE_INFINITY;
       parameters.end();
       if (shard !== undefined && shard >= model.state.counters.shard) {
         throw new AdminError("not_found", `shard ${shard} has never existed`);
       }
       const found = events.after(since).filter((event) => shard === undefined || event.shard === shard);
-      return list(found.map((event) => eventView(model, event)));
+      return list(found.slice(-last).map((event) => eventView(model, event)));
     }),
   } satisfies Record<string, Handler>),
 );

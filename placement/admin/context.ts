@@ -1,4 +1,5 @@
 import type { AdminResponse, GroupId, NodeId, StorageRequest, StorageStatus } from "#proto";
+import type { LoadHistory } from "../model/load-history.ts";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
 import type { PlanCache } from "../schedulers/plan-cache.ts";
 import type { Command, ProposalOutcome } from "../state/commands.ts";
@@ -11,6 +12,9 @@ export interface AdminContext {
   readonly events: EventRing;
   /** Plans that were returned by a dry run and can be executed by id. */
   readonly plans: PlanCache;
+  readonly loads: LoadHistory;
+  /** The addresses of the stateless routers. */
+  readonly routers: () => readonly string[];
   readonly command: (command: Command, done: (result: ProposalOutcome) => void) => void;
   /** Compacts the logs of these shards' replicas. `done` receives the number of compacted replicas. */
   readonly compact: (shards: readonly GroupId[], done: (count: number) => void) => void;

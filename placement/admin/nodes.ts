@@ -1,5 +1,6 @@
 import { transferableLeaders } from "../checkers/jobs.ts";
 import { halves, isVoter, type Model, type NodeModel } from "../model/model.ts";
+import { planDrain } from "../schedulers/drain-plan.ts";
 import { planDecommission, tasksOf } from "../schedulers/plans.ts";
 import { groupsOn } from "../state/state.ts";
 import { type AdminContext, type Respond, submit, takeNode } from "./context.ts";
@@ -54,18 +55,26 @@ function readWeight(value: unknown): number | undefined {
 }
 
 /**
- * `{name, for?}`: moves the node's leaders away and keeps its replicas. Repair is suspended for the duration `for`.
+ * `{name, for?, dry_run?, plan?}`: moves the node's leaders away and keeps its replicas. Repair is suspended for the
+ * duration `for`.
  */
 export function drainNode(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
   const node = takeNode(model, parameters);
   const forMs = parameters.durationMs("for");
+  const dryRun = parameters.boolean("dry_run") ?? false;
+  const requested = parameters.text("plan");
   parameters.end();
   const { id, name, membership } = node.row;
   if (membership !== "active" && membership !== "draining") {
     throw new AdminError("conflict", `${name} is ${membership}`);
   }
   const blockers = drainBlockers(model, node);
+  const chosen = requested === undefined ? undefined : takePlan(context, requested, "drain", id);
+  if (dryRun) {
+    const plan = chosen ?? planDrain(model, id, blockers);
+    return respondWithPlan(model, requested ?? context.plans.remember(plan, model), plan, respond);
+  }
   if (blockers.length > 0) {
     throw new AdminError("blocked", `${name} cannot be drained now`, {
       blockers: blockersView(model, blockers),
@@ -74,12 +83,16 @@ export function drainNode(context: AdminContext, parameters: Parameters, respond
   const until = forMs === undefined ? "" : ` and suspend repair for ${forMs / 1000} s`;
   const reason = `drain ${name}: transfer its leaders${until}`;
   const total = transferableLeaders(model, id);
+  const planned = {
+    tasks: tasksOf(chosen?.steps ?? []),
+    ...(requested === undefined ? {} : { plan: requested }),
+  };
   const command = {
     name: "node.membership",
     id,
     membership: "draining",
     ...(forMs === undefined ? {} : { untilMicros: model.wallMicros + forMs * 1_000 }),
-    job: { kind: "drain", reason, node: id, shards: [], total, tasks: [] },
+    job: { kind: "drain", reason, node: id, shards: [], total, ...planned },
   } as const;
   submit(context, { command, status: 202, body: {}, isOperation: true }, respond);
 }
@@ -153,8 +166,8 @@ export function decommissionNode(context: AdminContext, parameters: Parameters, 
       ? planDecommission(model, row.id)
       : takePlan(context, requested, "decommission", row.id);
   const planId = requested ?? context.plans.remember(plan, model);
+  if (dryRun) return respondWithPlan(model, planId, plan, respond);
   const body = planView(model, planId, plan);
-  if (dryRun) return respondWithPlan(body, respond);
   if (plan.blockers.length > 0) throw new AdminError("blocked", plan.reason, body);
   const tasks = tasksOf(plan.steps);
   const total = groupsOn(model.state, row.id).length;

@@ -25,6 +25,10 @@ export class Parameters {
     this.#left = new Map(Object.entries(parameters).filter(([, value]) => value != null));
   }
 
+  has(name: string): boolean {
+    return this.#left.has(name);
+  }
+
   take(name: string): unknown {
     const value = this.#left.get(name);
     this.#left.delete(name);

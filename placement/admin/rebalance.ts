@@ -4,6 +4,7 @@ import { type Model, nameOf } from "../model/model.ts";
 import type { Blocker, Plan } from "../schedulers/plan-cache.ts";
 import { planRebalance, tasksOf } from "../schedulers/plans.ts";
 import { type AdminContext, type Respond, submit } from "./context.ts";
+import { distributionOf } from "./distribution.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 
 /** `{dry_run?, plan?}` */
@@ -14,8 +15,8 @@ export function rebalance(context: AdminContext, parameters: Parameters, respond
   parameters.end();
   const plan = requested === undefined ? planRebalance(model) : takePlan(context, requested, "rebalance");
   const planId = requested ?? plans.remember(plan, model);
+  if (dryRun) return respondWithPlan(model, planId, plan, respond);
   const body = planView(model, planId, plan);
-  if (dryRun) return respondWithPlan(body, respond);
   const running = [...model.state.jobs.values()].find(
     (job) => job.kind === "rebalance" && job.state === "running" && !isAutomatic(job),
   );
@@ -27,7 +28,9 @@ export function rebalance(context: AdminContext, parameters: Parameters, respond
   submit(context, { command: { name: "job.begin", job }, status: 202, body, isOperation: true }, respond);
 }
 
-export function respondWithPlan(body: ApiType<"Plan">, respond: Respond): void {
+/** Responds to a dry run. Only this response has the distribution, because the others are stored in the log. */
+export function respondWithPlan(model: Model, id: string, plan: Plan, respond: Respond): void {
+  const body = { ...planView(model, id, plan), distribution: distributionOf(model, plan.steps) };
   respond({ kind: "ok", status: 200, body });
 }
 

@@ -113,20 +113,16 @@ function replicaView(model: Model, shard: GroupModel, replica: ReplicaDescriptor
     replica_id: replica.replicaId,
     role: replica.role === "learner" ? "learner" : "voter",
     match_lag: leads ? 0 : (peer?.lag ?? null),
-    state: replicaState(shard, replica, leads, peer?.state),
+    state: replicaState(shard, replica),
   };
 }
 
-function replicaState(
-  shard: GroupModel,
-  replica: ReplicaDescriptor,
-  leads: boolean,
-  progress: string | undefined,
-): ApiType<"Replica">["state"] {
+export function replicaState(shard: GroupModel, replica: ReplicaDescriptor): ApiType<"Replica">["state"] {
   if (!shard.present.has(replica.replicaId)) return shard.creation === undefined ? "missing" : "creating";
-  if (leads) return "leader";
+  if (shard.leader?.replicaId === replica.replicaId) return "leader";
   if (replica.role === "incoming") return "joining";
   if (replica.role === "outgoing") return "leaving";
+  const progress = shard.lead?.peers.find((p) => p.replicaId === replica.replicaId)?.state;
   if (progress === "Snapshot") return "snapshot";
   return progress === "Probe" || !shard.working.has(replica.replicaId) ? "catching_up" : "follower";
 }

@@ -25,17 +25,19 @@ import { whyNotReplaceable } from "../checkers/replacement.ts";
 import type { PlacementDependencies } from "../dependencies.ts";
 import { AgeTracker } from "../model/ages.ts";
 import type { Liveness } from "../model/liveness.ts";
+import { LoadHistory } from "../model/load-history.ts";
 import { buildModel, buildNodes, type Model, type ModelInput, nameOf } from "../model/model.ts";
 import { ReportStore } from "../model/reports.ts";
 import { isRouterTooOld, RouterVersions } from "../model/routers.ts";
 import { TemperatureTracker } from "../model/temperatures.ts";
 import { planOrders } from "../operators/orders.ts";
+import { isFollowingPlan } from "../schedulers/drain-plan.ts";
 import { PlanCache } from "../schedulers/plan-cache.ts";
 import { checkClusterVersion } from "../state/command-versions.ts";
 import { type Command, type CommandResult, encodeCommand, type ProposalOutcome } from "../state/commands.ts";
 import type { EventRing } from "../state/events.ts";
 import type { PlacementMachine } from "../state/machine.ts";
-import { findNode, nextNodeId } from "../state/state.ts";
+import { findNode, jobOf, nextNodeId } from "../state/state.ts";
 import { tierOfNode } from "../state/tiers.ts";
 import { compactEverywhere } from "./compaction.ts";
 import { RoutePublisher } from "./routes.ts";
@@ -78,6 +80,7 @@ export class Leader {
   readonly #routers = new RouterVersions();
   /** The plans that dry runs returned in this term. */
   readonly plans: PlanCache;
+  readonly loads: LoadHistory = new LoadHistory();
   #lastModel: Model | undefined;
   #active = false;
   #stopped = false;
@@ -141,6 +144,11 @@ export class Leader {
 
   get table(): RouteTable | undefined {
     return this.#routes.table;
+  }
+
+  /** The stateless routers that are subscribed to the routes. */
+  get routers(): readonly Address[] {
+    return this.#routes.routers;
   }
 
   #activate(): void {
@@ -249,6 +257,7 @@ export class Leader {
     const model = this.model();
     this.#lastNodesFingerprint = this.#nodesFingerprint();
     this.#emitEvents(model);
+    this.loads.record(model);
     this.#announceSettings(model);
     this.#routes.update(model);
     // While proposals are in flight, the model is about to change, so planning would use stale state.
@@ -322,7 +331,10 @@ export class Leader {
       kind: "ok",
       term: this.term,
       wantFull,
-      standing: { membership: row.membership, clockBad: this.#isClockBad(node) },
+      standing: {
+        membership: this.#isDrainDeferred(node) ? "active" : row.membership,
+        clockBad: this.#isClockBad(node),
+      },
       clusterVersion: this.#clusterVersion,
       ...(current ? {} : { settings: { version: state.settingsVersion, values: state.settings } }),
       ask: this.#silentNodes(nowMs),
@@ -333,6 +345,13 @@ export class Leader {
         ? { wantTemperatures: true }
         : {}),
     };
+  }
+
+  /** A node drains itself only after the steps of a requested plan. The job comes from the state, which is never behind. */
+  #isDrainDeferred(node: NodeId): boolean {
+    const { state } = this.#machine;
+    if (state.nodes.get(node)?.membership !== "draining" || this.#lastModel === undefined) return false;
+    return isFollowingPlan(this.#lastModel, jobOf(state, node));
   }
 
   #isClockBad(node: NodeId): boolean {

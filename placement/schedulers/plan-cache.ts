@@ -20,9 +20,9 @@ export interface Blocker {
   readonly reason: string;
 }
 
-/** The steps of a rebalance or decommission, with their reasons and the expected result. */
+/** The steps of a rebalance, drain or decommission, with their reasons and the expected result. */
 export interface Plan {
-  readonly kind: "rebalance" | "decommission";
+  readonly kind: "rebalance" | "drain" | "decommission";
   readonly node?: NodeId;
   readonly steps: readonly PlannedStep[];
   readonly blockers: readonly Blocker[];

@@ -22,7 +22,7 @@ import { tierMoveReason, tierObstacle } from "./tiers.ts";
  * The time a move takes besides copying data: adding the learner, and entering and leaving the joint configuration.
  */
 const moveOverheadMs = 2_000;
-const transferEtaMs = 500;
+export const transferEtaMs = 500;
 
 /**
  * Plans all the work of the background schedulers at once: separate replicas, move them to their tiers, regroup and
@@ -62,18 +62,21 @@ export function planRebalance(model: Model): Plan {
   };
 }
 
-function rounded(value: number): number {
+export function rounded(value: number): number {
   return Math.round(value * 1_000) / 1_000;
 }
 
-function leadersNow(model: Model): Map<number, NodeId> {
+export function leadersNow(model: Model): Map<number, NodeId> {
   const leaders = new Map<number, NodeId>();
   for (const { id, leader } of model.shards.values())
     if (leader !== undefined) leaders.set(id, leader.nodeId);
   return leaders;
 }
 
-function leaderSpread(model: Model, leaders: ReadonlyMap<number, NodeId>): number {
+export function leaderSpread(
+  model: Pick<Model, "nodes" | "state">,
+  leaders: ReadonlyMap<number, NodeId>,
+): number {
   const counts = new Map([...model.nodes.values()].filter((n) => n.usable).map((n) => [n.row.id, 0]));
   for (const node of leaders.values()) {
     if (counts.has(node)) counts.set(node, (counts.get(node) ?? 0) + 1);
@@ -93,7 +96,7 @@ function moveStep(model: Model, move: ReplicaMove, reason: string): PlannedStep 
  * Predicts the leaders after the moves. A leader whose replica moves is succeeded by the warm voter with the fewest
  * leaders.
  */
-function leadershipsAfter(model: Model, layout: Layout): Leadership[] {
+export function leadershipsAfter(model: Model, layout: Pick<Layout, "on" | "tierOf">): Leadership[] {
   const counts = new Map<NodeId, number>();
   for (const node of leadersNow(model).values()) counts.set(node, (counts.get(node) ?? 0) + 1);
   return [...model.shards.values()].flatMap((shard): Leadership[] => {
@@ -112,7 +115,7 @@ function leadershipsAfter(model: Model, layout: Layout): Leadership[] {
   });
 }
 
-function coldLast(layout: Layout, a: NodeId, b: NodeId): number {
+function coldLast(layout: Pick<Layout, "tierOf">, a: NodeId, b: NodeId): number {
   return Number(layout.tierOf(a) === "cold") - Number(layout.tierOf(b) === "cold");
 }
 

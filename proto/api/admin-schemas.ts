@@ -379,6 +379,11 @@ export const adminSchemas = {
       },
       steps: { type: "array", items: { $ref: "#/components/schemas/Step" } },
       blockers: { type: "array", items: { $ref: "#/components/schemas/Blocker" } },
+      distribution: {
+        description: "The expected result for each node. Only in a dry run",
+        type: "array",
+        items: { $ref: "#/components/schemas/NodeShare" },
+      },
       imbalance: {
         type: "object",
         required: ["before", "after"],

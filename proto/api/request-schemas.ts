@@ -25,6 +25,7 @@ export const requestSchemas = {
         type: "string",
         format: "time-span",
       },
+      plan: { $ref: "#/components/schemas/Id" },
     },
     examples: [{ for: "30m" }],
   },

@@ -1,6 +1,7 @@
 import { adminSchemas } from "./admin-schemas.ts";
 import { dataSchemas } from "./data-schemas.ts";
 import { leaseSchemas } from "./lease-schemas.ts";
+import { monitorSchemas } from "./monitor-schemas.ts";
 import { operationSchemas } from "./operation-schemas.ts";
 import { requestSchemas } from "./request-schemas.ts";
 import { snapshotSchemas } from "./snapshot-schemas.ts";
@@ -9,6 +10,7 @@ type Schemas = typeof adminSchemas &
   typeof snapshotSchemas &
   typeof dataSchemas &
   typeof leaseSchemas &
+  typeof monitorSchemas &
   typeof operationSchemas &
   typeof requestSchemas;
 
@@ -23,6 +25,7 @@ export const apiSchemas: Schemas = {
   ...snapshotSchemas,
   ...requestSchemas,
   ...adminSchemas,
+  ...monitorSchemas,
 };
 
 export type SchemaName = keyof Schemas;

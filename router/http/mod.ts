@@ -17,6 +17,7 @@ export {
   ruleOfToken,
   type TokenRule,
 } from "./auth/access.ts";
+export type { ClusterMonitor } from "./handlers/dashboard.ts";
 export { type NodeName, nodeNames, problemOf, servedHead } from "./handlers/failures.ts";
 export { sandboxHead } from "./handlers/key.ts";
 export { deletableBy } from "./handlers/leases.ts";
@@ -31,6 +32,7 @@ export { badParameter, Query } from "./request/query.ts";
 export { addRoute } from "./server/add-route.ts";
 export { fieldValue } from "./server/exchange.ts";
 export { backlog, connectionsMax } from "./server/listener.ts";
+export { latencyBoundsMs } from "./server/metrics.ts";
 export { firstReadWindow, nextReadWindow } from "./server/read-window.ts";
 export { HttpServer, type HttpServerOptions } from "./server/server.ts";
 export type { ServerExchange } from "./server/server-exchange.ts";

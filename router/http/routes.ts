@@ -10,6 +10,7 @@ import { type HandledName, operationOf, resourceNames, resources, variantsOf } f
 import { AdminHandlers, type JsonObject, readAdminHead } from "./handlers/admin.ts";
 import { BackupHandler } from "./handlers/backup.ts";
 import { BatchHandler } from "./handlers/batch.ts";
+import { DashboardHandlers, type DashboardOptions } from "./handlers/dashboard.ts";
 import { nodeNames } from "./handlers/failures.ts";
 import { KeyHandlers } from "./handlers/key.ts";
 import { LeaseHandlers } from "./handlers/leases.ts";
@@ -37,7 +38,7 @@ export class ApiService implements Service {
 
   /** @param compat - a compatibility API that shares the port */
   constructor(
-    options: Backend & PagesOptions,
+    options: Backend & PagesOptions & DashboardOptions,
     counts: Omit<HttpGauges, "streams">,
     compat: Service | undefined,
     multiplexing: MultiplexOptions,
@@ -55,6 +56,7 @@ export class ApiService implements Service {
     const snapshots = new SnapshotHandlers({ router, nodeName });
     const leases = new LeaseHandlers(router);
     const pages = new Pages(options, { ...counts, streams: () => this.#admin.streams + this.#watch.count });
+    const dashboard = new DashboardHandlers(options);
     const multiplex = new MultiplexHandler(multiplexing, (exchange, body) =>
       (exchange.target.name === "txn" ? transaction : this.keys).serve(exchange, body),
     );
@@ -73,7 +75,11 @@ export class ApiService implements Service {
       leases: (exchange, body) => leases.serveAll(exchange, body),
       lease: (exchange) => leases.serveOne(exchange),
       leaseRenewal: (exchange) => leases.renew(exchange),
-      start: (exchange) => pages.start(exchange),
+      start: (exchange) => dashboard.start(exchange),
+      dashboardFile: (exchange) => dashboard.file(exchange),
+      access: (exchange) => dashboard.access(exchange),
+      activity: (exchange) => dashboard.activity(exchange),
+      views: (exchange) => dashboard.views(exchange),
       healthz: (exchange) => pages.healthz(exchange),
       readyz: (exchange) => pages.readyz(exchange),
       metrics: (exchange) => pages.metrics(exchange),

@@ -51,12 +51,16 @@ const show: Action = {
 
 const drain: Action = {
   names: "node",
-  flags: [set.drainFor, set.wait],
+  flags: [set.drainFor, set.dryRun, set.plan, set.wait],
   run: (context, name) => {
     const forMs = context.values.get(set.drainFor);
-    const body = { for: forMs === undefined ? undefined : durationParameter(forMs) };
+    const body = {
+      for: forMs === undefined ? undefined : durationParameter(forMs),
+      plan: context.values.get(set.plan),
+    };
     const done = `drained ${name}: it leads no shard and keeps its replicas`;
-    return change(context, { method: "POST", path: pathOf(name, "/drain"), body }, done);
+    const send = context.values.get(set.dryRun, false) ? changeByPlan : change;
+    return send(context, { method: "POST", path: pathOf(name, "/drain"), body }, done);
   },
 };
 

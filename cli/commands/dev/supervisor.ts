@@ -2,7 +2,7 @@
  * The supervisor of `kvorum dev`: starts, monitors, restarts and stops one nats-server and N node processes.
  * @module
  */
-import { memoryFlags } from "../server/memory.ts";
+
 import { type ChildProcess, spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import type { EventEmitter } from "node:events";
@@ -10,6 +10,7 @@ import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { constants, tmpdir } from "node:os";
 import { join, resolve as resolvePath } from "node:path";
 import { sameSignalMs } from "../server/lifecycle.ts";
+import { memoryFlags } from "../server/memory.ts";
 import { type NodeExit, NodeProcess, nodeEnvironment } from "./child.ts";
 import {
   type Marker,
@@ -314,8 +315,9 @@ class DevCluster {
       this.#runCommand(urls);
       return;
     }
-    this.#deps.print(`  write  echo hi | curl -T - ${first}/v1/kv/a`);
-    this.#deps.print(`  read   curl ${urls.at(-1)}/v1/kv/a`);
+    this.#deps.print(`  dashboard  ${first}/`);
+    this.#deps.print(`  write      echo hi | curl -T - ${first}/v1/kv/a`);
+    this.#deps.print(`  read       curl ${urls.at(-1)}/v1/kv/a`);
   }
 
   #runCommand(urls: readonly string[]): void {

@@ -3,7 +3,11 @@ export const pageResources = {
   start: {
     path: "/",
     isOpen: true,
-    GET: { id: "getStart", summary: "Redirect to the documentation", responses: { 307: "Text" } },
+    GET: {
+      id: "getStart",
+      summary: "Open the dashboard or, if `Accept` does not prefer HTML, redirect to the documentation",
+      responses: { 200: "Page", 307: "Text" },
+    },
   },
   healthz: {
     path: "/healthz",

@@ -11,6 +11,12 @@ export type QueryKind = {
 );
 
 export const queryKinds = {
+  after: {
+    kind: "integer",
+    min: 0,
+    max: 9_007_199_254_740_991,
+    description: "Returns only the samples after this time, in ms since 1970",
+  },
   all: { kind: "boolean", description: "Confirms that a request with an empty `prefix` deletes every key" },
   consistency: {
     kind: "choice",
@@ -56,6 +62,12 @@ export const queryKinds = {
   },
   keyspace: { kind: "text", description: "The keyspace. A key is looked up in `default` if this is omitted" },
   keys_only: { kind: "boolean", description: "Omits the values" },
+  last: {
+    kind: "integer",
+    min: 1,
+    max: 10_000,
+    description: "Starts with at most this many events, the latest ones",
+  },
   lease: {
     kind: "text",
     description:
@@ -139,6 +151,7 @@ export type QueryValue<Name extends QueryName> = ValueOf<(typeof queryKinds)[Nam
 
 /** Path parameters. */
 export const pathKinds = {
+  file: { type: "string", description: "A name that the page at `/` refers to", example: "index.js" },
   id: { type: "integer", description: "The numeric id", example: 7 },
   key: {
     type: "string",

@@ -1,4 +1,5 @@
 import { adminResources } from "./admin.ts";
+import { dashboardResources } from "./dashboard.ts";
 import { dataResources } from "./data.ts";
 import { keyResources } from "./keys.ts";
 import { leaseResources } from "./leases.ts";
@@ -16,7 +17,7 @@ const kinds: Readonly<Record<Kind, Readonly<Record<string, Resource>>>> = {
   key: keyResources,
   data: { ...dataResources, ...leaseResources, ...snapshotResources },
   admin: adminResources,
-  page: pageResources,
+  page: { ...pageResources, ...dashboardResources },
 };
 
 /** Resources that have a handler in routes.ts. The others are forwarded to placement. */
@@ -25,6 +26,7 @@ export type HandledName =
   | keyof typeof dataResources
   | keyof typeof leaseResources
   | keyof typeof snapshotResources
+  | keyof typeof dashboardResources
   | keyof typeof pageResources;
 export type ResourceName = HandledName | keyof typeof adminResources;
 

@@ -111,7 +111,12 @@ export class AdminHandlers {
       });
     }
     if (streams) this.#opening += 1;
-    const parameters = shard === undefined ? { since } : { since, shard };
+    const last = query.take("last");
+    const parameters = {
+      since,
+      ...(shard === undefined ? {} : { shard }),
+      ...(last === undefined ? {} : { last }),
+    };
     this.#options.router.admin({ operation: "events.list", parameters }, timeoutMs, (outcome) => {
       if (streams) this.#opening -= 1;
       if (!streams || outcome.kind !== "ok") {

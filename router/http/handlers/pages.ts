@@ -48,13 +48,6 @@ export class Pages {
     this.#own = own;
   }
 
-  /** Redirects to the documentation. The body is for clients that do not follow redirects. */
-  start(exchange: Exchange): void {
-    exchange.query();
-    const text = `Kvorum ${this.#options.version}: see /docs, or /openapi.json for the OpenAPI document\n`;
-    exchange.respond(307, `Location: /docs\r\nContent-Type: text/plain; charset=utf-8\r\n${noStore}`, text);
-  }
-
   healthz(exchange: Exchange): void {
     exchange.query();
     exchange.json(200, noStore, { status: "ok" });

@@ -32,6 +32,12 @@ export function negotiate(accept: string | undefined, offered: readonly string[]
   return best;
 }
 
+/** The weight that an `Accept-Encoding` header gives to a content coding; 0 if it is not acceptable. */
+export function weightOfCoding(acceptEncoding: string, coding: string): number {
+  const ranges = acceptEncoding.split(",").map(readRange);
+  return (ranges.find(({ type }) => type === coding) ?? ranges.find(({ type }) => type === "*"))?.weight ?? 0;
+}
+
 interface Range {
   readonly type: string;
   readonly weight: number;

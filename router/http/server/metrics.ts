@@ -13,6 +13,7 @@ const definitions: Readonly<Record<MetricName, MetricDefinition>> = { ...commonM
 const durationName = "kvorum_http_request_duration_seconds";
 /** Upper bounds of the histogram's buckets, in seconds. */
 const buckets = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 60];
+export const latencyBoundsMs: readonly number[] = buckets.map((seconds) => seconds * 1_000);
 
 interface Series {
   readonly resource: string;
@@ -49,6 +50,14 @@ export class HttpMetrics {
         break;
       }
     }
+  }
+
+  /** Adds up the histograms of some resources. The counts are not cumulative, and the last bucket is unbounded. */
+  latencies(resources: readonly string[]): number[] {
+    const all = resources.flatMap((resource) => this.#durations.get(resource) ?? []);
+    const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
+    const bounded = buckets.map((_, i) => sum(all.map(({ counts }) => counts[i] ?? 0)));
+    return [...bounded, sum(all.map(({ count }) => count)) - sum(bounded)];
   }
 
   /** Renders `/metrics`: the request metrics, the given values, and those of the process. */

@@ -5,6 +5,7 @@ import type { TokenRule } from "../auth/access.ts";
 import { type GateRules, RequestGate } from "../auth/gate.ts";
 import { FastPathAcceptor } from "../fast-path/acceptor.ts";
 import type { Admission } from "../fast-path/connection.ts";
+import type { DashboardOptions } from "../handlers/dashboard.ts";
 import type { PagesOptions } from "../handlers/pages.ts";
 import { BodyBudget } from "../request/body.ts";
 import { ApiService } from "../routes.ts";
@@ -17,7 +18,10 @@ import type { SlowLog } from "./slow-log.ts";
 import type { TlsIdentity } from "./tls.ts";
 import { UnreadResponses } from "./unread.ts";
 
-export interface HttpServerOptions extends Backend, GateRules, Omit<PagesOptions, keyof Backend> {
+export interface HttpServerOptions
+  extends Backend,
+    GateRules,
+    Omit<PagesOptions & DashboardOptions, keyof Backend> {
   readonly random: Random;
   readonly slowLog?: SlowLog;
   /** If absent, the server speaks plain HTTP. */
@@ -90,6 +94,11 @@ export class HttpServer {
   /** The accounting of unread responses, which the Redis server of this process shares. */
   get unread(): UnreadResponses {
     return this.#shared.unread;
+  }
+
+  /** The number of data requests so far in each bucket of `latencyBoundsMs`, and then above the last bound. */
+  get dataLatencies(): readonly number[] {
+    return this.#shared.metrics.latencies(["key", "batch", "txn", "scan"]);
   }
 
   /** @param port - 0 for any free port */

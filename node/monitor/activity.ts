@@ -1,0 +1,104 @@
+/** The recent request rates of a process, and their sum over a cluster. @module */
+import type { ActivitySample, ApiType } from "#proto";
+import type { Cancel, Clock } from "#runtime";
+
+export const sampleIntervalMs = 5_000;
+/** 15 minutes. */
+const samplesMax = 180;
+
+/** Counts since the start of the process. */
+export type ActivityTotals = Omit<ActivitySample, "atMs">;
+
+/** Samples counters at multiples of the interval on the wall clock, so that the samples of all processes line up. */
+export class ActivityLog {
+  readonly #clock: Clock;
+  #samples: ActivitySample[] = [];
+  #cancel: Cancel = () => {};
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  start(read: () => ActivityTotals): Cancel {
+    this.#schedule(read, read());
+    return () => this.#cancel();
+  }
+
+  /** The samples that were taken after this wall-clock time, oldest first. */
+  after(afterMs: number): readonly ActivitySample[] {
+    return this.#samples.filter(({ atMs }) => atMs > afterMs);
+  }
+
+  #schedule(read: () => ActivityTotals, before: ActivityTotals): void {
+    const clock = this.#clock;
+    const startMs = clock.nowMs();
+    const wallMs = clock.wallMicros() / 1_000;
+    // Rounding, because a timer may fire slightly before the wall clock reaches the boundary.
+    const atMs = (Math.round(wallMs / sampleIntervalMs) + 1) * sampleIntervalMs;
+    this.#cancel = clock.after(atMs - wallMs, () => {
+      const now = read();
+      const sample = { atMs, ...ratesOf(before, now, clock.nowMs() - startMs) };
+      // After the wall clock has jumped back, samples from its future would be counted twice.
+      this.#samples = [...this.#samples.filter((old) => old.atMs < atMs), sample].slice(-samplesMax);
+      this.#schedule(read, now);
+    });
+  }
+}
+
+function ratesOf(before: ActivityTotals, now: ActivityTotals, ms: number): ActivityTotals {
+  const rate = (from = 0, to = 0): number => ((to - from) * 1_000) / ms;
+  return {
+    reads: rate(before.reads, now.reads),
+    writes: rate(before.writes, now.writes),
+    errors: rate(before.errors, now.errors),
+    cacheHits: rate(before.cacheHits, now.cacheHits),
+    cacheMisses: rate(before.cacheMisses, now.cacheMisses),
+    latencies: now.latencies.map((count, i) => rate(before.latencies[i], count)),
+  };
+}
+
+/**
+ * Adds the samples of several processes by time. Percentiles come from the sum of the histograms.
+ * @param boundsMs - the upper bounds of the latency buckets
+ */
+export function sumSamples(
+  samples: readonly ActivitySample[],
+  boundsMs: readonly number[],
+): ApiType<"ActivitySample">[] {
+  const byTime = new Map<number, ActivitySample[]>();
+  for (const sample of samples) byTime.set(sample.atMs, [...(byTime.get(sample.atMs) ?? []), sample]);
+  return [...byTime]
+    .sort(([a], [b]) => a - b)
+    .map(([atMs, parts]) => {
+      const sum = (of: (part: ActivitySample) => number): number =>
+        parts.reduce((total, part) => total + of(part), 0);
+      const latencies = [...boundsMs, 0].map((_, i) => sum((part) => part.latencies[i] ?? 0));
+      const lookups = sum((part) => part.cacheHits + part.cacheMisses);
+      return {
+        at_ms: atMs,
+        reads_per_s: rounded(sum((part) => part.reads)),
+        writes_per_s: rounded(sum((part) => part.writes)),
+        errors_per_s: rounded(sum((part) => part.errors)),
+        p50_ms: quantile(latencies, boundsMs, 0.5),
+        p99_ms: quantile(latencies, boundsMs, 0.99),
+        cache_hit_rate: lookups === 0 ? null : rounded(sum((part) => part.cacheHits) / lookups),
+      };
+    });
+}
+
+/** Interpolates linearly within a bucket, as Prometheus does. The unbounded bucket yields the highest bound. */
+function quantile(counts: readonly number[], boundsMs: readonly number[], share: number): number | null {
+  let rank = share * counts.reduce((total, count) => total + count, 0);
+  if (rank === 0) return null;
+  for (const [i, upperMs] of boundsMs.entries()) {
+    const count = counts[i] ?? 0;
+    const lowerMs = boundsMs[i - 1] ?? 0;
+    if (rank <= count) return rounded(lowerMs + ((upperMs - lowerMs) * rank) / count);
+    rank -= count;
+  }
+  return boundsMs.at(-1) ?? null;
+}
+
+export function rounded(value: number): number {
+  return Math.round(value * 1_000) / 1_000;
+}

@@ -1,0 +1,76 @@
+/** The plan of a drain. Without one, the draining node chooses the successors of its leaders itself (R35). @module */
+import type { NodeId } from "#proto";
+import { taskBlocker } from "../checkers/jobs.ts";
+import { isVoter, type Model, nameOf } from "../model/model.ts";
+import { MoveLimiter } from "../operators/move-limiter.ts";
+import type { JobRow } from "../state/records.ts";
+import { tierOfNode } from "../state/tiers.ts";
+import type { Blocker, Plan, PlannedStep } from "./plan-cache.ts";
+import { etaOf, leaderSpread, leadersNow, rounded, transferEtaMs } from "./plans.ts";
+
+/** Gives each shard that `node` leads to the working voter with the fewest leaders, and a warm one if there is any. */
+export function planDrain(model: Model, node: NodeId, blockers: readonly Blocker[]): Plan {
+  const name = nameOf(model, node);
+  const leaders = leadersNow(model);
+  const before = leaderSpread(model, leaders);
+  const counts = new Map<NodeId, number>();
+  for (const leader of leaders.values()) counts.set(leader, (counts.get(leader) ?? 0) + 1);
+  const isCold = (id: NodeId): number => Number(tierOfNode(model.state, id) === "cold");
+  const steps: PlannedStep[] = [];
+  for (const shard of model.shards.values()) {
+    if (shard.leader?.nodeId !== node) continue;
+    const [to] = shard.descriptor.replicas
+      .filter((r) => r.nodeId !== node && isVoter(r) && shard.working.has(r.replicaId))
+      .map((r) => r.nodeId)
+      .filter((id) => canLead(model, id))
+      .sort((a, b) => isCold(a) - isCold(b) || (counts.get(a) ?? 0) - (counts.get(b) ?? 0) || a - b);
+    if (to === undefined) continue;
+    const reason = `drain ${name}: ${nameOf(model, to)} is an eligible voter with the fewest leaders (${counts.get(to) ?? 0})`;
+    counts.set(to, (counts.get(to) ?? 0) + 1);
+    leaders.set(shard.id, to);
+    steps.push({
+      action: "transfer_leader",
+      shard: shard.id,
+      from: node,
+      to,
+      reason,
+      bytes: 0,
+      etaMs: transferEtaMs,
+    });
+  }
+  const others = new Map([...model.nodes].filter(([id]) => id !== node));
+  return {
+    kind: "drain",
+    node,
+    steps,
+    blockers,
+    imbalance: {
+      before: rounded(before),
+      after: rounded(leaderSpread({ ...model, nodes: others }, leaders)),
+    },
+    etaMs: etaOf(model, steps),
+    reason:
+      blockers.length > 0
+        ? `${name} cannot be drained now`
+        : `transfer ${steps.length} leaders off ${name}, which keeps its replicas`,
+  };
+}
+
+function canLead({ nodes }: Model, id: NodeId): boolean {
+  const node = nodes.get(id);
+  return node?.usable === true && node.reported?.ailment === undefined;
+}
+
+/**
+ * Whether a drain is still running the steps of its plan. The node is not told to drain until then, because it would
+ * choose other successors. Blocked steps do not delay it.
+ */
+export function isFollowingPlan(model: Model, job: JobRow | undefined): boolean {
+  if (job?.kind !== "drain") return false;
+  const limiter = new MoveLimiter(model);
+  return job.tasks.some(
+    (task) =>
+      task.state === "running" ||
+      (task.state === "waiting" && taskBlocker(model, task, limiter) === undefined),
+  );
+}

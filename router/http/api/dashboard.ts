@@ -1,0 +1,40 @@
+/** The files of the dashboard, and what it reads besides the admin API. routes.ts names their handlers. */
+export const dashboardResources = {
+  dashboardFile: {
+    path: "/dashboard/{file}",
+    isOpen: true,
+    GET: {
+      id: "getDashboardFile",
+      summary: "Get a file of the dashboard",
+      responses: { 200: "DashboardFile" },
+      codes: ["not_found"],
+    },
+  },
+  access: {
+    path: "/v1/access",
+    GET: {
+      id: "getAccess",
+      summary: "Get the permissions of the request's token",
+      query: ["timeout"],
+      responses: { 200: "Access" },
+    },
+  },
+  activity: {
+    path: "/v1/activity",
+    GET: {
+      id: "getActivity",
+      summary: "Get the cluster's recent request rates, latency and cache hit rate",
+      query: ["after", "timeout"],
+      responses: { 200: "Activity" },
+    },
+  },
+  views: {
+    path: "/v1/views",
+    GET: {
+      id: "getViews",
+      summary: "Get a summary of the local view of each reachable node, which needs no quorum",
+      query: ["timeout"],
+      responses: { 200: "Views" },
+    },
+  },
+} as const;
