@@ -38,6 +38,7 @@ const typeCheck = { name: "type check", command: [bin("tsc"), "-p", "tsconfig.js
 const allStages = [
   typeCheck,
   { name: "type check of the scripts", command: [bin("tsc"), "-p", "scripts/tsconfig.json"] },
+  { name: "type check of the dashboard", command: [bin("tsc"), "-p", "web/tsconfig.json"] },
   { name: "lint", command: [bin("biome"), "check", "--diagnostic-level=error", "."] },
   vitest("unit"),
   vitest("system"),

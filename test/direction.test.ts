@@ -43,14 +43,14 @@ const modules: Readonly<Record<string, Module>> = {
   node: { imports: [...product, "client"], packages: ["fastify", "prom-client"] },
   cli: { imports: [...adapters, "client", "node"], packages: ["pino", "@peculiar/x509", "reflect-metadata"] },
   sim: { imports: [...product, "client", "node"] },
-  web: { imports: ["client"] },
+  web: { imports: ["client"], packages: ["preact", "uplot", "vite"] },
   bench: {
     imports: [...product, "client", "node", "sim", "test"],
     packages: ["commander", "@msgpack/msgpack", "etcd3"],
   },
   test: {
     imports: [...product, "client", "node", "sim"],
-    packages: ["ajv", "connect-redis", "consul", "ioredis", "redis", "yaml"],
+    packages: ["ajv", "connect-redis", "consul", "ioredis", "playwright-core", "redis", "yaml"],
   },
 };
 
@@ -286,5 +286,5 @@ function listSources(): string[] {
     .flatMap((top) =>
       readdirSync(join(root, top), { recursive: true, encoding: "utf8" }).map((path) => `${top}/${path}`),
     )
-    .filter((path) => path.endsWith(".ts") && !path.endsWith(".d.ts") && !path.includes("node_modules/"));
+    .filter((path) => /\.tsx?$/.test(path) && !path.endsWith(".d.ts") && !path.includes("node_modules/"));
 }

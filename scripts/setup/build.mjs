@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { clientPackage, distribute } from "./distribution.mjs";
+import { clientPackage, dashboardFolder, distribute } from "./distribution.mjs";
 import { planBuild } from "./plan.mjs";
 
 /** Stored with the output that it describes, so that removing dist/ removes both. */
@@ -11,11 +11,33 @@ const stampName = "dist/.sources.json";
 const projects = ["tsconfig.build.json", "tsconfig.cjs.json"];
 
 /**
- * Compiles to dist/ what changed since the last build.
+ * Builds to dist/ what changed since the last build.
  * @param {string} root - the repository
- * @returns {boolean} false when the compiler found errors, which it has printed
+ * @returns {boolean} false when the compiler or the bundler found errors, which it has printed
  */
 export function build(root) {
+  return compileSources(root) && bundleDashboard(root);
+}
+
+/** @param {string} root */
+function bundleDashboard(root) {
+  /** @type {Record<string, string>} */
+  const sources = {};
+  note(root, "package-lock.json", sources);
+  for (const folder of ["web", "client"]) walk(root, folder, sources, /\.(tsx?|css|html|svg|json)$/);
+  const stamp = join(root, dashboardFolder, ".sources.json");
+  if (!planBuild(readStamp(stamp), sources).compile) return true;
+  // The page must be the same under every NODE_ENV, such as that of a test runner.
+  const env = { ...process.env, NODE_ENV: "production" };
+  const vite = join(root, "node_modules/.bin/vite");
+  const result = spawnSync(vite, ["build", "web"], { cwd: root, env, stdio: ["ignore", 2, 2] });
+  if (result.error !== undefined) throw result.error;
+  if (result.status === 0) writeFileSync(stamp, JSON.stringify(sources));
+  return result.status === 0;
+}
+
+/** @param {string} root */
+function compileSources(root) {
   const sources = listSources(root);
   const stamp = join(root, stampName);
   const { compile, stale } = planBuild(readStamp(stamp), sources);
@@ -60,7 +82,7 @@ function listSources(root) {
   for (const name of ["distribution.mjs", "modules.mjs"]) note(root, `scripts/setup/${name}`, sources);
   for (const pattern of config.include) {
     const folder = pattern.replace(/\/\*.*$/, "");
-    if (existsSync(join(root, folder))) walk(root, folder, sources);
+    if (existsSync(join(root, folder))) walk(root, folder, sources, /\.ts$/);
   }
   return sources;
 }
@@ -69,12 +91,13 @@ function listSources(root) {
  * @param {string} root
  * @param {string} folder
  * @param {Record<string, string>} sources
+ * @param {RegExp} names - matches the files that are inputs
  */
-function walk(root, folder, sources) {
+function walk(root, folder, sources, names) {
   for (const entry of readdirSync(join(root, folder), { withFileTypes: true })) {
     const path = `${folder}/${entry.name}`;
-    if (entry.isDirectory()) walk(root, path, sources);
-    else if (path.endsWith(".ts") && !path.endsWith(".test.ts")) note(root, path, sources);
+    if (entry.isDirectory()) walk(root, path, sources, names);
+    else if (names.test(path) && !path.endsWith(".test.ts")) note(root, path, sources);
   }
 }
 

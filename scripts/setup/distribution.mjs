@@ -6,6 +6,9 @@ import { reachableFrom, withRelativeImports } from "./modules.mjs";
 /** The package `kvorum-client`. */
 export const clientPackage = "packages/client";
 
+/** What vite builds from web/. All of it is shipped. */
+export const dashboardFolder = "dist/web";
+
 /** Programs that commands start by path (cli/commands/dev/bench-program.ts), so that no import leads to them. */
 const programs = ["dist/bench/demo/main.js", "dist/bench/load/once.js"];
 
@@ -79,6 +82,7 @@ function ignoreOthers(root, folder, shipped) {
   const rules = [".*"];
   for (const entry of readdirSync(join(root, folder), { withFileTypes: true })) {
     const path = `${folder}/${entry.name}`;
+    if (path === dashboardFolder) continue;
     if (entry.isDirectory()) ignoreOthers(root, path, shipped);
     else if (!shipped.has(path)) rules.push(`/${entry.name}`);
   }

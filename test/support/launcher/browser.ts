@@ -1,14 +1,10 @@
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { join } from "node:path";
+import { browserPath } from "./chromium.ts";
 import { ManagedProcess } from "./processes.ts";
 import { root } from "./root.ts";
-
-const candidates = ["/usr/bin/chromium", "/usr/bin/chromium-browser", "/usr/bin/google-chrome"];
-
-/** Undefined if no browser is installed. */
-export const browserPath: string | undefined = candidates.find((path) => existsSync(path));
 
 export interface PageOptions {
   /** For the browser's profile. */

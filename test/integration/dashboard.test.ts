@@ -1,0 +1,260 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Browser, Locator, Page } from "playwright-core";
+import { afterEach, beforeAll, expect, it } from "vitest";
+import { Kvorum } from "#client";
+import { launchChromium } from "../support/launcher/chromium.ts";
+import { Cluster } from "../support/launcher/cluster.ts";
+import { fileScope } from "../support/launcher/test-scope.ts";
+import { until } from "../support/wait.ts";
+
+const scope = fileScope();
+const shards = 8;
+const markup = "<img src=x onerror=alert(1)>";
+let cluster: Cluster;
+let browser: Browser;
+let origin: string;
+let kv: Kvorum;
+let page: Page;
+/** Policy violations, script errors, dialogs and requests to other origins. */
+const offences: string[] = [];
+/** The requests of the page other than GET. */
+const changes: string[] = [];
+const firstLoad: Promise<number>[] = [];
+
+beforeAll(async () => {
+  const folder = scope.folder();
+  const tokens = join(folder, "tokens");
+  writeFileSync(tokens, "root-secret admin\nread-secret read\napp-secret write app/\n");
+  const environmentOf = () => ({ environment: { KVORUM_TOKEN_FILE: tokens } });
+  [cluster, browser] = await Promise.all([
+    Cluster.start({ folder, shards, environmentOf, defer: (end) => scope.defer(end) }),
+    launchChromium(),
+  ]);
+  scope.defer(() => browser.close());
+  await Promise.all(cluster.members.map((member) => member.untilReady()));
+  origin = `http://127.0.0.1:${cluster.member("n1").client.port}`;
+  kv = new Kvorum({ url: origin, token: "root-secret" });
+  await until("all shards are healthy", async () => (await kv.admin.getCluster()).shards.healthy === shards);
+
+  page = await browser.newPage();
+  page.setDefaultTimeout(60_000);
+  page.on("console", (message) => {
+    if (/Content Security Policy|Trusted/i.test(message.text())) offences.push(message.text());
+  });
+  page.on("pageerror", (error) => offences.push(error.message));
+  page.on("dialog", (dialog) => offences.push(`dialog: ${dialog.message()}`));
+  page.on("request", (request) => {
+    if (!request.url().startsWith(`${origin}/`)) offences.push(request.url());
+    if (request.method() !== "GET") changes.push(`${request.method()} ${request.url()}`);
+  });
+  page.on("requestfinished", (request) => {
+    if (request.resourceType() !== "fetch")
+      firstLoad.push(request.sizes().then((sizes) => sizes.responseBodySize));
+  });
+  await page.goto(origin);
+});
+
+afterEach(() => expect(offences.splice(0)).toEqual([]));
+
+const button = (name: string): Locator => page.getByRole("button", { name, exact: true });
+const region = (name: string): Locator => page.getByRole("region", { name, exact: true });
+const see = (text: string | RegExp, within: Page | Locator = page): Promise<void> =>
+  within.getByText(text).first().waitFor();
+const open = (name: string): Promise<void> =>
+  page.getByRole("navigation", { name: "Pages" }).getByText(name).click();
+
+async function signIn(token: string): Promise<void> {
+  await page.getByLabel("Token").fill(token);
+  await page.keyboard.press("Enter");
+}
+
+async function switchTo(token: string): Promise<void> {
+  await open("Access");
+  await button("Sign out").click();
+  await signIn(token);
+  await region("Your token").waitFor();
+}
+
+async function confirm(label: string, verb: string): Promise<void> {
+  await button(label).click();
+  await page.getByRole("dialog").getByRole("button", { name: verb }).click();
+}
+
+it("asks for a token, and then gives the verdict", async () => {
+  await signIn("wrong");
+  await see("The server does not know that token.");
+  await signIn("root-secret");
+  await see("Healthy. You can lose 1 node.", region("Verdict"));
+  expect(await region("Nodes").getByRole("link").allTextContents()).toEqual(
+    expect.arrayContaining(["n1", "n2", "n3"]),
+  );
+});
+
+it("the first load is under 300 KB, under a strict policy", async () => {
+  const sizes = await Promise.all(firstLoad);
+  expect(sizes.length).toBeGreaterThanOrEqual(3);
+  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(300_000);
+  const response = await fetch(origin, { headers: { accept: "text/html", "accept-encoding": "br" } });
+  expect(response.headers.get("content-encoding")).toBe("br");
+  expect(response.headers.get("content-security-policy")).toMatch(
+    /^default-src 'none'.*frame-ancestors 'none'/,
+  );
+  expect(response.headers.get("content-security-policy")).not.toContain("unsafe");
+});
+
+it("a key and a value that are markup stay text", async () => {
+  await kv.put(markup, `<script>alert(2)</script>${markup}`);
+  await open("Data");
+  await region("Keys").getByText(markup).click();
+  expect(await page.getByLabel("Stored value").inputValue()).toBe(`<script>alert(2)</script>${markup}`);
+  expect(await region("Value").getByRole("heading").textContent()).toBe(markup);
+  expect(await page.locator("main img, main script").count()).toBe(0);
+});
+
+it("edits a key by compare-and-swap, and never overwrites a change unseen", async () => {
+  await kv.put("app/config", { limit: 1 }, { ttl: "1h" });
+  await page.getByLabel("Prefix", { exact: true }).fill("app/");
+  await page.keyboard.press("Enter");
+  await region("Keys").getByText("app/config").click();
+  await page.getByLabel("Follow changes").check();
+  await see("live", region("Changes"));
+  await button("Edit").click();
+  await page.getByLabel("New value").fill('{"limit":2}');
+  await button("Save").click();
+  await page.getByLabel("Stored value").waitFor();
+  expect(await kv.get("app/config")).toMatchObject({ value: { limit: 2 }, expires: expect.any(Date) });
+
+  await until("the new value is shown", async () =>
+    (await page.getByLabel("Stored value").inputValue()).includes("2"),
+  );
+  await button("Edit").click();
+  await page.getByLabel("New value").fill('{"limit":3}');
+  await kv.put("app/config", { limit: 99 });
+  await kv.put("app/new", "seen live");
+  await see("app/new", region("Keys"));
+  await button("Save").click();
+  await see("The key was changed while you were editing");
+  expect((await kv.get("app/config"))?.value).toEqual({ limit: 99 });
+  expect(await page.getByLabel("Current value").inputValue()).toContain("99");
+  await confirm("Overwrite…", "Overwrite");
+  await page.getByLabel("Stored value").waitFor();
+  expect((await kv.get("app/config"))?.value).toEqual({ limit: 3 });
+});
+
+it("lists a lease with its keys, and revokes it only after a confirmation", async () => {
+  await using lease = await kv.lease({ ttl: "5m" });
+  await kv.put("app/held", "x", { lease });
+  await open("Leases");
+  await region("Live leases").getByText(lease.id).click();
+  await see("app/held", region("Attached keys"));
+  await button("Revoke…").click();
+  await page.keyboard.press("Enter");
+  await page.getByRole("dialog").waitFor({ state: "detached" });
+  expect(changes.filter((change) => change.startsWith("DELETE"))).toEqual([]);
+  await confirm("Revoke…", "Revoke lease");
+  await see("No client holds a lease.");
+  expect(await kv.get("app/held")).toBeNull();
+});
+
+it("opens a shard from the map by keyboard, and says why it is there", async () => {
+  await open("Shards");
+  await see(`${shards} shards`, region("Shard map"));
+  await page.getByRole("slider").focus();
+  await page.keyboard.press("End");
+  await see(/^Shard \d+ · slots 224–255 · healthy/);
+  await page.keyboard.press("Enter");
+  await see("copyset", region("Why it is here"));
+});
+
+it("a read token is offered no change, and the server accepts none", async () => {
+  await switchTo("read-secret");
+  changes.length = 0;
+  await open("Plans");
+  await see("needs an admin token");
+  expect(await page.locator("main").getByRole("button").count()).toBe(0);
+  await open("Data");
+  await region("Keys").getByText("app/config").click();
+  await page.getByLabel("Stored value").waitFor();
+  expect(await page.getByText(/^(Edit|Delete…|New key)$/).count()).toBe(0);
+  expect(changes).toEqual([]);
+  const status = await page.evaluate(`fetch("/v1/kv/app/config", {
+    method: "DELETE", headers: { authorization: "Bearer " + sessionStorage.getItem("kvorum.token") },
+  }).then((response) => response.status)`);
+  expect([status, (await kv.get("app/config"))?.value]).toEqual([403, { limit: 3 }]);
+});
+
+it("a token for a prefix gets only its keys", async () => {
+  await switchTo("app-secret");
+  expect(await page.getByRole("navigation", { name: "Pages" }).getByRole("link").allTextContents()).toEqual([
+    "Data",
+    "Access",
+  ]);
+  await open("Data");
+  await see("app/config", region("Keys"));
+  expect(await page.getByText(markup).count()).toBe(0);
+});
+
+it("after a node is added, rejects an outdated plan and runs exactly the previewed one", async () => {
+  await switchTo("root-secret");
+  await open("Plans");
+  await confirm("Pause…", "Pause balancing");
+  await see("paused");
+  await cluster.add();
+  await until("the plan fills n4", async () =>
+    (await kv.admin.rebalance({ dry_run: true })).steps.some(({ to }) => to === "n4"),
+  );
+  await button("Preview again").click();
+  await see("→ n4", region("Steps"));
+
+  await kv.admin.changeNode("n4", { labels: { rack: "b" } });
+  await confirm("Apply…", "Apply plan");
+  await see("Nothing was applied");
+  expect((await kv.admin.getNode("n4")).replicas).toBe(0);
+
+  await kv.admin.changeSettings({ max_concurrent_moves: 8 });
+  await button("Preview the new plan").click();
+  await page.getByText("Nothing was applied").waitFor({ state: "detached" });
+  const previewed = await region("Steps")
+    .locator("tbody td:nth-child(2), tbody td:nth-child(3)")
+    .allTextContents();
+  const expected = await region("Resulting distribution")
+    .locator("tr:last-child td:nth-child(2) strong")
+    .textContent();
+  await confirm("Apply…", "Apply plan");
+  await see(/^done$/, region("Rebalance").locator("header"));
+  const { steps = [] } = await kv.admin.getOperation(page.url().split("operation=")[1]!);
+  const verbs = { move: "Move replica", transfer_leader: "Transfer leader" };
+  expect(
+    steps.flatMap(({ shard, action, from, to }) => [`${shard}`, `${verbs[action]} ${from} → ${to}`]),
+  ).toEqual(previewed);
+  expect(`${(await kv.admin.getNode("n4")).replicas}`).toBe(expected);
+});
+
+it("the charts add up the requests of all nodes", async () => {
+  const response = await fetch(`${origin}/v1/activity`, { headers: { authorization: "Bearer read-secret" } });
+  const { sources, samples } = (await response.json()) as {
+    sources: unknown[];
+    samples: { writes_per_s: number; p99_ms: unknown }[];
+  };
+  expect(sources).toHaveLength(4);
+  expect(samples.some((sample) => sample.writes_per_s > 0 && sample.p99_ms !== null)).toBe(true);
+});
+
+it("the verdict follows the loss of a node, of the quorum, and of the connection", async () => {
+  await open("Overview");
+  await see("Healthy.", region("Verdict"));
+  const { members } = (await kv.admin.getCluster()).placement;
+  const [first = "", second = ""] = members.filter((name) => name !== "n1");
+  await cluster.member(first).kill();
+  await see(`Degraded. ${first} is not responding`, region("Verdict"));
+  await see(`Restart ${first}`, region("Verdict"));
+  await see(/^Since \d\d:\d\d:\d\d \(/, region("Verdict"));
+
+  await cluster.member(second).kill();
+  await see(/No quorum\. n\d and n\d are unreachable/, region("Verdict"));
+  expect(await region("What the reachable nodes know").locator("tbody tr").count()).toBe(2);
+
+  await cluster.member("n1").kill();
+  await see("Connection to n1 lost");
+});

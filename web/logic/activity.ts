@@ -1,0 +1,33 @@
+import type { Activity, ActivitySample } from "../api/types.ts";
+
+const keptMs = 15 * 60_000;
+
+/** The latest samples are fetched again, because a node may have added its part since. */
+export function refetchAfterMs(activity: Activity | undefined): number {
+  return activity?.samples.at(-3)?.at_ms ?? 0;
+}
+
+export function mergeActivity(old: Activity | undefined, fresh: Activity): Activity {
+  const firstMs = fresh.samples[0]?.at_ms ?? Number.POSITIVE_INFINITY;
+  const samples = [...(old?.samples ?? []).filter(({ at_ms }) => at_ms < firstMs), ...fresh.samples];
+  const lastMs = samples.at(-1)?.at_ms ?? 0;
+  return { ...fresh, samples: samples.filter(({ at_ms }) => lastMs - at_ms < keptMs) };
+}
+
+export type Field = Exclude<keyof ActivitySample, "at_ms">;
+
+/** Times in seconds, then one column per field. A missing interval is null, so that a chart shows a gap. */
+export function columnsOf(
+  { samples, interval_ms: stepMs }: Activity,
+  fields: readonly Field[],
+): [number[], ...(number | null)[][]] {
+  const rows = samples.flatMap((sample, i): { atMs: number; sample?: ActivitySample }[] => {
+    const own = { atMs: sample.at_ms, sample };
+    const isAfterGap = sample.at_ms - (samples[i - 1]?.at_ms ?? sample.at_ms) > 2 * stepMs;
+    return isAfterGap ? [{ atMs: sample.at_ms - stepMs }, own] : [own];
+  });
+  return [
+    rows.map(({ atMs }) => atMs / 1_000),
+    ...fields.map((field) => rows.map(({ sample }) => sample?.[field] ?? null)),
+  ];
+}

@@ -1,0 +1,37 @@
+import { expect, it } from "vitest";
+import { KvorumError } from "#client";
+import { bytes, duration, errorText, names, percent, rate } from "./format.ts";
+import { hrefOf, parseRoute } from "./route.ts";
+
+it("formats numbers with few digits, and an unknown one as a dash", () => {
+  expect([0, 1_023, 1_536, 5 * 2 ** 30, null].map(bytes)).toEqual(["0 B", "1023 B", "1.5 KiB", "5 GiB", "–"]);
+  expect([0.25, 1_234.5, 12_345, 999_999].map(rate)).toEqual(["0.25", "1,235", "12.3k", "1M"]);
+  expect([0.456, 2_500, 59_700, 3_720_000, 9e7].map(duration)).toEqual([
+    "0.46 ms",
+    "2.5 s",
+    "1 min",
+    "1 h 2 min",
+    "1 d 1 h",
+  ]);
+  expect([0.5, 0.997, 1].map(percent)).toEqual(["50%", "99.7%", "100%"]);
+  expect([["a"], ["a", "b"], [..."abcde"]].map(names)).toEqual(["a", "a and b", "a, b, c and 2 more"]);
+});
+
+it("an error keeps the server's explanation, and says if a write may have been applied", () => {
+  const error = new KvorumError("timeout", "PUT /v1/kv/a: no leader (http://h:1 timeout × 2)", {
+    outcome: "unknown",
+  });
+  expect(errorText(error)).toBe("no leader. The change may have been applied");
+});
+
+it.each(["a b+c&d=#?%", '"\\\n', "\udcff", "<img src=x>"])("a link holds the key %j", (key) => {
+  expect(parseRoute(new URL(hrefOf("data", { key }), "http://h/").hash)).toEqual({
+    page: "data",
+    parameters: { key },
+  });
+});
+
+it("a damaged link opens its page", () => {
+  expect(parseRoute('#/data?key="&prefix=%')).toEqual({ page: "data", parameters: { prefix: "%" } });
+  expect(parseRoute("")).toEqual({ page: "", parameters: {} });
+});

@@ -1,0 +1,81 @@
+/** Numbers, times and errors as text. An unknown value is a dash. @module */
+import { KvorumError } from "#client";
+
+const unknown = "–";
+type Maybe = number | null | undefined;
+
+export function count(value: Maybe): string {
+  return value == null ? unknown : value.toLocaleString("en-US", { maximumFractionDigits: 0 });
+}
+
+/** `plural(2, "node")` is "2 nodes". */
+export function plural(value: number, noun: string): string {
+  return `${count(value)} ${noun}${value === 1 ? "" : "s"}`;
+}
+
+/** At most three significant digits, with a suffix from 10,000 on. */
+export function rate(value: Maybe): string {
+  if (value == null) return unknown;
+  if (value >= 999_500) return `${short(value / 1e6)}M`;
+  if (value >= 10_000) return `${short(value / 1e3)}k`;
+  return value >= 100 ? count(value) : short(value);
+}
+
+export function bytes(value: Maybe): string {
+  if (value == null) return unknown;
+  const units = ["B", "KiB", "MiB", "GiB", "TiB", "PiB"];
+  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, value)) / 10));
+  return `${short(value / 1024 ** power)} ${units[power]}`;
+}
+
+export function duration(ms: Maybe): string {
+  if (ms == null) return unknown;
+  if (ms < 1_000) return `${short(ms)} ms`;
+  if (ms < 10_000) return `${Number((ms / 1_000).toFixed(1))} s`;
+  const seconds = Math.round(ms / 1_000);
+  const pair = (size: number, unit: string, rest: number, restUnit: string): string => {
+    const left = Math.floor((seconds % size) / rest);
+    return `${Math.floor(seconds / size)} ${unit}${left === 0 ? "" : ` ${left} ${restUnit}`}`;
+  };
+  if (seconds < 60) return `${seconds} s`;
+  if (seconds < 3_600) return pair(60, "min", 1, "s");
+  return seconds < 86_400 ? pair(3_600, "h", 60, "min") : pair(86_400, "d", 3_600, "h");
+}
+
+export function percent(share: Maybe): string {
+  return share == null ? unknown : `${Number((share * 100).toFixed(share > 0.99 && share < 1 ? 1 : 0))}%`;
+}
+
+/** The local time of day, with the date if that is not today. */
+export function time(at: number | string, nowMs: number = Date.now()): string {
+  const date = new Date(at);
+  const clock = date.toLocaleTimeString("en-GB");
+  if (date.toDateString() === new Date(nowMs).toDateString()) return clock;
+  return `${date.toLocaleDateString("en-GB", { day: "numeric", month: "short" })} ${clock}`;
+}
+
+/** "n1", "n1 and n2", "n1, n2, n3 and 4 more". */
+export function names(all: readonly string[]): string {
+  const parts = all.length > 4 ? [...all.slice(0, 3), `${all.length - 3} more`] : all;
+  return parts.length < 2 ? parts.join() : `${parts.slice(0, -1).join(", ")} and ${parts.at(-1)}`;
+}
+
+/** An identifier such as `move_replica`, as words. */
+export function words(identifier: string): string {
+  return identifier.replaceAll("_", " ");
+}
+
+export function capital(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}
+
+/** The server's explanation, without the request line and the attempts that the client adds. */
+export function errorText(error: unknown): string {
+  if (!KvorumError.is(error)) return error instanceof Error ? error.message : String(error);
+  const detail = error.message.replace(/^[A-Z]+ \/\S*: /, "").replace(/ \(https?:\/\/.*\)$/, "");
+  return error.outcome === "unknown" ? `${detail}. The change may have been applied` : detail;
+}
+
+function short(value: number): string {
+  return String(Number(value.toFixed(value >= 100 ? 0 : value >= 10 ? 1 : 2)));
+}

@@ -1,0 +1,58 @@
+import type { NodeShare, Operation, Step, Tone } from "../api/types.ts";
+import { capital, words } from "./format.ts";
+
+export const planKinds = ["rebalance", "drain", "decommission"] as const;
+export type PlanKind = (typeof planKinds)[number];
+
+type Counted = Pick<Step, "action" | "from" | "to" | "bytes">;
+
+export interface Totals {
+  readonly moves: number;
+  readonly transfers: number;
+  readonly bytes: number;
+}
+
+export function totalsOf(steps: readonly Counted[]): Totals {
+  const moves = steps.filter(({ action }) => action === "move").length;
+  return { moves, transfers: steps.length - moves, bytes: steps.reduce((sum, step) => sum + step.bytes, 0) };
+}
+
+/** The steps by pair of nodes, largest first. */
+export function flowsOf(
+  steps: readonly Counted[],
+): (Totals & { readonly from: string; readonly to: string })[] {
+  const pairs = new Map<string, { from: string; to: string; steps: Counted[] }>();
+  for (const step of steps) {
+    const { from, to } = step;
+    const pair = pairs.get(`${from} ${to}`) ?? { from, to, steps: [] };
+    pairs.set(`${from} ${to}`, pair);
+    pair.steps.push(step);
+  }
+  return [...pairs.values()]
+    .map(({ from, to, steps: own }) => ({ from, to, ...totalsOf(own) }))
+    .sort((a, b) => b.moves - a.moves || b.transfers - a.transfers || a.from.localeCompare(b.from));
+}
+
+/** What a node holds if the plan does not run. */
+export function unchanged({ node, replicas, leaders, bytes }: NodeShare): NodeShare {
+  const same = ({ before }: NodeShare["bytes"]): NodeShare["bytes"] => ({ before, after: before });
+  return { node, replicas: same(replicas), leaders: same(leaders), bytes: same(bytes) };
+}
+
+/** Whether the operation spans shards, and is not one step of such an operation. */
+export function isJob({ kind, part_of: parent }: Operation): boolean {
+  return parent === undefined && [...planKinds, "scatter"].includes(kind);
+}
+
+export function titleOf({ kind, node, plan }: Pick<Operation, "kind" | "node" | "plan">): string {
+  if (kind === "rebalance" && plan === undefined) return "Automatic rebalance";
+  return capital(words(kind)) + (node === undefined ? "" : ` ${node}`);
+}
+
+export const stateTones: Readonly<Record<Operation["state"] | "waiting", Tone>> = {
+  waiting: "neutral",
+  running: "info",
+  done: "good",
+  failed: "critical",
+  cancelled: "warning",
+};

@@ -1,0 +1,122 @@
+import { describe, expect, it } from "vitest";
+import type { Cluster, ClusterNode, Status, Views } from "../api/types.ts";
+import { verdictOf, verdictWithoutPlacement } from "./verdict.ts";
+
+const nowMs = Date.parse("2026-01-01T12:00:00Z");
+
+function statusOf(
+  nodes: readonly Partial<ClusterNode>[],
+  shards: Partial<Cluster["shards"]> = {},
+  canLose = 1,
+): Status {
+  const up = {
+    state: "up",
+    liveness: "up",
+    membership: "active",
+    ailment: null,
+    heartbeat_age_ms: 100,
+    version: "1",
+  };
+  const cluster = {
+    shards: { total: 16, healthy: 16, under_replicated: 0, leaderless: 0, ...shards },
+    can_lose: { nodes: canLose, reason: "placement has 1 of 1 voter up" },
+    config: { replicas: 3, down_after_ms: 300_000 },
+  } as unknown as Cluster;
+  return {
+    cluster,
+    nodes: nodes.map((node, i) => ({ ...up, name: `n${i + 1}`, ...node }) as ClusterNode),
+    running: [],
+    atMs: nowMs,
+  };
+}
+
+const silent = { state: "suspect", liveness: "suspect", heartbeat_age_ms: 7_000 } as const;
+
+describe("the verdict", () => {
+  it("of a healthy cluster says how many nodes it can lose", () => {
+    expect(verdictOf(statusOf([{}, {}, {}]))).toEqual({
+      tone: "good",
+      label: "Healthy",
+      sentence: "You can lose 1 node.",
+      details: [],
+    });
+    expect(verdictOf(statusOf([{}], {}, 0))).toMatchObject({
+      tone: "info",
+      sentence: "You cannot lose any node.",
+    });
+    expect(verdictOf(statusOf([{}], { total: 0 }, 0)).label).toBe("Starting");
+  });
+
+  it("names a lost node, the time of its last report, and the remedy", () => {
+    expect(verdictOf(statusOf([{}, {}, silent], { under_replicated: 16 }, 0))).toEqual({
+      tone: "warning",
+      label: "Degraded",
+      sentence: "n3 is not responding, and 16 of 16 shards have too few replicas.",
+      sinceMs: nowMs - 7_000,
+      details: [
+        "You cannot lose another node. Restart n3 with the existing data, or start a new node to rebuild the replicas on.",
+      ],
+    });
+  });
+
+  it("promises a repair only if there is a node for it", () => {
+    expect(verdictOf(statusOf([{}, {}, silent, {}], { under_replicated: 12 }, 0)).details[0]).toContain(
+      "elsewhere after 5 min",
+    );
+  });
+
+  it("dates a loss by the first event since the node was last up, if placement has no report", () => {
+    const events = ["node_suspect", "node_up", "node_suspect", "node_down"].map((kind, id) => ({
+      id,
+      at: new Date(id * 1_000).toISOString(),
+      kind,
+      reason: "",
+      node: "n1",
+    }));
+    expect(verdictOf(statusOf([{ ...silent, heartbeat_age_ms: null }, {}, {}]), events).sinceMs).toBe(2_000);
+  });
+
+  it("puts shards without a leader before any other problem", () => {
+    const verdict = verdictOf(
+      statusOf([{ ailment: "low_space" }, { clock_off: true }, {}], { leaderless: 1 }),
+    );
+    expect(verdict).toMatchObject({ tone: "critical", sentence: "1 of 16 shards has no leader." });
+    expect(verdict.details.slice(1).join()).toMatch(/disk of n1 is nearly full.*clock of n2 is off/);
+  });
+
+  it("ignores a decommissioned node that was stopped, and mentions a drain", () => {
+    const verdict = verdictOf(
+      statusOf([{}, {}, { membership: "draining" }, { ...silent, membership: "decommissioned" }]),
+    );
+    expect(verdict).toMatchObject({ tone: "good", details: ["n3 is draining."] });
+  });
+});
+
+describe("without placement", () => {
+  const view = (more: Partial<Views["views"][number]>): Views["views"][number] => ({
+    node: "n1",
+    peers: [
+      { name: "n2", up: false, heard_at: "2026-01-01T11:00:00Z" },
+      { name: "n3", up: false, heard_at: "2026-01-01T12:00:00Z" },
+    ],
+    placement_has_quorum: false,
+    replicas: 3,
+    leaders: 0,
+    shards_without_quorum: [1, 2],
+    ...more,
+  });
+
+  it("counts each stopped shard once, and dates the outage by the last loss", () => {
+    const views = [view({}), view({ node: "n4", shards_without_quorum: [2, 3] })];
+    expect(verdictWithoutPlacement({ views, missing: [] })).toMatchObject({
+      label: "No quorum",
+      sentence: "n2 and n3 are unreachable, and 3 shards cannot be read or written.",
+      sinceMs: nowMs,
+    });
+  });
+
+  it("does not report an election as an outage", () => {
+    const views = [view({ placement_has_quorum: true, shards_without_quorum: [] })];
+    expect(verdictWithoutPlacement({ views, missing: [] }).tone).toBe("warning");
+  });
+});

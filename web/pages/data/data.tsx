@@ -1,0 +1,109 @@
+import { useMemo, useState } from "preact/hooks";
+import type { Kvorum } from "#client";
+import { hrefOf, type Route } from "../../logic/route.ts";
+import { navigate } from "../../state/browser.ts";
+import { useSession } from "../../state/session.ts";
+import { usePoll } from "../../state/use-poll.ts";
+import { Empty, PageHead, Select, submitting } from "../../ui/basics.tsx";
+import { Changes } from "./changes.tsx";
+import { KeyList } from "./key-list.tsx";
+import { KeyPanel, NewKeyPanel } from "./key-panel.tsx";
+import { useFollow } from "./use-follow.ts";
+
+export function DataPage({ parameters }: Route) {
+  const { api, access, may } = useSession();
+  const keyspace = access.keyspace ?? parameters["keyspace"] ?? "default";
+  const allowed = access.prefix ?? "";
+  const wanted = parameters["prefix"] ?? "";
+  const prefix = wanted.startsWith(allowed) ? wanted : allowed;
+  const kv = useMemo(() => api.kv.keyspace(keyspace), [api, keyspace]);
+  const keyspaces = usePoll(may.seesCluster ? "keyspaces" : undefined, () => api.poll.listKeyspaces());
+  const names = new Set([...(keyspaces.data ?? []).map(({ name }) => name), keyspace]);
+  return (
+    <>
+      <PageHead title="Data">
+        <Select
+          label="Keyspace"
+          value={keyspace}
+          options={[...names].map((name) => [name, name])}
+          onChange={(next) => navigate(hrefOf("data", { keyspace: next }))}
+        />
+        <PrefixForm key={prefix} keyspace={keyspace} prefix={prefix} />
+        {may.writesKeys && (
+          <a class="button primary" href={hrefOf("data", { keyspace, prefix, new: "true" })}>
+            New key
+          </a>
+        )}
+      </PageHead>
+      <Browser
+        key={`${keyspace} ${prefix}`}
+        kv={kv}
+        keyspace={keyspace}
+        prefix={prefix}
+        parameters={parameters}
+      />
+    </>
+  );
+}
+
+function PrefixForm({ keyspace, prefix }: { readonly keyspace: string; readonly prefix: string }) {
+  const [text, setText] = useState(prefix);
+  return (
+    <form class="controls" onSubmit={submitting(() => navigate(hrefOf("data", { keyspace, prefix: text })))}>
+      <input
+        type="text"
+        aria-label="Prefix"
+        placeholder="Prefix, such as users/"
+        value={text}
+        onInput={(event) => setText(event.currentTarget.value)}
+      />
+      <button type="submit">Browse</button>
+    </form>
+  );
+}
+
+interface BrowserProps extends Pick<Route, "parameters"> {
+  readonly kv: Kvorum;
+  readonly keyspace: string;
+  readonly prefix: string;
+}
+
+function Browser({ kv, keyspace, prefix, parameters }: BrowserProps) {
+  const { may } = useSession();
+  const follow = useFollow(kv, prefix);
+  const [reloads, setReloads] = useState(0);
+  const reload = (): void => setReloads(reloads + 1);
+  const version = reloads + follow.batches;
+  const { key } = parameters;
+  const linkTo = (to: { readonly prefix?: string; readonly key?: string }): string =>
+    hrefOf("data", { keyspace, prefix, ...to });
+  const onWritten = (shown: string | undefined): void => {
+    reload();
+    navigate(linkTo(shown === undefined ? {} : { key: shown }));
+  };
+  return (
+    <div class="browser">
+      <KeyList
+        kv={kv}
+        prefix={prefix}
+        selected={key}
+        linkTo={linkTo}
+        version={version}
+        reload={reload}
+        follow={follow}
+      />
+      <div class="stack">
+        {may.writesKeys && parameters["new"] !== undefined ? (
+          <NewKeyPanel kv={kv} prefix={prefix} onWritten={onWritten} />
+        ) : key === undefined ? (
+          <div class="card minor">
+            <Empty>Select a key to see its value.</Empty>
+          </div>
+        ) : (
+          <KeyPanel key={key} kv={kv} name={key} version={version} onWritten={onWritten} />
+        )}
+        {(follow.isOn || follow.stopped !== undefined) && <Changes follow={follow} linkTo={linkTo} />}
+      </div>
+    </div>
+  );
+}

@@ -1,0 +1,183 @@
+import { useState } from "preact/hooks";
+import { bytes as asBytes, type Entry, type Kvorum } from "#client";
+import { bytes, time } from "../../logic/format.ts";
+import { visible } from "../../logic/keys.ts";
+import { hrefOf } from "../../logic/route.ts";
+import { type Format, formatsOf, shownBytesMax, viewOf } from "../../logic/values.ts";
+import { useSession } from "../../state/session.ts";
+import { useAction } from "../../state/use-action.ts";
+import { usePoll, useRefresh } from "../../state/use-poll.ts";
+import { Card, Empty, Failure, Loaded, Segments, Stats } from "../../ui/basics.tsx";
+import { ConfirmButton } from "../../ui/confirm.tsx";
+import { Editor, formatNames } from "./editor.tsx";
+
+type Stored = Entry<Uint8Array>;
+
+interface PanelProps {
+  readonly kv: Kvorum;
+  /** Receives the key to show next, if any. */
+  readonly onWritten: (key: string | undefined) => void;
+}
+
+export function NewKeyPanel({ kv, prefix, onWritten }: PanelProps & { readonly prefix: string }) {
+  const [key, setKey] = useState(prefix);
+  return (
+    <Card title="New key">
+      <div class="body">
+        <label class="field stacked">
+          <span>Key</span>
+          <input
+            type="text"
+            class="mono"
+            value={key}
+            onInput={(event) => setKey(event.currentTarget.value)}
+          />
+        </label>
+      </div>
+      <Editor kv={kv} name={key} base={null} onEnd={(isSaved) => onWritten(isSaved ? key : undefined)} />
+    </Card>
+  );
+}
+
+/** @param version - the value is loaded again when this changes */
+export function KeyPanel({
+  kv,
+  name,
+  version,
+  onWritten,
+}: PanelProps & { readonly name: string; readonly version: number }) {
+  const entry = usePoll<Stored | null>(name, () => kv.at("", asBytes).get(name));
+  useRefresh(entry, version);
+  /** The entry as it was when editing began. Later changes must not replace it, or the save would overwrite them unseen. */
+  const [base, setBase] = useState<Stored | undefined>(undefined);
+  const onEnd = (isSaved: boolean): void => {
+    setBase(undefined);
+    if (isSaved) onWritten(name);
+    else entry.refresh();
+  };
+  return (
+    <section class="card" aria-label="Value">
+      <header>
+        <h2 class="mono key">{visible(name)}</h2>
+      </header>
+      {base !== undefined ? (
+        <Editor kv={kv} name={name} base={base} onEnd={onEnd} />
+      ) : (
+        <Loaded from={entry}>
+          {(found) =>
+            found === null ? (
+              <Empty>This key does not exist.</Empty>
+            ) : (
+              <Value
+                kv={kv}
+                entry={found}
+                onEdit={() => setBase(found)}
+                reload={entry.refresh}
+                onWritten={onWritten}
+              />
+            )
+          }
+        </Loaded>
+      )}
+    </section>
+  );
+}
+
+interface ValueProps extends PanelProps {
+  readonly entry: Stored;
+  readonly onEdit: () => void;
+  readonly reload: () => void;
+}
+
+function Value({ kv, entry, onEdit, reload, onWritten }: ValueProps) {
+  const { may } = useSession();
+  const { key, value, revision, contentType, expires, lease } = entry;
+  const formats = formatsOf(value, contentType);
+  const [chosen, setFormat] = useState<Format | undefined>(undefined);
+  const format = formats.find((one) => one === chosen) ?? formats[0];
+  const isCut = value.length > shownBytesMax;
+  const removal = useAction();
+  const remove = (): void =>
+    removal.run(async () => {
+      if ((await kv.delete(key, { ifRevision: revision })).ok) return onWritten(undefined);
+      reload();
+      throw new Error("nothing was deleted, because the key had changed");
+    });
+  const ending =
+    lease === undefined ? (
+      expires === undefined ? (
+        "never"
+      ) : (
+        time(expires.getTime())
+      )
+    ) : (
+      <a href={hrefOf("leases", { id: lease })}>with its lease</a>
+    );
+  return (
+    <>
+      <Stats
+        items={[
+          ["Revision", revision],
+          ["Size", bytes(value.length)],
+          ["Content type", visible(contentType)],
+          ["Expires", ending],
+        ]}
+      />
+      <textarea
+        class="value"
+        aria-label="Stored value"
+        readOnly
+        wrap={format === "hex" ? "off" : "soft"}
+        placeholder="The value is empty."
+        value={viewOf(value, format)}
+      />
+      <Failure error={removal.error} />
+      <footer>
+        <Segments
+          label="Format"
+          value={format}
+          options={formats.map((one) => [one, formatNames[one]])}
+          onChange={setFormat}
+        />
+        {isCut && (
+          <span class="note">
+            Only the first {bytes(shownBytesMax)} are shown, so it cannot be edited here.
+          </span>
+        )}
+        <div class="controls">
+          <button type="button" onClick={() => download(entry)}>
+            Download
+          </button>
+          {may.writesKeys && (
+            <>
+              <ConfirmButton
+                key={revision}
+                label="Delete…"
+                class="danger"
+                question="Delete this key?"
+                verb="Delete key"
+                disabled={removal.isBusy}
+                onConfirm={remove}
+              >
+                <code>{visible(key)}</code> is deleted permanently, unless it has changed since revision{" "}
+                {revision}.
+              </ConfirmButton>
+              <button type="button" class="primary" disabled={isCut} onClick={onEdit}>
+                Edit
+              </button>
+            </>
+          )}
+        </div>
+      </footer>
+    </>
+  );
+}
+
+/** The type is fixed, so that the browser never renders a value. */
+function download({ key, value }: Stored): void {
+  const link = document.createElement("a");
+  link.href = URL.createObjectURL(new Blob([value.slice()], { type: "application/octet-stream" }));
+  link.download = key.replace(/[^\w.-]+/g, "_").slice(-100);
+  link.click();
+  URL.revokeObjectURL(link.href);
+}

@@ -1,0 +1,58 @@
+import type { NodeShare } from "../../api/types.ts";
+import { bytes, count } from "../../logic/format.ts";
+import { Card, Legend } from "../../ui/basics.tsx";
+import { type Column, Table } from "../../ui/table.tsx";
+
+type Measure = Exclude<keyof NodeShare, "node">;
+
+const titles: Readonly<Record<Measure, string>> = { replicas: "Replicas", leaders: "Leaders", bytes: "Data" };
+const legend = [
+  ["follower", "stays"],
+  ["good", "gains"],
+  ["warning", "gives up"],
+] as const;
+
+interface DistributionProps {
+  readonly title: string;
+  readonly shares: readonly NodeShare[];
+  readonly measures?: readonly Measure[];
+}
+
+/** What each node holds before and after. All bars of a column have one scale. */
+export function Distribution({
+  title,
+  shares,
+  measures = ["replicas", "leaders", "bytes"],
+}: DistributionProps) {
+  const columns = measures.map((measure): Column<NodeShare> => {
+    const most = Math.max(1, ...shares.flatMap((share) => Object.values(share[measure])));
+    const format = measure === "bytes" ? bytes : count;
+    const cell = ({ [measure]: { before, after } }: NodeShare) => (
+      <div class="change">
+        <span>
+          {before !== after && <span class="muted">{format(before)} → </span>}
+          <strong>{format(after)}</strong>
+        </span>
+        <span class="bar" aria-hidden="true">
+          <i style={{ width: `${(100 * Math.min(before, after)) / most}%` }} />
+          <i
+            class={after > before ? "gain" : "loss"}
+            style={{ width: `${(100 * Math.abs(after - before)) / most}%` }}
+          />
+        </span>
+      </div>
+    );
+    return { title: titles[measure], class: "share", cell };
+  });
+  return (
+    <Card title={title} controls={<Legend items={legend} />}>
+      <Table
+        columns={[{ title: "Node", class: "strong", cell: ({ node }) => node }, ...columns]}
+        rows={shares}
+        keyOf={({ node }) => node}
+        empty="No nodes."
+        pageRows={24}
+      />
+    </Card>
+  );
+}

@@ -1,0 +1,68 @@
+import type { Operation } from "../../api/types.ts";
+import { count, duration, time } from "../../logic/format.ts";
+import { isJob, stateTones, titleOf } from "../../logic/plans.ts";
+import { hrefOf } from "../../logic/route.ts";
+import { useSession } from "../../state/session.ts";
+import { usePoll } from "../../state/use-poll.ts";
+import { Badge, Card, Empty, Loaded, Meter, Notice } from "../../ui/basics.tsx";
+
+const historyMax = 8;
+
+export function RunningJobs({ running }: { readonly running: readonly Operation[] }) {
+  return (
+    <>
+      {running.filter(isJob).map((job) => (
+        <Notice
+          key={job.id}
+          tone="info"
+          action={<a href={hrefOf("plans", { operation: job.id })}>Show progress</a>}
+        >
+          <strong>{titleOf(job)}</strong> <Meter share={job.progress} /> {count(job.steps_done)} of{" "}
+          {count(job.steps_total)} steps done, about {duration(job.eta_ms)} left
+        </Notice>
+      ))}
+    </>
+  );
+}
+
+/** The full listing is large, so it is loaded only when a job starts or ends, or another is selected. */
+export function History({
+  running,
+  selected,
+}: {
+  readonly running: readonly Operation[];
+  readonly selected: string | undefined;
+}) {
+  const { api } = useSession();
+  const ids = running.filter(isJob).map(({ id }) => id);
+  const jobs = usePoll(`${ids} ${selected}`, async () =>
+    (await api.poll.listOperations()).filter(isJob).slice(-historyMax).reverse(),
+  );
+  return (
+    <Card title="Recent operations">
+      <Loaded from={jobs}>
+        {(all) =>
+          all.length === 0 ? (
+            <Empty>None yet.</Empty>
+          ) : (
+            <ul class="list">
+              {all.map((job) => (
+                <li key={job.id}>
+                  <a
+                    class="controls"
+                    href={hrefOf("plans", { operation: job.id })}
+                    aria-current={job.id === selected ? "page" : undefined}
+                  >
+                    <span class="grow">{titleOf(job)}</span>
+                    <span class="note">{time(job.started_at).slice(0, -3)}</span>
+                    <Badge tone={stateTones[job.state]}>{job.state}</Badge>
+                  </a>
+                </li>
+              ))}
+            </ul>
+          )
+        }
+      </Loaded>
+    </Card>
+  );
+}

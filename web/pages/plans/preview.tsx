@@ -1,0 +1,198 @@
+import { KvorumError } from "#client";
+import { type Api, hasListings } from "../../api/api.ts";
+import type { Plan, Status } from "../../api/types.ts";
+import { bytes, capital, count, duration, errorText, percent, plural, time } from "../../logic/format.ts";
+import { type PlanKind, titleOf, totalsOf, unchanged } from "../../logic/plans.ts";
+import { hrefOf } from "../../logic/route.ts";
+import { navigate } from "../../state/browser.ts";
+import { useSession } from "../../state/session.ts";
+import { useAction } from "../../state/use-action.ts";
+import { usePoll } from "../../state/use-poll.ts";
+import { Badge, Card, Empty, Failure, Loaded, Notice, Select, Stats } from "../../ui/basics.tsx";
+import { ConfirmButton } from "../../ui/confirm.tsx";
+import { Distribution } from "./distribution.tsx";
+import { Steps } from "./steps.tsx";
+
+const blockersShown = 5;
+
+interface Subject {
+  readonly kind: PlanKind;
+  /** Empty for a rebalance. */
+  readonly node: string;
+}
+
+interface PreviewProps {
+  readonly kind: PlanKind;
+  readonly node: string | undefined;
+  readonly status: Status;
+  readonly onApplied: (plan: Plan, operation: string) => void;
+}
+
+function requestPlan({ kv: { admin } }: Api, { kind, node }: Subject): Promise<Plan> {
+  const fields = { dry_run: true } as const;
+  if (kind === "rebalance") return admin.rebalance(fields);
+  return kind === "drain" ? admin.drainNode(node, fields) : admin.decommissionNode(node, fields);
+}
+
+/** The server runs the steps that it stored under the plan's id, or fails with `conflict` if they are out of date. */
+function applyPlan(
+  { kv: { admin } }: Api,
+  { kind, node }: Subject,
+  { plan }: Plan,
+): Promise<{ readonly operation?: string }> {
+  if (kind === "rebalance") return admin.rebalance({ plan });
+  return kind === "drain" ? admin.drainNode(node, { plan }) : admin.decommissionNode(node, { plan });
+}
+
+/** A rebalance does what it can in spite of its blockers. */
+function canRun(kind: PlanKind, { steps, blockers }: Plan): boolean {
+  return kind === "rebalance" ? steps.length > 0 : blockers.length === 0;
+}
+
+/** A preview never updates by itself: what the user has read is what Apply runs. */
+export function Preview({ kind, node = "", status, onApplied }: PreviewProps) {
+  const { api } = useSession();
+  const subject = { kind, node: kind === "rebalance" ? "" : node };
+  const isTooOld = kind === "drain" && !hasListings(status);
+  const isChosen = (kind === "rebalance" || node !== "") && !isTooOld;
+  const preview = usePoll(isChosen ? kind : undefined, async () => ({
+    plan: await requestPlan(api, subject),
+    atMs: Date.now(),
+  }));
+  const candidates = status.nodes.filter(
+    ({ membership }) => membership === "active" || (membership === "draining" && kind !== "drain"),
+  );
+  const controls = (
+    <>
+      {kind !== "rebalance" && (
+        <Select
+          label="Node"
+          value={node}
+          options={[["", "choose…"], ...candidates.map(({ name }) => [name, name] as const)]}
+          onChange={(next) => navigate(hrefOf("plans", { kind, node: next }))}
+        />
+      )}
+      <button type="button" disabled={!isChosen} onClick={preview.refresh}>
+        Preview again
+      </button>
+    </>
+  );
+  const { plan, atMs = 0 } = preview.data ?? {};
+  const runnable = plan !== undefined && canRun(kind, plan) ? plan : undefined;
+  const title = titleOf({ kind, plan: "", ...(subject.node === "" ? {} : { node }) });
+  return (
+    <>
+      <Card
+        title={title}
+        note={plan && <Badge tone="neutral">preview of {time(atMs)}</Badge>}
+        controls={controls}
+      >
+        {isTooOld && (
+          <Empty>Previewing a drain needs cluster version 5. Until then, use kvorum nodes drain.</Empty>
+        )}
+        {!isChosen && !isTooOld && (
+          <Empty>Choose a node to see what would happen. Nothing changes until you apply the plan.</Empty>
+        )}
+        {isChosen && (
+          <Loaded from={preview}>
+            {(data) => (
+              <Summary
+                key={data.plan.plan}
+                subject={subject}
+                plan={data.plan}
+                previewAgain={preview.refresh}
+                onApplied={onApplied}
+              />
+            )}
+          </Loaded>
+        )}
+        {plan !== undefined && <Failure error={preview.error} />}
+      </Card>
+      {plan?.distribution !== undefined && (
+        <Distribution
+          title={runnable === undefined ? "Present distribution" : "Resulting distribution"}
+          shares={runnable === undefined ? plan.distribution.map(unchanged) : plan.distribution}
+        />
+      )}
+      {runnable !== undefined && runnable.steps.length > 0 && (
+        <Steps key={runnable.plan} steps={runnable.steps} />
+      )}
+    </>
+  );
+}
+
+interface SummaryProps extends Pick<PreviewProps, "onApplied"> {
+  readonly subject: Subject;
+  readonly plan: Plan;
+  readonly previewAgain: () => void;
+}
+
+function Summary({ subject, plan, previewAgain, onApplied }: SummaryProps) {
+  const { api } = useSession();
+  const apply = useAction();
+  const { kind, node } = subject;
+  const { steps, blockers, imbalance, eta_ms: etaMs } = plan;
+  const totals = totalsOf(steps);
+  const isBlocked = !canRun(kind, plan);
+  const isStale = KvorumError.is(apply.error, "conflict");
+  const run = (): void =>
+    apply.run(async () => onApplied(plan, (await applyPlan(api, subject, plan)).operation ?? ""));
+  const again = (
+    <button type="button" onClick={previewAgain}>
+      Preview the new plan
+    </button>
+  );
+  return (
+    <>
+      <p class="lead">{plan.reason.startsWith(`${node} `) ? plan.reason : capital(plan.reason)}.</p>
+      {!isBlocked && (
+        <Stats
+          items={[
+            ["Replica moves", count(totals.moves)],
+            ["Leader transfers", count(totals.transfers)],
+            ["Data to copy", bytes(totals.bytes)],
+            ["Estimated time", steps.length === 0 ? "–" : duration(etaMs)],
+            ["Imbalance", `${percent(imbalance.before)} → ${percent(imbalance.after)}`],
+          ]}
+        />
+      )}
+      {blockers.slice(0, blockersShown).map(({ reason }) => (
+        <Notice key={reason} tone={kind === "rebalance" ? "warning" : "critical"}>
+          <strong>{kind === "rebalance" ? "Limited:" : "Blocked:"}</strong> {reason}.
+        </Notice>
+      ))}
+      {blockers.length > blockersShown && (
+        <Notice tone="neutral">{count(blockers.length - blockersShown)} more are not shown.</Notice>
+      )}
+      {isStale ? (
+        <Notice tone="warning" action={again}>
+          <strong>Nothing was applied:</strong> {errorText(apply.error)}.
+        </Notice>
+      ) : (
+        <Failure error={apply.error} />
+      )}
+      <footer>
+        <span class="note">
+          Apply runs exactly these steps, or none if the cluster has changed since the preview.
+        </span>
+        <div class="controls">
+          <ConfirmButton
+            label={apply.isBusy ? "Applying…" : "Apply…"}
+            class={kind === "decommission" ? "danger" : "primary"}
+            question={kind === "rebalance" ? "Apply this rebalance?" : `${capital(kind)} ${node}?`}
+            verb="Apply plan"
+            phrase={kind === "decommission" ? node : undefined}
+            disabled={isBlocked || isStale || apply.isBusy}
+            onConfirm={run}
+          >
+            This runs {plural(steps.length, "step")} and copies {bytes(totals.bytes)}, in about{" "}
+            {duration(etaMs)}. The cluster keeps serving requests.{" "}
+            {kind !== "rebalance" &&
+              `${node} ${kind === "drain" ? "leads no shard" : "holds no data"} until you return it to service. `}
+            You can cancel at any time; finished steps are not undone.
+          </ConfirmButton>
+        </div>
+      </footer>
+    </>
+  );
+}

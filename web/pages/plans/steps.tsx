@@ -1,0 +1,61 @@
+import { useMemo } from "preact/hooks";
+import type { Step, Task } from "../../api/types.ts";
+import { bytes, duration, plural } from "../../logic/format.ts";
+import { flowsOf, stateTones } from "../../logic/plans.ts";
+import { Badge, Card, ShardLink } from "../../ui/basics.tsx";
+import { type Column, Table } from "../../ui/table.tsx";
+
+/** A step of a preview has an estimate, and one of an operation has a state. */
+type Row = (Step | Task) & { readonly number: number };
+
+const flowsShown = 8;
+
+const columns: readonly Column<Row>[] = [
+  { title: "#", class: "number muted minor", cell: ({ number }) => number },
+  { title: "Shard", class: "strong", cell: ({ shard }) => <ShardLink id={shard} /> },
+  {
+    title: "Step",
+    cell: ({ action, from, to }) =>
+      `${action === "move" ? "Move replica" : "Transfer leader"} ${from} → ${to}`,
+  },
+  {
+    title: "Reason",
+    class: "wide muted",
+    cell: (row) => ("detail" in row ? `${row.reason} (${row.detail})` : row.reason),
+  },
+  { title: "Data", class: "number", cell: (row) => (row.action === "move" ? bytes(row.bytes) : "–") },
+];
+const last = (row: Row) =>
+  "state" in row ? <Badge tone={stateTones[row.state]}>{row.state}</Badge> : duration(row.eta_ms);
+
+export function Steps({ steps }: { readonly steps: readonly (Step | Task)[] }) {
+  const rows = useMemo(() => steps.map((step, i) => ({ ...step, number: i + 1 })), [steps]);
+  const flows = useMemo(() => flowsOf(steps), [steps]);
+  const isStarted = steps.some((step) => "state" in step);
+  const ending = isStarted ? { title: "State", cell: last } : { title: "Time", class: "number", cell: last };
+  return (
+    <Card title="Steps" note={plural(steps.length, "step")}>
+      <ul class="flows">
+        {flows.slice(0, flowsShown).map(({ from, to, moves, transfers, bytes: copied }) => (
+          <li key={`${from} ${to}`}>
+            <strong>
+              {from} → {to}
+            </strong>
+            <span class="note">
+              {[
+                moves > 0 && `${plural(moves, "replica")}, ${bytes(copied)}`,
+                transfers > 0 && plural(transfers, "leader"),
+              ]
+                .filter(Boolean)
+                .join(" · ")}
+            </span>
+          </li>
+        ))}
+        {flows.length > flowsShown && (
+          <li class="note">and {plural(flows.length - flowsShown, "more pair")}</li>
+        )}
+      </ul>
+      <Table columns={[...columns, ending]} rows={rows} keyOf={({ number }) => number} empty="No steps." />
+    </Card>
+  );
+}

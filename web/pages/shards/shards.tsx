@@ -1,0 +1,122 @@
+import { useState } from "preact/hooks";
+import { hasListings } from "../../api/api.ts";
+import type { Keyspace, Status } from "../../api/types.ts";
+import { plural } from "../../logic/format.ts";
+import { appendHistory, type HeatRow } from "../../logic/heat.ts";
+import { hrefOf, type Route } from "../../logic/route.ts";
+import { fromListing, fromShardMap, type MapShard, movesOf } from "../../logic/shard-map.ts";
+import { navigate } from "../../state/browser.ts";
+import { useSession } from "../../state/session.ts";
+import { useAction } from "../../state/use-action.ts";
+import { pauseMsFor } from "../../state/use-cluster.ts";
+import { usePoll } from "../../state/use-poll.ts";
+import { Empty, Failure, Loaded, PageHead, Select, submitting } from "../../ui/basics.tsx";
+import { ShardMapCard } from "./map.tsx";
+import { ShardPage } from "./shard.tsx";
+import { ShardTable } from "./shard-table.tsx";
+
+const historyPauseMs = 10_000;
+
+export function ShardsPage({ parameters }: Route) {
+  const { api, cluster } = useSession();
+  const { id, keyspace: name, node } = parameters;
+  const status = cluster.data?.status;
+  const keyspaces = usePoll(
+    "keyspaces",
+    () => api.poll.listKeyspaces(),
+    () => pauseMsFor(status, 5),
+  );
+  return (
+    <Loaded from={keyspaces}>
+      {(all) => {
+        if (id !== undefined) return <ShardPage key={id} id={Number(id)} keyspaces={all} />;
+        const keyspace =
+          all.find((one) => one.name === (name ?? "default")) ?? (name === undefined ? all[0] : undefined);
+        if (keyspace === undefined) return <Empty>There is no keyspace {name ?? "yet"}.</Empty>;
+        if (status === undefined) return <Loaded from={cluster}>{() => null}</Loaded>;
+        return (
+          <KeyspaceShards key={keyspace.name} keyspace={keyspace} all={all} status={status} node={node} />
+        );
+      }}
+    </Loaded>
+  );
+}
+
+interface KeyspaceShardsProps {
+  readonly keyspace: Keyspace;
+  readonly all: readonly Keyspace[];
+  readonly status: Status;
+  readonly node: string | undefined;
+}
+
+function KeyspaceShards({ keyspace, all, status, node }: KeyspaceShardsProps) {
+  const { api } = useSession();
+  const { name } = keyspace;
+  const isCurrent = hasListings(status);
+  const list = async (): Promise<MapShard[]> =>
+    isCurrent
+      ? fromShardMap(await api.shardMap(name))
+      : fromListing(await api.poll.listShards({ keyspace: name }));
+  const map = usePoll(
+    name,
+    // The moves in `status` are of another moment, and would not match the replicas.
+    async () => {
+      const [shards, running] = await Promise.all([list(), api.poll.listOperations({ state: "running" })]);
+      return { shards, moves: movesOf(running) };
+    },
+    () => pauseMsFor(status, isCurrent ? 1 : 4),
+  );
+  const history = usePoll<readonly HeatRow[]>(
+    isCurrent ? name : undefined,
+    async (rows = []) => appendHistory(rows, await api.loadHistory(name, rows.at(-1)?.atMs ?? 0)),
+    () => historyPauseMs,
+  );
+  const [key, setKey] = useState("");
+  const search = useAction();
+  const find = (): void =>
+    search.run(async () =>
+      navigate(hrefOf("shards", { id: (await api.kv.admin.locateKey({ key, keyspace: name })).shard })),
+    );
+  return (
+    <>
+      <PageHead title="Shards">
+        <Select
+          label="Keyspace"
+          value={name}
+          options={all.map((one) => [
+            one.name,
+            `${one.name} (${one.partition}, ${plural(one.shards, "shard")})`,
+          ])}
+          onChange={(next) => navigate(hrefOf("shards", { keyspace: next }))}
+        />
+        <form class="controls" onSubmit={submitting(find)}>
+          <input
+            type="text"
+            aria-label="Key"
+            placeholder="Key"
+            value={key}
+            onInput={(event) => setKey(event.currentTarget.value)}
+          />
+          <button type="submit" disabled={key === ""}>
+            Find its shard
+          </button>
+        </form>
+      </PageHead>
+      <Failure error={search.error} />
+      <Loaded from={map}>
+        {({ shards, moves }) => (
+          <>
+            <ShardMapCard
+              shards={shards}
+              moves={moves}
+              keyspace={keyspace}
+              status={status}
+              history={isCurrent ? history : undefined}
+            />
+            <ShardTable shards={shards} moves={moves} keyspace={keyspace} nodes={status.nodes} node={node} />
+          </>
+        )}
+      </Loaded>
+    </>
+  );
+}

@@ -1,0 +1,129 @@
+/** The frame around every page: navigation, the cluster's condition, and the state of the connection. @module */
+import type { ComponentType } from "preact";
+import { useContext, useEffect, useRef } from "preact/hooks";
+import type { ClusterNode } from "./api/types.ts";
+import icon from "./icon.svg";
+import { errorText, time } from "./logic/format.ts";
+import { hrefOf, type Route } from "./logic/route.ts";
+import { AccessPage } from "./pages/access.tsx";
+import { DataPage } from "./pages/data/data.tsx";
+import { LeasesPage } from "./pages/data/leases.tsx";
+import { OverviewPage } from "./pages/overview/overview.tsx";
+import { PlansPage } from "./pages/plans/plans.tsx";
+import { ShardsPage } from "./pages/shards/shards.tsx";
+import { ThemeContext, useRoute } from "./state/browser.ts";
+import { useSession } from "./state/session.ts";
+import { Badge, Notice } from "./ui/basics.tsx";
+
+interface Page {
+  readonly name: string;
+  readonly title: string;
+  readonly View: ComponentType<Route>;
+  /** Whether a token that is restricted to some keys can use it. */
+  readonly isForAll?: true;
+}
+
+const accessPage: Page = { name: "access", title: "Access", View: AccessPage, isForAll: true };
+const pages: readonly Page[] = [
+  { name: "", title: "Overview", View: OverviewPage },
+  { name: "shards", title: "Shards", View: ShardsPage },
+  { name: "plans", title: "Plans", View: PlansPage },
+  { name: "data", title: "Data", View: DataPage, isForAll: true },
+  { name: "leases", title: "Leases", View: LeasesPage },
+  accessPage,
+];
+
+export function Shell({
+  connectionError,
+  toggleTheme,
+}: {
+  readonly connectionError: unknown;
+  readonly toggleTheme: () => void;
+}) {
+  const { access, may, cluster } = useSession();
+  const route = useRoute();
+  const theme = useContext(ThemeContext);
+  const main = useRef<HTMLElement>(null);
+  const offered = pages.filter(({ isForAll }) => may.seesCluster || isForAll);
+  const page = offered.find(({ name }) => name === route.page) ?? offered[0] ?? accessPage;
+  const isOffline = connectionError !== undefined;
+  const { tone, label } = isOffline
+    ? ({ tone: "neutral", label: "Offline" } as const)
+    : (cluster.data?.verdict ?? {});
+  const name = cluster.data?.status?.cluster.cluster;
+  useEffect(() => {
+    document.title = [tone !== "good" && label, page.title, name, "Kvorum"].filter(Boolean).join(" · ");
+  });
+  useEffect(() => scrollTo(0, 0), [page, route.parameters["id"]]);
+  return (
+    <>
+      <button type="button" class="skip" onClick={() => main.current?.focus()}>
+        Skip to content
+      </button>
+      <header class="top">
+        <span class="brand">
+          <img src={icon} alt="" width="20" height="20" />
+          Kvorum
+        </span>
+        <nav aria-label="Pages">
+          {offered.map((one) => (
+            <a key={one.name} href={hrefOf(one.name)} aria-current={one === page ? "page" : undefined}>
+              {one.title}
+            </a>
+          ))}
+        </nav>
+        <div class="controls">
+          <span class="note minor">
+            {name != null && `${name} · `}via {access.server}
+          </span>
+          {tone !== undefined && <Badge tone={tone}>{label}</Badge>}
+          {access.level === "read" && <Badge tone="neutral">Read-only</Badge>}
+          <a class="minor" href="docs">
+            API
+          </a>
+          <button
+            type="button"
+            class="quiet"
+            onClick={toggleTheme}
+            aria-label={`Use the ${theme === "dark" ? "light" : "dark"} theme`}
+          >
+            <i class="contrast" />
+          </button>
+        </div>
+      </header>
+      <main ref={main} tabIndex={-1} class={isOffline ? "offline" : undefined}>
+        {isOffline && <Offline error={connectionError} />}
+        {!isOffline && cluster.data?.views !== undefined && page.name !== "" && (
+          <Notice tone={cluster.data.verdict.tone} action={<a href={hrefOf("")}>See what the nodes know</a>}>
+            <strong>{label}.</strong> {cluster.data.verdict.sentence} This page may be out of date.
+          </Notice>
+        )}
+        <div class="page">
+          <page.View {...route} />
+        </div>
+      </main>
+    </>
+  );
+}
+
+function Offline({ error }: { readonly error: unknown }) {
+  const { access, cluster } = useSession();
+  const { status, views, atMs } = cluster.data ?? {};
+  const isUp = ({ name, state }: ClusterNode): boolean =>
+    state === "up" && views?.missing.includes(name) !== true;
+  // A wildcard address is of no use to a browser.
+  const others = (status?.nodes ?? []).filter(
+    (node) => node.name !== access.server && isUp(node) && !/^(0\.0\.0\.0|\[::\]):/.test(node.http),
+  );
+  const links = others.slice(0, 4).map(({ name, http }) => (
+    <a key={name} href={`${location.protocol}//${http}/${location.hash}`}>
+      Open {name}
+    </a>
+  ));
+  return (
+    <Notice tone="critical" action={links}>
+      <strong>Connection to {access.server} lost</strong> ({errorText(error)}). Retrying.
+      {atMs !== undefined && ` This page shows the state at ${time(atMs)}.`}
+    </Notice>
+  );
+}

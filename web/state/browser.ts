@@ -1,0 +1,81 @@
+/** State that the browser keeps: the URL, the colour scheme, an element's width, and storage. @module */
+import { createContext } from "preact";
+import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { parseRoute, type Route } from "../logic/route.ts";
+
+export function useRoute(): Route {
+  const [hash, setHash] = useState(location.hash);
+  useLayoutEffect(() => {
+    const onChange = (): void => setHash(location.hash);
+    addEventListener("hashchange", onChange);
+    return () => removeEventListener("hashchange", onChange);
+  }, []);
+  return parseRoute(hash);
+}
+
+export function navigate(href: string): void {
+  location.hash = href;
+}
+
+type Area = "sessionStorage" | "localStorage";
+
+/** A string in the browser's storage. If the user has disabled that, it lasts until the page is closed. */
+export function useStored(
+  area: Area,
+  name: string,
+): [string | undefined, (value: string | undefined) => void] {
+  const [value, setValue] = useState(
+    () => withStorage(area, (storage) => storage.getItem(name)) ?? undefined,
+  );
+  const store = (next: string | undefined): void => {
+    withStorage(area, (storage) =>
+      next === undefined ? storage.removeItem(name) : storage.setItem(name, next),
+    );
+    setValue(next);
+  };
+  return [value, store];
+}
+
+function withStorage<T>(area: Area, use: (storage: Storage) => T): T | undefined {
+  try {
+    return use(window[area]);
+  } catch {
+    return undefined;
+  }
+}
+
+export type Theme = "light" | "dark";
+
+/** A canvas does not follow the style sheet, so its component depends on this. */
+export const ThemeContext = createContext<Theme>("light");
+
+/** Follows the system's scheme unless the user has chosen the other one. */
+export function useTheme(): [Theme, toggle: () => void] {
+  const [query] = useState(() => matchMedia("(prefers-color-scheme: dark)"));
+  const [system, setSystem] = useState<Theme>(query.matches ? "dark" : "light");
+  const [chosen, choose] = useStored("localStorage", "kvorum.theme");
+  useEffect(() => {
+    query.onchange = () => setSystem(query.matches ? "dark" : "light");
+  }, [query]);
+  const theme = chosen === "dark" || chosen === "light" ? chosen : system;
+  document.documentElement.dataset["theme"] = theme;
+  const other = theme === "dark" ? "light" : "dark";
+  return [theme, () => choose(other === system ? undefined : other)];
+}
+
+/** The value of a colour variable of the style sheet. */
+export function colourOf(name: string): string {
+  return getComputedStyle(document.documentElement).getPropertyValue(`--${name}`).trim();
+}
+
+/** The width in pixels of the element that gets the reference; 0 until it is laid out. */
+export function useWidth(): [{ current: HTMLDivElement | null }, number] {
+  const element = useRef<HTMLDivElement>(null);
+  const [width, setWidth] = useState(0);
+  useLayoutEffect(() => {
+    const observer = new ResizeObserver(([entry]) => setWidth(Math.floor(entry?.contentRect.width ?? 0)));
+    if (element.current !== null) observer.observe(element.current);
+    return () => observer.disconnect();
+  }, []);
+  return [element, width];
+}
