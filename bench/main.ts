@@ -10,6 +10,7 @@ import { replaceSection } from "./report/table.ts";
 import { measureBeside } from "./scenarios/beside.ts";
 import { measureClients } from "./scenarios/client/measure.ts";
 import { clientReport } from "./scenarios/client/report.ts";
+import { type DashboardResult, dashboardReport, measureDashboard } from "./scenarios/dashboard.ts";
 import {
   buildComparison,
   dataGrowth,
@@ -38,6 +39,7 @@ import type { RunningSystem } from "./servers/served.ts";
 import {
   hasThroughput,
   isCompleteClient,
+  isCompleteDashboard,
   isCompleteMemory,
   isCompleteRedis,
   isCompleteReshape,
@@ -92,6 +94,7 @@ async function run(requested: Settings): Promise<void> {
     if (settings.only.includes("snapshots")) await runSnapshots(settings, directory, environment);
     if (settings.only.includes("tiers")) await runTiers(settings, directory, environment);
     if (settings.only.includes("space")) await runSpace(settings, directory, environment);
+    if (settings.only.includes("dashboard")) await runDashboard(settings, directory, environment);
     if (settings.only.includes("redis")) await runRedis(settings, directory, environment);
     if (settings.only.includes("reshape")) await runReshape(settings, directory, environment);
     if (settings.only.includes("memory")) await runMemory(settings, directory, environment);
@@ -304,6 +307,22 @@ async function runSpace(settings: Settings, directory: string, environment: Envi
   });
   await scope.end();
   publish("space", spaceReport(environment, version, result), settings.docs && spaceMib >= 1024);
+}
+
+async function runDashboard(settings: Settings, directory: string, environment: Environment): Promise<void> {
+  const { shardCounts, dashboardSeconds: seconds } = settings;
+  const results: DashboardResult[] = [];
+  for (const shards of shardCounts) {
+    const own = join(directory, `dashboard-${shards}`);
+    const kvorum = await startKvorum(
+      { directory: own, version: versionOf(root), shards, restart: false },
+      scope,
+    );
+    results.push(await measureDashboard(kvorum, { shards, measureMs: seconds * 1000, log }, scope));
+    await scope.end();
+  }
+  const report = dashboardReport(environment, seconds, results);
+  publish("dashboard", report, settings.docs && isCompleteDashboard(settings));
 }
 
 async function runRedis(settings: Settings, directory: string, environment: Environment): Promise<void> {

@@ -20,6 +20,7 @@ export type Part =
   | "reshape"
   | "watchers"
   | "snapshots"
+  | "dashboard"
   | "tiers"
   | "space"
   | "redis";
@@ -64,6 +65,7 @@ export interface Settings {
   readonly tiersMib: number;
   readonly tiersSeconds: number;
   readonly tiersReadsPerSecond: number;
+  readonly dashboardSeconds: number;
   readonly watchers: number;
   readonly spaceMib: number;
   readonly redisRequests: number;
@@ -93,6 +95,7 @@ const parts: readonly Part[] = [
     "redis",
   ] as const),
   "memory",
+  "dashboard",
 ];
 /** `builds` runs only if `--only` names it. */
 const namedParts: readonly Part[] = [...parts, "builds"];
@@ -130,6 +133,7 @@ export function parseSettings(argv: readonly string[]): Settings {
       counts,
       [3, 6],
     )
+    .option("--dashboard-seconds <N>", "dashboard: length of each measurement", positive, 20)
     .option("--keys <N>", `number of keys, at most ${keysMax}`, atMost(keysMax), 100_000)
     .option("--value-bytes <N>", "value size", count, 128)
     .option("--ycsb-value-bytes <N>", "value size for ycsb-*", count, 1_000)
@@ -256,6 +260,10 @@ export function isCompleteShards({ only, shardCounts }: Settings): boolean {
 
 export function isCompleteWatchers({ only, watchers }: Settings): boolean {
   return only.includes("watchers") && watchers >= 1_000;
+}
+
+export function isCompleteDashboard({ shardCounts, dashboardSeconds }: Settings): boolean {
+  return shardCounts.includes(16) && shardCounts.includes(1_000) && dashboardSeconds >= 20;
 }
 
 export function isCompleteSnapshots({ only, shards, shardCounts }: Settings): boolean {
