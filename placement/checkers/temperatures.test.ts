@@ -48,11 +48,13 @@ class Fixture {
   }
 
   /** Shard 1 has this temperature, or no leader if it is undefined. Shard 2 is idle. */
-  run(durationMs: number, temperature: number | undefined): void {
+  run(durationMs: number, temperature: number | undefined, cachedReads = 0): void {
     const keyspace = this.#base.state.keyspaces.get(1)!;
     const shards = [...this.#base.shards].map(([id, { lead, ...shard }]) => {
       const writesPerSecond = id === 1 ? temperature : 0;
-      const report = writesPerSecond === undefined ? {} : { lead: { ...lead!, writesPerSecond } };
+      const readsPerSecond = id === 1 ? cachedReads : 0;
+      const report =
+        writesPerSecond === undefined ? {} : { lead: { ...lead!, writesPerSecond, readsPerSecond } };
       const descriptor = { ...shard.descriptor, epoch: { version: 1, confVersion: 1 + this.#moves } };
       return [id, { ...shard, descriptor, keyspace, ...report }] as const;
     });
@@ -84,6 +86,13 @@ describe("under the tier auto", () => {
     );
     f.run(23 * hour, 0);
     expect(f.tiers).toEqual(["warm", "cold"]);
+  });
+
+  it("a shard whose many reads all hit memory stays warm, because it would return after the move", () => {
+    const [few, many] = [new Fixture("range"), new Fixture("range")];
+    few.run(25 * hour, 0, 5);
+    many.run(48 * hour, 0, 100);
+    expect([few.tiers[0], many.tiers[0]]).toEqual(["cold", "warm"]);
   });
 
   it("neither a rate between the thresholds nor short bursts change a tier", () => {

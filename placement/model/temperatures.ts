@@ -58,11 +58,13 @@ function observe(model: Observed, shards: readonly GroupModel[]): Omit<TierUnit,
   const [first] = shards;
   if (first?.keyspace === undefined) return undefined;
   let temperature = model.warm ? 0 : undefined;
+  let requestsPerSecond = 0;
   let loggedQuietMs = Number.POSITIVE_INFINITY;
   for (const shard of shards) {
     const load = loadOf(model, shard);
     temperature =
       load === undefined || temperature === undefined ? undefined : temperature + temperatureOf(load);
+    requestsPerSecond += load === undefined ? 0 : load.writesPerSecond + load.readsPerSecond;
     loggedQuietMs = Math.min(loggedQuietMs, model.state.shards.get(shard.id)?.quietMs ?? 0);
   }
   return {
@@ -72,6 +74,7 @@ function observe(model: Observed, shards: readonly GroupModel[]): Omit<TierUnit,
     version: first.keyspace.partition === "hash" ? 0 : first.descriptor.epoch.version,
     epochs: shards.reduce((sum, { descriptor: { epoch } }) => sum + epoch.version + epoch.confVersion, 0),
     temperature,
+    requestsPerSecond,
     quietMs: Math.min(loggedQuietMs, model.settings.cold_after_ms),
     busyMs: 0,
     loggedQuietMs,
@@ -93,7 +96,9 @@ function advance(
   const { cold_qps, warm_qps, cold_after_ms, warm_after_ms } = settings;
   const busyMs = clamp(unit.busyMs + (temperature >= warm_qps ? elapsedMs : -elapsedMs), warm_after_ms);
   if (tier === "cold" || busyMs === warm_after_ms) return { quietMs: 0, busyMs };
-  const restedMs = Math.max(0, nowMs - Math.max(sinceMs, unit.restsUntilMs));
+  // Cold replicas start with empty caches, so a shard that only memory keeps quiet would return at once.
+  const wouldReturn = unit.requestsPerSecond >= warm_qps;
+  const restedMs = wouldReturn ? 0 : Math.max(0, nowMs - Math.max(sinceMs, unit.restsUntilMs));
   const gainMs = temperature < cold_qps ? restedMs : (-elapsedMs * temperature) / cold_qps;
   return { quietMs: clamp(unit.quietMs + gainMs, cold_after_ms), busyMs };
 }

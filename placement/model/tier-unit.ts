@@ -16,6 +16,8 @@ export interface TierUnit {
   readonly restsUntilMs: number;
   /** Writes and reads that miss memory, per second. Undefined while a shard has no leader. */
   readonly temperature: number | undefined;
+  /** Writes and all reads, per second: the temperature with the empty caches of newly moved replicas. */
+  readonly requestsPerSecond: number;
   /** The time below `cold_qps`, less a charge for the requests above it. At most `cold_after_ms`; 0 in the cold tier. */
   readonly quietMs: number;
   /** The time at or above `warm_qps`, less the time below it. At most `warm_after_ms`. */
