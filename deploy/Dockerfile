@@ -29,7 +29,7 @@ RUN --mount=type=cache,target=/root/.npm \
     && kvorum --version
 
 # The data is in a subdirectory, because the root of a volume may belong to another user.
-ENV KVORUM_DATA=/var/lib/kvorum/data GLIBC_TUNABLES=glibc.malloc.hugetlb=1
+ENV KVORUM_DATA=/var/lib/kvorum/data
 USER 1000:1000
 WORKDIR /var/lib/kvorum
 EXPOSE 7401

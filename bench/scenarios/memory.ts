@@ -33,13 +33,16 @@ export async function measureMemory(
   const [host] = kvorum.hosts;
   if (typeof pid !== "number" || host === undefined) throw new Error("the cluster lists no node");
   const bulk = { ...options, hosts: kvorum.hosts };
-  const requests = (workload: Workload) => (): Promise<unknown> =>
-    measure(kvorum, workload, 64, { ...options, repetition: 1, newKeysFrom: options.keys });
+  const requests =
+    (workload: Workload, connections = 64) =>
+    (): Promise<unknown> =>
+      measure(kvorum, workload, connections, { ...options, repetition: 1, newKeysFrom: options.keys });
   const steps: Readonly<Record<string, () => Promise<unknown>>> = {
     "write every key, in batches": () => writeAll(bulk),
     "read every key, in batches": () => readAll(bulk),
     "GET, Zipfian": requests("ycsb-c"),
-    "scans, Zipfian": requests("ycsb-e"),
+    // A scan reads up to a hundred values from every shard.
+    "scans, Zipfian": requests("ycsb-e", 2),
     "PUT, uniform": requests("put"),
   };
   const phases: MemoryPhase[] = [];

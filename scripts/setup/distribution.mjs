@@ -9,8 +9,12 @@ export const clientPackage = "packages/client";
 /** What vite builds from web/. All of it is shipped. */
 export const dashboardFolder = "dist/web";
 
-/** Programs that commands start by path (cli/commands/dev/bench-program.ts), so that no import leads to them. */
-const programs = ["dist/bench/demo/main.js", "dist/bench/load/once.js"];
+/** Programs that are started by path (cli/commands/dev/bench-program.ts, `postinstall`), so that no import leads to them. */
+const programs = [
+  "dist/bench/demo/main.js",
+  "dist/bench/load/once.js",
+  "dist/storage/rocks/rocks-install.js",
+];
 
 /** The package's `bin`. It only loads the command line, but service units name this path, so it must not move. */
 const launcher = "dist/node/main.js";
@@ -84,7 +88,8 @@ function ignoreOthers(root, folder, shipped) {
     const path = `${folder}/${entry.name}`;
     if (path === dashboardFolder) continue;
     if (entry.isDirectory()) ignoreOthers(root, path, shipped);
-    else if (!shipped.has(path)) rules.push(`/${entry.name}`);
+    // `prepare` copies the RocksDB library into the build, before or after this runs.
+    else if (!shipped.has(path) && !path.endsWith(".node")) rules.push(`/${entry.name}`);
   }
   writeFileSync(join(root, folder, ".npmignore"), `${rules.join("\n")}\n`);
 }

@@ -111,6 +111,11 @@ describe("the package as it is packed", () => {
     expect(filesOf("kvorum")).toContain("dist/sim/kit/mod.js");
   });
 
+  it("has the program that installs RocksDB, which its postinstall hook names", async () => {
+    const [, program = ""] = String(manifestOf("kvorum")["scripts"]?.["postinstall"]).split(" ");
+    expect(await run(process.execPath, [join(installed, program)])).toBe("");
+  });
+
   it("depends on exactly the packages that it imports", () => {
     const { dependencies, peerDependencies } = manifestOf("kvorum");
     // Served as a file by /docs.

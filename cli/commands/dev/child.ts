@@ -3,6 +3,7 @@ import { closeSync, fstatSync, openSync, readSync } from "node:fs";
 import type { Duplex } from "node:stream";
 import { addressText } from "#node/config";
 import { isHostPort, type Setting, type Values } from "../../args/setting.ts";
+import { allocatorEnvironment } from "../server/memory.ts";
 
 export interface NodeProcessOptions {
   readonly name: string;
@@ -56,7 +57,7 @@ export class NodeProcess {
     const [program = "", ...args] = command;
     const child = spawn(program, args, {
       detached: true,
-      env: environment,
+      env: { ...allocatorEnvironment(args), ...environment },
       stdio: ["ignore", log, log, "pipe"],
     });
     if (logPath !== undefined) closeSync(log);
@@ -131,18 +132,12 @@ function lastErrors(path: string, from: number): readonly string[] {
   }
 }
 
-/**
- * Makes glibc use huge pages: a node allocates and frees memory constantly, and each new page costs a fault. glibc
- * reads the variable only at process start; other systems ignore it.
- */
-const hugePagesEnvironment = { GLIBC_TUNABLES: "glibc.malloc.hugetlb=1" };
-
 /** Removes the KVORUM_ variables, which are meant for the supervisor or for clients. Nodes get their settings as flags. */
 export function nodeEnvironment(
   environment: NodeProcessOptions["environment"],
 ): Record<string, string | undefined> {
   const own = Object.entries(environment).filter(([name]) => !name.startsWith("KVORUM_"));
-  return { ...hugePagesEnvironment, ...Object.fromEntries(own), KVORUM_STOP_FD: String(stopFd) };
+  return { ...Object.fromEntries(own), KVORUM_STOP_FD: String(stopFd) };
 }
 
 /** Converts settings back to flags, for a node's command line. */

@@ -161,6 +161,7 @@ describe("a dev cluster", () => {
 
   it("passes flags to its nodes, and no KVORUM_ variables", async () => {
     const code = run({
+      memoryBytes: 2 ** 30,
       nodeFlags: ["--host", "db.example"],
       environment: { KVORUM_HTTP: "x", KVORUM_URL: "y" },
     });

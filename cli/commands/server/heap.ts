@@ -1,7 +1,5 @@
 import { setFlagsFromString } from "node:v8";
-
-/** Below this memory budget, a heap of four times its live size would not fit. */
-const roomyBytes = 2 ** 30;
+import { roomyBytes } from "./memory.ts";
 
 /**
  * Lets the heap grow to four times its live size, V8's own maximum, before a full collection; or to twice that size on

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { memoryBytesMin as storageMin } from "#storage";
 import { memory, memoryBytesMin } from "../../args/flags.ts";
-import { defaultMemoryBytes } from "./memory.ts";
+import { allocatorEnvironment, defaultMemoryBytes, memoryFlags } from "./memory.ts";
 
 const mebibyte = 2 ** 20;
 
@@ -20,4 +20,9 @@ it.each([
 it("--memory rejects a budget that storage cannot keep, and names the least", () => {
   expect(memoryBytesMin).toBe(storageMin);
   expect(() => memory.parse(["255MiB"])).toThrow(/at least 256MiB/);
+});
+
+it("a supervised node gets huge pages only if its budget has room for them", () => {
+  expect(allocatorEnvironment(memoryFlags(512 * mebibyte, 3))).toEqual({});
+  expect(allocatorEnvironment(memoryFlags(1024 * mebibyte, 3))).toHaveProperty("GLIBC_TUNABLES");
 });

@@ -1,8 +1,10 @@
-/** The default of `--memory` (ADR 34). @module */
+/** The default of `--memory`, and what follows from the budget outside storage (ADR 34). @module */
 import { totalmem } from "node:os";
 import { memoryBytesMin } from "../../args/flags.ts";
 
 const mebibyte = 2 ** 20;
+/** Below this budget, a node spends CPU time to save memory. */
+export const roomyBytes: number = 1024 * mebibyte;
 /** For a supervisor, and the nats-server of `kvorum dev`. */
 const supervisorBytes = 128 * mebibyte;
 
@@ -35,4 +37,14 @@ export function defaultMemoryBytes(
 /** The flag with which a supervisor passes the budget to each of its `nodes`. */
 export function memoryFlags(givenBytes: number | undefined, nodes: number): readonly string[] {
   return ["--memory", String(givenBytes ?? defaultMemoryBytes(machineMemory(), nodes))];
+}
+
+/**
+ * Makes glibc use huge pages if the budget in a node's `flags` allows it: a node allocates and frees memory constantly,
+ * and each new page costs a fault, but huge pages add about 100 MiB under load. glibc reads the variable only at process
+ * start; other systems ignore it.
+ */
+export function allocatorEnvironment(flags: readonly string[]): Readonly<Record<string, string>> {
+  const isSmall = Number(flags[flags.indexOf("--memory") + 1]) < roomyBytes;
+  return isSmall ? {} : { GLIBC_TUNABLES: "glibc.malloc.hugetlb=1" };
 }
