@@ -98,6 +98,6 @@ it("the last deletes reach the base although no write follows them", () => {
   batch.delete("data", Buffer.from("a"));
   engine.write(batch, { sync: false }, () => {});
   expect(base.get("data", Buffer.from("a"))).toBeDefined();
-  clock.advance(3000);
+  clock.advance(4100);
   expect(base.get("data", Buffer.from("a"))).toBeUndefined();
 });

@@ -30,7 +30,7 @@ import { WriteBehind } from "./write-behind.ts";
 /** Unsynced rows wait for the next synced write, until this many bytes have accumulated. */
 const unflushedBytesMax = 128 * 1024;
 
-/** Rows reach the base after this time even if no more writes come. Only then can deleted rows free their space. */
+/** Rows reach the base within twice this time even if no more writes come. Only then can deleted rows free their space. */
 const lagMsMax = 2000;
 
 export interface JournaledOptions {
@@ -262,10 +262,17 @@ export class JournaledEngine implements Engine {
       at = end;
     }
     this.#journal.advance(at - from);
-    this.#lagTimer ??= this.#clock.after(lagMsMax, () => {
+    if (this.#lagTimer === undefined) this.#limitLag();
+  }
+
+  /** Expedites the rows written so far if they still wait after `lagMsMax`. On a busy node they never do. */
+  #limitLag(): void {
+    const position = this.#journal.head;
+    this.#lagTimer = this.#clock.after(lagMsMax, () => {
       this.#lagTimer = undefined;
       if (this.#failed || this.#memtable.rows.size === 0) return;
-      this.#writeBehind.catchUp({ withStates: false, retireBefore: 0, done: () => {} });
+      if (this.#journal.head > position) this.#limitLag();
+      this.#writeBehind.catchUp({ withStates: false, retireBefore: 0, done: () => {} }, position);
     });
   }
 

@@ -86,9 +86,9 @@ export class WriteBehind {
     return this.#journal.head - this.#rows.position;
   }
 
-  /** Works towards `goal` for all rows written so far, also if no more writes come. After `stop`, it never completes. */
-  catchUp(goal: Goal): void {
-    this.#goals.push({ ...goal, position: this.#journal.head });
+  /** Works towards `goal` for the rows before `position`, also if no more writes come. After `stop`, it never completes. */
+  catchUp(goal: Goal, position: number = this.#journal.head): void {
+    this.#goals.push({ ...goal, position });
     this.#continue();
   }
 
