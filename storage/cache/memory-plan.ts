@@ -11,6 +11,8 @@ export const writeBuffersMax = 2;
 /** What a busy node needs outside storage: code, the V8 heap, requests in flight, and the allocator's free lists. */
 const runtime = { bytes: 352 * mebibyte, shareOfRest: 0.3 };
 const storageBytesMin = 32 * mebibyte;
+/** A smaller budget holds only under a light load. */
+export const busyMemoryBytesMin: number = runtime.bytes + storageBytesMin;
 /** A larger buffer would lengthen the restart after a crash, which replays it from the WAL. */
 const writeBufferBytesMax = 1024 * mebibyte;
 

@@ -163,6 +163,16 @@ describe("RocksDB behind the native library", () => {
     }
   });
 
+  it("warns about a memory budget that sustained writes would exceed", async () => {
+    const seen: string[] = [];
+    const logger = { ...silentLogger, warn: (_: unknown, message: string) => seen.push(message) };
+    for (const mebibytes of [383, 384]) {
+      await engine.close();
+      engine = await openRocks(root, { logger, clock: new VirtualClock(), memoryBytes: mebibytes * 2 ** 20 });
+    }
+    expect(seen).toEqual([expect.stringMatching(/memory budget/)]);
+  });
+
   it("closes during a flush and a compaction, and keeps its rows", async () => {
     await put(Array.from({ length: 200 }, () => [randomBytes(8), randomBytes(4_000)]));
     const jobs = Promise.allSettled([
@@ -176,20 +186,24 @@ describe("RocksDB behind the native library", () => {
     expect(engine.scan(everything, { limit: 999 }).rows.length).toBe(400);
   });
 
-  it("R8: a sync fails after an error in a flush or compaction", async () => {
-    const handle = new (loadBinding().Database)() as unknown as {
-      open(path: string, options: object): void;
-      setLastError(error: object): void;
-      close(): void;
-    };
-    handle.open(realpathSync(join(root, "rocksdb")), { mode: "optimistic" });
-    handle.setLastError({ message: "IO error: fdatasync", severity: 2, writesDisabled: true });
-    handle.close();
-    await expect(put([])).rejects.toMatchObject({
-      code: "write_failed",
-      cause: { message: "IO error: fdatasync" },
-    });
-  });
+  it.each([false, true])(
+    "R8: a sync fails after an error in a flush (followed by a harmless one: %s)",
+    async (isMasked) => {
+      const handle = new (loadBinding().Database)() as unknown as {
+        open(path: string, options: object): void;
+        setLastError(error: object): void;
+        close(): void;
+      };
+      handle.open(realpathSync(join(root, "rocksdb")), { mode: "optimistic" });
+      handle.setLastError({ message: "IO error: fdatasync", severity: 2, writesDisabled: true });
+      if (isMasked) handle.setLastError({ message: "No space", severity: 1, writesDisabled: false });
+      handle.close();
+      await expect(put([])).rejects.toMatchObject({
+        code: "write_failed",
+        cause: { message: "IO error: fdatasync" },
+      });
+    },
+  );
 
   it("R11: has the family that released builds cannot open", () => {
     expect(readFileSync(files("").find((path) => /MANIFEST/.test(path)) ?? "", "latin1")).toContain(

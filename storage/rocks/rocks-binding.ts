@@ -11,6 +11,8 @@ import { currentPlatform, findLibrary, libraryVersion, packageOf, platforms } fr
 type Resolve = () => void;
 type Reject = (error: Error) => void;
 
+export type BackgroundError = Error & { readonly writesDisabled: boolean };
+
 /** The first handle of a path sets these for all its column families. */
 export interface NativeOptions {
   readonly mode: "optimistic";
@@ -50,7 +52,9 @@ export interface NativeColumn {
     bottommost: boolean,
   ): void;
   /** The last error of a flush or compaction. */
-  getLastError(): (Error & { readonly writesDisabled: boolean }) | null;
+  getLastError(): BackgroundError | null;
+  /** Reports each such error, in a later turn of the event loop. */
+  addListener(event: "error", listener: (error: BackgroundError) => void): void;
   getDBIntProperty(name: string): number | undefined;
   getStat(name: string): number;
 }

@@ -1,4 +1,5 @@
 import { realpathSync } from "node:fs";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { writeBufferBytesFor } from "../cache/memory-plan.ts";
 import type { Family, Range } from "../engine.ts";
 import { StorageError } from "../errors.ts";
@@ -29,6 +30,8 @@ export class RocksDatabase {
   readonly #handles: NativeColumn[] = [];
   /** Any handle serves for calls on the whole database. */
   readonly #any: NativeColumn;
+  /** The first error of a flush or compaction that stopped writes. The library itself keeps only the latest error. */
+  #failure: Error | undefined;
 
   /**
    * @param path - an existing directory
@@ -65,6 +68,9 @@ export class RocksDatabase {
       this.close();
       throw (error as { code?: unknown }).code === "ERR_DATABASE_LOCKED" ? locked(error) : error;
     }
+    this.#any.addListener("error", (error) => {
+      if (error.writesDisabled) this.#failure ??= error;
+    });
     openPaths.add(this.#path);
     this.#sizeWriteBuffer();
   }
@@ -110,7 +116,12 @@ export class RocksDatabase {
     await new Promise<void>((resolve, reject) => this.#any.syncWal(resolve, reject));
     // A flush syncs the WAL too. If that sync failed, this one may have succeeded although pages were lost.
     const error = this.#any.getLastError();
-    if (error?.writesDisabled === true) throw error;
+    if (error === null) return;
+    if (error.writesDisabled) throw error;
+    // The event of an earlier, worse error may still be queued. Two turns include a whole poll of the event loop.
+    await nextTurn();
+    await nextTurn();
+    if (this.#failure !== undefined) throw this.#failure;
   }
 
   /** Writes the write buffers of all families to table files, after which RocksDB deletes the WAL files. */

@@ -1,7 +1,7 @@
 import { mkdirSync, statfsSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock, Logger } from "#runtime";
-import { planMemory } from "../cache/memory-plan.ts";
+import { busyMemoryBytesMin, planMemory } from "../cache/memory-plan.ts";
 import { type DiskSpace, memtableBudgetBytes } from "../disk/free-space.ts";
 import { openFailed, StorageError } from "../errors.ts";
 import { RocksBlockCache } from "./rocks-block-cache.ts";
@@ -29,6 +29,8 @@ export function openRocks(dir: string, options: RocksOptions): Promise<RocksEngi
 function open(dir: string, { logger, clock, memoryBytes }: RocksOptions): RocksEngine {
   const path = join(dir, "rocksdb");
   makeDirectory(path);
+  if (memoryBytes !== undefined && memoryBytes < busyMemoryBytesMin)
+    logger.warn({ memoryBytes }, "sustained writes can exceed a memory budget below 384 MiB; allow 512 MiB");
   const { writeBufferBytes, cacheBytes } = planMemory(memoryBytes);
   // On a small disk, the WAL and a flush must leave most of the free space unused.
   const diskLimit = Math.max(memtableBudgetBytes.small, Math.floor(spaceOf(path).freeBytes / 16));
