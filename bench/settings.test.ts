@@ -30,6 +30,7 @@ describe("the command line", () => {
           "redis",
         ],
         "memory",
+        "dashboard",
       ],
       systems: ["kvorum", "etcd"],
       repetitions: 5,

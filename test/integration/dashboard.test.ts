@@ -1,3 +1,4 @@
+import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Browser, Locator, Page } from "playwright-core";
@@ -213,15 +214,22 @@ it("after a node is added, rejects an outdated plan and runs exactly the preview
   expect((await kv.admin.getNode("n4")).replicas).toBe(0);
 
   await kv.admin.changeSettings({ max_concurrent_moves: 8 });
-  await button("Preview the new plan").click();
-  await page.getByText("Nothing was applied").waitFor({ state: "detached" });
-  const previewed = await region("Steps")
-    .locator("tbody td:nth-child(2), tbody td:nth-child(3)")
-    .allTextContents();
-  const expected = await region("Resulting distribution")
-    .locator("tr:last-child td:nth-child(2) strong")
-    .textContent();
-  await confirm("Apply…", "Apply plan");
+  // A slow disk makes leaders move, which outdates a plan too.
+  const { previewed, expected } = await until("a plan is accepted", async () => {
+    await button("Preview the new plan").click();
+    await page.getByText("Nothing was applied").waitFor({ state: "detached" });
+    const shown = {
+      previewed: await region("Steps")
+        .locator("tbody td:nth-child(2), tbody td:nth-child(3)")
+        .allTextContents(),
+      expected: await region("Resulting distribution")
+        .locator("tr:last-child td:nth-child(2) strong")
+        .textContent(),
+    };
+    await confirm("Apply…", "Apply plan");
+    await page.getByRole("progressbar").or(page.getByText("Nothing was applied")).waitFor();
+    return page.url().includes("operation=") && shown;
+  });
   await see(/^done$/, region("Rebalance").locator("header"));
   const { steps = [] } = await kv.admin.getOperation(page.url().split("operation=")[1]!);
   const verbs = { move: "Move replica", transfer_leader: "Transfer leader" };
@@ -229,6 +237,16 @@ it("after a node is added, rejects an outdated plan and runs exactly the preview
     steps.flatMap(({ shard, action, from, to }) => [`${shard}`, `${verbs[action]} ${from} → ${to}`]),
   ).toEqual(previewed);
   expect(`${(await kv.admin.getNode("n4")).replicas}`).toBe(expected);
+});
+
+it("cancels a running decommission, which returns the node to service", async () => {
+  await kv.admin.changeSettings({ max_concurrent_moves: 1, move_bytes_per_s: 65_536 });
+  await Promise.all(Array.from({ length: 16 }, (_, i) => kv.put(`large/${i}`, randomBytes(512 * 1024))));
+  const { operation } = await kv.admin.decommissionNode("n4");
+  await page.goto(`${origin}/#/plans?operation=${operation}`);
+  await confirm("Cancel…", "Cancel operation");
+  await see("Cancelled by an operator", region("Decommission n4"));
+  expect((await kv.admin.getNode("n4")).membership).toBe("active");
 });
 
 it("the charts add up the requests of all nodes", async () => {
@@ -243,7 +261,7 @@ it("the charts add up the requests of all nodes", async () => {
 
 it("the verdict follows the loss of a node, of the quorum, and of the connection", async () => {
   await open("Overview");
-  await see("Healthy.", region("Verdict"));
+  await see("You can lose 1 node.", region("Verdict"));
   const { members } = (await kv.admin.getCluster()).placement;
   const [first = "", second = ""] = members.filter((name) => name !== "n1");
   await cluster.member(first).kill();

@@ -47,6 +47,7 @@ it("dev from nothing: 16 shards of three voters, every node reads every node's w
   expect(dev.lines.find((line) => line.startsWith("ready"))).toBe(
     `ready  ${dev.clients.map(({ url }) => url).join(" ")}`,
   );
+  await until("the address of the dashboard is printed", () => dev.lines.includes(`  dashboard  ${n1.url}/`));
   const put = await n1.call("PUT", "/v1/kv/a", { body: "hi\n", headers: { "content-type": "text/plain" } });
   expect(put.status).toBe(200);
   const { revision } = JSON.parse(textOf(put));

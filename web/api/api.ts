@@ -1,6 +1,7 @@
 import { type Admin, Kvorum } from "#client";
 import { Caller, type Query, type Request } from "#client/caller";
 import { defaultFetch, defaultSeams } from "#client/defaults";
+import { compareNames } from "../logic/format.ts";
 import type {
   Access,
   Activity,
@@ -55,7 +56,12 @@ export class Api {
       this.poll.listNodes(),
       this.poll.listOperations({ state: "running" }),
     ]);
-    return { cluster, nodes, running, atMs: Date.now() };
+    return {
+      cluster,
+      nodes: nodes.toSorted((a, b) => compareNames(a.name, b.name)),
+      running,
+      atMs: Date.now(),
+    };
   }
 
   activity(after: number): Promise<Activity> {

@@ -60,6 +60,11 @@ export function names(all: readonly string[]): string {
   return parts.length < 2 ? parts.join() : `${parts.slice(0, -1).join(", ")} and ${parts.at(-1)}`;
 }
 
+/** Orders n2 before n10. */
+export function compareNames(a: string, b: string): number {
+  return a.localeCompare(b, "en", { numeric: true });
+}
+
 /** An identifier such as `move_replica`, as words. */
 export function words(identifier: string): string {
   return identifier.replaceAll("_", " ");

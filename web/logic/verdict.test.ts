@@ -84,6 +84,14 @@ describe("the verdict", () => {
     expect(verdict.details.slice(1).join()).toMatch(/disk of n1 is nearly full.*clock of n2 is off/);
   });
 
+  it("reports a condition of several nodes once", () => {
+    const slow = { ailment: "slow_disk" } as const;
+    expect(verdictOf(statusOf([slow, {}, slow]))).toMatchObject({
+      sentence: "The disks of n1 and n3 are slow.",
+      details: [expect.any(String)],
+    });
+  });
+
   it("ignores a decommissioned node that was stopped, and mentions a drain", () => {
     const verdict = verdictOf(
       statusOf([{}, {}, { membership: "draining" }, { ...silent, membership: "decommissioned" }]),

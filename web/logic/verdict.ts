@@ -23,7 +23,7 @@ export function verdictOf(status: Status, events: readonly ClusterEvent[] = []):
   const { shards, can_lose: canLose } = status.cluster;
   const members = status.nodes.filter(({ membership }) => membership !== "decommissioned");
   const lost = members.filter(({ liveness }) => liveness !== "up");
-  const problems = [...replicaProblems(status, lost), ...members.flatMap(nodeProblems)];
+  const problems = [...replicaProblems(status, lost), ...nodeProblems(members)];
   const [first, ...others] = problems.sort((a, b) => Number(b.isCritical) - Number(a.isCritical));
   if (first !== undefined) {
     const margin =
@@ -103,17 +103,27 @@ function hasSpareNodes({ cluster, nodes }: Status): boolean {
   return nodes.filter(({ state }) => state === "up").length >= Number(cluster.config["replicas"]);
 }
 
-function nodeProblems({ name, liveness, ailment, clock_off: isClockOff }: ClusterNode): Problem[] {
-  if (liveness !== "up") return [];
-  const found: (readonly [string, string])[] = [];
-  if (ailment === "no_space")
-    found.push([`The disk of ${name} is full.`, "Free space on it, or add a node."]);
-  if (ailment === "low_space")
-    found.push([`The disk of ${name} is nearly full.`, "Free space on it, or add a node."]);
-  if (ailment === "slow_disk")
-    found.push([`The disk of ${name} is slow.`, "Check the device and what else uses it."]);
-  if (isClockOff) found.push([`The clock of ${name} is off.`, "Synchronise it with NTP."]);
-  return found.map(([what, advice]) => ({ isCritical: false, what, advice }));
+const conditions: readonly (readonly [
+  applies: (node: ClusterNode) => boolean,
+  part: string,
+  state: string,
+  advice: string,
+])[] = [
+  [({ ailment }) => ailment === "no_space", "disk", "full", "Free some space, or add a node."],
+  [({ ailment }) => ailment === "low_space", "disk", "nearly full", "Free some space, or add a node."],
+  [({ ailment }) => ailment === "slow_disk", "disk", "slow", "Check the hardware, and what else uses it."],
+  [({ clock_off: isOff }) => isOff, "clock", "off", "Check the time synchronisation."],
+];
+
+function nodeProblems(members: readonly ClusterNode[]): Problem[] {
+  return conditions.flatMap(([applies, part, state, advice]) => {
+    const affected = members
+      .filter((node) => node.liveness === "up" && applies(node))
+      .map(({ name }) => name);
+    if (affected.length === 0) return [];
+    const [noun, verb] = affected.length === 1 ? [part, "is"] : [`${part}s`, "are"];
+    return [{ isCritical: false, what: `The ${noun} of ${names(affected)} ${verb} ${state}.`, advice }];
+  });
 }
 
 function notesOf(members: readonly ClusterNode[]): string[] {

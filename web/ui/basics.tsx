@@ -62,7 +62,7 @@ export function Empty({ children }: Parent) {
   return <p class="empty">{children}</p>;
 }
 
-/** Shows a polled value, or why there is none. A value whose update failed is dimmed. */
+/** Shows a polled value, or why there is none. A value whose update failed stays, with the reason. */
 export function Loaded<T>({
   from,
   children,
@@ -72,7 +72,12 @@ export function Loaded<T>({
 }) {
   const { data, error, refresh } = from;
   if (data !== undefined)
-    return <div class={error === undefined ? "loaded" : "loaded stale"}>{children(data)}</div>;
+    return (
+      <div class="loaded">
+        {error !== undefined && <p class="notice warning stale">Not updated: {errorText(error)}.</p>}
+        {children(data)}
+      </div>
+    );
   if (error === undefined) return <p class="empty loading">Loading…</p>;
   return (
     <p class="empty" role="alert">

@@ -53,6 +53,12 @@ export function Chart({ spec, data }: { readonly spec: ChartSpec; readonly data:
   );
 }
 
+/** Without data, the axis ends now. */
+function timeRange(min: number | null, max: number | null): [number, number] {
+  const end = max ?? Date.now() / 1_000;
+  return [Math.min(min ?? end, end - secondsMin), end];
+}
+
 function optionsOf(
   spec: ChartSpec,
   width: number,
@@ -70,9 +76,7 @@ function optionsOf(
     cursor: { y: false, drag: { x: false, y: false } },
     hooks: { setCursor: [(plot) => onPoint(plot.cursor.idx ?? undefined)] },
     scales: {
-      x: {
-        range: (_plot, min, max) => (max == null ? [null, null] : [Math.min(min, max - secondsMin), max]),
-      },
+      x: { range: (_plot, min, max) => timeRange(min, max) },
       y: { range: (_plot, _min, max) => [0, top(max)] },
     },
     axes: [

@@ -56,7 +56,7 @@ function Dialog(props: ConfirmProps & { readonly onClose: () => void }) {
             />
           </label>
         )}
-        <div class="controls">
+        <div class="controls buttons">
           <button type="button" onClick={() => dialog.current?.close()}>
             Go back
           </button>

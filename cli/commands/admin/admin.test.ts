@@ -34,6 +34,10 @@ describe("actions become requests", () => {
       argv: "nodes drain n1 --for 30m",
       want: { method: "POST", url: "/v1/admin/nodes/n1/drain", body: { for: "1800s" } },
     },
+    {
+      argv: "nodes drain n1 --plan p1",
+      want: { method: "POST", url: "/v1/admin/nodes/n1/drain", body: { plan: "p1" } },
+    },
     { argv: "nodes undrain n1", want: { method: "POST", url: "/v1/admin/nodes/n1/undrain" } },
     { argv: "nodes decommission n1", want: { method: "POST", url: "/v1/admin/nodes/n1/decommission" } },
     {

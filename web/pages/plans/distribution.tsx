@@ -1,5 +1,5 @@
 import type { NodeShare } from "../../api/types.ts";
-import { bytes, count } from "../../logic/format.ts";
+import { bytes, compareNames, count } from "../../logic/format.ts";
 import { Card, Legend } from "../../ui/basics.tsx";
 import { type Column, Table } from "../../ui/table.tsx";
 
@@ -48,7 +48,7 @@ export function Distribution({
     <Card title={title} controls={<Legend items={legend} />}>
       <Table
         columns={[{ title: "Node", class: "strong", cell: ({ node }) => node }, ...columns]}
-        rows={shares}
+        rows={shares.toSorted((a, b) => compareNames(a.node, b.node))}
         keyOf={({ node }) => node}
         empty="No nodes."
         pageRows={24}

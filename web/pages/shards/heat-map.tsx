@@ -52,6 +52,7 @@ export function HeatTimes({ heat }: { readonly heat: Heat }) {
 }
 
 export function HeatScale({ heat }: { readonly heat: Heat }) {
+  if (heat.bands.length === 0) return null;
   if (heat.peak === 0) return <span class="note">No load in this range and period</span>;
   return (
     <span class="scale note">
