@@ -16,6 +16,8 @@ const pageNames = Object.keys(pages) as PageName[];
 const rounds = 2;
 /** Until new shards have quiesced. */
 const settleMs = 10_000;
+/** Until a page has loaded its history. */
+const loadMs = 1_000;
 
 export interface DashboardResult {
   readonly shards: number;
@@ -29,7 +31,7 @@ export interface DashboardOptions {
   readonly log: (line: string) => void;
 }
 
-/** The browser uses the placement leader, which then does all the work. Each measurement includes loading the page. */
+/** The browser uses the placement leader, which then does all the work. */
 export async function measureDashboard(
   { hosts }: RunningSystem,
   { shards, measureMs, log }: DashboardOptions,
@@ -45,12 +47,13 @@ export async function measureDashboard(
   for (let round = 0; round < rounds; round++) {
     for (const name of round % 2 === 0 ? pageNames : pageNames.toReversed()) {
       const page = await browser.newPage();
-      const [startMs, startUs] = [performance.now(), cpuUs([pid])];
       if (name !== "closed") {
         await page.goto(`http://${http}/${pages[name]}`);
         await page.locator("canvas").first().waitFor();
       }
-      await delay(startMs + measureMs - performance.now());
+      await delay(loadMs);
+      const [startMs, startUs] = [performance.now(), cpuUs([pid])];
+      await delay(measureMs);
       const share = (cpuUs([pid]) - startUs) / 1_000 / (performance.now() - startMs);
       await page.close();
       found[name].push(share);

@@ -18,7 +18,7 @@ export interface ClusterState {
 
 /** Placement's cost of a listing grows with the number of shards, and so does the pause between two. */
 export function pauseMsFor(status: Status | undefined, factor = 1): number {
-  return factor * Math.min(20_000, 2_000 + 2 * (status?.cluster.shards.total ?? 0));
+  return factor * Math.min(20_000, 2_000 + 3 * (status?.cluster.shards.total ?? 0));
 }
 
 /** Polls the cluster's status. Its `error` is set only if the server itself fails or rejects the token. */
