@@ -116,6 +116,13 @@ describe("the package as it is packed", () => {
     expect(await run(process.execPath, [join(installed, program)])).toBe("");
   });
 
+  it("holds the built dashboard with the licences of its libraries, and no screenshot", () => {
+    const files = filesOf("kvorum");
+    expect(files).toEqual(expect.arrayContaining(["dist/web/index.html.br", "dist/web/LICENSES.md"]));
+    expect(files.filter((path) => /^dist\/web\/dashboard\/.*\.js\.(br|gz)$/.test(path))).toHaveLength(2);
+    expect(files.filter((path) => path.endsWith(".png"))).toEqual([]);
+  });
+
   it("depends on exactly the packages that it imports", () => {
     const { dependencies, peerDependencies } = manifestOf("kvorum");
     // Served as a file by /docs.
