@@ -46,7 +46,7 @@ ${dir} holds the cluster's secrets: keep it private, and back it up. Next:
 
   ${deployCommand(dir)}
   export KVORUM_CONFIG=${shellWord(join(path, "admin.json"))}
-  kvorum status --timeout 1m
+  kvorum status
 `;
 }
 

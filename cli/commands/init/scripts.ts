@@ -1,10 +1,28 @@
 /** The shell scripts that install a host's folder. They are the same for every cluster. @module */
 
+/**
+ * A program for `node -` on a host, which waits up to a minute until its node responds to `path` with 200. The request
+ * stays on the host and carries no secret, so the certificate is not checked.
+ */
+function waitFor(path: string): string {
+  return `const { http } = JSON.parse(require("fs").readFileSync("/etc/kvorum/kvorum.json", "utf8").trim());
+const options = { rejectUnauthorized: false, headers: { host: "localhost" } };
+let problem = "no response";
+const retry = (text) => { problem = text; setTimeout(poll, 200); };
+const poll = () => require("https")
+  .get("https://" + http + "${path}", options, (response) =>
+    response.statusCode === 200 ? process.exit(0) : require("stream/consumers").text(response).then(retry, retry))
+  // A node that demands a client certificate is running, and reveals no more.
+  .on("error", (error) => (/ALERT/.test(error.code) ? process.exit(0) : retry(error.message)));
+setTimeout(() => { console.error(String(problem)); process.exit(1); }, 60000);
+poll();`;
+}
+
 /** Runs on the operator's machine. */
-export const deployScript = `#!/bin/sh
+export const deployScript: string = `#!/bin/sh
 # Copies each host's folder to that host over ssh, and runs its install.sh as root.
 #   deploy.sh [kvorum-VERSION.tgz] [HOST...]
-# Without a tarball, only the configuration is installed. Without hosts, all are installed.
+# Without a tarball, only the configuration is installed. Without hosts, it installs all, and waits until they are ready.
 # SSH_USER names the login, which must be root or be allowed to use sudo without a password.
 set -eu
 
@@ -19,11 +37,14 @@ case "\${1:-}" in
   ;;
 esac
 CDPATH='' cd -- "$(dirname -- "$0")/hosts"
-[ $# -gt 0 ] || set -- *
+named=$#
+[ "$named" -gt 0 ] || set -- *
 for host in "$@"; do
   case "$host" in -* | */*) fail "$host is neither a host nor a tarball (.tgz)" ;; esac
   [ -f "$host/install.sh" ] || fail "$host has no folder: create it with kvorum init --add"
 done
+
+on() { ssh -- "\${SSH_USER:+$SSH_USER@}$1" "$2"; }
 
 pack() {
   if [ -z "$tarball" ]; then
@@ -35,7 +56,8 @@ pack() {
 
 for host in "$@"; do
   echo "== $host"
-  pack "$host" | ssh -- "\${SSH_USER:+$SSH_USER@}$host" '
+  # shellcheck disable=SC2016 # the host's shell expands these variables
+  pack "$host" | on "$host" '
     set -e
     folder=$(mktemp -d)
     trap "rm -rf $folder" EXIT
@@ -43,10 +65,19 @@ for host in "$@"; do
     if [ "$(id -u)" = 0 ]; then sh "$folder/install.sh"; else sudo -n sh "$folder/install.sh"; fi
   ' || fail "$host is not installed: correct the cause, and repeat this command"
 done
+
+# Named hosts may be only some of the founders, which cannot be ready without the others.
+[ "$named" = 0 ] || exit 0
+for host in "$@"; do
+  on "$host" 'node -' <<'END' || fail "$host is not ready: see journalctl -u kvorum -u kvorum-nats there"
+${waitFor("/readyz")}
+END
+done
+echo "the cluster is ready"
 `;
 
 /** Runs on a host. Its checks come before its first change. */
-export const installScript = `#!/bin/sh
+export const installScript: string = `#!/bin/sh
 # Installs this folder on its host, and starts the services. Run it as root:
 #   sh install.sh [kvorum-VERSION.tgz]      (default: a tarball in this folder, if there is one)
 # It can be repeated. Running services reload their tokens and certificates, and are not restarted.
@@ -101,12 +132,8 @@ systemctl daemon-reload
 systemctl enable --quiet kvorum-nats kvorum
 systemctl reload-or-restart kvorum-nats kvorum
 # A node opens its port while it waits for the other founders.
-node -e '
-  const { hostname, port } = new URL("tcp://" + JSON.parse(fs.readFileSync("kvorum.json", "utf8").trim()).http);
-  const connect = () => net.connect(port, hostname.replace(/[[\\]]/g, ""), () => process.exit(0)).on("error", retry);
-  const retry = () => setTimeout(connect, 200);
-  setTimeout(() => process.exit(1), 60000);
-  connect();
-' || fail "the node has not opened its port within a minute: see journalctl -u kvorum -u kvorum-nats"
+node - <<'END' || fail "the node has not started: see journalctl -u kvorum -u kvorum-nats"
+${waitFor("/healthz")}
+END
 echo "the node is running"
 `;
