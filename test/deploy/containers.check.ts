@@ -1,5 +1,6 @@
 /** Runs the commands, environment and files of the Dockerfile, the Compose file and the chart as plain processes. @module */
-import { chownSync } from "node:fs";
+import { chownSync, rmSync } from "node:fs";
+import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";
 import { fileScope, testScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
@@ -167,6 +168,18 @@ it.each([{ tls: true }, { tls: false }])(
     await start(last);
     await until("the last pod leads shards again", async () => (await nodeOf(last)).leaders > 0, slowly);
     expect(await untilHealthy(client)).toBe(id);
+
+    if (!tls) {
+      // The pod and its claim are deleted, and it returns with an empty volume.
+      const old = await nodeOf(last);
+      await running.get(last)!.exec(last.container.lifecycle!.preStop.exec.command);
+      await running.get(last)!.stop();
+      rmSync(join(last.spec.mounts["/var/lib/kvorum"]!, "data"), { recursive: true });
+      await run(client, "kvorum config set down_after_ms=5s");
+      await start(last);
+      await until("the last pod is a new node", async () => (await nodeOf(last)).id > old.id, slowly);
+      expect(await untilHealthy(client)).toBe(id);
+    }
 
     // The nodes go on through the other NATS servers.
     await running.get(pods.find(({ spec }) => spec.name.endsWith("nats-0"))!)!.stop();

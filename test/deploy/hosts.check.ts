@@ -13,6 +13,8 @@ import { requireTools, tool } from "./tools.ts";
 const scope = fileScope();
 const names = ["operator", "a.example", "b.example", "c.example", "d.example"];
 const machines = new Map<string, Machine>();
+/** Starts a fresh machine with that name. */
+let boot: (name: string) => Promise<void>;
 
 function machine(name: string): Machine {
   const found = machines.get(name);
@@ -60,7 +62,7 @@ beforeAll(async () => {
     scope,
     names.map((name) => [name]),
   );
-  for (const name of names) {
+  boot = async (name) => {
     const each = await Machine.start(scope, { name, copies });
     machines.set(name, each);
     await network.connect(each);
@@ -69,7 +71,7 @@ beforeAll(async () => {
     if (name === "operator") {
       each.write(`/root/${tarball}`, readFileSync(join(shared, tarball)));
       each.write("/root/.ssh/known_hosts", `*.example ${publicKey}`);
-      continue;
+      return;
     }
     each.write("/usr/local/bin/systemctl", readFileSync(join(root, "test/deploy/systemctl.sh")), 0o755);
     each.write("/etc/ssh/keys", publicKey);
@@ -78,7 +80,8 @@ beforeAll(async () => {
     await each.sh(
       `sed -i '1i 127.0.1.1 ${name}' /etc/hosts; usermod -p '*' root; mkdir /run/sshd; /usr/sbin/sshd`,
     );
-  }
+  };
+  for (const name of names) await boot(name);
 });
 
 it("the guide's five commands give a cluster of three hosts with TLS", async () => {
@@ -86,7 +89,7 @@ it("the guide's five commands give a cluster of three hosts with TLS", async () 
   expect(commands).toHaveLength(5);
   const out = await machine("operator").sh(commands.join("\n"), { workdir: "/root" });
   printFigure(out);
-  expect(out).toMatch(/^cluster +prod /m);
+  expect(out).toMatch(/^shards +16 total/m);
   await untilHealthy(3);
   await asOperator("kvorum put greeting hello");
   expect(await asOperator("kvorum get greeting --url https://c.example:7401")).toContain("hello");
@@ -158,4 +161,17 @@ it("a host rejoins after a restart of its services, and the cluster then survive
   expect(await asOperator("kvorum get greeting --timeout 1m --url https://a.example:7401")).toContain(
     "again",
   );
+});
+
+it("the guide's commands replace the lost host under its old name", async () => {
+  await asOperator("kvorum config set down_after_ms=3s --timeout 1m");
+  await until(
+    "n2 is down",
+    async () => JSON.parse(await asOperator("kvorum nodes show n2 --json")).state === "down",
+  );
+  await asOperator("kvorum config set down_after_ms=5m");
+  await boot("b.example");
+  await asOperator(commandsOf("deployment.md", "Replace a host").join("\n"));
+  await untilHealthy(4);
+  expect(await asOperator("kvorum get greeting --url https://b.example:7401")).toContain("again");
 });

@@ -56,6 +56,8 @@ export class Machine {
     const folder = scope.folder();
     const holder = new ManagedProcess({
       command: [
+        // The machine ends with this process, even if that is killed.
+        ...["setpriv", "--pdeathsig", "KILL"],
         ...[
           "unshare",
           "--mount",
