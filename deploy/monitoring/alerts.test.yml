@@ -63,6 +63,22 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: kvorum_cluster_nodes{job="kvorum", instance="a", state="suspect"}
+        values: 0x10 1x4 0x20
+      - series: kvorum_cluster_nodes{job="kvorum", instance="a", state="down"}
+        values: 0x15 1x20
+    alert_rule_test:
+      - { alertname: KvorumNodeMissing, eval_time: 19m }
+      - alertname: KvorumNodeMissing
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum }
+            exp_annotations:
+              summary: The cluster has missed a node for ten minutes.
+              runbook: docs/guides/monitoring.md#kvorumnodemissing
+
+  - interval: 1m
+    input_series:
       - series: kvorum_node_ready{job="kvorum", instance="a"}
         values: 1x10 0x20
     alert_rule_test:

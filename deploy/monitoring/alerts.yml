@@ -31,6 +31,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot be scraped."
           runbook: docs/guides/monitoring.md#kvorumnodeunreachable
+      - alert: KvorumNodeMissing
+        expr: sum by (job, namespace) (kvorum_cluster_nodes{job=~".*kvorum.*", state=~"suspect|down"}) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster has missed a node for ten minutes."
+          runbook: docs/guides/monitoring.md#kvorumnodemissing
       - alert: KvorumNodeNotReady
         expr: kvorum_node_ready{job=~".*kvorum.*"} == 0
         for: 5m

@@ -1,5 +1,5 @@
 /** Validates the chart and the monitoring files with Helm, a Kubernetes API server and promtool. @module */
-import { generateKeyPairSync } from "node:crypto";
+import { generateKeyPairSync, X509Certificate } from "node:crypto";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
@@ -101,6 +101,13 @@ it("an API server accepts the chart under the restricted Pod Security Standard, 
     "replicaCount=5,antiAffinity=preferred",
   );
   expect(await secrets()).toEqual(before);
+  await expect(
+    helm("upgrade", "db", `/${chart}`, "--reuse-values", "--set", "hosts={10.0.0.9}"),
+  ).rejects.toThrow();
+  await api("/api/v1/namespaces/ns/secrets/db-kvorum-tls", "-X DELETE");
+  await helm("upgrade", "db", `/${chart}`, "--reuse-values", "--set", "hosts={10.0.0.9}");
+  const renewed = dataOf(parseManifests(await helm("get", "manifest", "db")), "Secret", "db-kvorum-tls");
+  expect(new X509Certificate(renewed["tls.crt"]!).checkIP("10.0.0.9")).toBe("10.0.0.9");
   const own =
     "replicaCount=1,nats.replicaCount=1,auth.existingSecret=a,tls.enabled=true,tls.existingSecret=t";
   await helm("install", "small", `/${chart}`, ...image, "--set", own);

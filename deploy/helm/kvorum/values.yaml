@@ -14,7 +14,7 @@ clusterDomain: cluster.local
 
 # Further flags of `kvorum node`, as variables: [{ name: KVORUM_LOG_LEVEL, value: debug }]
 extraEnv: []
-# Further names by which clients call the cluster, such as that of an Ingress.
+# Further names or IPv4 addresses by which clients call the cluster, such as that of an Ingress.
 hosts: []
 
 resources:
@@ -38,6 +38,9 @@ drainFor: 10m
 
 service:
   type: ClusterIP
+  # One shard without a leader makes all its nodes unready. `true` keeps the other shards reachable then, but also sends
+  # requests to pods that are starting or stopping.
+  publishNotReadyAddresses: false
   annotations: {}
 
 auth:

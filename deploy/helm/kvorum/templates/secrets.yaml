@@ -21,13 +21,22 @@ data: {{- toYaml $data | nindent 2 }}
 {{- end }}
 
 {{- if and .Values.tls.enabled (not .Values.tls.existingSecret) }}
-{{- $data := (lookup "v1" "Secret" .Release.Namespace (include "kvorum.tlsSecret" .)).data }}
+{{- $old := lookup "v1" "Secret" .Release.Namespace (include "kvorum.tlsSecret" .) }}
+{{- $hosts := include "kvorum.hosts" . }}
+{{- $data := $old.data }}
+{{- if and $data (ne (dig "metadata" "annotations" "kvorum/hosts" "" $old) $hosts) }}
+{{- fail (printf "the certificate does not name these hosts: delete the Secret %s, upgrade, and then delete all pods" (include "kvorum.tlsSecret" .)) }}
+{{- end }}
 {{- if not $data }}
 {{- $domain := include "kvorum.domain" . }}
 {{- $pods := list (printf "*.%s-nodes.%s" $name $domain) (printf "*.%s-nats.%s" $name $domain) }}
-{{- $names := concat (splitList "," (include "kvorum.hosts" .)) $pods (list "localhost") }}
+{{- $names := append $pods "localhost" }}
+{{- $addresses := list "127.0.0.1" }}
+{{- range splitList "," $hosts }}
+{{- if regexMatch "^[0-9.]+$" . }}{{ $addresses = append $addresses . }}{{ else }}{{ $names = append $names . }}{{ end }}
+{{- end }}
 {{- $ca := genCA (printf "%s CA" $name) 3650 }}
-{{- $cert := genSignedCert $name (list "127.0.0.1") $names 3650 $ca }}
+{{- $cert := genSignedCert $name $addresses $names 3650 $ca }}
 {{- $data = dict "ca.crt" (b64enc $ca.Cert) "tls.crt" (b64enc $cert.Cert) "tls.key" (b64enc $cert.Key) }}
 {{- end }}
 ---
@@ -36,6 +45,7 @@ kind: Secret
 type: kubernetes.io/tls
 metadata:
   name: {{ include "kvorum.tlsSecret" . }}
+  annotations: { kvorum/hosts: {{ quote $hosts }} }
   labels: {{- include "kvorum.labels" (list . "node") | nindent 4 }}
 data: {{- toYaml $data | nindent 2 }}
 {{- end }}

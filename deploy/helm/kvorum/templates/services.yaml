@@ -8,6 +8,7 @@ metadata:
   annotations: {{ toJson .Values.service.annotations }}
 spec:
   type: {{ .Values.service.type }}
+  publishNotReadyAddresses: {{ .Values.service.publishNotReadyAddresses }}
   selector: {{- include "kvorum.selector" $node | nindent 4 }}
   ports:
     - { name: http, port: 7401, targetPort: http }
