@@ -1,8 +1,11 @@
-import type { NodeShare, Operation, Step, Tone } from "../api/types.ts";
+import type { NodeShare, Operation, Status, Step, Tone } from "../api/types.ts";
 import { capital, words } from "./format.ts";
 
 export const planKinds = ["rebalance", "drain", "decommission"] as const;
 export type PlanKind = (typeof planKinds)[number];
+
+/** How long a drain suspends repair, so that a restart does not move the data of the node. */
+export const drainMinutes = 30;
 
 type Counted = Pick<Step, "action" | "from" | "to" | "bytes">;
 
@@ -47,6 +50,21 @@ export function isJob({ kind, part_of: parent }: Operation): boolean {
 export function titleOf({ kind, node, plan }: Pick<Operation, "kind" | "node" | "plan">): string {
   if (kind === "rebalance" && plan === undefined) return "Automatic rebalance";
   return capital(words(kind)) + (node === undefined ? "" : ` ${node}`);
+}
+
+/** What to do with the node of a finished drain or decommission, given the cluster as it is now. */
+export function nextStepOf(
+  { kind, state, node: name }: Pick<Operation, "kind" | "state" | "node">,
+  { cluster, nodes }: Status,
+): { readonly tone: Tone; readonly text: string } | undefined {
+  const node = state === "done" ? nodes.find((one) => one.name === name) : undefined;
+  if (kind === "decommission" && node?.membership === "decommissioned")
+    return { tone: "good", text: `Stop ${name}, and then remove it with kvorum nodes rm ${name}.` };
+  if (kind !== "drain" || node?.membership !== "draining" || node.liveness !== "up") return undefined;
+  const { nodes: margin, reason } = cluster.can_lose;
+  return margin > 0
+    ? { tone: "good", text: `You can stop ${name} now. Return it to service afterwards.` }
+    : { tone: "warning", text: `Stopping ${name} now may cause an outage: ${reason}.` };
 }
 
 export const stateTones: Readonly<Record<Operation["state"] | "waiting", Tone>> = {

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { boundText, prefixSteps, rangeText, visible } from "./keys.ts";
-import { draftOf, encodeDraft, formatsOf, shownBytesMax, viewOf } from "./values.ts";
+import { becomesPermanent, draftOf, encodeDraft, formatsOf, shownBytesMax, viewOf } from "./values.ts";
 
 const utf8 = (text: string): Uint8Array => new TextEncoder().encode(text);
 
@@ -17,7 +17,7 @@ it.each([
 });
 
 it("saving an unchanged draft stores the same bytes", () => {
-  const values = fc.oneof(fc.uint8Array(), fc.string({ unit: "binary" }).map(utf8), fc.json().map(utf8));
+  const values = fc.oneof(fc.uint8Array(), fc.string({ unit: fc.constantFrom(..."a é😀\r\n\t\0\ufeff") }).map(utf8), fc.json().map(utf8));
   fc.assert(
     fc.property(values, (value) => {
       for (const format of formatsOf(value, "application/json"))
@@ -45,6 +45,12 @@ it("rejects a draft that is not in its format", () => {
     encodeDraft("{", "json"),
     encodeDraft("\ud800", "text"),
   ]).toEqual(Array(4).fill(expect.any(String)));
+});
+
+it("notices that an overwrite would outlive the TTL or lease of the key", () => {
+  const [timed, leased] = [{ expires: new Date(0) }, { lease: "a" }];
+  expect([becomesPermanent(timed, null), becomesPermanent(leased, {})]).toEqual([true, true]);
+  expect([becomesPermanent(timed, leased), becomesPermanent({}, null)]).toEqual([false, false]);
 });
 
 it("escapes what a key could hide", () => {

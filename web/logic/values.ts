@@ -86,3 +86,11 @@ function rowsOf(value: Uint8Array): Uint8Array[] {
 function hexOf(row: Uint8Array): string {
   return Array.from(row, (byte) => byte.toString(16).padStart(2, "0")).join(" ");
 }
+
+type Ending = { readonly expires?: Date; readonly lease?: string } | null;
+
+/** Whether overwriting `current` stores permanently a key that had a TTL or a lease when editing began. Null is absent. */
+export function becomesPermanent(base: Ending, current: Ending): boolean {
+  const ends = (entry: Ending): boolean => (entry?.expires ?? entry?.lease) !== undefined;
+  return ends(base) && !ends(current);
+}

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { Cluster, ClusterNode, Status, Views } from "../api/types.ts";
+import { nextStepOf } from "./plans.ts";
 import { verdictOf, verdictWithoutPlacement } from "./verdict.ts";
 
 const nowMs = Date.parse("2026-01-01T12:00:00Z");
@@ -13,6 +14,7 @@ function statusOf(
     state: "up",
     liveness: "up",
     membership: "active",
+    labels: {},
     ailment: null,
     heartbeat_age_ms: 100,
     version: "1",
@@ -54,7 +56,7 @@ describe("the verdict", () => {
       sentence: "n3 is not responding, and 16 of 16 shards have too few replicas.",
       sinceMs: nowMs - 7_000,
       details: [
-        "You cannot lose another node. Restart n3 with the existing data, or start a new node to rebuild the replicas on.",
+        "You cannot lose another node. Restart n3 with the existing data, or start a node on another host to rebuild the replicas on.",
       ],
     });
   });
@@ -62,6 +64,18 @@ describe("the verdict", () => {
   it("promises a repair only if there is a node for it", () => {
     expect(verdictOf(statusOf([{}, {}, silent, {}], { under_replicated: 12 }, 0)).details[0]).toContain(
       "elsewhere after 5 min",
+    );
+  });
+
+  it("R60: promises no repair onto a host that has a replica, nor for a drained node", () => {
+    const on = (host: string) => ({ labels: { host } });
+    const adviceFor = (nodes: Partial<ClusterNode>[]) =>
+      verdictOf(statusOf(nodes, { under_replicated: 9 }, 0)).details[0];
+    expect(adviceFor([on("a"), on("a"), on("b"), { ...silent, ...on("c") }])).toContain(
+      "start a node on another host",
+    );
+    expect(adviceFor([{}, {}, {}, { ...silent, membership: "draining" }])).toContain(
+      "A drain can suspend repair",
     );
   });
 
@@ -100,6 +114,13 @@ describe("the verdict", () => {
   });
 });
 
+it("a drained node may be stopped only while it is still drained and the cluster can lose a node", () => {
+  const toneFor = (node: Partial<ClusterNode>, canLose: number) =>
+    nextStepOf({ kind: "drain", state: "done", node: "n1" }, statusOf([node], {}, canLose))?.tone;
+  const drained = { membership: "draining" } as const;
+  expect([toneFor(drained, 1), toneFor(drained, 0), toneFor({}, 1)]).toEqual(["good", "warning", undefined]);
+});
+
 describe("without placement", () => {
   const view = (more: Partial<Views["views"][number]>): Views["views"][number] => ({
     node: "n1",
@@ -118,7 +139,7 @@ describe("without placement", () => {
     const views = [view({}), view({ node: "n4", shards_without_quorum: [2, 3] })];
     expect(verdictWithoutPlacement({ views, missing: [] })).toMatchObject({
       label: "No quorum",
-      sentence: "n2 and n3 are unreachable, and 3 shards cannot be read or written.",
+      sentence: "n2 and n3 are unreachable, and at least 3 shards cannot be read or written.",
       sinceMs: nowMs,
     });
   });

@@ -93,14 +93,23 @@ function lossAdvice(status: Status, lost: readonly ClusterNode[], who: string): 
   const restart = `Restart ${who} with the existing data`;
   if (shards.under_replicated === 0)
     return `${restart}, or remove it with kvorum nodes rm --force once it is down.`;
-  if (!hasSpareNodes(status)) return `${restart}, or start a new node to rebuild the replicas on.`;
+  if (lost.some(({ membership }) => membership === "draining"))
+    return `${restart}, and then end the drain. A drain can suspend repair.`;
+  if (!hasSpareNodes(status))
+    return `${restart}, or start a node on another host to rebuild the replicas on.`;
   if (lost.every(({ liveness }) => liveness === "down"))
     return `The replicas are being rebuilt. ${restart} if you can.`;
   return `${restart}. Otherwise the replicas are rebuilt elsewhere after ${duration(Number(config["down_after_ms"]))} of silence.`;
 }
 
+/** A cluster with enough hosts never puts two replicas of a shard on one (R60). */
 function hasSpareNodes({ cluster, nodes }: Status): boolean {
-  return nodes.filter(({ state }) => state === "up").length >= Number(cluster.config["replicas"]);
+  const replicas = Number(cluster.config["replicas"]);
+  const hostsOf = (some: readonly ClusterNode[]): number =>
+    new Set(some.map(({ labels, name }) => labels["host"] ?? `node ${name}`)).size;
+  const up = nodes.filter(({ state }) => state === "up");
+  const members = nodes.filter(({ membership }) => membership !== "decommissioned");
+  return (hostsOf(members) >= replicas ? hostsOf(up) : up.length) >= replicas;
 }
 
 const conditions: readonly (readonly [
@@ -170,7 +179,9 @@ export function verdictWithoutPlacement({ views }: Views): Verdict {
     at !== null && lost.includes(name) ? Date.parse(at) : [],
   );
   const effect =
-    stopped === 0 ? "the cluster cannot be changed" : `${plural(stopped, "shard")} cannot be read or written`;
+    stopped === 0
+      ? "the cluster cannot be changed"
+      : `at least ${plural(stopped, "shard")} cannot be read or written`;
   const cause = lost.length === 0 ? "Placement is" : `${names(lost)} ${lost.length === 1 ? "is" : "are"}`;
   return {
     tone: "critical",
@@ -180,6 +191,7 @@ export function verdictWithoutPlacement({ views }: Views): Verdict {
     sinceMs: heard.length === 0 ? undefined : Math.max(...heard),
     details: [
       `Restart ${lost.length === 0 ? "the members of placement" : names(lost)} with the existing data, or repair the network and NATS.`,
+      "Shards that only those nodes hold are unavailable too, and are not counted here.",
       "Only if those nodes are permanently lost, see kvorum recover --help.",
     ],
   };

@@ -1,6 +1,13 @@
 import { useState } from "preact/hooks";
 import { bytes, type Entry, type Kvorum } from "#client";
-import { draftOf, encodeDraft, type Format, formatsOf, viewOf } from "../../logic/values.ts";
+import {
+  becomesPermanent,
+  draftOf,
+  encodeDraft,
+  type Format,
+  formatsOf,
+  viewOf,
+} from "../../logic/values.ts";
 import { useAction } from "../../state/use-action.ts";
 import { Failure, Notice, Segments } from "../../ui/basics.tsx";
 import { ConfirmButton } from "../../ui/confirm.tsx";
@@ -87,6 +94,9 @@ export function Editor({ kv, name, base, onEnd }: EditorProps) {
             >
               Your value replaces {current === null ? "the deletion" : `revision ${current.revision}`}, unless
               the key has changed again.
+              {becomesPermanent(base, current) && (
+                <strong> Its TTL or lease is gone, so the key will never expire.</strong>
+              )}
             </ConfirmButton>
           )}
         </div>

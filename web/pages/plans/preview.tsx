@@ -2,7 +2,7 @@ import { KvorumError } from "#client";
 import { type Api, hasListings } from "../../api/api.ts";
 import type { Plan, Status } from "../../api/types.ts";
 import { bytes, capital, count, duration, errorText, percent, plural, time } from "../../logic/format.ts";
-import { type PlanKind, titleOf, totalsOf, unchanged } from "../../logic/plans.ts";
+import { drainMinutes, type PlanKind, titleOf, totalsOf, unchanged } from "../../logic/plans.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { navigate } from "../../state/browser.ts";
 import { useSession } from "../../state/session.ts";
@@ -41,7 +41,9 @@ function applyPlan(
   { plan }: Plan,
 ): Promise<{ readonly operation?: string }> {
   if (kind === "rebalance") return admin.rebalance({ plan });
-  return kind === "drain" ? admin.drainNode(node, { plan }) : admin.decommissionNode(node, { plan });
+  return kind === "drain"
+    ? admin.drainNode(node, { plan, for: `${drainMinutes}m` })
+    : admin.decommissionNode(node, { plan });
 }
 
 /** A rebalance does what it can in spite of its blockers. */
@@ -189,6 +191,8 @@ function Summary({ subject, plan, previewAgain, onApplied }: SummaryProps) {
             {duration(etaMs)}. The cluster keeps serving requests.{" "}
             {kind !== "rebalance" &&
               `${node} ${kind === "drain" ? "leads no shard" : "holds no data"} until you return it to service. `}
+            {kind === "drain" &&
+              `Its replicas are not rebuilt elsewhere for ${drainMinutes} minutes, even if it is down. `}
             You can cancel at any time; finished steps are not undone.
           </ConfirmButton>
         </div>

@@ -1,7 +1,7 @@
 import { useEffect } from "preact/hooks";
 import type { NodeShare, Operation, Plan, Status, Task } from "../../api/types.ts";
 import { bytes, capital, count, duration, percent, time } from "../../logic/format.ts";
-import { stateTones, titleOf, totalsOf } from "../../logic/plans.ts";
+import { nextStepOf, stateTones, titleOf, totalsOf } from "../../logic/plans.ts";
 import { useSession } from "../../state/session.ts";
 import { useAction } from "../../state/use-action.ts";
 import { usePoll } from "../../state/use-poll.ts";
@@ -41,7 +41,7 @@ export function Progress({ id, status, applied }: ProgressProps) {
         const { steps = [], state } = operation;
         return (
           <>
-            <Summary operation={operation} refresh={polled.refresh} />
+            <Summary operation={operation} status={status} refresh={polled.refresh} />
             {target !== undefined && state === "running" && (
               <Distribution
                 title="Now, and when the plan is done"
@@ -49,7 +49,7 @@ export function Progress({ id, status, applied }: ProgressProps) {
                 measures={["replicas", "leaders"]}
               />
             )}
-            {steps.length > 0 && <Steps steps={steps} />}
+            {steps.length > 0 && <Steps steps={steps} isOver={isOver} />}
           </>
         );
       }}
@@ -68,12 +68,17 @@ function remainingOf(target: readonly NodeShare[], { nodes }: Status): NodeShare
   });
 }
 
-function Summary({ operation, refresh }: { readonly operation: Operation; readonly refresh: () => void }) {
+interface SummaryProps {
+  readonly operation: Operation;
+  readonly status: Status;
+  readonly refresh: () => void;
+}
+
+function Summary({ operation, status, refresh }: SummaryProps) {
   const { api, may } = useSession();
   const cancel = useAction();
   const {
     id,
-    kind,
     node,
     state,
     steps = [],
@@ -82,6 +87,7 @@ function Summary({ operation, refresh }: { readonly operation: Operation; readon
     started_at: startedAt,
     finished_at: finishedAt,
   } = operation;
+  const next = nextStepOf(operation, status);
   const isRunning = state === "running";
   const copied = totalsOf(steps.filter((step) => step.state === "done")).bytes;
   const tookMs = Math.max(
@@ -125,14 +131,7 @@ function Summary({ operation, refresh }: { readonly operation: Operation; readon
       />
       {blockedBy !== undefined && <Notice tone="info">Waiting: {blockedBy}.</Notice>}
       {detail !== undefined && <Notice tone={stateTones[state]}>{capital(detail)}.</Notice>}
-      {state === "done" && kind === "drain" && (
-        <Notice tone="good">You can stop {node} now. Return it to service afterwards.</Notice>
-      )}
-      {state === "done" && kind === "decommission" && (
-        <Notice tone="good">
-          Stop {node}, and then remove it with <code>kvorum nodes rm {node}</code>.
-        </Notice>
-      )}
+      {next !== undefined && <Notice tone={next.tone}>{next.text}</Notice>}
       <Failure error={cancel.error} />
     </Card>
   );

@@ -25,14 +25,27 @@ const columns: readonly Column<Row>[] = [
   },
   { title: "Data", class: "number", cell: (row) => (row.action === "move" ? bytes(row.bytes) : "–") },
 ];
-const last = (row: Row) =>
-  "state" in row ? <Badge tone={stateTones[row.state]}>{row.state}</Badge> : duration(row.eta_ms);
 
-export function Steps({ steps }: { readonly steps: readonly (Step | Task)[] }) {
+function ending(row: Row, isOver: boolean) {
+  if (!("state" in row)) return duration(row.eta_ms);
+  return (
+    <Badge tone={stateTones[row.state]}>{isOver && row.state === "waiting" ? "not run" : row.state}</Badge>
+  );
+}
+
+/** @param isOver - the steps belong to an operation that has ended */
+export function Steps({
+  steps,
+  isOver = false,
+}: {
+  readonly steps: readonly (Step | Task)[];
+  readonly isOver?: boolean;
+}) {
   const rows = useMemo(() => steps.map((step, i) => ({ ...step, number: i + 1 })), [steps]);
   const flows = useMemo(() => flowsOf(steps), [steps]);
   const isStarted = steps.some((step) => "state" in step);
-  const ending = isStarted ? { title: "State", cell: last } : { title: "Time", class: "number", cell: last };
+  const cell = (row: Row) => ending(row, isOver);
+  const last = isStarted ? { title: "State", cell } : { title: "Time", class: "number", cell };
   return (
     <Card title="Steps" note={plural(steps.length, "step")}>
       <ul class="flows">
@@ -55,7 +68,7 @@ export function Steps({ steps }: { readonly steps: readonly (Step | Task)[] }) {
           <li class="note">and {plural(flows.length - flowsShown, "more pair")}</li>
         )}
       </ul>
-      <Table columns={[...columns, ending]} rows={rows} keyOf={({ number }) => number} empty="No steps." />
+      <Table columns={[...columns, last]} rows={rows} keyOf={({ number }) => number} empty="No steps." />
     </Card>
   );
 }
