@@ -17,7 +17,11 @@ it.each([
 });
 
 it("saving an unchanged draft stores the same bytes", () => {
-  const values = fc.oneof(fc.uint8Array(), fc.string({ unit: fc.constantFrom(..."a é😀\r\n\t\0\ufeff") }).map(utf8), fc.json().map(utf8));
+  const values = fc.oneof(
+    fc.uint8Array(),
+    fc.string({ unit: fc.constantFrom(..."a é😀\r\n\t\0\ufeff") }).map(utf8),
+    fc.json().map(utf8),
+  );
   fc.assert(
     fc.property(values, (value) => {
       for (const format of formatsOf(value, "application/json"))
