@@ -117,7 +117,7 @@ describe("the package as it is packed", () => {
   });
 
   it("holds the built dashboard with the licences of its libraries, and no screenshot", () => {
-    const files = filesOf("kvorum");
+    const files = readdirSync(installed, { recursive: true, encoding: "utf8" });
     expect(files).toEqual(expect.arrayContaining(["dist/web/index.html.br", "dist/web/LICENSES.md"]));
     expect(files.filter((path) => /^dist\/web\/dashboard\/.*\.js\.(br|gz)$/.test(path))).toHaveLength(2);
     expect(files.filter((path) => path.endsWith(".png"))).toEqual([]);
