@@ -19,7 +19,7 @@ export interface Load {
   readonly clients: readonly number[];
   readonly operations: readonly Operation[];
   readonly keys: number;
-  /** Per measurement. The same number runs before it as warm-up. */
+  /** Per measurement. The same number runs before it as warm-up, for reads possibly several times. */
   readonly requests: number;
   readonly syncMs: number;
 }
@@ -55,6 +55,7 @@ export function nameOf({ nodes, shards, clients, operation }: Cell): string {
 const routingOf = ({ nodes }: Cell | Load): Routing => (nodes === undefined ? "any" : "leader");
 
 const slicesOfCpu = 20;
+const readWarmUpsMax = 5;
 
 /** The process's CPU time per request in µs, including GC and JIT compilation. */
 export function measureCpu(load: Load, report: (cell: Cell, cpuMicros: number) => void): void {
@@ -118,14 +119,33 @@ function overCells(load: Load, measure: (cell: Cell, clients: Clients, cluster: 
   clients.fill();
   for (const count of load.clients) {
     for (const operation of load.operations) {
-      clients.run(operation, count, requests, routingOf(load));
+      warmUp(cluster, operation, () => clients.run(operation, count, requests, routingOf(load)));
       measure({ nodes, shards, clients: count, operation }, clients, cluster);
     }
   }
   cluster.close();
 }
 
-function totals({ members, network }: PathCluster, { counts }: Counters): Record<string, number> {
+/**
+ * A follower applies the last write of a shard when the next message arrives, so with many shards the first reads
+ * complete earlier writes. Reads therefore warm up until a round stores no row. The rounds are limited, so that reads
+ * that do store rows are measured.
+ */
+function warmUp(cluster: PathCluster, operation: Operation, round: () => void): void {
+  const rounds = operation === "get" || operation === "stale" ? readWarmUpsMax : 1;
+  for (let i = 0; i < rounds; i++) {
+    const before = storedRows(cluster);
+    round();
+    if (storedRows(cluster) === before) return;
+  }
+}
+
+function storedRows({ members }: PathCluster): number {
+  return members.reduce((total, { base }) => total + base.rowsWritten, 0);
+}
+
+function totals(cluster: PathCluster, { counts }: Counters): Record<string, number> {
+  const { members, network } = cluster;
   const sum = (of: (member: (typeof members)[number]) => number): number =>
     members.reduce((total, member) => total + of(member), 0);
   return {
@@ -135,7 +155,7 @@ function totals({ members, network }: PathCluster, { counts }: Counters): Record
     rows: counts.rows,
     batches: counts.batches,
     syncs: sum(({ files, base }) => files.syncs + base.syncs),
-    storedRows: sum(({ base }) => base.rowsWritten),
+    storedRows: storedRows(cluster),
     encodings: counts.encodings,
     decodings: counts.decodings,
     buffers: counts.buffers,
