@@ -22,13 +22,18 @@ export function lowSpaceThresholdBytes(totalBytes: number): number {
   return Math.min(totalBytes * lowShare, lowBytesMax);
 }
 
+/** The free bytes that are reserved for writes that cannot be rejected (R36). */
+export function reservedBytes(totalBytes: number): number {
+  return lowSpaceThresholdBytes(totalBytes) * noneShareOfLow;
+}
+
 /** @param before - the level at the previous check */
 export function freeSpaceLevelOf(
   { freeBytes, totalBytes }: DiskSpace,
   before: FreeSpaceLevel = "enough",
 ): FreeSpaceLevel {
   const low = lowSpaceThresholdBytes(totalBytes);
-  if (freeBytes < low * noneShareOfLow * (before === "none" ? hysteresis : 1)) return "none";
+  if (freeBytes < reservedBytes(totalBytes) * (before === "none" ? hysteresis : 1)) return "none";
   return freeBytes < low * (before === "enough" ? 1 : hysteresis) ? "low" : "enough";
 }
 

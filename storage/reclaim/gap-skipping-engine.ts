@@ -4,7 +4,7 @@ import { EngineWrapper } from "../engine-wrapper.ts";
 import type { Done } from "../journal/files.ts";
 import { OpBatch } from "../rows/op-batch.ts";
 import { Gaps } from "./gaps.ts";
-import { rangeOf, spanOf } from "./spans.ts";
+import { rangeOf, type Span, spanOf } from "./spans.ts";
 
 /**
  * Lets scans seek past key ranges that hold only tombstones. RocksDB steps over each tombstone until a compaction
@@ -18,6 +18,11 @@ export class GapSkippingEngine extends EngineWrapper {
     history: new Gaps(),
     meta: new Gaps(),
   };
+
+  /** Announces tombstones that were written before this engine was opened. A wrong estimate costs only time. */
+  seed(family: Family, span: Span, tombstones: number): void {
+    this.#gaps[family].seed(span, tombstones);
+  }
 
   override scan(range: Range, options: ScanOptions): Rows {
     const gaps = this.#gaps[range.family];

@@ -37,6 +37,15 @@ export class Gaps {
     if (this.#tombstones.size > samplesMax) this.#thin();
   }
 
+  /**
+   * Records tombstones of which only the span is known. They are attributed to its first and last key, so that a scan
+   * that enters the span from either side learns its gap, and the rows inside it do not each start one.
+   */
+  seed({ start, end }: Span, tombstones: number): void {
+    for (const key of [start, end.endsWith("\0") ? end.slice(0, -1) : start])
+      this.#tombstones.set(key, (this.#tombstones.get(key) ?? 0) + Math.ceil(tombstones / 2));
+  }
+
   /** Must be called for every put. */
   written(key: Uint8Array): void {
     if (this.#gaps.length === 0) return;

@@ -1,5 +1,6 @@
 /** Decides which ranges are worth a compaction, and divides a range into slices that fit on the disk. @module */
 import { noBytes } from "#proto";
+import { lowSpaceThresholdBytes, reservedBytes } from "../disk/free-space.ts";
 import { type Engine, type Family, families, type Range } from "../engine.ts";
 import { boundBytesMax, type Garbage, sumOf } from "./garbage-map.ts";
 import type { ReclaimLimits } from "./limits.ts";
@@ -12,6 +13,8 @@ const livePerGarbage = 2;
 /** The same bounds for what it rewrites outside its range: tables at the ends of the range, and blobs. */
 const familyPerGarbage = 16;
 const blobsPerGarbage = 8;
+/** The output of a compaction is estimated from a sample, so it may be this much larger. */
+const estimateMargin = 1.1;
 
 export function liveBytes(engine: Pick<Engine, "sampledBytes">, only: readonly Family[] = families): number {
   return only.reduce((sum, family) => sum + engine.sampledBytes({ family, start: noBytes }), 0);
@@ -26,27 +29,33 @@ function liveBlobBytes(engine: Sizes, family: Family): number {
   return Math.min(total - garbage, liveBytes(engine, [family]));
 }
 
-/** Returns the first run of spans whose garbage pays for rewriting the live rows among them. */
+/**
+ * Returns the first run of spans whose garbage pays for rewriting the live rows among them. It prefers a run for which
+ * the disk has space, so that a larger run does not hold up an emptied range inside it.
+ */
 export function chooseSpan(
   engine: Sizes,
   family: Family,
   spans: readonly Garbage[],
-  { garbageBytesMin, garbageBytesMax }: ReclaimLimits,
+  limits: ReclaimLimits,
 ): Span | undefined {
+  const { garbageBytesMin, garbageBytesMax } = limits;
   const bytesMin = Math.max(
     garbageBytesMin,
     Math.min(garbageBytesMax, liveBytes(engine, [family]) / familyPerGarbage),
     liveBlobBytes(engine, family) / blobsPerGarbage,
   );
-  const search = (run: readonly Garbage[]): Span | undefined => {
+  const search = (run: readonly Garbage[], mustFit: boolean): Span | undefined => {
     const [first, last, bytes] = [run[0], run.at(-1), sumOf(run)];
     if (first === undefined || last === undefined || bytes < bytesMin) return undefined;
     const span = { start: first.start, end: last.end };
-    if (engine.sampledBytes(rangeOf(family, span)) <= livePerGarbage * bytes) return span;
+    const range = rangeOf(family, span);
+    const pays = engine.sampledBytes(range) <= livePerGarbage * bytes;
+    if (pays && (!mustFit || firstSlice(engine, range, limits).missingBytes === 0)) return span;
     const half = run.length >> 1;
-    return half === 0 ? undefined : (search(run.slice(0, half)) ?? search(run.slice(half)));
+    return half === 0 ? undefined : (search(run.slice(0, half), mustFit) ?? search(run.slice(half), mustFit));
   };
-  return search(spans);
+  return search(spans, true) ?? search(spans, false);
 }
 
 /**
@@ -70,11 +79,12 @@ export interface Slice {
 /** Returns the first part of `range` that one call of `Engine.compact` should cover. */
 export function firstSlice(engine: Sizes, range: Range, limits: ReclaimLimits): Slice {
   const { family } = range;
-  const { freeBytes } = engine.diskSpace();
+  const { freeBytes, totalBytes } = engine.diskSpace();
+  const lowBytes = lowSpaceThresholdBytes(totalBytes);
   const blobBytes = liveBlobBytes(engine, family);
   // A slice that is smaller than the blobs would move the same blobs again.
   const bytesMax = Math.max(
-    Math.min(limits.sliceBytes, freeBytes / 4),
+    Math.min(limits.sliceBytes, (freeBytes - lowBytes) / 4),
     limits.garbageBytesMax,
     2 * blobBytes,
   );
@@ -84,11 +94,19 @@ export function firstSlice(engine: Sizes, range: Range, limits: ReclaimLimits): 
   const bytes = engine.sampledBytes(slice);
   // Old files are deleted only after the new ones are complete. Half a slice covers the write buffers and the range's ends.
   const writtenBytes = Math.min(liveBytes(engine), bytes + blobBytes + limits.sliceBytes / 2);
+  // A disk that is already low must get space back. An emptied range may therefore use all but the reserve, and a store
+  // that is almost empty may use that too (R36).
+  const isEmptied = engine.sampledBytes(range) <= limits.garbageBytesMin;
+  const keptBytes = isEmptied ? reservedBytes(totalBytes) : lowBytes;
+  const marginBytes = Math.max(
+    4 * limits.garbageBytesMin,
+    writtenBytes <= limits.garbageBytesMax ? 0 : keptBytes,
+  );
   return {
     range: slice,
     rest: end === whole.end ? undefined : rangeOf(family, { ...whole, start: end }),
     liveBytes: bytes,
-    missingBytes: Math.max(0, writtenBytes + 4 * limits.garbageBytesMin - freeBytes),
+    missingBytes: Math.max(0, Math.ceil(writtenBytes * estimateMargin + marginBytes - freeBytes)),
   };
 }
 

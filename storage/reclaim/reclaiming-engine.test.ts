@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
 import { metaTags, noBytes } from "#proto";
 import { seededRandom, silentLogger, VirtualClock } from "#runtime";
+import { lowSpaceThresholdBytes, reservedBytes } from "../disk/free-space.ts";
 import type { BlobBytes, Family, Range } from "../engine.ts";
 import type { Done } from "../journal/files.ts";
 import { MemoryDisk } from "../testing/memory-disk.ts";
@@ -37,7 +38,7 @@ function keyOf(i: number): Buffer {
 }
 
 /** A store with rows 0 to `rows`. */
-function open(rows: number, disk: MemoryDisk = new MemoryDisk()) {
+function open(rows: number, disk: MemoryDisk = new MemoryDisk(20 * 2 ** 20)) {
   const clock = new VirtualClock();
   const base = new Base(openMemory(disk, { clock }));
   const engine = withReclamation(base, { clock, logger: silentLogger, limits });
@@ -130,6 +131,55 @@ it("R36: starts no compaction that could fill the disk, but one that writes noth
   disk.faults.occupiedBytes += disk.freeBytes - 50_000;
   clock.advance(10_000);
   expect(base.dead.weight).toBe(0);
+});
+
+it("R36: a compaction of live rows leaves the disk above the low-space threshold", () => {
+  const { disk, clock, base, change } = open(1000);
+  change(0, 1000, undefined, 2);
+  const lowBytes = lowSpaceThresholdBytes(disk.totalBytes);
+  disk.faults.occupiedBytes = disk.freeBytes - (lowBytes + limits.sliceBytes / 2);
+  clock.advance(120_000);
+  expect(base.compacted).toEqual([]);
+  disk.faults.occupiedBytes -= limits.sliceBytes;
+  clock.advance(10_000);
+  expect(base.dead.weight).toBe(0);
+});
+
+it("R36: a low disk compacts an emptied range among other garbage, but not into its reserve", () => {
+  const { disk, clock, base, change } = open(2000);
+  change(0, 500);
+  change(1000, 1200, undefined, 2);
+  disk.faults.occupiedBytes = disk.freeBytes - (reservedBytes(disk.totalBytes) + limits.sliceBytes / 4);
+  clock.advance(120_000);
+  expect(base.compacted).toEqual([]);
+  disk.faults.occupiedBytes -= limits.sliceBytes;
+  expect(disk.freeBytes).toBeLessThan(lowSpaceThresholdBytes(disk.totalBytes));
+  clock.advance(120_000);
+  expect(base.dead.measure("000000", "000500").count).toBeLessThan(30);
+  expect(base.rewrittenBytes).toBeLessThan(100 * rowBytes);
+});
+
+it("R36: live blobs outside an emptied range count as output", () => {
+  const { disk, clock, base, change } = open(2000);
+  change(0, 1000);
+  base.blobs = { total: 1000 * rowBytes, garbage: 0 };
+  disk.faults.occupiedBytes = disk.freeBytes - 1200 * rowBytes;
+  clock.advance(120_000);
+  expect(base.compacted).toEqual([]);
+  disk.faults.occupiedBytes -= 400 * rowBytes;
+  clock.advance(10_000);
+  expect(base.dead.weight).toBe(0);
+});
+
+it.each([0, 250])("after a restart, only the first scan from row %i steps over old tombstones", (from) => {
+  const { base, change } = open(1000);
+  change(0, 500);
+  const engine = withReclamation(base, { clock: new VirtualClock(), logger: silentLogger, limits });
+  for (let i = 0; i < 5; i++) {
+    const { rows } = engine.scan({ family: "data", start: keyOf(from) }, { limit: 1 });
+    expect(String(rows[0])).toBe("000500");
+  }
+  expect(base.steps).toBe(500 - from);
 });
 
 it("compacts the whole family if blob files keep the garbage of a range", () => {

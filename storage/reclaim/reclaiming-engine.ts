@@ -75,7 +75,7 @@ class ReclaimingEngine extends EngineWrapper {
   #lacksSpace = false;
   #stopped = false;
 
-  constructor(engine: Engine, { clock, logger, limits = reclaimLimits }: ReclaimOptions) {
+  constructor(engine: GapSkippingEngine, { clock, logger, limits = reclaimLimits }: ReclaimOptions) {
     super(engine);
     this.#clock = clock;
     this.#logger = logger;
@@ -86,7 +86,11 @@ class ReclaimingEngine extends EngineWrapper {
       history: this.#load("history"),
       meta: this.#load("meta"),
     };
-    for (const state of Object.values(this.#states)) if (state.isStored) this.#examineLater(state);
+    for (const state of Object.values(this.#states)) {
+      // The stored bytes include the deleted rows, so this is an upper estimate.
+      for (const span of state.map.spans) engine.seed(state.family, span, span.bytes / tombstoneBytes);
+      if (state.isStored) this.#examineLater(state);
+    }
   }
 
   override get reclamation(): Reclamation {
