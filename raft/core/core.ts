@@ -117,6 +117,11 @@ export class Core {
     return this.#raft.transferTarget;
   }
 
+  /** When this replica last had contact with a leader, on the host's monotonic clock; −Infinity if never (R17). */
+  get contactMs(): number {
+    return this.#raft.contactMs;
+  }
+
   /** Whether this replica holds the leader lease at `nowMs`, so that no other leader can exist (R17). */
   leaseHeld(nowMs: number): boolean {
     return this.#raft.leaseHeld(nowMs);

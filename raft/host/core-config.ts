@@ -7,7 +7,10 @@ import type { LogStore } from "./log/log-store.ts";
 /** Lets tests replace or wrap a group's core. */
 export type MakeCore = (config: CoreConfig, group: GroupId) => Core;
 
-/** The core configuration that the host uses: pre-vote, check-quorum, asynchronous storage and leases (R17). */
+/**
+ * The core configuration that the host uses: pre-vote, check-quorum, asynchronous storage and leases (R17).
+ * @param forgottenMs - until this time the node may have had contacts with a leader that the new core does not know of
+ */
 export function coreConfig(
   options: {
     readonly timing: HostTiming;
@@ -17,7 +20,7 @@ export function coreConfig(
   },
   replica: ReplicaId,
   log: LogStore,
-  startedMs: number,
+  forgottenMs: number,
 ): CoreConfig {
   const { timing, limits, random } = options;
   const electionTicks = Math.max(2, Math.round(timing.electionMinMs / timing.tickMs));
@@ -43,6 +46,6 @@ export function coreConfig(
     lazyCommit: true,
     asyncStorage: true,
     leaseMs: timing.leaseMs,
-    noVoteBeforeMs: startedMs + timing.electionMinMs,
+    noVoteBeforeMs: forgottenMs + timing.electionMinMs,
   };
 }

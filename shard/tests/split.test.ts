@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { dataKey, type GroupId, type NodeId, type ShardDescriptor, type SplitCommand } from "#proto";
-import type { MemberChange } from "#raft/core";
+import type { Core, MemberChange } from "#raft/core";
 import type { SplitOutcome } from "../service/proposer.ts";
 import { ownedRanges } from "../store/owned-rows.ts";
 import { confChange, testKeyspace } from "../testing/cluster.ts";
@@ -203,6 +203,19 @@ describe("a split on three nodes", () => {
     fixture.cluster.run(2_000);
     expect(fixture.cluster.node(3).host.stats.snapshotsInstalled).toBe(0);
     fixture.expectAgreement();
+  });
+
+  it("keeps a child replica bound by the lease that it renewed before it was initialised (R17)", () => {
+    const fixture = new SplitFixture();
+    const { cluster } = fixture;
+    fixture.splitBehindNode3();
+    expect(fixture.put(child, "z", "1").kind).toBe("put");
+    cluster.network.heal();
+    cluster.network.partition(["n2"], ["n3"]);
+    expect(cluster.machine(3, child)?.descriptor).toBeUndefined();
+    cluster.until("node 3 applies it", () => cluster.machine(3, child)?.descriptor !== undefined);
+    const { core } = cluster.node(3).host.view(child) as unknown as { core: Core };
+    expect(core.step({ kind: "campaign", nowMs: cluster.clock.nowMs() })).toBe("ignored");
   });
 
   it("respects a tombstone: the child's rows are deleted and the parent's stay (R5, R34)", () => {

@@ -37,14 +37,22 @@ export class Opener {
     this.#startedMs = this.#parts.clock.nowMs();
   }
 
-  /** @returns undefined if the state machine factory declines the group */
-  open(id: GroupId, replica: ReplicaId): Group | undefined {
+  /**
+   * @param replaced - a closed replica of the group. Its responses may have renewed a lease, which binds this one (R17).
+   * @returns undefined if the state machine factory declines the group
+   */
+  open(id: GroupId, replica: ReplicaId, replaced?: Group): Group | undefined {
     const { engine, factory, makeCore, clock, limits, timing } = this.#parts;
     const { registry, scheduler, callbacks, failover } = this.#parts;
     const machine = factory.make(id, replica);
     if (machine === undefined) return undefined;
     const log = new LogStore(engine, id);
-    const config = coreConfig(this.#parts, replica, log, this.#startedMs);
+    const config = coreConfig(
+      this.#parts,
+      replica,
+      log,
+      Math.max(this.#startedMs, replaced?.core.contactMs ?? this.#startedMs),
+    );
     const core = makeCore?.(config, id) ?? new Core(config);
     const group = new Group({
       group: id,

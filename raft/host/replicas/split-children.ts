@@ -109,10 +109,10 @@ export class SplitChildren {
   }
 
   #open({ group: id, replica, campaign }: Unopened): void {
-    // Replace an uninitialised replica that a leader's message created. Its only state is its term, which is on disk.
+    // Replace an uninitialised replica that a leader's message created. Its term is on disk.
     const uninitialised = this.#parts.registry.get(id);
     if (uninitialised !== undefined) this.#parts.opener.close(uninitialised);
-    const group = this.#parts.opener.open(id, replica);
+    const group = this.#parts.opener.open(id, replica, uninitialised);
     if (uninitialised !== undefined) {
       uninitialised.abandon("no_replica");
       uninitialised.machine.closed();
