@@ -73,7 +73,7 @@ export class StorePhases {
   /** Ends the load. */
   stop(): void {
     this.workload.stop();
-    if (this.#plan.mustProgress && !this.#cluster.admin.settle())
+    if (this.#plan.mustProgress && this.#cluster.admin.placement()?.runningSplits !== 0)
       throw new Violation(
         "splits make progress",
         "a split did not finish while transactions kept its shard busy",

@@ -65,6 +65,7 @@ export interface PlacementView {
   readonly decisions: readonly string[];
   /** The number of running operations and jobs. */
   readonly running: number;
+  readonly runningSplits: number;
 }
 
 export interface NodeProcess extends RouterProcess {

@@ -119,5 +119,8 @@ function viewOf(model: AssembledNode["placement"]["model"]): PlacementView | und
       return [...decisions.values()].flat().map(({ reason }) => reason);
     },
     running: [...operations.values(), ...jobs.values()].filter(({ state }) => state === "running").length,
+    runningSplits: [...operations.values()].filter(
+      ({ state, kind }) => state === "running" && kind === "split",
+    ).length,
   };
 }
