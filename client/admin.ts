@@ -51,6 +51,12 @@ export interface Admin {
     options?: Call,
   ): Returns<"Location">;
   explainKey(fields: { readonly key: string; readonly keyspace?: string }, options?: Call): Returns<"Why">;
+  explainShard(shard: number, fields?: None, options?: Call): Returns<"Why">;
+  getShardMap(fields?: { readonly keyspace?: string }, options?: Call): Returns<"ShardMap">;
+  getLoadHistory(
+    fields?: { readonly keyspace?: string; readonly after?: number },
+    options?: Call,
+  ): Returns<"LoadHistory">;
   rebalance(fields?: PlanOptions, options?: Call): Returns<"Plan">;
   listOperations(fields?: { readonly state?: string }, options?: Call): List<"Operation">;
   getOperation(operation: string, fields?: None, options?: Call): Returns<"Operation">;
@@ -94,6 +100,9 @@ const routes: Readonly<Record<Exclude<keyof Admin, "waitForOperation">, string>>
   scatterShard: "POST shards/*/scatter",
   locateKey: "GET locate",
   explainKey: "GET why",
+  explainShard: "GET shards/*/why",
+  getShardMap: "GET shard-map",
+  getLoadHistory: "GET load-history",
   rebalance: "POST rebalance?dry_run",
   listOperations: "GET operations",
   getOperation: "GET operations/*",

@@ -2,17 +2,7 @@ import { type Admin, Kvorum } from "#client";
 import { Caller, type Query, type Request } from "#client/caller";
 import { defaultFetch, defaultSeams } from "#client/defaults";
 import { compareNames } from "../logic/format.ts";
-import type {
-  Access,
-  Activity,
-  Lease,
-  ListedLease,
-  LoadHistory,
-  ShardMap,
-  Status,
-  Views,
-  Why,
-} from "./types.ts";
+import type { Access, Activity, Lease, ListedLease, Status, Views } from "./types.ts";
 
 /** A poll is not retried, because the next one follows. This limit decides how soon an outage shows. */
 const pollTimeoutMs = 4_000;
@@ -70,18 +60,6 @@ export class Api {
 
   views(): Promise<Views> {
     return this.#json("/v1/views");
-  }
-
-  shardMap(keyspace: string): Promise<ShardMap> {
-    return this.#json("/v1/admin/shard-map", { keyspace });
-  }
-
-  loadHistory(keyspace: string, after: number): Promise<LoadHistory> {
-    return this.#json("/v1/admin/load-history", { keyspace, after });
-  }
-
-  explainShard(shard: number): Promise<Why> {
-    return this.#json(`/v1/admin/shards/${shard}/why`);
   }
 
   leases(cursor: string | undefined): Promise<{ items: readonly ListedLease[]; cursor: string | null }> {

@@ -37,7 +37,7 @@ export function ShardPage({
   // A change of membership or leader is what adds decisions and events.
   const state =
     shard.data && `${shard.data.epoch.version} ${shard.data.epoch.conf_version} ${shard.data.term}`;
-  const why = usePoll(canExplain ? state : undefined, () => api.explainShard(id), seldom);
+  const why = usePoll(canExplain ? state : undefined, () => api.poll.explainShard(id), seldom);
   const events = usePoll(`events ${state}`, () => api.poll.listShardEvents(id), seldom);
   const operation = status?.running.find((one) => one.id === shard.data?.operation);
   const title = (

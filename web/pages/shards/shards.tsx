@@ -55,7 +55,7 @@ function KeyspaceShards({ keyspace, all, status, node }: KeyspaceShardsProps) {
   const isCurrent = hasListings(status);
   const list = async (): Promise<MapShard[]> =>
     isCurrent
-      ? fromShardMap(await api.shardMap(name))
+      ? fromShardMap(await api.poll.getShardMap({ keyspace: name }))
       : fromListing(await api.poll.listShards({ keyspace: name }));
   const map = usePoll(
     name,
@@ -68,7 +68,8 @@ function KeyspaceShards({ keyspace, all, status, node }: KeyspaceShardsProps) {
   );
   const history = usePoll<readonly HeatRow[]>(
     isCurrent ? name : undefined,
-    async (rows = []) => appendHistory(rows, await api.loadHistory(name, rows.at(-1)?.atMs ?? 0)),
+    async (rows = []) =>
+      appendHistory(rows, await api.poll.getLoadHistory({ keyspace: name, after: rows.at(-1)?.atMs ?? 0 })),
     () => historyPauseMs,
   );
   const [key, setKey] = useState("");
