@@ -48,6 +48,7 @@ const config: ViteUserConfig = {
         // Timeouts only end tests that hang. A slow machine is no reason to fail.
         testTimeout: 60_000,
         hookTimeout: 60_000,
+        expect: { poll: { timeout: 30_000 } },
         ...settings[name].test,
       },
     })),

@@ -7,7 +7,7 @@ const root = new URL("../../", import.meta.url);
 const read = (path: string): string => readFileSync(new URL(path, root), "utf8");
 
 it("every test file is in exactly one project", () => {
-  const folders: string[] = [...JSON.parse(read("tsconfig.json")).include, "scripts"];
+  const folders: string[] = [...JSON.parse(read("tsconfig.json")).include, "scripts", "web"];
   const files = folders
     .filter((folder) => !folder.endsWith(".ts"))
     .flatMap((folder) =>
