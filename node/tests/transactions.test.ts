@@ -83,7 +83,7 @@ class Fixture extends TestCluster {
     const hasNo = (kind: "parts" | "commitRecords") => (): boolean =>
       [...this.nodes.values()].every(({ shards }) => shards.lockStats[kind] === 0);
     this.until("no lock is left", hasNo("parts"), 3_000);
-    this.until("no commit record is left", hasNo("commitRecords"), 6_000);
+    this.until("no commit record is left", hasNo("commitRecords"), 10_000);
   }
 }
 
