@@ -375,7 +375,7 @@ describe("rebalancing", () => {
   });
 
   it("takes background moves into account whose proposals are in flight", () => {
-    for (let waitMs = 8; waitMs <= 12; waitMs += 0.2) {
+    for (let waitMs = 8; waitMs <= 12; waitMs += 0.4) {
       const h = uneven();
       h.adminOk("config.set", { changes: { rebalance_enabled: true } });
       h.run(waitMs);

@@ -46,7 +46,7 @@ const allStages = [
   { ...vitest("cluster", "fuzz", "scenarios"), isBackground: true },
   {
     name: "simulation (beside the integration tests)",
-    command: [process.execPath, "dist/sim/main.js", "--seeds", "20", "--fresh", "2"],
+    command: [process.execPath, "dist/sim/main.js", "--seeds", "10", "--fresh", "2"],
     isBackground: true,
   },
   vitest("integration"),

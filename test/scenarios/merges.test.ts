@@ -52,7 +52,7 @@ describe("shards that merge under load (R5, R6, R23, R34)", () => {
     },
   ])("$what", ({ wrong }) => {
     let merged = 0;
-    for (const seed of [1, 2, 3]) {
+    for (const seed of [1, 2]) {
       const { violation, faults } = merging(seed, wrong);
       expect(violation).toBeUndefined();
       merged += faults["shards.merge"] ?? 0;

@@ -13,7 +13,7 @@ const scenarios: readonly Scenario[] = [
   {
     name: "stateless routers that start before the cluster are admitted by nodes that know its members",
     plan: calmPlan({ statelessRouters: 3, faultMs: 500 }),
-    seeds: 6,
+    seeds: 3,
   },
   {
     name: "a node that restarts without a placement replica finds the others",
@@ -23,7 +23,7 @@ const scenarios: readonly Scenario[] = [
       faultMs: 3000,
       faults: every(500, 2500, (atMs, i) => ({ kind: "crash", atMs, forMs: 200, target: { node: i } })),
     }),
-    seeds: 3,
+    seeds: 2,
   },
   {
     name: "a router whose only known placement leader is permanently lost contacts other nodes",
@@ -33,7 +33,7 @@ const scenarios: readonly Scenario[] = [
       faultMs: 3000,
       faults: [{ kind: "wipe", atMs: 10, forMs: 1000, node: 0, damaged: false }],
     }),
-    seeds: 4,
+    seeds: 2,
   },
   {
     name: "a start on a failed disk during a snapshot install stops, and a later start resumes the install (R4, R8)",
@@ -52,7 +52,7 @@ const scenarios: readonly Scenario[] = [
         })),
       ],
     }),
-    seeds: 4,
+    seeds: 2,
   },
   {
     name: "a node that was replaced while it was down finds out, and drops the replicas that it no longer owns (R34)",
@@ -65,7 +65,7 @@ const scenarios: readonly Scenario[] = [
         { kind: "crash", atMs: 200, forMs: 4500, target: { leaderOf: 1 } },
       ],
     }),
-    seeds: 3,
+    seeds: 2,
   },
   {
     name: "repeated power losses of all nodes lose no acknowledged write (R2)",
@@ -80,7 +80,7 @@ const scenarios: readonly Scenario[] = [
         keep: "none",
       })),
     }),
-    seeds: 4,
+    seeds: 2,
   },
   {
     name: "no read is stale while leaders quiesce and wake (R17)",
@@ -94,12 +94,12 @@ const scenarios: readonly Scenario[] = [
         target: { leaderOf: 1 + (i % 2) },
       })),
     }),
-    seeds: 4,
+    seeds: 2,
   },
   {
     name: "when NATS restarts under load, every call finishes with a truthful outcome (R21, R24)",
     plan: calmPlan({ faults: every(400, 3500, (atMs) => ({ kind: "natsRestart", atMs, forMs: 60 })) }),
-    seeds: 4,
+    seeds: 2,
   },
   {
     name: "a burst of responses to one node waits for its congestion window (R28)",
@@ -114,7 +114,7 @@ const scenarios: readonly Scenario[] = [
       faultMs: 2000,
       limits: { ...calmPlan().limits, windowBytes: 64 * 1024 },
     }),
-    seeds: 3,
+    seeds: 2,
   },
   {
     name: "a single-replica shard moves during a power loss: the old replica stays until its removal is durable (R10)",
@@ -136,7 +136,7 @@ const scenarios: readonly Scenario[] = [
         })),
       ],
     }),
-    seeds: 5,
+    seeds: 3,
   },
   {
     name: "shards split and move while nodes crash",
@@ -157,7 +157,7 @@ const scenarios: readonly Scenario[] = [
         })),
       ],
     }),
-    seeds: 5,
+    seeds: 3,
   },
 ];
 

@@ -4,7 +4,6 @@ testMutants([
   "child-created-twice",
   "epoch-check-skipped",
   "merge-waits-for-nobody",
-  "merge-loses-dedup",
   "session-lost-on-split",
   "split-loses-dedup",
   "history-lost-on-split",

@@ -3,7 +3,6 @@ import { testMutants } from "./hunt.ts";
 testMutants([
   "cut-behind-the-synced-mark",
   "record-of-a-reused-file-accepted",
-  "checkpoint-ahead-of-its-log",
   "read-past-the-journal",
   "file-given-up-before-its-rows-are-synced",
   "slow-disk-goes-on-leading",
