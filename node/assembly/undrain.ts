@@ -13,7 +13,7 @@ export interface UndrainParts {
 
 /**
  * Ends the drain in which a starting node finds itself (`--undrain`). It retries until placement has a quorum, and then
- * stops for good, so that a later drain stays in force. A decommission is left alone.
+ * stops permanently, so that a later drain stays in force. A decommission is left alone.
  */
 export function undrainAtStart({ name, router, clock, logger }: UndrainParts): Cancel {
   let isCancelled = false;
