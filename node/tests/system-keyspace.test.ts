@@ -91,6 +91,6 @@ it("R58: version 5 waits for a router of version 4, and then rejects its join", 
   expect(JSON.stringify(cluster.admin("events.list").body)).toContain("router xold has an older build");
   expect(join()).toBe("router");
   isRunning = false;
-  cluster.until("version 5", () => [...cluster.nodes.values()].every((node) => node.clusterVersion() === 5));
+  cluster.until("version 5", () => [...cluster.nodes.values()].every((node) => node.clusterVersion() >= 5));
   expect(join()).toBe("refused");
 });

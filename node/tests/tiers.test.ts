@@ -131,7 +131,7 @@ describe("three warm and three cold nodes", () => {
       c.launch(name);
       c.until("healthy", () => c.nodes.size === 6 && c.isHealthy);
     }
-    c.until("version 5", () => c.any.clusterVersion() === 5);
+    c.until("version 5", () => c.any.clusterVersion() >= 5);
     c.run(5000);
     const nodes = () => c.ok<{ items: ApiType<"Node">[] }>("nodes.list").items;
     expect(nodes().map(({ tier, replicas }) => [tier, replicas])).toEqual(Array(6).fill(["warm", 1]));
