@@ -22,6 +22,7 @@ export interface StoredKey {
   readonly contentType?: string | undefined;
   readonly etag?: string | undefined;
   readonly expires?: string | undefined;
+  readonly lease?: string | undefined;
 }
 
 export interface Contents {
@@ -32,7 +33,9 @@ export interface Contents {
   readonly settings: object;
   /** Every key that was written, including deleted ones. */
   readonly keys: readonly StoredKey[];
-  /** Requests with an idempotency key, and their first responses. */
+  /** Keys that changed after a snapshot was opened, as read at that snapshot. */
+  readonly atSnapshot?: readonly StoredKey[];
+  /** Requests with an idempotency key or a client session, and their first responses. */
   readonly idempotent: readonly { readonly request: Request; readonly response: Response }[];
 }
 
@@ -53,6 +56,7 @@ export function readKeys(client: HttpClient, paths: readonly string[]): Promise<
         contentType: header(reply, "content-type"),
         etag: header(reply, "etag"),
         expires: header(reply, "kvorum-expires"),
+        lease: header(reply, "kvorum-lease"),
       };
     }),
   );

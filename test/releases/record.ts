@@ -21,7 +21,7 @@ async function record(scope: Scope, name: string, checkout: string): Promise<voi
   const folder = scope.folder();
   const node = await startSingleNode(scope, { folder, main });
   const surface = await surfaceOf(checkout, node.client);
-  const contents = await fill(node, surface.includes("route /v1/txn:"));
+  const contents = await fill(node, surface);
   const parts = ["n1"];
   if (surface.includes("route /v1/backup:")) {
     execFileSync(process.execPath, [main, "backup", join(folder, "backup"), "--url", node.client.url]);
@@ -37,11 +37,13 @@ async function record(scope: Scope, name: string, checkout: string): Promise<voi
 }
 
 /** Writes before and after a crash, so that rows end up in RocksDB's tables, in its log and in the journal. */
-async function fill({ cluster, client }: SingleNode, hasTransactions: boolean): Promise<Contents> {
+async function fill({ cluster, client }: SingleNode, surface: string): Promise<Contents> {
+  const has = (route: string): boolean => surface.includes(`route /v1/${route}:`);
   const workload = new Workload(client);
   const write = async (round: number): Promise<void> => {
     await workload.writeKeys(round);
-    if (hasTransactions) await workload.writeTransactions(round);
+    if (has("txn")) await workload.writeTransactions(round);
+    if (has("leases")) await workload.writeAcrossShards(round);
   };
   await workload.createKeyspaces();
   await write(1);
@@ -51,6 +53,7 @@ async function fill({ cluster, client }: SingleNode, hasTransactions: boolean): 
   await write(2);
   await workload.reshape();
   await write(3);
+  const atSnapshot = has("snapshots") ? await readKeys(client, await workload.openSnapshot()) : [];
   const keys = await readKeys(client, [...workload.written.keys()]);
   const wrong = keys.find(({ path, sha256 }) => sha256 !== workload.written.get(path));
   if (wrong !== undefined) throw new Error(`the release does not return what was written to ${wrong.path}`);
@@ -60,6 +63,7 @@ async function fill({ cluster, client }: SingleNode, hasTransactions: boolean): 
     shards: await readShards(client),
     settings: await client.json<object>("/v1/admin/config"),
     keys,
+    atSnapshot,
     idempotent: workload.idempotent,
   };
 }

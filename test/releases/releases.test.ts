@@ -18,7 +18,7 @@ const releases = readdirSync(here, { withFileTypes: true })
 const scope = fileScope();
 
 it("has the recordings", () => {
-  expect(releases).toEqual(expect.arrayContaining(["2427d1a", "c9b19ee"]));
+  expect(releases).toEqual(expect.arrayContaining(["2427d1a", "c9b19ee", "8f93904"]));
 });
 
 it("the comparison of surfaces passes additions and reports removals", () => {
@@ -35,6 +35,7 @@ describe.each(releases)("release %s", (release) => {
   const surface = read(release, "surface.txt");
   const paths = contents.keys.map(({ path }) => path);
   const presentKeys = contents.keys.filter(({ status }) => status === 200).length;
+  let { keys } = contents;
   let folder: string;
   let client: HttpClient;
   /** TTLs and idempotency records expire, so every process runs at the time of the recording. */
@@ -67,8 +68,24 @@ describe.each(releases)("release %s", (release) => {
     },
   );
 
+  const { atSnapshot = [] } = contents;
+  it.runIf(atSnapshot.length > 0)("R55: its open snapshot shows the earlier state", async () => {
+    const read = await readKeys(
+      client,
+      atSnapshot.map(({ path }) => path),
+    );
+    expect(read).toEqual(atSnapshot);
+  });
+
+  const lease = contents.keys.find((key) => key.lease !== undefined)?.lease;
+  it.runIf(lease !== undefined)("R62: revoking one of its leases deletes exactly its keys", async () => {
+    expect((await send(client, { method: "DELETE", path: `/v1/leases/${lease}` })).status).toBe(200);
+    keys = keys.map((key) => (key.lease === lease ? { path: key.path, status: 404 } : key));
+    expect(await readKeys(client, paths)).toEqual(keys);
+  });
+
   it("its keys accept conditional writes at their recorded revisions", async () => {
-    for (const { path, etag } of contents.keys) {
+    for (const { path, etag } of keys) {
       const headers = etag === undefined ? { "if-none-match": "*" } : { "if-match": etag };
       expect((await send(client, { method: "PUT", path, headers, body: "new" })).status, path).toBe(200);
     }
@@ -78,8 +95,12 @@ describe.each(releases)("release %s", (release) => {
     const fresh = (await startSingleNode(scope, { folder: scope.folder(), environment })).client;
     const args = [kvorumMain, "restore", "backup", "--url", fresh.url];
     expect(await runCommand(process.execPath, args, { folder, environment })).toMatchObject({ code: 0 });
-    expect((await readKeys(fresh, paths)).map(restorable)).toEqual(contents.keys.map(restorable));
-    expect(await countKeys(fresh)).toBe(presentKeys);
+    // A backup omits the keys of leases.
+    const saved = contents.keys.map((key) =>
+      key.lease === undefined ? key : { path: key.path, status: 404 },
+    );
+    expect((await readKeys(fresh, paths)).map(restorable)).toEqual(saved.map(restorable));
+    expect(await countKeys(fresh)).toBe(saved.filter(({ status }) => status === 200).length);
   });
 
   it("its routes, fields, codes, flags, variables, settings, metrics and exports still exist", async () => {

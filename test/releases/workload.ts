@@ -53,6 +53,46 @@ export class Workload {
     for (const name of ["a", "b"]) this.written.set(`/v1/ks/default/kv/%7B${round}%7D${name}`, sha256(name));
   }
 
+  /** Transactions over several shards and keyspaces, leases and client sessions. */
+  async writeAcrossShards(round: number): Promise<void> {
+    const putAll = async (keys: readonly (readonly [keyspace: string, key: string])[], lease?: string) => {
+      const then = keys.map(([keyspace, key]) => ({ put: { keyspace, key, value: key, lease } }));
+      await this.#once({ method: "POST", path: "/v1/txn", headers: json, body: JSON.stringify({ then }) });
+      for (const [keyspace, key] of keys) this.written.set(`/v1/ks/${keyspace}/kv/${key}`, sha256(key));
+    };
+    const inEach = (keyspaces: readonly string[], key: string) =>
+      keyspaces.map((keyspace) => [keyspace, `${key}${round}`] as const);
+    await putAll(Array.from({ length: 6 }, (_, i) => ["slots", `spread${round}-${i}`]));
+    await putAll(inEach(["ranges", "slots"], "joint"));
+    const lease = await this.#create("/v1/leases", { ttl: "1h" });
+    await putAll(inEach(["default", "slots"], "leased"), lease);
+    for (const keyspace of ["default", "ranges"]) {
+      const path = `/v1/ks/${keyspace}/kv/member${round}`;
+      await this.#once({ method: "PUT", path: `${path}?lease=${lease}`, body: "member" });
+      this.written.set(path, sha256("member"));
+    }
+    const path = `/v1/ks/default/kv/${round}/session`;
+    const headers = { "kvorum-session": `${`${round}`.repeat(16)}.1.1.${Date.now()}` };
+    const request = { method: "POST", path: `${path}?increment=3&session=true`, headers };
+    this.idempotent.push({ request, response: await this.#send(request) });
+    this.written.set(path, sha256("3"));
+  }
+
+  /**
+   * Opens a snapshot of `default`, and then adds, overwrites and deletes a key, so that each has an undo row.
+   * @returns the paths that read those keys at the snapshot
+   */
+  async openSnapshot(): Promise<string[]> {
+    const base = "/v1/ks/default/kv";
+    const [added, overwritten, deleted] = [`${base}/added`, `${base}/m3`, `${base}/m2`] as const;
+    const id = await this.#create("/v1/snapshots", { ttl: "1h" });
+    await this.#put(added, "after the snapshot");
+    await this.#put(overwritten, "after the snapshot");
+    await this.#send({ method: "DELETE", path: deleted });
+    this.written.set(deleted, undefined);
+    return [added, overwritten, deleted].map((path) => `${path}?snapshot=${id}`);
+  }
+
   async reshape(): Promise<void> {
     const idsOf = async (name: string): Promise<number[]> =>
       (await shardsOf(this.#client)).filter(({ keyspace }) => keyspace === name).map(({ id }) => id);
@@ -76,6 +116,12 @@ export class Workload {
     const headers = { ...plain.headers, "idempotency-key": `request-${this.idempotent.length}` };
     const request = { ...plain, headers };
     this.idempotent.push({ request, response: await this.#send(request) });
+  }
+
+  /** @returns the id of the new resource */
+  async #create(path: string, body: object): Promise<string> {
+    const response = await this.#send({ method: "POST", path, headers: json, body: JSON.stringify(body) });
+    return (JSON.parse(response.body) as { id: string }).id;
   }
 
   #admin(method: string, path: string, body: object): Promise<Response> {
