@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, it } from "vitest";
 import { campaign, leaderAddress } from "./recipes/leader.ts";
 import { limitOf } from "./recipes/limits.ts";
 import { save, writeInvoices } from "./recipes/lock.ts";
-import { add, finish, take } from "./recipes/queue.ts";
+import { add, finish, take, work } from "./recipes/queue.ts";
 import { follow, register } from "./recipes/services.ts";
 import { Sessions } from "./recipes/sessions.ts";
 import { openFeatures, rollOut } from "./recipes/settings.ts";
@@ -24,8 +24,32 @@ afterEach(async () => {
 
 /** Advances the cluster's clock until the condition holds. */
 async function until(look: () => boolean | Promise<boolean>): Promise<void> {
-  while (!(await look())) await cluster.advance("100ms");
+  for (let steps = 0; !(await look()); steps++) {
+    if (steps === 1200) throw new Error(`not within two minutes of the cluster's clock: ${look}`);
+    await cluster.advance("100ms");
+  }
 }
+
+/** Kills all nodes, for longer than the client's timeout and the TTLs of the recipes' locks and leases. */
+async function outage(): Promise<void> {
+  for (const node of cluster.nodes) await node.kill();
+  for (let second = 0; second < 40; second += 5) await cluster.advance("5s");
+  for (const node of cluster.nodes) await node.start();
+}
+
+/** Stores a value that the default codec rejects, as a program in another language can. */
+async function putInvalid(key: string): Promise<void> {
+  const request = { method: "PUT", headers: { "content-type": "application/json" }, body: "{" };
+  const { status } = await cluster.fetch(
+    `${cluster.nodes[0]?.url}/v1/kv/${encodeURIComponent(key)}`,
+    request,
+  );
+  expect(status).toBe(200);
+}
+
+const unexpected = (error: unknown): never => {
+  throw error;
+};
 
 it("lock: a holder that has lost it unknowingly cannot write", async () => {
   const kv = cluster.client();
@@ -37,7 +61,7 @@ it("lock: a holder that has lost it unknowingly cannot write", async () => {
   expect(written.map((entry) => entry !== null)).toEqual([true, true, true, false]);
 });
 
-it("leader: another process takes over when the leader loses or releases the lock", async () => {
+it("leader: another process takes over when the leader loses the lock, also in an outage", async () => {
   const kv = cluster.client();
   const end = new AbortController();
   const led: string[] = [];
@@ -57,17 +81,60 @@ it("leader: another process takes over when the leader loses or releases the loc
   await kv.delete("leader");
   await until(() => led.length === 2);
   expect(await leaderAddress(kv)).toBe(led[1]);
+  await outage();
+  await until(() => led.length === 3);
+  expect(await leaderAddress(kv)).toBe(led[2]);
   end.abort();
   await Promise.all(takingPart);
 });
 
 it("settings: every process sees the current values", async () => {
   const kv = cluster.client();
-  using features = await openFeatures(kv);
+  using features = await openFeatures(kv, unexpected);
   await Promise.all([rollOut(kv, "dark", 0.1), rollOut(kv, "light", 0.5)]);
   await until(() => features.size === 2);
   expect(features.get("dark")?.value).toEqual({ isOn: true, share: 0.1 });
   await expect(rollOut(kv, "dark", 7)).rejects.toSatisfy((error) => KvorumError.is(error, "invalid_value"));
+});
+
+it("settings: an invalid value is reported, and stops no update", async () => {
+  const kv = cluster.client();
+  const reported: unknown[] = [];
+  await putInvalid("features/broken");
+  using features = await openFeatures(kv, (error) => reported.push(error));
+  await kv.put("features/dark", { isOn: "yes" });
+  await rollOut(kv, "light", 0.5);
+  await until(() => features.has("light") && reported.length === 2);
+  expect(reported).toMatchObject([{ key: "broken" }, { key: "dark" }]);
+  await kv.put("features/dark", { isOn: true });
+  await until(() => features.has("dark"));
+});
+
+it("settings: the end of the updates is reported, unless the map was closed", async () => {
+  const kv = cluster.client();
+  await kv.admin.createKeyspace({ name: "app", shards: 1 });
+  const reported: unknown[] = [];
+  const open = () => openFeatures(kv.keyspace("app"), (error) => reported.push(error));
+  (await open()).close();
+  const features = await open();
+  await kv.admin.removeKeyspace("app");
+  await until(() => features.lost.aborted);
+  expect(reported).toMatchObject([{ code: "no_such_keyspace" }]);
+});
+
+it("services: an instance is listed again after an outage, also beside an invalid entry", async () => {
+  const kv = cluster.client();
+  using list = await follow(kv, "api");
+  await putInvalid("services/api/broken");
+  const stop = new AbortController();
+  const running = register(kv, "api", "10.0.0.1:80", stop.signal);
+  await until(() => list.size === 1);
+  const first = list.get("10.0.0.1:80")?.lease;
+  await outage();
+  await until(() => ![first, undefined].includes(list.get("10.0.0.1:80")?.lease));
+  expect([...list.keys()]).toEqual(["10.0.0.1:80"]);
+  stop.abort();
+  await running;
 });
 
 it("services: an instance stays listed beyond its TTL, registers again after a loss, and leaves when it stops", async () => {
@@ -112,20 +179,72 @@ it("queue: only one worker finishes a job, even if another has failed", async ()
   const kv = cluster.client();
   await add(kv, { to: "ada" });
   await add(kv, { to: "bob" });
-  const [first, second] = [await take(kv, "w1"), await take(kv, "w2")];
+  const [first, second] = [await take(kv, "w1", unexpected), await take(kv, "w2", unexpected)];
   if (first === undefined || second === undefined) throw new Error("there are two jobs");
-  expect([first.job.value, second.job.value, await take(kv, "w3")]).toEqual([
+  expect([first.job.value, second.job.value, await take(kv, "w3", unexpected)]).toEqual([
     { to: "ada" },
     { to: "bob" },
     undefined,
   ]);
   expect(await finish(kv, second)).toBe(true);
   await cluster.advance("31s");
-  const again = await take(kv, "w3");
+  const again = await take(kv, "w3", unexpected);
   expect(again?.job.value).toEqual({ to: "ada" });
   expect(await finish(kv, first)).toBe(false);
   expect(again && (await finish(kv, again))).toBe(true);
-  expect(await take(kv, "w1")).toBeUndefined();
+  expect(await take(kv, "w1", unexpected)).toBeUndefined();
+});
+
+it("queue: an idle worker runs the job of a dead one, a job that failed, and jobs after an outage", async () => {
+  const kv = cluster.client();
+  await add(kv, "abandoned");
+  await take(kv, "dead", unexpected);
+  await putInvalid("{mails}jobs/0");
+  const ran: unknown[] = [];
+  const reported = new Set<unknown>();
+  const stop = new AbortController();
+  const working = work(
+    cluster.client(),
+    "w1",
+    (job) => {
+      ran.push(job);
+      return ran.length === 2 ? Promise.reject(new Error("the job failed")) : Promise.resolve();
+    },
+    { signal: stop.signal, report: (error) => reported.add(KvorumError.is(error) ? error.code : `${error}`) },
+  );
+  await until(() => ran.length === 1);
+  await add(kv, "fails once");
+  await until(() => ran.length === 3);
+  await cluster.advance("1s");
+  await outage();
+  await add(kv, "late");
+  await until(() => ran.includes("late"));
+  expect(ran).toEqual(["abandoned", "fails once", "fails once", "late"]);
+  expect([...reported]).toEqual(["invalid_value", "Error: the job failed"]);
+  stop.abort();
+  await working;
+});
+
+it("transfer: a negative amount takes nothing from the receiver", async () => {
+  const kv = cluster.client();
+  await expect(transfer(kv, "eve", "ada", -40)).rejects.toThrow("must be positive");
+  expect(await kv.getMany(["accounts/eve", "accounts/ada"])).toEqual([null, null]);
+});
+
+it("limits, sessions: an invalid value fails the call, and is not taken for a permission", async () => {
+  const kv = cluster.client();
+  await Promise.all([putInvalid("limits/ada"), putInvalid("sessions/1")]);
+  await expect(limitOf(kv, "ada", 2)).rejects.toMatchObject({ code: "not_a_number" });
+  await expect(new Sessions(kv).use("1")).rejects.toMatchObject({ code: "invalid_value" });
+});
+
+it("watch: throws the reason of its signal", async () => {
+  const stop = new AbortController();
+  const reading = async () => {
+    for await (const _ of cluster.client().watch({ prefix: "a" }, { signal: stop.signal }))
+      stop.abort("enough");
+  };
+  await expect(reading()).rejects.toBe("enough");
 });
 
 it("transfer: concurrent transfers never overdraw an account", async () => {

@@ -1,4 +1,4 @@
-import { json, type Kvorum, type Live } from "kvorum";
+import { json, type Kvorum, KvorumError, type Live } from "kvorum";
 import * as z from "zod";
 
 interface Feature {
@@ -9,9 +9,14 @@ interface Feature {
 
 const schema = z.object({ isOn: z.boolean(), share: z.number().min(0).max(1).default(1) });
 
-/** Returns a map of all features that stays up to date. */
-export function openFeatures(kv: Kvorum): Promise<Live<Feature>> {
-  return kv.at("features/", json(schema)).live({});
+/** Returns a map of all valid features that stays up to date. */
+export async function openFeatures(kv: Kvorum, report: (error: unknown) => void): Promise<Live<Feature>> {
+  // Without `onInvalid`, one invalid value would stop the updates of all features.
+  const features = await kv.at("features/", json(schema)).live({}, { onInvalid: report });
+  features.lost.addEventListener("abort", () => {
+    if (KvorumError.is(features.lost.reason)) report(features.lost.reason);
+  });
+  return features;
 }
 
 /** Changes a feature. Concurrent changes are not lost. */
