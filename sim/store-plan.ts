@@ -76,7 +76,7 @@ function withStore(plan: Plan): Plan {
       statelessRouters,
       early: false,
     },
-    ...(isUpgraded ? { initialVersion: 4 } : {}),
+    ...(isUpgraded ? { initialVersion: pick(random.fork("initial version"), [4, 5]) } : {}),
     faults: faults.map((fault) => nearBurst(fault, store, random)).sort((a, b) => a.atMs - b.atMs),
   };
 }

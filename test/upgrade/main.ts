@@ -7,18 +7,22 @@ import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import process from "node:process";
 import { setTimeout as delay } from "node:timers/promises";
+import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { Kvorum, KvorumError, op } from "#client";
 import { supportedClusterVersion } from "#proto";
+import { seededRandom } from "#runtime";
 import type { HttpClient } from "../support/client/http.ts";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";
 import { kvorum } from "../support/launcher/command.ts";
 import { kvorumMain } from "../support/launcher/root.ts";
 import { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
+import { Bank } from "../support/workload/bank.ts";
 import { Increments } from "../support/workload/increments.ts";
 import { Recorder } from "../support/workload/recorder.ts";
 import { Workload } from "../support/workload/workload.ts";
+import { Orders } from "./orders.ts";
 
 const usage = "usage: npm run upgrade -- --from FOLDER (a checkout of the older version, built there)";
 
@@ -27,14 +31,15 @@ const sideBySideMs = 3_000;
 
 async function main(): Promise<number> {
   const { values } = parseArgs({ options: { from: { type: "string" } } });
-  const older = join(resolve(values.from ?? ""), "dist/node/main.js");
+  const checkout = resolve(values.from ?? "");
+  const older = join(checkout, "dist/node/main.js");
   if (values.from === undefined || !existsSync(older)) throw new Error(`${older} does not exist`);
   const scope = new Scope();
   let violations: readonly string[] = ["the upgrade did not finish"];
   try {
     const folder = scope.folder();
     const cluster = await Cluster.startHealthy({ folder, main: older, defer: (end) => scope.defer(end) });
-    violations = await upgrade(cluster);
+    violations = await upgrade(cluster, checkout);
   } finally {
     await scope.end(violations.length > 0 ? "upgrade" : undefined);
   }
@@ -43,7 +48,7 @@ async function main(): Promise<number> {
 }
 
 /** @returns the violations; empty if the upgrade passed */
-async function upgrade(cluster: Cluster): Promise<readonly string[]> {
+async function upgrade(cluster: Cluster, checkout: string): Promise<readonly string[]> {
   const recorder = new Recorder();
   // Like a load balancer, send no requests to a node that is being replaced.
   const away = new Set<Member>();
@@ -52,12 +57,13 @@ async function upgrade(cluster: Cluster): Promise<readonly string[]> {
   const load = new Workload({ servers, recorder, limits: { serverMs: 3000, clientMs: 8000 } });
   const before = await versionOf(cluster);
   const urls = cluster.clients.map(({ url }) => url);
+  const checks = before >= featuresSince ? await startFeatureLoads(urls, checkout) : [];
   const increments = new Increments(new Kvorum({ urls, timeout: "30s" }), 16);
   const gating: string[] = [];
   load.start();
   try {
     for (const member of cluster.members) {
-      if (before < supportedClusterVersion)
+      if (before < featuresSince)
         for (const name of await workingFeatures(urls))
           gating.push(`${name} work before ${member.name} is upgraded`);
       away.add(member);
@@ -84,13 +90,46 @@ async function upgrade(cluster: Cluster): Promise<readonly string[]> {
     `cluster version ${before} → ${await versionOf(cluster)}; calls that failed: ${failed.join("; ") || "none"}`,
   );
   const violations = [...gating, ...recorder.verdict(), ...(await increments.violations())];
+  for (const check of checks) violations.push(...(await check()));
   say(`${increments.calls} increments through this build's client`);
   if (violations.length === 0)
     say(`${load.results.length} calls, ${recorder.acknowledged} writes acknowledged, 0 lost, linearizable`);
   return violations;
 }
 
-/** What cluster version 5 adds. */
+/**
+ * Starts transactions, snapshots, watches and leases, through this build's client and through the older one.
+ * @returns for each load, a function that stops it and returns its violations
+ */
+async function startFeatureLoads(
+  urls: readonly string[],
+  checkout: string,
+): Promise<readonly (() => Promise<readonly string[]>)[]> {
+  const older: { Kvorum: typeof Kvorum } = await import(
+    pathToFileURL(join(checkout, "dist/client/mod.js")).href
+  );
+  await new Kvorum({ urls }).admin.createKeyspace({ name: "other", shards: 4 });
+  const checks: (() => Promise<readonly string[]>)[] = [];
+  for (const [keyspace, Client, whose] of [
+    ["default", Kvorum, "this build's"],
+    ["other", older.Kvorum, "the older"],
+  ] as const) {
+    const bank = new Bank(new Client({ urls, keyspace, timeout: "30s" }), seededRandom(keyspace));
+    const orders = new Orders(urls, keyspace);
+    await Promise.all([bank.start(), orders.start()]);
+    checks.push(async () => {
+      const violations = await Promise.all([bank.finish(), orders.finish()]);
+      const { committed, notApplied, unknown, snapshots } = bank.counts;
+      say(`${whose} client: ${committed} transfers, ${notApplied + unknown} failed, ${snapshots} snapshots`);
+      say(`keyspace ${keyspace}: ${orders.count} orders with a lease, each sent through every node`);
+      return violations.flat();
+    });
+  }
+  return checks;
+}
+
+const featuresSince = 5;
+/** What that cluster version adds. */
 const features: Readonly<Record<string, (kv: Kvorum) => Promise<unknown>>> = {
   "transactions over several shards": (kv) =>
     kv.txn({ then: Array.from({ length: 20 }, (_, i) => op.put(`upgraded/${i}`, i)) }),
@@ -152,5 +191,6 @@ try {
   process.exitCode = await main();
 } catch (error) {
   process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n${usage}\n`);
-  process.exitCode = 2;
+  // The loads and their leases would keep the process alive.
+  process.exit(2);
 }
