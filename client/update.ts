@@ -2,7 +2,7 @@ import type { Caller } from "./caller.ts";
 import type { Codec } from "./codec.ts";
 import { writtenEntry } from "./entry.ts";
 import { KvorumError } from "./errors.ts";
-import type { Call, Entry, KeepTtl, Key, Keys, Write } from "./types.ts";
+import type { Attach, Call, Entry, KeepTtl, Key, Keys, Write } from "./types.ts";
 import { pause } from "./within.ts";
 
 /** Exponential backoff after a conflict. The cap is low, because a writer that waits long would never win. */
@@ -16,7 +16,7 @@ export async function update<T>(
   codec: Codec<T>,
   key: Key,
   change: (old: T | null) => T | null | Promise<T | null>,
-  { keepTtl, ...options }: Omit<Write, "idempotencyKey"> & KeepTtl,
+  { keepTtl, ttl, lease, ...options }: Omit<Write, "idempotencyKey"> & KeepTtl & Attach,
 ): Promise<Entry<T> | null> {
   const { nowMs } = caller.seams;
   const endMs = nowMs() + caller.timeoutMs(options);
@@ -33,10 +33,10 @@ export async function update<T>(
       // The server keeps the TTL. One computed from `old` would drift, and would undo a concurrent touch, which leaves
       // the revision unchanged.
       const keeps = keepTtl === true && old !== null;
-      const lifetime = keeps ? { keepTtl, ttl: undefined } : {};
+      const lifetime = keeps ? { keepTtl, lease } : { ttl, lease };
       const done = await keys.put(key, value, withTimeLeft({ ...options, ...lifetime, ...condition }));
       if (done.ok) {
-        return writtenEntry(key, value, codec, done.revision, keeps ? old.expires : caller.expiryOf(options));
+        return writtenEntry(key, value, codec, done.revision, keeps ? old.expires : caller.expiryOf({ ttl }));
       }
     }
     if (nowMs() + pauseMs >= endMs) {
