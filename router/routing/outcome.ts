@@ -54,6 +54,8 @@ export type ScanOutcome =
       readonly items: readonly ScannedItem[];
       /** The page reflects every change up to this revision, on every shard. It may also reflect later ones. */
       readonly clockMicros: number;
+      /** The page was assembled from responses with different clocks, so it may not show one state even of one shard. */
+      readonly isMixed?: true;
       /** The user key at which the next page starts (ends, in reverse). Absent on the last page. */
       readonly rest?: Uint8Array;
       /** For stale scans: an upper bound across all shards. */

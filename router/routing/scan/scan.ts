@@ -31,6 +31,7 @@ export class Scan {
   #attempts = 0;
   #stalenessMs = 0;
   #clockMicros = Number.MAX_SAFE_INTEGER;
+  #latestMicros = 0;
   /** The bytes charged to the router's in-flight limit. */
   #bytes: number;
 
@@ -79,6 +80,7 @@ export class Scan {
     this.#contributions.add(page);
     this.#stalenessMs = Math.max(this.#stalenessMs, stalenessMs);
     this.#clockMicros = Math.min(this.#clockMicros, page.clockMicros);
+    this.#latestMicros = Math.max(this.#latestMicros, page.clockMicros);
     let bytes = 0;
     for (const { key, stored } of rows) bytes += key.length + stored.value.length;
     if (!inFlight.grow(bytes, this.#bytes)) {
@@ -108,6 +110,7 @@ export class Scan {
       kind: "scanned",
       items,
       clockMicros: this.#clockMicros,
+      ...(this.#latestMicros > this.#clockMicros ? { isMixed: true } : {}),
       ...(rest === undefined ? {} : { rest }),
       ...this.#contributions.all,
       ...(this.#params.consistency === "stale" ? { stalenessMs: this.#stalenessMs } : {}),
