@@ -1,6 +1,7 @@
 import { msOf } from "./duration.ts";
 import { type Attempt, type Code, KvorumError } from "./errors.ts";
 import { type Failure, failureOfError, failureOfResponse } from "./failure.ts";
+import { hedge, type Tried } from "./hedge.ts";
 import { checkHeader, type HttpFetch, type HttpResponse, type Reply, replyOf, withToken } from "./http.ts";
 import { WriteIds } from "./ids.ts";
 import { Leaders } from "./leaders.ts";
@@ -8,7 +9,7 @@ import { Multiplexer, type Outgoing } from "./multiplexer.ts";
 import type { Seams } from "./seams.ts";
 import { Session } from "./session.ts";
 import type { Call, Write } from "./types.ts";
-import { pause, within } from "./within.ts";
+import { type Limit, pause, timedOut, within } from "./within.ts";
 
 export type { Failure, Reply };
 export { replyOf };
@@ -24,6 +25,12 @@ const serverMsMax = 60_000;
 const responseMarginMsMax = 500;
 /** An attempt gets at least a third of the remaining time, however many addresses are left. */
 const sharesMax = 3;
+/** With one address, a renewal is hedged more often than other calls: it is cheap, and its failure loses a lock or lease. */
+const renewalSharesMax = 6;
+/** With one address, the longest wait before another attempt. */
+const stepMsMax = 20_000;
+/** The shortest such wait for a continuation, whose timeout is only the remainder of its call's. */
+const continuationStepMsMin = 3_000;
 /** The time limit of a request for routes. */
 const routesMs = 2_000;
 /** The requests that the server accepts inside a multiplexed one, and in a session. */
@@ -57,6 +64,8 @@ export interface CallerOptions<R> {
   readonly leaderRouting?: boolean;
   /** The index of the address to try first. Default: a random one, so that clients spread over the nodes. */
   readonly first?: number;
+  /** Whether a slow attempt at the only address may be joined by another. Default: `retry`. */
+  readonly hedging?: boolean;
   /** Decides whether to go on after a failed attempt. Default: if the failure is retryable. */
   readonly goesOn?: (failure: Failure, url: string) => boolean;
 }
@@ -68,9 +77,12 @@ export interface CallOptions extends Call {
 /**
  * Sends requests with failover: tries the addresses in turn, with backoff between rounds, until one succeeds or the
  * call times out. A call starts with the address of its key's leader, or else with the one that last succeeded.
+ * A single address may be a load balancer, so it gets hedged attempts in place of a failover (ADR 42).
  */
 export class Caller<R extends HttpResponse = HttpResponse> {
   declare readonly seams: Omit<Seams, "fetch">;
+  /** For each snapshot that this client renews: when a request last named it, in monotonic time. */
+  readonly snapshotReadMs: Map<unknown, number> = new Map();
   readonly #options: CallerOptions<R>;
   readonly #ids: WriteIds;
   readonly #session: Session = new Session(() => this.seams.hex(8));
@@ -78,6 +90,8 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   readonly #multiplexers: readonly Multiplexer[];
   readonly #leaders: Leaders | undefined;
   #first: number;
+  /** When the idle connections to each address were last closed. */
+  readonly #closedIdleMs: number[] = [];
 
   constructor(options: CallerOptions<R>) {
     this.#options = options;
@@ -89,7 +103,13 @@ export class Caller<R extends HttpResponse = HttpResponse> {
       ? urls.map((url) => new Multiplexer(url, { ...options, fetch: this.#fetch }))
       : [];
     const get = (target: string, at = this.#first): Promise<Reply> =>
-      this.#sendAlone(at, { method: "GET", target, headers: {}, body: null }, routesMs, undefined, replyOf);
+      this.#sendAlone(
+        at,
+        { method: "GET", target, headers: {}, body: null },
+        { ms: routesMs },
+        undefined,
+        replyOf,
+      );
     if (leaderRouting && urls.length > 1)
       this.#leaders = new Leaders({ addresses: urls.length, nowMs: seams.nowMs, get });
   }
@@ -100,11 +120,12 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     const route = this.#leaders?.routeOf(request.path, this.seams.nowMs());
     const { signal } = options;
     const state = this.#begin(request, options, isShared);
-    return this.#retry(state, options, route?.at, async (at, outgoing, ms) => {
+    return this.#retry(state, options, route?.at, async (at, outgoing, limit) => {
       const multiplexer = isShared ? this.#multiplexers[at] : undefined;
-      const reply = await (multiplexer?.send(outgoing, ms, signal) ??
-        this.#sendAlone(at, outgoing, ms, signal, replyOf));
-      if (!isResult(request, options, reply)) return failureOfResponse(reply.status, reply.body);
+      const reply = await (multiplexer?.send(outgoing, limit, signal) ??
+        this.#sendAlone(at, outgoing, limit, signal, replyOf));
+      if (!isResult(request, options, reply))
+        return doubting(outgoing, failureOfResponse(reply.status, reply.body));
       if (route && request.once) this.#leaders?.onWritten(route, reply.headers.get("kvorum-served-by"));
       if (state.id && reply.headers.get("kvorum-sessions")) this.#session.onOffer(this.seams.nowMs());
       return { result: reply };
@@ -113,17 +134,19 @@ export class Caller<R extends HttpResponse = HttpResponse> {
 
   /** @param read - consumes the response. It is part of the attempt, so it is timed and retried with it. */
   open<T>(request: Request, options: CallOptions, read: (response: R) => Promise<T>): Promise<T> {
-    return this.#retry(this.#begin(request, options, false), options, undefined, (at, outgoing, ms) =>
-      this.#sendAlone(at, outgoing, ms, options.signal, async (response) => {
+    return this.#retry(this.#begin(request, options, false), options, undefined, (at, outgoing, limit) =>
+      this.#sendAlone(at, outgoing, limit, options.signal, async (response) => {
         if (isResult(request, options, response)) return { result: await read(response) };
         return failureOfResponse(response.status, (await replyOf(response)).body);
       }),
     );
   }
 
-  /** Chooses how servers recognise the call's retries. */
+  /** Notes the use of a snapshot, and chooses how servers recognise the call's retries. */
   #begin(request: Request, options: CallOptions, allowsSession: boolean): CallState {
     const { idempotencyKey } = options;
+    const snapshot = request.query?.["snapshot"];
+    if (snapshot && this.snapshotReadMs.has(snapshot)) this.snapshotReadMs.set(snapshot, this.seams.nowMs());
     if (idempotencyKey !== undefined || !request.once) return new CallState(request, idempotencyKey);
     const sequence = allowsSession ? this.#session.begin(this.timeoutMs(options)) : 0;
     if (sequence === 0) return new CallState(request, this.#ids.next());
@@ -137,9 +160,11 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     leader: number | undefined,
     send: Send<T>,
   ): Promise<T> {
-    const { urls, retry, seams, goesOn } = this.#options;
+    const { urls, retry, hedging = retry, seams, goesOn } = this.#options;
     const { nowMs } = seams;
-    const endMs = nowMs() + this.timeoutMs(options);
+    const timeoutMs = this.timeoutMs(options);
+    const endMs = nowMs() + timeoutMs;
+    let stepMs = hedging && urls.length === 1 ? stepMsOf(state.request, timeoutMs) : Infinity;
     const first = leader ?? this.#first;
     const retryAtMs: number[] = [];
     const { sequence } = state;
@@ -151,25 +176,42 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         // Leave time for the remaining addresses of this round.
         const shareMs =
           (endMs - startMs) / (retry ? Math.min(sharesMax, urls.length - (turn % urls.length)) : 1);
-        const outgoing = this.#outgoing(state, options, shareMs);
-        let tried: Tried<T>;
-        try {
-          tried = await send(at, outgoing, shareMs);
-        } catch (error) {
-          options.signal?.throwIfAborted();
-          tried = failureOfError(error);
-        }
+        const attempt = (limit: Limit): Promise<Tried<T>> => {
+          const serverMs = isExclusive(state.request) ? Math.min(limit.ms, stepMs) : limit.ms;
+          const outgoing = this.#outgoing(state, options, serverMs);
+          return send(at, outgoing, limit).catch((error: unknown) => {
+            options.signal?.throwIfAborted();
+            return doubting(outgoing, failureOfError(error));
+          });
+        };
+        const tried = await (stepMs >= shareMs
+          ? attempt({ ms: shareMs })
+          : hedge({
+              seams,
+              stepMs,
+              endMs,
+              attempt,
+              onOverdue: () => this.#closeIdle(at, stepMs),
+              onFailure: (failure, ms) => {
+                state.note(failure, { url, code: failure.label, ms: Math.round(ms) });
+                goesOn?.(failure, url);
+              },
+            }));
         if ("result" in tried) {
           if (at !== leader) this.#first = at;
           return tried.result;
         }
+        const tookMs = nowMs() - startMs;
+        if (tried.cause === timedOut) this.#closeIdle(at, tookMs);
+        // The server is alive, but needs more time.
+        else if (tried.problem && tookMs > stepMs / 2) stepMs *= 2;
         // A node that is cut off from the cluster still responds, but only with errors.
         if (tried.status >= 500) this.#leaders?.onUnreachable(at);
         const isReplaced =
           options.idempotencyKey === undefined &&
           state.rejectsId(tried) &&
           (sequence > 0 || this.#ids.isSkewed(state.id));
-        state.note(tried, { url, code: tried.label, ms: Math.round(nowMs() - startMs) });
+        state.note(tried, { url, code: tried.label, ms: Math.round(tookMs) });
         if (isReplaced) {
           if (sequence > 0) this.#session.onRejected();
           state.id = this.#ids.next();
@@ -185,6 +227,17 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     } finally {
       if (sequence > 0) this.#session.end(sequence);
     }
+  }
+
+  /**
+   * Closes an address's idle connections after a request has had no response for `silentMs`, because they may lead to the same
+   * hung node. Connections that have responded since the last closing are kept, unless that was early in the silence.
+   */
+  #closeIdle(at: number, silentMs: number): void {
+    const nowMs = this.seams.nowMs();
+    if (nowMs - (this.#closedIdleMs[at] ?? -Infinity) < silentMs / 2) return;
+    this.#closedIdleMs[at] = nowMs;
+    this.#options.fetch.closeIdle?.(this.#options.urls[at] ?? "");
   }
 
   /** The time limit of a whole call. */
@@ -231,11 +284,11 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   #sendAlone<T>(
     at: number,
     { target, method, headers, body }: Outgoing,
-    ms: number,
+    limit: Limit,
     signal: AbortSignal | undefined,
     read: (response: R) => Promise<T>,
   ): Promise<T> {
-    return within(this.seams, ms, signal, async (ended) => {
+    return within(this.seams, limit, signal, async (ended) => {
       const token = await this.#options.token();
       const init = { method, headers: withToken(headers, token), body, signal: ended };
       return read(await this.#fetch(this.#options.urls[at] + target, init));
@@ -249,11 +302,26 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   };
 }
 
-/** The outcome of one attempt. */
-type Tried<T> = { readonly result: T } | Failure;
-
 /** Makes an attempt at the address with this index. @throws as `Multiplexer.send` does */
-type Send<T> = (at: number, outgoing: Outgoing, ms: number) => Promise<Tried<T>>;
+type Send<T> = (at: number, outgoing: Outgoing, limit: Limit) => Promise<Tried<T>>;
+
+function doubting({ isInDoubt }: Outgoing, failure: Failure): Failure {
+  return isInDoubt ? { ...failure, outcome: "unknown" } : failure;
+}
+
+/** How long an attempt at the only address may go without a response before another starts. */
+function stepMsOf({ path, query }: Request, timeoutMs: number): number {
+  const shares = query?.["touch"] || path.endsWith("/renew") ? renewalSharesMax : sharesMax;
+  return Math.max(query?.["cursor"] ? continuationStepMsMin : 1, Math.min(stepMsMax, timeoutMs / shares));
+}
+
+/**
+ * Whether a request is a write that servers do not deduplicate, such as a range delete. A healthy server must have finished
+ * one attempt before the next starts, or the loser would go on deleting after the call has returned.
+ */
+function isExclusive({ method, once }: Request): boolean {
+  return !once && method !== "GET" && method !== "POST";
+}
 
 /** Passes the server's timing to the call. @returns whether the response is the call's result */
 function isResult({ accepts }: Request, { trace }: Call, { status, headers }: Omit<Reply, "body">): boolean {

@@ -1,5 +1,5 @@
 import type { HttpFetch } from "./http.ts";
-import { builtin, canBypassFetch, nodeFetch, pooled } from "./node-fetch.ts";
+import { builtin, canBypassFetch, closeIdle, nodeFetch, pooled } from "./node-fetch.ts";
 import type { Fetch, Seams } from "./seams.ts";
 
 /** 24.8 days. A timer with a longer delay would fire immediately. */
@@ -12,8 +12,10 @@ let digits = "";
 export const defaultSeams: Omit<Seams, "fetch"> = {
   nowMs: () => performance.now(),
   wallMs: () => Date.now(),
-  after(delayMs, run) {
+  after(delayMs, run, _isAwaited, isWeak) {
     const timer = setTimeout(run, Math.min(delayMs, delayMsMax));
+    // In a browser, a timer is a number.
+    if (isWeak) (timer as { unref?(): void }).unref?.();
     return () => clearTimeout(timer);
   },
   soon: builtin<{ setImmediate: Seams["soon"] }>("timers")?.setImmediate,
@@ -45,6 +47,7 @@ export const defaultFetch: HttpFetch = async (url, init) => {
   }
   return await overGlobalFetch(url, init);
 };
+defaultFetch.closeIdle = closeIdle;
 
 /** `KVORUM_URL`, which `kvorum dev -- CMD` sets; in a browser, the page's origin. */
 export function defaultUrls(): string {

@@ -35,8 +35,27 @@ export class Unfinished extends Error {
   }
 }
 
-/** Connection errors that prove that nothing was sent. */
-const unconnected = /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|EHOSTUNREACH|ENETUNREACH|UND_ERR_CONNECT_TIMEOUT)$/;
+/** An error of Node's network stack. */
+interface NetworkError {
+  readonly code?: string;
+  readonly message?: string;
+  readonly syscall?: string;
+  /** One for each address of a name. */
+  readonly errors?: readonly NetworkError[];
+}
+
+/**
+ * Whether the error is a failure to connect, which alone proves that nothing was sent (R24). For most codes only the system
+ * call shows that: an established socket also reports `EHOSTUNREACH`, from `read` or `write`.
+ */
+function isUnconnected({ code = "", message = "", syscall, errors }: NetworkError): boolean {
+  if (Array.isArray(errors) && errors.length > 0) return errors.every(isUnconnected);
+  // A custom `fetch` may keep only the message, which starts with the system call.
+  const call = syscall ?? /^(connect|read|write) E/.exec(message)?.[1];
+  if (call === undefined) return /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT)$/.test(code);
+  // A reset comes from a peer that had accepted the connection.
+  return call === "getaddrinfo" || (call === "connect" && code !== "ECONNRESET");
+}
 
 /** @param body - the body of an error response */
 export function failureOfResponse(status: number, body: Uint8Array): Failure {
@@ -78,10 +97,10 @@ export function failureOfError(error: unknown): Failure {
       outcome: "unknown",
     };
   }
-  const { message, cause } = error as { message?: string; cause?: { code?: string; message?: string } };
+  const { message, cause } = (error ?? {}) as { message?: string; cause?: NetworkError };
   const label = cause?.code ?? "unreachable";
   const detail = cause?.message || (message ?? String(error));
-  const isUnsent = unconnected.test(label);
+  const isUnsent = isUnconnected(cause ?? {});
   return {
     ...common,
     code: "unavailable",

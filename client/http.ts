@@ -20,7 +20,11 @@ export interface HttpResponse {
   arrayBuffer(): Promise<ArrayBuffer>;
 }
 
-export type HttpFetch<R = HttpResponse> = (url: string, init: HttpInit) => Promise<R>;
+export interface HttpFetch<R = HttpResponse> {
+  (url: string, init: HttpInit): Promise<R>;
+  /** Closes the idle connections to an address, so that the next request opens a new one. */
+  closeIdle?: (url: string) => void;
+}
 
 /** A complete response. */
 export interface Reply {

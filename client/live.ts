@@ -1,3 +1,4 @@
+import { onAbort } from "./abort.ts";
 import type { Caller } from "./caller.ts";
 import { KvorumError } from "./errors.ts";
 import type { Call, Entry, Keys, Live, OnInvalid, Range, Watch } from "./types.ts";
@@ -40,8 +41,11 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
 
   constructor(signal: AbortSignal | undefined) {
     super();
-    const own = this.#control.signal;
-    this.lost = signal === undefined ? own : AbortSignal.any([own, signal]);
+    this.lost = this.#control.signal;
+    // Not `AbortSignal.any`, which in Node leaves a reference in `signal` for each map, also after it is closed.
+    const stop = (): void => this.close(signal?.reason);
+    if (signal?.aborted) stop();
+    else this.lost.addEventListener("abort", onAbort(signal, stop));
   }
 
   onChange(listener: Listener<T>): () => void {

@@ -100,6 +100,13 @@ describe("concurrent calls", () => {
     ]);
   });
 
+  it("R24: are in doubt if a success could not be read and the plain requests are refused", async () => {
+    const f = new ClientFixture({ retry: false });
+    f.answer = ({ what }) => (isShared(what) ? { body: "rewritten by a proxy" } : { fails: "ECONNREFUSED" });
+    const results = await f.settle(Promise.allSettled([f.kv.put("a", 1), f.kv.put("b", 2)]));
+    expect(results).toMatchObject([{ reason: { outcome: "unknown" } }, { reason: { outcome: "unknown" } }]);
+  });
+
   it("cannot add a header through an idempotency key", async () => {
     const f = new ClientFixture();
     const forged = f.kv.put("a", 1, { idempotencyKey: 'x\r\nif-match: "1"' });

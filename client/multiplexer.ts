@@ -1,7 +1,8 @@
+import { onAbort } from "./abort.ts";
 import { encodeFrames, type Frame, FrameReader, framesMax, multiplexType } from "./frames.ts";
 import { type HttpFetch, type HttpInit, type HttpResponse, type Reply, replyOf, withToken } from "./http.ts";
 import type { Seams } from "./seams.ts";
-import { timedOut } from "./within.ts";
+import { type Limit, timedOut } from "./within.ts";
 
 /** A request with a longer target and body travels alone, because sharing would save little. */
 const sharedLengthMax = 16 * 1024;
@@ -23,6 +24,8 @@ const endMs = 1_000;
 export interface Outgoing extends Omit<HttpInit, "signal"> {
   /** The path and query. */
   readonly target: string;
+  /** Set if the request was sent twice, and the first response could not be read. No failure then proves anything (R24). */
+  isInDoubt?: boolean;
 }
 
 export interface MultiplexerOptions {
@@ -70,29 +73,30 @@ export class Multiplexer {
     this.#options = options;
   }
 
-  /** @throws `timedOut` after `ms`, the signal's reason, or what `fetch` or the token function throws */
-  send(request: Outgoing, ms: number, signal: AbortSignal | undefined): Promise<Reply> {
+  /** @throws `timedOut` at the limit, the signal's reason, or what `fetch` or the token function throws */
+  send(request: Outgoing, limit: Limit, signal: AbortSignal | undefined): Promise<Reply> {
     return new Promise((resolve, reject) => {
       signal?.throwIfAborted();
       const token = this.#options.token();
       const abandon = (error: unknown): void => {
+        if (pending.isSettled) return;
         settle({ error });
         if (pending.flight?.waiting === 0) pending.flight.control.abort(error);
       };
-      const onAbort = (): void => abandon(signal?.reason);
-      const cancel = this.#options.seams.after(ms, () => abandon(timedOut));
+      limit.expire = () => abandon(timedOut);
+      const cancel = this.#options.seams.after(limit.ms, limit.expire);
       const settle: Pending["settle"] = (result) => {
         if (pending.isSettled) return;
         pending.isSettled = true;
         if (pending.flight) pending.flight.waiting -= 1;
         pending.flight?.release?.();
         cancel();
-        signal?.removeEventListener("abort", onAbort);
+        forget();
         if ("error" in result) reject(result.error);
         else resolve(result);
       };
       const pending: Pending = { request, settle, isSettled: false };
-      signal?.addEventListener("abort", onAbort);
+      const forget = onAbort(signal, () => abandon(signal?.reason));
       if (typeof token === "object" && token !== null)
         token.then((is) => this.#enqueue(pending, is), abandon);
       else this.#enqueue(pending, token);
@@ -210,7 +214,10 @@ export class Multiplexer {
     }
     // An older server or a proxy does not serve the route. Every request is safe to repeat, so none fails for this.
     this.#plainUntilMs = this.#options.seams.nowMs() + plainMs;
-    for (const pending of attempts) if (!pending.isSettled) void this.#fly([pending], token);
+    for (const pending of attempts) {
+      pending.request.isInDoubt = status < 300;
+      if (!pending.isSettled) void this.#fly([pending], token);
+    }
   }
 }
 

@@ -61,6 +61,15 @@ export function pooled(url: string, method: string): RequestOptions {
   return { agent };
 }
 
+/** Closes the pooled connections to the host and port of `url` that carry no request. */
+export function closeIdle(url: string): void {
+  const { hostname, port } = new URL(url);
+  const name = `${hostname.replace(/[[\]]/g, "")}:${port || (protocolOf(url) === "http" ? 80 : 443)}:`;
+  for (const { freeSockets } of agents.values())
+    for (const [key, sockets = []] of Object.entries(freeSockets))
+      if (key.startsWith(name)) for (const socket of [...sockets]) socket.destroy();
+}
+
 function protocolOf(url: string): string {
   return url.startsWith("https:") ? "https" : "http";
 }

@@ -10,8 +10,12 @@ export interface Seams {
   readonly nowMs: () => number;
   /** Milliseconds since 1970. */
   readonly wallMs: () => number;
-  /** Sets a timer. @param isAwaited - the client waits only for this timer, so a simulation must advance the clock */
-  readonly after: (delayMs: number, run: () => void, isAwaited?: boolean) => Cancel;
+  /**
+   * Sets a timer.
+   * @param isAwaited - the client waits only for this timer, so a simulation must advance the clock
+   * @param isWeak - the timer does not keep the process alive
+   */
+  readonly after: (delayMs: number, run: () => void, isAwaited?: boolean, isWeak?: boolean) => Cancel;
   /** Runs a function after the other callbacks of this iteration of the event loop. If absent, a microtask is used. */
   readonly soon?: ((run: () => void) => void) | undefined;
   /** Returns that many random bytes as hexadecimal digits. */

@@ -25,7 +25,7 @@ export interface SnapshotOptions extends Call {
   readonly prefix?: Key;
   readonly start?: Key;
   readonly end?: Key;
-  /** How long the snapshot outlives this process if it is not closed. Default: 1 min. */
+  /** How long the snapshot stays open after it is dropped or this process ends. Default: 1 min. */
   readonly ttl?: Duration;
 }
 
@@ -49,7 +49,10 @@ export interface SnapshotKeyspace extends SnapshotKeys<Value> {
   at<T>(prefix: string, codec: Codec<T>): SnapshotKeys<T>;
 }
 
-/** The state of all shards at one point in time. It renews itself until it is closed. */
+/**
+ * The state of all shards at one point in time. It renews itself until it is closed or the program drops it, and does not
+ * keep the process alive.
+ */
 export interface Snapshot extends SnapshotKeyspace, AsyncDisposable {
   /** Any client can read the snapshot with `consistency: { snapshot: id }`. */
   readonly id: string;
@@ -81,30 +84,58 @@ export async function openSnapshot(
     { method: "POST", path: "/v1/snapshots", headers, body },
     call,
   );
-  const path = `/v1/snapshots/${id}`;
+  // Every method and every scan refers to this object, so it is collected only after the program has dropped them all.
+  const held: Held = { snapshot: id };
   const control = new AbortController();
-  // The next read reports a snapshot that is gone.
-  keepOpen(caller, path, msOf(ttl), control.signal).catch(() => {});
+  void keepOpen(caller, id, new WeakRef(held), msOf(ttl), control.signal);
   const close = async (): Promise<void> => {
     control.abort();
-    await caller.call({ method: "DELETE", path }).catch(() => {});
+    await caller.call({ method: "DELETE", path: `/v1/snapshots/${held.snapshot}` }).catch(() => {});
   };
-  const keyspace = (other: string): SnapshotKeyspace => keyspaceAt(own.keyspace(other), id);
-  return { ...keyspaceAt(own, id), id, keyspace, close, [Symbol.asyncDispose]: close };
+  const keyspace = (other: string): SnapshotKeyspace => keyspaceAt(own.keyspace(other), held);
+  return { ...keyspaceAt(own, held), id, keyspace, close, [Symbol.asyncDispose]: close };
 }
 
-/** Renews the snapshot until `signal` aborts or the snapshot is gone. */
-async function keepOpen(caller: Caller, path: string, ttlMs: number, signal: AbortSignal): Promise<void> {
-  for (;;) {
-    await sleep(caller.seams, ttlMs / 3, signal);
-    await caller.call({ method: "POST", path: `${path}/renew` }, { signal }).catch((error: unknown) => {
-      if (signal.aborted || KvorumError.is(error, "snapshot_gone")) throw error;
-    });
+/** The `consistency` of a snapshot's reads. */
+interface Held {
+  readonly snapshot: string;
+}
+
+/**
+ * Renews a snapshot until `signal` aborts, the snapshot is gone, or the program has dropped it: `held` was collected, and the
+ * client has not read by the id for a whole TTL. The wait between two renewals does not keep the process alive.
+ */
+async function keepOpen(
+  caller: Caller,
+  id: string,
+  held: WeakRef<Held>,
+  ttlMs: number,
+  signal: AbortSignal,
+): Promise<void> {
+  const { seams, snapshotReadMs } = caller;
+  const weakly = { after: (delayMs: number, run: () => void) => seams.after(delayMs, run, false, true) };
+  const renew = { method: "POST", path: `/v1/snapshots/${id}/renew` } as const;
+  const timeout = Math.min(caller.timeoutMs({}), (2 * ttlMs) / 3);
+  snapshotReadMs.set(id, -Infinity);
+  try {
+    for (let waitMs = ttlMs / 3; ; ) {
+      await sleep(weakly, waitMs, signal);
+      const startMs = seams.nowMs();
+      if (held.deref() === undefined && startMs - (snapshotReadMs.get(id) ?? 0) > ttlMs) return;
+      await caller.call(renew, { signal, timeout }).catch((error: unknown) => {
+        if (signal.aborted || KvorumError.is(error, "snapshot_gone")) throw error;
+      });
+      // Even after a slow renewal there is a wait, in which the process can exit.
+      waitMs = Math.max(ttlMs / 30, startMs + ttlMs / 3 - seams.nowMs());
+    }
+  } catch {
+    // The next read reports a snapshot that is gone.
+  } finally {
+    snapshotReadMs.delete(id);
   }
 }
 
-function keyspaceAt(keyspace: Keyspace, snapshot: string): SnapshotKeyspace {
-  const consistency = { snapshot };
+function keyspaceAt(keyspace: Keyspace, consistency: Held): SnapshotKeyspace {
   const at = <T>(prefix: string, codec = anyValue as Codec<T>): SnapshotKeys<T> => {
     const keys = keyspace.at(prefix, codec);
     const scan = (range: Range, options?: SnapshotScanOptions) =>

@@ -1,3 +1,4 @@
+import { onAbort } from "./abort.ts";
 import { type JsonBytes, textOf, toBytes } from "./bytes.ts";
 import { KvorumError } from "./errors.ts";
 import { errorOfProblem, type Problem } from "./failure.ts";
@@ -12,6 +13,8 @@ import { pause, within } from "./within.ts";
 const idleTimeoutMs = 12_000;
 /** Delay before reconnecting. */
 const pauseMs = 100;
+/** The reason with which an iterator's `return` aborts its watch. */
+const returned = Symbol("returned");
 
 /** An event from the server, or a `reset` that the client generates. */
 interface Line extends ScannedItem, Omit<Problem, "type" | "revision"> {
@@ -43,9 +46,35 @@ export class KeyWatch<T> implements Watch<T> {
     this.token = options.from;
   }
 
-  async *[Symbol.asyncIterator](): AsyncGenerator<Change<T>> {
+  [Symbol.asyncIterator](): AsyncGenerator<Change<T>> {
+    const ended = new AbortController();
+    const changes = this.#changes(ended);
+    const finish = changes.return.bind(changes);
+    // A generator queues `return` behind a pending `next`, which on an idle watch never settles.
+    changes.return = (value) => {
+      ended.abort(returned);
+      return finish(value);
+    };
+    return changes;
+  }
+
+  /** @param ended - aborted here when the caller's signal aborts */
+  async *#changes(ended: AbortController): AsyncGenerator<Change<T>> {
+    const { signal } = this.#options;
+    signal?.throwIfAborted();
+    const forget = onAbort(signal, () => ended.abort(signal?.reason));
+    try {
+      yield* this.#decoded(ended.signal);
+    } catch (error) {
+      if (error !== returned) throw error;
+    } finally {
+      forget();
+    }
+  }
+
+  async *#decoded(signal: AbortSignal): AsyncGenerator<Change<T>> {
     let isNew = this.token === undefined && this.#options.initial !== true;
-    for await (const line of this.#lines()) {
+    for await (const line of this.#lines(signal)) {
       const { type, token, revision } = line;
       if (type === "put") {
         const entry = await this.#reading.entry(line);
@@ -61,16 +90,18 @@ export class KeyWatch<T> implements Watch<T> {
     }
   }
 
-  async *#lines(): AsyncGenerator<Line> {
+  async *#lines(signal: AbortSignal): AsyncGenerator<Line> {
     const { caller, path } = this.#space;
-    const { signal, onCompacted } = this.#options;
+    const { onCompacted } = this.#options;
     const headers = { accept: "application/x-ndjson" };
     let { initial } = this.#options;
     for (let hasConnected = false; ; ) {
       const query = { from: this.token, initial };
       const request = { method: "GET", path: `${path}/watch?${this.#selector}`, query, headers } as const;
       try {
-        const stream = await caller.open(request, this.#options, (response) => Promise.resolve(response));
+        const stream = await caller.open(request, { ...this.#options, signal }, (response) =>
+          Promise.resolve(response),
+        );
         hasConnected = true;
         for await (const line of linesOf(stream, caller.seams, signal)) {
           if (line.type === "problem") throw errorOfProblem(line);
@@ -94,24 +125,31 @@ export class KeyWatch<T> implements Watch<T> {
 async function* linesOf(
   { body }: HttpResponse,
   seams: Pick<Seams, "after">,
-  signal: AbortSignal | undefined,
+  signal: AbortSignal,
 ): AsyncGenerator<Line> {
   const reader = body?.getReader();
   if (reader === undefined) return;
   const decoder = new TextDecoder();
   let rest = "";
+  const close = (): void => void reader.cancel().catch(() => {});
+  // The consumer may never ask for another line.
+  const forget = onAbort(signal, close);
   try {
     for (;;) {
       const part = await within(seams, idleTimeoutMs, signal, () => reader.read()).catch(() => undefined);
-      signal?.throwIfAborted();
+      signal.throwIfAborted();
       if (part?.value === undefined) return;
       const text = decoder.decode(part.value, { stream: true });
       const end = text.lastIndexOf("\n");
       const whole = end < 0 ? [] : (rest + text.slice(0, end)).split("\n");
       rest = end < 0 ? rest + text : text.slice(end + 1);
-      for (const line of whole) yield JSON.parse(line);
+      for (const line of whole) {
+        signal.throwIfAborted();
+        yield JSON.parse(line);
+      }
     }
   } finally {
-    reader.cancel().catch(() => {});
+    forget();
+    close();
   }
 }

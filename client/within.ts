@@ -1,33 +1,42 @@
+import { onAbort } from "./abort.ts";
 import type { Seams } from "./seams.ts";
 
 /** Thrown by `within` on a timeout. */
 export const timedOut: unique symbol = Symbol("timed out");
 
+/** The time limit of an attempt. It costs less than an `AbortController`. */
+export interface Limit {
+  readonly ms: number;
+  /** Makes the attempt time out now. The attempt sets this. */
+  expire?: () => void;
+}
+
 /**
- * Aborts `work` after `ms` or when `outer` aborts. Rejects then even if `work` ignores its signal.
+ * Aborts `work` after `time`, in ms, or when `outer` aborts. Rejects then even if `work` ignores its signal.
  * @throws `timedOut`, or the reason of `outer`
  */
 export function within<T>(
   { after }: Pick<Seams, "after">,
-  ms: number,
+  time: number | Limit,
   outer: AbortSignal | undefined,
   work: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
+    if (outer?.aborted) return reject(outer.reason);
+    const limit: Limit = typeof time === "number" ? { ms: time } : time;
     const control = new AbortController();
     const end = (reason: unknown): void => {
       finish();
       reject(reason);
       control.abort(reason);
     };
-    const stop = (): void => end(outer?.reason);
-    const cancel = after(ms, () => end(timedOut));
+    limit.expire = () => end(timedOut);
+    const cancel = after(limit.ms, limit.expire);
+    const forget = onAbort(outer, () => end(outer?.reason));
     const finish = (): void => {
       cancel();
-      outer?.removeEventListener("abort", stop);
+      forget();
     };
-    if (outer?.aborted) return stop();
-    outer?.addEventListener("abort", stop);
     work(control.signal).then(resolve, reject).finally(finish);
   });
 }

@@ -56,9 +56,10 @@ export function openApi(
       token: () => values.get(token),
       timeoutMs,
       retry: true,
+      hedging: policy.isRepeatable,
       goesOn: (failure, base) => policy.goesOn(failure, base),
       seams: { ...defaultSeams, nowMs: io.nowMs, after },
-      fetch: (target, init) => nodeFetch(target, init, { ...tls, agent: false }, policy.startAttempt()),
+      fetch: (target, init) => nodeFetch(target, init, { ...tls, agent: false }, policy.onConnect),
     });
     const { idempotencyKey, query: _, ...rest } = request;
     return caller

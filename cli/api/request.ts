@@ -52,7 +52,8 @@ export class RequestError extends CommandError {
 export class RetryPolicy {
   readonly #request: Request;
   #error = new RequestError(exitCodes.unavailable, "timed out before the request was sent");
-  #isConnected = false;
+  /** The attempts that have had a connection, and whose failure has not been reported. Hedged attempts overlap. */
+  #connected = 0;
   readonly #worthRetrying: string[];
 
   constructor(request: Request, urls: readonly string[]) {
@@ -65,17 +66,21 @@ export class RetryPolicy {
     return this.#error;
   }
 
-  /** @returns the function to call once the attempt has a connection */
-  startAttempt(): () => void {
-    this.#isConnected = false;
-    return () => {
-      this.#isConnected = true;
-    };
+  /** Whether the request may be sent again although an attempt may have been applied. */
+  get isRepeatable(): boolean {
+    const { method, once, harmless } = this.#request;
+    return method === "GET" || once === true || harmless === true;
   }
 
+  /** To be called when an attempt has a connection. */
+  readonly onConnect = (): void => {
+    this.#connected += 1;
+  };
+
   goesOn(failure: Failure, url: string): boolean {
-    const { method, once, harmless, onUnknown } = this.#request;
+    const { method, onUnknown } = this.#request;
     const error = this.#errorOf(failure, url, method !== "GET");
+    this.#connected = Math.max(0, this.#connected - 1);
     const { status, retryable } = error.problem;
     // An idempotent write has one result, whichever attempt receives it. Any other failure says nothing about earlier attempts.
     const wasInDoubt = this.#error.exitCode === exitCodes.unknown;
@@ -88,7 +93,7 @@ export class RetryPolicy {
     }
     if (error.exitCode !== exitCodes.unknown) return false;
     onUnknown?.();
-    return (method === "GET" || once === true || harmless === true) && retryable !== false;
+    return this.isRepeatable && retryable !== false;
   }
 
   #errorOf({ problem: received, status, code, cause }: Failure, url: string, isWrite: boolean): RequestError {
@@ -100,7 +105,7 @@ export class RetryPolicy {
     if (reason === "ERR_INVALID_CHAR") return new RequestError(exitCodes.failed, (cause as Error).message);
     const what = `${new URL(url).origin}: ${reason}`;
     // A server rejects a client certificate only after the handshake, but without reading the request.
-    if (!this.#isConnected || /^ERR_SSL_.*ALERT/.test(reason))
+    if (this.#connected === 0 || /^ERR_SSL_.*ALERT/.test(reason))
       return new RequestError(exitCodes.unavailable, `${what}: ${hintOf(reason)}`);
     return new RequestError(
       isWrite ? exitCodes.unknown : exitCodes.unavailable,
