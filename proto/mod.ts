@@ -164,15 +164,20 @@ export {
   type Decide,
   decodeCommitStep,
   encodeCommitStep,
+  type Finish,
   firstFailure,
   type KeyBounds,
   type PartAddress,
   type Prepare,
   readAddress,
+  readIntegers,
+  stepMinClusterVersion,
+  stepOptionsSince,
   type TxnPart,
   type TxnTry,
   txnReadBytesMax,
   txnShardsMax,
+  txnSlotsMax,
   type Verdict,
   type Vote,
 } from "./log/commit-step.ts";
@@ -209,6 +214,7 @@ export {
   idempotencyLimitsTag,
   initialIdempotencyLimits,
   isIdempotencyKey,
+  separateResultsSince,
 } from "./log/idempotency.ts";
 export {
   decodeKeepHistory,

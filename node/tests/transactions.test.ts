@@ -204,6 +204,52 @@ describe("a transaction over two shards", () => {
   });
 });
 
+describe("R69: a retry is replayed", () => {
+  const get = (key: string) => ({ kind: "get", key: bytes(key) }) as const;
+  const once = [of(add("c")), of(add("x")), of(add("d"), add("w"))];
+
+  function expectReplaysAfter(keepPerShard: number, load: (cluster: Fixture) => void): void {
+    const cluster = new Fixture();
+    const changes = { idempotency_keep_per_shard: keepPerShard };
+    expect(cluster.admin("config.set", { changes }).kind).toBe("ok");
+    cluster.clock.advance(2_000);
+    for (const key of ["b", "y"]) cluster.put(key, Buffer.alloc(200_000));
+    for (const program of once) cluster.execute(program, { id: "once" });
+    load(cluster);
+    for (const program of once)
+      expect(cluster.execute(program, { id: "once" })).toMatchObject({ replayed: true });
+    expect(cluster.values("c", "x", "d", "w")).toEqual(["1", "1", "1", "1"]);
+  }
+
+  it("after transactions with large results, whose own retries are not applied again", () => {
+    expectReplaysAfter(1_000, (cluster) => {
+      const programs = [of(add("a"), get("b")), of(add("e"), get("y"))];
+      for (let i = 0; i < 7; i++)
+        for (const program of programs) cluster.execute(program, { id: `large-${i}` });
+      for (const program of programs) {
+        expect(cluster.execute(program, { id: "large-6" })).toMatchObject({ replayed: true });
+        expect(cluster.execute(program, { id: "large-0" })).toMatchObject({
+          code: "idempotency_expired",
+          outcome: "unknown",
+        });
+      }
+      expect(cluster.values("a", "e")).toEqual(["7", "7"]);
+    });
+  });
+
+  it("after any number of reads, and of transactions without an idempotency key", () => {
+    expectReplaysAfter(5, (cluster) => {
+      for (let i = 0; i < 7; i++) {
+        for (const program of [of(get("b")), of(get("b"), get("y"))])
+          expect(cluster.execute(program, { id: `read-${i}` })).toMatchObject({
+            answer: { succeeded: true },
+          });
+        cluster.execute(transfer);
+      }
+    });
+  });
+});
+
 describe("in a hash keyspace", () => {
   it("counts ranges with and without a tag", () => {
     const cluster = new Fixture("hash");

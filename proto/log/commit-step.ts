@@ -11,10 +11,14 @@ import { type TxnOpFailure, txnOpFailures } from "./txn-result.ts";
 
 /** The cluster version that introduced the steps. */
 export const commitStepsSince = 5;
+/** The cluster version that introduced `skipsReceipt` and `countsSlots`. */
+export const stepOptionsSince = 6;
 /** Limit of shards in one transaction. The router enforces it. */
 export const txnShardsMax = 256;
 /** Limit of the bytes that one transaction reads on all shards together, counted ranges included. */
 export const txnReadBytesMax: number = 4 * 2 ** 20;
+/** Limit of the occupied slots that the ranges of one part search in a hash keyspace (R13). */
+export const txnSlotsMax: number = 2 ** 18;
 const txnIdLengthMax = 64;
 
 /** The address of a part or of a home: the key by which its steps are routed. */
@@ -35,6 +39,8 @@ export interface CountedRange extends KeyBounds {
   readonly keys?: KeyBounds;
   /** If present, the part's conditions hold only if the range has exactly this many keys. */
   readonly count?: number;
+  /** The slots that are searched for `keys` count against `txnSlotsMax`, and not as bytes read. */
+  readonly countsSlots?: true;
 }
 
 /** One shard's share of a transaction. It may be empty. */
@@ -109,6 +115,8 @@ export interface Finish {
   readonly kind: "finish";
   readonly txnId: string;
   readonly verdict: Verdict;
+  /** The transaction has no idempotency key, so no later request can need the receipt, and it is not stored (R69). */
+  readonly skipsReceipt?: true;
 }
 
 /** Asks the home for the verdict. Without a commit record, the home fences the ticket (R47). */
@@ -132,6 +140,13 @@ export function encodeCommitStep(step: CommitStep): Uint8Array {
   return encode([tags[step.kind], ...stepFields(step)]);
 }
 
+/** The cluster version from which a step may be proposed. Earlier builds would ignore its options and diverge (R11). */
+export function stepMinClusterVersion(step: CommitStep): number {
+  const hasOption =
+    "part" in step ? step.part.ranges.some((range) => range.countsSlots === true) : "skipsReceipt" in step;
+  return hasOption ? stepOptionsSince : commitStepsSince;
+}
+
 function stepFields(step: CommitStep): readonly unknown[] {
   switch (step.kind) {
     case "prepare":
@@ -141,7 +156,7 @@ function stepFields(step: CommitStep): readonly unknown[] {
       return [...tryFields(step), voteFields(step.votes), step.parts.map(addressFields), length, checksum];
     }
     case "finish":
-      return [step.txnId, verdicts.indexOf(step.verdict)];
+      return [step.txnId, verdicts.indexOf(step.verdict), ...optionFields(step.skipsReceipt)];
     case "resolve":
       return [step.txnId, step.ticket];
     default:
@@ -166,8 +181,10 @@ export function decodeCommitStep(bytes: Uint8Array): CommitStep {
         parts: atMost(f.list(readAddress), txnOpsMax, "parts"),
         fingerprint: { length: f.integer(), checksum: f.integer() },
       };
-    case tags.finish:
-      return { kind: "finish", txnId: readTxnId(f.any()), verdict: readVerdict(f) };
+    case tags.finish: {
+      const finish = { kind: "finish", txnId: readTxnId(f.any()), verdict: readVerdict(f) } as const;
+      return readOption(f) ? { ...finish, skipsReceipt: true } : finish;
+    }
     case tags.resolve:
       return { kind: "resolve", txnId: readTxnId(f.any()), ticket: f.integer(1) };
     default:
@@ -176,11 +193,12 @@ export function decodeCommitStep(bytes: Uint8Array): CommitStep {
 }
 
 function tryFields({ txnId, ticket, priority, hasOtherwise, part }: TxnTry): readonly unknown[] {
-  const ranges = part.ranges.map(({ start, end, keys, count }) => [
+  const ranges = part.ranges.map(({ start, end, keys, count, countsSlots }) => [
     start,
     end,
     keys === undefined ? null : [keys.start, keys.end],
     count ?? null,
+    ...optionFields(countsSlots),
   ]);
   const txn = txnKeys(part.txn).length === 0 ? null : encodeTxn(part.txn, (key) => key);
   return [txnId, ticket, priority, hasOtherwise, txn, ranges, part.stepsAt, part.otherwiseAt];
@@ -206,7 +224,21 @@ function readRange(value: unknown): CountedRange {
   const count = f.optional((r) => r.integer());
   if (keys !== undefined && ![bounds.start, bounds.end].every(({ length }) => length === 0 || length === 2))
     fail("a range of user keys must lie between slots");
-  return { ...bounds, ...(keys === undefined ? {} : { keys }), ...(count === undefined ? {} : { count }) };
+  const range = {
+    ...bounds,
+    ...(keys === undefined ? {} : { keys }),
+    ...(count === undefined ? {} : { count }),
+  };
+  return readOption(f) ? { ...range, countsSlots: true } : range;
+}
+
+/** An option is a trailing field that is written only if it is set. */
+function optionFields(option: true | undefined): readonly unknown[] {
+  return option === undefined ? [] : [option];
+}
+
+function readOption(f: FieldReader): boolean {
+  return f.optional((r) => r.boolean()) === true;
 }
 
 function readBounds(f: FieldReader): KeyBounds {

@@ -41,7 +41,12 @@ export const idempotencyLimitsTag = 71;
 export interface IdempotencyLimits {
   readonly keepMs: number;
   readonly keepPerShard: number;
+  /** Large responses count against a limit of their own, so that they evict no record (R69). It is never undone. */
+  readonly separatesResults?: boolean;
 }
+
+/** The cluster version that introduced `separatesResults`. */
+export const separateResultsSince = 6;
 
 /**
  * The limits of a shard whose log has not set any. They must never change, because replicas of different builds must
@@ -49,13 +54,15 @@ export interface IdempotencyLimits {
  */
 export const initialIdempotencyLimits: IdempotencyLimits = { keepMs: 86_400_000, keepPerShard: 100_000 };
 
-export function encodeIdempotencyLimits({ keepMs, keepPerShard }: IdempotencyLimits): Uint8Array {
-  return encode([idempotencyLimitsTag, keepMs, keepPerShard]);
+export function encodeIdempotencyLimits(limits: IdempotencyLimits): Uint8Array {
+  const { keepMs, keepPerShard, separatesResults } = limits;
+  return encode([idempotencyLimitsTag, keepMs, keepPerShard, ...(separatesResults === true ? [true] : [])]);
 }
 
 /** @throws ProtocolError */
 export function decodeIdempotencyLimits(bytes: Uint8Array): IdempotencyLimits {
   const f = FieldReader.of(bytes, "idempotency limits");
   f.choice([idempotencyLimitsTag]);
-  return { keepMs: f.integer(1), keepPerShard: f.integer(1) };
+  const limits = { keepMs: f.integer(1), keepPerShard: f.integer(1) };
+  return f.optional((r) => r.boolean()) === true ? { ...limits, separatesResults: true } : limits;
 }

@@ -66,6 +66,49 @@ const fresh = { answer: { kind: "done" }, replayed: false };
 const refused = (reason: string): Reply =>
   ({ answer: { kind: "id_refused", reason }, replayed: false }) as Reply;
 
+describe("large results", () => {
+  const large = Buffer.alloc(200_000);
+  const getLarge: TxnOp = { kind: "get", key: l };
+
+  /** A shard that retains 1,000 records, with the record "x" and then 20 large ones. */
+  function afterLargeResults(separatesResults: boolean): ReplicaFixture {
+    const replica = new ReplicaFixture();
+    const limits = { keepMs: 86_400_000, keepPerShard: 1_000 };
+    // A leader that does not know the cluster version yet cannot undo the separation.
+    replica.apply(
+      1,
+      encodeIdempotencyLimits({ ...limits, separatesResults }),
+      encodeIdempotencyLimits(limits),
+    );
+    ask(replica, 2, request("put", { kind: "put", key: l, value: large, contentType: "" }));
+    ask(replica, 10, request("x", increment(k)));
+    for (let i = 0; i < 20; i++) {
+      ask(replica, 100 + 10 * i, request(`large-${i}`, increment(Buffer.from("m")), getLarge));
+      replica.reload();
+    }
+    return replica;
+  }
+
+  it("R69: evict no record, and their own requests are not applied again", () => {
+    const replica = afterLargeResults(true);
+    const m = Buffer.from("m");
+    expect(ask(replica, 1_000, request("x", increment(k)))).toMatchObject({ replayed: true });
+    expect(ask(replica, 1_010, request("large-19", increment(m), getLarge)).replayed).toBe(true);
+    expect(ask(replica, 1_020, request("large-0", increment(m), getLarge))).toEqual(refused("expired"));
+    expect([countAt(replica, k), countAt(replica, m), recordsIn(replica)]).toEqual([1, 20, 22]);
+    const rows = [...allRows(replica.engine, idempotencyRange(testDescriptor))];
+    expect(rows.filter(([, value]) => value.length > large.length).length).toBeLessThanOrEqual(8);
+  });
+
+  it("R11: count as several records until the log separates them, as in cluster version 5", () => {
+    const replica = afterLargeResults(false);
+    expect(ask(replica, 1_000, request("x", increment(k)))).toMatchObject(fresh);
+    const command = encodeIdempotencyLimits({ keepMs: 1_000, keepPerShard: 1, separatesResults: true });
+    expect(Buffer.from(command).toString("hex")).toBe("9447cd03e801c3");
+    expect(replica.machine.checkClusterVersion(command, 5)).toContain("needs cluster version 6");
+  });
+});
+
 describe("a request with an idempotency key", () => {
   it("is applied once, and every retry gets the first response, also after a restart", () => {
     const replica = new ReplicaFixture();

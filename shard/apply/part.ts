@@ -68,7 +68,7 @@ export class PartEvaluator {
     if (this.#shard.watermarkMs > 0) this.#evaluator().deleteHidden(txnKeys(this.#part.txn));
   }
 
-  /** Evaluates the conditions. Returns undefined if counting the ranges exceeds the read limit. */
+  /** Evaluates the conditions. Returns undefined if counting the ranges exceeds a limit. */
   check(): Checked | undefined {
     const { txn, ranges } = this.#part;
     const counter = new KeyCounter(this.#tx, this.#keyspace, this.#shard.watermarkMs, txnReadBytesMax);

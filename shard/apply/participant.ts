@@ -8,8 +8,8 @@ import {
   commandKey,
   commandTxn,
   encodeCommitResponse,
+  type Finish,
   type Prepare,
-  type Verdict,
   type Voted,
 } from "#proto";
 import type { OverlayBatch } from "#storage";
@@ -67,7 +67,7 @@ export function prepare(
  */
 export function finish(
   shard: ShardState,
-  { txnId, key, verdict }: { readonly txnId: string; readonly key: Uint8Array; readonly verdict: Verdict },
+  { txnId, key, verdict, skipsReceipt }: Finish & { readonly key: Uint8Array },
   tx: OverlayBatch,
 ): Uint8Array {
   const { transactions, idempotency } = shard;
@@ -83,6 +83,7 @@ export function finish(
   const receipt = new PartEvaluator(shard, part.prepare.part, tx, part.wallMicros).execute(verdict);
   const response = encodeCommitResponse({ kind: "finished", receipt });
   // After a recovery, the row may belong to another shard (R57).
-  if (shard.holds(keyspace, key)) idempotency.record(tx, request, response, shard.clockMicros);
+  if (skipsReceipt !== true && shard.holds(keyspace, key))
+    idempotency.record(tx, request, response, shard.clockMicros);
   return response;
 }

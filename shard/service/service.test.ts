@@ -275,7 +275,7 @@ describe("writes", () => {
     expect(shardLimits()).toEqual(initialIdempotencyLimits);
     write(once("a"));
     write(once("b"));
-    expect(shardLimits()).toEqual(requestLimits);
+    expect(shardLimits()).toEqual({ ...requestLimits, separatesResults: true });
     const { program } = operationTags;
     expect(proposed).toEqual([operationTags.put, idempotencyLimitsTag, program, program]);
     clock.advance(9_000);

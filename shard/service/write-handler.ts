@@ -12,6 +12,7 @@ import {
   commandWindow,
   encodeIdempotencyLimits,
   type GroupId,
+  hasClientIdentity,
   type IdempotencyLimits,
   type KeepHistory,
   operationTags,
@@ -19,6 +20,7 @@ import {
   requestedShard,
   requestHeaderBytes,
   type ShardDescriptor,
+  separateResultsSince,
   type WriteResponse,
   type WriteResult,
 } from "#proto";
@@ -210,8 +212,10 @@ export class WriteHandler {
   #proposeLimits(group: GroupId, { machine }: LocalShard): void {
     const { limits } = machine.idempotency;
     const { keepMs, keepPerShard } = this.#gate.settings().requestLimits ?? limits;
-    if (keepMs === limits.keepMs && keepPerShard === limits.keepPerShard) return;
-    this.#host.propose(group, encodeIdempotencyLimits({ keepMs, keepPerShard }), () => {});
+    const separatesResults = this.#gate.clusterVersion() >= separateResultsSince;
+    const isSame = keepMs === limits.keepMs && keepPerShard === limits.keepPerShard;
+    if (isSame && (limits.separatesResults === true || !separatesResults)) return;
+    this.#host.propose(group, encodeIdempotencyLimits({ keepMs, keepPerShard, separatesResults }), () => {});
   }
 
   #reject(shard: LocalShard | undefined, responder: Responder, number: number, result: WriteResult): void {
@@ -238,7 +242,9 @@ export class WriteHandler {
     waits?: Waits,
     done?: () => void,
   ): void {
-    if (commandId(command).length > 0) this.#proposeLimits(group, shard);
+    // A step may store a receipt, and the transaction of a client session may overflow into a record.
+    if (command[0] === operationTags.step || commandId(command).length > 0 || isSessionTxn(command))
+      this.#proposeLimits(group, shard);
     this.#gate.beforeWrite(group);
     const lane = this.#admission.laneOf(command.length);
     const enteredAtMs = lane.enter(command.length);
@@ -301,6 +307,10 @@ export class WriteHandler {
 /** Finish, resolve and forget pass all admission limits: the writes that fill the queues may be waiting for them (R56). */
 function releasesLocks(command: Uint8Array): boolean {
   return command[0] === operationTags.step && !("part" in commandStep(command));
+}
+
+function isSessionTxn(command: Uint8Array): boolean {
+  return command[0] === operationTags.program && hasClientIdentity(command);
 }
 
 /** Returns the reason why the command is malformed, if it is. */

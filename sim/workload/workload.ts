@@ -138,7 +138,7 @@ export class Workload {
 
   /**
    * Sends a write up to three times with one idempotency key or sequence number, through random routers. All copies
-   * together must have one effect and the same response (R22, R59).
+   * together must have one effect and, unless they only read, the same response (R22, R59, R69).
    */
   #callIdempotent(
     client: string,
@@ -159,11 +159,13 @@ export class Workload {
       onResponse?.(operation);
     };
     const copies = 1 + random.below(3);
+    const onlyReads = call.kind === "transaction" && call.parts.every((part) => part.call.kind === "get");
     const onCopyResponse = (response: CallResponse): void => {
       const first = responses.find(isCertain);
       responses.push(response);
       if (first === undefined && isCertain(response)) end(response);
-      if (first !== undefined && isCertain(response) && JSON.stringify(first) !== JSON.stringify(response))
+      const isReplay = first !== undefined && isCertain(response) && !onlyReads;
+      if (isReplay && JSON.stringify(first) !== JSON.stringify(response))
         throw new Violation(
           "one response per idempotency key",
           `${describeOperation(operation)}, and then ${JSON.stringify(response)}`,

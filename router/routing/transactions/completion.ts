@@ -12,6 +12,8 @@ export interface Decision {
   readonly decided: Decided;
   readonly served: Served;
   readonly deadlineMs: number;
+  /** No retry can replay the decision, so the parts need not store their receipts. */
+  readonly skipsReceipts?: boolean;
 }
 
 /**
@@ -46,13 +48,12 @@ export class Completion {
     this.#take(receipt);
     const leftMs = this.#decision.deadlineMs - this.#context.clock.nowMs();
     const timeoutMs = this.#missingResults > 0 ? leftMs : backgroundMs;
+    const options = this.#decision.skipsReceipts === true ? ({ skipsReceipt: true } as const) : {};
+    const finish = { kind: "finish", txnId, verdict, ...options } as const;
     for (const part of parts) {
       const target = this.#sender.targetOf(part);
       if (target === undefined) this.#onFinished(undefined);
-      else
-        this.#sender.send(target, { kind: "finish", txnId, verdict }, timeoutMs, (result) =>
-          this.#onFinished(result),
-        );
+      else this.#sender.send(target, finish, timeoutMs, (result) => this.#onFinished(result));
     }
     this.#respondIfComplete();
   }

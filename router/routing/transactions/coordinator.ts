@@ -1,4 +1,11 @@
-import { type Code, type Fingerprint, systemKeyspace, txnReadBytesMax, txnShardsMax } from "#proto";
+import {
+  type Code,
+  type Fingerprint,
+  systemKeyspace,
+  txnReadBytesMax,
+  txnShardsMax,
+  txnSlotsMax,
+} from "#proto";
 import type { Context } from "../calls/call.ts";
 import { lastAttemptMs } from "../calls/write-call.ts";
 import { type Failure, failureOf, type Served, type TxnOutcome } from "../outcome.ts";
@@ -24,6 +31,8 @@ export interface CoordinatorSpec {
   readonly txn: Resolved;
   readonly identity: WriteIdentity | undefined;
   readonly deadlineMs: number;
+  /** The cluster version allows the steps' options. */
+  readonly hasOptions: boolean;
 }
 
 /**
@@ -63,7 +72,7 @@ export class Coordinator {
   /** Plans the transaction by the current routes, and starts a try. */
   start(): void {
     const { cache, random } = this.#context;
-    const { txn, identity } = this.#spec;
+    const { txn, identity, hasOptions } = this.#spec;
     if (this.#sender.isClosed) return this.#done(this.#sender.shuttingDown());
     const deleted = txn.names.find((name) => cache.keyspace(name) !== txn.routesOf(name));
     if (deleted !== undefined) return this.#fail("no_such_keyspace", `keyspace ${deleted} does not exist`);
@@ -77,7 +86,7 @@ export class Coordinator {
     const txnId = random.hex(12);
     const ticket = Math.max(plan.home.route.clockMicros, this.#fence + 1);
     const common = { request: txn.request, priority: this.#priority, fingerprint: this.#fingerprint };
-    const spec = { ...common, txnId, ticket, plan, identity, leftMs: this.#leftMs };
+    const spec = { ...common, txnId, ticket, plan, identity, hasOptions, leftMs: this.#leftMs };
     const current: Try = new Try(this.#sender, spec, (end) => this.#onEnd(current, txnId, end));
     current.start();
   }
@@ -102,8 +111,16 @@ export class Coordinator {
     switch (response.kind) {
       case "decided": {
         if (response.txnId !== txnId || response.parts.length === 0) ended.abort();
-        const { txn, deadlineMs } = this.#spec;
-        const decision = { request: txn.request, home: this.#home, decided: response, served, deadlineMs };
+        const { txn, deadlineMs, identity, hasOptions } = this.#spec;
+        const skipsReceipts = hasOptions && identity === undefined;
+        const decision = {
+          request: txn.request,
+          home: this.#home,
+          decided: response,
+          served,
+          deadlineMs,
+          skipsReceipts,
+        };
         return new Completion(this.#context, this.#sender, decision, this.#done).start();
       }
       case "fenced":
@@ -116,7 +133,7 @@ export class Coordinator {
         ended.abort();
         return this.#fail(
           "request_too_large",
-          `the counted ranges exceed the limit of bytes read per transaction, ${txnReadBytesMax}`,
+          `the counted ranges exceed the limit of bytes read per transaction, ${txnReadBytesMax}, or of slots searched per shard, ${txnSlotsMax}`,
         );
       default: {
         const failure = failureOf(

@@ -25,3 +25,8 @@ export function keyspacesOf({ guards, steps, otherwise, counts = [] }: TxnReques
     for (const { keyspace = own } of list) if (!names.includes(keyspace)) names.push(keyspace);
   return names;
 }
+
+/** Whether neither branch can change anything. */
+export function isReadOnly({ steps, otherwise }: Txn): boolean {
+  return steps.every(({ kind }) => kind === "get") && otherwise.every(({ kind }) => kind === "get");
+}

@@ -1,4 +1,12 @@
-import { type Code, commitStepsSince, encodeTxn, inRange, systemKeyspace, txnKeys } from "#proto";
+import {
+  type Code,
+  commitStepsSince,
+  encodeTxn,
+  inRange,
+  stepOptionsSince,
+  systemKeyspace,
+  txnKeys,
+} from "#proto";
 import { invariant } from "#runtime";
 import type { Context } from "../calls/call.ts";
 import { type Responded, WriteCall } from "../calls/write-call.ts";
@@ -9,6 +17,7 @@ import { entryIdentityOf, identityOf } from "../write-identity.ts";
 import { Completion } from "./completion.ts";
 import { Coordinator } from "./coordinator.ts";
 import { neutralKeyspace } from "./plan.ts";
+import { isReadOnly } from "./request.ts";
 import { StepSender } from "./step-sender.ts";
 
 /** Looks a keyspace up, and asks placement if the cache lacks it. */
@@ -45,7 +54,8 @@ export class Transactions {
     this.#lookUp = lookUp;
   }
 
-  run(txn: Admitted): void {
+  run(admitted: Admitted): void {
+    const txn = isReadOnly(admitted.intent.program) ? withoutIdentity(admitted) : admitted;
     const { intent, keyspace, timeoutMs, bytes, done } = txn;
     const context = this.#context;
     const deadlineMs = context.clock.nowMs() + timeoutMs;
@@ -129,12 +139,9 @@ export class Transactions {
       const keyspace = wanted[found.size];
       if (keyspace === undefined) {
         const txn = { request: intent.program, names, routesOf };
-        new Coordinator(
-          this.#context,
-          this.sender,
-          { txn, identity: identityOf(intent), deadlineMs },
-          done,
-        ).start();
+        const hasOptions = this.#clusterVersion() >= stepOptionsSince;
+        const spec = { txn, identity: identityOf(intent), deadlineMs, hasOptions };
+        new Coordinator(this.#context, this.sender, spec, done).start();
         return;
       }
       const take = (routes: KeyspaceRoutes): void => {
@@ -145,4 +152,9 @@ export class Transactions {
     };
     next();
   }
+}
+
+/** Repeating a read is harmless, so it gets no record, which would only shorten the retention of others (R69). */
+function withoutIdentity(txn: Admitted): Admitted {
+  return { ...txn, intent: { ...txn.intent, id: undefined, client: undefined } };
 }

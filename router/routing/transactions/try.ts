@@ -17,6 +17,8 @@ export interface TrySpec extends Pick<TxnTry, "txnId" | "ticket" | "priority"> {
   readonly plan: Plan;
   readonly identity: WriteIdentity | undefined;
   readonly fingerprint: Fingerprint;
+  /** The cluster version allows the steps' options. */
+  readonly hasOptions: boolean;
   readonly leftMs: () => number;
 }
 
@@ -138,8 +140,12 @@ export class Try {
 
   #encoded(
     { guards, steps, otherwise, stepsAt, otherwiseAt }: Part,
-    ranges: readonly CountedRange[],
+    planned: readonly CountedRange[],
   ): TxnPart {
+    const ranges = planned.map(
+      (range): CountedRange =>
+        this.#spec.hasOptions && range.keys !== undefined ? { ...range, countsSlots: true } : range,
+    );
     const txn = { guards, steps, otherwise };
     const isLenient = this.#spec.request.isLenient;
     return { txn: isLenient === true ? { ...txn, isLenient } : txn, ranges, stepsAt, otherwiseAt };

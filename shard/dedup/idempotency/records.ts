@@ -13,6 +13,7 @@ import {
 import type { Engine, OverlayBatch } from "#storage";
 import { idempotencyRange } from "../../store/owned-rows.ts";
 import { type RowsCopy, type RowWriter, stateParts, stateRow } from "../../store/state-rows.ts";
+import { countedBytes, LargeResults } from "./large-results.ts";
 import { decodeRecord, encodeRecord, idOfRow, timeOfId } from "./record-row.ts";
 import { RecordWindow } from "./window.ts";
 
@@ -37,8 +38,6 @@ export type KnownKey =
 const format = 1;
 /** How far the time in a client's id may be ahead of the shard's clock. */
 const aheadMsMax = 60_000;
-/** A record counts once more for every 1,024 bytes of its response, so the count limit also bounds the bytes. */
-const countedBytes = 1_024;
 /** Rows swept for each new record. More than one, so that expired rows do not accumulate. */
 const rowsPerRecord = 4;
 /** Rows swept for each minute of the shard's clock, even without new records. */
@@ -56,6 +55,7 @@ const sliceBytes = 2 ** 20;
 export class IdempotencyRecords {
   readonly #row: Uint8Array;
   readonly #window: RecordWindow = new RecordWindow();
+  readonly #large: LargeResults = new LargeResults();
   #limits: IdempotencyLimits = initialIdempotencyLimits;
   /** The latest time in the id of a deleted record, in ms since 1970. */
   #lowWatermarkMs = 0;
@@ -96,7 +96,9 @@ export class IdempotencyRecords {
       const isSame =
         record.fingerprint.length === fingerprint.length &&
         record.fingerprint.checksum === fingerprint.checksum;
-      return isSame ? { kind: "done", response: record.response } : { kind: "rejected", reason: "conflict" };
+      if (!isSame) return { kind: "rejected", reason: "conflict" };
+      if (this.#large.hasExpired(record)) return { kind: "rejected", reason: "expired" };
+      return { kind: "done", response: record.response };
     }
     const createdMs = timeOfId(id);
     if (createdMs === undefined) return undefined;
@@ -116,13 +118,16 @@ export class IdempotencyRecords {
     clockMicros: number,
   ): void {
     tx.put("meta", row, encodeRecord({ atMicros: clockMicros, fingerprint, response }));
-    this.#window.add(clockMicros, 1 + Math.floor(response.length / countedBytes));
-    this.#dueRows += rowsPerRecord;
+    const units = Math.floor(response.length / countedBytes);
+    const apart = this.#limits.separatesResults === true ? units : 0;
+    this.#window.add(clockMicros, 1 + units - apart);
+    if (apart > 0) this.#large.window.add(clockMicros, apart);
+    this.#dueRows += rowsPerRecord * (1 + apart);
     this.#shrink(clockMicros);
   }
 
   setLimits(limits: IdempotencyLimits, clockMicros: number): void {
-    this.#limits = limits;
+    this.#limits = this.#limits.separatesResults === true ? { ...limits, separatesResults: true } : limits;
     this.#shrink(clockMicros);
   }
 
@@ -143,12 +148,15 @@ export class IdempotencyRecords {
     }
     const limit = Math.min(this.#dueRows, sliceRowsMax);
     this.#dueRows -= limit;
-    if (this.#sweepRow.length === 0) this.#passCutoffMicros = this.#window.cutoffMicros;
+    if (this.#sweepRow.length === 0) {
+      this.#passCutoffMicros = this.#window.cutoffMicros;
+      this.#large.startPass();
+    }
     this.#sweepSlice(tx, shard, limit);
   }
 
   get #hasExpiredRows(): boolean {
-    return this.#window.cutoffMicros > this.#sweptMicros;
+    return this.#window.cutoffMicros > this.#sweptMicros || this.#large.needsPass;
   }
 
   #sweepSlice(tx: OverlayBatch, shard: ShardDescriptor, limit: number): void {
@@ -159,16 +167,21 @@ export class IdempotencyRecords {
       this.#deleteIfExpired(tx, rows[i] ?? noBytes, rows[i + 1] ?? noBytes);
     const last = rows.at(-2);
     this.#sweepRow = finished || last === undefined ? noBytes : keyAfter(last);
-    if (this.#sweepRow.length === 0) this.#sweptMicros = this.#passCutoffMicros;
+    if (this.#sweepRow.length > 0) return;
+    this.#sweptMicros = this.#passCutoffMicros;
+    this.#large.endPass();
   }
 
   /** Keeps the row of an id from the future longer, so that the low watermark never overtakes the clients' clocks. */
   #deleteIfExpired(tx: RowWriter, row: Uint8Array, value: Uint8Array): void {
     const { cutoffMicros } = this.#window;
     const createdMs = timeOfId(idOfRow(row)) ?? 0;
-    if (decodeRecord(value).atMicros > cutoffMicros || createdMs * 1_000 > cutoffMicros) return;
-    tx.delete("meta", row);
-    this.#lowWatermarkMs = Math.max(this.#lowWatermarkMs, createdMs);
+    const record = decodeRecord(value);
+    if (record.atMicros <= cutoffMicros && createdMs * 1_000 <= cutoffMicros) {
+      tx.delete("meta", row);
+      this.#lowWatermarkMs = Math.max(this.#lowWatermarkMs, createdMs);
+    } else if (record.response.length > 0 && this.#large.hasExpired(record))
+      tx.put("meta", row, encodeRecord({ ...record, response: noBytes }));
   }
 
   #expiredMicros(clockMicros: number): number {
@@ -176,13 +189,17 @@ export class IdempotencyRecords {
   }
 
   #shrink(clockMicros: number): void {
-    this.#window.shrink(clockMicros - this.#limits.keepMs * 1_000, this.#limits.keepPerShard);
+    const { keepMs, keepPerShard } = this.#limits;
+    this.#window.shrink(clockMicros - keepMs * 1_000, keepPerShard);
+    this.#large.window.shrink(this.#window.cutoffMicros, keepPerShard);
     this.#isDirty = true;
   }
 
   /** Merges the state of another shard, whose rows are in place. What has expired in either has expired in both. */
   absorb(other: IdempotencyRecords): void {
     this.#window.absorb(other.#window);
+    this.#large.absorb(other.#large);
+    if (other.#limits.separatesResults === true) this.#limits = { ...this.#limits, separatesResults: true };
     this.#lowWatermarkMs = Math.max(this.#lowWatermarkMs, other.#lowWatermarkMs);
     this.#sweptMicros = Math.min(this.#sweptMicros, other.#sweptMicros);
     this.#sweepRow = noBytes;
@@ -205,7 +222,7 @@ export class IdempotencyRecords {
   }
 
   #encode(sweepRow: Uint8Array): Uint8Array {
-    const { keepMs, keepPerShard } = this.#limits;
+    const { keepMs, keepPerShard, separatesResults } = this.#limits;
     const { cutoffMicros, buckets } = this.#window;
     return encode([
       format,
@@ -218,6 +235,7 @@ export class IdempotencyRecords {
       this.#dueRows,
       cutoffMicros,
       buckets,
+      ...(separatesResults === true ? [this.#large.fields()] : []),
     ]);
   }
 
@@ -238,6 +256,9 @@ export class IdempotencyRecords {
       f?.list((n) => new FieldReader([n], "idempotency state").integer()) ?? [],
       cutoffMicros,
     );
+    const large = f?.optional((r) => new FieldReader(r.any(), "large results"));
+    if (large !== undefined) this.#limits = { ...this.#limits, separatesResults: true };
+    this.#large.load(large);
     this.#isDirty = false;
   }
 }

@@ -99,7 +99,7 @@ export class StoreClient {
 
   /**
    * Runs a transaction. Some are sent several times with one idempotency key, concurrently or after a failure. All
-   * copies together must have one effect and the same response (R22).
+   * copies together must have one effect and, unless they only read, the same response (R22, R69).
    */
   *run(scenario: KeyHistory, call: StoreCall): Script<StoreOutcome> {
     const { plan } = this.context;
@@ -130,7 +130,10 @@ export class StoreClient {
     if (response?.kind === "ran" && response.replayed) this.context.count("replayed responses");
     if (earlier?.kind === "ran" || earlier?.kind === "stopped") {
       const isCertain = outcome.kind === "ran" || outcome.kind === "stopped";
-      if (!isCertain || JSON.stringify(outcome) === JSON.stringify(earlier)) return;
+      const isRead = [...intent.program.steps, ...intent.program.otherwise].every(
+        ({ kind }) => kind === "get",
+      );
+      if (!isCertain || isRead || JSON.stringify(outcome) === JSON.stringify(earlier)) return;
       const both = `${describeStoreOperation(operation)}, and then ${JSON.stringify(outcome)}`;
       throw new Violation("one response per idempotency key", both);
     }
