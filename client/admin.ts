@@ -1,5 +1,8 @@
 import type { ApiType, SchemaName } from "#proto";
+import { callOptions, flag, nameOrId } from "./arguments.ts";
 import type { Caller, Query, Request } from "./caller.ts";
+import { addChecks, type Check, isObject, mismatch, optional, type Signature } from "./check.ts";
+import { stringify } from "./codec.ts";
 import { KvorumError } from "./errors.ts";
 import { jsonOf } from "./http.ts";
 import type { Call } from "./types.ts";
@@ -120,18 +123,40 @@ const routes: Readonly<Record<Exclude<keyof Admin, "waitForOperation">, string>>
 
 const pollIntervalMs = 500;
 
+/** The server checks the names and values of fields. This rejects what would not reach it as it was given. */
+function fieldsOf(hasBody: boolean): Check {
+  return optional((given, name, warn) => {
+    if (!isObject(given)) return mismatch(name, "an object", given);
+    const fields = { ...given };
+    for (const [field, value] of Object.entries(fields)) {
+      const own = `${name}.${field}`;
+      if (value === undefined) {
+        if (/^(dry|plan)/.test(field)) warn(`${own} is undefined, so the change is made without it`);
+      } else if (field === "dry_run" || field === "force") fields[field] = flag(value, own, warn);
+      else if (/^(function|symbol)$/.test(typeof value) || (!hasBody && typeof value === "object"))
+        mismatch(own, "a string, a number or a boolean", value);
+    }
+    return fields;
+  });
+}
+
 export function adminOf(caller: Caller): Admin {
+  const rejecting: Record<string, Signature> = {
+    waitForOperation: { operation: nameOrId, options: callOptions },
+  };
   const methods = Object.entries(routes).map(([name, route]) => {
     const [method = "", path = "", inQuery = ""] = route.split(/[ ?]/);
-    const send = (subject: string | number, fields: Query = {}, options?: Call): Promise<unknown> => {
+    const hasBody = method[0] === "P";
+    const subjects = path.includes("*") ? { [/(\w+)s\/\*/.exec(path)?.[1] ?? "id"]: nameOrId } : {};
+    rejecting[name] = { ...subjects, fields: fieldsOf(hasBody), options: callOptions };
+    const send = async (subject: string | number, fields: Query = {}, options?: Call): Promise<unknown> => {
       const { [inQuery]: queryValue, ...rest } = fields;
-      const hasBody = method[0] === "P";
-      return request(caller, options, {
+      return await request(caller, options, {
         method: method as Request["method"],
         path: `/v1/admin/${path.replace("*", encodeURIComponent(subject))}`,
         query: hasBody ? { [inQuery]: queryValue } : rest,
         headers: { accept: "application/json", "content-type": "application/json" },
-        ...(hasBody ? { body: JSON.stringify(rest), once: method === "POST" } : {}),
+        ...(hasBody ? { body: stringify(rest), once: method === "POST" } : {}),
       });
     };
     return [name, path.includes("*") ? send : send.bind(null, "")];
@@ -156,7 +181,7 @@ export function adminOf(caller: Caller): Admin {
       }
     },
   };
-  return admin;
+  return addChecks(admin, "admin.", () => caller.seams.warn, { rejecting });
 }
 
 /** Sends a request. If the response is a list, fetches all its pages. */

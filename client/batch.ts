@@ -71,7 +71,7 @@ async function send(
     path: `${path}/batch`,
     query: freshness(options.consistency),
     headers: { "content-type": "application/json" },
-    body: JSON.stringify({ ops: await bodiesOf(operations) }),
+    body: JSON.stringify({ ops: await bodiesOf(operations, caller.seams.warn) }),
     once: operations.some(({ writes }) => writes),
   };
   let last: readonly OperationResult[] | undefined;

@@ -1,4 +1,6 @@
+import { schema as checkSchema } from "./arguments.ts";
 import { isWellFormed, utf8Of } from "./bytes.ts";
+import { classOf, type Fields, ignore, kindOf, type Warn } from "./check.ts";
 import { type ErrorFacts, type Issue, KvorumError } from "./errors.ts";
 import type { Json, Value } from "./types.ts";
 
@@ -34,7 +36,7 @@ const jsonType = "application/json";
 /** UTF-8 text. @throws KvorumError `invalid_value` for a string or bytes that would not round-trip exactly */
 export const text: Codec<string> = {
   contentType: textType,
-  encode: (value) => (isWellFormed(value) ? value : reject("the text to write has an unpaired surrogate")),
+  encode: storable,
   decode: textIn,
 };
 
@@ -57,16 +59,17 @@ export const counter: Codec<number> = {
 /** Raw bytes, unchanged. */
 export const bytes: Codec<Uint8Array> = {
   contentType: bytesType,
-  encode: (value) => value,
+  encode: storable,
   decode: (value) => value,
 };
 
 /**
  * JSON values validated by a Standard Schema (zod, valibot, arktype and others). A read returns the schema's output. A
  * write first checks that the encoded value could be read back.
- * @throws KvorumError `invalid_value` with the schema's `issues`
+ * @throws KvorumError `invalid_value` with the schema's `issues`; `bad_parameter` if `schema` is not a schema
  */
 export function json<S extends StandardSchemaV1>(schema: S): Codec<InferOutput<S>> {
+  checkSchema(schema, "json: schema", ignore);
   async function check(encoded: string, when: string): Promise<InferOutput<S>> {
     const result = await schema["~standard"].validate(parse(encoded));
     if (result.issues === undefined) return result.value as InferOutput<S>;
@@ -89,7 +92,7 @@ export function json<S extends StandardSchemaV1>(schema: S): Codec<InferOutput<S
  */
 export const anyValue: Codec<Value> = {
   contentType: "",
-  encode: (value) => (isText(value) ? value : (bytesOf(value) ?? stringify(value))),
+  encode: (value) => encodeAny(value),
   decode(value, contentType) {
     if (/[/+]json\b/.test(contentType)) return parse(textIn(value)) as Json;
     return (contentType.startsWith("text/") ? utf8Of(value) : undefined) ?? value;
@@ -97,24 +100,31 @@ export const anyValue: Codec<Value> = {
 };
 
 export function contentTypeOf<T>(codec: Codec<T>, value: T): string {
-  if (codec.contentType !== "") return codec.contentType;
+  if (codec.contentType !== "") return codec.contentType ?? bytesType;
   if (isText(value)) return textType;
   return bytesOf(value) === undefined ? jsonType : bytesType;
 }
 
-/** Encodes a value for a request. A string from a custom codec must have a UTF-8 form, too. */
-export async function encodeValue<T>(codec: Codec<T>, value: T): Promise<string | Uint8Array> {
-  const encoded = await codec.encode(value);
-  return typeof encoded === "string" ? text.encode(encoded) : encoded;
+/** Encodes a value for a request. @throws KvorumError `invalid_value`, or what a custom codec throws */
+export async function encodeValue<T>(codec: Codec<T>, value: T, warn?: Warn): Promise<string | Uint8Array> {
+  if ((codec as Codec<unknown>) === anyValue) return encodeAny(value, warn);
+  if (typeof codec.encode !== "function") reject("the codec has no encode method");
+  return storable(await codec.encode(value));
+}
+
+function encodeAny(value: unknown, warn?: Warn): string | Uint8Array {
+  return isText(value) ? value : (bytesOf(value) ?? stringify(value, warn));
+}
+
+/** Only bytes and strings with a UTF-8 form are sent unchanged. */
+function storable(value: unknown): string | Uint8Array {
+  if (typeof value !== "string")
+    return bytesOf(value) ?? reject(`the encoded value must be a string or bytes, not ${kindOf(value)}`);
+  return isWellFormed(value) ? value : reject("the text to write has an unpaired surrogate");
 }
 
 function isText(value: unknown): value is string {
   return typeof value === "string" && isWellFormed(value);
-}
-
-/** The name of a built-in class. Unlike `instanceof`, it also holds for objects of another realm, as under Jest. */
-function classOf(value: unknown): string {
-  return Object.prototype.toString.call(value).slice(8, -1);
 }
 
 function bytesOf(value: unknown): Uint8Array | undefined {
@@ -126,19 +136,50 @@ function textIn(value: Uint8Array): string {
   return utf8Of(value) ?? reject("the value read is not UTF-8 text");
 }
 
-/** Rejects what `JSON.stringify` would silently turn into `null`, `{}` or an object of indexes. */
-function stringify(value: unknown): string {
-  const encoded: string | undefined = JSON.stringify(value, (name, field: unknown) => {
-    const isLost =
-      typeof field === "number"
-        ? !Number.isFinite(field)
-        : typeof field === "object" &&
-          (ArrayBuffer.isView(field) || /^(Map|Set|ArrayBuffer)$/.test(classOf(field)));
-    if (!isLost) return field;
-    const what = typeof field === "number" ? field : classOf(field);
-    return reject(`${what}${name === "" ? "" : ` in the field "${name}"`} cannot be represented in JSON`);
-  });
-  return encoded ?? reject(`${typeof value} cannot be represented in JSON`);
+/**
+ * Rejects what `JSON.stringify` would silently turn into `null`, `{}` or an object of indexes.
+ * @param warn - receives the changes that lose no data, or that JSON is known for
+ * @throws KvorumError `invalid_value`
+ */
+export function stringify(value: unknown, warn?: Warn): string {
+  function check(this: Fields, name: string, field: unknown): unknown {
+    // `field` is the result of `toJSON`, if the original has that method.
+    const original = typeof field === "object" || typeof field === "string" ? this[name] : field;
+    const isInvalidDate = field === null && classOf(original) === "Date";
+    if (isInvalidDate || isLost(field)) {
+      const what = isInvalidDate ? "an invalid Date" : typeof field === "number" ? field : kindOf(field);
+      reject(`${what}${name === "" ? "" : ` in the field "${name}"`} cannot be represented in JSON`);
+    }
+    if (isChanged(original, Array.isArray(this)) && original !== value)
+      warn?.(`${kindOf(original)} inside a value is not read back as it was written`);
+    return field;
+  }
+  let encoded: string | undefined;
+  try {
+    encoded = JSON.stringify(value, check);
+  } catch (cause) {
+    if (cause instanceof KvorumError) throw cause;
+    reject(`the value cannot be represented in JSON: ${cause}`, { cause });
+  }
+  if (encoded === undefined) reject(`${kindOf(value)} cannot be represented in JSON`);
+  if (isChanged(value, false)) warn?.(`${kindOf(value)} is not read back as it was written`);
+  return encoded;
+}
+
+/** Whether the contents of a value are not in its enumerable fields, as with a promise, an error or a map. */
+function isLost(field: unknown): boolean {
+  if (typeof field === "number") return !Number.isFinite(field);
+  if (typeof field !== "object" || field === null) return typeof field === "bigint";
+  if (typeof (field as Fields)["then"] === "function" || ArrayBuffer.isView(field)) return true;
+  const kind = classOf(field);
+  if (/^(Object|Array|String|Number|Boolean)$/.test(kind)) return false;
+  return /^(Error|Map|Set)$/.test(kind) || Object.keys(field).length === 0;
+}
+
+/** Whether JSON omits the value, or stores it as null, a string or a list of numbers. */
+function isChanged(original: unknown, isInArray: boolean): boolean {
+  if (typeof original === "object") return ArrayBuffer.isView(original) || classOf(original) === "Date";
+  return original === undefined ? isInArray : typeof original === "function" || typeof original === "symbol";
 }
 
 function parse(encoded: string): unknown {

@@ -30,6 +30,13 @@ export const defaultSeams: Omit<Seams, "fetch"> = {
   },
 };
 
+export function defaultWarn(message: string): void {
+  const { process } = globalThis as Globals;
+  if (process?.emitWarning) process.emitWarning(message, "KvorumWarning");
+  // biome-ignore lint/suspicious/noConsole: a browser has no other channel for warnings
+  else console.warn(`KvorumWarning: ${message}`);
+}
+
 /** The transport over a program's `fetch`. */
 export function overFetch(fetch: Fetch): HttpFetch {
   return (url, init) => fetch(url, { ...init, headers: new Headers(init.headers) } as RequestInit);
@@ -61,5 +68,8 @@ export function defaultToken(): string | undefined {
 
 interface Globals {
   readonly location?: { readonly origin: string };
-  readonly process?: { readonly env?: Readonly<Record<string, string | undefined>> };
+  readonly process?: {
+    readonly env?: Readonly<Record<string, string | undefined>>;
+    readonly emitWarning?: (message: string, type: string) => void;
+  };
 }

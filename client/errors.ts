@@ -81,6 +81,13 @@ export class KvorumError<C extends Code = Code> extends Error {
 /** The result of one operation of a batch, or its error. */
 export type Result<R> = R | KvorumError;
 
+/** A `bad_parameter` that is also a `TypeError`, as the constructor's contract for addresses requires. */
+export function badAddress(message: string): KvorumError {
+  return Object.defineProperty(Object.assign(new TypeError(message), badParameter(message)), brand, {
+    value: true,
+  });
+}
+
 /** An argument was rejected before anything was sent. */
 export function badParameter(message: string): KvorumError {
   return new KvorumError("bad_parameter", message, { outcome: "not_applied" });

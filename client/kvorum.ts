@@ -1,66 +1,25 @@
 import { type Admin, adminOf } from "./admin.ts";
+import { clientMethods } from "./arguments.ts";
 import { type BatchResults, runBatch } from "./batch.ts";
-import { Caller } from "./caller.ts";
+import type { Caller } from "./caller.ts";
+import { addChecks } from "./check.ts";
+import { type Addresses, callerFor, type KvorumOptions, optionsOf } from "./client-options.ts";
 import { anyValue, bytes, type Codec } from "./codec.ts";
-import { defaultFetch, defaultSeams, defaultToken, defaultUrls, overFetch } from "./defaults.ts";
-import { msOf } from "./duration.ts";
 import { grantLease } from "./lease.ts";
 import { acquireLock } from "./lock.ts";
 import type { Operation } from "./operations.ts";
-import type { Fetch, Seams } from "./seams.ts";
 import { openSnapshot, type Snapshot, type SnapshotOptions } from "./snapshot.ts";
 import type { Space } from "./space.ts";
 import { runTransaction, type Transaction, type TransactionResult } from "./transaction.ts";
 import { runCallback } from "./tx-run.ts";
 import type { Tx } from "./tx-types.ts";
 import { TypedKeys } from "./typed-keys.ts";
-import type {
-  Call,
-  Duration,
-  Key,
-  Keys,
-  Lease,
-  LeaseOptions,
-  Lock,
-  LockOptions,
-  Read,
-  Value,
-  Write,
-} from "./types.ts";
+import type { Call, Key, Keys, Lease, LeaseOptions, Lock, LockOptions, Read, Value, Write } from "./types.ts";
 
-const timeoutMsDefault = 10_000;
-
-/** A URL or `host:port`. A string may hold several, separated by commas. */
-type Address = string | { readonly href: string };
-export type Addresses = Address | readonly Address[];
-
-export interface KvorumOptions {
-  /**
-   * Addresses of any nodes or routers of one cluster, as an array or separated by commas. Default: `KVORUM_URL`, then
-   * the page's origin in a browser, then `http://127.0.0.1:7401`.
-   */
-  readonly urls?: Addresses | undefined;
-  /** Another name for `urls`. */
-  readonly url?: Addresses | undefined;
-  /** Default: `default`. */
-  readonly keyspace?: string | undefined;
-  /** The bearer token, or a function that is called for it before each request. Default: `KVORUM_TOKEN`. */
-  readonly token?: string | (() => string | Promise<string>) | undefined;
-  /** The default time limit for a call, including retries. Default: 10 s. */
-  readonly timeout?: Duration | undefined;
-  /** If false, each call makes one attempt at one address. Default: true. */
-  readonly retry?: boolean | undefined;
-  /** If false, concurrent calls do not share HTTP requests. Default: true. */
-  readonly batching?: boolean | undefined;
-  /** If false, a key is not sent to the address of its shard's leader. Default: true. */
-  readonly leaderRouting?: boolean | undefined;
-  readonly fetch?: Fetch | undefined;
-  /** Replaces the clock, timers and randomness. `kvorum/testing` uses this. */
-  readonly seams?: Partial<Seams> | undefined;
-}
+export type { Addresses, KvorumOptions };
 
 /** Lets a client made by `keyspace` share its parent's `Caller`. */
-const callers = new WeakMap<KvorumOptions, Caller>();
+const callers = new WeakMap<object, Caller>();
 
 /**
  * A client of a Kvorum cluster, for Node and browsers. It connects on the first call.
@@ -73,14 +32,20 @@ export class Kvorum extends TypedKeys<Value> {
   readonly #space: Space;
   #admin: Admin | undefined;
 
+  static {
+    addChecks(Kvorum.prototype, "", (kv) => kv.#space.caller.seams.warn, clientMethods);
+  }
+
   /**
    * @param options - the options, or just the addresses
-   * @throws TypeError if an address is invalid, or the list is empty
+   * @throws KvorumError `bad_parameter`; for an invalid address or an empty list, it is also a `TypeError`
    */
-  constructor(options: Addresses | KvorumOptions = {}) {
-    const all = isAddresses(options) ? { urls: options } : options;
+  constructor(options?: Addresses | KvorumOptions);
+  constructor(options: Addresses | KvorumOptions = {}, surplus?: unknown) {
+    const shared = callers.get(options as object);
+    const all = shared ? (options as KvorumOptions) : optionsOf(options, surplus);
     const { keyspace = "default" } = all;
-    const caller = callers.get(all) ?? callerFor(all);
+    const caller = shared ?? callerFor(all);
     const path = keyspace === "default" ? "/v1" : `/v1/ks/${encodeURIComponent(keyspace)}`;
     const space = { caller, path };
     super(space, "", anyValue);
@@ -173,41 +138,4 @@ export class Kvorum extends TypedKeys<Value> {
   lock(key: Key, options: LockOptions): Promise<Lock> {
     return acquireLock(this.#space.caller, this, key, options);
   }
-}
-
-function callerFor({
-  url,
-  urls = url ?? defaultUrls(),
-  token = defaultToken(),
-  ...options
-}: KvorumOptions): Caller {
-  const seams = { ...defaultSeams, ...options.seams };
-  const custom = options.fetch ?? seams.fetch;
-  return new Caller({
-    urls: addressesOf(urls),
-    token: typeof token === "function" ? token : () => token,
-    timeoutMs: options.timeout === undefined ? timeoutMsDefault : msOf(options.timeout),
-    retry: options.retry ?? true,
-    seams,
-    fetch: custom === undefined ? defaultFetch : overFetch(custom),
-    batching: options.batching ?? true,
-    leaderRouting: options.leaderRouting ?? true,
-  });
-}
-
-/** Anything but an options object, so that an argument of a wrong type fails and does not select the default address. */
-function isAddresses(options: Addresses | KvorumOptions): options is Addresses {
-  return typeof options !== "object" || Array.isArray(options) || "href" in options;
-}
-
-/** @throws TypeError */
-function addressesOf(urls: Addresses): string[] {
-  const list = [urls].flat().map((url) => (typeof url === "string" ? url : url?.href));
-  if (list.length === 0 || !list.every(Boolean)) throw new TypeError("an address is missing or not a string");
-  return list
-    .join()
-    .split(",")
-    .map((url) =>
-      new URL(/^https?:/i.test(url.trim()) ? url : `http://${url.trim()}`).href.replace(/\/+$/, ""),
-    );
 }

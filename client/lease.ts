@@ -1,4 +1,6 @@
+import { callOptions } from "./arguments.ts";
 import type { Caller } from "./caller.ts";
+import { addChecks } from "./check.ts";
 import { spanOf } from "./duration.ts";
 import { Renewal, renewableMs } from "./renewal.ts";
 import { callJson } from "./space.ts";
@@ -24,7 +26,7 @@ export async function grantLease(caller: Caller, { ttl, ...call }: LeaseOptions)
     renewal.stop("the lease was revoked");
     await caller.call({ method: "DELETE", path }, options);
   };
-  return {
+  const lease: Lease = {
     id,
     get lost() {
       return renewal.lost;
@@ -33,6 +35,7 @@ export async function grantLease(caller: Caller, { ttl, ...call }: LeaseOptions)
     // If this fails, the lease expires.
     [Symbol.asyncDispose]: () => revoke().catch(() => {}),
   };
+  return addChecks(lease, "", () => caller.seams.warn, { rejecting: { revoke: { options: callOptions } } });
 }
 
 export function leaseIdOf(lease: Lease | string | undefined): string | undefined {

@@ -1,5 +1,7 @@
 import { onAbort } from "./abort.ts";
+import { callback } from "./arguments.ts";
 import type { Caller } from "./caller.ts";
+import { addChecks } from "./check.ts";
 import { KvorumError } from "./errors.ts";
 import type { Call, Entry, Keys, Live, OnInvalid, Range, Watch } from "./types.ts";
 import { timedOut, within } from "./within.ts";
@@ -38,6 +40,10 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
   declare readonly lost: AbortSignal;
   readonly #control = new AbortController();
   readonly #listeners = new Set<Listener<T>>();
+
+  static {
+    addChecks(LiveMap.prototype, "", () => undefined, { throwing: { onChange: { listener: callback } } });
+  }
 
   constructor(signal: AbortSignal | undefined) {
     super();

@@ -1,5 +1,7 @@
+import * as a from "./arguments.ts";
 import { boundsOf } from "./bounds.ts";
 import { toJson } from "./bytes.ts";
+import { checker, ignore, type Signature, type Warn } from "./check.ts";
 import { anyValue, type Codec, contentTypeOf, encodeValue } from "./codec.ts";
 import { countedOf, type Decoding, entryOf, type Item, storedOf } from "./entry.ts";
 import type { Problem } from "./failure.ts";
@@ -23,8 +25,8 @@ import type {
 export interface Operation<R> {
   readonly key: Key;
   readonly writes: boolean;
-  /** Builds the JSON form for the request. */
-  readonly body: () => Promise<object>;
+  /** Builds the JSON form for the request. @param warn - receives the warnings about the operation's arguments */
+  readonly body: (warn?: Warn) => Promise<object>;
   readonly read: (result: OperationResult) => R | Promise<R>;
 }
 
@@ -50,16 +52,15 @@ export interface Operations {
   touch(key: Key, ttl: Duration): Operation<Done | Refused>;
 }
 
-/** Creates operations for `batch` and `txn`. */
-export const op: Operations = {
+const uncheckedOp: Operations = {
   put: <T>(key: Key, value: T, options: PutOperationOptions<T> & Partial<If> = {}): Operation<Done> => ({
     key,
     writes: true,
-    async body() {
+    async body(warn) {
       const codec = options.codec ?? (anyValue as unknown as Codec<T>);
       const fields = {
         content_type: contentTypeOf(codec, value),
-        value: toJson(await encodeValue(codec, value)),
+        value: toJson(await encodeValue(codec, value, warn)),
       };
       return {
         put: {
@@ -76,7 +77,7 @@ export const op: Operations = {
   }),
   get: <T>(key: Key, codec = anyValue as unknown as Codec<T>) => getOperation(key, { codec, prefix: "" }),
   delete: ((key: Key, options?: { readonly ifRevision: number }) => ({
-    ...writing("delete", key, { if_revision: options?.ifRevision }),
+    ...writing("delete", key, { if_revision: expectedRevision(options ?? {}) }),
     read: options === undefined ? ({ deleted }: OperationResult) => ({ deleted }) : writtenOf,
   })) as Operations["delete"],
   increment: (key, by = 1, options = {}) => ({
@@ -85,6 +86,19 @@ export const op: Operations = {
   }),
   touch: (key, ttl) => ({ ...writing("touch", key, { ttl: ttlOf({ ttl }) }), read: writtenOf }),
 };
+
+/** Creates operations for `batch` and `txn`. Each method throws a `KvorumError` for an invalid argument. */
+export const op: Operations = checked("op.", uncheckedOp, {
+  put: {
+    key: a.key,
+    value: a.value,
+    options: a.writing({ ttl: a.duration, lease: a.lease, codec: a.codec, ...a.conditional }),
+  },
+  get: { key: a.key, codec: a.codec },
+  delete: { key: a.key, options: a.writing({ ...a.conditional, ...a.deleting }) },
+  increment: { key: a.key, by: a.by, options: a.incrementOptions },
+  touch: { key: a.key, ttl: a.duration, options: a.writing({}) },
+});
 
 /** @param whole - the key including its prefix, if the entry's key omits one */
 export function getOperation<T>(
@@ -102,8 +116,8 @@ export function getOperation<T>(
 
 /** A condition of a transaction, created with `when`. */
 export interface Condition {
-  /** Builds the JSON form for the request. */
-  readonly body: () => Promise<object>;
+  /** Builds the JSON form for the request. @param warn - receives the warnings about the condition's arguments */
+  readonly body: (warn?: Warn) => Promise<object>;
 }
 
 export interface Conditions {
@@ -118,11 +132,10 @@ export interface Conditions {
   count(range: Range, count: number): Condition;
 }
 
-/** Creates conditions for `txn`. */
-export const when: Conditions = {
+const uncheckedWhen: Conditions = {
   revision: (key, revision) => condition(key, { revision }),
   value: <T>(key: Key, value: T, codec = anyValue as unknown as Codec<T>) => ({
-    body: async () => ({ key: toJson(key), value: toJson(await encodeValue(codec, value)) }),
+    body: async (warn) => ({ key: toJson(key), value: toJson(await encodeValue(codec, value, warn)) }),
   }),
   exists: (key) => condition(key, { exists: true }),
   absent: (key) => condition(key, { exists: false }),
@@ -135,18 +148,51 @@ export const when: Conditions = {
   }),
 };
 
+/** Creates conditions for `txn`. Each method throws a `KvorumError` for an invalid argument. */
+export const when: Conditions = checked("when.", uncheckedWhen, {
+  revision: { key: a.key, revision: a.revision },
+  value: { key: a.key, value: a.value, codec: a.codec },
+  exists: { key: a.key },
+  absent: { key: a.key },
+  lease: { lease: a.lease },
+  count: { range: a.range, count: a.count },
+});
+
 /** Returns a condition or operation of a `txn` for another keyspace than the client's. */
 export function inKeyspace<Part extends Condition | Operation<unknown>>(keyspace: string, part: Part): Part {
-  const body = async (): Promise<object> => {
-    const fields = await part.body();
+  a.string(keyspace, "inKeyspace: keyspace", ignore);
+  a.part(part, "inKeyspace: part", ignore);
+  const body = async (warn?: Warn): Promise<object> => {
+    const fields = await part.body(warn);
     if (!("read" in part)) return { ...fields, keyspace };
     return Object.fromEntries(Object.entries(fields).map(([kind, own]) => [kind, { ...own, keyspace }]));
   };
   return { ...part, body };
 }
 
-export function bodiesOf(parts: readonly { readonly body: () => Promise<object> }[]): Promise<object[]> {
-  return Promise.all(parts.map(({ body }) => body()));
+export function bodiesOf(parts: readonly Condition[], warn?: Warn): Promise<object[]> {
+  return Promise.all(parts.map(({ body }) => body(warn)));
+}
+
+/** Adds checks to the functions that create parts. A part has no client yet, so it keeps its warnings until it is sent. */
+function checked<T extends object>(scope: string, create: T, signatures: Record<keyof T, Signature>): T {
+  const entries = Object.entries<Signature>(signatures).map(([name, signature]) => {
+    const check = checker(scope + name, signature);
+    const run = create[name as keyof T] as (...args: unknown[]) => Condition;
+    const method = (...args: unknown[]): Condition => {
+      const warnings: string[] = [];
+      check(args, (message) => warnings.push(message));
+      const part = run(...args);
+      if (warnings.length === 0) return part;
+      const body = (warn?: Warn): Promise<object> => {
+        for (const message of warnings) warn?.(message);
+        return part.body(warn);
+      };
+      return { ...part, body };
+    };
+    return [name, method];
+  });
+  return Object.fromEntries(entries);
 }
 
 function condition(key: Key, holds: object): Condition {

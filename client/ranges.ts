@@ -1,4 +1,5 @@
-import { escapeKey, fromJson, isWellFormed, type JsonBytes, toBytes } from "./bytes.ts";
+import { type Bounds, boundsOf, holds, isEmpty } from "./bounds.ts";
+import { escapeKey, fromJson, isWellFormed, type JsonBytes, textOf, toBytes } from "./bytes.ts";
 import { badParameter } from "./errors.ts";
 import type { Key, Range } from "./types.ts";
 
@@ -7,7 +8,7 @@ export class KeyPrefix {
   declare readonly text: string;
   readonly #escaped: string;
 
-  /** @throws KvorumError `bad_parameter` unless the prefix has a UTF-8 form, on which `ownKey` and `#end` rely */
+  /** @throws KvorumError `bad_parameter` unless the prefix has a UTF-8 form, on which `ownKey` relies */
   constructor(text: string) {
     if (!isWellFormed(text)) {
       throw badParameter("the prefix has an unpaired surrogate");
@@ -43,34 +44,39 @@ export class KeyPrefix {
       : fromJson(key).subarray(toBytes(this.text).length);
   }
 
-  /** The query parameters that select a range. */
-  query(range: Range): string {
-    if ("key" in range) return `key=${this.escape(range.key)}`;
-    if ("prefix" in range) return `prefix=${this.escape(range.prefix)}`;
-    const { start, end } = range;
-    if (start === undefined && end === undefined) return `prefix=${this.#escaped}`;
-    return this.#between(
-      start === undefined ? this.#escaped : this.escape(start),
-      end === undefined ? this.#end() : this.escape(end),
-    );
+  /** The complete keys of a range. */
+  bounds(range: Range): Bounds {
+    return boundsOf(range, (key) => this.wholeKey(key));
   }
 
-  /** Like `query`, for scans, which have no `key` parameter. */
+  /** The query parameters that select a range for a scan or a range delete. */
   scanQuery(range: Range): string {
-    if (!("key" in range)) return this.query(range);
-    const key = this.escape(range.key);
-    return this.#between(key, `${key}%00`);
+    if (!("key" in range || "start" in range || "end" in range))
+      return `prefix=${this.escape("prefix" in range ? range.prefix : "")}`;
+    const { start, end } = this.bounds(range);
+    return `start=${escapeKey(textOf(start))}${end.length > 0 ? `&end=${escapeKey(textOf(end))}` : ""}`;
   }
 
-  #between(start: string, end: string): string {
-    return end === "" ? `start=${start}` : `start=${start}&end=${end}`;
-  }
-
-  /** The first key after all keys with the prefix. UTF-8 never contains 0xff, so the last byte can be incremented. */
-  #end(): string {
-    const end = toBytes(this.text).slice();
-    const last = end.length - 1;
-    if (last >= 0) end[last] = (end[last] ?? 0) + 1;
-    return escapeKey(end);
+  /**
+   * Servers watch a list of keys and prefixes, or one range that is not empty. Any other intersection is watched through
+   * its key or prefix, and `includes` then tells which changes belong to it.
+   */
+  watchQuery(ranges: readonly Range[]): { query: string; includes?: (key: JsonBytes) => boolean } {
+    let isWider = false;
+    const parts = ranges.map((range) => {
+      const isIntersection = Object.keys(range).length > 1;
+      if ("key" in range) {
+        isWider ||= isIntersection;
+        return `key=${this.escape(range.key)}`;
+      }
+      const isExpressible = ranges.length === 1 && !isEmpty(this.bounds(range));
+      if (isExpressible || !("prefix" in range)) return this.scanQuery(range);
+      isWider ||= isIntersection;
+      return `prefix=${this.escape(range.prefix)}`;
+    });
+    const query = parts.join("&");
+    if (!isWider) return { query };
+    const all = ranges.map((range) => this.bounds(range));
+    return { query, includes: (key) => all.some((bounds) => holds(bounds, fromJson(key))) };
   }
 }

@@ -20,4 +20,6 @@ export interface Seams {
   readonly soon?: ((run: () => void) => void) | undefined;
   /** Returns that many random bytes as hexadecimal digits. */
   readonly hex: (bytes: number) => string;
+  /** Receives each warning about an argument once. Default: `process.emitWarning`, or else `console.warn`. */
+  readonly warn?: ((message: string) => void) | undefined;
 }

@@ -17,9 +17,10 @@ export async function callJson<T>(caller: Caller, request: Request, options?: Ca
 export function freshness(consistency: Consistency | undefined): Query {
   if (typeof consistency !== "object") return { consistency };
   if ("snapshot" in consistency) return { snapshot: consistency.snapshot };
-  return "minRevision" in consistency
-    ? { min_revision: consistency.minRevision }
-    : { max_staleness: spanOf(consistency.maxStaleness) };
+  return {
+    min_revision: "minRevision" in consistency ? consistency.minRevision : undefined,
+    max_staleness: "maxStaleness" in consistency ? spanOf(consistency.maxStaleness) : undefined,
+  };
 }
 
 /** The revision that a write expects; 0 means that the key must be absent. */

@@ -63,9 +63,9 @@ export async function sendTransaction(
   options?: Omit<Write, "ttl">,
 ): Promise<{ readonly succeeded: boolean; readonly results: readonly OperationResult[] }> {
   const body = JSON.stringify({
-    if: await bodiesOf(conditions),
-    then: await bodiesOf(onTrue),
-    else: await bodiesOf(onFalse),
+    if: await bodiesOf(conditions, caller.seams.warn),
+    then: await bodiesOf(onTrue, caller.seams.warn),
+    else: await bodiesOf(onFalse, caller.seams.warn),
   });
   const headers = { "content-type": "application/json" };
   return callJson(caller, { method: "POST", path: `${path}/txn`, headers, body, once }, options);

@@ -1,8 +1,10 @@
+import { keysMethods } from "./arguments.ts";
 import { getMany } from "./batch.ts";
 import type { Request } from "./caller.ts";
+import { addChecks } from "./check.ts";
 import { type Codec, contentTypeOf, encodeValue } from "./codec.ts";
 import { bareEntry, countedOf, type Decoding, entryOf, type Item, storedOf } from "./entry.ts";
-import type { Code } from "./errors.ts";
+import { badParameter, type Code } from "./errors.ts";
 import { jsonOf } from "./http.ts";
 import { leaseIdOf } from "./lease.ts";
 import { openLive } from "./live.ts";
@@ -45,6 +47,10 @@ export class TypedKeys<T> implements Keys<T> {
   readonly #codec: Codec<T>;
   readonly #prefix: KeyPrefix;
 
+  static {
+    addChecks(TypedKeys.prototype, "", (keys) => keys.#space.caller.seams.warn, keysMethods);
+  }
+
   constructor(space: Space, prefix: string, codec: Codec<T>) {
     this.#space = space;
     this.#codec = codec;
@@ -86,7 +92,7 @@ export class TypedKeys<T> implements Keys<T> {
       path: this.#pathOf(key),
       query: { ttl: ttlOf(options), keep_ttl: options.keepTtl || undefined, lease: leaseIdOf(options.lease) },
       headers: { ...conditionHeaders(options), "content-type": contentTypeOf(this.#codec, value) },
-      body: await encodeValue(this.#codec, value),
+      body: await encodeValue(this.#codec, value, this.#space.caller.seams.warn),
     } as const;
     return this.#change(request, options, ({ revision }) => ({ ok: true, revision }));
   }
@@ -147,8 +153,9 @@ export class TypedKeys<T> implements Keys<T> {
   }
 
   watch(range: Range | readonly Range[], options: WatchOptions = {}): Watch<T> {
-    const selector = [range].flat().map((one) => this.#prefix.query(one));
-    return new KeyWatch(this.#space, selector.join("&"), options, {
+    const { query, includes } = this.#prefix.watchQuery([range].flat());
+    return new KeyWatch(this.#space, query, options, {
+      includes,
       key: (key) => this.#prefix.ownKey(key),
       entry: (item) => this.#entryOf(item, options),
     });
@@ -160,9 +167,9 @@ export class TypedKeys<T> implements Keys<T> {
 
   async deleteRange(range: Range, options: Call = {}): Promise<{ readonly deleted: number }> {
     const { caller, path } = this.#space;
-    const selector = `${path}/scan?${this.#prefix.scanQuery(range)}`;
-    // An explicit prefix, even an empty one, confirms that the caller may mean all keys.
-    const all = "prefix" in range ? true : undefined;
+    const isAll = this.#deletesAll(range);
+    const selector = `${path}/scan?${this.#prefix.scanQuery(isAll ? {} : range)}`;
+    const all = (isAll && this.#prefix.text === "") || undefined;
     const endMs = caller.seams.nowMs() + caller.timeoutMs(options);
     let deleted = 0;
     for (let cursor: string | undefined; ; ) {
@@ -177,6 +184,21 @@ export class TypedKeys<T> implements Keys<T> {
       if (part.cursor === null) return { deleted };
       cursor = part.cursor;
     }
+  }
+
+  /**
+   * Whether the range is every key of this view. Only `{ all: true }` says so plainly (R66). An empty prefix, and `{}` in
+   * a view with a prefix, are documented to mean the same, but may come from an empty variable.
+   * @throws KvorumError `bad_parameter`
+   */
+  #deletesAll(range: Range): boolean {
+    const { all, ...bounds }: { readonly all?: true } = range as object;
+    if ("key" in range || Object.values<Key>(bounds).some(({ length }) => length > 0)) return false;
+    if (all) return true;
+    const message = "deleteRange: range selects every key; pass { all: true } if that is intended";
+    if (this.#prefix.text === "" && !("prefix" in range)) throw badParameter(message);
+    this.#space.caller.seams.warn?.(message);
+    return true;
   }
 
   #entryOf(item: ScannedItem, options: OnInvalid): Promise<Entry<T> | null> {

@@ -143,11 +143,14 @@ export interface Counted {
   readonly expires?: Date;
 }
 
-/** A prefix, a single key, or the keys from `start` (inclusive) to `end` (exclusive). `{}` selects all keys. */
+/**
+ * A prefix, a single key, or the keys from `start` (inclusive) to `end` (exclusive). Several fields select the keys that
+ * satisfy all of them. `{ all: true }` selects all keys, and so does `{}` in a read.
+ */
 export type Range =
-  | { readonly prefix: Key }
+  | { readonly prefix: Key; readonly start?: Key; readonly end?: Key }
   | { readonly key: Key }
-  | { readonly start?: Key; readonly end?: Key };
+  | { readonly start?: Key; readonly end?: Key; readonly all?: true };
 
 export interface ScanOptions extends Read, OnInvalid {
   readonly reverse?: boolean | undefined;
@@ -265,7 +268,7 @@ export interface Lease extends AsyncDisposable {
   revoke(options?: Call): Promise<void>;
 }
 
-/** Operations on keys whose values have type `T`. Failed calls throw a `KvorumError`. */
+/** Operations on keys whose values have type `T`. Failed calls throw a `KvorumError`; an invalid argument gives `bad_parameter`. */
 export interface Keys<T> {
   /** Reads a key. @returns null if the key is absent */
   get(key: Key, options?: Read): Promise<Entry<T> | null>;
@@ -310,7 +313,11 @@ export interface Keys<T> {
   scan(range: Range, options: ScanOptions & { readonly keysOnly: true }): Scan<undefined>;
   /** Iterates over a range in key order. */
   scan(range: Range, options?: ScanOptions): Scan<T>;
-  /** Deletes all keys in a range. This is not atomic: a key that is written meanwhile may or may not survive. */
+  /**
+   * Deletes all keys in a range; `{ all: true }` deletes every key. This is not atomic: a key that is written meanwhile may
+   * or may not survive.
+   * @throws KvorumError `bad_parameter` if the range has an unknown or undefined field, or an empty `end`
+   */
   deleteRange(range: Range, options?: Call): Promise<{ readonly deleted: number }>;
   /** Watches up to 16 keys and prefixes, or one range between two keys. */
   watch(range: Range | readonly Range[], options?: WatchOptions): Watch<T>;

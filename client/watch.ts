@@ -25,6 +25,8 @@ interface Line extends ScannedItem, Omit<Problem, "type" | "revision"> {
 
 /** Decodes the keys and values of a watch. */
 export interface Reading<T> {
+  /** Filters the changes, if the server watches more keys than the caller asked for. */
+  readonly includes?: ((key: JsonBytes) => boolean) | undefined;
   readonly key: (key: JsonBytes) => Key;
   /** @returns null for an item that is skipped */
   readonly entry: (item: ScannedItem) => Promise<Entry<T> | null>;
@@ -76,6 +78,8 @@ export class KeyWatch<T> implements Watch<T> {
     let isNew = this.token === undefined && this.#options.initial !== true;
     for await (const line of this.#lines(signal)) {
       const { type, token, revision } = line;
+      const isChange = type === "put" || type === "delete" || type === "expire";
+      if (isChange && this.#reading.includes?.(line.key) === false) continue;
       if (type === "put") {
         const entry = await this.#reading.entry(line);
         if (entry !== null) yield { type, token, entry };

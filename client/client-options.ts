@@ -1,0 +1,148 @@
+import { duration, name } from "./arguments.ts";
+import { Caller } from "./caller.ts";
+import { type Check, type Fields, fields, is, isObject, nullable, once, type Table } from "./check.ts";
+import { defaultFetch, defaultSeams, defaultToken, defaultUrls, defaultWarn, overFetch } from "./defaults.ts";
+import { msOf } from "./duration.ts";
+import { badAddress } from "./errors.ts";
+import type { Fetch, Seams } from "./seams.ts";
+import type { Duration } from "./types.ts";
+
+const timeoutMsDefault = 10_000;
+
+/** A URL or `host:port`. A string may hold several, separated by commas. */
+type Address = string | { readonly href: string };
+export type Addresses = Address | readonly Address[];
+
+export interface KvorumOptions {
+  /**
+   * Addresses of any nodes or routers of one cluster, as an array or separated by commas. Default: `KVORUM_URL`, then
+   * the page's origin in a browser, then `http://127.0.0.1:7401`.
+   */
+  readonly urls?: Addresses | undefined;
+  /** Another name for `urls`. */
+  readonly url?: Addresses | undefined;
+  /** Default: `default`. */
+  readonly keyspace?: string | undefined;
+  /** The bearer token, or a function that is called for it before each request. Default: `KVORUM_TOKEN`. */
+  readonly token?: string | (() => string | Promise<string>) | undefined;
+  /** The default time limit for a call, including retries. Default: 10 s. */
+  readonly timeout?: Duration | undefined;
+  /** If false, each call makes one attempt at one address. Default: true. */
+  readonly retry?: boolean | undefined;
+  /** If false, concurrent calls do not share HTTP requests. Default: true. */
+  readonly batching?: boolean | undefined;
+  /** If false, a key is not sent to the address of its shard's leader. Default: true. */
+  readonly leaderRouting?: boolean | undefined;
+  readonly fetch?: Fetch | undefined;
+  /** Replaces the clock, timers, randomness and the receiver of warnings. `kvorum/testing` uses this. */
+  readonly seams?: Partial<Seams> | undefined;
+}
+
+const isFunction = (value: unknown): boolean => typeof value === "function";
+const hook = nullable(is("a function", isFunction));
+const toggle = nullable(
+  is(
+    "true or false",
+    (value) => typeof value === "boolean",
+    (value) => value !== "false" && Boolean(value),
+  ),
+);
+/** `addressesOf` checks them. */
+const addresses: Check = (value) => value;
+const seams: Table<Seams> = {
+  fetch: hook,
+  nowMs: hook,
+  wallMs: hook,
+  after: hook,
+  soon: hook,
+  hex: hook,
+  warn: hook,
+};
+const checkSeams = fields(seams, () => false);
+
+const table: Table<KvorumOptions> = {
+  urls: addresses,
+  url: addresses,
+  keyspace: name,
+  token: is(
+    "a string or a function",
+    (value) => typeof value === "string" || isFunction(value),
+    (value) => (value === null || value === false || typeof value === "number" ? `${value}` : undefined),
+  ),
+  timeout: duration,
+  retry: toggle,
+  batching: toggle,
+  leaderRouting: toggle,
+  fetch: hook,
+  // An undefined `soon` has a meaning: it replaces the default.
+  seams: nullable((value, own, warn) => {
+    const known = checkSeams(value, own, warn) as Fields;
+    return "soon" in (value as Fields) ? { soon: undefined, ...known } : known;
+  }),
+};
+
+/** Whether to ignore an unknown option would send calls to the default keyspace or the default address. */
+export function isMisdirecting(field: string, given: Fields): boolean {
+  if (given[field] === undefined) return false;
+  const hasAddress = (given["urls"] ?? given["url"] ?? given["client"]) !== undefined;
+  return (
+    /key.?space|prefix/i.test(field) ||
+    (!hasAddress && /ur[li]|host|port|point|addr|node|server/i.test(field))
+  );
+}
+
+const checkOptions = fields(table, isMisdirecting);
+const checkSurplus = fields({}, (field) => /key.?space|prefix/i.test(field));
+
+/**
+ * @param surplus - a second argument of the constructor, as other clients take their options after the address
+ * @throws KvorumError `bad_parameter`
+ */
+export function optionsOf(argument: Addresses | KvorumOptions, surplus: unknown): KvorumOptions {
+  // Anything but an options object is an address, so that a wrong type fails and does not select the default address.
+  const given: Fields = isObject(argument) && !("href" in argument) ? argument : { urls: argument };
+  const custom = (given["seams"] as Partial<Seams> | undefined)?.warn;
+  const warn = once(typeof custom === "function" ? custom : defaultWarn);
+  if (isObject(surplus)) checkSurplus(surplus, "Kvorum: second argument", warn);
+  const options = checkOptions(given, "Kvorum: options", warn) as KvorumOptions;
+  return { ...options, seams: { ...options.seams, warn } };
+}
+
+export function callerFor({
+  url,
+  urls = url ?? defaultUrls(),
+  token = defaultToken(),
+  ...options
+}: KvorumOptions): Caller {
+  const seams = { ...defaultSeams, ...options.seams };
+  const custom = options.fetch ?? seams.fetch;
+  return new Caller({
+    urls: addressesOf(urls),
+    token: typeof token === "function" ? token : () => token,
+    timeoutMs: options.timeout === undefined ? timeoutMsDefault : msOf(options.timeout),
+    retry: options.retry ?? true,
+    seams,
+    fetch: custom === undefined ? defaultFetch : overFetch(custom),
+    batching: options.batching ?? true,
+    leaderRouting: options.leaderRouting ?? true,
+  });
+}
+
+/** @throws KvorumError `bad_parameter`, which is also a `TypeError` */
+function addressesOf(urls: Addresses): string[] {
+  const list = [urls].flat().map((url) => (typeof url === "string" ? url : url?.href));
+  if (list.length === 0 || !list.every((url) => url && typeof url === "string"))
+    throw badAddress("Kvorum: urls: an address is missing or not a string");
+  return list
+    .join()
+    .split(",")
+    .map((url, i) => {
+      const whole = /^https?:/i.test(url.trim()) ? url : `http://${url.trim()}`;
+      try {
+        return new URL(whole).href.replace(/\/+$/, "");
+      } catch {
+        // The address is not shown, because it may hold a password.
+        throw badAddress(`Kvorum: urls: address ${i + 1} is not a valid URL`);
+      }
+    });
+}
