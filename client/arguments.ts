@@ -198,7 +198,7 @@ export const onInvalid: Check = lenient(
 
 /** The options of every call. A read has no use for `idempotencyKey`, but may share its options with a write. */
 export const call: Table<Call & Pick<Write, "idempotencyKey">> = {
-  signal: nullable(is("an AbortSignal", (given) => isFunction(fieldOf(given, "throwIfAborted")))),
+  signal: nullable(is("an AbortSignal", (given) => isFunction(fieldOf(given, "addEventListener")))),
   timeout: duration,
   traceparent: nullable(lenient("a W3C traceparent", (given) => isString(given) && /^[ -~]*$/.test(given))),
   trace: nullable(callback),

@@ -58,7 +58,8 @@ export function kindOf(value: unknown): string {
 /** @throws KvorumError `bad_parameter` */
 export function mismatch(name: string, expected: string, value: unknown): never {
   const isShown = typeof value === "number" || typeof value === "boolean";
-  throw badParameter(`${name} must be ${expected}, not ${isShown ? value : kindOf(value)}`);
+  const given = isShown ? value : kindOf(value).replace("a string", "the given string");
+  throw badParameter(`${name} must be ${expected}, not ${given}`);
 }
 
 /**

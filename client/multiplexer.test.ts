@@ -111,7 +111,7 @@ describe("concurrent calls", () => {
     const f = new ClientFixture();
     const forged = f.kv.put("a", 1, { idempotencyKey: 'x\r\nif-match: "1"' });
     const results = await f.settle(Promise.allSettled([forged, f.kv.put("b", 2)]));
-    expect(results).toMatchObject([{ reason: expect.any(TypeError) }, { status: "fulfilled" }]);
+    expect(results).toMatchObject([{ reason: { code: "bad_parameter" } }, { status: "fulfilled" }]);
   });
 });
 
