@@ -5,6 +5,7 @@ import { busyMemoryBytesMin, planMemory } from "../cache/memory-plan.ts";
 import { type DiskSpace, memtableBudgetBytes } from "../disk/free-space.ts";
 import { openFailed, StorageError } from "../errors.ts";
 import { RocksBlockCache } from "./rocks-block-cache.ts";
+import { completeCreation } from "./rocks-creation.ts";
 import { RocksDatabase } from "./rocks-database.ts";
 import { RocksEngine } from "./rocks-engine.ts";
 import { SequenceFile } from "./sequence-file.ts";
@@ -34,7 +35,7 @@ function open(dir: string, { logger, clock, memoryBytes }: RocksOptions): RocksE
   const { writeBufferBytes, cacheBytes } = planMemory(memoryBytes);
   // On a small disk, the WAL and a flush must leave most of the free space unused.
   const diskLimit = Math.max(memtableBudgetBytes.small, Math.floor(spaceOf(path).freeBytes / 16));
-  const db = openDatabase(path, Math.min(writeBufferBytes, diskLimit));
+  const db = openDatabase(path, Math.min(writeBufferBytes, diskLimit), logger);
   try {
     const sequence = new SequenceFile(dir, clock, logger);
     sequence.check(db.latestSequence());
@@ -60,8 +61,9 @@ export function makeDirectory(path: string): void {
   }
 }
 
-function openDatabase(path: string, writeBufferBytes: number): RocksDatabase {
+function openDatabase(path: string, writeBufferBytes: number, logger: Logger): RocksDatabase {
   try {
+    if (completeCreation(path)) logger.info({ path }, "completing a database whose creation was interrupted");
     return new RocksDatabase(path, writeBufferBytes);
   } catch (error) {
     if (StorageError.is(error)) throw error;

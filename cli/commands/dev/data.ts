@@ -21,7 +21,9 @@ export interface Marker extends ExistingCluster {
  * @throws DevFailure if another `kvorum dev` is using it
  */
 export function readMarker(directory: string): Marker | undefined {
-  if (!existsSync(directory) || readdirSync(directory).length === 0) return undefined;
+  // A first start that was killed may have left the marker's temporary file.
+  if (!existsSync(directory) || readdirSync(directory).every((name) => name === `${markerName}.new`))
+    return undefined;
   const path = join(directory, markerName);
   if (!existsSync(path)) {
     throw new UsageError(

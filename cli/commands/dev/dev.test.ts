@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { resolve } from "../../args/setting.ts";
 import { commands } from "../catalog.ts";
+import { readMarker } from "./data.ts";
 import { devOptions } from "./dev.ts";
 import type { DevOptions } from "./supervisor.ts";
 
@@ -26,6 +27,12 @@ describe("the data directory", () => {
   it("the source with the higher precedence wins", () => {
     expect(options({ ephemeral: "true" }, { KVORUM_DATA: "d" }).dataDir).toBeUndefined();
     expect(options({ data: "d" }, { KVORUM_EPHEMERAL: "1" }).dataDir).toBe("d");
+  });
+  it("counts as empty if a first start was killed while it wrote the marker", () => {
+    const folder = mkdtempSync(join(tmpdir(), "kvorum-dev-"));
+    writeFileSync(join(folder, "dev.json.new"), "{");
+    expect(readMarker(folder)).toBeUndefined();
+    rmSync(folder, { recursive: true });
   });
   it("not both at once", () => {
     expect(() => options({ data: "d", ephemeral: "true" })).toThrow(/mutually exclusive/);
