@@ -56,6 +56,7 @@ export type { ReclaimLimits } from "./reclaim/limits.ts";
 export { liveBytes } from "./reclaim/plan.ts";
 export { withReclamation } from "./reclaim/reclaiming-engine.ts";
 export { openRocks, type RocksOptions } from "./rocks/rocks.ts";
+export { loadBinding } from "./rocks/rocks-binding.ts";
 export { keyBytes, keyText } from "./rows/key-text.ts";
 export { OpBatch } from "./rows/op-batch.ts";
 export { OverlayBatch } from "./rows/overlay.ts";

@@ -1,4 +1,5 @@
 import { chmodSync, chownSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
@@ -15,6 +16,16 @@ beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), "kvorum-owner-"));
 });
 afterEach(() => rmSync(directory, { recursive: true }));
+
+it.runIf(process.geteuid?.() === 0)(
+  "loads RocksDB first, because the owner may be unable to read it",
+  async () => {
+    chownSync(directory, uid, gid);
+    const { cache } = createRequire(import.meta.url);
+    const loaded = await asOwnerOf(directory, () => Promise.resolve(Object.keys(cache)));
+    expect(loaded).toContainEqual(expect.stringMatching(/rocksdb.*\.node$/));
+  },
+);
 
 it.runIf(process.geteuid?.() === 0)("what root writes belongs to the directory's owner", async () => {
   chownSync(directory, uid, gid);

@@ -59,8 +59,7 @@ export const recover: Run = async (context) => {
       exitCodes.usage,
       "--plan needs a data directory to recover, not only survey files",
     );
-  for (const { path } of here)
-    await asOwnerOf(path, () => inDirectory(path, (engine) => applyPlan(engine, recovery)));
+  for (const { path } of here) await inDirectory(path, (engine) => applyPlan(engine, recovery));
   return print(context, documentOf(recovery), () => doneText(recovery, here));
 };
 
@@ -79,7 +78,7 @@ async function read({ io }: Context, path: string): Promise<Source> {
   if (found === undefined) throw new CommandError(exitCodes.notFound, `${path} does not exist`);
   const isDirectory = found.isDirectory();
   const survey = isDirectory
-    ? await asOwnerOf(path, () => inDirectory(path, (engine) => Promise.resolve(surveyOf(engine))))
+    ? await inDirectory(path, (engine) => Promise.resolve(surveyOf(engine)))
     : surveyIn(path, await io.readFile(path));
   if (survey === undefined)
     throw new CommandError(exitCodes.failed, `${path}: not the data directory or survey of a cluster member`);
@@ -87,14 +86,17 @@ async function read({ io }: Context, path: string): Promise<Source> {
 }
 
 async function inDirectory<T>(path: string, run: (engine: Engine) => Promise<T>): Promise<T> {
-  let engine: Engine;
   try {
-    engine = await openDataDirectory(path, { logger: silentLogger, clock: realClock() });
+    return await asOwnerOf(path, () => withEngine(path, run));
   } catch (error) {
     if (!StorageError.is(error)) throw error;
     const why = error.code === "locked" ? "the node is running: stop it first" : error.message;
     throw new CommandError(exitCodes.failed, `${path}: ${why}`);
   }
+}
+
+async function withEngine<T>(path: string, run: (engine: Engine) => Promise<T>): Promise<T> {
+  const engine = await openDataDirectory(path, { logger: silentLogger, clock: realClock() });
   try {
     const identity = readIdentity(engine);
     const tooOld =
