@@ -9,11 +9,15 @@ it.each([
   { where: "a container", limitMib: 512, nodes: undefined, wantMib: 512 },
   { where: "a container with a node per core", limitMib: 4096, nodes: 4, wantMib: 992 },
   { where: "a container below the least budget", limitMib: 200, nodes: undefined, wantMib: 256 },
-  { where: "a host", limitMib: 0, nodes: undefined, wantMib: 8192 },
-  { where: "a host with a node per core", limitMib: undefined, nodes: 8, wantMib: 1024 },
+  { where: "a host", limitMib: Infinity, nodes: undefined, wantMib: 8192 },
+  { where: "a host with a node per core", limitMib: Infinity, nodes: 8, wantMib: 1024 },
   { where: "a control group without a limit", limitMib: 2 ** 44, nodes: undefined, wantMib: 8192 },
 ])("the default budget in $where is $wantMib MiB", ({ limitMib, nodes, wantMib }) => {
-  const machine = { totalBytes: 16_384 * mebibyte, limitBytes: limitMib && limitMib * mebibyte };
+  const machine = {
+    totalBytes: 16_384 * mebibyte,
+    limitBytes: limitMib * mebibyte,
+    sharedLimitBytes: Infinity,
+  };
   expect(defaultMemoryBytes(machine, nodes)).toBe(wantMib * mebibyte);
 });
 

@@ -1,6 +1,7 @@
 /** The default of `--memory`, and what follows from the budget outside storage (ADR 34). @module */
 import { totalmem } from "node:os";
 import { memoryBytesMin } from "../../args/flags.ts";
+import { controlGroupLimits, type MemoryLimits } from "./control-group.ts";
 
 const mebibyte = 2 ** 20;
 /** Below this budget, a node spends CPU time to save memory. */
@@ -8,29 +9,27 @@ export const roomyBytes: number = 1024 * mebibyte;
 /** For a supervisor, and the nats-server of `kvorum dev`. */
 const supervisorBytes = 128 * mebibyte;
 
-export interface MachineMemory {
+export interface MachineMemory extends MemoryLimits {
   readonly totalBytes: number;
-  /** The limit of this process's control group. Without a limit it is undefined, 0 or beyond `totalBytes`. */
-  readonly limitBytes: number | undefined;
 }
 
 export function machineMemory(): MachineMemory {
-  return { totalBytes: totalmem(), limitBytes: process.constrainedMemory() };
+  return { totalBytes: totalmem(), ...controlGroupLimits() };
 }
 
 /**
  * The budget of each node: a share of the container's limit, or else of half of the host's memory. The other half is
- * left to the page cache and other programs. It is never below the least budget, so that a small machine still starts.
+ * left to the page cache and other programs. A limit on an ancestor only lowers the budget, because it may cover all
+ * programs of the host. The budget is never below the least one, so that a small machine still starts.
  * @param supervised - the number of nodes that a supervisor starts; undefined for a node on its own
  */
 export function defaultMemoryBytes(
-  { totalBytes, limitBytes = 0 }: MachineMemory,
+  { totalBytes, limitBytes, sharedLimitBytes }: MachineMemory,
   supervised?: number,
 ): number {
-  const isLimited = limitBytes > 0 && limitBytes < totalBytes;
-  const available = isLimited
-    ? limitBytes - (supervised === undefined ? 0 : supervisorBytes)
-    : totalBytes / 2;
+  const reserved = supervised === undefined ? 0 : supervisorBytes;
+  const own = limitBytes < totalBytes ? limitBytes - reserved : totalBytes / 2;
+  const available = Math.min(own, sharedLimitBytes - reserved);
   return Math.max(memoryBytesMin, Math.floor(available / (supervised ?? 1) / mebibyte) * mebibyte);
 }
 
