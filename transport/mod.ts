@@ -12,6 +12,7 @@ export type { AbsenceRule } from "./mesh/peers.ts";
 export type { DropReason, TransportStats } from "./mesh/stats.ts";
 export { inboxSubject } from "./mesh/subjects.ts";
 export type { NatsAccess, NatsLogin, NatsTls } from "./nats/access.ts";
+export { authoritiesProblem, identityProblem } from "./nats/certificates.ts";
 export { connectNats, type NatsOptions } from "./nats/nats-wire.ts";
 export {
   findNatsServer,

@@ -2,7 +2,8 @@ import { readFile } from "node:fs/promises";
 import { createSecureContext } from "node:tls";
 import { tokenComment } from "#proto";
 import { parseTokenFile, type TlsIdentity, type TokenRule } from "#router/http";
-import { decodePem, decodeText } from "#runtime";
+import { decodePem, decodeText, type Logger } from "#runtime";
+import { authoritiesProblem, identityProblem } from "#transport";
 import type { ServerOptions } from "../config/options.ts";
 
 /** The tokens and certificates of the listeners. */
@@ -11,15 +12,57 @@ export interface Credentials {
   readonly tls?: TlsIdentity;
 }
 
-/** @throws Error that names the invalid file; the message never contains a secret */
-export async function readCredentials({
-  tokenFile,
-  tls,
-}: Pick<ServerOptions, "tokenFile" | "tls">): Promise<Credentials> {
-  return {
-    ...(tokenFile === undefined ? {} : { tokens: await readTokens(tokenFile) }),
-    ...(tls === undefined ? {} : { tls: await readTls(tls) }),
-  };
+type Files = Pick<ServerOptions, "tokenFile" | "tls">;
+type TlsFiles = NonNullable<Files["tls"]>;
+
+/**
+ * Reads the files at start-up. A certificate that clients will reject is only logged: the node's replicas still count
+ * towards their quorums, and SIGHUP can replace it.
+ * @throws Error that names the invalid file; the message never contains a secret
+ */
+export async function readCredentials(
+  { tokenFile, tls: files, logger }: Files & { readonly logger: Logger },
+  wallMs: number = Date.now(),
+): Promise<Credentials> {
+  const tokens = tokenFile === undefined ? {} : { tokens: await readTokens(tokenFile) };
+  if (files === undefined) return tokens;
+  const tls = await readTls(files);
+  const problem = tlsProblem(files, tls, wallMs);
+  if (problem !== undefined) logger.error({ problem }, "TLS connections to this server will fail");
+  return { ...tokens, tls };
+}
+
+/**
+ * Reads the files again, and passes on those that are usable. Tokens and certificates are independent, so that a bad
+ * certificate cannot keep a revoked token valid.
+ * @throws Error that says what was kept and why; the message never contains a secret
+ */
+export async function reloadCredentials(
+  { tokenFile, tls: files }: Files,
+  replace: (credentials: Credentials) => void,
+  wallMs: number = Date.now(),
+): Promise<void> {
+  const failures: string[] = [];
+  const kept = (what: string) => (error: Error) =>
+    failures.push(`kept the current ${what}: ${error.message}`);
+  if (tokenFile !== undefined)
+    await readTokens(tokenFile).then((tokens) => replace({ tokens }), kept("tokens"));
+  if (files !== undefined) {
+    const replaceTls = (tls: TlsIdentity): void => {
+      const problem = tlsProblem(files, tls, wallMs);
+      if (problem !== undefined) throw new Error(problem);
+      replace({ tls });
+    };
+    await readTls(files).then(replaceTls).catch(kept("certificates"));
+  }
+  if (failures.length > 0) throw new Error(failures.join("; "));
+}
+
+function tlsProblem(files: TlsFiles, tls: TlsIdentity, wallMs: number): string | undefined {
+  const own = identityProblem(tls, "server", wallMs);
+  if (own !== undefined) return `${files.certFile}: ${own}`;
+  const authorities = tls.clientCa === undefined ? undefined : authoritiesProblem(tls.clientCa, wallMs);
+  return authorities === undefined ? undefined : `${files.clientCaFile}: ${authorities}`;
 }
 
 async function readTokens(path: string): Promise<TokenRule[]> {
@@ -28,11 +71,7 @@ async function readTokens(path: string): Promise<TokenRule[]> {
   return rules;
 }
 
-async function readTls({
-  certFile,
-  keyFile,
-  clientCaFile,
-}: NonNullable<ServerOptions["tls"]>): Promise<TlsIdentity> {
+async function readTls({ certFile, keyFile, clientCaFile }: TlsFiles): Promise<TlsIdentity> {
   const [cert, key] = [await readPem(certFile), await readPem(keyFile)];
   const clientCa = clientCaFile === undefined ? {} : { clientCa: await readPem(clientCaFile) };
   try {

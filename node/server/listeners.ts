@@ -9,7 +9,7 @@ import { addressText, type HostPort } from "../config/address.ts";
 import type { ServerOptions } from "../config/options.ts";
 import { packageVersion } from "../config/version.ts";
 import type { AssembledNode, AssembledRouter } from "../mod.ts";
-import { type Credentials, readCredentials } from "./credentials.ts";
+import { type Credentials, reloadCredentials } from "./credentials.ts";
 import { nodeValues, transportValues } from "./metrics.ts";
 import { createMonitor } from "./monitor.ts";
 
@@ -98,13 +98,13 @@ export async function startListeners(
   const scheme = credentials.tls === undefined ? "http" : "https";
   return {
     url: `${scheme}://${addressText({ host: http.host, port })}`,
-    reload: async () => {
-      const { tokens, tls } = await readCredentials(options);
-      for (const one of [server, redis]) {
-        if (tls !== undefined) one?.replaceTls(tls);
-        if (tokens !== undefined) one?.replaceTokens(tokens);
-      }
-    },
+    reload: () =>
+      reloadCredentials(options, ({ tokens, tls }) => {
+        for (const one of [server, redis]) {
+          if (tls !== undefined) one?.replaceTls(tls);
+          if (tokens !== undefined) one?.replaceTokens(tokens);
+        }
+      }),
     close: async () => {
       stopSampling();
       await Promise.all([server.close(), redis?.close()]);

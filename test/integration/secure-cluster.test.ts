@@ -227,6 +227,12 @@ it("the command connects over HTTPS, and SIGHUP reloads a node's tokens and cert
   const get = ["get", "greeting", "--url", member(0).client.url, "--token", "root", "--timeout", "5s"];
   expect(await kvorum([...get, "--tls-ca", pem("renewed")], folder)).toMatchObject({ code: 0, out: "hello" });
   expect((await kvorum([...get, "--tls-ca", caFile], folder)).err).toContain("--tls-ca");
+
+  copyFileSync(pem("expired"), join(folder, "n1.pem"));
+  member(0).process.signal("SIGHUP");
+  const isLogged = (): boolean => readFileSync(member(0).logPath, "utf8").includes("expired at 2021-01-01");
+  await until("n1 has rejected the expired certificate", isLogged);
+  expect(await kvorum([...get, "--tls-ca", pem("renewed")], folder)).toMatchObject({ code: 0, out: "hello" });
 });
 
 it("no log contains a token, a value or a key", () => {

@@ -148,9 +148,27 @@ describe("TLS", () => {
   it("reads a renewed file at the next connect", async () => {
     server = await startNatsServer();
     const file = fileOf(readFileSync(caFile));
-    const { tls } = accessOptions({ tls: { caFile: file } }, [server.url]);
+    const { tls } = accessOptions({ tls: { caFile: file }, logger: silentLogger }, [server.url]);
     writeFileSync(file, readFileSync(certFile));
     expect(tls).toMatchObject({ ca: readFileSync(certFile, "utf8") });
+  });
+
+  it("keeps the last usable files if a renewed one has expired or is missing, and logs that once", () => {
+    const [ca, cert] = [fileOf(readFileSync(caFile)), fileOf(readFileSync(certFile))];
+    const logged: object[] = [];
+    const logger = { ...silentLogger, error: (fields: object) => logged.push(fields) };
+    const { tls } = accessOptions(
+      { tls: { caFile: ca, certificate: { certFile: cert, keyFile } }, logger },
+      [],
+    );
+    const before = { ...tls };
+    rmSync(ca);
+    writeFileSync(cert, readFileSync(new URL("../testing/expired.pem", import.meta.url)));
+    expect([{ ...tls }, { ...tls }]).toEqual([before, before]);
+    expect(logged).toEqual([
+      { file: ca, problem: expect.stringContaining("cannot be read") },
+      { file: cert, problem: expect.stringContaining("expired at 2021") },
+    ]);
   });
 
   it.each([

@@ -13,7 +13,8 @@ import {
   tokenAuthenticator,
   usernamePasswordAuthenticator,
 } from "@nats-io/transport-node";
-import { decodePem, decodeText } from "#runtime";
+import { decodePem, decodeText, type Logger } from "#runtime";
+import { authoritiesProblem, identityProblem } from "./certificates.ts";
 
 /** Secrets are passed in files, because command-line arguments are visible to all local users and end up in logs. */
 export type NatsLogin =
@@ -41,14 +42,14 @@ export interface NatsAccess {
  * @throws Error if a file is unreadable or invalid; the message names the file but never quotes its content
  */
 export function accessOptions(
-  { login, tls }: NatsAccess,
+  { login, tls, logger }: NatsAccess & { readonly logger: Logger },
   servers: readonly string[],
 ): Pick<ConnectionOptions, "authenticator" | "tls"> {
   // The client does not enforce `tls://`. Without explicit TLS options it would send credentials in plain text.
   const encrypted = tls !== undefined || servers.some((server) => server.startsWith("tls:"));
   return {
     ...(login === undefined ? {} : { authenticator: authenticatorOf(login) }),
-    ...(encrypted ? { tls: tlsOptions(tls ?? {}, servers) } : {}),
+    ...(encrypted ? { tls: tlsOptions(tls ?? {}, servers, logger) } : {}),
   };
 }
 
@@ -83,7 +84,11 @@ function readAuthenticator(login: NatsLogin): Authenticator {
   return authenticator;
 }
 
-function tlsOptions({ caFile, certificate }: NatsTls, servers: readonly string[]): TlsOptions {
+function tlsOptions(
+  { caFile, certificate }: NatsTls,
+  servers: readonly string[],
+  logger: Logger,
+): TlsOptions {
   const hosts = servers.map((server) => new URL(server).hostname.replaceAll(/[[\]]/g, ""));
   const options: TlsOptions & { checkServerIdentity: typeof checkServerIdentity } = {
     // For a server given by IP address, the client would check the certificate against `localhost`.
@@ -92,15 +97,54 @@ function tlsOptions({ caFile, certificate }: NatsTls, servers: readonly string[]
       return mismatches.includes(undefined) ? undefined : mismatches[0];
     },
   };
-  const files = { ca: caFile, cert: certificate?.certFile, key: certificate?.keyFile };
-  for (const [name, file] of Object.entries(files)) {
-    if (file === undefined) continue;
-    const get = (): string => decodePem(file, readBytes(file));
-    get();
-    // The client reads the property at each connect, so a renewed file takes effect without a restart.
-    Object.defineProperty(options, name, { get, enumerable: true });
+  // The client reads the properties at each connect, so a renewed file takes effect without a restart.
+  const define = (name: keyof TlsOptions, get: () => string): void =>
+    void Object.defineProperty(options, name, { get, enumerable: true });
+  const readPem = (file: string): string => decodePem(file, readBytes(file));
+  if (caFile !== undefined) {
+    const check = (pem: string): string | undefined => authoritiesProblem(pem, Date.now());
+    define(
+      "ca",
+      lastUsable(caFile, () => readPem(caFile), check, logger),
+    );
+  }
+  if (certificate !== undefined) {
+    const { certFile, keyFile } = certificate;
+    const read = (): { cert: string; key: string } => ({ cert: readPem(certFile), key: readPem(keyFile) });
+    const get = lastUsable(certFile, read, (found) => identityProblem(found, "client", Date.now()), logger);
+    define("cert", () => get().cert);
+    define("key", () => get().key);
   }
   return options;
+}
+
+/**
+ * Returns a function that reads a file again, and keeps the previous content if the new one is unusable. A bad renewal
+ * would otherwise cut the node off at its next reconnect. Each problem is logged once.
+ * @throws Error if the first read fails
+ */
+function lastUsable<T>(
+  file: string,
+  read: () => T,
+  problemOf: (content: T) => string | undefined,
+  logger: Logger,
+): () => T {
+  let last = read();
+  let logged: string | undefined;
+  return () => {
+    let problem: string | undefined;
+    try {
+      const content = read();
+      problem = problemOf(content);
+      if (problem === undefined) last = content;
+    } catch (error) {
+      problem = error instanceof Error ? error.message : String(error);
+    }
+    if (problem !== undefined && problem !== logged)
+      logger.error({ file, problem }, "a TLS file for NATS is unusable; connecting with its last content");
+    logged = problem;
+    return last;
+  };
 }
 
 /** Explains a rejected password or token if its file holds more than the secret seems to be. @returns "" otherwise */

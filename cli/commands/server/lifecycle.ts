@@ -78,7 +78,10 @@ export function serveUntilStopped(options: LifecycleOptions): Promise<number> {
       reloaded.then(
         () => options.logger.info({}, "reloaded tokens and certificates"),
         (error: unknown) =>
-          options.logger.error({ err: error }, "reload failed; keeping the current tokens and certificates"),
+          options.logger.error(
+            { err: error },
+            "reload failed; keeping the current version of each rejected file",
+          ),
       );
     };
     for (const signal of ["SIGTERM", "SIGINT"]) options.signals.on(signal, onSignal);
