@@ -14,6 +14,7 @@ import type {
   Duration,
   Entry,
   If,
+  KeepTtl,
   Key,
   Lease,
   Range,
@@ -36,7 +37,7 @@ export interface OperationResult extends Item {
   readonly error?: Problem;
 }
 
-export interface PutOperationOptions<T> extends Attach {
+export interface PutOperationOptions<T> extends Attach, KeepTtl {
   readonly ttl?: Duration;
   /** Encodes the value. By default it is encoded as by `Kvorum.put`. */
   readonly codec?: Codec<T>;
@@ -67,6 +68,7 @@ const uncheckedOp: Operations = {
           key: toJson(key),
           ...fields,
           ttl: ttlOf(options),
+          keep_ttl: options.keepTtl || undefined,
           lease: leaseIdOf(options.lease),
           if_revision: expectedRevision(options),
         },

@@ -17,6 +17,11 @@ export const operationSchemas = {
           value: { $ref: "#/components/schemas/Bytes" },
           content_type: { type: "string", maxLength: 128 },
           ttl: { $ref: "#/components/schemas/TimeToLive" },
+          keep_ttl: {
+            type: "boolean",
+            description:
+              "Keeps the key's current expiry time or lease. Cannot be combined with `ttl` or `lease`",
+          },
           lease: { $ref: "#/components/schemas/LeaseId" },
           if_revision: { $ref: "#/components/schemas/PresentRevision" },
         },

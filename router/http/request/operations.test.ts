@@ -61,6 +61,12 @@ describe("parsing an operation", () => {
     { from: { put: { key: "k" } }, code: "bad_parameter", detail: '"value"' },
     { from: { put: { key: "k", value: "12345678901" } }, code: "value_too_large" },
     { from: { put: { key: "k", value: "v", ttl: "0s" } }, code: "bad_parameter", detail: '"ttl"' },
+    { from: { put: { key: "k", value: "v", keep_ttl: 1 } }, code: "bad_parameter", detail: '"keep_ttl"' },
+    {
+      from: { put: { key: "k", value: "v", keep_ttl: true, ttl: "1s" } },
+      code: "bad_parameter",
+      detail: '"keep_ttl"',
+    },
     { from: { put: { key: "k", value: "v", ttl: 5 } }, code: "bad_parameter", detail: '"ttl"' },
     {
       from: { put: { key: "k", value: "v", if_revision: -1 } },

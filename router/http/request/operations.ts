@@ -95,6 +95,15 @@ function stepOf(kind: OperationName, fields: OperationFields): TxnOp {
       const contentType = fields.has("content_type")
         ? fields.contentType(contentTypeBytesMax)
         : defaultContentType;
+      if (keepsTtl(fields))
+        return {
+          kind: "replace",
+          key,
+          value,
+          contentType,
+          lifetime: { kind: "kept" },
+          ...conditionField(fields),
+        };
       return {
         kind,
         key,
@@ -114,6 +123,12 @@ function stepOf(kind: OperationName, fields: OperationFields): TxnOp {
     default:
       return { kind, key, ttlMs: fields.ttlMs() };
   }
+}
+
+function keepsTtl(fields: OperationFields): boolean {
+  if (!fields.has("keep_ttl") || !fields.boolean("keep_ttl")) return false;
+  if (!fields.has("ttl") && !fields.has("lease")) return true;
+  throw new Problem("bad_parameter", 'field "keep_ttl": cannot be combined with "ttl" or "lease"');
 }
 
 function ttlField(fields: OperationFields): { ttlMs?: number } {
