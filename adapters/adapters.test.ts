@@ -5,7 +5,7 @@ import { rateLimit } from "express-rate-limit";
 import type { SessionData } from "express-session";
 import session from "express-session";
 import Keyv from "keyv";
-import type { Kvorum } from "kvorum";
+import { Kvorum, op } from "kvorum";
 import { KvorumRateLimitStore } from "kvorum/express-rate-limit";
 import { KvorumSessionStore } from "kvorum/express-session";
 import { KeyvKvorum } from "kvorum/keyv";
@@ -25,7 +25,7 @@ afterAll(async () => {
   await cluster.check();
   await cluster[Symbol.asyncDispose]();
 });
-beforeEach(() => kv.deleteRange({ prefix: "" }));
+beforeEach(() => kv.deleteRange({ all: true }));
 
 async function keysThere(): Promise<readonly string[]> {
   const keys: string[] = [];
@@ -61,6 +61,88 @@ it("an adapter takes a client or addresses instead of options", async () => {
   for (const argument of [urls, urls.join(), { url: urls[0] }]) {
     expect(await new KeyvKvorum(argument).get("a")).toBe("1");
   }
+});
+
+describe("R66: arguments", () => {
+  const creators = {
+    KeyvKvorum: (argument: never) => new KeyvKvorum(argument),
+    kvorumDriver: (argument: never) => kvorumDriver(argument),
+    KvorumRateLimitStore: (argument: never) => new KvorumRateLimitStore(argument),
+    KvorumSessionStore: (argument: never) => new KvorumSessionStore(argument),
+  };
+  const data = { cookie: { originalMaxAge: null } } as SessionData;
+  const rejected = (name: string) => ({ code: "bad_parameter", message: expect.stringContaining(name) });
+
+  function warningClient(): { client: Kvorum; warnings: string[] } {
+    const warnings: string[] = [];
+    const urls = cluster.nodes.map(({ url }) => url);
+    const seams = { warn: (message: string) => void warnings.push(message) };
+    return { client: new Kvorum({ urls, fetch: cluster.fetch, seams }), warnings };
+  }
+
+  it.each(Object.entries(creators))("%s rejects options that would address other keys", (_, create) => {
+    const cases: [unknown, string][] = [
+      [null, "urls"],
+      [Promise.resolve(kv), "urls"],
+      [{ client: Promise.resolve(kv) }, "client"],
+      [{ client: kv, prefix: {} }, "prefix"],
+      [{ client: kv, keyPrefix: "a/" }, "keyPrefix"],
+      [{ client: kv, keySpace: "a" }, "keySpace"],
+      [{ client: kv, keyspace: null }, "keyspace"],
+      [{ uri: "http://kvorum.test" }, "uri"],
+    ];
+    for (const [argument, name] of cases)
+      expect(() => create(argument as never)).toThrow(expect.objectContaining(rejected(name)));
+    const { client, warnings } = warningClient();
+    create({ client, colour: "red" } as never);
+    expect(warnings).toEqual([expect.stringContaining("options.colour is unknown and ignored")]);
+  });
+
+  it("a numeric prefix never becomes an empty one", async () => {
+    await kv.put("other", 1);
+    const options = { client: warningClient().client, prefix: 7 } as never;
+    const store = new KvorumSessionStore(options);
+    await promisify(store.set.bind(store))("a", data);
+    expect(await keysThere()).toEqual(["7a", "other"]);
+    await promisify(store.clear.bind(store))();
+    await createStorage({ driver: kvorumDriver(options) }).clear();
+    expect(await keysThere()).toEqual(["other"]);
+  });
+
+  it("numeric ids never share a key, and objects are rejected", async () => {
+    const { client, warnings } = warningClient();
+    const sessions = new KvorumSessionStore(client);
+    const set = promisify(sessions.set.bind(sessions));
+    await expect(set(1 as never, data)).rejects.toMatchObject(rejected("key"));
+    await expect(set("a", undefined as never)).rejects.toMatchObject(rejected("cookie"));
+    const limits = new KvorumRateLimitStore(client);
+    for (const key of [1, 2, undefined]) await limits.increment(key as never);
+    await expect(limits.increment({ id: 1 } as never)).rejects.toMatchObject(rejected("key"));
+    await expect(new KeyvKvorum(client).set({ id: 1 } as never, "")).rejects.toMatchObject(rejected("key"));
+    expect(await keysThere()).toEqual(["rate-limit/1", "rate-limit/2", "rate-limit/undefined"]);
+    expect(warnings).toEqual([expect.stringContaining("not a number"), expect.stringContaining("undefined")]);
+  });
+
+  it("a TTL that is not a number does not store an item forever", async () => {
+    const storage = createStorage({ driver: kvorumDriver(kv) });
+    await expect(storage.setItem("a", 1, { ttl: "1h" })).rejects.toMatchObject(rejected("ttl"));
+    await expect(new KeyvKvorum(kv).set("a", "", Number.NaN)).rejects.toMatchObject(rejected("ttl"));
+    expect(() => kvorumDriver({ client: kv, ttl: "1h" as never })).toThrow(/ttl/);
+    expect(await keysThere()).toEqual([]);
+  });
+
+  it("a clear without a namespace stays inside the prefix, and one without a prefix warns too", async () => {
+    const { client, warnings } = warningClient();
+    await kv.batch([op.put("keyv/a:x", 1), op.put("other", 1)]);
+    await new Keyv({ store: new KeyvKvorum(client), namespace: "" }).clear();
+    expect(await keysThere()).toEqual(["other"]);
+    await new KvorumRateLimitStore({ client, prefix: "" }).resetAll();
+    expect(await keysThere()).toEqual([]);
+    expect(warnings).toEqual([
+      expect.stringContaining("all namespaces"),
+      expect.stringContaining("every key"),
+    ]);
+  });
 });
 
 describe("Keyv", () => {

@@ -1,4 +1,16 @@
 import { type Addresses, Kvorum, KvorumError, type Operation } from "#client";
+import {
+  type Check,
+  fields,
+  ignore,
+  is,
+  isMisdirecting,
+  isObject,
+  mismatch,
+  nullable,
+  type Warn,
+  warnings,
+} from "#client/check";
 
 /** The server's limit for one request. */
 const batchMax = 1_000;
@@ -21,14 +33,76 @@ export interface AdapterOptions {
 /** The argument of an adapter's constructor: its options, a client, or addresses. */
 export type AdapterArgument<Options = AdapterOptions> = Options | Kvorum | Addresses;
 
-/** Without this, an address in the place of the options would silently select the default address. */
-export function optionsOf<Options extends AdapterOptions>(
+export interface Connection<Options> {
+  readonly kv: Kvorum;
+  readonly prefix: string;
+  readonly options: Partial<Options>;
+  /** Reports a harmless mistake once, as the client does. */
+  readonly warn: Warn;
+}
+
+/** The client checks these. */
+const passed: Check = (value) => value;
+const isClient = (value: unknown): value is Kvorum => isObject(value) && typeof value["txn"] === "function";
+
+const checkClient = is("a Kvorum client", isClient);
+
+/** A number is accepted as its digits. Anything else would give unrelated items one key, such as `[object Object]`. */
+const checkText = is(
+  "a string",
+  (value) => typeof value === "string",
+  (value) => (Number.isFinite(value) || typeof value === "bigint" ? `${value}` : undefined),
+);
+
+/**
+ * Checks the argument of an adapter's constructor, and creates a client unless it has one.
+ * @param own - checks of the adapter's own options
+ * @throws KvorumError `bad_parameter`
+ */
+export function connect<Options extends AdapterOptions>(
+  adapter: string,
   argument: AdapterArgument<Options>,
-): Partial<Options> & AdapterOptions {
-  const isAddresses = typeof argument !== "object" || Array.isArray(argument) || "href" in argument;
+  defaultPrefix: string,
+  own: Readonly<Record<string, Check>> = {},
+): Connection<Options> {
+  // Anything but options or a client is an address, so that a wrong type fails and does not select the default address.
+  const isAddresses = !isObject(argument) || "href" in argument;
   // Not `instanceof`: the client may come from the other module form.
-  const options = isAddresses ? { urls: argument } : "txn" in argument ? { client: argument } : argument;
-  return options as Partial<Options> & AdapterOptions;
+  const given = isAddresses ? { urls: argument } : isClient(argument) ? { client: argument } : argument;
+  const options = given as object as Partial<Options> & AdapterOptions;
+  const { client, urls, url, keyspace } = options;
+  const name = `${adapter}: options`;
+  if (client !== undefined) checkClient(client, `${name}.client`, ignore);
+  const kv = client === undefined ? new Kvorum({ urls, url, keyspace }) : inKeyspace(client, keyspace);
+  const warn = (kv as { readonly [warnings]?: Warn })[warnings] ?? ignore;
+  const table = {
+    client: passed,
+    urls: passed,
+    url: passed,
+    keyspace: passed,
+    prefix: nullable(checkText),
+    ...own,
+  };
+  const { prefix = defaultPrefix } = fields(table, isMisdirecting)(options, name, warn) as AdapterOptions;
+  return { kv, prefix, options, warn };
+}
+
+function inKeyspace(client: Kvorum, keyspace: string | undefined): Kvorum {
+  return keyspace === undefined ? client : client.keyspace(keyspace);
+}
+
+/** Checks a library's key, before a prefix hides its type. @throws KvorumError `bad_parameter` */
+export function textOf(key: unknown, name: string, warn: Warn): string {
+  return checkText(key, name, warn) as string;
+}
+
+/**
+ * Deletes an adapter's keys. Only `prefix: ""` in its options makes that every key of the keyspace, which is documented but
+ * may come from an empty variable.
+ */
+export async function clearPrefix({ kv, warn }: Connection<unknown>, prefix: string): Promise<void> {
+  if (prefix === "") warn("the adapter's prefix is empty, so clearing it deletes every key of the keyspace");
+  await kv.deleteRange(prefix === "" ? { all: true } : { prefix });
 }
 
 /** A positive time in ms as a TTL that servers accept. */
@@ -36,14 +110,15 @@ export function boundedTtl(ms: number): number {
   return Math.min(Math.ceil(ms), ttlMsMax);
 }
 
-/** The options of a put for a cache's TTL in ms. Caches use 0 and `Infinity` for an item that never expires. */
-export function cacheTtl(ms: number | undefined): { readonly ttl?: number } {
-  return !ms || ms === Number.POSITIVE_INFINITY ? {} : { ttl: boundedTtl(ms) };
-}
-
-export function connect({ client, urls, url, keyspace }: AdapterOptions): Kvorum {
-  if (client === undefined) return new Kvorum({ urls, url, keyspace });
-  return keyspace === undefined ? client : client.keyspace(keyspace);
+/**
+ * The options of a put for a cache's TTL. Caches use 0 and `Infinity` for an item that never expires.
+ * @throws KvorumError `bad_parameter` for a TTL such as `"1h"`, which would otherwise mean the same
+ */
+export function cacheTtl(ttl: unknown, unitMs = 1): { readonly ttl?: number } {
+  const isNumeric = typeof ttl === "number" || typeof ttl === "string" || !ttl;
+  const ms = isNumeric ? Number(ttl ?? 0) * unitMs : Number.NaN;
+  if (Number.isNaN(ms)) mismatch("ttl", `a number of ${unitMs === 1 ? "milliseconds" : "seconds"}`, ttl);
+  return ms === 0 || ms === Number.POSITIVE_INFINITY ? {} : { ttl: boundedTtl(ms) };
 }
 
 /**

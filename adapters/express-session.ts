@@ -4,7 +4,8 @@
  */
 import { type SessionData, Store } from "express-session";
 import { type Codec, type Keys, text } from "#client";
-import { type AdapterArgument, boundedTtl, connect, optionsOf } from "./connection.ts";
+import { isObject, mismatch } from "#client/check";
+import { type AdapterArgument, boundedTtl, type Connection, clearPrefix, connect } from "./connection.ts";
 
 export type { AdapterOptions } from "./connection.ts";
 
@@ -23,11 +24,12 @@ const sessionCodec: Codec<SessionData> = {
 /** Stores each session as JSON under `prefix` (default `sessions/`) plus its id. A session expires with its cookie. */
 export class KvorumSessionStore extends Store {
   readonly #sessions: Keys<SessionData>;
+  readonly #connection: Connection<unknown>;
 
   constructor(argument: AdapterArgument = {}) {
     super();
-    const options = optionsOf(argument);
-    this.#sessions = connect(options).at(options.prefix ?? "sessions/", sessionCodec);
+    this.#connection = connect("KvorumSessionStore", argument, "sessions/");
+    this.#sessions = this.#connection.kv.at(this.#connection.prefix, sessionCodec);
   }
 
   override get(id: string, done: ResultCallback<SessionData | null>): void {
@@ -38,16 +40,18 @@ export class KvorumSessionStore extends Store {
   }
 
   override set(id: string, data: SessionData, done?: Callback): void {
-    const ttl = ttlMsOf(data);
-    if (ttl > 0) callBack(this.#sessions.put(id, data, { ttl }), done);
-    else this.destroy(id, done);
+    callBack(
+      this.#unlessExpired(id, data, (ttl) => this.#sessions.put(id, data, { ttl })),
+      done,
+    );
   }
 
   /** Renews the TTL. Does not restore a session that has expired or was destroyed. */
   override touch(id: string, data: SessionData, done?: Callback): void {
-    const ttl = ttlMsOf(data);
-    if (ttl > 0) callBack(this.#sessions.touch(id, ttl), done);
-    else this.destroy(id, done);
+    callBack(
+      this.#unlessExpired(id, data, (ttl) => this.#sessions.touch(id, ttl)),
+      done,
+    );
   }
 
   override destroy(id: string, done?: Callback): void {
@@ -75,7 +79,17 @@ export class KvorumSessionStore extends Store {
   }
 
   override clear(done?: Callback): void {
-    callBack(this.#sessions.deleteRange({ prefix: "" }), done);
+    callBack(clearPrefix(this.#connection, this.#connection.prefix), done);
+  }
+
+  async #unlessExpired(
+    id: string,
+    data: SessionData,
+    write: (ttlMs: number) => Promise<unknown>,
+  ): Promise<unknown> {
+    if (!isObject(data?.cookie)) mismatch("KvorumSessionStore: session.cookie", "an object", data?.cookie);
+    const ttlMs = ttlMsOf(data);
+    return await (ttlMs > 0 ? write(ttlMs) : this.#sessions.delete(id));
   }
 }
 

@@ -5,7 +5,15 @@
 import { EventEmitter } from "node:events";
 import type { KeyvStoreAdapter, StoredData } from "keyv";
 import { type Kvorum, op, type Value } from "#client";
-import { type AdapterArgument, cacheTtl, connect, doAll, optionsOf } from "./connection.ts";
+import {
+  type AdapterArgument,
+  type Connection,
+  cacheTtl,
+  clearPrefix,
+  connect,
+  doAll,
+  textOf,
+} from "./connection.ts";
 
 export type { AdapterOptions } from "./connection.ts";
 
@@ -23,13 +31,14 @@ export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
   readonly opts = { dialect: "etcd", url: "" };
   readonly #kv: Kvorum;
   readonly #prefix: string;
+  readonly #connection: Connection<unknown>;
   #isKeyv6 = false;
 
   constructor(argument: AdapterArgument = {}) {
     super();
-    const options = optionsOf(argument);
-    this.#kv = connect(options);
-    this.#prefix = options.prefix ?? "keyv/";
+    this.#connection = connect("KeyvKvorum", argument, "keyv/");
+    this.#kv = this.#connection.kv;
+    this.#prefix = this.#connection.prefix;
   }
 
   /** Keyv 6 reads this when it adopts a store, and Keyv 5 never does. The two expect different results of `deleteMany`. */
@@ -87,7 +96,12 @@ export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
 
   /** Deletes all items, or only those of the namespace if there is one. */
   async clear(): Promise<void> {
-    await this.#kv.deleteRange({ prefix: this.#name("") });
+    // Keyv 5 has a namespace unless it was given an empty or undefined one. Keyv 6 has none by default.
+    if (this.namespace === undefined && !this.#isKeyv6)
+      this.#connection.warn(
+        "KeyvKvorum: there is no namespace, so clear() deletes the items of all namespaces",
+      );
+    await clearPrefix(this.#connection, this.#name(""));
   }
 
   async *iterator<T>(): AsyncGenerator<(string | Awaited<T> | undefined)[], void> {
@@ -97,7 +111,8 @@ export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
   }
 
   /** Adds the namespace if it is missing. Keyv 5 adds it unless configured not to; Keyv 6 always does. */
-  #name(key: string): string {
+  #name(given: string): string {
+    const key = textOf(given, "KeyvKvorum: key", this.#connection.warn);
     const space = this.namespace === undefined ? "" : `${this.namespace}:`;
     return this.#prefix + (key.startsWith(space) ? key : space + key);
   }

@@ -8,9 +8,10 @@ import {
   type AdapterArgument,
   type AdapterOptions,
   cacheTtl,
+  clearPrefix,
   connect,
   doAll,
-  optionsOf,
+  textOf,
 } from "./connection.ts";
 
 export type { AdapterOptions } from "./connection.ts";
@@ -40,18 +41,21 @@ const itemCodec: Codec<string | Uint8Array> = {
   },
 };
 
+/** Nitro passes its own field `driver` on with the options. */
+const ownOptions = { ttl: (ttl: unknown) => cacheTtl(ttl, 1_000), driver: () => undefined };
+
 /** Stores each item under `prefix` (default `unstorage/`) plus its key. */
 export function kvorumDriver(
   argument: AdapterArgument<KvorumDriverOptions> = {},
 ): Driver<KvorumDriverOptions, Kvorum> {
-  const options = optionsOf(argument);
-  const { prefix = "unstorage/" } = options;
-  const kv = connect(options);
+  const connection = connect("kvorumDriver", argument, "unstorage/", ownOptions);
+  const { kv, prefix, options, warn } = connection;
+  const nameOf = (key: string): string => prefix + textOf(key, "kvorumDriver: key", warn);
   const texts = kv.at(prefix, itemCodec);
   const raw = kv.at(prefix, bytes);
   const watches = new Set<AbortController>();
   const ttlOf = (own: TtlOptions = {}, common: TtlOptions = {}): TtlOptions =>
-    cacheTtl((own.ttl ?? common.ttl ?? options.ttl ?? 0) * 1_000);
+    cacheTtl(own.ttl ?? common.ttl ?? options.ttl, 1_000);
 
   return {
     name: "kvorum",
@@ -65,16 +69,16 @@ export function kvorumDriver(
       return items.map(({ key }, i) => ({ key, value: entries[i]?.value ?? null }));
     },
     async setItem(key, value, own) {
-      await kv.put(prefix + key, value, ttlOf(own));
+      await kv.put(nameOf(key), value, ttlOf(own));
     },
     async setItems(items, common) {
       await doAll(
         kv,
-        items.map(({ key, value, options: own }) => op.put(prefix + key, value, ttlOf(own, common))),
+        items.map(({ key, value, options: own }) => op.put(nameOf(key), value, ttlOf(own, common))),
       );
     },
     async setItemRaw(key, value, own) {
-      await kv.put(prefix + key, value, ttlOf(own));
+      await kv.put(nameOf(key), value, ttlOf(own));
     },
     async removeItem(key) {
       await raw.delete(key);
@@ -85,7 +89,7 @@ export function kvorumDriver(
       return keys;
     },
     async clear(base = "") {
-      await raw.deleteRange({ prefix: base });
+      await clearPrefix(connection, nameOf(base));
     },
     async watch(callback) {
       const controller = new AbortController();

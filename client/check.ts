@@ -24,6 +24,9 @@ export type Table<T> = { readonly [Name in keyof T]-?: Check };
 /** The checks of a method's parameters, in their order. */
 export type Signature = Readonly<Record<string, Check>>;
 
+/** The property that holds a client's `Warn`, for the adapters. It is the same in every copy of this module. */
+export const warnings: unique symbol = Symbol.for("kvorum.warn");
+
 /** Bounds the memory of a program whose mistakes have generated names. */
 const warningsMax = 100;
 const reported = new WeakMap<Warn, Set<string>>();
@@ -130,6 +133,16 @@ export function fields(
     rule?.(known, value, name, warn);
     return known;
   };
+}
+
+/** Whether to ignore an unknown option of a client or adapter would send calls to the default keyspace or the default address. */
+export function isMisdirecting(field: string, given: Fields): boolean {
+  if (given[field] === undefined) return false;
+  const hasAddress = (given["urls"] ?? given["url"] ?? given["client"]) !== undefined;
+  return (
+    /key.?space|prefix/i.test(field) ||
+    (!hasAddress && /ur[li]|host|port|point|addr|node|server/i.test(field))
+  );
 }
 
 /** Excludes arrays, promises, maps, dates and the like, whose contents are not fields. */

@@ -1,6 +1,16 @@
 import { duration, name } from "./arguments.ts";
 import { Caller } from "./caller.ts";
-import { type Check, type Fields, fields, is, isObject, nullable, once, type Table } from "./check.ts";
+import {
+  type Check,
+  type Fields,
+  fields,
+  is,
+  isMisdirecting,
+  isObject,
+  nullable,
+  once,
+  type Table,
+} from "./check.ts";
 import { defaultFetch, defaultSeams, defaultToken, defaultUrls, defaultWarn, overFetch } from "./defaults.ts";
 import { msOf } from "./duration.ts";
 import { badAddress } from "./errors.ts";
@@ -80,16 +90,6 @@ const table: Table<KvorumOptions> = {
     return "soon" in (value as Fields) ? { soon: undefined, ...known } : known;
   }),
 };
-
-/** Whether to ignore an unknown option would send calls to the default keyspace or the default address. */
-export function isMisdirecting(field: string, given: Fields): boolean {
-  if (given[field] === undefined) return false;
-  const hasAddress = (given["urls"] ?? given["url"] ?? given["client"]) !== undefined;
-  return (
-    /key.?space|prefix/i.test(field) ||
-    (!hasAddress && /ur[li]|host|port|point|addr|node|server/i.test(field))
-  );
-}
 
 const checkOptions = fields(table, isMisdirecting);
 const checkSurplus = fields({}, (field) => /key.?space|prefix/i.test(field));

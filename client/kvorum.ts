@@ -2,7 +2,7 @@ import { type Admin, adminOf } from "./admin.ts";
 import { clientMethods } from "./arguments.ts";
 import { type BatchResults, runBatch } from "./batch.ts";
 import type { Caller } from "./caller.ts";
-import { addChecks } from "./check.ts";
+import { addChecks, warnings } from "./check.ts";
 import { type Addresses, callerFor, type KvorumOptions, optionsOf } from "./client-options.ts";
 import { anyValue, bytes, type Codec } from "./codec.ts";
 import { grantLease } from "./lease.ts";
@@ -51,6 +51,7 @@ export class Kvorum extends TypedKeys<Value> {
     super(space, "", anyValue);
     this.#options = all;
     this.#space = space;
+    Object.defineProperty(this, warnings, { value: caller.seams.warn });
   }
 
   /** The admin API: nodes, shards, keyspaces and cluster settings. */
