@@ -26,7 +26,8 @@ const isString = (value: unknown): value is string => typeof value === "string";
 const isFunction = (value: unknown): boolean => typeof value === "function";
 const isNumeric = (value: unknown): boolean => typeof value === "number" || typeof value === "bigint";
 const fieldOf = (value: unknown, field: string): unknown => (value as Fields | null | undefined)?.[field];
-const textOfNumber = (value: unknown): unknown => (isNumeric(value) ? `${value}` : undefined);
+const textOfNumber = (value: unknown): unknown =>
+  Number.isFinite(value) || typeof value === "bigint" ? `${value}` : undefined;
 
 function integer(expected: string, min = Number.NEGATIVE_INFINITY): Check {
   return is(

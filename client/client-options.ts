@@ -77,7 +77,7 @@ const table: Table<KvorumOptions> = {
   token: is(
     "a string or a function",
     (value) => typeof value === "string" || isFunction(value),
-    (value) => (value === null || value === false || typeof value === "number" ? `${value}` : undefined),
+    (value) => (value === null || value === false || Number.isFinite(value) ? `${value}` : undefined),
   ),
   timeout: duration,
   retry: toggle,

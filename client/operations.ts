@@ -94,7 +94,7 @@ export const op: Operations = checked("op.", uncheckedOp, {
   put: {
     key: a.key,
     value: a.value,
-    options: a.writing({ ttl: a.duration, lease: a.lease, codec: a.codec, ...a.conditional }),
+    options: a.writing({ ...a.lifetime, codec: a.codec, ...a.conditional }),
   },
   get: { key: a.key, codec: a.codec },
   delete: { key: a.key, options: a.writing({ ...a.conditional, ...a.deleting }) },

@@ -28,6 +28,7 @@ export type Behaviour = ScriptedResponse | "silence" | { readonly fails: string 
 /** A client over scripted servers. Its clock jumps to the next timer whenever nothing else can run. */
 export class ClientFixture {
   readonly received: ReceivedRequest[] = [];
+  readonly warnings: string[] = [];
   answer: (received: ReceivedRequest) => Behaviour = () => ({ body: { revision: 1 } });
   /** The servers' clock minus the client's. */
   serverOffMs = 0;
@@ -47,6 +48,7 @@ export class ClientFixture {
         nowMs: () => this.nowMs,
         wallMs: () => this.#startMs + this.nowMs,
         after: (delayMs, run) => this.after(delayMs, run),
+        warn: (message) => this.warnings.push(message),
         // The first random value selects the client's first address: n1.
         hex: (bytes) => (this.#drawn++).toString(16).padStart(2 * bytes, "0"),
       },
