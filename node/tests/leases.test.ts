@@ -1,93 +1,20 @@
 import { describe, expect, it } from "vitest";
-import { leaseKeysMax, leaseRowKey, systemKeyspace } from "#proto";
-import { leaseGuard, type TxnOutcome, type TxnRequest } from "#router/routing";
-import type { AssembledNode } from "../mod.ts";
-import { TestCluster } from "../testing/cluster.ts";
-
-type Leases = AssembledNode["router"]["leases"];
-type OutcomeOf<Method extends "grant" | "renew" | "revoke" | "show" | "list"> = Parameters<
-  Parameters<Leases[Method]>[1]
->[0];
-type Op = TxnRequest["steps"][number];
-
-const timeoutMs = 5_000;
-const hourMs = 3_600_000;
-const keysOf = (count: number, prefix = "key"): string[] =>
-  Array.from({ length: count }, (_, i) => `${prefix}-${i}`);
-const put = (key: string, more: object = {}): Op => ({
-  kind: "put",
-  key: Buffer.from(key),
-  value: Buffer.from("1"),
-  contentType: "",
-  ...more,
-});
-
-class Cluster extends TestCluster {
-  constructor(shards = 4) {
-    super(["n1", "n2", "n3"], { shards, replicas: 3, partition: "hash" });
-  }
-
-  grant(ttlMs: number, id?: string): string {
-    const outcome = this.wait<OutcomeOf<"grant">>("grant", (done) =>
-      this.any.router.leases.grant({ ttlMs, id, timeoutMs }, done),
-    );
-    if (outcome.kind === "failed") throw new Error(outcome.detail);
-    return outcome.lease;
-  }
-
-  call<Method extends "renew" | "revoke" | "show">(
-    method: Method,
-    lease: string,
-    more: object = {},
-  ): unknown {
-    return this.wait(method, (done) => this.any.router.leases[method]({ lease, timeoutMs, ...more }, done));
-  }
-
-  send(
-    program: Partial<TxnRequest>,
-    done: (outcome: TxnOutcome) => void,
-    id?: string,
-    through = this.any,
-  ): void {
-    const whole = { guards: [], steps: [], otherwise: [], ...program };
-    through.router.execute({ keyspace: "default", program: whole, id, timeoutMs }, done);
-  }
-
-  execute(program: Partial<TxnRequest>, id?: string): TxnOutcome {
-    return this.wait("the transaction", (done) => this.send(program, done, id));
-  }
-
-  attach(lease: string, keys: readonly string[], id?: string): TxnOutcome {
-    return this.execute({ steps: keys.map((key) => put(key, { lease })) }, id);
-  }
-
-  /** The keys that exist, read in one transaction. */
-  present(keys: readonly string[]): readonly string[] {
-    const outcome = this.execute({ steps: keys.map((key) => ({ kind: "get", key: Buffer.from(key) })) });
-    if (outcome.kind === "failed" || outcome.answer.kind !== "done") throw new Error(JSON.stringify(outcome));
-    const { results } = outcome.answer;
-    return keys.filter((_, i) => results[i]?.kind === "found");
-  }
-
-  hasMembers(lease: string): boolean {
-    const intent = {
-      keyspace: systemKeyspace,
-      key: leaseRowKey("members", lease),
-      consistency: "linearizable",
-      timeoutMs,
-    } as const;
-    return (
-      this.wait<{ kind: string }>("read", (done) => this.any.router.read(intent, done)).kind !== "absent"
-    );
-  }
-}
-
-const applied = { kind: "ran", answer: { kind: "done", succeeded: true } };
-const noSuchLease = { kind: "failed", code: "no_such_lease", outcome: "not_applied" };
+import { leaseKeysMax } from "#proto";
+import { leaseGuard, type TxnOutcome } from "#router/routing";
+import {
+  applied,
+  hourMs,
+  keysOf,
+  LeaseCluster,
+  noSuchLease,
+  type Op,
+  put,
+  timeoutMs,
+} from "../testing/leases.ts";
 
 describe("R61: a key is attached only to a live lease that lists it", () => {
   it("an ended lease takes no key, selects no other branch, passes no guard and is not renewed", () => {
-    const cluster = new Cluster();
+    const cluster = new LeaseCluster();
     const [expired, revoked] = [cluster.grant(1_000), cluster.grant(hourMs)];
     const guarded = (lease: string): TxnOutcome =>
       cluster.execute({ guards: [leaseGuard(lease)], steps: [put("guarded")] });
@@ -106,7 +33,7 @@ describe("R61: a key is attached only to a live lease that lists it", () => {
   });
 
   it("attaches that race a revocation are rejected or deleted with the rest", () => {
-    const cluster = new Cluster();
+    const cluster = new LeaseCluster();
     const lease = cluster.grant(hourMs);
     const outcomes = new Set<string>();
     let open = 0;
@@ -126,7 +53,7 @@ describe("R61: a key is attached only to a live lease that lists it", () => {
   });
 
   it("a retry returns the first lease and the first attach, even after the lease has ended", () => {
-    const cluster = new Cluster();
+    const cluster = new LeaseCluster();
     const lease = cluster.grant(hourMs, "grant-1");
     const first = cluster.attach(lease, ["a"], "attach-1");
     cluster.call("revoke", lease);
@@ -140,7 +67,7 @@ describe("R61: a key is attached only to a live lease that lists it", () => {
   });
 
   it("an idempotency key that is reused after its record has aged out does not revive the lease", () => {
-    const cluster = new Cluster();
+    const cluster = new LeaseCluster();
     cluster.admin("config.set", { changes: { idempotency_keep_ms: 5_000 } });
     const lease = cluster.grant(1_000, "reused");
     cluster.clock.advance(10_000);
@@ -148,7 +75,7 @@ describe("R61: a key is attached only to a live lease that lists it", () => {
   });
 
   it("the limit counts attached keys only, and a request beyond it changes nothing", () => {
-    const cluster = new Cluster();
+    const cluster = new LeaseCluster();
     const lease = cluster.grant(hourMs);
     const keys = keysOf(leaseKeysMax);
     const full = {
@@ -168,7 +95,7 @@ describe("R61: a key is attached only to a live lease that lists it", () => {
   });
 
   it("concurrent short-lived keys never fill a lease", () => {
-    const cluster = new Cluster();
+    const cluster = new LeaseCluster();
     const lease = cluster.grant(hourMs);
     for (let round = 0; round < 8; round++) {
       const keys = keysOf(50, `round-${round}`);
@@ -184,7 +111,7 @@ describe("R61: a key is attached only to a live lease that lists it", () => {
 
 describe("R62: the keys of an ended lease are deleted together", () => {
   it("renewals keep them; after the last one, a reader sees all or none", () => {
-    const cluster = new Cluster();
+    const cluster = new LeaseCluster();
     const [lease, keys] = [cluster.grant(2_000), keysOf(12)];
     cluster.attach(lease, keys);
     for (let i = 0; i < 4; i++) {
@@ -200,7 +127,7 @@ describe("R62: the keys of an ended lease are deleted together", () => {
   });
 
   it("new leaders find a lease whose end no running node has seen", () => {
-    const cluster = new Cluster();
+    const cluster = new LeaseCluster();
     const [lease, keys] = [cluster.grant(1_000), keysOf(12)];
     cluster.attach(lease, keys);
     for (const { router } of cluster.nodes.values()) router.leases.reaper.close();
@@ -214,7 +141,7 @@ describe("R62: the keys of an ended lease are deleted together", () => {
   });
 
   it("keys of other keyspaces go too, and a deleted keyspace does not block the rest", () => {
-    const cluster = new Cluster();
+    const cluster = new LeaseCluster();
     for (const name of ["kept", "dropped"]) cluster.admin("keyspaces.create", { name, shards: 1 });
     const lease = cluster.grant(hourMs);
     const steps = ["default", "kept", "dropped"].map((keyspace) => put("a", { keyspace, lease }));
@@ -231,7 +158,7 @@ describe("R62: the keys of an ended lease are deleted together", () => {
   });
 
   it("a restricted caller revokes only a lease whose attached keys it may all delete", () => {
-    const cluster = new Cluster();
+    const cluster = new LeaseCluster();
     const lease = cluster.grant(hourMs);
     const restricted = { mayDelete: ({ key }: { key: Uint8Array }) => String(Buffer.from(key)) === "mine" };
     cluster.attach(lease, ["mine", "other"]);
@@ -246,7 +173,7 @@ describe("R62: the keys of an ended lease are deleted together", () => {
 });
 
 it("R63: the end of a lease deletes only the keys that still name it", () => {
-  const cluster = new Cluster();
+  const cluster = new LeaseCluster();
   const [lease, other] = [cluster.grant(hourMs), cluster.grant(hourMs)];
   const keys = ["put", "touched", "moved", "recreated", "incremented", "replaced", "untouched"];
   cluster.attach(lease, keys);

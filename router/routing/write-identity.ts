@@ -1,4 +1,5 @@
 /** The fields of a command by which a shard recognises a request that its client has sent before. @module */
+import { createHash } from "node:crypto";
 import {
   compareBytes,
   encodeTxn,
@@ -18,6 +19,18 @@ export type WriteIdentity = Omit<Extract<KvOperation, { readonly program: Uint8A
 export function identityOf({ id, client }: TxnIntent): WriteIdentity | undefined {
   if (client !== undefined) return { id: idempotencyKeyOf(client) };
   return id === undefined ? undefined : { id };
+}
+
+/** The cluster version from which all routers look for a record under a derived idempotency key (R70). */
+export const derivedKeysSince = 6;
+
+/**
+ * A second idempotency key for the same request. It keeps the time of a UUIDv7, and its suffix has a leading zero, so it
+ * equals neither a client's key nor that of an operation in a batch. Records are stored under it: never change it.
+ */
+export function derivedIdempotencyKey(id: string, purpose: Uint8Array): string {
+  const digest = createHash("sha256").update(`${id}\n`).update(purpose).digest("hex");
+  return `${id.split(" ", 1)[0]} 0${BigInt(`0x${digest.slice(0, 24)}`)}`;
 }
 
 /**

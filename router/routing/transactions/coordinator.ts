@@ -178,7 +178,7 @@ export class Coordinator {
 }
 
 /** Only a decide can commit, so the failure of a prepare is certain, whatever became of the prepare. */
-function undecided(failure: Failure): Failure {
+export function undecided(failure: Failure): Failure {
   const known = { ...failure, outcome: "not_applied" } as const;
   return failure.code === "timeout" ? { ...known, code: "unavailable", retryAfterMs: 1_000 } : known;
 }

@@ -70,17 +70,29 @@ export interface Plan {
   readonly others: readonly Part[];
 }
 
-/**
- * The key whose shard decides the transaction and stores its idempotency record. It depends only on the request, so
- * every retry finds that record, whatever has been split or merged meanwhile.
- */
-export function homeOf({ request, names, routesOf }: Resolved): Target {
-  const { guards, steps, otherwise, counts = [] } = request;
+/** The keys of a transaction in order, with the start of each counted range. */
+function keysOf({ guards, steps, otherwise, counts = [] }: TxnRequest): InKeyspace<{ key: Uint8Array }>[] {
   const starts = counts.map(({ keyspace, start }) => ({
     keyspace,
     key: start.length > 0 ? start : lowestKey,
   }));
-  const keys = [...guards, ...steps, ...otherwise, ...starts];
+  return [...guards, ...steps, ...otherwise, ...starts];
+}
+
+/** The first key outside the internal keyspace, which is the scope of an idempotency key (R70); undefined if none. */
+export function scopeOf({ request, routesOf }: Resolved): Target | undefined {
+  const first = keysOf(request).find((one) => routesOf(one.keyspace).descriptor.name !== systemKeyspace);
+  if (first === undefined) return undefined;
+  const keyspace = routesOf(first.keyspace);
+  return { keyspace, key: encodedIn(keyspace, first.key.subarray(0, keyBytesMax)) };
+}
+
+/**
+ * The key whose shard decides the transaction and records the decision. It depends only on the request, so every retry
+ * finds that record, whatever has been split or merged meanwhile.
+ */
+export function homeOf({ request, names, routesOf }: Resolved): Target {
+  const keys = keysOf(request);
   const [first] = keys;
   invariant(first !== undefined, "a transaction has at least one key or range");
   const wanted =

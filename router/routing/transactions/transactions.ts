@@ -15,9 +15,9 @@ import { encodedIn, type KeyspaceRoutes } from "../routes/route-map.ts";
 import { crossShardDetail, type TxnIntent } from "../txn.ts";
 import { entryIdentityOf, identityOf } from "../write-identity.ts";
 import { Completion } from "./completion.ts";
-import { Coordinator } from "./coordinator.ts";
 import { neutralKeyspace } from "./plan.ts";
 import { isReadOnly } from "./request.ts";
+import { coordinate } from "./scope.ts";
 import { StepSender } from "./step-sender.ts";
 
 /** Looks a keyspace up, and asks placement if the cache lacks it. */
@@ -141,7 +141,8 @@ export class Transactions {
         const txn = { request: intent.program, names, routesOf };
         const hasOptions = this.#clusterVersion() >= stepOptionsSince;
         const spec = { txn, identity: identityOf(intent), deadlineMs, hasOptions };
-        new Coordinator(this.#context, this.sender, spec, done).start();
+        const through = { context: this.#context, sender: this.sender, clusterVersion: this.#clusterVersion };
+        coordinate(through, spec, done);
         return;
       }
       const take = (routes: KeyspaceRoutes): void => {

@@ -5,7 +5,7 @@ import type { TxnRequest } from "./request.ts";
 import { backgroundMs, type StepResult, type StepSender } from "./step-sender.ts";
 import { failedVote, Tally } from "./tally.ts";
 
-const emptyPart: TxnPart = {
+export const emptyPart: TxnPart = {
   txn: { guards: [], steps: [], otherwise: [] },
   ranges: [],
   stepsAt: [],

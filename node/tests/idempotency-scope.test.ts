@@ -1,0 +1,191 @@
+import { describe, expect, it } from "vitest";
+import { type ClientWrite, slotBytes } from "#proto";
+import { leaseGuard, type TxnOutcome, type TxnRequest } from "#router/routing";
+import type { AssembledNode } from "../mod.ts";
+import { applied, hourMs, LeaseCluster, noSuchLease, type Op, put, timeoutMs } from "../testing/leases.ts";
+
+type Identity = { readonly id: string } | { readonly client: ClientWrite };
+
+const conflict = { kind: "failed", code: "idempotency_conflict", outcome: "not_applied" };
+const fresh = { ...applied, replayed: false };
+const replayed = { ...applied, replayed: true };
+const increment = (key: string, keyspace?: string): Op => ({
+  kind: "increment",
+  key: Buffer.from(key),
+  by: 1,
+  keyspace,
+});
+
+class Cluster extends LeaseCluster {
+  request(
+    program: Partial<TxnRequest>,
+    identity: Identity,
+    through = this.any,
+    keyspace = "default",
+  ): TxnOutcome {
+    const whole = { guards: [], steps: [], otherwise: [], ...program };
+    return this.wait("the request", (done) =>
+      through.router.execute({ keyspace, program: whole, ...identity, timeoutMs }, done),
+    );
+  }
+
+  counter(key: string, keyspace?: string): number | undefined {
+    const outcome = this.execute({ steps: [{ kind: "get", key: Buffer.from(key), keyspace }] });
+    const result =
+      outcome.kind === "ran" && outcome.answer.kind === "done" ? outcome.answer.results[0] : undefined;
+    return result?.kind === "found" ? Number(Buffer.from(result.stored.value)) : undefined;
+  }
+
+  /** Makes a node's router claim nothing, like one of cluster version 5. */
+  withoutClaims(name: string): AssembledNode {
+    const node = this.node(name);
+    const { sender } = node.router.transactions;
+    const send = sender.send.bind(sender);
+    sender.send = (target, step, timeout, done, identity) => {
+      if (step.kind !== "decide" || step.txnId !== "claim")
+        return send(target, step, timeout, done, identity);
+      done({ kind: "responded", response: { kind: "read_limit" }, attempts: 0 });
+    };
+    return node;
+  }
+}
+
+describe("R70: the scope of an idempotency key is the first data key", () => {
+  const cluster = new Cluster();
+  for (const name of ["left", "right"]) cluster.admin("keyspaces.create", { name, shards: 1 });
+  const [a, b] = [cluster.grant(hourMs), cluster.grant(hourMs)];
+
+  it.each(["default", "left"])("in %s, no two of these requests both apply under one key", (keyspace) => {
+    const variants = (paid: Op): Partial<TxnRequest>[] => [
+      { steps: [paid, put("worker", { lease: a })] },
+      { steps: [paid, put("worker", { lease: b })] },
+      { steps: [paid, put("worker")] },
+      { steps: [paid], isSeries: true },
+      { guards: [leaseGuard(a)], steps: [paid] },
+      { steps: [paid, put("worker", { keyspace: "right" })] },
+      { steps: [paid, put("worker", { keyspace: "right", lease: a })] },
+      { steps: [paid, put("worker", { keyspace: "right" }), put("worker", { keyspace: "default" })] },
+    ];
+    for (const first of variants(increment("")).keys()) {
+      const [key, identity] = [`paid-${first}`, { id: `order-${keyspace}-${first}` }];
+      const all = variants(increment(key));
+      const send = (at: number): TxnOutcome =>
+        cluster.request(all[at] ?? {}, identity, cluster.node(`n${1 + (at % 3)}`), keyspace);
+      expect(send(first)).toMatchObject({ kind: "ran", replayed: false });
+      for (const at of all.keys())
+        expect(send(at), `${first}, then ${at}`).toMatchObject(
+          at === first ? { kind: "ran", replayed: true } : conflict,
+        );
+      expect(cluster.counter(key, keyspace)).toBe(1);
+    }
+  });
+
+  it("a single put conflicts with the same put under another lease or none", () => {
+    const send = (more: object): TxnOutcome =>
+      cluster.request({ steps: [put("single", more)], isSeries: true }, { id: "single" });
+    expect(send({ lease: a })).toMatchObject({ kind: "ran" });
+    expect([send({ lease: b }), send({})]).toMatchObject([conflict, conflict]);
+    expect(cluster.get("single")).toMatchObject({ stored: { lease: a } });
+  });
+
+  it("a sequence number of a client session applies once with two leases", () => {
+    const startedMs = Math.floor(cluster.clock.wallMicros() / 1000);
+    const client = { session: "0123456789abcdef", sequence: 1, lowestUnanswered: 1, startedMs };
+    const send = (lease: string): TxnOutcome =>
+      cluster.request({ steps: [increment("by-session"), put("worker", { lease })] }, { client });
+    expect([send(a), send(b), send(a)]).toMatchObject([fresh, conflict, replayed]);
+    expect(cluster.counter("by-session")).toBe(1);
+  });
+
+  it.each([
+    ["a lease", (key: Op): Partial<TxnRequest> => ({ steps: [key, put("worker", { lease: a })] })],
+    ["a lease condition", (key: Op): Partial<TxnRequest> => ({ guards: [leaseGuard(a)], steps: [key] })],
+    ["a key of default", (key: Op): Partial<TxnRequest> => ({ steps: [key, put("shared")] })],
+  ])(
+    "one key applies once for each of several data keys that share %s, also concurrently",
+    (name, programOf) => {
+      const id = name.replaceAll(" ", "-");
+      const keys = ["x", "y", "z"].map((key) => `${id}/${key}`);
+      const outcomes: TxnOutcome[] = [];
+      for (const key of keys)
+        for (const through of cluster.nodes.values())
+          cluster.send(programOf(increment(key, "left")), (outcome) => outcomes.push(outcome), id, through);
+      cluster.until("all have ended", () => outcomes.length === 9);
+      expect(outcomes).toMatchObject(outcomes.map(() => applied));
+      expect(keys.map((key) => cluster.counter(key, "left"))).toEqual([1, 1, 1]);
+    },
+  );
+
+  it("R50: a retry is not applied again after the keyspace of its first key was deleted and created again", () => {
+    cluster.admin("keyspaces.create", { name: "brief", shards: 1 });
+    const program = { steps: [put("first", { keyspace: "brief", lease: a }), increment("survivor")] };
+    expect(cluster.execute(program, "recreated")).toMatchObject(fresh);
+    cluster.admin("keyspaces.delete", { name: "brief" });
+    cluster.until("no routes", () => cluster.any.routes.keyspace("brief") === undefined);
+    expect(cluster.execute(program, "recreated")).toMatchObject({ code: "no_such_keyspace" });
+    cluster.admin("keyspaces.create", { name: "brief", shards: 1 });
+    cluster.until("routes", () => cluster.any.routes.keyspace("brief") !== undefined);
+    expect(cluster.execute(program, "recreated")).toMatchObject({ replayed: true, outcome: "unknown" });
+    expect(cluster.counter("survivor")).toBe(1);
+  });
+
+  it("a retry finds its record after that of the key's first user has been dropped", () => {
+    cluster.admin("config.set", { changes: { idempotency_keep_ms: 4_000 } });
+    cluster.run(1_000);
+    const send = (key: string): TxnOutcome =>
+      cluster.execute({ steps: [increment(key), put("worker", { lease: a })] }, "aging");
+    expect(send("early")).toMatchObject(fresh);
+    cluster.run(3_000);
+    expect(send("late")).toMatchObject(fresh);
+    cluster.run(2_000);
+    expect(send("late")).toMatchObject(replayed);
+    expect(send("early")).toMatchObject(fresh);
+  });
+});
+
+describe("R70: routers that claim nothing share the records", () => {
+  it("a retry applies once in both directions, before and after the version rises", () => {
+    const cluster = new Cluster({ supports: 5 });
+    const lease = cluster.grant(hourMs);
+    const send = (key: string, through: AssembledNode, id = key): TxnOutcome =>
+      cluster.request({ steps: [increment(key), put("worker", { lease })] }, { id }, through);
+    const sendBoth = (keys: readonly [string, string]): void => {
+      const [old, current] = [cluster.withoutClaims("n1"), cluster.node("n2")];
+      expect([send(keys[0], old), send(keys[1], current)]).toMatchObject([applied, applied]);
+      expect([send(keys[0], current), send(keys[1], old)]).toMatchObject([replayed, replayed]);
+      expect(keys.map((key) => cluster.counter(key))).toEqual([1, 1]);
+    };
+    sendBoth(["a", "b"]);
+    // An older router would not find a record under a derived key.
+    expect(send("other", cluster.node("n2"), "a")).toMatchObject(conflict);
+    for (const name of ["n1", "n2", "n3"]) {
+      cluster.stop(name);
+      cluster.start(name);
+      cluster.until("healthy", () => cluster.isHealthy);
+    }
+    cluster.until("version 6", () => [...cluster.nodes.values()].every((node) => node.clusterVersion() >= 6));
+    sendBoth(["a", "b"]);
+    sendBoth(["c", "d"]);
+    expect(send("other", cluster.node("n2"), "a")).toMatchObject(fresh);
+  });
+
+  it("an attach has the home and the fingerprint that cluster version 5 gave it", () => {
+    const cluster = new Cluster();
+    const { sender } = cluster.any.router.transactions;
+    const send = sender.send.bind(sender);
+    const decides: unknown[] = [];
+    sender.send = (target, step, timeout, done, identity) => {
+      if (step.kind === "decide")
+        decides.push([String(Buffer.from(target.key).subarray(slotBytes)), identity, step.fingerprint]);
+      send(target, step, timeout, done, identity);
+    };
+    const lease = "01234567-89ab-cdef-0123-456789abcdef";
+    const steps = [increment("paid"), put("gone"), put("worker", { lease })];
+    expect(cluster.execute({ steps }, "order-17")).toMatchObject(noSuchLease);
+    expect(decides.at(-1)).toEqual([
+      "lease/{01234567}-89ab-cdef-0123-456789abcdef",
+      { id: "order-17" },
+      { length: 238, checksum: 1_508_654_584 },
+    ]);
+  });
+});
