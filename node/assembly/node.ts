@@ -11,6 +11,7 @@ import {
   type BootId,
   type Charter,
   type ClusterId,
+  decodeKey,
   defaultSettings,
   type NodeId,
   type NodeInfo,
@@ -303,8 +304,15 @@ export class AssembledNode {
   /** The internal keyspace is created on first use, so its id is known only once it appears in the routes. */
   #reapLeases(): void {
     const system = this.routes.keyspace(systemKeyspace)?.descriptor;
-    if (system !== undefined)
-      this.shards.reportEndedLeases(system.id, (lease) => this.router.leases.reaper.add(lease));
+    if (system === undefined) return;
+    const { reaper, pruner } = this.router.leases;
+    this.shards.reportEndedLeases(system.id, (lease) => reaper.add(lease));
+    this.shards.reportDetachedKeys((lease, id, encoded) => {
+      const keyspace = this.routes.keyspaceById(id)?.descriptor;
+      if (keyspace === undefined) return;
+      const key = Buffer.from(decodeKey(encoded, keyspace.partition));
+      pruner.memberLeft(lease, { keyspace: keyspace.name, key });
+    });
   }
 
   /**

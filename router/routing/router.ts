@@ -153,6 +153,10 @@ export class Router {
       read: (intent, done) => this.read(intent, done),
       scan: (intent, done) => this.scan(intent, done),
       admin: (...request) => this.admin(...request),
+      shardOf: ({ keyspace, key }) => {
+        const routes = cache.keyspace(keyspace);
+        return `${keyspace}/${routes && cache.lookup(routes, encodedIn(routes, key))?.shard.id}`;
+      },
     });
     const { shards } = this.#context;
     cache.onLeaderChange((shard) => shards.wake(shard));

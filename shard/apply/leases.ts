@@ -61,6 +61,7 @@ export function evict(
 ): TxnOpResult {
   const revision = writes.nextRevision();
   if (current?.lease !== lease) return { kind: "deleted", deleted: false, revision };
+  writes.noteEviction(key);
   if (current.outlivesLease === true)
     writes.put(key, { revision, contentType: withCreateIndex(current), value: current.value });
   else writes.delete(key, revision);

@@ -4,6 +4,7 @@ import {
   type GroupId,
   inRange,
   type KeepHistory,
+  type LeaseId,
   type ShardDescriptor,
 } from "#proto";
 import { invariant } from "#runtime";
@@ -45,6 +46,10 @@ export interface TtlObserver {
   ttlSet(group: GroupId, key: Uint8Array, expiresMs: number): void;
   /** A key was deleted or has expired. If it is a lease's row, the lease has ended (R62). */
   keyRemoved?(group: GroupId, key: Uint8Array): void;
+  /** A key was written or deleted. `lease` is the one that it names afterwards. */
+  keyWritten?(group: GroupId, keyspace: number, key: Uint8Array, lease: LeaseId | undefined): void;
+  /** A key's lease has ended, and is about to remove it. */
+  keyEvicted?(keyspace: number, key: Uint8Array): void;
   /** A merge has added keys, which may have TTLs. */
   keysMerged(group: GroupId): void;
   /** The watermark may hide rows that are still to be deleted. */

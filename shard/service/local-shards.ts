@@ -1,4 +1,4 @@
-import { type GroupId, inRange, type ReplicaId, type ShardDescriptor } from "#proto";
+import { type GroupId, inRange, type LeaseId, type ReplicaId, type ShardDescriptor } from "#proto";
 import type { GroupView, StateMachine, StateMachineFactory } from "#raft/host";
 import type { Clock } from "#runtime";
 import type { Engine } from "#storage";
@@ -11,6 +11,7 @@ import {
   ShardStateMachine,
 } from "../apply/state-machine.ts";
 import { EndedLeases } from "../leases/ended-leases.ts";
+import { LeasedKeys } from "../leases/leased-keys.ts";
 import { ShardLoad } from "../stats/load.ts";
 import { ShardSize } from "../stats/size.ts";
 
@@ -40,6 +41,9 @@ export class LocalShards implements StateMachineFactory {
   readonly endedLeases: EndedLeases;
   /** Called for each read that a local replica serves. */
   onRead: (missedMemory: boolean) => void = () => {};
+  /** Called while an entry is applied, when an encoded key of a shard led here may have left its lease. */
+  onLeaseLeft: (lease: LeaseId, keyspace: number, key: Uint8Array) => void = () => {};
+  readonly #leasedKeys = new LeasedKeys();
   readonly #engine: Engine;
   readonly #clock: Clock;
   readonly #expiry: ShardObserver;
@@ -84,6 +88,11 @@ export class LocalShards implements StateMachineFactory {
         closed: (gone) => this.#closed(gone),
         ttlSet: (changed, key, expiresMs) => this.#expiry.ttlSet(changed, key, expiresMs),
         keyRemoved: (changed, key) => this.endedLeases.keyRemoved(changed, key),
+        keyWritten: (changed, keyspace, key, lease) => {
+          const left = this.#leasedKeys.written(keyspace, key, lease);
+          if (left !== undefined && this.#led.has(changed)) this.onLeaseLeft(left, keyspace, key);
+        },
+        keyEvicted: (keyspace, key) => this.#leasedKeys.written(keyspace, key, undefined),
         keysMerged: (changed) => {
           this.#expiry.keysMerged(changed);
           this.endedLeases.search(changed);

@@ -183,6 +183,11 @@ export class ShardService implements StateMachineFactory {
     this.#shards.endedLeases.start(keyspace, report);
   }
 
+  /** Starts to report the encoded keys that leave a lease in the shards led here. `report` must copy the key. */
+  reportDetachedKeys(report: (lease: LeaseId, keyspace: number, key: Uint8Array) => void): void {
+    this.#shards.onLeaseLeft = report;
+  }
+
   /** Updates live settings. */
   configure(settings: Partial<ShardSettings>): void {
     this.#settings = { ...this.#settings, ...settings };

@@ -4,6 +4,7 @@ import {
   encodeValueRow,
   equalBytes,
   type GroupId,
+  type LeaseId,
   latin1Of,
   markKeepMs,
   type StoredValue,
@@ -33,6 +34,8 @@ export interface WriteTarget {
     | {
         ttlSet(group: GroupId, key: Uint8Array, expiresMs: number): void;
         keyRemoved?(group: GroupId, key: Uint8Array): void;
+        keyWritten?(group: GroupId, keyspace: number, key: Uint8Array, lease: LeaseId | undefined): void;
+        keyEvicted?(keyspace: number, key: Uint8Array): void;
       }
     | undefined;
 }
@@ -103,6 +106,11 @@ export class WriteSet {
     this.#stage({ kind: "expire", key, revision });
   }
 
+  /** Notes that the key's lease has ended and is about to remove it. Changes no row. */
+  noteEviction(key: Uint8Array): void {
+    this.#shard.ttls?.keyEvicted?.(this.#keyspace, key);
+  }
+
   /** The time in the key's TTL index entry, in ms since 1970. Ignores staged changes. */
   indexedExpiryMs(key: Uint8Array): number | undefined {
     return indexedExpiryMs(this.#batch, this.#keyspace, key);
@@ -160,6 +168,8 @@ export class WriteSet {
     const { key, revision } = change;
     const { cuts } = this.#shard;
     if (cuts.isActive) cuts.beforeChange(this.#batch, this.#keyspace, key);
+    const lease = change.kind === "put" ? change.stored.lease : undefined;
+    this.#shard.ttls?.keyWritten?.(this.#shard.group, this.#keyspace, key, lease);
     const row = dataKey(this.#keyspace, key);
     if (change.kind === "delete" || change.kind === "expire") {
       if (change.kind === "expire") this.dropIndexEntry(key);

@@ -11,8 +11,10 @@ import {
 import type { TxnOutcome } from "../outcome.ts";
 import type { TxnRequest } from "../transactions/request.ts";
 import type { TxnIntent } from "../txn.ts";
-import { pruneMembers, readMembers } from "./members.ts";
-import { all, Calls, type Procedure, rejection, run, wait } from "./procedure.ts";
+import { derivedIdempotencyKey, derivedKeysSince, identityOf } from "../write-identity.ts";
+import { readMembers } from "./members.ts";
+import { all, type Calls, type Procedure, rejection, wait } from "./procedure.ts";
+import type { Pruner } from "./pruner.ts";
 
 type Branch = TxnRequest["steps"];
 /** The encoded members that a branch attaches to each lease. */
@@ -20,8 +22,10 @@ type Attachments = ReadonlyMap<LeaseId, readonly Uint8Array[]>;
 
 /** `withLeaseOps` adds this many operations for each lease of a branch. */
 const opsPerLease = 2;
-/** Pruning may take this share of a request's time. */
+/** A request waits for a pruning for at most this share of its time. */
 const pruneShare = 0.5;
+/** Derives the idempotency key of a second try. */
+const secondTry = Buffer.from("second try");
 
 export function attachesKeys({ steps, otherwise }: TxnRequest): boolean {
   return steps.some(isAttach) || otherwise.some(isAttach);
@@ -37,14 +41,32 @@ export function noSuchLeaseText(lease: LeaseId): string {
 
 /** Runs transactions that attach keys to leases. */
 export class Attacher {
-  /** The requests that wait for a lease's pruning, which they share. */
-  readonly #pruning = new Map<LeaseId, (() => void)[]>();
+  readonly #pruner: Pruner;
+  readonly #clusterVersion: () => number;
+
+  constructor(pruner: Pruner, clusterVersion: () => number) {
+    this.#pruner = pruner;
+    this.#clusterVersion = clusterVersion;
+  }
+
+  /**
+   * If a lease is full, prunes it and tries once more, so that only attached keys count. The rejection is recorded under
+   * the idempotency key, so the second try has a derived one. A retry replays the rejection and then finds that record.
+   */
+  *execute(calls: Calls, intent: TxnIntent): Procedure<TxnOutcome> {
+    const first = yield* this.#try(calls, intent, "first");
+    const isFull = first.kind === "failed" && first.code === "conflict";
+    if (!isFull || this.#clusterVersion() < derivedKeysSince) return first;
+    const id = identityOf(intent)?.id;
+    const identity = { client: undefined, id: id && derivedIdempotencyKey(id, secondTry) };
+    return yield* this.#try(calls, { ...intent, ...identity }, "second");
+  }
 
   /**
    * Adds to each branch the operations that check its leases and list its keys as members, so that a key names a lease
-   * only if the live lease lists it (R61). The result depends only on the request, so an idempotent retry matches it.
+   * only if the live lease lists it (R61). A retry through any build must match the record, so they must never change.
    */
-  *execute(calls: Calls, intent: TxnIntent): Procedure<TxnOutcome> {
+  *#try(calls: Calls, intent: TxnIntent, turn: "first" | "second"): Procedure<TxnOutcome> {
     const { isSeries, isLenient, ...atomic } = intent.program;
     if (isLenient === true || (isSeries === true && atomic.steps.length > 1))
       throw rejection(
@@ -53,17 +75,25 @@ export class Attacher {
       );
     const onTrue = attachmentsOf(atomic.steps, intent.keyspace);
     const onFalse = attachmentsOf(atomic.otherwise, intent.keyspace);
+    const expand = (attachments: Attachments, branch: Branch): Branch =>
+      withLeaseOps(attachments, branch, (lease) =>
+        turn === "first" ? [] : detachedBy(branch, lease, intent.keyspace),
+      );
     const program = {
       ...atomic,
-      steps: withLeaseOps(onTrue, atomic.steps),
-      otherwise: withLeaseOps(onFalse, atomic.otherwise),
+      steps: expand(onTrue, atomic.steps),
+      otherwise: expand(onFalse, atomic.otherwise),
     };
     const { guards, counts = [], steps, otherwise } = program;
     if (guards.length + counts.length + steps.length + otherwise.length > txnOpsMax) {
       const detail = `a transaction may have ${txnOpsMax} conditions and operations; each lease of a branch counts as ${opsPerLease}`;
       throw rejection("bad_request", detail);
     }
-    yield* all([...onTrue, ...onFalse].map(([lease, added]) => this.#makeSpace(calls, lease, added)));
+    yield* all(
+      [...onTrue, ...onFalse].map(([lease, added]) =>
+        turn === "first" ? this.#makeSpace(calls, lease, added) : this.#prune(calls, lease),
+      ),
+    );
     const expanded = { ...intent, program, timeoutMs: calls.timeoutMs() };
     const outcome = yield* wait<TxnOutcome>((done) => calls.backend.execute(expanded, done));
     if (outcome.kind === "failed" || outcome.answer.kind === "series") return outcome;
@@ -85,24 +115,27 @@ export class Attacher {
     return { ...served, answer: isSeries === true ? asSeries(answer) : answer };
   }
 
-  /**
-   * Prunes stale members before the list is full: whenever half of the space that the last pruning left is used. It cannot
-   * wait for a rejection, which would be recorded under the request's idempotency key. A failure here is ignored.
-   */
+  /** Prunes stale members whenever half of the space that the last pruning left is used, so a second try is rare. */
   *#makeSpace(calls: Calls, lease: LeaseId, added: readonly Uint8Array[]): Procedure<object> {
     const list = yield* readMembers(calls, lease);
     if (list === undefined) return {};
     const count = new Set([...list.members, ...added].map(latin1Of)).size;
     if (count === list.members.length || count <= (list.prunedTo + leaseKeysMax) / 2) return {};
-    const pruning = new Calls(calls.backend, calls.timeoutMs() * pruneShare);
+    return yield* this.#prune(calls, lease);
+  }
+
+  /** A failure or a delay is ignored, because the lease may have space nevertheless. */
+  *#prune(calls: Calls, lease: LeaseId): Procedure<object> {
     yield* wait<void>((done) => {
-      if (this.#pruning.get(lease)?.push(done) !== undefined) return;
-      const waiting = [done];
-      this.#pruning.set(lease, waiting);
-      run(pruneMembers(pruning, lease, list), () => {
-        this.#pruning.delete(lease);
-        for (const resume of waiting) resume();
-      });
+      let isWaiting = true;
+      const end = (): void => {
+        if (!isWaiting) return;
+        isWaiting = false;
+        cancel();
+        done();
+      };
+      const cancel = calls.backend.clock.after(calls.leftMs * pruneShare, end);
+      this.#pruner.prune(lease, end);
     });
     return {};
   }
@@ -125,13 +158,33 @@ function tooManyKeys(lease: LeaseId): ReturnType<typeof rejection> {
   return rejection("conflict", `lease ${lease} would exceed the limit of ${leaseKeysMax} keys per lease`);
 }
 
-function withLeaseOps(attachments: Attachments, branch: Branch): Branch {
+/** The encoded members that certainly do not name the lease after the branch, because it overwrites or deletes them. */
+function detachedBy(branch: Branch, lease: LeaseId, defaultKeyspace: string): Uint8Array[] {
+  const detached = new Map<string, Uint8Array>();
+  for (const op of branch) {
+    const member = encodeMember({ keyspace: op.keyspace ?? defaultKeyspace, key: op.key });
+    if (op.kind === "put" && op.lease === lease) detached.delete(latin1Of(member));
+    else if (replacesLease(op)) detached.set(latin1Of(member), member);
+  }
+  return [...detached.values()];
+}
+
+function replacesLease(op: Branch[number]): boolean {
+  if (op.kind === "replace") return op.lifetime.kind !== "kept";
+  return op.kind === "put" || op.kind === "delete" || op.kind === "touch";
+}
+
+function withLeaseOps(
+  attachments: Attachments,
+  branch: Branch,
+  removed: (lease: LeaseId) => Uint8Array[],
+): Branch {
   const keyspace = systemKeyspace;
   const leaseOps = [...attachments].flatMap(
     ([lease, add]): Branch => [
       // Changes nothing, but fails if the lease has ended. A condition would select the other branch instead.
       { kind: "expire", keyspace, key: leaseRowKey("lease", lease), lifetime: { kind: "kept" } },
-      { kind: "members", keyspace, key: leaseRowKey("members", lease), add, remove: [] },
+      { kind: "members", keyspace, key: leaseRowKey("members", lease), add, remove: removed(lease) },
     ],
   );
   return [...leaseOps, ...branch];

@@ -14,18 +14,12 @@ import type { Random } from "#runtime";
 import type { Failure, ScanOutcome, TxnOutcome } from "../outcome.ts";
 import type { TxnIntent } from "../txn.ts";
 import { Attacher, noSuchLeaseText } from "./attach.ts";
-import { checkMembers, deleteMembers, readMembers } from "./members.ts";
-import {
-  Calls,
-  type LeaseBackend,
-  type Procedure,
-  ProcedureFailure,
-  rejection,
-  run,
-  wait,
-} from "./procedure.ts";
+import { checkMembers, readMembers } from "./members.ts";
+import { Calls, type LeaseBackend, type Procedure, rejection, run, wait } from "./procedure.ts";
+import { Pruner } from "./pruner.ts";
 import { Reaper } from "./reaper.ts";
 import { decodeLease, encodeLease, type Lease, leaseRange } from "./rows.ts";
+import { SharedReads } from "./shared-reads.ts";
 
 export interface GrantIntent extends Pick<Lease, "ttlMs" | "session"> {
   /** How long the lease's keys stay in lock delay after it has ended. Default: 0. */
@@ -88,12 +82,16 @@ const pageBytesMax = 4 * 2 ** 20;
 export class Leases {
   readonly stats: LeaseStats = { granted: 0, renewed: 0, revoked: 0 };
   readonly reaper: Reaper;
+  readonly pruner: Pruner;
   readonly #options: LeasesOptions;
-  readonly #attacher = new Attacher();
+  readonly #attacher: Attacher;
 
   constructor(options: LeasesOptions) {
     this.#options = options;
-    this.reaper = new Reaper(options);
+    const reads = new SharedReads(options);
+    this.reaper = new Reaper(options, reads);
+    this.pruner = new Pruner(options, reads);
+    this.#attacher = new Attacher(this.pruner, options.clusterVersion);
   }
 
   /** Ended leases whose keys this node still has to delete. */
@@ -181,14 +179,12 @@ export class Leases {
   *#revoke(calls: Calls, intent: RevokeIntent): Procedure<RevokeOutcome> {
     const existed = yield* endLease(calls, intent);
     if (existed) this.stats.revoked++;
-    try {
-      yield* deleteMembers(calls, intent.lease);
-    } catch (error) {
-      if (!(error instanceof ProcedureFailure)) throw error;
-      const detail = `the lease has ended, but its keys may not be deleted yet: ${error.failure.detail}`;
-      return { ...error.failure, code: "timeout", detail, outcome: "unknown" };
-    }
-    return { kind: "revoked", existed };
+    const failure = yield* wait<Failure | undefined>((done) =>
+      this.reaper.clean(intent.lease, calls.leftMs, done),
+    );
+    if (failure === undefined) return { kind: "revoked", existed };
+    const detail = `the lease has ended, but its keys may not be deleted yet: ${failure.detail}`;
+    return { ...failure, code: "timeout", detail, outcome: "unknown" };
   }
 }
 

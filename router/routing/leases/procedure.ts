@@ -1,4 +1,11 @@
-import { type AdminRequest, type Code, type StoredValue, systemKeyspace, type TxnResult } from "#proto";
+import {
+  type AdminRequest,
+  type Code,
+  type LeaseMember,
+  type StoredValue,
+  systemKeyspace,
+  type TxnResult,
+} from "#proto";
 import type { Clock } from "#runtime";
 import type { AdminOutcome } from "../calls/admin-call.ts";
 import type { Failure, ReadOutcome, ScanOutcome, TxnOutcome } from "../outcome.ts";
@@ -66,7 +73,7 @@ export function* all<Result extends object>(procedures: readonly Procedure<Resul
   return results;
 }
 
-function isFailure(outcome: object): outcome is Failure {
+export function isFailure(outcome: object): outcome is Failure {
   return "kind" in outcome && outcome.kind === "failed";
 }
 
@@ -83,7 +90,12 @@ export interface LeaseBackend {
     done: (outcome: ScanOutcome) => void,
   ): void;
   admin(request: AdminRequest, timeoutMs: number, done: (outcome: AdminOutcome) => void): void;
+  /** Names the shard of a key by the cached routes, or only its keyspace if they know none. */
+  shardOf(member: LeaseMember): string;
 }
+
+/** Linearizable reads. A failed one throws `ProcedureFailure`. */
+export type LeaseReads = Pick<Calls, "read" | "keyspaces">;
 
 /** The calls of one procedure, which share a deadline. A failed call throws `ProcedureFailure`. */
 export class Calls {
@@ -95,9 +107,14 @@ export class Calls {
     this.#deadlineMs = backend.clock.nowMs() + timeoutMs;
   }
 
+  /** The time until the deadline; 0 after it. */
+  get leftMs(): number {
+    return Math.max(0, Math.floor(this.#deadlineMs - this.backend.clock.nowMs()));
+  }
+
   /** The timeout of the next call. @throws ProcedureFailure after the deadline */
   timeoutMs(): number {
-    const leftMs = Math.floor(this.#deadlineMs - this.backend.clock.nowMs());
+    const { leftMs } = this;
     if (leftMs > 0) return leftMs;
     throw rejection("unavailable", "the deadline has passed");
   }
@@ -125,11 +142,11 @@ export class Calls {
     throw new ProcedureFailure({ kind: "failed", code: "internal", detail, outcome: "unknown", attempts: 1 });
   }
 
-  /** Asks placement, because a route cache may not know a new keyspace yet. */
-  *keyspaceExists(name: string): Procedure<boolean> {
+  /** The names of all keyspaces. Asks placement, because a route cache may not know a new keyspace yet. */
+  *keyspaces(): Procedure<readonly string[]> {
     const [request, timeoutMs] = [{ operation: "keyspaces.list", parameters: {} }, this.timeoutMs()];
     const outcome = yield* wait<AdminOutcome>((done) => this.backend.admin(request, timeoutMs, done));
     if (outcome.kind !== "ok") throw rejection("unavailable", outcome.detail);
-    return (outcome.body as { items: readonly { name: string }[] }).items.some((item) => item.name === name);
+    return (outcome.body as { items: readonly { name: string }[] }).items.map(({ name }) => name);
   }
 }

@@ -1,67 +1,223 @@
-import type { LeaseId } from "#proto";
+import { encodeMember, equalBytes, type LeaseId, type LeaseMember, leaseRowKey } from "#proto";
 import type { Cancel } from "#runtime";
-import { deleteMembers } from "./members.ts";
-import { Calls, type LeaseBackend, run } from "./procedure.ts";
+import type { Failure } from "../outcome.ts";
+import { type DeletionOutcome, Deletions, leasesPerTxnMax } from "./deletions.ts";
+import { Lanes } from "./lanes.ts";
+import { checkMember, checkMembers, type MemberFailure, type MemberList, readMembers } from "./members.ts";
+import { Calls, type LeaseBackend, type Procedure, rejection, run, wait } from "./procedure.ts";
+import type { SharedReads } from "./shared-reads.ts";
 
-/** Leases whose keys are being deleted at once. */
-const runningMax = 32;
 /** Lets the router that revoked a lease delete its keys first, so that the two transactions rarely conflict. */
 const startDelayMs = 50;
-const timeoutMs = 3_000;
 const retryMs = 500;
+/** The timeout of each call. The first is short, because other leases may share the queue or the transaction. */
+const firstTimeoutMs = 1_000;
+const laterTimeoutMs = 3_000;
+/** Limits of the attempts in progress: those that read their list, and the memory of all. */
+const openingMax = 256;
+const openBytesMax = 32 * 2 ** 20;
+const attemptBytes = 4_096;
+/** Blocked leases that read their blocking key at once: for one shard, and in all. */
+const probesPerShardMax = 32;
+const probesMax = 1_024;
+/** The leases of a failed transaction are repeated in groups of this size, and then alone, to isolate the cause. */
+const leasesPerRetryMax = 16;
 
-/** Deletes the keys of the ended leases that this node's shards report, and retries until they are gone (R62). */
+interface Cleanup {
+  readonly lease: LeaseId;
+  /** The revocations that wait for it. */
+  readonly waiters: Set<(failure?: Failure) => void>;
+  /** A shard has reported the lease, so it is retried without a waiter too. */
+  isReported: boolean;
+  /** It was requested again after the current attempt had started, which may have found the lease alive. */
+  isRepeated: boolean;
+  leasesPerTxn: number;
+  lastFailure?: Failure;
+}
+
+/**
+ * Deletes the keys of ended leases, and retries until they are gone (R62). An attempt reads a lease's list and keys, and
+ * then joins a transaction with other leases. A lease with an unreadable key leaves the attempts, and waits in the lane of
+ * that key's shard, so any number of blocked leases delay no other. Any number of routers may clean one lease at once.
+ */
 export class Reaper {
   readonly #backend: LeaseBackend;
-  /** When each waiting lease is due, in monotonic ms. A lease that has failed moves to the end. */
-  readonly #waiting = new Map<LeaseId, number>();
-  readonly #running = new Set<LeaseId>();
-  #cancelTimer: Cancel | undefined;
+  readonly #reads: SharedReads;
+  readonly #deletions: Deletions;
+  readonly #blocked: Lanes<{ readonly cleanup: Cleanup; readonly member: LeaseMember }>;
+  readonly #cleanups = new Map<LeaseId, Cleanup>();
+  /** The cleanups whose next attempt waits for the limits, in order, from the position `#started` on. */
+  #due: Cleanup[] = [];
+  #started = 0;
+  /** The actions that wait for each delay. One timer serves all that are added before it fires. */
+  readonly #delayed = new Map<number, { readonly actions: (() => void)[]; readonly cancel: Cancel }>();
+  #opening = 0;
+  #openBytes = 0;
   #isClosed = false;
 
-  constructor(backend: LeaseBackend) {
+  constructor(backend: LeaseBackend, reads: SharedReads) {
     this.#backend = backend;
+    this.#reads = reads;
+    this.#deletions = new Deletions(backend);
+    this.#blocked = new Lanes(backend.clock, {
+      ...{ perLaneMax: probesPerShardMax, totalMax: probesMax },
+      run: ([{ cleanup, member }], _, done) => this.#probe(cleanup, member, done),
+    });
   }
 
   /** Ended leases whose keys are not known to be deleted. */
   get backlog(): number {
-    return this.#waiting.size + this.#running.size;
+    return this.#cleanups.size;
   }
 
-  /** Only sets a timer, so it may be called while an entry is applied. */
-  add(lease: LeaseId, delayMs: number = startDelayMs): void {
+  /** Reports a lease that may have ended. Only sets a timer, so it may be called while an entry is applied. */
+  add(lease: LeaseId): void {
     if (this.#isClosed) return;
-    this.#waiting.set(lease, this.#backend.clock.nowMs() + delayMs);
-    this.#schedule(startDelayMs);
+    this.#cleanupOf(lease, (cleanup) =>
+      this.#after(startDelayMs, () => this.#queue(cleanup)),
+    ).isReported = true;
+  }
+
+  /** Deletes the keys of a lease that has ended. `done` receives a failure if they may remain after the timeout. */
+  clean(lease: LeaseId, timeoutMs: number, done: (failure?: Failure) => void): void {
+    if (this.#isClosed) return done(shuttingDown());
+    const cleanup = this.#cleanupOf(lease, (created) => this.#queue(created));
+    const end = (failure?: Failure): void => {
+      cancel();
+      cleanup.waiters.delete(end);
+      done(failure);
+    };
+    const cancel = this.#backend.clock.after(timeoutMs, () =>
+      end(cleanup.lastFailure ?? rejection("unavailable", "the deadline has passed").failure),
+    );
+    cleanup.waiters.add(end);
   }
 
   close(): void {
     this.#isClosed = true;
-    this.#waiting.clear();
-    this.#cancelTimer?.();
+    for (const { cancel } of this.#delayed.values()) cancel();
+    this.#due = [];
+    for (const cleanup of [...this.#cleanups.values()]) this.#end(cleanup, shuttingDown());
   }
 
-  #schedule(delayMs: number): void {
-    if (this.#waiting.size === 0) return;
-    if (delayMs > 0 && this.#cancelTimer !== undefined) return;
-    this.#cancelTimer?.();
-    this.#cancelTimer = this.#backend.clock.after(delayMs, () => this.#startDue());
+  #cleanupOf(lease: LeaseId, start: (created: Cleanup) => void): Cleanup {
+    const known = this.#cleanups.get(lease);
+    if (known !== undefined) {
+      known.isRepeated = true;
+      return known;
+    }
+    const cleanup: Cleanup = {
+      ...{ lease, waiters: new Set(), isReported: false, isRepeated: false },
+      leasesPerTxn: leasesPerTxnMax,
+    };
+    this.#cleanups.set(lease, cleanup);
+    start(cleanup);
+    return cleanup;
+  }
+
+  #queue(cleanup: Cleanup): void {
+    if (this.#isClosed) return;
+    this.#due.push(cleanup);
+    this.#startDue();
   }
 
   #startDue(): void {
-    this.#cancelTimer = undefined;
-    const nowMs = this.#backend.clock.nowMs();
-    for (const [lease, dueMs] of this.#waiting) {
-      if (this.#running.size >= runningMax) break;
-      if (dueMs > nowMs || this.#running.has(lease)) continue;
-      this.#waiting.delete(lease);
-      this.#running.add(lease);
-      run(deleteMembers(new Calls(this.#backend, timeoutMs), lease), (failure) => {
-        this.#running.delete(lease);
-        if (failure === undefined) this.#schedule(0);
-        else this.add(lease, retryMs);
-      });
+    while (this.#opening < openingMax && this.#openBytes < openBytesMax) {
+      const cleanup = this.#due[this.#started];
+      if (cleanup === undefined) return;
+      this.#started += 1;
+      if (2 * this.#started >= this.#due.length)
+        [this.#due, this.#started] = [this.#due.slice(this.#started), 0];
+      cleanup.isRepeated = false;
+      run(this.#attempt(cleanup), (outcome) => this.#onAttempt(cleanup, outcome));
     }
-    this.#schedule(startDelayMs);
   }
+
+  *#attempt(cleanup: Cleanup): Procedure<DeletionOutcome | { readonly kind: "alive" }> {
+    const { lease, lastFailure } = cleanup;
+    const timeoutMs = lastFailure === undefined ? firstTimeoutMs : laterTimeoutMs;
+    const reads = this.#reads.within(timeoutMs);
+    let list: MemberList | undefined;
+    this.#opening += 1;
+    try {
+      // No attach succeeds after the end, so a list that is read afterwards is complete.
+      if ((yield* reads.read(leaseRowKey("lease", lease))) !== undefined) return { kind: "alive" };
+      list = yield* readMembers(reads, lease);
+    } finally {
+      this.#opening -= 1;
+    }
+    if (list === undefined) return { kind: "deleted" };
+    const { lockDelayMs, members } = list;
+    const bytes = members.reduce((sum, { length }) => sum + length, attemptBytes);
+    this.#openBytes += bytes;
+    this.#startDue();
+    try {
+      // A key that has left an ended lease cannot join it again, so the transaction need not lock it.
+      const keys = (yield* checkMembers(reads, lease, list)).filter(({ state }) => state === "attached");
+      return yield* wait<DeletionOutcome>((resume) => {
+        const done = (outcome: DeletionOutcome, leases: number): void => {
+          if (outcome.kind !== "deleted")
+            cleanup.leasesPerTxn = leases > leasesPerRetryMax ? leasesPerRetryMax : 1;
+          resume(outcome);
+        };
+        this.#deletions.add({ lease, keys, lockDelayMs, leasesMax: cleanup.leasesPerTxn, timeoutMs, done });
+      });
+    } finally {
+      this.#openBytes -= bytes;
+    }
+  }
+
+  #onAttempt(cleanup: Cleanup, outcome: DeletionOutcome | { readonly kind: "alive" }): void {
+    if (outcome.kind === "failed") this.#retry(cleanup, outcome);
+    else if (outcome.kind === "superseded" || (outcome.kind === "alive" && cleanup.isRepeated))
+      this.#queue(cleanup);
+    else this.#end(cleanup);
+    this.#startDue();
+  }
+
+  #retry(cleanup: Cleanup, failure: Failure | MemberFailure): void {
+    cleanup.lastFailure = failure;
+    this.#after(retryMs, () => {
+      // The leader of the lease's shard remains responsible for a revocation that has timed out.
+      if (!cleanup.isReported && cleanup.waiters.size === 0) this.#end(cleanup);
+      else if (!("member" in failure)) this.#queue(cleanup);
+      else this.#blocked.add(this.#backend.shardOf(failure.member), { cleanup, member: failure.member });
+    });
+  }
+
+  #probe(cleanup: Cleanup, member: LeaseMember, release: () => void): void {
+    run(readIfListed(new Calls(this.#backend, laterTimeoutMs), cleanup.lease, member), (failure) => {
+      release();
+      if (failure === undefined) this.#queue(cleanup);
+      else this.#retry(cleanup, failure);
+    });
+  }
+
+  #end({ lease, waiters }: Cleanup, failure?: Failure): void {
+    this.#cleanups.delete(lease);
+    for (const end of [...waiters]) end(failure);
+  }
+
+  /** Runs `action` within `delayMs`. */
+  #after(delayMs: number, action: () => void): void {
+    if (this.#isClosed || this.#delayed.get(delayMs)?.actions.push(action) !== undefined) return;
+    const actions = [action];
+    const cancel = this.#backend.clock.after(delayMs, () => {
+      this.#delayed.delete(delayMs);
+      for (const due of actions) due();
+    });
+    this.#delayed.set(delayMs, { actions, cancel });
+  }
+}
+
+/** Succeeds once the member no longer blocks the lease: its key can be read, or it has been removed from the list. */
+function* readIfListed(calls: Calls, lease: LeaseId, member: LeaseMember): Procedure<void> {
+  const encoded = encodeMember(member);
+  const list = yield* readMembers(calls, lease);
+  if (list?.members.some((listed) => equalBytes(listed, encoded)) === true)
+    yield* checkMember(calls, lease, member);
+}
+
+function shuttingDown(): Failure {
+  return rejection("unavailable", "this node is shutting down").failure;
 }

@@ -1,0 +1,99 @@
+import { type LeaseId, type LeaseMember, leaseKeysMax, leaseRowKey, noBytes, txnOpsMax } from "#proto";
+import type { Failure } from "../outcome.ts";
+import type { TxnRequest } from "../transactions/request.ts";
+import { Lanes } from "./lanes.ts";
+import { Calls, type LeaseBackend, run } from "./procedure.ts";
+import { lockDelayKey } from "./rows.ts";
+
+/** `superseded`: nothing was applied, because another router has deleted one of the transaction's leases. */
+export type DeletionOutcome = { readonly kind: "deleted" | "superseded" } | Failure;
+
+/** An ended lease, with the keys that still name it. */
+export interface Deletion {
+  readonly lease: LeaseId;
+  readonly keys: readonly LeaseMember[];
+  readonly lockDelayMs: number;
+  /** The number of leases that may share its transaction. */
+  readonly leasesMax: number;
+  readonly timeoutMs: number;
+  /** @param leases - the number of leases in the transaction */
+  readonly done: (outcome: DeletionOutcome, leases: number) => void;
+}
+
+/** The limit of `leasesMax`. A transaction also has no more keys than one lease can have, which bounds its shards. */
+export const leasesPerTxnMax = 256;
+/** Transactions in flight of each kind. Repeated ones may all be stuck, so a shard has several of those at once. */
+const totalMax = 256;
+const repeatedPerShardMax = 16;
+
+/**
+ * Deletes the keys and lists of many ended leases in one transaction (R62). Leases are grouped by the shard of their first
+ * key, so most transactions have few parts, and a shard that fails delays few others.
+ */
+export class Deletions {
+  readonly #backend: LeaseBackend;
+  /** One transaction per shard at a time, so that the leases which become ready meanwhile share the next. */
+  readonly #first: Lanes<Deletion>;
+  readonly #repeated: Lanes<Deletion>;
+
+  constructor(backend: LeaseBackend) {
+    this.#backend = backend;
+    const lanes = (perLaneMax: number): Lanes<Deletion> =>
+      new Lanes(backend.clock, {
+        ...{ perLaneMax, totalMax, take: countFitting },
+        run: (deletions, _, done) => this.#execute(deletions, done),
+      });
+    this.#first = lanes(1);
+    this.#repeated = lanes(repeatedPerShardMax);
+  }
+
+  add(deletion: Deletion): void {
+    const [first] = deletion.keys;
+    const shard = first === undefined ? "" : this.#backend.shardOf(first);
+    const lanes = deletion.leasesMax === leasesPerTxnMax ? this.#first : this.#repeated;
+    lanes.add(`${shard} ${deletion.leasesMax}`, deletion);
+  }
+
+  #execute(deletions: readonly [Deletion, ...Deletion[]], release: () => void): void {
+    const program = { guards: deletions.flatMap(guardsOf), steps: deletions.flatMap(stepsOf) };
+    run(new Calls(this.#backend, deletions[0].timeoutMs).execute(program), (result) => {
+      release();
+      const outcome: DeletionOutcome =
+        "code" in result
+          ? result
+          : { kind: result.kind === "done" && result.succeeded ? "deleted" : "superseded" };
+      for (const { done } of deletions) done(outcome, deletions.length);
+    });
+  }
+}
+
+function countFitting(waiting: readonly Deletion[]): number {
+  let [count, keys, ops] = [0, 0, 0];
+  for (const deletion of waiting) {
+    keys += deletion.keys.length;
+    ops += (1 + deletion.keys.length) * (startsDelay(deletion) ? 2 : 1);
+    if (count >= deletion.leasesMax || keys > leaseKeysMax || ops > txnOpsMax) break;
+    count += 1;
+  }
+  return count;
+}
+
+function startsDelay({ keys, lockDelayMs }: Deletion): boolean {
+  return lockDelayMs > 0 && keys.length > 0;
+}
+
+/** Only a lock delay must not be repeated when two routers delete the same lease. */
+function guardsOf(deletion: Deletion): TxnRequest["guards"] {
+  const key = leaseRowKey("members", deletion.lease);
+  return startsDelay(deletion) ? [{ kind: "exists", key, exists: true }] : [];
+}
+
+function stepsOf(deletion: Deletion): TxnRequest["steps"] {
+  const { lease, keys, lockDelayMs } = deletion;
+  const delay = { kind: "put", value: noBytes, contentType: "", ttlMs: lockDelayMs } as const;
+  return [
+    { kind: "delete", key: leaseRowKey("members", lease) },
+    ...keys.map(({ keyspace, key }) => ({ kind: "evict", keyspace, key, lease }) as const),
+    ...(startsDelay(deletion) ? keys : []).map((member) => ({ ...delay, key: lockDelayKey(member) })),
+  ];
+}
