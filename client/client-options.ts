@@ -1,5 +1,5 @@
 import { duration, name } from "./arguments.ts";
-import { Caller } from "./caller.ts";
+import type { Caller } from "./caller.ts";
 import {
   type Check,
   type Fields,
@@ -14,6 +14,7 @@ import {
 import { defaultFetch, defaultSeams, defaultToken, defaultUrls, defaultWarn, overFetch } from "./defaults.ts";
 import { msOf } from "./duration.ts";
 import { badAddress } from "./errors.ts";
+import { ObservedCaller } from "./outside-writes.ts";
 import type { Fetch, Seams } from "./seams.ts";
 import type { Duration } from "./types.ts";
 
@@ -65,6 +66,7 @@ const seams: Table<Seams> = {
   wallMs: hook,
   after: hook,
   soon: hook,
+  onCallback: hook,
   hex: hook,
   warn: hook,
 };
@@ -116,7 +118,7 @@ export function callerFor({
 }: KvorumOptions): Caller {
   const seams = { ...defaultSeams, ...options.seams };
   const custom = options.fetch ?? seams.fetch;
-  return new Caller({
+  return new ObservedCaller({
     urls: addressesOf(urls),
     token: typeof token === "function" ? token : () => token,
     timeoutMs: options.timeout === undefined ? timeoutMsDefault : msOf(options.timeout),

@@ -108,8 +108,9 @@ export function writtenEntry<T>(
   codec: Codec<T>,
   revision: number,
   expires?: Date,
+  lease?: string,
 ): Entry<T> {
-  return new KeyEntry(key, value, revision, contentTypeOf(codec, value), expires);
+  return new KeyEntry(key, value, revision, contentTypeOf(codec, value), expires, lease);
 }
 
 export function countedOf({ value, revision, expires }: Item): Counted {

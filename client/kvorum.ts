@@ -12,9 +12,9 @@ import { openSnapshot, type Snapshot, type SnapshotOptions } from "./snapshot.ts
 import type { Space } from "./space.ts";
 import { runTransaction, type Transaction, type TransactionResult } from "./transaction.ts";
 import { runCallback } from "./tx-run.ts";
-import type { Tx } from "./tx-types.ts";
+import type { Tx, TxOptions } from "./tx-types.ts";
 import { TypedKeys } from "./typed-keys.ts";
-import type { Call, Key, Keys, Lease, LeaseOptions, Lock, LockOptions, Read, Value, Write } from "./types.ts";
+import type { Key, Keys, Lease, LeaseOptions, Lock, LockOptions, Read, Value, Write } from "./types.ts";
 
 export type { Addresses, KvorumOptions };
 
@@ -104,14 +104,16 @@ export class Kvorum extends TypedKeys<Value> {
   /**
    * Runs `callback` as one serializable transaction over any keys, and returns its result. Its writes are applied together
    * when it returns, and not at all if it throws. If another write has changed what it read, it runs again, so it must have
-   * no other effects. The timeout covers all runs.
-   * @throws KvorumError `contention` if every run conflicted; or what the callback throws
+   * no other effects. The timeout and the signal cover all runs, and end the call even if the callback hangs.
+   * @throws KvorumError `contention` if every run conflicted; `bad_parameter` if the callback returned before its reads;
+   * `conflict` if it overwrote its own reads outside `tx`; or what the callback throws
    */
-  transaction<R>(callback: (tx: Tx) => R | Promise<R>, options: Call = {}): Promise<R> {
+  transaction<R>(callback: (tx: Tx) => R | Promise<R>, options: TxOptions = {}): Promise<R> {
     const { keyspace = "default" } = this.#options;
     const keysOf = (name: string): Keys<Uint8Array> =>
       (name === keyspace ? this : this.keyspace(name)).at("", bytes);
-    return runCallback({ space: this.#space, keyspace, keysOf }, callback, options);
+    const snapshot = (scope: SnapshotOptions): Promise<Snapshot> => this.snapshot(scope);
+    return runCallback({ space: this.#space, keyspace, keysOf, snapshot }, callback, options);
   }
 
   /**

@@ -21,7 +21,7 @@ export {
 export type { Fetch, Seams } from "./seams.ts";
 export type { Snapshot, SnapshotKeys, SnapshotKeyspace, SnapshotOptions } from "./snapshot.ts";
 export type { Transaction, TransactionResult } from "./transaction.ts";
-export type { Tx, TxKeys, TxScan, TxScanOptions } from "./tx-types.ts";
+export type { Tx, TxKeys, TxOptions, TxPutOptions, TxScan, TxScanOptions } from "./tx-types.ts";
 export type {
   Attach,
   Call,

@@ -18,6 +18,11 @@ export interface Seams {
   readonly after: (delayMs: number, run: () => void, isAwaited?: boolean, isWeak?: boolean) => Cancel;
   /** Runs a function after the other callbacks of this iteration of the event loop. If absent, a microtask is used. */
   readonly soon?: ((run: () => void) => void) | undefined;
+  /**
+   * Reports that a call waits for a user's callback, until the returned function is called. The callback may wait for real
+   * I/O or forever, so a simulation must neither skip to the call's timeout nor stop its clock.
+   */
+  readonly onCallback?: (() => Cancel) | undefined;
   /** Returns that many random bytes as hexadecimal digits. */
   readonly hex: (bytes: number) => string;
   /** Receives each warning about an argument once. Default: `process.emitWarning`, or else `console.warn`. */

@@ -1,10 +1,20 @@
-import { type Bounds, boundsOf } from "./bounds.ts";
+import { type Bounds, boundsOf, compare, holds, isEmpty } from "./bounds.ts";
 import { textOf, toBytes, toJson } from "./bytes.ts";
+import type { Caller } from "./caller.ts";
 import { counter } from "./codec.ts";
+import type { Located, Scope } from "./commit-slots.ts";
 import type { Stored } from "./entry.ts";
-import { badParameter, KvorumError } from "./errors.ts";
+import { KvorumError } from "./errors.ts";
 import { type Condition, inKeyspace, type Operation, when } from "./operations.ts";
-import type { Call, Entry, Key, Keys } from "./types.ts";
+import { TxGate } from "./tx-gate.ts";
+import { idOf, type ReadSet, type Row, type RunReads } from "./tx-reads.ts";
+import type { Key } from "./types.ts";
+import type { KeyspaceRange } from "./written-ranges.ts";
+
+/** A loop may end at any entry, so its pages start small and grow. */
+const pageRowsMin = 32;
+const pageRowsMax = 1_000;
+const pageGrowth = 4;
 
 /** A write that waits for the commit. */
 export interface Buffered {
@@ -13,40 +23,45 @@ export interface Buffered {
   readonly after: (before: () => Promise<Stored | null>) => Promise<Stored | null>;
 }
 
-export interface Row {
-  readonly key: Uint8Array;
-  readonly stored: Stored;
-}
-
-interface KeyState {
-  readonly keyspace: string;
-  readonly key: Key;
+interface KeyState extends Located {
   read?: Promise<Stored | null>;
   /** The revision that was read; 0 if the key was absent. */
   revision?: number;
   writes: readonly Buffered[];
 }
 
+/** One pass over a range. */
+interface ScanState {
+  readonly range: KeyspaceRange;
+  /** The part of the range that has been fetched. */
+  fetched?: Bounds;
+  /** The part that the callback has seen, and the number of stored keys in it. */
+  consumed?: Bounds;
+  count: number;
+}
+
 /** The reads and writes of one run of a transaction's callback. Keys are complete, with any prefix. */
 export class TxBuffer {
-  /** Two reads saw one key at different revisions, so the run cannot commit. */
-  isInconsistent = false;
-  isOpen = true;
+  readonly gate: TxGate = new TxGate();
+  readonly caller: Caller;
   readonly #own: string;
-  readonly #keysOf: (keyspace: string) => Keys<Uint8Array>;
-  readonly #call: () => Call;
+  readonly #reads: RunReads;
   readonly #keys = new Map<string, KeyState>();
-  readonly #counts: Condition[] = [];
+  readonly #scans: ScanState[] = [];
+  /** Two reads saw one key at different revisions. */
+  #hasChanged = false;
+  #firstRead: Located | undefined;
 
   /** @param own - the keyspace that the commit is sent to */
-  constructor(own: string, keysOf: (keyspace: string) => Keys<Uint8Array>, call: () => Call) {
+  constructor(caller: Caller, own: string, reads: RunReads) {
+    this.caller = caller;
     this.#own = own;
-    this.#keysOf = keysOf;
-    this.#call = call;
+    this.#reads = reads;
   }
 
   get(keyspace: string, key: Key): Promise<Stored | null> {
-    return this.#current(this.#stateOf(keyspace, key));
+    const state = this.#stateOf(keyspace, key);
+    return this.#after(state, state.writes);
   }
 
   /** @param replaces - the write makes earlier ones of the key irrelevant */
@@ -55,42 +70,76 @@ export class TxBuffer {
     state.writes = replaces ? [write] : [...state.writes, write];
   }
 
-  /** A revision for each key found and the number of keys together exclude every change of the range. */
-  async scan(
-    keyspace: string,
-    range: Bounds,
+  /**
+   * A scan sees the writes that were buffered before this call, so a loop never meets the keys that it adds.
+   * @returns a function that starts a pass; `isWhole` says that all its rows will be consumed
+   */
+  scan(range: KeyspaceRange, reverse: boolean, limit: number): (isWhole: boolean) => AsyncGenerator<Row> {
+    const written = [...this.#keys.values()]
+      .filter(
+        ({ keyspace, key, writes }) =>
+          keyspace === range.keyspace && writes.length > 0 && holds(range, toBytes(key)),
+      )
+      .map(({ key, writes }) => [textOf(key), writes] as const);
+    return (isWhole) =>
+      this.#pass(range, reverse, limit, new Map(written), isWhole ? pageRowsMax : pageRowsMin);
+  }
+
+  /** A revision for each key found and the number of keys together exclude every change of the consumed part. */
+  async *#pass(
+    range: KeyspaceRange,
     reverse: boolean,
-    limit: number = Number.POSITIVE_INFINITY,
-  ): Promise<Row[]> {
-    this.#checkOpen();
-    if (limit <= 0 || (range.end.length > 0 && compare(range.start, range.end) >= 0)) return [];
-    const written = [...this.#keys.values()].filter(
-      (state) => state.keyspace === keyspace && state.writes.length > 0 && holds(range, toBytes(state.key)),
-    );
-    // Each buffered write may be a delete that hides one key.
-    const wanted = limit + written.length;
-    const found: KeyState[] = [];
-    const selected = range.end.length > 0 ? range : { start: range.start };
-    for await (const entry of this.#keysOf(keyspace).scan(selected, {
-      ...this.#call(),
-      reverse,
-      limit: wanted,
-    })) {
-      const state = this.#stateOf(keyspace, entry.key);
-      const stored = this.#observe(state, entry);
-      state.read ??= Promise.resolve(stored);
-      found.push(state);
+    limit: number,
+    written: Map<string, readonly Buffered[]>,
+    firstRows: number,
+  ): AsyncGenerator<Row> {
+    this.gate.checkOpen();
+    if (limit <= 0 || isEmpty(range)) return;
+    const { keyspace, start } = range;
+    this.#firstRead ??= { keyspace, key: start.length > 0 ? start : "\0" };
+    const scan: ScanState = { range, count: 0 };
+    this.#scans.push(scan);
+    let cursor: string | undefined;
+    for (let left = limit, size = firstRows; ; size = Math.min(pageGrowth * size, pageRowsMax)) {
+      // Each buffered write may be a delete that hides one key.
+      const page = await this.#reads.page(range, {
+        reverse,
+        cursor,
+        limit: Math.min(size, left + written.size),
+      });
+      cursor = page.cursor;
+      const last = page.rows.at(-1);
+      if (cursor !== undefined && last === undefined) continue;
+      const fetched =
+        cursor === undefined || last === undefined ? range : boundsUpTo(range, last.key, reverse);
+      scan.fetched = fetched;
+      const found = new Map(page.rows.map(({ key, stored }) => [textOf(key), stored]));
+      const keys = [...new Set([...found.keys(), ...written.keys()])]
+        .map(toBytes)
+        .filter((key) => holds(fetched, key))
+        .sort((a, b) => (reverse ? -1 : 1) * compare(a, b));
+      for (const key of keys) {
+        const name = textOf(key);
+        const state = this.#stateOf(keyspace, name);
+        const before = found.get(name);
+        if (before !== undefined) {
+          this.#observe(state, before);
+          state.read ??= Promise.resolve(before);
+          scan.count += 1;
+        }
+        scan.consumed = boundsUpTo(range, key, reverse);
+        const stored = await this.#after(state, written.get(name) ?? []);
+        written.delete(name);
+        if (stored === null) continue;
+        yield { key, stored };
+        left -= 1;
+        if (left <= 0) return;
+      }
+      this.gate.checkOpen();
+      if (cursor !== undefined) continue;
+      scan.consumed = range;
+      return;
     }
-    const last = found.length < wanted ? undefined : found.at(-1);
-    const covered = last === undefined ? range : boundsUpTo(range, toBytes(last.key), reverse);
-    this.#counts.push(this.#located(keyspace, when.count(covered, found.length)));
-    const rows: Row[] = [];
-    for (const state of new Set([...found, ...written])) {
-      const key = toBytes(state.key);
-      const stored = holds(covered, key) ? await this.#current(state) : null;
-      if (stored !== null) rows.push({ key, stored });
-    }
-    return rows.sort((a, b) => (reverse ? -1 : 1) * compare(a.key, b.key)).slice(0, limit);
   }
 
   /** The conditions under which all reads are still current. */
@@ -98,7 +147,12 @@ export class TxBuffer {
     const revisions = [...this.#keys.values()].flatMap(({ keyspace, key, revision }) =>
       revision === undefined ? [] : this.#located(keyspace, when.revision(key, revision)),
     );
-    return [...revisions, ...this.#counts];
+    const counts = this.#scans.flatMap(({ range, consumed, count }) =>
+      consumed === undefined
+        ? []
+        : this.#located(range.keyspace, when.count({ start: consumed.start, end: consumed.end }, count)),
+    );
+    return [...revisions, ...counts];
   }
 
   operations(): Operation<unknown>[] {
@@ -107,45 +161,89 @@ export class TxBuffer {
     );
   }
 
-  /** Whether the reads may have seen different states. One linearizable read cannot. */
+  /** The run cannot commit, and its result or error means nothing. */
+  get isInconsistent(): boolean {
+    return this.#hasChanged || this.#reads.isSnapshotGone;
+  }
+
+  /** Whether the reads may have seen different states. One linearizable read cannot, nor can those of a fixed state. */
   get needsValidation(): boolean {
-    return this.#counts.length > 0 || this.ids("read").length > 1;
+    return !this.#reads.isFixed && (this.#scans.length > 0 || this.#states("read").length > 1);
   }
 
   /** Identifies the keys that were read, or written. */
   ids(kind: "read" | "written"): string[] {
-    const ids: string[] = [];
-    for (const [id, { revision, writes }] of this.#keys)
-      if (kind === "read" ? revision !== undefined : writes.length > 0) ids.push(id);
-    return ids;
+    return this.#states(kind).map(idOf);
+  }
+
+  readSet(): ReadSet {
+    return { keys: this.#states("read"), ranges: this.#scans.map(({ range }) => range) };
+  }
+
+  /** @returns a key of the range, or its start, if a change there can invalidate a read that has started */
+  findRead(range: KeyspaceRange): string | undefined {
+    const { keyspace } = range;
+    for (const state of this.#keys.values())
+      if (state.read && state.keyspace === keyspace && holds(range, toBytes(state.key)))
+        return textOf(state.key);
+    const isScanned = this.#scans.some(
+      ({ range: scanned, fetched = scanned }) =>
+        scanned.keyspace === keyspace && (holds(fetched, range.start) || holds(range, fetched.start)),
+    );
+    return isScanned ? textOf(range.start) : undefined;
+  }
+
+  /**
+   * The scope of an idempotency key. The first read does not depend on the stored data, so a repeat has it on every
+   * branch. The lowest key does not depend on the order of the reads.
+   */
+  scope(): Scope {
+    const [read, written] = [this.#states("read"), this.#states("written")];
+    const used = read.length > 0 ? read : written;
+    const lowest = [...used].sort((a, b) => (idOf(a) < idOf(b) ? -1 : 1))[0];
+    const keys = new Map<string, Located>();
+    for (const one of [this.#firstRead ?? written[0], lowest])
+      if (one) keys.set(idOf(one), { keyspace: one.keyspace, key: textOf(one.key) });
+    // The server derives the place of the record from the commit's keyspaces and the first key in each.
+    const firstKeys = new Map<string, string>();
+    const starts = this.#scans.flatMap(({ range, consumed }) =>
+      consumed === undefined ? [] : { keyspace: range.keyspace, key: consumed.start },
+    );
+    for (const { keyspace, key } of [...read, ...written, ...starts])
+      if (!firstKeys.has(keyspace)) firstKeys.set(keyspace, textOf(key));
+    return { keys: [...keys.values()], home: JSON.stringify([this.#own, ...firstKeys]) };
+  }
+
+  #states(kind: "read" | "written"): KeyState[] {
+    return [...this.#keys.values()].filter(({ revision, writes }) =>
+      kind === "read" ? revision !== undefined : writes.length > 0,
+    );
   }
 
   #located<T extends Condition>(keyspace: string, part: T): T {
     return keyspace === this.#own ? part : inKeyspace(keyspace, part);
   }
 
-  #current(state: KeyState): Promise<Stored | null> {
+  /** The value of a key after `writes`. */
+  #after(state: KeyState, writes: readonly Buffered[]): Promise<Stored | null> {
     const read = (): Promise<Stored | null> => {
-      state.read ??= this.#keysOf(state.keyspace)
-        .get(state.key, this.#call())
-        .then((entry) => this.#observe(state, entry));
+      this.#firstRead ??= state;
+      state.read ??= this.#reads.get(state).then((stored) => this.#observe(state, stored));
       return state.read;
     };
-    return state.writes.reduce((before, write) => () => write.after(before), read)();
+    return writes.reduce((before, write) => () => write.after(before), read)();
   }
 
-  #observe(state: KeyState, entry: Entry<Uint8Array> | null): Stored | null {
-    const revision = entry?.revision ?? 0;
+  #observe(state: KeyState, stored: Stored | null): Stored | null {
+    const revision = stored?.revision ?? 0;
     state.revision ??= revision;
-    if (state.revision !== revision) this.isInconsistent = true;
-    if (entry === null) return null;
-    const { value, contentType, expires } = entry;
-    return { value, revision, contentType, expires: expires?.toISOString() };
+    if (state.revision !== revision) this.#hasChanged = true;
+    return stored;
   }
 
   #stateOf(keyspace: string, key: Key): KeyState {
-    this.#checkOpen();
-    const id = `${keyspace}/${textOf(key)}`;
+    this.gate.checkOpen();
+    const id = idOf({ keyspace, key });
     let state = this.#keys.get(id);
     if (state === undefined) {
       state = { keyspace, key, writes: [] };
@@ -153,34 +251,20 @@ export class TxBuffer {
     }
     return state;
   }
-
-  #checkOpen(): void {
-    if (!this.isOpen)
-      throw badParameter("the transaction has ended: await its reads before the callback returns");
-  }
 }
 
 /** A counter after an increment. @throws KvorumError `not_a_number` */
-export async function incremented(key: Key, before: Stored | null, by: number): Promise<Stored> {
-  let value = 0;
+export async function incremented(key: Key, before: Stored, by: number): Promise<Stored> {
+  let value: number;
   try {
-    if (before !== null) value = await counter.decode(before.value, before.contentType);
+    value = await counter.decode(before.value, before.contentType);
   } catch (cause) {
     const message = `key ${JSON.stringify(toJson(key))}: the value is not a decimal integer`;
     throw new KvorumError("not_a_number", message, { outcome: "not_applied", cause });
   }
-  return { contentType: counter.contentType, ...before, value: toBytes(`${value + by}`), revision: 0 };
+  return { ...before, value: toBytes(`${value + by}`), revision: 0 };
 }
 
 function boundsUpTo({ start, end }: Bounds, last: Uint8Array, reverse: boolean): Bounds {
   return reverse ? { start: last, end } : { start, end: boundsOf({ key: last }).end };
-}
-
-function holds({ start, end }: Bounds, key: Uint8Array): boolean {
-  return compare(key, start) >= 0 && (end.length === 0 || compare(key, end) < 0);
-}
-
-function compare(a: Uint8Array, b: Uint8Array): number {
-  const at = a.findIndex((byte, i) => byte !== b[i]);
-  return at < 0 ? a.length - b.length : (a[at] ?? 0) - (b[at] ?? -1);
 }

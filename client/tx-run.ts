@@ -1,11 +1,14 @@
+import { Deadline, type Settled } from "./callback.ts";
+import { CommitSlots } from "./commit-slots.ts";
 import { KvorumError } from "./errors.ts";
+import { OutsideWrites } from "./outside-writes.ts";
 import type { Space } from "./space.ts";
 import { sendTransaction } from "./transaction.ts";
 import { TxBuffer } from "./tx-buffer.ts";
 import { KeyQueues, type Place } from "./tx-queues.ts";
-import type { Tx } from "./tx-types.ts";
+import { type TxClient, TxReads } from "./tx-reads.ts";
+import type { Tx, TxOptions } from "./tx-types.ts";
 import { TxRoot } from "./tx-view.ts";
-import type { Call, Keys } from "./types.ts";
 import { atMost, pause } from "./within.ts";
 
 /** A pause is at most this share of the time left, so that an old transaction runs more often than young ones. */
@@ -14,100 +17,186 @@ const pauseShareMax = 1 / 24;
 const conflictsBeforeReadQueues = 3;
 /** A run always starts if this much time is left. */
 const lastRunMsMax = 1_000;
+/** A callback loses its place in the queues if it takes this many times as long as the previous run, plus a margin. */
+const holdRunsMax = 2;
+const holdMarginMs = 250;
 
 const queuesByCaller = new WeakMap<Space["caller"], KeyQueues>();
-
-/** A client in one keyspace. */
-export interface TxClient {
-  readonly space: Space;
-  readonly keyspace: string;
-  /** Reads without a codec, so that views with different codecs share the reads. */
-  readonly keysOf: (keyspace: string) => Keys<Uint8Array>;
-}
-
-type Settled<R> = { readonly value: R } | { readonly error: unknown };
 
 /**
  * Optimistic concurrency: runs the callback, and commits its writes if all that it read is unchanged. After a conflict
  * the callback runs again, and its new writes get a new idempotency key. A commit whose outcome is unknown ends the
  * transaction, because another run could apply it twice (R48).
  */
-export async function runCallback<R>(
-  { space, keyspace, keysOf }: TxClient,
+export function runCallback<R>(
+  client: TxClient,
   callback: (tx: Tx) => R | Promise<R>,
-  options: Call,
+  options: TxOptions,
 ): Promise<R> {
-  const { caller } = space;
-  const { seams } = caller;
-  const endMs = seams.nowMs() + caller.timeoutMs(options);
-  const leftMs = (): number => endMs - seams.nowMs();
-  const call = (): Call => ({ ...options, timeout: Math.max(1, leftMs()) });
-  const queues = queuesByCaller.get(caller) ?? new KeyQueues();
-  queuesByCaller.set(caller, queues);
-  let place: Place | undefined;
-  try {
+  return new TxCall(client, callback, options).finish();
+}
+
+/** One run of the callback. */
+interface Run<R> {
+  readonly buffer: TxBuffer;
+  readonly outside: OutsideWrites;
+  readonly result: Settled<R>;
+}
+
+/** The state of one call of `kv.transaction` over its runs. */
+class TxCall<R> {
+  readonly #client: TxClient;
+  readonly #callback: (tx: Tx) => R | Promise<R>;
+  readonly #signal: AbortSignal | undefined;
+  readonly #deadline: Deadline;
+  readonly #reads: TxReads;
+  readonly #slots: CommitSlots;
+  readonly #queues: KeyQueues;
+  #place: Place | undefined;
+  /** The duration of the previous run, including its commit. */
+  #runMs = 0;
+
+  constructor(
+    client: TxClient,
+    callback: (tx: Tx) => R | Promise<R>,
+    { idempotencyKey, ...call }: TxOptions,
+  ) {
+    const { caller } = client.space;
+    this.#client = client;
+    this.#callback = callback;
+    this.#signal = call.signal;
+    this.#deadline = new Deadline(caller, call);
+    this.#reads = new TxReads(client, this.#deadline);
+    this.#slots = new CommitSlots(client.space, this.#deadline, "transaction", idempotencyKey);
+    this.#queues = queuesByCaller.get(caller) ?? new KeyQueues();
+    queuesByCaller.set(caller, this.#queues);
+  }
+
+  async finish(): Promise<R> {
+    try {
+      const { buffer, result } = await this.#repeatUntilValid();
+      if ("value" in result) return result.value;
+      await this.#slots.checkUnused(() => buffer.scope().keys);
+      throw result.error;
+    } finally {
+      this.#leave();
+      await this.#reads.release();
+    }
+  }
+
+  async #repeatUntilValid(): Promise<Run<R>> {
+    const { seams } = this.#client.space.caller;
     for (let conflicts = 1; ; conflicts++) {
       const startMs = seams.nowMs();
-      const buffer = new TxBuffer(keyspace, keysOf, call);
-      const result = await settle(() => callback(new TxRoot(buffer, keyspace)));
-      buffer.isOpen = false;
-      options.signal?.throwIfAborted();
-      if (leftMs() <= 0) throw "error" in result ? result.error : tooSlow();
+      const run = await this.#run();
+      const { buffer, outside, result } = run;
       const [read, written] = [buffer.ids("read"), "error" in result ? [] : buffer.ids("written")];
       const wasRead = new Set(read);
       const updated = written.filter((key) => wasRead.has(key));
+      // A nested transaction could wait in a queue for the one around it, which waits for it in turn.
+      const isQueued = !outside.isNested && outside.overwritten === undefined;
       // Of two commits that update one key, one must fail, and it would hold locks on the server meanwhile.
-      const givesWay = place === undefined && queues.hasAny(updated);
-      if (!givesWay) place ??= queues.join(updated);
-      if (!givesWay && (await commit(space, buffer, written.length > 0, call()))) {
-        if ("error" in result) throw result.error;
-        return result.value;
-      }
-      const runMs = Math.max(1, seams.nowMs() - startMs);
+      const givesWay = isQueued && this.#place === undefined && this.#queues.hasAny(updated);
+      if (isQueued && !givesWay) this.#place ??= this.#queues.join(updated);
+      const verdict = givesWay
+        ? false
+        : await (written.length > 0 ? this.#commit(buffer) : this.#validate(buffer));
+      if (verdict === true) return run;
+      outside.checkRepeatable("transaction", "write through tx, and do not nest transactions");
+      this.#runMs = Math.max(1, seams.nowMs() - startMs);
       // A commit that the timeout cuts short would turn a certain `not_applied` into `unknown`.
-      if (leftMs() < Math.min(2 * runMs, lastRunMsMax)) throw contention(conflicts);
-      const wanted = updated.length > 0 && conflicts < conflictsBeforeReadQueues ? updated : read;
-      const held = place?.keys;
-      if (held === undefined || !wanted.every((key) => held.has(key))) {
-        place?.leave();
-        place = queues.join(wanted);
-        const { turn } = place;
-        // The wait ends in time for one run, in case a slow callback is ahead.
-        await atMost(seams, Math.max(leftMs() / 2, leftMs() - lastRunMsMax), options.signal, () =>
-          turn.then(() => {}),
-        );
+      const isLate = this.#deadline.leftMs < Math.min(2 * this.#runMs, lastRunMsMax);
+      if (isLate) throw verdict || contention(conflicts);
+      if (written.length > 0) await this.#reads.release();
+      else {
+        this.#leave();
+        if (await this.#reads.fix(buffer.readSet(), verdict !== false)) continue;
+        if (verdict !== false) throw verdict;
       }
-      if (conflicts === 1) continue;
-      const pauseMs = Math.min(runMs * 2 ** (conflicts - 2), leftMs() * pauseShareMax);
-      await pause(seams, caller.jittered(pauseMs), options.signal);
+      if (isQueued)
+        await this.#queueFor(updated.length > 0 && conflicts < conflictsBeforeReadQueues ? updated : read);
+      if (conflicts > 1) await this.#backOff(conflicts);
     }
-  } finally {
-    place?.leave();
   }
-}
 
-/**
- * A run without writes is validated too, and so is one that threw: it may have seen a state that never existed.
- * @returns false if a read is no longer current
- */
-async function commit(space: Space, buffer: TxBuffer, writes: boolean, call: Call): Promise<boolean> {
-  if (buffer.isInconsistent) return false;
-  if (!writes && !buffer.needsValidation) return true;
-  const transaction = { if: buffer.conditions(), then: writes ? buffer.operations() : [] };
-  return (await sendTransaction(space, transaction, writes, call)).succeeded;
-}
-
-async function settle<R>(run: () => R | Promise<R>): Promise<Settled<R>> {
-  try {
-    return { value: await run() };
-  } catch (error) {
-    return { error };
+  async #run(): Promise<Run<R>> {
+    const { space, keyspace } = this.#client;
+    const { caller } = space;
+    const buffer = new TxBuffer(caller, keyspace, this.#reads.begin());
+    const { gate } = buffer;
+    const outside = new OutsideWrites(caller, (range) => buffer.findRead(range));
+    const holdMs = holdRunsMax * this.#runMs + holdMarginMs;
+    const cancel = this.#place && caller.seams.after(holdMs, () => this.#leave());
+    const callback = async (): Promise<R> => {
+      try {
+        return await this.#callback(new TxRoot(buffer, keyspace));
+      } finally {
+        gate.close(true);
+      }
+    };
+    try {
+      const result = await outside.during(() => this.#deadline.run("transaction", callback));
+      if ("value" in result) await gate.checkComplete(caller.seams.soon ?? queueMicrotask);
+      return { buffer, outside, result };
+    } finally {
+      gate.close(false);
+      cancel?.();
+    }
   }
-}
 
-function tooSlow(): KvorumError {
-  const facts = { status: 504, retryable: true, outcome: "not_applied" } as const;
-  return new KvorumError("timeout", "transaction: the callback returned after the timeout", facts);
+  /** @returns false if a read is no longer current */
+  async #commit(buffer: TxBuffer): Promise<boolean> {
+    if (buffer.isInconsistent) return false;
+    const transaction = { if: buffer.conditions(), then: buffer.operations() };
+    const committed = await this.#slots.commit(
+      () => buffer.scope(),
+      async (once) => {
+        const options = { ...this.#deadline.call(), ...once };
+        return (await sendTransaction(this.#client.space, transaction, true, options)).succeeded || undefined;
+      },
+    );
+    return committed === true;
+  }
+
+  /**
+   * A run without writes is validated too, and so is one that threw: it may have seen a state that never existed.
+   * @returns whether all reads are still current, or the server's error if they exceed the limits of a transaction
+   */
+  async #validate(buffer: TxBuffer): Promise<boolean | KvorumError> {
+    if (buffer.isInconsistent) return false;
+    const conditions = buffer.needsValidation ? buffer.conditions() : [];
+    if (conditions.length === 0) return true;
+    try {
+      return (await sendTransaction(this.#client.space, { if: conditions }, false, this.#deadline.call()))
+        .succeeded;
+    } catch (error) {
+      if (KvorumError.is(error, "bad_request", "request_too_large")) return error;
+      throw error;
+    }
+  }
+
+  async #queueFor(keys: readonly string[]): Promise<void> {
+    const held = this.#place?.keys;
+    if (held !== undefined && keys.every((key) => held.has(key))) return;
+    this.#leave();
+    this.#place = this.#queues.join(keys);
+    const { turn } = this.#place;
+    const { leftMs } = this.#deadline;
+    // The wait ends in time for one run, in case the queue is long.
+    const waitMs = Math.max(leftMs / 2, leftMs - lastRunMsMax);
+    await atMost(this.#client.space.caller.seams, waitMs, this.#signal, () => turn.then(() => {}));
+  }
+
+  #backOff(conflicts: number): Promise<void> {
+    const { caller } = this.#client.space;
+    const pauseMs = Math.min(this.#runMs * 2 ** (conflicts - 2), this.#deadline.leftMs * pauseShareMax);
+    return pause(caller.seams, caller.jittered(pauseMs), this.#signal);
+  }
+
+  #leave(): void {
+    this.#place?.leave();
+    this.#place = undefined;
+  }
 }
 
 function contention(runs: number): KvorumError {

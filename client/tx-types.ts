@@ -1,5 +1,27 @@
 import type { Codec } from "./codec.ts";
-import type { Attach, Duration, Entry, Key, OnInvalid, Range, Value, Writable } from "./types.ts";
+import type {
+  Attach,
+  Duration,
+  Entry,
+  KeepTtl,
+  Key,
+  OnInvalid,
+  Range,
+  Value,
+  Writable,
+  Write,
+} from "./types.ts";
+
+/**
+ * With an `idempotencyKey`, a repeat of a transaction that has committed applies nothing, and throws
+ * `idempotency_conflict` with the outcome `unknown`. The repeat must have the same first read, or the same keys.
+ */
+export type TxOptions = Omit<Write, "ttl">;
+
+export interface TxPutOptions extends KeepTtl, Attach {
+  /** The key expires after this time. Without `ttl`, `keepTtl` or `lease`, a put removes the key's TTL or lease. */
+  readonly ttl?: Duration;
+}
 
 export interface TxScanOptions extends OnInvalid {
   readonly reverse?: boolean | undefined;
@@ -7,7 +29,10 @@ export interface TxScanOptions extends OnInvalid {
   readonly limit?: number | undefined;
 }
 
-/** The entries of a range in key order. Await it for an array, or iterate with `for await`. */
+/**
+ * The entries of a range in key order. Await it for an array, or iterate with `for await`, which fetches pages as it
+ * goes. Nothing is read before either.
+ */
 export type TxScan<T> = Promise<Entry<T>[]> & AsyncIterable<Entry<T>>;
 
 /**
@@ -17,9 +42,12 @@ export type TxScan<T> = Promise<Entry<T>[]> & AsyncIterable<Entry<T>>;
 export interface TxKeys<T> {
   /** @returns null if the key is absent */
   get(key: Key): Promise<Entry<T> | null>;
-  /** Reads a range. The transaction commits only if no key of it was changed, added or removed meanwhile. */
+  /**
+   * Reads a range, with the writes that were buffered before this call. The transaction commits only if no key was
+   * changed, added or removed meanwhile in the part of the range that the callback has consumed.
+   */
   scan(range: Range, options?: TxScanOptions): TxScan<T>;
-  put<V>(key: Key, value: Writable<T, V>, options?: { readonly ttl?: Duration } & Attach): void;
+  put<V>(key: Key, value: Writable<T, V>, options?: TxPutOptions): void;
   delete(key: Key): void;
   /**
    * Adds `by` (default 1) to a counter at commit. It does not read the key, so it conflicts with no other write. An

@@ -1,12 +1,13 @@
 import { boundsOf } from "./bounds.ts";
 import { textOf, toBytes } from "./bytes.ts";
-import { anyValue, type Codec, contentTypeOf, encodeValue } from "./codec.ts";
+import { anyValue, type Codec, contentTypeOf, counter, encodeValue } from "./codec.ts";
 import { entryOf } from "./entry.ts";
+import { leaseIdOf } from "./lease.ts";
 import { op } from "./operations.ts";
 import { KeyPrefix } from "./ranges.ts";
-import { incremented, type TxBuffer } from "./tx-buffer.ts";
-import type { Tx, TxKeys, TxScan, TxScanOptions } from "./tx-types.ts";
-import type { Attach, Duration, Entry, Key, Range, Value } from "./types.ts";
+import { type Buffered, incremented, type TxBuffer } from "./tx-buffer.ts";
+import type { Tx, TxKeys, TxPutOptions, TxScan, TxScanOptions } from "./tx-types.ts";
+import type { Duration, Entry, Key, Range, Value } from "./types.ts";
 
 type Ttl = { readonly ttl?: Duration };
 
@@ -24,38 +25,53 @@ class TxView<T> implements TxKeys<T> {
     this.#codec = codec;
   }
 
-  async get(key: Key): Promise<Entry<T> | null> {
-    const stored = await this.#buffer.get(this.#keyspace, this.#prefix.wholeKey(key));
-    return stored && entryOf(key, { codec: this.#codec, prefix: this.#prefix.text }, stored);
+  get(key: Key): Promise<Entry<T> | null> {
+    return this.#buffer.gate.read(async () => {
+      const stored = await this.#buffer.get(this.#keyspace, this.#prefix.wholeKey(key));
+      return stored && entryOf(key, { codec: this.#codec, prefix: this.#prefix.text }, stored);
+    });
   }
 
   scan(range: Range, options: TxScanOptions = {}): TxScan<T> {
-    const entries = this.#scan(range, options);
-    return Object.assign(entries, {
-      async *[Symbol.asyncIterator](): AsyncGenerator<Entry<T>> {
-        yield* await entries;
+    const { reverse = false, limit = Number.POSITIVE_INFINITY, onInvalid } = options;
+    const { gate } = this.#buffer;
+    const prefix = this.#prefix;
+    const bounds = boundsOf(range, (key) => prefix.wholeKey(key));
+    const pass = this.#buffer.scan({ keyspace: this.#keyspace, ...bounds }, reverse, limit);
+    const decoding = { codec: this.#codec, prefix: prefix.text, onInvalid };
+    async function* entries(isWhole: boolean): AsyncGenerator<Entry<T>> {
+      for await (const { key, stored } of pass(isWhole)) {
+        const entry = await entryOf(prefix.ownKey(textOf(key)), decoding, stored);
+        if (entry !== null) yield entry;
+      }
+    }
+    const all = gate.read(async () => {
+      const list: Entry<T>[] = [];
+      for await (const entry of entries(true)) list.push(entry);
+      return list;
+    }, true);
+    return Object.assign(all, {
+      [Symbol.asyncIterator](): AsyncIterator<Entry<T>> {
+        const iterator = entries(false);
+        return { next: () => gate.read(() => iterator.next()), return: () => iterator.return(undefined) };
       },
     });
   }
 
-  async #scan(range: Range, { reverse = false, limit, onInvalid }: TxScanOptions): Promise<Entry<T>[]> {
-    const prefix = this.#prefix;
-    const bounds = boundsOf(range, (key) => prefix.wholeKey(key));
-    const rows = await this.#buffer.scan(this.#keyspace, bounds, reverse, limit);
-    const decoding = { codec: this.#codec, prefix: prefix.text, onInvalid };
-    const entries = rows.map(({ key, stored }) => entryOf(prefix.ownKey(textOf(key)), decoding, stored));
-    return (await Promise.all(entries)).filter((entry) => entry !== null);
-  }
-
-  put(key: Key, value: T, options: Ttl & Attach = {}): void {
+  put(key: Key, value: T, options: TxPutOptions = {}): void {
     // Encoding starts now, so that later changes of `value` do not count. The commit or a read reports its failure.
-    const encoded = encodeValue(this.#codec, value);
+    const encoded = encodeValue(this.#codec, value, this.#buffer.caller.seams.warn);
     encoded.catch(() => {});
     const contentType = contentTypeOf(this.#codec, value);
     const codec = { ...anyValue, contentType, encode: () => encoded };
     const operation = op.put(this.#prefix.wholeKey(key), null, { ...options, codec });
-    const after = async () => ({ value: toBytes(await encoded), revision: 0, contentType });
-    this.#buffer.write(this.#keyspace, { operation, after }, true);
+    const own = { expires: this.#expiryOf(options), lease: leaseIdOf(options.lease) };
+    const after: Buffered["after"] = async (before) => {
+      const { expires, lease } = (options.keepTtl && (await before())) || own;
+      return { value: toBytes(await encoded), revision: 0, contentType, expires, lease };
+    };
+    // The lifetime to keep may come from an earlier write of this transaction.
+    this.#buffer.write(this.#keyspace, { operation, after }, !options.keepTtl);
   }
 
   delete(key: Key): void {
@@ -66,11 +82,15 @@ class TxView<T> implements TxKeys<T> {
   increment(key: Key, by = 1, options: Ttl = {}): void {
     const whole = this.#prefix.wholeKey(key);
     const operation = op.increment(whole, by, options);
-    this.#buffer.write(
-      this.#keyspace,
-      { operation, after: async (before) => incremented(whole, await before(), by) },
-      false,
-    );
+    const created = { value: toBytes("0"), revision: 0, contentType: counter.contentType };
+    const expires = this.#expiryOf(options);
+    const after: Buffered["after"] = async (before) =>
+      incremented(whole, (await before()) ?? { ...created, expires }, by);
+    this.#buffer.write(this.#keyspace, { operation, after }, false);
+  }
+
+  #expiryOf(options: Ttl): string | undefined {
+    return this.#buffer.caller.expiryOf(options)?.toISOString();
   }
 }
 

@@ -139,9 +139,10 @@ export class TypedKeys<T> implements Keys<T> {
   update(
     key: Key,
     change: (old: T | null) => T | null | Promise<T | null>,
-    options: Omit<Write, "idempotencyKey"> & KeepTtl = {},
+    options: Write & KeepTtl & Attach = {},
   ): Promise<Entry<T> | null> {
-    return update(this.#space.caller, this, this.#codec, key, change, options);
+    const whole = this.#prefix.wholeKey(key);
+    return update({ space: this.#space, keys: this, codec: this.#codec, key, whole }, change, options);
   }
 
   scan(range: Range, options: ScanOptions & { readonly keysOnly: true }): Scan<undefined>;

@@ -302,13 +302,15 @@ export interface Keys<T> {
   /**
    * Read-modify-write with optimistic concurrency. `change` receives the current value, or null if the key is absent,
    * and returns the new value, or null to delete the key. It is called again if another write intervenes. Without `ttl`
-   * or `keepTtl` the key no longer expires. With both, `ttl` applies only if the update creates the key.
+   * or `keepTtl` the key no longer expires. With `keepTtl`, `ttl` or `lease` applies only if the update creates the key.
    * @returns the new entry, or null if the key is now absent
+   * @throws KvorumError `timeout`, even if `change` hangs; `conflict` if `change` writes the key itself;
+   * `idempotency_conflict` with the outcome `unknown` if an earlier call with this `idempotencyKey` has written
    */
   update(
     key: Key,
     change: (old: T | null) => T | null | Promise<T | null>,
-    options?: Omit<Write, "idempotencyKey"> & KeepTtl,
+    options?: Write & KeepTtl & Attach,
   ): Promise<Entry<T> | null>;
   scan(range: Range, options: ScanOptions & { readonly keysOnly: true }): Scan<undefined>;
   /** Iterates over a range in key order. */

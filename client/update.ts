@@ -1,45 +1,78 @@
-import type { Caller } from "./caller.ts";
+import { holds } from "./bounds.ts";
+import { textOf, toBytes } from "./bytes.ts";
+import { Deadline } from "./callback.ts";
 import type { Codec } from "./codec.ts";
+import { CommitSlots } from "./commit-slots.ts";
 import { writtenEntry } from "./entry.ts";
 import { KvorumError } from "./errors.ts";
-import type { Attach, Call, Entry, KeepTtl, Key, Keys, Write } from "./types.ts";
+import { leaseIdOf } from "./lease.ts";
+import { OutsideWrites } from "./outside-writes.ts";
+import type { Space } from "./space.ts";
+import type { Attach, Entry, KeepTtl, Key, Keys, Write } from "./types.ts";
 import { pause } from "./within.ts";
+import { keyspaceOf } from "./written-ranges.ts";
 
 /** Exponential backoff after a conflict. The cap is low, because a writer that waits long would never win. */
 const pauseMsMin = 10;
 const pauseMsMax = 100;
 
+/** One key of a view. */
+export interface UpdateTarget<T> {
+  readonly space: Space;
+  readonly keys: Keys<T>;
+  readonly codec: Codec<T>;
+  readonly key: Key;
+  /** The key with the view's prefix. */
+  readonly whole: Key;
+}
+
 /** A compare-and-swap loop: reads, changes and writes until no other write intervenes. */
 export async function update<T>(
-  caller: Caller,
-  keys: Keys<T>,
-  codec: Codec<T>,
-  key: Key,
+  { space, keys, codec, key, whole }: UpdateTarget<T>,
   change: (old: T | null) => T | null | Promise<T | null>,
-  { keepTtl, ttl, lease, ...options }: Omit<Write, "idempotencyKey"> & KeepTtl & Attach,
+  { keepTtl, ttl, lease, idempotencyKey, ...options }: Write & KeepTtl & Attach,
 ): Promise<Entry<T> | null> {
-  const { nowMs } = caller.seams;
-  const endMs = nowMs() + caller.timeoutMs(options);
-  const withTimeLeft = <O extends Call>(all: O): O => ({ ...all, timeout: Math.max(1, endMs - nowMs()) });
+  const { caller } = space;
+  const deadline = new Deadline(caller, options);
+  const slots = new CommitSlots(space, deadline, "update", idempotencyKey);
+  const own = { keyspace: keyspaceOf(space.path), key: textOf(whole) };
   for (let pauseMs = pauseMsMin; ; pauseMs = Math.min(2 * pauseMs, pauseMsMax)) {
-    const old = await keys.get(key, withTimeLeft<Call>(options));
-    const value = await change(old === null ? null : old.value);
-    if (value === null && old === null) return null;
-    const condition = old === null ? ({ ifAbsent: true } as const) : { ifRevision: old.revision };
-    if (value === null) {
-      const done = await keys.delete(key, withTimeLeft({ ...options, ifRevision: old?.revision ?? 0 }));
-      if (done.ok) return null;
-    } else {
-      // The server keeps the TTL. One computed from `old` would drift, and would undo a concurrent touch, which leaves
-      // the revision unchanged.
-      const keeps = keepTtl === true && old !== null;
-      const lifetime = keeps ? { keepTtl, lease } : { ttl, lease };
-      const done = await keys.put(key, value, withTimeLeft({ ...options, ...lifetime, ...condition }));
-      if (done.ok) {
-        return writtenEntry(key, value, codec, done.revision, keeps ? old.expires : caller.expiryOf({ ttl }));
-      }
+    const old = await keys.get(key, deadline.call());
+    const outside = new OutsideWrites(caller, (range) =>
+      range.keyspace === own.keyspace && holds(range, toBytes(whole)) ? own.key : undefined,
+    );
+    const result = await outside.during(() =>
+      deadline.run("update", () => change(old === null ? null : old.value)),
+    );
+    if ("error" in result) {
+      await slots.checkUnused(() => [own]);
+      throw result.error;
     }
-    if (nowMs() + pauseMs >= endMs) {
+    const { value } = result;
+    if (value === null && old === null) return null;
+    // The server keeps the TTL. One computed from `old` would drift, and would undo a concurrent touch, which leaves the
+    // revision unchanged.
+    const keeps = keepTtl === true && old !== null;
+    const done = await slots.commit(
+      () => ({ keys: [own], home: "update" }),
+      async (once) => {
+        const call = { ...deadline.call(), ...once, ifRevision: old?.revision ?? 0 };
+        const lifetime = keeps ? { keepTtl } : { ttl, lease };
+        const written = await (value === null
+          ? keys.delete(key, call)
+          : keys.put(key, value, { ...call, ...lifetime }));
+        return written.ok ? written : undefined;
+      },
+    );
+    if (done !== undefined) {
+      if (value === null) return null;
+      const { expires, lease: id } = keeps
+        ? old
+        : { expires: caller.expiryOf({ ttl }), lease: leaseIdOf(lease) };
+      return writtenEntry(key, value, codec, done.revision, expires, id);
+    }
+    outside.checkRepeatable("update", "return the new value instead");
+    if (pauseMs >= deadline.leftMs) {
       const message = "update: timed out, every attempt conflicted with another write";
       throw new KvorumError("timeout", message, { status: 504, retryable: true, outcome: "not_applied" });
     }

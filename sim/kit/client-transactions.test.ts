@@ -5,13 +5,16 @@ import { startTestCluster, type TestCluster } from "./mod.ts";
 
 let cluster: TestCluster;
 let kv: Kvorum;
+/** Stands for another process, whose writes are ordinary conflicts. */
+let rival: Kvorum;
 
 beforeAll(async () => {
   cluster = await startTestCluster({ nodes: 1, shards: 4, seed: 1 });
   kv = cluster.client();
+  rival = cluster.client();
 });
 afterAll(() => cluster[Symbol.asyncDispose]());
-beforeEach(() => kv.deleteRange({ prefix: "" }));
+beforeEach(() => kv.deleteRange({ all: true }));
 
 const pairs = (entries: readonly { key: string; value: unknown }[]): string =>
   entries.map(({ key, value }) => `${key}=${value}`).join();
@@ -34,10 +37,10 @@ it("reads see the transaction's own writes, which are applied when it returns", 
 });
 
 it.each<[string, () => Promise<unknown>, number]>([
-  ["a changed key", () => kv.put("s/a", 2), 2],
-  ["a new key in the range", () => kv.put("s/b", 2), 2],
-  ["one key replaced by another", () => kv.txn({ then: [op.delete("s/a"), op.put("s/b", 1)] }), 2],
-  ["a key outside the range", () => kv.put("t", 1), 1],
+  ["a changed key", () => rival.put("s/a", 2), 2],
+  ["a new key in the range", () => rival.put("s/b", 2), 2],
+  ["one key replaced by another", () => rival.txn({ then: [op.delete("s/a"), op.put("s/b", 1)] }), 2],
+  ["a key outside the range", () => rival.put("t", 1), 1],
 ])("after %s, the callback has run as often as needed", async (_name, change, expected) => {
   await kv.put("s/a", 1);
   let runs = 0;
@@ -53,7 +56,7 @@ it("an error is thrown only from a consistent state, and nothing is written", as
   let runs = 0;
   const failing = kv.transaction(async (tx) => {
     const a = await tx.get("a");
-    if (++runs === 1) await kv.txn({ then: [op.put("a", 1), op.put("b", 1)] });
+    if (++runs === 1) await rival.txn({ then: [op.put("a", 1), op.put("b", 1)] });
     tx.put("c", 1);
     throw new Error(`${a?.value} ${(await tx.get("b"))?.value}`);
   });
@@ -76,7 +79,7 @@ it("a value that its codec rejects fails the whole transaction, and an ended one
 it("fails with contention if every run conflicts", async () => {
   const never = async (tx: Tx): Promise<void> => {
     await tx.get("k");
-    await kv.increment("k");
+    await rival.increment("k");
     tx.put("k", 0);
   };
   await expect(kv.transaction(never, { timeout: 80 })).rejects.toMatchObject({
@@ -120,4 +123,66 @@ it.each([1, 16])("with 10 accounts and %i clients, all of 40 concurrent transfer
       0,
     );
   expect([await sum("account/"), await sum("done/")]).toEqual([0, 40]);
+});
+
+it("keepTtl keeps an expiry or a lease, and reads show both", async () => {
+  await using lease = await kv.lease({ ttl: "1m" });
+  await kv.batch([
+    op.put("ttl", 0, { ttl: "1h" }),
+    op.put("dropped", 0, { ttl: "1h" }),
+    op.put("leased", 0, { lease }),
+  ]);
+  const keys = ["ttl", "dropped", "leased", "new", "attached"];
+  const expires = (await kv.get("ttl"))?.expires;
+  const lifetimes = (entries: readonly ({ expires?: Date; lease?: string } | null)[]) =>
+    entries.map(
+      (entry) => entry?.lease ?? (entry?.expires && entry.expires.getTime() === expires?.getTime()),
+    );
+  const expected = [true, undefined, lease.id, false, lease.id];
+  const seen = await kv.transaction(async (tx) => {
+    expect([await tx.get("leased"), ...(await tx.scan({ key: "leased" }))].map((one) => one?.lease)).toEqual([
+      lease.id,
+      lease.id,
+    ]);
+    tx.put("new", 0, { ttl: "1m" });
+    tx.put("attached", 0, { lease });
+    for (const key of keys) tx.put(key, 1, { keepTtl: key !== "dropped" });
+    return Promise.all(keys.map((key) => tx.get(key)));
+  });
+  expect([lifetimes(seen), lifetimes(await kv.getMany(keys))]).toEqual([expected, expected]);
+  expect(await kv.update("leased", () => 2, { keepTtl: true })).toMatchObject({ lease: lease.id });
+  await kv.batch([op.put("ttl", 2, { keepTtl: true })]);
+  expect(await kv.get("ttl")).toMatchObject({ value: 2, expires });
+});
+
+it("a scan of a large range guards only the part that was consumed", async () => {
+  const keyOf = (i: number): string => `big/${`${i}`.padStart(4, "0")}`;
+  for (const from of [0, 600])
+    await kv.batch(Array.from({ length: 600 }, (_, i) => op.put(keyOf(from + i), 1)));
+  const take = async (count: number, reverse: boolean, changed: string): Promise<[number, string[]]> => {
+    let runs = 0;
+    const taken = await kv.transaction(async (tx) => {
+      const keys: string[] = [];
+      for await (const { key } of tx.scan({ prefix: "big/" }, { reverse })) {
+        // The loop does not meet the keys that it adds.
+        if (count === 40) tx.put(`${key}+`, 1);
+        if (keys.push(key) === count) break;
+      }
+      if (++runs === 1) await rival.put(changed, 1);
+      tx.increment("commits");
+      return keys;
+    });
+    return [runs, taken];
+  };
+  expect(await take(1, false, keyOf(1))).toEqual([1, [keyOf(0)]]);
+  expect(await take(2, true, keyOf(1197))).toEqual([1, [keyOf(1199), keyOf(1198)]]);
+  expect(await take(1, true, "big/x")).toEqual([2, ["big/x"]]);
+  expect(await take(40, false, keyOf(35))).toEqual([2, Array.from({ length: 40 }, (_, i) => keyOf(i))]);
+  // More reads than a commit can validate are possible only without writes.
+  expect(await kv.transaction((tx) => tx.scan({ prefix: "big/" }))).toHaveLength(1_241);
+  const writing = kv.transaction(async (tx) => tx.put("total", (await tx.scan({ prefix: "big/" })).length));
+  await expect(writing).rejects.toMatchObject({
+    outcome: "not_applied",
+    message: expect.stringContaining("1000"),
+  });
 });

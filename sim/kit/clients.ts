@@ -30,6 +30,7 @@ export function clientOptions({ clock, pausedTime, random, time, ...world }: Cli
       };
     },
     soon: undefined,
+    onCallback: () => time.follow(),
     hex: (bytes) => Array.from({ length: bytes }, () => hexByte(random.below(256))).join(""),
   };
   return { fetch: world.fetch, seams };

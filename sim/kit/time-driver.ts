@@ -10,6 +10,8 @@ export interface TimeDriver {
   /** Registers an open stream, such as a watch. Returns a function to call when the stream closes. */
   listen(): () => void;
   readonly hasOpenStreams: boolean;
+  /** While the test is idle, keeps time advancing at real speed. Returns a function that ends this. */
+  follow(): () => void;
   /** Resolves after `ms` of the cluster's time. */
   pass(ms: number): Promise<void>;
   /** Like `pass`, but never waits for real time. */
@@ -42,6 +44,8 @@ export class VirtualTimeDriver implements TimeDriver {
   readonly #options: TimeDriverOptions;
   #waiting = 0;
   #listening = 0;
+  /** The number of open streams and running callbacks. */
+  #followers = 0;
   /** Counts the traffic between the test and the cluster. */
   #activity = 0;
   /** The value of `#activity` when the test last went idle. */
@@ -71,9 +75,18 @@ export class VirtualTimeDriver implements TimeDriver {
 
   listen(): () => void {
     this.#listening += 1;
-    if (!this.#isFollowing) void this.#follow();
+    const end = this.follow();
     return once(() => {
       this.#listening -= 1;
+      end();
+    });
+  }
+
+  follow(): () => void {
+    this.#followers += 1;
+    if (!this.#isFollowing) void this.#follow();
+    return once(() => {
+      this.#followers -= 1;
     });
   }
 
@@ -124,13 +137,13 @@ export class VirtualTimeDriver implements TimeDriver {
     }
   }
 
-  /** While the test only waits on streams, advances time at real speed, because the awaited event may depend on a timer. */
+  /** While the test only waits on streams or callbacks, advances time at real speed, because the awaited event may depend on a timer. */
   async #follow(): Promise<void> {
     this.#isFollowing = true;
-    while (this.#listening > 0) {
+    while (this.#followers > 0) {
       const before = this.#activity;
       await this.#options.realWorld.sleep(idleMs, true);
-      if (this.#activity === before && this.#waiting === 0) await this.pass(idleMs);
+      if (this.#activity === before && this.#waiting === 0 && this.#followers > 0) await this.pass(idleMs);
     }
     this.#isFollowing = false;
   }
@@ -162,6 +175,10 @@ export class RealTimeDriver implements TimeDriver {
   }
 
   noteActivity(): void {}
+
+  follow(): () => void {
+    return this.begin();
+  }
 
   listen(): () => void {
     const end = this.begin();

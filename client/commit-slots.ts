@@ -1,0 +1,127 @@
+import type { Deadline } from "./callback.ts";
+import { KvorumError } from "./errors.ts";
+import { type Condition, inKeyspace, op, when } from "./operations.ts";
+import type { Space } from "./space.ts";
+import { sendTransaction } from "./transaction.ts";
+import type { Key } from "./types.ts";
+import { keyspaceOf } from "./written-ranges.ts";
+
+export interface Located {
+  readonly keyspace: string;
+  readonly key: Key;
+}
+
+/** How the repeats of a call find its commit. */
+export interface Scope {
+  /** At least one. Two calls with the same idempotency key exclude each other if they have one of these in common. */
+  readonly keys: readonly Located[];
+  /** Commits with equal `keys` and `home` have their idempotency records in the same place. */
+  readonly home: string;
+}
+
+/**
+ * Applies a read-modify-write at most once per idempotency key of the user (R67, ADR 39).
+ *
+ * A server records one request per key, even a commit whose conditions failed, and rejects every other. Each run has a
+ * different commit, so the commits take numbered slots, each with its own derived key. A call moves on to the next slot
+ * only if the current one has certainly failed. It leaves two kinds of records, which change no key:
+ * a *claim* on the keys of the scope before the commit, and a *release* after a commit that failed.
+ */
+export class CommitSlots {
+  readonly #space: Space;
+  readonly #deadline: Deadline;
+  readonly #method: string;
+  readonly #id: string | undefined;
+  #next = 0;
+
+  /** @param method - names the call in the error */
+  constructor(space: Space, deadline: Deadline, method: string, idempotencyKey: string | undefined) {
+    this.#space = space;
+    this.#deadline = deadline;
+    this.#method = method;
+    this.#id = idempotencyKey || undefined;
+  }
+
+  /**
+   * @param send - sends the commit with this idempotency key; returns undefined if its conditions failed
+   * @throws KvorumError `idempotency_conflict` with the outcome `unknown` if an earlier call may have committed
+   */
+  async commit<T>(
+    scopeOf: () => Scope,
+    send: (once: { readonly idempotencyKey?: string }) => Promise<T | undefined>,
+  ): Promise<T | undefined> {
+    const id = this.#id;
+    if (id === undefined) return send({});
+    const { keys, home } = scopeOf();
+    /** @returns the keys that already have a different record */
+    const record = async (at: readonly Located[], name: string, content: string): Promise<Located[]> => {
+      const isOwn = await Promise.all(at.map((key) => this.#record(key, derived(id, name), content)));
+      return at.filter((_, i) => !isOwn[i]);
+    };
+    for (;;) {
+      const slot = this.#next++;
+      let taken: readonly Located[] = await record(keys, `claim${slot}`, JSON.stringify([keys, home]));
+      if (taken.length === 0) {
+        try {
+          const result = await send({ idempotencyKey: slot === 0 ? id : derived(id, `commit${slot}`) });
+          // Without the release, a repeat of the call stops at this slot, which is safe.
+          if (result === undefined) await record(keys, `release${slot}`, "released").catch(() => {});
+          return result;
+        } catch (error) {
+          if (!KvorumError.is(error, "idempotency_conflict")) throw error;
+          taken = keys;
+        }
+      }
+      // A record cannot be read. It shows only by rejecting another request.
+      const released = await record(taken, `release${slot}`, "probe");
+      if (released.length < taken.length) {
+        const message = `${this.#method}: an earlier call with this idempotencyKey has reached its commit, so this call applied nothing. The earlier one was applied, unless it failed or was interrupted there`;
+        throw new KvorumError("idempotency_conflict", message, { status: 422, outcome: "unknown" });
+      }
+    }
+  }
+
+  /**
+   * Called before a callback's error is passed on. The error may result from the writes of an earlier call, as "sold out"
+   * does after the last item was ordered, and would then wrongly suggest that nothing was applied.
+   * @throws as `commit` does
+   */
+  async checkUnused(keys: () => readonly Located[]): Promise<void> {
+    if (this.#id === undefined || keys().length === 0) return;
+    await this.commit(
+      () => ({ keys: keys(), home: "" }),
+      async () => undefined,
+    ).catch((error: unknown) => {
+      // A token that may only read cannot have committed.
+      if (!KvorumError.is(error, "forbidden")) throw error;
+    });
+  }
+
+  /** @returns false if the idempotency key has a record with other content */
+  async #record({ keyspace, key }: Located, idempotencyKey: string, content: string): Promise<boolean> {
+    const isOwn = keyspace === keyspaceOf(this.#space.path);
+    const located = <T extends Condition>(part: T): T => (isOwn ? part : inKeyspace(keyspace, part));
+    // Servers record only requests that may write. These conditions contradict each other, so this one never does.
+    const transaction = {
+      if: [when.value(key, content), when.absent(key)].map(located),
+      then: [located(op.increment(key, 0))],
+    };
+    try {
+      await sendTransaction(this.#space, transaction, false, { ...this.#deadline.call(), idempotencyKey });
+      return true;
+    } catch (error) {
+      if (KvorumError.is(error, "idempotency_conflict")) return false;
+      throw error;
+    }
+  }
+}
+
+/** An idempotency key of at most 128 characters. A UUID keeps its form and time, so that it expires like the original. */
+function derived(id: string, name: string): string {
+  let hash = 0x811c9dc5;
+  for (const char of `${id} ${name}`) hash = Math.imul(hash ^ char.charCodeAt(0), 0x01000193);
+  const digits = (hash >>> 0).toString(16).padStart(8, "0");
+  return /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i.test(id)
+    ? id.slice(0, -digits.length) + digits
+    : `${id.slice(0, 119)}~${digits}`;
+}

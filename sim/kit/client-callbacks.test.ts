@@ -1,0 +1,297 @@
+/** What `kv.transaction` and `kv.update` do with a callback that misbehaves, against a real cluster. */
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { counter, type Kvorum, op, type Tx, when } from "#client";
+import { startTestCluster, type TestCluster } from "./mod.ts";
+
+let cluster: TestCluster;
+let kv: Kvorum;
+/** Stands for another process, whose writes are ordinary conflicts. */
+let rival: Kvorum;
+
+beforeAll(async () => {
+  cluster = await startTestCluster({ nodes: 1, shards: 4, seed: 2 });
+  kv = cluster.client();
+  rival = cluster.client();
+});
+afterAll(() => cluster[Symbol.asyncDispose]());
+beforeEach(() => kv.deleteRange({ all: true }));
+
+const numberAt = async (key: string): Promise<number> => Number((await kv.get(key))?.value ?? 0);
+const never = (): Promise<never> => new Promise(() => {});
+
+async function add(tx: Tx, key: string): Promise<void> {
+  const numbers = tx.at("", counter);
+  numbers.put(key, ((await numbers.get(key))?.value ?? 0) + 1);
+}
+
+describe("a run does not commit while a read is pending (R67)", () => {
+  const pending = {
+    code: "bad_parameter",
+    outcome: "not_applied",
+    message: expect.stringContaining("forEach"),
+  };
+
+  it.each<[string, (tx: Tx) => unknown]>([
+    ["a get", (tx) => void add(tx, "stock")],
+    ["an awaited scan", (tx) => void tx.scan({}).then(() => tx.put("stock", 1))],
+    [
+      "a loop over a scan",
+      (tx) =>
+        void (async () => {
+          for await (const { key } of tx.scan({})) tx.delete(key);
+        })(),
+    ],
+    [
+      "a key that was read before",
+      async (tx) => {
+        await tx.get("stock");
+        void add(tx, "stock");
+      },
+    ],
+  ])("%s", async (_name, leaveBehind) => {
+    await kv.put("stock", "5");
+    const ordering = kv.transaction((tx) => {
+      tx.put("order", 1);
+      return leaveBehind(tx);
+    });
+    await expect(ordering).rejects.toMatchObject(pending);
+    await cluster.advance(50);
+    expect([await kv.get("order"), await numberAt("stock")]).toEqual([null, 5]);
+  });
+
+  it("a write that comes after the callback has returned throws, and prevents the commit", async () => {
+    let late: Promise<void> | undefined;
+    const ordering = kv.transaction((tx) => {
+      const read = tx.get("stock");
+      tx.put("order", 1);
+      late = cluster.advance(0).then(async () => {
+        await read;
+        tx.put("stock", 1);
+      });
+      late.catch(() => {});
+    });
+    await expect(ordering).rejects.toMatchObject(pending);
+    await expect(late).rejects.toThrow("the transaction has ended");
+    expect(await kv.get("order")).toBeNull();
+  });
+
+  it("a read that was started in advance and never awaited is harmless", async () => {
+    await kv.transaction((tx) => {
+      void tx.get("maybe needed");
+      tx.increment("n");
+    });
+    expect(await numberAt("n")).toBe(1);
+  });
+});
+
+describe("a run that overwrites its own read is not repeated (R67)", () => {
+  const named = {
+    code: "conflict",
+    retryable: false,
+    outcome: "unknown",
+    message: expect.stringContaining('read "é/n"'),
+  };
+
+  it.each<[string, () => Promise<unknown>]>([
+    ["increment", () => kv.increment("é/n")],
+    ["put in a view", () => kv.at("é/").put("n", 1)],
+    ["delete", () => kv.delete("é/n")],
+    ["deleteRange", () => kv.deleteRange({ prefix: "é/" })],
+    ["batch", () => kv.batch([op.increment("é/n")])],
+    ["txn", () => kv.keyspace("default").txn({ if: [when.absent("é/n")], else: [op.increment("é/n")] })],
+    ["update", () => kv.update("é/n", () => "1")],
+    ["nested transaction", () => kv.transaction((inner) => add(inner, "é/n"))],
+  ])("%s", async (_name, write) => {
+    let runs = 0;
+    const callback = async (): Promise<string> => {
+      runs += 1;
+      await write();
+      return "9";
+    };
+    await kv.put("é/n", "0");
+    const transaction = kv.transaction(async (tx) => {
+      await tx.get("é/n");
+      tx.put("result", await callback());
+    });
+    await expect(transaction).rejects.toMatchObject(named);
+    await kv.put("é/n", "0");
+    await expect(kv.at("é/").update("n", callback)).rejects.toMatchObject(named);
+    expect([runs, await kv.get("result")]).toEqual([2, null]);
+  });
+
+  it("a new key in a scanned range", async () => {
+    const transaction = kv.transaction(async (tx) => {
+      await tx.scan({ prefix: "é/" });
+      await kv.increment("é/n");
+    });
+    await expect(transaction).rejects.toMatchObject(named);
+    expect(await numberAt("é/n")).toBe(1);
+  });
+
+  it.each<[string, () => Promise<unknown>, () => Promise<unknown>]>([
+    ["another key", async () => {}, () => kv.increment("log")],
+    ["the key before it is read", () => kv.increment("n", 0), async () => {}],
+    ["the key on a condition that fails", async () => {}, () => kv.put("n", "0", { ifAbsent: true })],
+    [
+      "the key in the other branch",
+      async () => {},
+      () => kv.txn({ if: [when.absent("n")], then: [op.delete("n")] }),
+    ],
+  ])("a run that writes %s is repeated after a conflict", async (_name, before, after) => {
+    await kv.put("n", "0");
+    let runs = 0;
+    await kv.transaction(async (tx) => {
+      await before();
+      await add(tx, "n");
+      await after();
+      if (++runs === 1) await rival.increment("n");
+    });
+    expect([runs, await numberAt("n")]).toEqual([2, 2]);
+  });
+
+  it("concurrent calls of the same client are not blamed", async () => {
+    const calls = Array.from({ length: 6 }, () => [
+      kv.transaction((tx) => add(tx, "n")),
+      kv.increment("n"),
+      kv.at("", counter).update("n", async (old) => (old ?? 0) + 1),
+    ]);
+    await Promise.all(calls.flat());
+    expect(await numberAt("n")).toBe(18);
+  });
+});
+
+describe("a callback that hangs", () => {
+  it.each<[string, (options: object) => Promise<unknown>]>([
+    ["transaction", (options) => kv.transaction(never, options)],
+    ["update", (options) => kv.update("n", never, options)],
+  ])("%s ends by its timeout and by its signal", async (_name, call) => {
+    await expect(call({ timeout: 60 })).rejects.toMatchObject({ code: "timeout", outcome: "not_applied" });
+    const control = new AbortController();
+    const aborted = call({ signal: control.signal });
+    await cluster.advance(50);
+    control.abort("stop");
+    await expect(aborted).rejects.toBe("stop");
+  });
+
+  it("does not hold up the next transaction on its keys, and cannot write later", async () => {
+    const control = new AbortController();
+    let hanging: Tx | undefined;
+    let runs = 0;
+    const first = kv.transaction(
+      async (tx) => {
+        await add(tx, "n");
+        if (++runs === 1) return void (await rival.increment("n"));
+        hanging = tx;
+        await never();
+      },
+      { timeout: "1h", signal: control.signal },
+    );
+    while (hanging === undefined) await cluster.advance(10);
+    let isDone = false;
+    const second = kv.transaction((tx) => add(tx, "n")).then(() => (isDone = true));
+    await cluster.advance(600);
+    expect(isDone).toBe(true);
+    control.abort("stop");
+    await expect(Promise.all([first, second])).rejects.toBe("stop");
+    expect(() => hanging?.put("n", 0)).toThrow("the transaction has ended");
+    expect(await numberAt("n")).toBe(2);
+  });
+});
+
+describe("a repeat with the same idempotencyKey is not applied, and is not reported as not_applied (R67)", () => {
+  const repeated = { code: "idempotency_conflict", outcome: "unknown", retryable: false };
+  let used = 0;
+  const fresh = (): { idempotencyKey: string } => ({ idempotencyKey: `order-${++used}` });
+
+  it.each([0, 1, 3])("after %i conflicts", async (conflicts) => {
+    const once = { idempotencyKey: `${"x".repeat(127)}${conflicts}` };
+    let left = conflicts;
+    const interfere = async (): Promise<void> => void (left-- > 0 && (await rival.increment("n", 100)));
+    const transaction = (client: Kvorum) =>
+      client.transaction(async (tx) => {
+        await Promise.all([add(tx, "n"), add(tx, "m")]);
+        await interfere();
+      }, once);
+    await transaction(kv);
+    await expect(transaction(cluster.client())).rejects.toMatchObject(repeated);
+    left = conflicts;
+    const other = fresh();
+    const update = () =>
+      kv.at("", counter).update("n", (old) => interfere().then(() => (old ?? 0) + 1), other);
+    await update();
+    await expect(update()).rejects.toMatchObject(repeated);
+    expect([await numberAt("n"), await numberAt("m")]).toEqual([200 * conflicts + 2, 1]);
+  });
+
+  it.each<[string, (tx: Tx, isRepeat: boolean) => unknown]>([
+    [
+      "it reads in another order",
+      async (tx, isRepeat) => {
+        for (const key of isRepeat ? "bca" : "cab") await add(tx, key);
+      },
+    ],
+    [
+      "it writes in another order",
+      (tx, isRepeat) => {
+        for (const key of isRepeat ? "bca" : "cab") tx.increment(key);
+      },
+    ],
+    ["it takes another branch", async (tx) => add(tx, (await tx.get("x")) ? "a" : "x")],
+    [
+      "its scan finds other keys",
+      async (tx) => {
+        for (const { key } of await tx.scan({ prefix: "jobs/" }, { limit: 1 })) tx.delete(key);
+      },
+    ],
+    [
+      "it throws because of the first call's write",
+      async (tx) => {
+        if (await tx.get("x")) throw new Error("sold out");
+        tx.put("x", 1);
+      },
+    ],
+  ])("although %s", async (_name, callback) => {
+    const once = fresh();
+    await kv.batch([op.put("jobs/1", 1), op.put("jobs/2", 2)]);
+    await kv.transaction((tx) => callback(tx, false), once);
+    const before = await kv.transaction((tx) => tx.scan({}));
+    await expect(kv.transaction((tx) => callback(tx, true), once)).rejects.toMatchObject(repeated);
+    expect(await kv.transaction((tx) => tx.scan({}))).toEqual(before);
+  });
+
+  it("of concurrent calls, one is applied", async () => {
+    const once = fresh();
+    const calls = Array.from({ length: 5 }, (_, i) =>
+      cluster.client().transaction(async (tx) => {
+        await add(tx, "n");
+        tx.increment(`by/${i}`);
+      }, once),
+    );
+    const results = await Promise.allSettled(calls);
+    const failures = results.flatMap((result) => (result.status === "rejected" ? result.reason : []));
+    expect(failures).toMatchObject(Array.from({ length: 4 }, () => repeated));
+    expect(await numberAt("n")).toBe(1);
+  });
+
+  it("a repeat is applied if the earlier calls only threw or conflicted", async () => {
+    const once = fresh();
+    const order = (before: () => Promise<unknown>) =>
+      kv.transaction(async (tx) => {
+        await add(tx, "n");
+        await before();
+      }, once);
+    await expect(order(() => Promise.reject(new Error("sold out")))).rejects.toThrow("sold out");
+    let runs = 0;
+    const conflicting = () => (++runs < 3 ? rival.increment("n", 100) : Promise.reject(new Error("gave up")));
+    await expect(order(conflicting)).rejects.toThrow("gave up");
+    await order(async () => {});
+    await expect(order(async () => {})).rejects.toMatchObject(repeated);
+    expect(await numberAt("n")).toBe(201);
+  });
+
+  it("an identical repeat succeeds, and other keys are another scope", async () => {
+    const once = fresh();
+    for (const key of "aab") await kv.transaction((tx) => tx.increment(key), once);
+    expect([await numberAt("a"), await numberAt("b")]).toEqual([1, 1]);
+  });
+});
