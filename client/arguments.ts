@@ -98,7 +98,7 @@ const guards = (field: string, given: Fields): boolean =>
   selects(field, given) || (isSet(field, given) && guarding.test(field));
 
 /** The options of a read. */
-export function reading(table: Readonly<Record<string, Check>>): Check {
+function reading(table: Readonly<Record<string, Check>>): Check {
   const check = fields(table, selects);
   const checkShared = fields(table, () => false);
   return (given, own, warn, first) => {
@@ -187,18 +187,18 @@ const bound = fields(
 );
 
 /** Allows `Infinity`. */
-export function limit(min?: number): Check {
+function limit(min?: number): Check {
   const check = integer(min === undefined ? "an integer" : `an integer of at least ${min}`, min);
   return (given, own, warn) => (given === Number.POSITIVE_INFINITY ? given : check(given, own, warn));
 }
 
-export const onInvalid: Check = lenient(
+const onInvalid: Check = lenient(
   '"throw", "skip" or a function',
   (given) => given === "throw" || given === "skip" || isFunction(given),
 );
 
 /** The options of every call. A read has no use for `idempotencyKey`, but may share its options with a write. */
-export const call: Table<Call & Pick<Write, "idempotencyKey">> = {
+const call: Table<Call & Pick<Write, "idempotencyKey">> = {
   signal: nullable(is("an AbortSignal", (given) => isFunction(fieldOf(given, "addEventListener")))),
   timeout: duration,
   traceparent: nullable(lenient("a W3C traceparent", (given) => isString(given) && /^[ -~]*$/.test(given))),
@@ -216,7 +216,7 @@ const read: Table<Read> = {
 };
 
 /** The options of a scan at a snapshot. */
-export const scanning: Table<Omit<ScanOptions, "consistency">> = {
+const scanning: Table<Omit<ScanOptions, "consistency">> = {
   ...call,
   onInvalid,
   reverse: flag,
@@ -295,9 +295,22 @@ const transaction = fields(
   },
 );
 
+export const viewMethods: Methods["throwing"] = { keyspace: { name }, at: { prefix: string, codec } };
+
+/** The methods of `TxKeys`. Those without options reject a condition in their place, which they would ignore. */
+export const txMethods: Methods = {
+  throwing: {
+    scan: { range, options: reading({ reverse: flag, limit: limit(), onInvalid }) },
+    put: { key, value, options: writing(lifetime) },
+    delete: { key, options: writing(deleting) },
+    increment: { key, by, options: incrementOptions },
+  },
+  rejecting: { get: { key, options: reading({}) } },
+};
+
 /** The methods that `Kvorum` adds to `Keys`. */
 export const clientMethods: Methods = {
-  throwing: { keyspace: { name }, at: { prefix: string, codec } },
+  throwing: viewMethods,
   rejecting: {
     batch: { operations, options: writing(read) },
     txn: { transaction, options: callOptions },

@@ -1,5 +1,7 @@
+import { txMethods, viewMethods } from "./arguments.ts";
 import { boundsOf } from "./bounds.ts";
 import { textOf, toBytes } from "./bytes.ts";
+import { addChecks } from "./check.ts";
 import { anyValue, type Codec, contentTypeOf, counter, encodeValue } from "./codec.ts";
 import { entryOf } from "./entry.ts";
 import { leaseIdOf } from "./lease.ts";
@@ -17,6 +19,10 @@ class TxView<T> implements TxKeys<T> {
   readonly #keyspace: string;
   readonly #prefix: KeyPrefix;
   readonly #codec: Codec<T>;
+
+  static {
+    addChecks(TxView.prototype, "tx.", (view) => view.#buffer.caller.seams.warn, txMethods);
+  }
 
   constructor(buffer: TxBuffer, keyspace: string, prefix: string, codec: Codec<T>) {
     this.#buffer = buffer;
@@ -98,6 +104,10 @@ class TxView<T> implements TxKeys<T> {
 export class TxRoot extends TxView<Value> implements Tx {
   readonly #buffer: TxBuffer;
   readonly #keyspace: string;
+
+  static {
+    addChecks(TxRoot.prototype, "tx.", (tx) => tx.#buffer.caller.seams.warn, { throwing: viewMethods });
+  }
 
   constructor(buffer: TxBuffer, keyspace: string) {
     super(buffer, keyspace, "", anyValue);
