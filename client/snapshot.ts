@@ -101,6 +101,9 @@ interface Held {
   readonly snapshot: string;
 }
 
+/** A scan has only a copy of its options, and must keep its snapshot open while it is paused. */
+const heldByScans = new WeakMap<object, Held>();
+
 /**
  * Renews a snapshot until `signal` aborts, the snapshot is gone, or the program has dropped it: `held` was collected, and the
  * client has not read by the id for a whole TTL. The wait between two renewals does not keep the process alive.
@@ -138,8 +141,11 @@ async function keepOpen(
 function keyspaceAt(keyspace: Keyspace, consistency: Held): SnapshotKeyspace {
   const at = <T>(prefix: string, codec = anyValue as Codec<T>): SnapshotKeys<T> => {
     const keys = keyspace.at(prefix, codec);
-    const scan = (range: Range, options?: SnapshotScanOptions) =>
-      keys.scan(range, { ...options, consistency });
+    const scan = (range: Range, options?: SnapshotScanOptions) => {
+      const pages = keys.scan(range, { ...options, consistency });
+      heldByScans.set(pages, consistency);
+      return pages;
+    };
     return {
       get: (key, options) => keys.get(key, { ...options, consistency }),
       getMany: (many, options) => keys.getMany(many, { ...options, consistency }),

@@ -184,12 +184,16 @@ export {
 export { type Condition, conditionRevisionsMax } from "./log/condition.ts";
 export {
   type CutCommand,
+  type CutLabel,
   type CutLimits,
   type CutTtl,
+  cutLabelFields,
+  cutLabelsSince,
   cutNameLength,
   cutTag,
   decodeCutCommand,
   encodeCutCommand,
+  readCutLabel,
   snapshotsSince,
   snapshotTtlMsMax,
 } from "./log/cut.ts";

@@ -51,7 +51,7 @@ export interface Settings {
   readonly watch_keep_ms: number;
   /** Size limit of the changes that a shard retains for watches. The oldest are dropped first. */
   readonly watch_keep_bytes: number;
-  /** Maximum number of open snapshots that cover one shard. */
+  /** Maximum number of open snapshots that cover one shard. Each token may have 4 more for backups. */
   readonly max_open_snapshots: number;
   /**
    * The longest time for which opening a snapshot may pause a shard's writes, for each 256 shards that it covers and at most

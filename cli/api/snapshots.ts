@@ -1,12 +1,16 @@
 import { defaultSeams } from "#client/defaults";
+import { timeout } from "../args/flags.ts";
 import type { Context } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";
 import { type Api, openApi } from "./api.ts";
 import { asDocument, type Document } from "./documents.ts";
+import { RequestError } from "./request.ts";
 
 /** The TTL of a snapshot that a command keeps open. It bounds how long the snapshot outlives a command that is killed. */
 const keptTtlMs = 60_000;
 const renewEveryMs = 10_000;
+/** The pauses between the tries to open a backup's snapshot. Together they outlast the snapshot of a command that was killed. */
+const openPausesMs = [200, 1_000, 2_000, 5_000, 5_000, 10_000, 10_000, 15_000, 15_000];
 
 /** A retry may open a second snapshot, which expires unused. */
 export async function openSnapshot(api: Api, scope: object): Promise<Document & { readonly id: string }> {
@@ -30,13 +34,56 @@ export async function deleteSnapshot(api: Api, id: string): Promise<Document> {
   return asDocument(await api.json({ method: "DELETE", path: pathOf(id), harmless: true }));
 }
 
-/** Opens a snapshot of whole keyspaces, renews it while `use` runs, and then deletes it. */
+/** Tries again while the cluster is too busy, a shard has no leader, or no place is free, but not beyond `--timeout`. */
+async function openForBackup(
+  context: Pick<Context, "values" | "io">,
+  keyspaces: readonly string[],
+): Promise<string> {
+  const { io, values } = context;
+  const endMs = io.nowMs() + values.get(timeout, Number.POSITIVE_INFINITY);
+  const api = openApi(context);
+  for (let tries = 0; ; tries++) {
+    try {
+      return await openInAnyPlace(api, { keyspaces, ttl: `${keptTtlMs}ms` });
+    } catch (error) {
+      const pauseMs = openPausesMs[tries];
+      if (pauseMs === undefined || !isTransient(error) || io.nowMs() + pauseMs >= endMs) throw error;
+      io.err(`kvorum: ${error.message}; retrying\n`);
+      await io.sleep(pauseMs);
+    }
+  }
+}
+
+/** Requests a place for backups only if no other is free, because an older node rejects the field. */
+async function openInAnyPlace(api: Api, scope: object): Promise<string> {
+  try {
+    return (await openSnapshot(api, scope)).id;
+  } catch (full) {
+    if (!hasCode(full, "conflict")) throw full;
+    const opened = await openSnapshot(api, { ...scope, backup: true }).catch((error: unknown) => {
+      throw hasCode(error, "bad_parameter") ? full : error;
+    });
+    return opened.id;
+  }
+}
+
+function hasCode(error: unknown, code: string): boolean {
+  return error instanceof RequestError && error.problem.code === code;
+}
+
+function isTransient(error: unknown): error is RequestError {
+  if (!(error instanceof RequestError)) return false;
+  const { exitCode } = error;
+  return exitCode === exitCodes.unavailable || exitCode === exitCodes.unknown || hasCode(error, "conflict");
+}
+
+/** Opens a snapshot of whole keyspaces for a backup, renews it while `use` runs, and then deletes it. */
 export async function withSnapshot<T>(
   context: Pick<Context, "values" | "io">,
   keyspaces: readonly string[],
   use: (id: string) => Promise<T>,
 ): Promise<T> {
-  const { id } = await openSnapshot(openApi(context), { keyspaces, ttl: `${keptTtlMs}ms` });
+  const id = await openForBackup(context, keyspaces);
   // A failed renewal is repeated in time, and a snapshot that is gone fails the next read.
   const renewLater = (): (() => void) =>
     defaultSeams.after(renewEveryMs, () => {

@@ -80,6 +80,18 @@ export class ClientFixture {
     return result.is;
   }
 
+  /** Moves the clock forward, and runs the timers that are then due. */
+  advance(ms: number): void {
+    const endMs = this.nowMs + ms;
+    while (this.timersAtMs.some((atMs) => atMs <= endMs)) this.#jump();
+    this.nowMs = endMs;
+  }
+
+  /** When each pending timer is due. */
+  get timersAtMs(): readonly number[] {
+    return [...this.#timers].map(({ atMs }) => atMs);
+  }
+
   /** The requests and their addresses, in order. */
   get trail(): readonly string[] {
     return this.received.map(({ server, what }) => `${server} ${what}`);

@@ -112,6 +112,10 @@ export class AssembledNode {
       logger,
       settings,
       clusterVersion,
+      origin: {
+        clusterId: this.clusterId,
+        recoveredMicros: (keyspace) => this.routes.keyspaceById(keyspace)?.descriptor.recoveredMicros,
+      },
       tier: () => this.placement.tier,
     });
     this.shards.setResolver(this.router.resolver);

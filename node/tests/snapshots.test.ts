@@ -4,24 +4,28 @@ import type {
   CloseOutcome,
   DumpOutcome,
   DumpPage,
+  ListedSnapshot,
   OpenIntent,
   OpenOutcome,
   ReadOutcome,
   RenewOutcome,
   ScanOutcome,
+  SnapshotListOutcome,
 } from "#router/routing";
 import type { AssembledNode } from "../mod.ts";
-import { TestCluster } from "../testing/cluster.ts";
+import { Cluster as RecoverableCluster } from "../testing/recovery.ts";
 
 const timeoutMs = 10_000;
 const keys = Array.from({ length: 24 }, (_, i) => `k${String(i).padStart(2, "0")}`);
 const whole = { keyspaces: ["default"], ttlMs: 600_000, timeoutMs };
 const gone = { kind: "failed", code: "snapshot_gone" };
 
-class Cluster extends TestCluster {
-  constructor(shards = 4, partition: "hash" | "range" = "hash", names = ["n1", "n2", "n3"]) {
-    super(names, { shards, replicas: 3, partition });
-    this.until("version 5", () => [...this.nodes.values()].every((node) => node.clusterVersion() >= 5));
+class Cluster extends RecoverableCluster {
+  constructor(shards = 4, partition: "hash" | "range" = "hash", names = ["n1", "n2", "n3"], supports = 6) {
+    super(names, { shards, replicas: 3, partition }, { supports });
+    this.until("the version", () =>
+      [...this.nodes.values()].every((node) => node.clusterVersion() >= supports),
+    );
   }
 
   tryOpen(intent: Partial<OpenIntent> = {}, through: AssembledNode = this.any): OpenOutcome {
@@ -40,6 +44,14 @@ class Cluster extends TestCluster {
 
   remove(id: string): CloseOutcome {
     return this.wait("a close", (done) => this.any.router.snapshots.close({ id, timeoutMs }, done));
+  }
+
+  list(): readonly ListedSnapshot[] {
+    const outcome: SnapshotListOutcome = this.wait("a list", (done) =>
+      this.any.router.snapshots.list({ timeoutMs }, done),
+    );
+    if (outcome.kind === "failed") throw new Error(outcome.detail);
+    return outcome.snapshots;
   }
 
   getAt(snapshot: string, key: string): ReadOutcome {
@@ -201,6 +213,52 @@ describe("a snapshot over all shards", () => {
     expect([c.getAt(kept, "k"), c.getAt(left, "k")]).toMatchObject([{ kind: "absent" }, gone]);
     c.until("all have expired", () => c.isClean);
     expect(c.any.router.inFlight).toBe(0);
+  });
+
+  it("leaves each token places for backups, whatever other tokens hold, also after a split and a restart", () => {
+    const c = new Cluster(1);
+    c.configure({ max_open_snapshots: 2 });
+    c.putAll("old");
+    const ids = [c.open(), c.open()];
+    const detail = "2 snapshots are open, the limit of max_open_snapshots; list them with kvorum snapshots";
+    expect(c.tryOpen()).toMatchObject({ code: "conflict", detail });
+    for (let i = 0; i < 4; i++) ids.push(c.open({ backupOf: "greedy" }));
+    expect(c.operate("shards.split", { id: 1, ways: 2 })).toBe("done");
+    for (const name of ["n1", "n2", "n3"]) c.crash(name);
+    for (const name of ["n1", "n2", "n3"]) c.start(name);
+    c.until("healthy", () => c.nodes.size === 3 && c.isHealthy);
+    expect(c.tryOpen({ backupOf: "greedy" })).toMatchObject({ code: "conflict" });
+    const backup = c.open({ backupOf: "nightly" });
+    c.putAll("new");
+    expect(c.valuesAt(backup)).toEqual(keys.map(() => "old"));
+    const listed = c.list();
+    expect(listed.map(({ id }) => id).sort()).toEqual([...ids, backup].sort());
+    expect(listed.every(({ shards, keptBytes }) => shards === 2 && keptBytes > 0)).toBe(true);
+  });
+
+  it.each([5, 6])("R43: opened at version %i takes no place after a recovery, and is closed", (version) => {
+    const c = new Cluster(2, "hash", undefined, version);
+    c.configure({ max_open_snapshots: 2 });
+    const old = [c.open(), c.open()];
+    const labels = c.any.shards.machineOf(1)?.cuts.all.map(({ label }) => label?.id);
+    expect(labels, "R11").toEqual(version === 5 ? [undefined, undefined] : old);
+    c.putAll("new");
+    c.until("all replicas are caught up", () => c.isCaughtUp);
+    for (const name of ["n1", "n2", "n3"]) c.crash(name);
+    c.recover(c.plan("n3"), "n3");
+    c.start("n3");
+    c.until("n3 serves", () => c.node("n3").ready());
+    const fresh = [c.open(), c.open()];
+    expect(
+      c
+        .list()
+        .map(({ id }) => id)
+        .sort(),
+    ).toEqual(fresh.sort());
+    for (const id of old)
+      expect([c.getAt(id, "k00"), c.remove(id)]).toMatchObject([gone, { kind: "closed" }]);
+    for (const id of fresh) expect(c.remove(id)).toMatchObject({ existed: true });
+    c.until("no cut is left, long before the TTL", () => c.isClean, 10_000);
   });
 
   it("lets writes resume after its router has died in the barrier", () => {

@@ -14,6 +14,11 @@ export const snapshotSchemas = {
         description: "How long the snapshot stays open without a renewal, at most 1h. Default: 1m",
         type: "string",
       },
+      backup: {
+        description:
+          "The snapshot is for a backup of whole keyspaces. Each token may have 4 of these beyond `max_open_snapshots`",
+        type: "boolean",
+      },
     },
     examples: [{ prefix: "accounts/", ttl: "1m" }],
   },
@@ -28,6 +33,24 @@ export const snapshotSchemas = {
     properties: {
       id: { description: "The value for `?snapshot=`, at any node", type: "string" },
       expires: { $ref: "#/components/schemas/SnapshotExpiry" },
+    },
+  },
+  ListedSnapshot: {
+    type: "object",
+    required: ["id", "keyspaces", "shards", "opened", "expires", "kept_bytes"],
+    properties: {
+      id: {
+        description:
+          "The snapshot's id. If that has over 256 characters or predates cluster version 6, a name that serves only to delete the snapshot",
+        type: "string",
+      },
+      keyspaces: { type: "array", items: { $ref: "#/components/schemas/Name" } },
+      start: { $ref: "#/components/schemas/Bytes" },
+      end: { $ref: "#/components/schemas/Bytes" },
+      shards: { description: "The number of shards in which it is open", type: "integer" },
+      opened: { type: "string", format: "date-time" },
+      expires: { $ref: "#/components/schemas/SnapshotExpiry" },
+      kept_bytes: { description: "The size of the old values that its shards keep for it", type: "integer" },
     },
   },
   RenewedSnapshot: {

@@ -8,15 +8,29 @@ import { encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 export const cutTag = 90;
 /** The cluster version that introduced snapshots. */
 export const snapshotsSince = 5;
+/** The cluster version that introduced the labels of cuts, their listing, and the places for backups. */
+export const cutLabelsSince = 6;
 /** The longest time that a snapshot stays open without a renewal. */
 export const snapshotTtlMsMax = 3_600_000;
 /** The length of a cut's name, which is lower-case hex. */
 export const cutNameLength = 32;
 
+/** What a shard stores about a cut for its leader and for administrators. It has no effect at apply. */
+export interface CutLabel {
+  /** The cluster that opened the cut. A recovery changes the cluster's id. */
+  readonly cluster: string;
+  /** The snapshot's id; empty if it is too long to store. */
+  readonly id: string;
+  /** Identifies the token, if the cut takes one of its places for backups. */
+  readonly backupOf: string | undefined;
+}
+
 /** A cut, and how long it stays open from now. */
 export interface CutTtl {
   readonly name: string;
   readonly ttlMs: number;
+  /** Only in a release, and from `cutLabelsSince` on. */
+  readonly label?: CutLabel | undefined;
 }
 
 /** The settings that apply to a new cut. They pass through the log, so that every replica uses the same. */
@@ -69,8 +83,20 @@ export function decodeCutCommand(bytes: Uint8Array): CutCommand {
   }
 }
 
-export function cutTtlFields({ name, ttlMs }: CutTtl): unknown[] {
-  return [name, ttlMs];
+export function cutTtlFields({ name, ttlMs, label }: CutTtl): unknown[] {
+  return [name, ttlMs, ...cutLabelFields(label)];
+}
+
+/** The trailing fields of a cut, which are none without a label. */
+export function cutLabelFields(label: CutLabel | undefined): unknown[] {
+  return label === undefined ? [] : [label.cluster, label.id, label.backupOf ?? null];
+}
+
+/** @throws ProtocolError */
+export function readCutLabel(f: FieldReader): { readonly label?: CutLabel } {
+  const cluster = f.optional((r) => r.text());
+  if (cluster === undefined) return {};
+  return { label: { cluster, id: f.text(), backupOf: f.optional((r) => r.text()) } };
 }
 
 /** @throws ProtocolError */
@@ -78,7 +104,7 @@ export function readCutTtl(value: unknown): CutTtl {
   const f = new FieldReader(value, "cut");
   const [name, ttlMs] = [readCutName(f.any()), f.integer(1)];
   if (ttlMs > snapshotTtlMsMax) throw new ProtocolError("cut: the TTL is too long");
-  return { name, ttlMs };
+  return { name, ttlMs, ...readCutLabel(f) };
 }
 
 /** @throws ProtocolError */

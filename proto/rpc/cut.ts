@@ -11,12 +11,12 @@ export const cutMethod = 40;
 
 /** A *barrier* is one try to open snapshots. It takes the first four steps in order, or ends with `cancel`. */
 export type CutStep =
-  /** Changes nothing. `shards` is the number of shards in the barrier. */
-  | { readonly kind: "probe"; readonly shards: number }
+  /** Changes nothing. `shards` is the number of shards in the barrier. `backupOf` is as in the labels of its cuts. */
+  | { readonly kind: "probe"; readonly shards: number; readonly backupOf?: string | undefined }
   /** Stops new transactions from locking keys, and waits until the present ones have finished. */
   | { readonly kind: "drain"; readonly barrier: string; readonly shards: number }
   /** Pauses writes. */
-  | { readonly kind: "hold"; readonly barrier: string }
+  | { readonly kind: "hold"; readonly barrier: string; readonly backupOf?: string | undefined }
   /** Opens the cuts and resumes writes. */
   | {
       readonly kind: "release";
@@ -26,7 +26,9 @@ export type CutStep =
     }
   | { readonly kind: "cancel"; readonly barrier: string }
   | ({ readonly kind: "renew" } & CutTtl)
-  | { readonly kind: "close"; readonly names: readonly string[] };
+  | { readonly kind: "close"; readonly names: readonly string[] }
+  /** Changes nothing. From `cutLabelsSince` on. */
+  | { readonly kind: "list" };
 
 /** `key` is an encoded key or boundary that the shard must hold. */
 export interface CutRequest extends Pick<ReadRequest, "shard" | "version" | "keyspace" | "key"> {
@@ -39,10 +41,22 @@ export interface CutCount {
   readonly openMax: number;
 }
 
+/** An open cut. */
+export interface ListedCut {
+  readonly name: string;
+  /** The snapshot's id; empty if the shard does not store it. */
+  readonly id: string;
+  /** The shard's clock at the cut. */
+  readonly micros: number;
+  readonly expiresMs: number;
+  readonly savedBytes: number;
+}
+
 export type CutResult =
   /** The leader accepts a barrier after `waitMs`, and gives each of its steps `stepMs`. */
   | ({ readonly kind: "probed"; readonly waitMs: number; readonly stepMs: number } & CutCount)
   | ({ readonly kind: "held"; readonly heldMicros: number } & CutCount)
+  | { readonly kind: "listed"; readonly cuts: readonly ListedCut[] }
   | { readonly kind: "done" }
   /** The barrier has failed at this shard, or the named cuts are not open. */
   | { readonly kind: "void"; readonly reason: string };
@@ -61,7 +75,11 @@ export function encodeCutRequest({ shard, version, keyspace, key, step }: CutReq
 function stepFields(step: CutStep): readonly unknown[] {
   switch (step.kind) {
     case "probe":
-      return [step.shards];
+      return step.backupOf === undefined ? [step.shards] : [step.shards, step.backupOf];
+    case "hold":
+      return step.backupOf === undefined ? [step.barrier] : [step.barrier, step.backupOf];
+    case "list":
+      return [];
     case "drain":
       return [step.barrier, step.shards];
     case "release":
@@ -83,10 +101,14 @@ export function decodeCutRequest(bytes: Uint8Array): CutRequest {
 }
 
 function readStep(f: FieldReader): CutStep {
-  const kind = f.choice(["probe", "drain", "hold", "release", "cancel", "renew", "close"] as const);
+  const kind = f.choice(["probe", "drain", "hold", "release", "cancel", "renew", "close", "list"] as const);
   switch (kind) {
     case "probe":
-      return { kind, shards: f.integer(1) };
+      return { kind, shards: f.integer(1), backupOf: f.optional((r) => r.text()) };
+    case "hold":
+      return { kind, barrier: f.text(), backupOf: f.optional((r) => r.text()) };
+    case "list":
+      return { kind };
     case "drain":
       return { kind, barrier: f.text(), shards: f.integer(1) };
     case "release":
@@ -113,6 +135,8 @@ function resultFields(result: CutResult): readonly unknown[] {
       return [result.waitMs, result.stepMs, result.open, result.openMax];
     case "held":
       return [result.heldMicros, result.open, result.openMax];
+    case "listed":
+      return [result.cuts.map((cut) => [cut.name, cut.id, cut.micros, cut.expiresMs, cut.savedBytes])];
     case "void":
       return [result.reason];
     default:
@@ -129,15 +153,28 @@ export function readCutResponse(message: Uint8Array, start: number, end: number)
 }
 
 function readResult(f: FieldReader): CutResult {
-  const kind = f.choice(["probed", "held", "done", "void"] as const);
+  const kind = f.choice(["probed", "held", "listed", "done", "void"] as const);
   switch (kind) {
     case "probed":
       return { kind, waitMs: f.integer(), stepMs: f.integer(1), open: f.integer(), openMax: f.integer(1) };
     case "held":
       return { kind, heldMicros: f.integer(), open: f.integer(), openMax: f.integer(1) };
+    case "listed":
+      return { kind, cuts: f.list(readListedCut) };
     case "void":
       return { kind, reason: f.text() };
     default:
       return { kind };
   }
+}
+
+function readListedCut(value: unknown): ListedCut {
+  const f = new FieldReader(value, "listed cut");
+  return {
+    name: f.text(),
+    id: f.text(),
+    micros: f.integer(),
+    expiresMs: f.integer(),
+    savedBytes: f.integer(),
+  };
 }

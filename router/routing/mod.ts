@@ -39,8 +39,14 @@ export { Contributions } from "./scan/contributions.ts";
 export type { DumpOutcome } from "./scan/dump-call.ts";
 export type { DumpPage, DumpReader } from "./scan/dump-reader.ts";
 export type { RangeDeleteIntent } from "./scan/range-delete.ts";
+export type { ListedSnapshot } from "./snapshots/listing.ts";
 export type { OpenOutcome } from "./snapshots/opener.ts";
-export type { CloseOutcome, OpenIntent, RenewOutcome } from "./snapshots/snapshots.ts";
+export type {
+  CloseOutcome,
+  ListOutcome as SnapshotListOutcome,
+  OpenIntent,
+  RenewOutcome,
+} from "./snapshots/snapshots.ts";
 export {
   executeSteps,
   outcomeOfStep,

@@ -1,4 +1,14 @@
-import { type CutCommand, type CutTtl, encode, FieldReader, type GroupId, noBytes } from "#proto";
+import {
+  type CutCommand,
+  type CutLabel,
+  type CutTtl,
+  cutLabelFields,
+  encode,
+  FieldReader,
+  type GroupId,
+  noBytes,
+  readCutLabel,
+} from "#proto";
 import type { Engine, OverlayBatch } from "#storage";
 import type { KeyRange } from "../store/owned-rows.ts";
 import {
@@ -23,6 +33,7 @@ export interface Cut {
   expiresMs: number;
   /** The size of the undo rows that the cut needs. While it is 0, the live rows are the cut. */
   savedBytes: number;
+  readonly label?: CutLabel | undefined;
 }
 
 type Release = Extract<CutCommand, { kind: "release" }>;
@@ -59,6 +70,11 @@ export class CutTable {
 
   get count(): number {
     return this.#open.length;
+  }
+
+  /** The open cuts, oldest first. */
+  get all(): readonly Readonly<Cut>[] {
+    return this.#open;
   }
 
   /** Whether no cut is open and no undo row remains. */
@@ -99,8 +115,16 @@ export class CutTable {
 
   /** Opens cuts at the hold. */
   open({ cuts, keepBytes }: Release, micros: number, watermarkMs: number, nowMs: number): void {
-    for (const { name, ttlMs } of cuts)
-      this.#open.push({ name, micros, watermarkMs, keepBytes, expiresMs: nowMs + ttlMs, savedBytes: 0 });
+    for (const { name, ttlMs, label } of cuts)
+      this.#open.push({
+        name,
+        micros,
+        watermarkMs,
+        keepBytes,
+        expiresMs: nowMs + ttlMs,
+        savedBytes: 0,
+        label,
+      });
     this.#newestMicros = micros;
     this.#changed();
   }
@@ -212,6 +236,7 @@ export class CutTable {
       c.keepBytes,
       c.expiresMs,
       c.savedBytes,
+      ...cutLabelFields(c.label),
     ]);
     const newestMicros = cuts.length === 0 ? 0 : this.#newestMicros;
     return encode([
@@ -234,5 +259,6 @@ function putRow(tx: RowWriter, group: GroupId, value: Uint8Array | undefined): v
 function readCut(value: unknown): Cut {
   const f = new FieldReader(value, "cut");
   const [name, micros, watermarkMs, keepBytes] = [f.text(), f.integer(), f.integer(), f.integer()];
-  return { name, micros, watermarkMs, keepBytes, expiresMs: f.integer(), savedBytes: f.integer() };
+  const [expiresMs, savedBytes] = [f.integer(), f.integer()];
+  return { name, micros, watermarkMs, keepBytes, expiresMs, savedBytes, ...readCutLabel(f) };
 }

@@ -2,6 +2,7 @@ import {
   appendCutResponse,
   appendReadRejection,
   type CutCommand,
+  type CutCount,
   type CutLimits,
   type CutRequest,
   type CutResult,
@@ -18,6 +19,7 @@ import type { ClockResult } from "../apply/command.ts";
 import type { CutApplied } from "../apply/cut.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import type { WriteWaits } from "../locking/write-waits.ts";
+import { type CutOrigin, limitOf, placesOf } from "./cut-places.ts";
 import type { LocalShards } from "./local-shards.ts";
 import { notLeader } from "./not-leader.ts";
 import { noopProposal, type Proposal } from "./proposer.ts";
@@ -41,6 +43,7 @@ export interface CutHandlerOptions {
   readonly shards: LocalShards;
   readonly pauses: WritePauses;
   readonly settings: () => SnapshotSettings;
+  readonly origin: CutOrigin | undefined;
   /** Proposes a command. `done` receives undefined if it may not have been applied. */
   readonly propose: <Result extends number | ClockResult>(
     group: GroupId,
@@ -72,7 +75,7 @@ export function cutProposal(command: CutCommand): Proposal<CutApplied> {
   };
 }
 
-/** Serves the steps with which routers open, renew and close snapshots. Its entries bypass admission control (R56). */
+/** Serves the steps with which routers open, renew, list and close snapshots. Its entries bypass admission control (R56). */
 export class CutHandler {
   readonly #options: CutHandlerOptions;
 
@@ -103,14 +106,14 @@ export class CutHandler {
   }
 
   #serve(pending: PendingStep): void {
-    const { pauses, settings } = this.#options;
+    const { pauses, settings, origin } = this.#options;
     const { machine, request } = pending;
     const { step, shard: group } = request;
     const { openMax, keepBytes } = settings();
     switch (step.kind) {
       case "probe": {
         const times = { waitMs: pauses.waitMs(group), stepMs: this.#stepMs(step.shards) };
-        return respond(pending, { kind: "probed", ...times, open: machine.cuts.count, openMax });
+        return respond(pending, { kind: "probed", ...times, ...this.#countOf(machine, step.backupOf) });
       }
       case "drain":
         if (!pauses.begin(group, step.barrier, this.#stepMs(step.shards))) return respond(pending, resting);
@@ -120,8 +123,15 @@ export class CutHandler {
         this.#options.beforeHold(group);
         pauses.hold(group, step.barrier);
         return this.#apply(pending, { kind: "hold" });
-      case "release":
-        return this.#apply(pending, { ...step, openMax, keepBytes });
+      case "release": {
+        const places = placesOf(machine, origin);
+        const limit = limitOf(places, openMax, step.cuts[0]?.label?.backupOf) + places.inherited.length;
+        return this.#apply(pending, { ...step, openMax: limit, keepBytes });
+      }
+      case "list": {
+        const cuts = placesOf(machine, origin).usable.map((cut) => ({ ...cut, id: cut.label?.id ?? "" }));
+        return respond(pending, { kind: "listed", cuts });
+      }
       case "cancel":
         return respond(pending, { kind: "done" });
       default:
@@ -143,6 +153,14 @@ export class CutHandler {
     pauses.onEnd(machine.group, barrier, admitPrepares);
   }
 
+  #countOf(machine: ShardStateMachine, backupOf: string | undefined): CutCount {
+    const places = placesOf(machine, this.#options.origin);
+    return {
+      open: places.usable.length,
+      openMax: limitOf(places, this.#options.settings().openMax, backupOf),
+    };
+  }
+
   #stepMs(shards: number): number {
     return Math.min(this.#options.settings().pauseMs * Math.ceil(shards / shardsPerPause), stepMsMax);
   }
@@ -153,8 +171,8 @@ export class CutHandler {
       if (applied === undefined) return reject(pending, redirectFrom(machine));
       const { cut, shard } = applied;
       if (cut === undefined) return reject(pending, { kind: "epoch_mismatch", current: [shard] });
-      const { openMax } = this.#options.settings();
-      respond(pending, cut.kind === "held" ? { ...cut, openMax } : cut, shard);
+      const backupOf = request.step.kind === "hold" ? request.step.backupOf : undefined;
+      respond(pending, cut.kind === "held" ? { ...cut, ...this.#countOf(machine, backupOf) } : cut, shard);
     });
   }
 }

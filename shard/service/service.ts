@@ -33,6 +33,7 @@ import type { KeyOrder } from "../store/key-order.ts";
 import { ChangesHandler } from "./changes-handler.ts";
 import { CutCleaner } from "./cut-cleaner.ts";
 import { CutHandler, cutProposal, snapshotSettingsOf } from "./cut-handler.ts";
+import type { CutOrigin } from "./cut-places.ts";
 import { DumpHandler } from "./dump-handler.ts";
 import { GetHandler } from "./get-handler.ts";
 import { LocalShards, type ShardReport } from "./local-shards.ts";
@@ -63,6 +64,8 @@ export interface ShardServiceOptions {
   readonly settings: ShardSettings;
   /** The version that all nodes support (R11). Defaults to 1. */
   readonly clusterVersion?: () => number;
+  /** Without it, cuts from before a recovery stay until their TTL ends. */
+  readonly origin?: CutOrigin;
   /** This node's tier. Defaults to warm. */
   readonly tier?: () => Tier;
   /** The log commands that this build supports. */
@@ -101,8 +104,8 @@ export class ShardService implements StateMachineFactory {
       this.readCounts[missedMemory ? (options.tier?.() ?? "warm") : "hot"] += 1;
     };
     this.pauses = new WritePauses(clock);
-    this.#cutCleaner = new CutCleaner(this.#shards, clock, (group, done) =>
-      this.#proposeMaintenance(group, cutProposal({ kind: "close", names: [] }), (applied) =>
+    this.#cutCleaner = new CutCleaner(this.#shards, clock, options.origin, (group, names, done) =>
+      this.#proposeMaintenance(group, cutProposal({ kind: "close", names }), (applied) =>
         done(applied !== undefined),
       ),
     );
@@ -153,6 +156,7 @@ export class ShardService implements StateMachineFactory {
       pauses: this.pauses,
       settings: () => this.#settings.snapshots ?? snapshotSettingsOf(defaultSettings),
       propose: (group, proposal, done) => this.#proposeMaintenance(group, proposal, done),
+      origin: this.#options.origin,
       beforeHold: gate.beforeWrite,
     });
     rpc.receive(cutMethod, (...request) => cuts.handle(...request));

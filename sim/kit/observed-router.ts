@@ -60,6 +60,9 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
       scopeOf: (id) => router.snapshots.scopeOf(id),
       renew: (intent, done) => router.snapshots.renew(intent, recording(noRecord, done)),
       close: (intent, done) => router.snapshots.close(intent, recording(noRecord, done)),
+      closeNamed: (name, timeoutMs, done) =>
+        router.snapshots.closeNamed(name, timeoutMs, recording(noRecord, done)),
+      list: (intent, done) => router.snapshots.list(intent, recording(noRecord, done)),
     },
     deleteRange: (intent, done) => {
       history.rangeDelete(intent);

@@ -99,6 +99,41 @@ describe("kvorum backup", () => {
     ]);
   });
 
+  /** A cluster that responds to each request for a snapshot as `open` says. */
+  function opening(open: (isForBackup: boolean) => MockResponse | undefined): void {
+    fixture.respond = (request) => {
+      if (request.url === "/v1/snapshots")
+        return open(String(request.body).includes('"backup":true')) ?? { body: '{"id":"s1"}' };
+      return serving({ ...request, url: request.url.replace(/[?&]snapshot=s1$/, "") });
+    };
+  }
+
+  it("--consistent tries again if it cannot open its snapshot", async () => {
+    let failures = 3;
+    opening(() =>
+      failures-- > 0 ? problem(503, "unavailable", { retryable: true, retry_after_ms: 5_000 }) : undefined,
+    );
+    const done = await fixture.kvorum(["backup", folder, "--consistent"]);
+    expect([done.code, done.err.match(/retrying/g)?.length]).toEqual([0, 3]);
+  });
+
+  it("--consistent takes a place for backups if no other is free", async () => {
+    opening((isForBackup) => (isForBackup ? undefined : problem(409, "conflict")));
+    expect(await fixture.kvorum(["backup", folder, "--consistent"])).toMatchObject({ code: 0, err: "" });
+  });
+
+  it("--consistent waits for a place at an older node, and reports the limit in the end", async () => {
+    opening((isForBackup) => (isForBackup ? problem(400, "bad_parameter") : problem(409, "conflict")));
+    const failed = await fixture.kvorum(["backup", folder, "--consistent"]);
+    expect(failed).toMatchObject({ code: 1, err: expect.stringMatching(/retrying\n.*conflict[^;]*\n$/) });
+  });
+
+  it("--consistent does not try again after a rejection", async () => {
+    opening(() => problem(403, "forbidden"));
+    expect((await fixture.kvorum(["backup", folder, "--consistent"])).code).toBe(1);
+    expect(urls().slice(1)).toEqual(["/v1/snapshots"]);
+  });
+
   it("writes the same to stdout", async () => {
     fixture.respond = serving;
     const { out } = await fixture.kvorum(["backup", "-"]);

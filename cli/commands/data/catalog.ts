@@ -155,9 +155,10 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "snapshots",
-    summary: "Create, renew or remove a snapshot: the state of all shards at one point in time",
-    args: ["<action>", "[id]"],
+    summary: "List, create, renew or remove snapshots: the state of all shards at one point in time",
+    args: ["[action]", "[id]"],
     examples: [
+      "kvorum snapshots",
       "id=$(kvorum snapshots create --prefix accounts/ --ttl 10m)",
       "kvorum scan --prefix accounts/ --snapshot $id",
       "kvorum snapshots rm $id",

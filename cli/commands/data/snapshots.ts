@@ -1,16 +1,36 @@
 import { openApi } from "../../api/api.ts";
-import { print } from "../../api/documents.ts";
+import { fetchAll, print, printList } from "../../api/documents.ts";
 import { durationOf } from "../../api/keys.ts";
+import type { Received } from "../../api/response-types.ts";
 import { deleteSnapshot, openSnapshot, renewSnapshot } from "../../api/snapshots.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
-import { UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
+import { bytesText, type Column, show } from "../../output/table.ts";
 
-const none: Action = {
+const boundText = (bound: unknown): string =>
+  bound === undefined || typeof bound === "string" ? show(bound) : JSON.stringify(bound);
+
+const columns: readonly Column<Received<"ListedSnapshot">>[] = [
+  { title: "ID", cell: (snapshot) => snapshot.id },
+  { title: "KEYSPACES", cell: (snapshot) => snapshot.keyspaces?.join(",") },
+  { title: "START", cell: (snapshot) => boundText(snapshot.start) },
+  { title: "END", cell: (snapshot) => boundText(snapshot.end) },
+  { title: "KEPT", cell: (snapshot) => bytesText(snapshot.kept_bytes), right: true },
+  { title: "OPENED", cell: (snapshot) => snapshot.opened },
+  { title: "EXPIRES", cell: (snapshot) => snapshot.expires },
+];
+
+const list: Action = {
   flags: [],
-  run: () => {
-    throw new UsageError("snapshots: expected create, renew or rm");
+  run: async (context) => {
+    const keyspace = context.values.get(set.keyspace);
+    const query = keyspace === undefined ? {} : { keyspace };
+    return printList(
+      context,
+      columns,
+      await fetchAll<"ListedSnapshot">(openApi(context), "/v1/snapshots", query),
+    );
   },
 };
 
@@ -49,8 +69,8 @@ const rm: Action = {
   },
 };
 
-/** `kvorum snapshots create|renew ID|rm ID` */
-export const snapshots: Run = withActions("snapshots", set.snapshotActionSettings, none, {
+/** `kvorum snapshots [create|renew ID|rm ID]` */
+export const snapshots: Run = withActions("snapshots", set.snapshotActionSettings, list, {
   create,
   renew,
   rm,

@@ -3,6 +3,13 @@ export const snapshotResources = {
   snapshots: {
     path: "/v1/snapshots",
     isClusterWide: true,
+    GET: {
+      id: "listSnapshots",
+      summary: "List the open snapshots, of all keyspaces or of one; needs admin access",
+      query: ["keyspace", "cursor"],
+      responses: { 200: "ListedSnapshot[]" },
+      codes: ["no_such_keyspace"],
+    },
     POST: {
       id: "openSnapshot",
       summary: "Open a snapshot: the state of all shards at one point in time",

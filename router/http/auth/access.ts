@@ -27,7 +27,7 @@ export function parseTokenFile(text: string): TokenRule[] | string {
 }
 
 /** The permissions of a request. */
-export type Grant = Omit<TokenRule, "digest">;
+export type Grant = Omit<TokenRule, "digest"> & Partial<Pick<TokenRule, "digest">>;
 
 /** The grant of every request if the server has no token file. */
 export const fullGrant: Grant = { level: "admin" };

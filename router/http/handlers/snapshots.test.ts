@@ -3,7 +3,9 @@ import { parseTokenFile, type TokenRule } from "../auth/access.ts";
 import { httpFixtures } from "../testing/fixture.ts";
 
 const createFixture = httpFixtures(onTestFinished);
-const tokens = parseTokenFile("all read\nprefixed read a/\nelsewhere write@users\n") as TokenRule[];
+const tokens = parseTokenFile(
+  "all read\nprefixed read a/\nelsewhere write@users\nroot admin\n",
+) as TokenRule[];
 /** Cover the prefix `a/` and all keys of `default`, and all keys of a keyspace that is not known. */
 const ids = {
   prefix: "lgHEAQDN6mCRAcQCYS_EAmEw",
@@ -12,7 +14,7 @@ const ids = {
 };
 
 /** The fixture's router is at cluster version 1, so it responds with 503 to every request that passes the checks. */
-it.each<[string, "POST" | "DELETE", string, object | undefined, number]>([
+it.each<[string, "GET" | "POST" | "DELETE", string, object | undefined, number]>([
   ["all", "POST", "", undefined, 503],
   ["prefixed", "POST", "", { prefix: "a/b" }, 503],
   ["prefixed", "POST", "", undefined, 403],
@@ -28,6 +30,15 @@ it.each<[string, "POST" | "DELETE", string, object | undefined, number]>([
   ["all", "DELETE", "/abc", undefined, 400],
   ["all", "POST", `/${ids.whole}/renew`, { ttl: "1m" }, 400],
   ["all", "POST", "", { keyspaces: "default" }, 400],
+  ["all", "GET", "", undefined, 403],
+  ["root", "GET", "", undefined, 503],
+  ["root", "GET", "?cursor=x", undefined, 400],
+  ["root", "GET", "?keyspace=_system", undefined, 404],
+  ["all", "DELETE", `/${"a".repeat(32)}`, undefined, 403],
+  ["root", "DELETE", `/${"a".repeat(32)}`, undefined, 503],
+  ["all", "POST", "", { backup: true }, 503],
+  ["all", "POST", "", { backup: "yes" }, 400],
+  ["prefixed", "POST", "", { backup: true, prefix: "a/" }, 400],
   ["all", "POST", "", { tll: "1m" }, 400],
 ])("token %s: %s /v1/snapshots%s %j gets %i", async (token, method, path, payload, status) => {
   const headers = { host: "localhost", authorization: `Bearer ${token}` };
@@ -39,7 +50,8 @@ it.each<[string, "POST" | "DELETE", string, object | undefined, number]>([
   };
   const response = await createFixture({ tokens }).server.inject(request);
   expect(response.statusCode).toBe(status);
-  if (status === 503) expect(response.json().detail).toContain("need cluster version 5");
+  if (status === 503)
+    expect(response.json().detail).toContain(`need cluster version ${method === "GET" ? 6 : 5}`);
 });
 
 it("a read cannot combine a snapshot with a consistency level", async () => {

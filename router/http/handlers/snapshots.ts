@@ -1,8 +1,10 @@
-import { isName, systemKeyspace } from "#proto";
-import type { Failure, KeyRange } from "#router/routing";
+import { createHash } from "node:crypto";
+import { type ApiType, cutNameLength, isName, systemKeyspace } from "#proto";
+import type { CloseOutcome, Failure, KeyRange, ListedSnapshot } from "#router/routing";
 import { Problem } from "../api/problem.ts";
-import { authoriseRange, type Grant, grantWithin } from "../auth/access.ts";
+import { authorise, authoriseRange, type Grant, grantWithin } from "../auth/access.ts";
 import { requireType } from "../request/accept.ts";
+import { jsonOfBytes } from "../request/byte-values.ts";
 import { rejectConditions } from "../request/conditions.ts";
 import { parseJsonObject } from "../request/json-body.ts";
 import { rangeOf } from "../request/key-range.ts";
@@ -13,13 +15,19 @@ import type { Backend } from "../server/service.ts";
 import { type NodeName, problemOf, servedHead } from "./failures.ts";
 
 const ttlMsDefault = 60_000;
+const pageItems = 1_000;
+/** The name under which shards know a snapshot. No id has this form. */
+const cutName = new RegExp(`^[0-9a-f]{${cutNameLength}}$`);
 
 export interface SnapshotOptions {
   readonly router: Pick<Backend["router"], "snapshots">;
   readonly nodeName: NodeName;
 }
 
-/** `/v1/snapshots`: opens, renews and deletes snapshots. Each request needs read access to all that the snapshot covers. */
+/**
+ * `/v1/snapshots`: opens, renews, lists and deletes snapshots. A request with an id needs read access to all that the snapshot
+ * covers. The list needs admin access, because an id lets a reader delete the snapshot.
+ */
 export class SnapshotHandlers {
   readonly #options: SnapshotOptions;
 
@@ -31,7 +39,7 @@ export class SnapshotHandlers {
   open(exchange: ServerExchange, body: Uint8Array): void {
     const timeoutMs = readHead(exchange);
     const given = parseJsonObject(exchange, body);
-    const fields = new OperationFields(given, ["keyspaces", "prefix", "start", "end", "ttl"]);
+    const fields = new OperationFields(given, ["keyspaces", "prefix", "start", "end", "ttl", "backup"]);
     const scope = {
       keyspaces: keyspacesIn("keyspaces" in given ? given.keyspaces : ["default"]),
       range: rangeOf(
@@ -41,9 +49,19 @@ export class SnapshotHandlers {
     };
     const ttlMs = fields.has("ttl") ? fields.ttlMs() : ttlMsDefault;
     authoriseScope(exchange.grant, scope);
-    this.#options.router.snapshots.open({ ...scope, ttlMs, timeoutMs }, (outcome) => {
+    const isBackup = fields.has("backup") && fields.boolean("backup");
+    if (isBackup && scope.range.start.length + scope.range.end.length > 0)
+      throw new Problem(
+        "bad_parameter",
+        'field "backup": a backup covers whole keyspaces, so omit prefix, start and end',
+      );
+    const backupOf = isBackup ? fingerprintOf(exchange.grant) : undefined;
+    const { snapshots } = this.#options.router;
+    snapshots.open({ ...scope, ttlMs, backupOf, timeoutMs }, (outcome) => {
       if (outcome.kind === "failed") return this.#fail(exchange, outcome);
       const { id, expiresMs } = outcome;
+      // The caller has gone without the id, so the snapshot would take a place until its TTL ends.
+      if (exchange.response.destroyed) snapshots.close({ id, timeoutMs }, () => {});
       exchange.json(201, this.#head, { id, expires: new Date(expiresMs).toISOString() });
     });
   }
@@ -64,11 +82,49 @@ export class SnapshotHandlers {
 
   /** @throws Problem if the request is invalid */
   delete(exchange: ServerExchange): void {
-    this.#options.router.snapshots.close(this.#readRequest(exchange), (outcome) => {
+    const { snapshots } = this.#options.router;
+    const done = (outcome: CloseOutcome): void => {
       // Some shards may have closed the snapshot already.
       if (outcome.kind === "failed") this.#fail(exchange, { outcome: "unknown", ...outcome });
       else exchange.json(200, this.#head, { deleted: outcome.existed });
+    };
+    const name = exchange.target.captured["snapshot"] ?? "";
+    if (!cutName.test(name)) return snapshots.close(this.#readRequest(exchange), done);
+    const timeoutMs = readHead(exchange);
+    authorise(exchange.grant, "admin");
+    snapshots.closeNamed(name, timeoutMs, done);
+  }
+
+  /** @throws Problem if the request is invalid */
+  list(exchange: ServerExchange): void {
+    const timeoutMs = readHead(exchange);
+    authorise(exchange.grant, "admin");
+    const query = exchange.query();
+    const [keyspace, after = ""] = [query.take("keyspace"), query.take("cursor")];
+    if (keyspace !== undefined) keyspacesIn([keyspace]);
+    if (after !== "" && !cutName.test(after))
+      throw new Problem("bad_parameter", 'parameter "cursor": must be the cursor of a page of snapshots');
+    this.#options.router.snapshots.list({ keyspace, timeoutMs }, (outcome) => {
+      if (outcome.kind === "failed") return this.#fail(exchange, outcome);
+      const rest = outcome.snapshots.filter(({ name }) => name > after);
+      const items = rest.slice(0, pageItems).map((snapshot) => this.#jsonOf(snapshot));
+      const cursor = rest.length > pageItems ? rest[pageItems - 1]?.name : null;
+      exchange.json(200, `${this.#head}Cache-Control: no-store\r\n`, { items, cursor });
     });
+  }
+
+  #jsonOf({ name, id = name, keyspaces, shards, ...sums }: ListedSnapshot): ApiType<"ListedSnapshot"> {
+    const { start, end } = this.#options.router.snapshots.scopeOf(id)?.range ?? {};
+    return {
+      id,
+      keyspaces,
+      ...(start?.length ? { start: jsonOfBytes(start) } : {}),
+      ...(end?.length ? { end: jsonOfBytes(end) } : {}),
+      shards,
+      opened: new Date(sums.openedMs).toISOString(),
+      expires: new Date(sums.expiresMs).toISOString(),
+      kept_bytes: sums.keptBytes,
+    };
   }
 
   #readRequest(exchange: ServerExchange): { readonly id: string; readonly timeoutMs: number } {
@@ -88,6 +144,11 @@ export class SnapshotHandlers {
   #fail(exchange: Exchange, failure: Failure): void {
     exchange.fail(problemOf(failure, servedHead(failure, this.#options.nodeName)));
   }
+}
+
+/** Tells tokens apart. Shards store it, so it is too short to stand for the token. */
+function fingerprintOf({ digest }: Grant): string {
+  return digest === undefined ? "" : createHash("sha256").update(digest).digest("hex").slice(0, 8);
 }
 
 /** Checks the headers and the query. @returns the timeout in ms @throws Problem */

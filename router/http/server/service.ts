@@ -33,7 +33,10 @@ export interface Backend {
     | "inFlight"
     | "inFlightBytes"
   > & { readonly leases: LeaseApi } & {
-    readonly snapshots: Pick<Router["snapshots"], "open" | "renew" | "close" | "scopeOf">;
+    readonly snapshots: Pick<
+      Router["snapshots"],
+      "open" | "renew" | "close" | "closeNamed" | "list" | "scopeOf"
+    >;
   };
   readonly cache: Pick<RouteCache, "node" | "nodes" | "placementLeader" | "keyspace" | "lookup" | "stats">;
   readonly clock: Clock;

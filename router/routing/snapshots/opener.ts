@@ -14,6 +14,8 @@ export type OpenOutcome =
 const retryMs = 20;
 /** How long the router tries to undo a failed barrier. Leaders and TTLs end what it misses. */
 const cleanupMs = 2_000;
+/** Shards store ids up to this length. A write rewrites all labels of its shard, so they must stay small. */
+const storedIdLengthMax = 256;
 
 interface Caller {
   readonly ttlMs: number;
@@ -25,6 +27,10 @@ interface Caller {
 export interface OpenerOptions {
   readonly keyspaces: readonly KeyspaceRoutes[];
   readonly range: KeyRange;
+  /** Identifies the token whose places for backups the snapshots may take. */
+  readonly backupOf: string | undefined;
+  /** Whether every node understands the labels of cuts (R11). */
+  readonly hasLabels: () => boolean;
   readonly isClosed: () => boolean;
   /** Called once, after the last caller has its outcome. The opener then takes no more callers. */
   readonly onIdle: () => void;
@@ -86,7 +92,8 @@ export class Opener {
     if (this.#callers.size === 0) return this.#options.onIdle();
     const spans = this.#spans();
     const callers = [...this.#callers];
-    this.#run(each(spans, { kind: "probe", shards: spans.length }), this.#leftMs(), (results) => {
+    const { backupOf } = this.#options;
+    this.#run(each(spans, { kind: "probe", shards: spans.length, backupOf }), this.#leftMs(), (results) => {
       if (results === undefined) return this.#probeAfter(retryMs);
       const probed = results.flatMap(({ result }) => (result.kind === "probed" ? [result] : []));
       const fullest = fullestOf(probed);
@@ -110,10 +117,14 @@ export class Opener {
     this.#run(each(spans, { kind: "drain", barrier, shards: spans.length }), stepMs, (drained) => {
       if (drained === undefined) return this.#abort();
       const drainedSpans = drained.map(({ span }) => span);
-      this.#run(each(drainedSpans, { kind: "hold", barrier }), stepMs, (held) => {
-        if (held === undefined) this.#abort();
-        else this.#release(held);
-      });
+      this.#run(
+        each(drainedSpans, { kind: "hold", barrier, backupOf: this.#options.backupOf }),
+        stepMs,
+        (held) => {
+          if (held === undefined) this.#abort();
+          else this.#release(held);
+        },
+      );
     });
   }
 
@@ -145,11 +156,15 @@ export class Opener {
 
   #newSnapshot({ ttlMs }: Caller): { id: string; cut: CutTtl; expiresMs: number } {
     const { cache, clock, random } = this.#context;
-    const { keyspaces, range } = this.#options;
+    const { keyspaces, range, backupOf, hasLabels } = this.#options;
     const nonce = Buffer.from(random.hex(16), "hex");
     const id = encodeSnapshotId({ nonce, ttlMs, keyspaces: keyspaces.map((k) => k.descriptor.id), range });
     const expiresMs = Math.floor(clock.wallMicros() / 1000) + ttlMs;
-    return { id, cut: { name: cutNameOf(cache.clusterId, id), ttlMs }, expiresMs };
+    const { clusterId: cluster } = cache;
+    const label = hasLabels()
+      ? { cluster, id: id.length > storedIdLengthMax ? "" : id, backupOf }
+      : undefined;
+    return { id, cut: { name: cutNameOf(cluster, id), ttlMs, label }, expiresMs };
   }
 
   #abort(): void {
@@ -198,8 +213,10 @@ export class Opener {
     return deadlineMs - this.#context.clock.nowMs();
   }
 
-  #reject(callers: readonly Caller[], { openMax }: CutCount): void {
-    const detail = `a shard has as many open snapshots as max_open_snapshots allows (${openMax}): delete one, or wait until one expires`;
+  #reject(callers: readonly Caller[], { open, openMax }: CutCount): void {
+    // The callers that were served first may have taken the last places.
+    const count = Math.max(open, openMax);
+    const detail = `${count} ${count === 1 ? "snapshot is" : "snapshots are"} open, the limit of max_open_snapshots; list them with kvorum snapshots`;
     this.#fail(callers, "conflict", detail);
   }
 

@@ -2,10 +2,12 @@ import {
   type Code,
   type CutStep,
   compareBytes,
+  cutLabelsSince,
   hexOf,
   noBytes,
   snapshotsSince,
   snapshotTtlMsMax,
+  systemKeyspace,
 } from "#proto";
 import type { Context } from "../calls/call.ts";
 import { type Failure, failureOf, snapshotGoneText } from "../outcome.ts";
@@ -13,6 +15,7 @@ import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
 import { cutNameOf, decodeSnapshotId, type SnapshotId, scopeError } from "../routes/snapshot-id.ts";
 import type { KeyspaceLookup } from "../transactions/transactions.ts";
 import { fanOut, type SpanResult, spansOf } from "./fan-out.ts";
+import { type ListedSnapshot, snapshotsIn } from "./listing.ts";
 import { Opener, type OpenOutcome } from "./opener.ts";
 
 export interface OpenIntent {
@@ -20,6 +23,8 @@ export interface OpenIntent {
   /** User keys. Default: all. */
   readonly range?: KeyRange;
   readonly ttlMs: number;
+  /** Identifies the token, if the snapshot is for a backup. It may then exceed `max_open_snapshots`. */
+  readonly backupOf?: string | undefined;
   readonly timeoutMs: number;
 }
 
@@ -31,6 +36,9 @@ export interface SnapshotRequest {
 /** `expiresMs` is wall clock in ms since 1970. */
 export type RenewOutcome = { readonly kind: "renewed"; readonly expiresMs: number } | Failure;
 export type CloseOutcome = { readonly kind: "closed"; readonly existed: boolean } | Failure;
+export type ListOutcome =
+  | { readonly kind: "listed"; readonly snapshots: readonly ListedSnapshot[] }
+  | Failure;
 
 /** What the router provides. */
 export interface SnapshotsOptions {
@@ -43,7 +51,7 @@ const allKeys: KeyRange = { start: noBytes, end: noBytes };
 const malformed = "this is not the id of a snapshot";
 
 /**
- * Opens, renews and closes snapshots: the state of many shards at one instant. The router keeps nothing about an open
+ * Opens, renews, lists and closes snapshots: the state of many shards at one instant. The router keeps nothing about an open
  * snapshot, because the id describes it. `done` is called exactly once per request.
  */
 export class Snapshots {
@@ -65,7 +73,9 @@ export class Snapshots {
     const invalid = isTtlValid ? scopeError(names.length, range) : "the TTL of a snapshot is at most 1h";
     if (invalid !== undefined) return done(this.#failure("bad_parameter", invalid));
     const respond = this.#admit(done);
-    if (respond !== undefined) this.#resolveAndOpen(names, [], { range, ttlMs, timeoutMs }, respond);
+    const backupOf = this.#hasLabels() ? intent.backupOf : undefined;
+    if (respond !== undefined)
+      this.#resolveAndOpen(names, [], { range, ttlMs, backupOf, timeoutMs }, respond);
   }
 
   /** Keeps a snapshot open for its TTL from now. */
@@ -80,11 +90,34 @@ export class Snapshots {
   }
 
   close(request: SnapshotRequest, done: (outcome: CloseOutcome) => void): void {
-    this.#inAllShards<CloseOutcome>(
-      request,
-      (name) => ({ kind: "close", names: [name] }),
-      done,
-      (results) => ({ kind: "closed", existed: results.some(({ result }) => result.kind === "done") }),
+    this.#inAllShards<CloseOutcome>(request, (name) => ({ kind: "close", names: [name] }), done, closedOf);
+  }
+
+  /** Closes the snapshot that `list` returned with this name. Only an id tells its shards, so all are asked. */
+  closeNamed(name: string, timeoutMs: number, done: (outcome: CloseOutcome) => void): void {
+    const respond = this.#admit(done);
+    if (respond === undefined) return;
+    const step = { kind: "close", names: [name] } as const;
+    this.#fanOut(this.#context.cache.keyspaces(), allKeys, step, timeoutMs, respond, closedOf);
+  }
+
+  /** Lists the snapshots that the leaders of all shards, or of one keyspace's, have open. */
+  list(
+    { keyspace, timeoutMs }: { readonly keyspace?: string | undefined; readonly timeoutMs: number },
+    done: (outcome: ListOutcome) => void,
+  ): void {
+    const respond = this.#admit(done, cutLabelsSince, "lists of snapshots");
+    if (respond === undefined) return;
+    const listIn = (keyspaces: readonly KeyspaceRoutes[], leftMs: number): void =>
+      this.#fanOut<ListOutcome>(keyspaces, allKeys, { kind: "list" }, leftMs, respond, (results) => ({
+        kind: "listed",
+        snapshots: snapshotsIn(results),
+      }));
+    if (keyspace === undefined) return listIn(this.#context.cache.keyspaces(), timeoutMs);
+    this.#options.lookUp(
+      { keyspace, timeoutMs },
+      (routes, leftMs) => listIn([routes], leftMs),
+      (code, detail) => respond(this.#failure(code, detail)),
     );
   }
 
@@ -124,19 +157,21 @@ export class Snapshots {
   ): void {
     const keyspace = names[found.length];
     if (keyspace === undefined)
-      return this.#openerOf(found, intent.range).add(intent.ttlMs, intent.timeoutMs, done);
+      return this.#openerOf(found, intent.range, intent.backupOf).add(intent.ttlMs, intent.timeoutMs, done);
     const next = (routes: KeyspaceRoutes, timeoutMs: number): void =>
       this.#resolveAndOpen(names, [...found, routes], { ...intent, timeoutMs }, done);
     this.#options.lookUp({ ...intent, keyspace }, next, (code, detail) => done(this.#failure(code, detail)));
   }
 
-  #openerOf(unsorted: readonly KeyspaceRoutes[], range: KeyRange): Opener {
+  #openerOf(unsorted: readonly KeyspaceRoutes[], range: KeyRange, backupOf: string | undefined): Opener {
     const keyspaces = [...unsorted].sort((a, b) => a.descriptor.id - b.descriptor.id);
-    const scope = `${keyspaces.map(({ descriptor }) => descriptor.id)} ${hexOf(range.start)} ${hexOf(range.end)}`;
+    const scope = `${keyspaces.map(({ descriptor }) => descriptor.id)} ${hexOf(range.start)} ${hexOf(range.end)} ${backupOf}`;
     let opener = this.#openers.get(scope);
     if (opener === undefined) {
       const onIdle = (): void => void this.#openers.delete(scope);
-      opener = new Opener(this.#context, { keyspaces, range, isClosed: this.#options.isClosed, onIdle });
+      const { isClosed } = this.#options;
+      const hasLabels = this.#hasLabels;
+      opener = new Opener(this.#context, { keyspaces, range, backupOf, hasLabels, isClosed, onIdle });
       this.#openers.set(scope, opener);
     }
     return opener;
@@ -154,17 +189,16 @@ export class Snapshots {
     const respond = this.#admit(done);
     if (respond === undefined) return;
     const { cache, clock } = this.#context;
-    const { isClosed } = this.#options;
     const deadlineMs = clock.nowMs() + timeoutMs;
     const run = (): void => {
-      if (isClosed() || !cache.loaded)
-        return respond(this.#failure("unavailable", "this node has no routes"));
       const step = stepOf(cutNameOf(cache.clusterId, id), decoded);
-      const spans = this.#routesOf(decoded).flatMap((keyspace) => spansOf(keyspace, decoded.range));
-      if (spans.length === 0) return respond(outcomeOf([], decoded));
-      const steps = spans.map((span) => ({ span, step }));
-      fanOut(this.#context, steps, { deadlineMs, stopsIfVoid: step.kind === "renew", isClosed }, (outcome) =>
-        respond(outcome.kind === "failed" ? outcome : outcomeOf(outcome.results, decoded)),
+      this.#fanOut(
+        this.#routesOf(decoded),
+        decoded.range,
+        step,
+        deadlineMs - clock.nowMs(),
+        respond,
+        (results) => outcomeOf(results, decoded),
       );
     };
     // A keyspace may just have been created through another node.
@@ -172,16 +206,43 @@ export class Snapshots {
     else run();
   }
 
+  #fanOut<Outcome>(
+    keyspaces: readonly KeyspaceRoutes[],
+    range: KeyRange,
+    step: CutStep,
+    timeoutMs: number,
+    done: (outcome: Outcome | Failure) => void,
+    outcomeOf: (results: readonly SpanResult[]) => Outcome,
+  ): void {
+    const { cache, clock } = this.#context;
+    const { isClosed } = this.#options;
+    if (isClosed() || !cache.loaded) return done(this.#failure("unavailable", "this node has no routes"));
+    const steps = keyspaces
+      .filter(({ descriptor }) => descriptor.name !== systemKeyspace)
+      .flatMap((keyspace) => spansOf(keyspace, range).map((span) => ({ span, step })));
+    if (steps.length === 0) return done(outcomeOf([]));
+    const options = { deadlineMs: clock.nowMs() + timeoutMs, stopsIfVoid: step.kind === "renew", isClosed };
+    fanOut(this.#context, steps, options, (outcome) =>
+      done(outcome.kind === "failed" ? outcome : outcomeOf(outcome.results)),
+    );
+  }
+
+  readonly #hasLabels = (): boolean => this.#options.clusterVersion() >= cutLabelsSince;
+
   #routesOf({ keyspaces }: SnapshotId): KeyspaceRoutes[] {
     return this.#context.cache.keyspaces().filter(({ descriptor }) => keyspaces.includes(descriptor.id));
   }
 
   /** @returns `done`, wrapped to end the request's admission; undefined if the request was rejected */
-  #admit<Outcome>(done: (outcome: Outcome | Failure) => void): typeof done | undefined {
+  #admit<Outcome>(
+    done: (outcome: Outcome | Failure) => void,
+    since?: number,
+    what?: string,
+  ): typeof done | undefined {
     const { inFlight } = this.#context;
     const failure = this.#options.isClosed()
       ? this.#failure("unavailable", "this node is shutting down")
-      : this.#versionFailure();
+      : this.#versionFailure(since, what);
     if (failure !== undefined || !inFlight.enter(0)) {
       done(failure ?? this.#failure("too_busy", "this router has too many requests or bytes in flight"));
       return undefined;
@@ -193,14 +254,18 @@ export class Snapshots {
   }
 
   /** An older node would not know the steps, and would read its live rows in place of a cut (R11). */
-  #versionFailure(): Failure | undefined {
+  #versionFailure(since = snapshotsSince, what = "snapshots"): Failure | undefined {
     const version = this.#options.clusterVersion();
-    if (version >= snapshotsSince) return undefined;
-    const detail = `snapshots need cluster version ${snapshotsSince}, and the cluster is at ${version}: a node runs an older version`;
+    if (version >= since) return undefined;
+    const detail = `${what} need cluster version ${since}, and the cluster is at ${version}: a node runs an older version`;
     return this.#failure("unavailable", detail);
   }
 
   #failure(code: Code, detail: string): Failure {
     return failureOf(this.#context.stats, code, detail, { attempts: 0 });
   }
+}
+
+function closedOf(results: readonly SpanResult[]): Exclude<CloseOutcome, Failure> {
+  return { kind: "closed", existed: results.some(({ result }) => result.kind === "done") };
 }
