@@ -394,6 +394,7 @@ export {
   type Consistency,
   kvMethods,
   type LeaderTiming,
+  type LockHolder,
   leaderTimingSince,
   type ReadRejection,
   type ReadRequest,

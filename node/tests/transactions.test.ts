@@ -1,97 +1,19 @@
 import { describe, expect, it } from "vitest";
-import type { CommitStep, TxnOp } from "#proto";
-import type { TxnIntent, TxnOutcome, TxnRequest } from "#router/routing";
-import { silentLogger } from "#runtime";
-import { type AssembledRouter, assembleRouter } from "../assembly/router.ts";
-import { TestCluster } from "../testing/cluster.ts";
+import type { TxnOp } from "#proto";
+import type { TxnOutcome } from "#router/routing";
+import { add, bytes, get, of, TxnCluster } from "../testing/txn-cluster.ts";
 
-const bytes = (text: string): Buffer => Buffer.from(text);
-const add = (key: string, by = 1, keyspace?: string) =>
-  ({ kind: "increment", key: bytes(key), by, keyspace }) as const;
-const of = (...steps: TxnOp[]): TxnRequest => ({ guards: [], steps, otherwise: [] });
 const counted = (...values: number[]) => ({
   kind: "done",
   succeeded: true,
   results: values.map((value) => ({ value })),
 });
 
-/** Three nodes and a stateless router. The keys `a` and `z` are in different shards. */
-class Fixture extends TestCluster {
-  front: AssembledRouter;
-
-  constructor(partition: "hash" | "range" = "range", shards = partition === "hash" ? 4 : 1) {
-    super(["n1", "n2", "n3"], { shards, replicas: 3, partition });
-    if (partition === "range") this.reshape("shards.split", { id: 1, at: "m" }, 2);
-    this.front = this.startRouter();
-  }
-
-  startRouter(): AssembledRouter {
-    const { clock } = this;
-    const name = `r${++this.boots}`;
-    const options = { cluster: "test", wire: this.network.wire(name), clock, logger: silentLogger };
-    const router = this.wait<AssembledRouter>("joined", (done) =>
-      assembleRouter({ ...options, random: this.random.fork(name) }, done),
-    );
-    this.until("the router is ready", () => router.ready());
-    return router;
-  }
-
-  reshape(operation: string, parameters: Record<string, unknown>, shards: number): void {
-    this.until(operation, () => this.admin(operation, parameters).kind === "ok");
-    this.until(`${shards} shards`, () => this.model?.shards.size === shards && this.isHealthy);
-  }
-
-  begin(program: TxnRequest, more: Partial<TxnIntent>, done: (outcome: TxnOutcome) => void): void {
-    this.front.router.execute({ keyspace: "default", program, timeoutMs: 5_000, ...more }, done);
-  }
-
-  execute(program: TxnRequest, more: Partial<TxnIntent> = {}): TxnOutcome {
-    return this.wait("the transaction", (done) => this.begin(program, more, done));
-  }
-
-  values(...keys: string[]): (string | undefined)[] {
-    return keys.map((key) => {
-      const read = this.get(key);
-      return read.kind === "found"
-        ? Buffer.from(read.stored.value).toString()
-        : read.kind === "absent"
-          ? undefined
-          : read.code;
-    });
-  }
-
-  /** Lets `intercept` decide when, and whether, the router sends each step of a kind. */
-  onStep(kind: CommitStep["kind"], intercept: (send: (isAnswered?: boolean) => void) => void): void {
-    const { sender } = this.front.router.transactions;
-    const send = sender.send.bind(sender);
-    const lost = {
-      kind: "failed",
-      code: "timeout",
-      detail: "lost",
-      outcome: "unknown",
-      attempts: 1,
-    } as const;
-    sender.send = (target, step, timeoutMs, done, identity) => {
-      if (step.kind !== kind) return send(target, step, timeoutMs, done, identity);
-      intercept((isAnswered = true) =>
-        send(target, step, timeoutMs, isAnswered ? done : () => done(lost), identity),
-      );
-    };
-  }
-
-  settle(): void {
-    const hasNo = (kind: "parts" | "commitRecords") => (): boolean =>
-      [...this.nodes.values()].every(({ shards }) => shards.lockStats[kind] === 0);
-    this.until("no lock is left", hasNo("parts"), 3_000);
-    this.until("no commit record is left", hasNo("commitRecords"), 10_000);
-  }
-}
-
 const transfer = of(add("a", -1), add("z", 1));
 
 describe("a transaction over two shards", () => {
   it("returns results in order, runs the second branch, and applies nothing if an operation fails", () => {
-    const cluster = new Fixture();
+    const cluster = new TxnCluster();
     expect(cluster.execute(of(add("a"), add("z", 2), add("a", 3)))).toMatchObject({
       answer: counted(1, 2, 4),
     });
@@ -120,7 +42,7 @@ describe("a transaction over two shards", () => {
   ] as const)(
     "R47, R50: a router that dies before its %s leaves all or nothing, and a retry applies once",
     (kind, value) => {
-      const cluster = new Fixture();
+      const cluster = new TxnCluster();
       cluster.wait<void>("the router has died", (died) => {
         cluster.onStep(kind, () => died());
         cluster.begin(of(add("a"), add("z")), { id: "once" }, () => {});
@@ -140,7 +62,7 @@ describe("a transaction over two shards", () => {
   );
 
   it("R47: a decide that arrives after its part was resolved is fenced, and the next try commits", () => {
-    const cluster = new Fixture();
+    const cluster = new TxnCluster();
     let decides = 0;
     cluster.onStep("decide", (send) => cluster.clock.after(decides++ === 0 ? 3_000 : 0, send));
     expect(cluster.execute(transfer, { timeoutMs: 10_000 })).toMatchObject({ answer: counted(-1, 1) });
@@ -148,14 +70,14 @@ describe("a transaction over two shards", () => {
   });
 
   it("R48: a decide without a response is unknown, and is neither aborted nor repeated", () => {
-    const cluster = new Fixture();
+    const cluster = new TxnCluster();
     cluster.onStep("decide", (send) => send(false));
     expect(cluster.execute(transfer)).toMatchObject({ code: "timeout", outcome: "unknown" });
     expect(cluster.values("a", "z")).toEqual(["-1", "1"]);
   });
 
   it("R51: a write that a lock outlasts fails with contention, and is never applied", () => {
-    const cluster = new Fixture();
+    const cluster = new TxnCluster();
     cluster.wait<void>("z is locked", (locked) => {
       cluster.onStep("decide", () => locked());
       cluster.begin(transfer, {}, () => {});
@@ -170,7 +92,7 @@ describe("a transaction over two shards", () => {
   });
 
   it("R22: a retry replays the result after a merge or split, although its condition has become false", () => {
-    const cluster = new Fixture();
+    const cluster = new TxnCluster();
     const guards = [
       { kind: "exists", key: bytes("a"), exists: false },
       { kind: "exists", key: bytes("z"), exists: false },
@@ -188,7 +110,7 @@ describe("a transaction over two shards", () => {
   });
 
   it("R46: a range is planned again if its shard splits before the prepare", () => {
-    const cluster = new Fixture();
+    const cluster = new TxnCluster();
     cluster.execute(of(add("n"), add("z")));
     const counts = [{ start: bytes("m"), end: bytes(""), count: 2 }];
     let outcome: TxnOutcome | undefined;
@@ -204,12 +126,66 @@ describe("a transaction over two shards", () => {
   });
 });
 
+it("a home that is down is named as the cause of its locks, and gets no new ones", () => {
+  const cluster = new TxnCluster("range", 1, 1);
+  const [home, other] = cluster.shards().map(({ replicas }) => replicas[0]?.nodeId);
+  const names = [...cluster.nodes].flatMap(([name, { nodeId }]) => (nodeId === home ? [] : [name]));
+  const [homeName = ""] = [...cluster.nodes.keys()].filter((name) => !names.includes(name));
+  if (home === other) {
+    expect(cluster.admin("shards.move", { id: 2, from: homeName, to: names[0] }).kind).toBe("ok");
+    cluster.until(
+      "the move",
+      () =>
+        cluster.shards()[1]?.replicas.every(({ nodeId }) => nodeId !== home) === true && cluster.isHealthy,
+    );
+  }
+  let decides = 0;
+  cluster.onStep("decide", (send) => {
+    if (decides++ === 0) cluster.crash(homeName);
+    send();
+  });
+  expect(cluster.execute(transfer, { timeoutMs: 2_000 }).kind).toBe("failed");
+  const detail = expect.stringContaining(
+    "a lock on the key, and waits for its home, shard 1, which is unavailable",
+  );
+  const read = { keyspace: "default", consistency: "stale", timeoutMs: 2_000 } as const;
+  const page = {
+    range: { start: bytes("m"), end: bytes("") },
+    reverse: false,
+    keysOnly: false,
+    limit: 9,
+    maxBytes: 999,
+  };
+  for (const { router } of [cluster.front, ...cluster.nodes.values()]) {
+    expect(cluster.wait("a get", (done) => router.read({ ...read, key: bytes("z") }, done))).toMatchObject({
+      code: "timeout",
+      detail,
+    });
+    expect(cluster.wait("a scan", (done) => router.scan({ ...read, ...page }, done))).toMatchObject({
+      code: "timeout",
+      detail,
+    });
+    const execute = (...steps: TxnOp[]) =>
+      cluster.wait("a write", (done) =>
+        router.execute({ keyspace: "default", program: of(...steps), timeoutMs: 2_000 }, done),
+      );
+    expect(execute(add("z"))).toMatchObject({ code: "contention", outcome: "not_applied", detail });
+    expect(execute(add("b"), add("y"))).toMatchObject({
+      ...{ code: "unavailable", outcome: "not_applied" },
+      detail: expect.stringContaining("the transaction's home, shard 1"),
+    });
+    expect(execute(add("y"))).toMatchObject({ kind: "ran" });
+  }
+  cluster.start(homeName);
+  cluster.until("the lock is released", () => cluster.get("z").kind !== "failed");
+  expect(cluster.execute(of(add("b"), add("y")))).toMatchObject({ answer: counted(1, 4) });
+});
+
 describe("R69: a retry is replayed", () => {
-  const get = (key: string) => ({ kind: "get", key: bytes(key) }) as const;
   const once = [of(add("c")), of(add("x")), of(add("d"), add("w"))];
 
-  function expectReplaysAfter(keepPerShard: number, load: (cluster: Fixture) => void): void {
-    const cluster = new Fixture();
+  function expectReplaysAfter(keepPerShard: number, load: (cluster: TxnCluster) => void): void {
+    const cluster = new TxnCluster();
     const changes = { idempotency_keep_per_shard: keepPerShard };
     expect(cluster.admin("config.set", { changes }).kind).toBe("ok");
     cluster.clock.advance(2_000);
@@ -252,7 +228,7 @@ describe("R69: a retry is replayed", () => {
 
 describe("in a hash keyspace", () => {
   it("counts ranges with and without a tag", () => {
-    const cluster = new Fixture("hash");
+    const cluster = new TxnCluster("hash");
     cluster.execute(of(..."abcdefgh".split("").flatMap((key) => [add(`p/${key}`), add(`{t}${key}`)])));
     const holds = (start: string, end: string, count: number): unknown => {
       const outcome = cluster.execute({ ...of(), counts: [{ start: bytes(start), end: bytes(end), count }] });
@@ -263,8 +239,19 @@ describe("in a hash keyspace", () => {
     expect([holds("", "", 16), holds("z", "a", 0), holds("z", "a", 1)]).toEqual([true, true, false]);
   });
 
+  it("counts a range beside 48,000 other keys in 65,536 slots", () => {
+    const cluster = new TxnCluster("hash", 1, 1);
+    cluster.admin("keyspaces.create", { name: "wide", shards: 1, slots: 65_536 });
+    const inWide = { keyspace: "wide" };
+    for (let from = 0; from < 48_000; from += 1_000)
+      cluster.execute(of(...Array.from({ length: 1_000 }, (_, i) => add(`other/${from + i}`))), inWide);
+    const counts = [{ start: bytes("p/"), end: bytes("p0"), count: 0 }];
+    for (const succeeded of [true, false])
+      expect(cluster.execute({ ...of(add("p/1")), counts }, inWide)).toMatchObject({ answer: { succeeded } });
+  });
+
   it("conflicting transactions all commit, each once", () => {
-    const cluster = new Fixture("hash");
+    const cluster = new TxnCluster("hash");
     const keys = "abcdef".split("");
     const outcomes: TxnOutcome[] = [];
     for (let i = 0; i < 30; i++) {
@@ -278,7 +265,7 @@ describe("in a hash keyspace", () => {
   });
 
   it("R50: spans keyspaces, and its commit record goes when a part's keyspace is deleted", () => {
-    const cluster = new Fixture("hash", 1);
+    const cluster = new TxnCluster("hash", 1);
     for (const name of ["x", "y"]) cluster.admin("keyspaces.create", { name, shards: 1 });
     const both = of(add("k", 1, "x"), add("k", 2, "y"));
     for (const replayed of [false, true])

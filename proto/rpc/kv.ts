@@ -6,6 +6,7 @@ import type { GroupId, NodeId } from "../ids.ts";
 import { descriptorFields, readDescriptor, type ShardDescriptor } from "../keys/shards.ts";
 import { decodeValueRow, type StoredValue } from "../keys/value-row.ts";
 import { appendCommand, type KvCommand } from "../log/command.ts";
+import { addressFields, type PartAddress, readAddress } from "../log/commit-step.ts";
 import { cutNameLength } from "../log/cut.ts";
 
 /**
@@ -15,6 +16,7 @@ import { cutNameLength } from "../log/cut.ts";
  * ```
  * write request:  u64 shard | command
  * write response: u8 kind | u64 clock | u64 revision | for a transaction: its encoded response
+ *                 for `locked`: optionally its holder, in MessagePack
  *   before it, if slow: u8 8 | u32 each: ms queued, paused by a snapshot, waiting for locks, committing
  * read request:   u64 shard | u64 version | u64 minimum revision | u32 keyspace | u32 timeout in ms
  * u32 maximum staleness in ms | u8 consistency, plus 128 if the name of a cut follows | key
@@ -45,6 +47,13 @@ const noStaleness = 0xffffffff;
 /** Added to the consistency byte of a read at a cut. */
 const atCut = 0x80;
 
+/** The transaction whose lock has outlasted a request. Builds before cluster version 6 ignore this field. */
+export interface LockHolder {
+  readonly home: PartAddress;
+  /** The lock is so old that the home has failed to respond to the resolve. */
+  readonly isStalled: boolean;
+}
+
 /**
  * The result of one write attempt.
  * - `put`, `deleted`, `precondition_failed` and `ran` are final results from apply.
@@ -71,7 +80,7 @@ export type WriteResult =
       readonly replayed: boolean;
     }
   /** `revision` is the shard's clock. */
-  | { readonly kind: "locked"; readonly revision: number }
+  | { readonly kind: "locked"; readonly revision: number; readonly holder?: LockHolder | undefined }
   | { readonly kind: "epoch_mismatch"; readonly current: readonly ShardDescriptor[] }
   | { readonly kind: "deadline" }
   | { readonly kind: "not_leader"; readonly leader?: NodeId }
@@ -123,8 +132,11 @@ export function appendWriteResponse(to: ByteWriter, { clockMicros, result, timin
   switch (result.kind) {
     case "put":
     case "precondition_failed":
-    case "locked":
       return appendRevision(to, writeKinds[result.kind], clockMicros, result.revision);
+    case "locked":
+      appendRevision(to, writeKinds.locked, clockMicros, result.revision);
+      if (result.holder !== undefined) to.bytes(encode(holderFields(result.holder)));
+      return;
     case "deleted":
       return appendRevision(
         to,
@@ -168,8 +180,11 @@ export function readWriteResponse(message: Uint8Array, start: number, end: numbe
       return { clockMicros, result: { kind: "deleted", deleted: kind === writeKinds.deleted, revision } };
     case writeKinds.precondition_failed:
       return { clockMicros, result: { kind: "precondition_failed", revision } };
-    case writeKinds.locked:
-      return { clockMicros, result: { kind: "locked", revision } };
+    case writeKinds.locked: {
+      const rest = message.subarray(start + 17, end);
+      const holder = rest.length === 0 ? {} : readHolder(FieldReader.of(rest, "lock holder"));
+      return { clockMicros, result: { kind: "locked", revision, ...holder } };
+    }
     case writeKinds.ran:
     case writeKinds.replayed: {
       const answer = message.subarray(start + 17, end);
@@ -228,7 +243,8 @@ export type ReadResult =
   | { readonly kind: "not_leader"; readonly leader?: NodeId }
   | { readonly kind: "no_replica" }
   | { readonly kind: "too_busy"; readonly detail: string }
-  | { readonly kind: "timeout" };
+  /** `holder` is set if the read was waiting for a lock. */
+  | { readonly kind: "timeout"; readonly holder?: LockHolder | undefined };
 
 export interface ReadResponse {
   readonly clockMicros: number;
@@ -339,6 +355,8 @@ function rareFields(r: RareResult): readonly unknown[] {
     case "not_now":
     case "bad_command":
       return [r.detail];
+    case "timeout":
+      return r.holder === undefined ? [] : holderFields(r.holder);
     default:
       return [];
   }
@@ -388,9 +406,20 @@ function readRareResult(kind: RareResult["kind"], f: FieldReader): RareResult {
     case "not_now":
     case "bad_command":
       return { kind, detail: f.text() };
+    case "timeout":
+      return { kind, ...readHolder(f) };
     default:
       return { kind };
   }
+}
+
+function holderFields({ home, isStalled }: LockHolder): readonly unknown[] {
+  return [addressFields(home), isStalled];
+}
+
+function readHolder(f: FieldReader): { holder?: LockHolder } {
+  const home = f.optional((r) => readAddress(r.any()));
+  return home === undefined ? {} : { holder: { home, isStalled: f.boolean() } };
 }
 
 function readLeader(f: FieldReader): { leader?: NodeId } {

@@ -17,7 +17,7 @@ export class Locking {
   constructor(engine: Engine, clock: Clock, log: SettleLog, isOpen: (machine: ShardStateMachine) => boolean) {
     const isLed = (machine: ShardStateMachine): boolean => machine.leadership.isLeader && isOpen(machine);
     this.writes = new WriteWaits(clock, engine, this.stats, isLed);
-    this.reads = new ReadWaits(clock, this.stats, isOpen);
+    this.reads = new ReadWaits(clock, this.stats, this.writes, isOpen);
     this.settler = new Settler(clock, log, this.stats, isLed);
   }
 

@@ -1,75 +1,137 @@
-import type { Clock } from "#runtime";
+import type { ReadRejection } from "#proto";
+import type { Cancel, Clock } from "#runtime";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import type { Footprint } from "../transactions/footprint.ts";
 import { delaysExpiry } from "../transactions/lock-table.ts";
 import type { Part } from "../transactions/transaction-state.ts";
+import { holderOf } from "./holder.ts";
 import type { LockStats } from "./stats.ts";
+import { reserveMsMax, type WriteWaits } from "./write-waits.ts";
 
 /** Limit of the reads that wait for locks on the node. */
 const waitersMax = 16_384;
+/** A wait ends this long before the caller's deadline, so that the caller learns the cause. */
+const rejectionMarginMs = 100;
 
-/** `released`: the read must be checked again. */
-export type ReadWaitEnd = "released" | "timeout" | "too_busy" | "closed";
+/** What a read remembers between its waits. */
+export interface LockWait {
+  /** The shard's clock when the read met its first lock. Later parts have a higher one. */
+  readonly sinceMicros: number;
+  /** On the monotonic clock. */
+  readonly untilMs: number;
+}
+
+/** A read that has met an exclusive lock. */
+export interface BlockedRead {
+  readonly machine: ShardStateMachine;
+  /** The keys that it would report. */
+  readonly footprint: Footprint;
+  /** Set if it must wait for later parts too: the range to reserve, on the leader (R68). */
+  readonly reserves: Footprint | undefined;
+  readonly timeoutMs: number;
+  readonly earlier: LockWait | undefined;
+  /** The read must be checked again, and then call `release`. */
+  resume(wait: LockWait, release: Cancel): void;
+  reject(result: ReadRejection): void;
+}
 
 interface Waiter {
-  readonly part: Part;
-  end(how: ReadWaitEnd): void;
+  /** Ends the wait if nothing is in its way any more. */
+  check(): void;
+  close(): void;
 }
 
 /**
  * Returns a part that a read must wait for (R45). A part that was prepared after the read's first check is decided after
  * the read began, so the read may precede it; this keeps a stream of transactions from starving reads.
- * @param checkedMicros - the shard's clock at the read's first check
+ * @param checkedMicros - the shard's clock at the read's first check; undefined to count every part
  */
 export function blockerOfRead(
   { transactions, watermarkMs }: ShardStateMachine,
   footprint: Footprint,
-  checkedMicros: number,
+  checkedMicros: number = Number.POSITIVE_INFINITY,
 ): Part | undefined {
   const counts = (part: Part): boolean =>
     part.sinceMicros <= checkedMicros || delaysExpiry(part, watermarkMs);
   return transactions.locks.conflict(footprint, watermarkMs, counts);
 }
 
-/** The reads that wait for a part to finish, on leaders and followers. */
+/** The reads that wait for parts to finish, on leaders and followers. */
 export class ReadWaits {
   readonly #clock: Clock;
   readonly #stats: LockStats;
+  readonly #writes: WriteWaits;
   readonly #isOpen: (machine: ShardStateMachine) => boolean;
   readonly #waiters = new Map<ShardStateMachine, Set<Waiter>>();
   readonly #changed = new Set<ShardStateMachine>();
   #count = 0;
 
-  constructor(clock: Clock, stats: LockStats, isOpen: (machine: ShardStateMachine) => boolean) {
+  constructor(
+    clock: Clock,
+    stats: LockStats,
+    writes: WriteWaits,
+    isOpen: (machine: ShardStateMachine) => boolean,
+  ) {
     this.#clock = clock;
     this.#stats = stats;
+    this.#writes = writes;
     this.#isOpen = isOpen;
   }
 
-  /** `done` also receives the time that the read has waited. */
-  wait(
-    machine: ShardStateMachine,
-    part: Part,
-    timeoutMs: number,
-    done: (how: ReadWaitEnd, waitedMs: number) => void,
-  ): void {
-    if (this.#count >= waitersMax) return done("too_busy", 0);
+  /** Waits until no part is in the read's way. @param first - one that is */
+  wait(read: BlockedRead, first: Part): void {
+    if (this.#count >= waitersMax)
+      return read.reject({ kind: "too_busy", detail: "too many reads are waiting for locks" });
+    const { machine, footprint, reserves } = read;
+    const wait = read.earlier ?? this.#begin(read);
+    const release = reserves === undefined ? ignore : this.#writes.reserve(machine, reserves);
+    let part = first;
+    const reject = (result: ReadRejection): void => {
+      leave();
+      release();
+      read.reject(result);
+    };
+    const resume = (next: LockWait): void => {
+      leave();
+      read.resume(next, release);
+    };
+    const check = (): void => {
+      const next = machine.transactions.locks.holders.has(part)
+        ? part
+        : blockerOfRead(machine, footprint, reserves === undefined ? wait.sinceMicros : undefined);
+      if (next === undefined || (reserves !== undefined && !machine.leadership.isLeader)) resume(wait);
+      else part = next;
+    };
+    const leftMs = Math.max(0, wait.untilMs - this.#clock.nowMs());
+    const mayLapse = reserves !== undefined && leftMs > reserveMsMax;
+    const waiter = { check, close: () => reject({ kind: "no_replica" }) };
+    const leave = this.#enter(machine, waiter, mayLapse ? reserveMsMax : leftMs, () => {
+      // After its reservation has lapsed, the read waits for the present parts without one.
+      if (mayLapse) resume({ ...wait, sinceMicros: machine.clockMicros });
+      else reject({ kind: "timeout", holder: holderOf(part, this.#clock) });
+    });
+  }
+
+  #begin({ machine, timeoutMs }: BlockedRead): LockWait {
+    const untilMs = this.#clock.nowMs() + timeoutMs - Math.min(rejectionMarginMs, timeoutMs / 4);
+    return { sinceMicros: machine.clockMicros, untilMs };
+  }
+
+  /** @returns a function that removes the waiter and its timer */
+  #enter(machine: ShardStateMachine, waiter: Waiter, timeoutMs: number, onTimeout: () => void): Cancel {
     const waiters = this.#waiters.get(machine) ?? new Set();
     const sinceMs = this.#clock.nowMs();
-    const end = (how: ReadWaitEnd): void => {
-      const waitedMs = this.#clock.nowMs() - sinceMs;
+    const cancel = this.#clock.after(timeoutMs, onTimeout);
+    this.#waiters.set(machine, waiters.add(waiter));
+    this.#count += 1;
+    this.#stats.waits += 1;
+    return () => {
       cancel();
       waiters.delete(waiter);
       if (waiters.size === 0) this.#waiters.delete(machine);
       this.#count -= 1;
-      this.#stats.waitedMs += waitedMs;
-      done(how, waitedMs);
+      this.#stats.waitedMs += this.#clock.nowMs() - sinceMs;
     };
-    const waiter = { part, end };
-    const cancel = this.#clock.after(Math.max(0, timeoutMs), () => end("timeout"));
-    this.#waiters.set(machine, waiters.add(waiter));
-    this.#count += 1;
-    this.#stats.waits += 1;
   }
 
   /** Reconsiders the shard's waiters after this turn, when the engine has its rows. */
@@ -85,9 +147,11 @@ export class ReadWaits {
     for (const machine of machines) {
       const isOpen = this.#isOpen(machine);
       for (const waiter of [...(this.#waiters.get(machine) ?? [])]) {
-        if (!isOpen) waiter.end("closed");
-        else if (!machine.transactions.locks.holders.has(waiter.part)) waiter.end("released");
+        if (isOpen) waiter.check();
+        else waiter.close();
       }
     }
   }
 }
+
+function ignore(): void {}

@@ -23,13 +23,16 @@ export type Ruling = "run" | "fail" | "wait" | "die";
  * because apply enforces the locks (R44).
  *
  * A command whose transaction holds locks waits only for younger holders, so no cycle can form, and the oldest
- * transaction never dies. A prepare does not overtake an older waiter, so shared locks cannot starve a write.
+ * transaction never dies. A prepare does not overtake an older waiter, so shared locks cannot starve a write, nor a
+ * stream of transactions a scan.
  */
 export class WriteQueue<Waiter extends Contender> {
   readonly machine: ShardStateMachine;
   readonly waiting: LockTable<Waiter> = new LockTable();
   /** Prepares that are proposed but not applied. A command proposed after them would meet their locks. */
   readonly proposed: LockTable<Contender> = new LockTable();
+  /** The ranges of scans that wait for an instant without exclusive locks (R68). */
+  readonly reserved: LockTable<Holder> = new LockTable();
   /** Splits, freezes and snapshots that need the shard to have no parts (R53, R54). While there is one, no prepare runs. */
   readonly drains: Set<() => void> = new Set();
   readonly #rows: Pick<Engine, "get">;
@@ -40,7 +43,7 @@ export class WriteQueue<Waiter extends Contender> {
   }
 
   get isIdle(): boolean {
-    return this.waiting.size === 0 && this.proposed.size === 0 && this.drains.size === 0;
+    return this.waiting.size + this.proposed.size + this.reserved.size + this.drains.size === 0;
   }
 
   get isDrained(): boolean {
@@ -63,7 +66,9 @@ export class WriteQueue<Waiter extends Contender> {
     if (isOutdated(contender, this.#rows, this.machine.clockMicros)) return "fail";
     if (isLocked) return holdsLocks && this.#isLocked(contender, isOlder) ? "die" : "wait";
     const isNext =
-      this.drains.size === 0 && this.waiting.conflict(contender.footprint, 0, isOlder) === undefined;
+      this.drains.size === 0 &&
+      this.waiting.conflict(contender.footprint, 0, isOlder) === undefined &&
+      this.reserved.conflict(contender.footprint, 0, isOlder) === undefined;
     if (isNext) return "run";
     return holdsLocks ? "die" : "wait";
   }

@@ -4,6 +4,7 @@ import {
   commandKeyspace,
   commandStep,
   commandTag,
+  type LockHolder,
   operationTags,
   type WriteResult,
 } from "#proto";
@@ -12,6 +13,8 @@ import type { Engine } from "#storage";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { hashOfKey } from "../dedup/sessions/page.ts";
 import { accessOf } from "../transactions/access.ts";
+import type { Footprint } from "../transactions/footprint.ts";
+import { holderOf } from "./holder.ts";
 import type { LockStats } from "./stats.ts";
 import { type Contender, type Ruling, WriteQueue } from "./write-queue.ts";
 
@@ -20,6 +23,8 @@ const waitersMax = 4_096;
 const waitingBytesMax = 64 * 2 ** 20;
 /** How long a split or a freeze keeps new prepares out. Placement repeats the order. */
 const drainMsMax = 500;
+/** How long a scan keeps new prepares out, so that a part whose home fails meanwhile cannot block the whole range. */
+export const reserveMsMax = 2_000;
 /** A part of this age waits for a home that does not respond, so draining would only delay other transactions. */
 const stalledMicros = 3_000_000;
 
@@ -121,6 +126,38 @@ export class WriteWaits {
     };
   }
 
+  /**
+   * Keeps out the prepares that write in a scan's range, until the returned function is called or `reserveMsMax` has
+   * passed (R68). Those that are older than every part still pass, so scans cannot starve a transaction. The scan takes
+   * its age from the parts, because the clocks of their routers may lag behind this node's.
+   */
+  reserve(machine: ShardStateMachine, footprint: Footprint): Cancel {
+    let priority = Number.POSITIVE_INFINITY;
+    for (const part of machine.transactions.locks.holders) priority = Math.min(priority, part.priority);
+    const queue = this.#queueOf(machine);
+    const scan = { txnId: "", priority, footprint, expiresMs: Number.POSITIVE_INFINITY };
+    const release = (): void => {
+      cancel();
+      queue.reserved.remove(scan);
+      this.changed(machine);
+    };
+    const cancel = this.#clock.after(reserveMsMax, release);
+    queue.reserved.add(scan);
+    return release;
+  }
+
+  /** Describes a transaction whose lock is in the way of a command, if there is one. */
+  holderAgainst(
+    { transactions, watermarkMs }: ShardStateMachine,
+    command: Uint8Array,
+  ): LockHolder | undefined {
+    const access = accessOf(command);
+    const part =
+      access &&
+      transactions.locks.conflict(access.footprint, watermarkMs, ({ txnId }) => txnId !== access.txnId);
+    return part && holderOf(part, this.#clock);
+  }
+
   /** Reconsiders the shard's waiters after this turn. Called when its locks or its leader have changed. */
   changed(machine: ShardStateMachine): void {
     const queue = this.#queues.get(machine);
@@ -178,7 +215,8 @@ export class WriteWaits {
     if (!isPrepare || ruling === "fail") return write.propose(wait !== undefined);
     if (ruling === "die") {
       this.#stats.conflicts += 1;
-      return write.reject({ kind: "locked", revision: queue.machine.clockMicros });
+      const holder = this.holderAgainst(queue.machine, write.command);
+      return write.reject({ kind: "locked", revision: queue.machine.clockMicros, holder });
     }
     queue.proposed.add(waiter);
     write.propose(wait !== undefined, () => {

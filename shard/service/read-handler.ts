@@ -1,10 +1,11 @@
 import { appendReadRejection, type ReadRejection, type ShardDescriptor, type ShardReadParams } from "#proto";
 import type { GroupHost, ReadOutcome } from "#raft/host";
+import type { Cancel } from "#runtime";
 import type { Engine } from "#storage";
 import type { Responder } from "#transport";
 import { type ReadState, stateAtCut } from "../apply/read-state.ts";
 import type { OverdueReads } from "../expiry/overdue-reads.ts";
-import { blockerOfRead, type ReadWaits } from "../locking/read-waits.ts";
+import { type BlockedRead, blockerOfRead, type LockWait, type ReadWaits } from "../locking/read-waits.ts";
 import type { Footprint } from "../transactions/footprint.ts";
 import type { LocalShard, LocalShards } from "./local-shards.ts";
 import { notLeader } from "./not-leader.ts";
@@ -18,8 +19,8 @@ export interface PendingRead<Request> {
   readonly number: number;
   /** The leader has expired what was due when the request arrived. */
   readonly hasExpired?: true;
-  /** Set once the read has met a lock: the shard's clock at that time, and how long and how often it has waited since. */
-  readonly lockWait?: { readonly sinceMicros: number; readonly waitedMs: number; readonly waits: number };
+  /** Set once the read has waited for a lock. */
+  readonly lockWait?: LockWait;
 }
 
 /** What can delay a read after its consistency level is satisfied. */
@@ -38,8 +39,6 @@ export interface ReadDelays {
 export abstract class ReadHandler<Request extends ShardReadParams> {
   protected readonly engine: Engine;
   protected readonly throttle: ReadThrottle;
-  /** Whether a read that has waited for a lock may precede the transactions that were prepared meanwhile. */
-  protected readonly ignoresLaterLocks: boolean = true;
   readonly #host: GroupHost;
   readonly #shards: LocalShards;
   readonly #overdue: OverdueReads;
@@ -121,39 +120,44 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
 
   /**
    * Keeps a read from returning a key that a decided transaction has yet to write (R45). A stale read falls back to a
-   * confirmed one, which waits for the part and reads again. Callers skip this while the shard has no locks.
+   * confirmed one, which waits for the parts that it meets and reads again. Callers skip this while the shard has no locks.
+   * @param range - set for a read that must not precede later parts either. If it meets one, the leader reserves this
+   *   range for it, and a follower redirects it (R68).
    * @returns true if the request was taken over, and the caller must not respond
    */
   protected waitsForLocks(
     read: PendingRead<Request>,
     footprint: Footprint,
     stalenessMs: number | undefined,
+    range?: Footprint,
   ): boolean {
     // A cut has no part of an unfinished transaction (R54).
     if (read.request.cut !== undefined) return false;
     const { machine } = read.shard;
-    const { sinceMicros = machine.clockMicros, waitedMs = 0, waits = 0 } = read.lockWait ?? {};
-    const part = blockerOfRead(
-      machine,
-      footprint,
-      this.ignoresLaterLocks ? sinceMicros : machine.clockMicros,
-    );
+    const met = blockerOfRead(machine, footprint, read.lockWait?.sinceMicros);
+    const reserves = met === undefined ? range : undefined;
+    const part = reserves === undefined ? met : blockerOfRead(machine, footprint);
     if (part === undefined) return false;
-    if (stalenessMs !== undefined) {
-      reject(read, { kind: "too_stale" });
-      return true;
+    const { isLeader, leaderNode } = machine.leadership;
+    if (stalenessMs !== undefined) reject(read, { kind: "too_stale" });
+    else if (reserves !== undefined && !isLeader) reject(read, notLeader(leaderNode));
+    else {
+      const blocked: BlockedRead = {
+        ...{ machine, footprint, reserves, timeoutMs: read.request.timeoutMs, earlier: read.lockWait },
+        resume: (lockWait, release) => this.#resume({ ...read, lockWait }, release),
+        reject: (result) => reject(read, result),
+      };
+      this.#locks.wait(blocked, part);
     }
-    this.#locks.wait(machine, part, read.request.timeoutMs - waitedMs, (how, tookMs) => {
-      if (how === "released")
-        this.#read(
-          { ...read, lockWait: { sinceMicros, waitedMs: waitedMs + tookMs, waits: waits + 1 } },
-          undefined,
-        );
-      else if (how === "too_busy")
-        reject(read, { kind: how, detail: "too many reads are waiting for locks" });
-      else reject(read, { kind: how === "closed" ? "no_replica" : how });
-    });
     return true;
+  }
+
+  /** Reads again after a wait. A reservation lasts until then, or new parts would arrive while the read is throttled. */
+  #resume(read: PendingRead<Request>, release: Cancel): void {
+    if (this.throttle.isSpent)
+      return this.throttle.enqueue(read.request.timeoutMs, () => this.#resume(read, release));
+    this.#read(read, undefined);
+    release();
   }
 
   /** The state that a request reads: that of its cut, if it names one, and otherwise the present. */

@@ -17,8 +17,6 @@ const pageCostBytes = 64 * 1024;
 export class ScanHandler extends ReadHandler<ScanRequest> {
   /** The cache of key order, if the engine has one. */
   order: KeyOrder | undefined;
-  /** A page could otherwise show a write that followed such a transaction, but not the transaction itself (R45). */
-  protected override readonly ignoresLaterLocks: boolean = false;
 
   protected override parse(message: Uint8Array, start: number, end: number): ScanRequest {
     return decodeScanRequest(message.subarray(start, end));
@@ -33,8 +31,7 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     descriptor: ShardDescriptor,
     stalenessMs: number | undefined,
   ): void {
-    const { shard, responder, number } = read;
-    const request = shortened(read);
+    const { request, shard, responder, number } = read;
     const { rows, watermarkMs, clockMicros } = this.stateOf(read);
     const missesBefore = this.engine.caches.readMisses;
     const page = readPage(
@@ -46,21 +43,17 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     );
     const bytes = page.rows.reduce((sum, { length }) => sum + length, 0);
     this.throttle.spend(bytes + pageCostBytes);
-    const hasLocks = shard.machine.transactions.locks.size > 0;
-    if (hasLocks && this.waitsForLocks(read, footprintOfPage(request, page), stalenessMs)) return;
+    if (shard.machine.transactions.locks.size > 0) {
+      // A page waits for later parts too: it could show a write that followed such a transaction without it (R45).
+      const range = footprintOfPage(request, { rest: undefined, upTo: page.upTo });
+      if (this.waitsForLocks(read, footprintOfPage(request, page), stalenessMs, range)) return;
+    }
     if (this.divertsForExpiry(read, earliestExpiryMs(page.rows), stalenessMs)) return;
     const [first] = page.rows;
     if (first !== undefined) shard.load.sample.add(first);
     shard.load.addRead(this.engine.caches.readMisses !== missesBefore);
     responder.respond(number, { ...page, clockMicros, stalenessMs }, appendScanPage, bytes);
   }
-}
-
-/** A page that keeps meeting locks gets shorter, so that a stream of transactions does not starve the scan. */
-function shortened({ request, lockWait }: PendingRead<ScanRequest>): ScanRequest {
-  const waits = lockWait?.waits ?? 0;
-  if (waits < 2) return request;
-  return { ...request, limit: Math.max(1, Math.floor(Math.min(request.limit, 1_000) / 8 ** (waits - 1))) };
 }
 
 /** The keys that a page reports as present or absent. */

@@ -253,8 +253,12 @@ export class WriteHandler {
       lane.leave(command.length, enteredAtMs);
       if (outcome.kind === "applied") {
         shard.load.addWrite();
-        const response = outcome.result as WriteResponse;
-        if (response.result.kind === "locked") this.#locking.stats.conflicts += 1;
+        let response = outcome.result as WriteResponse;
+        if (response.result.kind === "locked") {
+          this.#locking.stats.conflicts += 1;
+          const holder = this.#locking.writes.holderAgainst(shard.machine, command);
+          response = { ...response, result: { ...response.result, holder } };
+        }
         const bytes = response.result.kind === "ran" ? response.result.answer.length : 0;
         const timed = this.#timing.annotate(response, group, outcome.index, waits);
         responder.respond(number, timed, appendWriteResponse, bytes);

@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import {
   type CommitStep,
   type Consistency,
@@ -88,7 +88,7 @@ class Fixture {
     return pending;
   }
 
-  scan(limit: number): Pending<ScanResponse["result"]> {
+  scan(limit: number, node: NodeId = this.leader): Pending<ScanResponse["result"]> {
     const pending: Pending<ScanResponse["result"]> = {};
     const page = {
       start: noBytes,
@@ -100,7 +100,7 @@ class Fixture {
       keysOnly: false,
     };
     this.cluster
-      .node(this.leader)
+      .node(node)
       .caller.scan({ ...this.params, ...page, consistency: "linearizable" }, ({ result }) => {
         pending.result = result;
       });
@@ -135,7 +135,10 @@ it("R45: reads wait for the part that they meet, and not for the next one", () =
   const scan = f.scan(10);
   f.expectWaiting(...reads, scan);
   expect(f.await(f.read(f.follower, "stale"))).toEqual({ kind: "too_stale" });
-  expect(f.await(f.read(f.leader, "linearizable", 50))).toEqual({ kind: "timeout" });
+  expect(f.await(f.read(f.leader, "linearizable", 50))).toMatchObject({
+    kind: "timeout",
+    holder: { isStalled: false },
+  });
   expect(f.await(f.scan(1))).toMatchObject({ kind: "page", rows: [{}] });
   f.finish("first");
   expect(f.await(next)).toMatchObject(voted);
@@ -144,17 +147,46 @@ it("R45: reads wait for the part that they meet, and not for the next one", () =
   expect(f.await(scan)).toMatchObject({ kind: "page", rows: [{}, {}, {}] });
 });
 
-it("R45: a scan page also waits for a later part, and gets shorter when it has waited twice", () => {
-  const f = new Fixture();
-  for (const key of ["a", "b"]) f.await(f.step(decideStep(key, { steps: [putOp(key, "1")] }, { parts: [] })));
-  f.await(f.prepare("first", 1));
-  const scan = f.scan(10);
-  f.expectWaiting(scan);
-  f.await(f.step(prepareStep("later", { steps: [putOp("j", "later")] }, { priority: 2 })));
-  f.finish("first");
-  f.expectWaiting(scan);
-  f.finish("later");
-  expect(f.await(scan)).toMatchObject({ kind: "page", rows: [{}], rest: expect.anything() });
+describe("a scan page that meets a later part", () => {
+  /** Scans on the leader and a follower have waited for one part, and found the next. */
+  function blockedAgain() {
+    const f = new Fixture();
+    f.await(f.prepare("first", 1));
+    const [scan, onFollower] = [f.scan(10), f.scan(10, f.follower)];
+    f.expectWaiting(scan, onFollower);
+    const write = (key: string, priority = f.cluster.clock.wallMicros(), isSole = true) =>
+      f.step(prepareStep(key, { steps: [putOp(key, "1")] }, { priority, isSole }));
+    expect(f.await(write("later"))).toMatchObject(voted);
+    f.finish("first");
+    f.expectWaiting(scan);
+    const finish = (key: string) => f.await(f.step({ kind: "finish", txnId: key, verdict: "steps" }));
+    return { f, scan, onFollower, write, finish };
+  }
+
+  it("R45, R68: waits for it on the leader, where only older transactions can overtake the page", () => {
+    const { f, scan, onFollower, write, finish } = blockedAgain();
+    expect(f.await(onFollower)).toEqual({ kind: "not_leader", leader: f.leader });
+    const younger = write("younger");
+    expect(f.await(write("holds-locks", undefined, false))).toMatchObject(locked);
+    expect(f.await(write("older", 2))).toMatchObject(voted);
+    expect(f.await(f.put())).toMatchObject({ kind: "put" });
+    finish("later");
+    f.expectWaiting(scan, younger);
+    finish("older");
+    expect(f.await(scan)).toMatchObject({ kind: "page", rows: [{}, {}, {}] });
+    expect(f.await(younger)).toMatchObject(voted);
+  });
+
+  it("R68: lets the writers pass again if that part stalls, and names its home in the end", () => {
+    const { f, scan, write } = blockedAgain();
+    expect(f.await(write("younger"))).toMatchObject(voted);
+    expect(scan.result).toBeUndefined();
+    expect(f.await(write("next", undefined, false))).toMatchObject(voted);
+    expect(f.await(scan)).toMatchObject({
+      kind: "timeout",
+      holder: { home: { keyspace: 9 }, isStalled: true },
+    });
+  });
 });
 
 it("wait-die: of the transactions that hold locks, the older waits and the younger gives up", () => {

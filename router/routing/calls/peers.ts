@@ -95,6 +95,12 @@ export class Peers {
     return (this.#lastSeenMs(node) ?? 0) <= peer.suspectSinceMs;
   }
 
+  /** Whether a packet has arrived from the node lately, and no request to it has failed since. */
+  isKnownUp(node: NodeId): boolean {
+    const lastSeenMs = Math.max(this.#lastSeenMs(node) ?? -1, this.#peers.get(node)?.lastResponseMs ?? -1);
+    return lastSeenMs >= 0 && this.#clock.nowMs() - lastSeenMs < suspectMs && !this.isSuspect(node);
+  }
+
   /** The estimated round trip. 0 if there is no recent measurement, so that the node gets tried. */
   roundTripMs(node: NodeId): number {
     const peer = this.#peers.get(node);

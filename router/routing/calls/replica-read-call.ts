@@ -4,6 +4,7 @@ import { type Failure, failureOf, snapshotGoneText } from "../outcome.ts";
 import type { KeyspaceRoutes, RouteEntry } from "../routes/route-map.ts";
 import { cutNameOf } from "../routes/snapshot-id.ts";
 import { Attempt, Call, type Context } from "./call.ts";
+import { lockCause } from "./lock-cause.ts";
 import { chooseReplica } from "./replica-choice.ts";
 
 /** Overload rejections that are retried before the call fails. */
@@ -149,6 +150,8 @@ export abstract class ReplicaReadCall extends Call {
         this.#onTooBusy(attempt, result.detail);
         return;
       default:
+        // The replica has waited until just before the deadline, and any other would meet the same lock.
+        if (result.holder !== undefined) return this.#fail("timeout", lockCause(cache, result.holder));
         this.lostAttempts += 1;
         this.#tryAnother(attempt, "the shard's leader is not responding");
         return;

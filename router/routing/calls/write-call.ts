@@ -6,6 +6,7 @@ import {
   decodeCommitResponse,
   type KvOperation,
   kvMethods,
+  type LockHolder,
   type NodeId,
   type Outcome,
   ProtocolError,
@@ -18,6 +19,7 @@ import { failureOf, type Served, type TxnOutcome } from "../outcome.ts";
 import type { KeyspaceRoutes, RouteEntry } from "../routes/route-map.ts";
 import { idRejections } from "../txn.ts";
 import { Attempt, Call, type Context } from "./call.ts";
+import { lockCause } from "./lock-cause.ts";
 import type { Session } from "./session.ts";
 
 /** Time without a response after which the same command is resent to the presumed leader. Doubles each time. */
@@ -37,7 +39,7 @@ export interface Responded extends Served {
   readonly kind: "responded";
   readonly response:
     | Exclude<CommitResponse, TxnResult | { readonly kind: "id_refused" }>
-    | { readonly kind: "locked" };
+    | { readonly kind: "locked"; readonly holder?: LockHolder | undefined };
 }
 
 /**
@@ -255,7 +257,7 @@ export class WriteCall extends Call {
         this.#succeeded(attempt);
         return;
       case "locked":
-        this.#onLocked(attempt);
+        this.#onLocked(attempt, result.holder);
         return;
       case "storage_full":
         this.#fail("storage_full", "the disk of the shard's leader is nearly full", attempt);
@@ -327,9 +329,9 @@ export class WriteCall extends Call {
    * Handles a lock that outlasted the leader's wait. No attempt with this sequence number was or will be applied, so the
    * write starts again under a new one (R51). A commit step must not: its coordinator gives the try up (R49).
    */
-  #onLocked(attempt: Attempt): void {
+  #onLocked(attempt: Attempt, holder: LockHolder | undefined): void {
     if (this.#operation.kind === "step") {
-      this.#applied(attempt, { kind: "locked" }, false);
+      this.#applied(attempt, { kind: "locked", holder }, false);
       return;
     }
     for (let open = this.latest; open !== undefined; open = open.older) this.context.rpc.forget(open);
@@ -338,7 +340,7 @@ export class WriteCall extends Call {
     this.#session?.close(this.#sequence);
     this.#session = undefined;
     this.#lastCode = "contention";
-    this.#retryAfterBackoff("a transaction holds a lock on the key");
+    this.#retryAfterBackoff(lockCause(this.context.cache, holder));
   }
 
   #succeeded({ route, shard, target: node }: Attempt): void {

@@ -1,14 +1,17 @@
 import {
   type Code,
   type Fingerprint,
+  type LockHolder,
   systemKeyspace,
   txnReadBytesMax,
   txnShardsMax,
   txnSlotsMax,
 } from "#proto";
 import type { Context } from "../calls/call.ts";
+import { lockCause } from "../calls/lock-cause.ts";
 import { lastAttemptMs } from "../calls/write-call.ts";
 import { type Failure, failureOf, type Served, type TxnOutcome } from "../outcome.ts";
+import type { RouteEntry } from "../routes/route-map.ts";
 import type { WriteIdentity } from "../write-identity.ts";
 import { Completion } from "./completion.ts";
 import { fingerprintOfRequest, homeOf, type Plan, planOf, type Resolved, type Target } from "./plan.ts";
@@ -18,6 +21,8 @@ import { Try, type TryEnd } from "./try.ts";
 /** The pause between two tries doubles within these bounds. Locks last a few milliseconds. */
 const pauseMsMin = 2;
 const pauseMsMax = 64;
+/** Below the ticket of every try, so that a probe fences none (R47). */
+const probeTicket = 1;
 const noFingerprint: Fingerprint = { length: 0, checksum: 0 };
 
 /** Why a try must be repeated, as the error for a request that has no time for another. */
@@ -48,6 +53,8 @@ export class Coordinator {
   readonly #fingerprint: Fingerprint;
   /** Kept over tries, so that the transaction becomes the oldest and wins (wait-die). */
   readonly #priority: number;
+  /** The transaction whose lock has ended the latest try. */
+  #holder: LockHolder | undefined;
   #fence = 0;
   #pauseMs = pauseMsMin;
   #attempts = 0;
@@ -71,8 +78,8 @@ export class Coordinator {
 
   /** Plans the transaction by the current routes, and starts a try. */
   start(): void {
-    const { cache, random } = this.#context;
-    const { txn, identity, hasOptions } = this.#spec;
+    const { cache } = this.#context;
+    const { txn } = this.#spec;
     if (this.#sender.isClosed) return this.#done(this.#sender.shuttingDown());
     const deleted = txn.names.find((name) => cache.keyspace(name) !== txn.routesOf(name));
     if (deleted !== undefined) return this.#fail("no_such_keyspace", `keyspace ${deleted} does not exist`);
@@ -83,8 +90,33 @@ export class Coordinator {
       const detail = `the transaction involves ${shards} shards; the limit of shards per transaction is ${txnShardsMax}`;
       return this.#fail("request_too_large", detail);
     }
-    const txnId = random.hex(12);
-    const ticket = Math.max(plan.home.route.clockMicros, this.#fence + 1);
+    if (plan.others.length === 0 || this.#isLeaderUp(plan.home.route)) this.#try(plan);
+    else this.#probeHome(plan);
+  }
+
+  #isLeaderUp({ leader }: RouteEntry): boolean {
+    const { self, peers } = this.#context;
+    return leader !== undefined && (leader === self || peers.isKnownUp(leader));
+  }
+
+  /**
+   * Takes no lock until the home has applied a step, because only the home can release the locks again. The step is a
+   * resolve of a transaction that does not exist.
+   */
+  #probeHome(plan: Plan): void {
+    const probe = { kind: "resolve", txnId: "probe", ticket: probeTicket } as const;
+    this.#sender.send(this.#home, probe, this.#leftMs(), (result) => {
+      this.#attempts += result.attempts;
+      if (result.kind !== "failed") return this.#try(plan);
+      const detail = `the transaction's home, shard ${plan.home.route.shard.id}: ${result.detail}`;
+      this.#done({ ...undecided(result), ...this.#served(result), detail });
+    });
+  }
+
+  #try(plan: Plan): void {
+    const { txn, identity, hasOptions } = this.#spec;
+    const txnId = this.#context.random.hex(12);
+    const ticket = Math.max(plan.home.route.clockMicros, this.#fence + 1, probeTicket + 1);
     const common = { request: txn.request, priority: this.#priority, fingerprint: this.#fingerprint };
     const spec = { ...common, txnId, ticket, plan, identity, hasOptions, leftMs: this.#leftMs };
     const current: Try = new Try(this.#sender, spec, (end) => this.#onEnd(current, txnId, end));
@@ -127,6 +159,8 @@ export class Coordinator {
         this.#fence = Math.max(this.#fence, response.fence);
         return this.#retry(response.kind, ended);
       case "locked":
+        this.#holder = response.holder;
+        return this.#retry(response.kind, ended);
       case "cross_shard":
         return this.#retry(response.kind, ended);
       case "read_limit":
@@ -158,7 +192,9 @@ export class Coordinator {
     const next = (): void => {
       if (isDecided) return;
       isDecided = true;
-      const [code, detail] = setbacks[setback];
+      const [code, general] = setbacks[setback];
+      const isStalled = setback === "locked" && this.#holder?.isStalled === true;
+      const detail = isStalled ? lockCause(cache, this.#holder) : general;
       if (this.#leftMs() < pauseMs + lastAttemptMs) this.#fail(code, detail);
       else this.#sender.after(pauseMs, () => this.start());
     };

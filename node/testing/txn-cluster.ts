@@ -1,0 +1,92 @@
+/** A cluster and builders for tests of transactions over several shards. @module */
+import type { CommitStep, TxnOp } from "#proto";
+import type { TxnIntent, TxnOutcome, TxnRequest } from "#router/routing";
+import { silentLogger } from "#runtime";
+import { type AssembledRouter, assembleRouter } from "../assembly/router.ts";
+import { TestCluster } from "./cluster.ts";
+
+export const bytes = (text: string): Buffer => Buffer.from(text);
+export const add = (key: string, by = 1, keyspace?: string): TxnRequest["steps"][number] => ({
+  kind: "increment",
+  key: bytes(key),
+  by,
+  keyspace,
+});
+export const get = (key: string): TxnOp => ({ kind: "get", key: bytes(key) });
+export const of = (...steps: TxnOp[]): TxnRequest => ({ guards: [], steps, otherwise: [] });
+
+/** Three nodes and a stateless router. The keys `a` and `z` are in different shards. */
+export class TxnCluster extends TestCluster {
+  front: AssembledRouter;
+
+  constructor(
+    partition: "hash" | "range" = "range",
+    shards: number = partition === "hash" ? 4 : 1,
+    replicas = 3,
+  ) {
+    super(["n1", "n2", "n3"], { shards, replicas, partition });
+    if (partition === "range") this.reshape("shards.split", { id: 1, at: "m" }, 2);
+    this.front = this.startRouter();
+  }
+
+  startRouter(): AssembledRouter {
+    const { clock } = this;
+    const name = `r${++this.boots}`;
+    const options = { cluster: "test", wire: this.network.wire(name), clock, logger: silentLogger };
+    const router = this.wait<AssembledRouter>("joined", (done) =>
+      assembleRouter({ ...options, random: this.random.fork(name) }, done),
+    );
+    this.until("the router is ready", () => router.ready());
+    return router;
+  }
+
+  reshape(operation: string, parameters: Record<string, unknown>, shards: number): void {
+    this.until(operation, () => this.admin(operation, parameters).kind === "ok");
+    this.until(`${shards} shards`, () => this.model?.shards.size === shards && this.isHealthy);
+  }
+
+  begin(program: TxnRequest, more: Partial<TxnIntent>, done: (outcome: TxnOutcome) => void): void {
+    this.front.router.execute({ keyspace: "default", program, timeoutMs: 5_000, ...more }, done);
+  }
+
+  execute(program: TxnRequest, more: Partial<TxnIntent> = {}): TxnOutcome {
+    return this.wait("the transaction", (done) => this.begin(program, more, done));
+  }
+
+  values(...keys: string[]): (string | undefined)[] {
+    return keys.map((key) => {
+      const read = this.get(key);
+      return read.kind === "found"
+        ? Buffer.from(read.stored.value).toString()
+        : read.kind === "absent"
+          ? undefined
+          : read.code;
+    });
+  }
+
+  /** Lets `intercept` decide when, and whether, the router sends each step of a kind. */
+  onStep(kind: CommitStep["kind"], intercept: (send: (isAnswered?: boolean) => void) => void): void {
+    const { sender } = this.front.router.transactions;
+    const send = sender.send.bind(sender);
+    const lost = {
+      kind: "failed",
+      code: "timeout",
+      detail: "lost",
+      outcome: "unknown",
+      attempts: 1,
+    } as const;
+    sender.send = (target, step, timeoutMs, done, identity) => {
+      if (step.kind !== kind) return send(target, step, timeoutMs, done, identity);
+      intercept((isAnswered = true) =>
+        send(target, step, timeoutMs, isAnswered ? done : () => done(lost), identity),
+      );
+    };
+  }
+
+  settle(): void {
+    const hasNo = (kind: "parts" | "commitRecords") => (): boolean =>
+      [...this.nodes.values()].every(({ shards }) => shards.lockStats[kind] === 0);
+    this.until("no lock is left", hasNo("parts"), 3_000);
+    this.until("no commit record is left", hasNo("commitRecords"), 10_000);
+  }
+}
