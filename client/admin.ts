@@ -35,6 +35,8 @@ export interface Admin {
     options?: Call,
   ): Returns<"Plan">;
   drainNode(node: string, fields?: Fields<"Drain">, options?: Call): Returns<"Begun">;
+  /** @throws KvorumError `blocked` if a shard or placement needs the node for its quorum */
+  canStopNode(node: string, fields?: None, options?: Call): Returns<"StoppableNode">;
   compactNode(node: string, fields?: None, options?: Call): Returns<"Compaction">;
   undrainNode(node: string, fields?: None, options?: Call): Returns<"Begun">;
   decommissionNode(node: string, fields?: PlanOptions, options?: Call): Returns<"Plan">;
@@ -90,6 +92,7 @@ const routes: Readonly<Record<Exclude<keyof Admin, "waitForOperation">, string>>
   changeNode: "PATCH nodes/*",
   removeNode: "DELETE nodes/*",
   drainNode: "POST nodes/*/drain?dry_run",
+  canStopNode: "GET nodes/*/can-stop",
   compactNode: "POST nodes/*/compact",
   undrainNode: "POST nodes/*/undrain",
   decommissionNode: "POST nodes/*/decommission?dry_run",

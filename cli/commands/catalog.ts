@@ -1,5 +1,6 @@
 import * as set from "../args/flags.ts";
 import type { Command } from "../command.ts";
+import { within } from "./admin/flags.ts";
 import { dataCommands } from "./data/catalog.ts";
 import { initCommand } from "./init/command.ts";
 
@@ -137,17 +138,19 @@ export const commands: readonly Command[] = [
   },
   {
     name: "nodes",
-    summary: "List nodes, or show, drain, undrain, decommission, recommission, remove or configure one",
+    summary:
+      "List nodes, or show, check, drain, undrain, decommission, recommission, remove or configure one",
     args: ["[action]", "[name]"],
     examples: [
       "kvorum nodes",
       "kvorum nodes show n1",
+      "kvorum nodes can-stop n1 --within 10m",
       "kvorum nodes drain n1 --for 30m",
       "kvorum nodes decommission n4 --dry-run",
     ],
-    actions: ["show", "drain", "undrain", "decommission", "recommission", "rm", "set"],
+    actions: ["show", "can-stop", "drain", "undrain", "decommission", "recommission", "rm", "set"],
     passes: false,
-    settings: [...set.nodeActionSettings, ...set.clientSettings],
+    settings: [...set.nodeActionSettings, within, ...set.clientSettings],
     load: async () => (await import("./admin/nodes.ts")).nodes,
   },
   {

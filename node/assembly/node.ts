@@ -37,7 +37,7 @@ import { DiskKeeper } from "./disk-keeper.ts";
 import { isExpectedReplica } from "./expected-replica.ts";
 import { MeteredEngine } from "./metered-engine.ts";
 import { type AssembleOptions, supportedVersionOf } from "./options.ts";
-import { routesNotReadyReasons } from "./readiness.ts";
+import { Readiness } from "./readiness.ts";
 import { undrainAtStart } from "./undrain.ts";
 
 /** How long a stopping node waits for its leader transfers. */
@@ -66,6 +66,8 @@ export class AssembledNode {
   readonly #fence: DirectoryFence;
   readonly #joins: JoinExchange;
   readonly #others: OtherClusters;
+  /** Undefined while the host starts, which can fail and stop the node. */
+  #readiness: Readiness | undefined;
   #members: readonly NodeId[];
   #cancelSearch: Cancel = () => {};
   #cancelUndrain: Cancel = () => {};
@@ -291,6 +293,9 @@ export class AssembledNode {
     this.routes.start();
     this.mesh.handle("event", (from, body) => this.routes.onEvent(from, body));
     this.host.start();
+    const { nodeId, host, routes, mesh, engine } = this;
+    if (!this.#stopped)
+      this.#readiness = new Readiness({ nodeId, host, routes, mesh, engine, clock: this.#options.clock });
     this.shards.start(this.host);
     this.placement.start();
     this.disk.start();
@@ -356,20 +361,22 @@ export class AssembledNode {
     if (init !== undefined && clusterIdOf(charter) === clusterId) this.host.create(init, () => {});
   }
 
-  /** Whether the routes are loaded and every local group has a leader. */
+  /** Whether the node has joined and caught up (R72). */
   ready(): boolean {
     return this.notReadyReasons().length === 0;
   }
 
   /** Why the node is not ready; empty if it is. */
   notReadyReasons(): readonly string[] {
-    if (this.#stopped) return ["the node has stopped"];
-    const reasons = routesNotReadyReasons(this.routes);
-    const leaderless = this.host
-      .groups()
-      .filter((group) => this.host.view(group)?.leaderReplica === undefined).length;
-    if (leaderless > 0) reasons.push(`${leaderless} groups on this node have no leader`);
-    return reasons;
+    return this.#stopped || this.#readiness === undefined
+      ? ["the node has stopped"]
+      : this.#readiness.reasons();
+  }
+
+  /** Whether the node is ready, and knows a leader of each of its groups. Tests wait for this after a fault. */
+  get isSettled(): boolean {
+    const { host } = this;
+    return this.ready() && host.groups().every((group) => host.view(group)?.leaderReplica !== undefined);
   }
 
   get settings(): Settings {
@@ -420,6 +427,7 @@ export class AssembledNode {
     this.#stopped = true;
     this.#cancelSearch();
     this.#cancelUndrain();
+    this.#readiness?.stop();
     this.#others.stop();
     this.disk.stop();
     this.placement.stop();

@@ -120,7 +120,7 @@ export class TestCluster extends VirtualCluster<string> {
     if (model === undefined || model.shards.size === 0 || this.#restarting.size > 0) return false;
     return (
       [...model.shards.values()].every((s) => s.health === "healthy") &&
-      [...this.nodes.values()].every((node) => node.ready())
+      [...this.nodes.values()].every((node) => node.isSettled)
     );
   }
 

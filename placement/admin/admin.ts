@@ -1,6 +1,7 @@
 import { type AdminResponse, systemKeyspace } from "#proto";
 import { mismatchDetail } from "../state/apply/apply.ts";
 import { stateSchema } from "../state/records.ts";
+import { canStopNode } from "./can-stop.ts";
 import { awaitSettingsDelivered, setConfig } from "./config.ts";
 import {
   type AdminContext,
@@ -104,6 +105,7 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
       return list([...model.nodes.values()].map((node) => nodeView(model, node)));
     }),
     "nodes.get": getNode,
+    "nodes.canStop": canStopNode,
     "nodes.compact": compactNode,
     "nodes.patch": patchNode,
     "nodes.drain": drainNode,

@@ -459,6 +459,12 @@ export const adminSchemas = {
       detail: { description: "The reason for the most recent failure", type: "string" },
     },
   },
+  StoppableNode: {
+    description: "The node can be stopped now",
+    type: "object",
+    required: ["name", "reason"],
+    properties: { name: { type: "string" }, reason: { type: "string" } },
+  },
   RemovedNode: {
     description: "The node was removed permanently",
     type: "object",

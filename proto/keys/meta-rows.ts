@@ -14,6 +14,7 @@ export const metaTags = {
   hostLeftover: 0x06,
   nodeLineage: 0x07,
   storageGarbage: 0x08,
+  nodeIsNew: 0x09,
   shardState: 0x10,
   shardDedup: 0x11,
   shardIdempotency: 0x12,

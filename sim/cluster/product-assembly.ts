@@ -77,7 +77,7 @@ export const productAssembly: Assembly = {
               return node.settings;
             },
             placement: () => viewOf(node.placement.model),
-            ready: () => node.ready(),
+            ready: () => node.isSettled,
             stop: (stopped) => node.stop({ handOver: false }, stopped),
             kill: () => node.kill(),
           },

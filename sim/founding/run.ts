@@ -125,7 +125,7 @@ class FoundingRun {
     const changes = { suspect_after_ms: 2_000, down_after_ms: 3_000 };
     if (this.#losses > 0 && leader !== undefined && leader.settings.down_after_ms !== changes.down_after_ms)
       leader.router.admin({ operation: "config.set", parameters: { changes } }, 500, () => {});
-    return this.#machines.every(({ node }) => node?.ready() === true);
+    return this.#machines.every(({ node }) => node?.isSettled === true);
   }
 
   /** Aims faults at the moments just before and after the protocol's syncs, which random times would rarely hit. */

@@ -148,6 +148,13 @@ it("a repeated deploy.sh reloads the tokens, and another cluster's folder is rej
   );
 });
 
+it("deploy.sh --restart restarts every host", async () => {
+  const pid = await machine("c.example").sh("cat /run/kvorum.pid");
+  expect(await asOperator("kvorum-prod/deploy.sh --restart")).toContain("n3 can be stopped");
+  expect(await machine("c.example").sh("cat /run/kvorum.pid")).not.toBe(pid);
+  await untilHealthy(4);
+});
+
 it("a host rejoins after a restart of its services, and the cluster then survives the loss of another", async () => {
   await machine("a.example").sh("systemctl restart kvorum kvorum-nats");
   await until(

@@ -378,3 +378,38 @@ it("why shows the location and the decisions", async () => {
   expect(out).toContain("replicas  n1,n2,n3\n");
   expect(out).toContain("2026-01-01T00:00:00Z  split: 256 MiB\n");
 });
+
+describe("nodes can-stop (R72)", () => {
+  const blockers = [{ shard: 7, reason: "would have 1 of 3 voters: n3 is down" }];
+  const blocked = problem(409, "blocked", { blockers });
+
+  it("exits with 1 and the reasons, and with --within waits through a block and an outage", async () => {
+    fixture.respond = () => blocked;
+    for (const flags of [[], ["--within", "2s"]]) {
+      const { code, err } = await fixture.kvorum(["nodes", "can-stop", "n1", ...flags]);
+      expect([code, err]).toEqual([
+        1,
+        expect.stringContaining("shard 7: would have 1 of 3 voters: n3 is down"),
+      ]);
+    }
+    const responses = [blocked, problem(503, "unavailable", { retryable: false })];
+    fixture.respond = () => responses.shift() ?? ok({ name: "n1", reason: "why" });
+    const outcome = await fixture.kvorum(["nodes", "can-stop", "n1", "--within", "1m"]);
+    expect(outcome).toMatchObject({ code: 0, out: "n1 can be stopped: why\n" });
+  });
+
+  it.each([
+    { name: "n1", nodes: 1, code: 0 },
+    { name: "n1", nodes: 0, code: 1 },
+    { name: "n9", nodes: 1, code: 3 },
+  ])(
+    "with an older server that can lose $nodes nodes, exits with $code for $name",
+    async ({ name, nodes, code }) => {
+      fixture.respond = ({ url }) => {
+        if (url.endsWith("/can-stop")) return problem(404, "no_such_route");
+        return url.endsWith("n9") ? problem(404, "not_found") : ok({ can_lose: { nodes, reason: "why" } });
+      };
+      expect((await fixture.kvorum(["nodes", "can-stop", name])).code).toBe(code);
+    },
+  );
+});

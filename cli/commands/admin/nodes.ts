@@ -7,7 +7,9 @@ import { UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
 import { diskFacts } from "../../output/disk.ts";
 import { bytesText, type Column, facts } from "../../output/table.ts";
+import { canStop } from "./can-stop.ts";
 import { change, changeByPlan } from "./change.ts";
+import { within } from "./flags.ts";
 import { orWithoutQuorum } from "./without-quorum.ts";
 
 const columns: readonly Column<Received<"Node">>[] = [
@@ -117,6 +119,7 @@ const setNode: Action = {
 
 const actions: Readonly<Record<string, Action>> = {
   show,
+  "can-stop": canStop,
   drain,
   undrain,
   decommission,
@@ -126,4 +129,4 @@ const actions: Readonly<Record<string, Action>> = {
 };
 
 /** `kvorum nodes [ACTION NAME]` */
-export const nodes: Run = withActions("nodes", set.nodeActionSettings, list, actions);
+export const nodes: Run = withActions("nodes", [...set.nodeActionSettings, within], list, actions);

@@ -189,6 +189,27 @@ describe("a new cluster", () => {
     expect(deploy("missing.tgz")).toContain("missing.tgz does not exist");
     expect(deploy("z.example")).toContain("z.example has no folder");
   });
+
+  it("has a deploy script that restarts a host only after can-stop has passed for its nodes (R72)", async () => {
+    await init("--nodes", "2", "a.example", "b.example", "c.example");
+    const record = (name: string, code: string): void =>
+      writeFileSync(join(parent, name), `#!/bin/sh\n${code}\n`, { mode: 0o755 });
+    record("ssh", 'cat >/dev/null; case "$3" in *"restart kvorum"*) echo "did restart $2" ;; esac');
+    record("kvorum", 'echo "did $2 $3"; [ "$3" != n3-2 ]');
+    const env = { PATH: `${parent}:${process.env["PATH"]}` };
+    const { status, stdout, stderr } = spawnSync(join(dir, "deploy.sh"), ["--restart"], {
+      env,
+      encoding: "utf8",
+    });
+    expect(stdout.match(/(?<=^did ).*/gm)).toEqual([
+      "can-stop n1-1",
+      "can-stop n1-2",
+      "restart a.example",
+      "can-stop n3-1",
+      "can-stop n3-2",
+    ]);
+    expect([status, stderr]).toEqual([1, expect.stringContaining("b.example and the hosts after it")]);
+  });
 });
 
 describe("--add", () => {

@@ -1,7 +1,7 @@
 /** The shell scripts that install a host's folder. They are the same for every cluster. @module */
 
 /**
- * A program for `node -` on a host, which waits up to a minute until its node responds to `path` with 200. The request
+ * A program for `node - SECONDS` on a host, which waits that long until its node responds to `path` with 200. The request
  * stays on the host and carries no secret, so the certificate is not checked.
  */
 function waitFor(path: string): string {
@@ -14,20 +14,27 @@ const poll = () => require("https")
     response.statusCode === 200 ? process.exit(0) : require("stream/consumers").text(response).then(retry, retry))
   // A node that demands a client certificate is running, and reveals no more.
   .on("error", (error) => (/ALERT/.test(error.code) ? process.exit(0) : retry(error.message)));
-setTimeout(() => { console.error(String(problem)); process.exit(1); }, 60000);
+setTimeout(() => { console.error(String(problem)); process.exit(1); }, process.argv[2] * 1000);
 poll();`;
 }
 
 /** Runs on the operator's machine. */
 export const deployScript: string = `#!/bin/sh
 # Copies each host's folder to that host over ssh, and runs its install.sh as root.
-#   deploy.sh [kvorum-VERSION.tgz] [HOST...]
+#   deploy.sh [--restart] [kvorum-VERSION.tgz] [HOST...]
 # Without a tarball, only the configuration is installed. Without hosts, it installs all, and waits until they are ready.
+# --restart then restarts one host at a time, each as soon as the cluster can do without it.
 # SSH_USER names the login, which must be root or be allowed to use sudo without a password.
 set -eu
 
 fail() { echo "deploy.sh: $*" >&2; exit 1; }
 
+restart=
+if [ "\${1:-}" = --restart ]; then
+  restart=yes
+  shift
+  command -v kvorum >/dev/null || fail "--restart needs the kvorum command on this machine"
+fi
 tarball=
 case "\${1:-}" in
 *.tgz)
@@ -66,13 +73,37 @@ for host in "$@"; do
   ' || fail "$host is not installed: correct the cause, and repeat this command"
 done
 
-# Named hosts may be only some of the founders, which cannot be ready without the others.
-[ "$named" = 0 ] || exit 0
-for host in "$@"; do
-  on "$host" 'node -' <<'END' || fail "$host is not ready: see journalctl -u kvorum -u kvorum-nats there"
+await_ready() {
+  on "$1" "node - $2" <<'END' || fail "$1 is not ready: see journalctl -u kvorum -u kvorum-nats there"
 ${waitFor("/readyz")}
 END
+}
+
+nodes_of() {
+  node - "$1/kvorum.json" <<'END'
+const { name, nodes = 1 } = JSON.parse(require("fs").readFileSync(process.argv[2], "utf8").trim());
+for (let i = 1; i <= nodes; i++) console.log(nodes > 1 ? name + "-" + i : name);
+END
+}
+
+# These would override admin.json, and may belong to another cluster.
+unset KVORUM_URL KVORUM_TOKEN KVORUM_TLS_CA
+[ -z "$restart" ] || for host in "$@"; do
+  echo "== restarting $host"
+  names=$(nodes_of "$host")
+  for name in $names; do
+    kvorum nodes can-stop "$name" --within 10m --config ../admin.json ||
+      fail "$host and the hosts after it are not restarted"
+  done
+  # shellcheck disable=SC2016 # the host's shell expands these variables
+  on "$host" 'if [ "$(id -u)" = 0 ]; then systemctl restart kvorum; else sudo -n systemctl restart kvorum; fi' ||
+    fail "$host has not restarted"
+  await_ready "$host" 600
 done
+
+# Named hosts may be only some of the founders, which cannot be ready without the others.
+[ "$named" = 0 ] || exit 0
+for host in "$@"; do await_ready "$host" 60; done
 echo "the cluster is ready"
 `;
 
@@ -132,7 +163,7 @@ systemctl daemon-reload
 systemctl enable --quiet kvorum-nats kvorum
 systemctl reload-or-restart kvorum-nats kvorum
 # A node opens its port while it waits for the other founders.
-node - <<'END' || fail "the node has not started: see journalctl -u kvorum -u kvorum-nats"
+node - 60 <<'END' || fail "the node has not started: see journalctl -u kvorum -u kvorum-nats"
 ${waitFor("/healthz")}
 END
 echo "the node is running"

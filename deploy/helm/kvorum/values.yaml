@@ -35,11 +35,12 @@ podAnnotations: {}
 
 # How long a stopped pod may stay away before its replicas are rebuilt on other nodes.
 drainFor: 10m
+# How long a stopping pod waits until every shard has a quorum without it. It then stops in any case.
+safeToStopWaitSeconds: 120
 
 service:
   type: ClusterIP
-  # One shard without a leader makes all its nodes unready. `true` keeps the other shards reachable then, but also sends
-  # requests to pods that are starting or stopping.
+  # `true` also sends requests to pods that are starting, catching up or stopping.
   publishNotReadyAddresses: false
   annotations: {}
 

@@ -42,6 +42,16 @@ export const adminResources = {
       responses: { 200: "RemovedNode" },
     },
   },
+  nodeCanStop: {
+    path: "/v1/admin/nodes/{name}/can-stop",
+    GET: {
+      id: "canStopNode",
+      summary: "Check that every group has a quorum without a node; `blocked` gives the reasons if not",
+      placementOperation: "nodes.canStop",
+      responses: { 200: "StoppableNode" },
+      codes: ["blocked"],
+    },
+  },
   nodeCompact: {
     path: "/v1/admin/nodes/{name}/compact",
     POST: {

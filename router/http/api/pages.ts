@@ -19,7 +19,7 @@ export const pageResources = {
     isOpen: true,
     GET: {
       id: "getReadiness",
-      summary: "Check that the node has joined, has routes, and has leaders for its groups",
+      summary: "Check that the node has joined the cluster and caught up",
       responses: { 200: "Status" },
     },
   },

@@ -14,6 +14,7 @@ import type { Query } from "../request/query.ts";
 import type { Target } from "../request/target.ts";
 import { type Exchange, fieldValue } from "../server/exchange.ts";
 import type { ServerExchange } from "../server/server-exchange.ts";
+import { checkCanStop } from "./can-stop.ts";
 import { EventStreams } from "./event-streams.ts";
 
 /** Bounds of the backoff between polls of an operation, for `wait=true`. */
@@ -65,6 +66,11 @@ export class AdminHandlers {
     const request = readRequest(exchange, parameters, body);
     const timeoutMs = query.timeoutMs();
     const deadlineMs = this.#options.clock.nowMs() + timeoutMs;
+    if (request.operation === "nodes.canStop") {
+      const remainingMs = (): number => Math.max(1, deadlineMs - this.#options.clock.nowMs());
+      checkCanStop(this.#options.router, request, remainingMs, (outcome) => this.#respond(exchange, outcome));
+      return;
+    }
     this.#options.router.admin(request, timeoutMs, (outcome) => {
       const id = operationOf(outcome);
       if (id === undefined || query.take("wait") !== true) this.#respond(exchange, outcome);

@@ -2,6 +2,8 @@
 {{- $node := list . "node" }}
 {{- $scheme := .Values.tls.enabled | ternary "HTTPS" "HTTP" }}
 {{- $isReplicated := ge (int .Values.replicaCount) 3 }}
+{{- /* An upgrade with --reuse-values does not see the default. */}}
+{{- $stopWait := .Values.safeToStopWaitSeconds | default 120 | int }}
 {{- $nats := list }}
 {{- range splitList "," (include "kvorum.natsHosts" .) }}
 {{- $nats = append $nats (printf "%s://%s:4222" ($.Values.tls.enabled | ternary "tls" "nats") .) }}
@@ -16,7 +18,7 @@ spec:
   serviceName: {{ $name }}-nodes
   # No node is ready before it has a quorum, so the pods must not wait for each other. Updates still go one by one.
   podManagementPolicy: Parallel
-  # Time for a restarted node to catch up before the next one stops.
+  # A ready node has caught up. This is time for it to take leaders back before the next one stops.
   minReadySeconds: 15
   selector:
     matchLabels: {{- include "kvorum.selector" $node | nindent 6 }}
@@ -26,8 +28,8 @@ spec:
       annotations: {{ toJson .Values.podAnnotations }}
     spec:
       {{- include "kvorum.podSettings" $node | nindent 6 }}
-      # The drain takes at most 25 s, and the shutdown 10 s.
-      terminationGracePeriodSeconds: 45
+      # After the wait, the last check takes at most 5 s, the drain 25 s, and the shutdown 10 s.
+      terminationGracePeriodSeconds: {{ $isReplicated | ternary (add $stopWait 50) 45 }}
       containers:
         - name: kvorum
           {{- include "kvorum.image" . | nindent 10 }}
@@ -82,13 +84,19 @@ spec:
             failureThreshold: 3
           {{- if $isReplicated }}
           lifecycle:
+            # A hook can only delay the stop, so the drain follows even if the check has not passed.
             # --undrain ends this drain at the next start. The pause lets the Service stop sending requests.
             preStop:
               exec:
                 command:
                   - sh
                   - -c
-                  - kvorum nodes drain "$KVORUM_NAME" --for {{ .Values.drainFor }} --timeout 20s; code=$?; sleep 3; exit $code
+                  - |
+                    code=0
+                    kvorum nodes can-stop "$KVORUM_NAME" --within {{ $stopWait }}s || code=$?
+                    kvorum nodes drain "$KVORUM_NAME" --for {{ .Values.drainFor }} --timeout 20s || code=$?
+                    sleep 3
+                    exit $code
           {{- end }}
           resources: {{ toJson .Values.resources }}
           volumeMounts:

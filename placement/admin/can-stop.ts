@@ -1,0 +1,58 @@
+import type { ApiType, NodeId, ReplicaDescriptor } from "#proto";
+import { type GroupModel, halves, isCaughtUp, type Model, nameOf } from "../model/model.ts";
+import { type AdminContext, type Respond, takeNode } from "./context.ts";
+import { AdminError, type Parameters } from "./parameters.ts";
+
+/** The most groups that a response names. */
+const blockersMax = 16;
+
+/**
+ * `{name}`: checks that every group with a replica on the node has a quorum of current voters without it (R72). It
+ * reserves nothing, but a draining node does not count, so a check after each drain keeps two operators apart.
+ * @throws AdminError blocked
+ */
+export function canStopNode({ model }: AdminContext, parameters: Parameters, respond: Respond): void {
+  const { id, name } = takeNode(model, parameters).row;
+  parameters.end();
+  const blockers = [model.placement, ...model.shards.values()].flatMap((group) =>
+    blockerOf(model, group, id),
+  );
+  if (blockers.length > 0) {
+    const groups = blockers.length === 1 ? "1 group needs" : `${blockers.length} groups need`;
+    throw new AdminError("blocked", `${name} cannot be stopped safely: ${groups} it for a quorum`, {
+      blockers: blockers.slice(0, blockersMax),
+    });
+  }
+  const reason = `every group has a quorum of caught-up replicas without ${name}`;
+  respond({ kind: "ok", status: 200, body: { name, reason } satisfies ApiType<"StoppableNode"> });
+}
+
+function blockerOf(model: Model, group: GroupModel, node: NodeId): ApiType<"Blocker">[] {
+  if (!group.descriptor.replicas.some(({ nodeId }) => nodeId === node)) return [];
+  for (const half of halves(group.descriptor)) {
+    const others = half.filter(({ nodeId }) => nodeId !== node);
+    const problems = others.flatMap((replica) => problemOf(model, group, replica) ?? []);
+    const left = others.length - problems.length;
+    if (left * 2 > half.length) continue;
+    const why = problems.length === 0 ? "it has too few replicas" : [...new Set(problems)].join(", ");
+    const reason = `would have ${left} of ${half.length} voters: ${why}`;
+    return [group === model.placement ? { reason: `placement ${reason}` } : { shard: group.id, reason }];
+  }
+  return [];
+}
+
+/** Why a voter cannot be relied on, or undefined if it can. */
+function problemOf(
+  model: Model,
+  group: GroupModel,
+  { nodeId, replicaId }: ReplicaDescriptor,
+): string | undefined {
+  const [node, name] = [model.nodes.get(nodeId), nameOf(model, nodeId)];
+  if (node === undefined) return `the replica of the removed node ${name} is not rebuilt yet`;
+  if (node.liveness !== "up") return `${name} is ${node.liveness}`;
+  if (node.row.membership === "draining") return `${name} is draining`;
+  if (group.leader === undefined) return "it has no leader";
+  return group.working.has(replicaId) && isCaughtUp(group, replicaId)
+    ? undefined
+    : `${name} has not caught up`;
+}
