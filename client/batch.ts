@@ -76,18 +76,26 @@ async function send(
   };
   let last: readonly OperationResult[] | undefined;
   try {
-    return await caller.open(request, options, async (response) => {
-      const { results } = jsonOf<{ results: readonly OperationResult[] }>(await replyOf(response));
+    return await caller.open(request, options, async (response, isInDoubt) => {
+      const received = jsonOf<{ results: readonly OperationResult[] }>(await replyOf(response)).results;
+      const results = received.map((result, i) => merged(last?.[i], result));
       last = results;
       const failed = results.find(({ error }) => error?.retryable);
       if (failed?.error && keys.size === operations.length) throw new Unfinished(failed.error);
-      return results;
+      return isInDoubt() ? results.map(inDoubt) : results;
     });
   } catch (error) {
     if (last === undefined || !KvorumError.is(error)) throw error;
     // A later attempt may have applied the operations that failed in the last response.
     return error.outcome === "unknown" ? last.map(inDoubt) : last;
   }
+}
+
+/** A retryable error describes only its own attempt (R24). */
+function merged(earlier: OperationResult | undefined, later: OperationResult): OperationResult {
+  if (earlier === undefined || !later.error?.retryable) return later;
+  if (!earlier.error?.retryable) return earlier;
+  return earlier.error.outcome === "unknown" ? inDoubt(later) : later;
 }
 
 function inDoubt(result: OperationResult): OperationResult {

@@ -132,11 +132,20 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     });
   }
 
-  /** @param read - consumes the response. It is part of the attempt, so it is timed and retried with it. */
-  open<T>(request: Request, options: CallOptions, read: (response: R) => Promise<T>): Promise<T> {
-    return this.#retry(this.#begin(request, options, false), options, undefined, (at, outgoing, limit) =>
+  /**
+   * @param read - consumes the response. It is part of the attempt, so it is timed and retried with it. `isInDoubt` tells
+   *   whether another attempt may have been applied.
+   */
+  open<T>(
+    request: Request,
+    options: CallOptions,
+    read: (response: R, isInDoubt: () => boolean) => Promise<T>,
+  ): Promise<T> {
+    const state = this.#begin(request, options, false);
+    return this.#retry(state, options, undefined, (at, outgoing, limit) =>
       this.#sendAlone(at, outgoing, limit, options.signal, async (response) => {
-        if (isResult(request, options, response)) return { result: await read(response) };
+        if (isResult(request, options, response))
+          return { result: await read(response, () => state.isInDoubt) };
         return failureOfResponse(response.status, (await replyOf(response)).body);
       }),
     );
@@ -179,6 +188,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         const attempt = (limit: Limit): Promise<Tried<T>> => {
           const serverMs = isExclusive(state.request) ? Math.min(limit.ms, stepMs) : limit.ms;
           const outgoing = this.#outgoing(state, options, serverMs);
+          state.started += 1;
           return send(at, outgoing, limit).catch((error: unknown) => {
             options.signal?.throwIfAborted();
             return doubting(outgoing, failureOfError(error));
@@ -338,6 +348,8 @@ class CallState {
   declare readonly sequence: number;
   /** When a write with a sequence number started, by the servers' clock. */
   declare readonly startedMs: number;
+  /** The number of attempts, including those in flight. */
+  started = 0;
   readonly #attempts: Attempt[] = [];
   /** An earlier attempt may have been applied. */
   #inDoubt = false;
@@ -350,6 +362,11 @@ class CallState {
     this.sequence = sequence;
     this.startedMs = startedMs;
     this.#isIdUnused = id !== "" || sequence > 0;
+  }
+
+  /** Whether an attempt other than the present one may have been applied, or still may be. */
+  get isInDoubt(): boolean {
+    return this.#inDoubt || this.started > this.#attempts.length + 1;
   }
 
   note(failure: Failure, attempt: Attempt): void {

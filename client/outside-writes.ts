@@ -122,7 +122,7 @@ export class ObservedCaller extends Caller {
   override open<T>(
     request: Request,
     options: CallOptions,
-    read: (response: HttpResponse) => Promise<T>,
+    read: (response: HttpResponse, isInDoubt: () => boolean) => Promise<T>,
   ): Promise<T> {
     return OutsideWrites.observe(this, request, super.open(request, options, read));
   }

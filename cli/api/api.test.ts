@@ -94,6 +94,17 @@ describe("a retry", () => {
     expect(second.requests.length).toBe(2);
   });
 
+  it("is made while an attempt at the only address has no response, with the same idempotency key", async () => {
+    first.respond = () => (first.requests.length === 1 ? "silence" : done);
+    expect(await first.kvorum(["incr", "k", "--timeout", "4s"])).toMatchObject({ code: 0 });
+    expect(new Set(first.requests.map(({ headers }) => headers["idempotency-key"])).size).toBe(1);
+  });
+
+  it("R24: that is refused leaves an attempt without a response in doubt", async () => {
+    first.respond = () => (first.requests.length === 1 ? "silence" : problem(503, "unavailable", refused));
+    expect(await first.kvorum(["incr", "k", "--timeout", "600ms"])).toMatchObject({ code: 6 });
+  });
+
   it("is not made if every connection is refused", async () => {
     first.close();
     second.close();
