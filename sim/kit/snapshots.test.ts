@@ -58,6 +58,26 @@ describe("kv.snapshot()", () => {
     await expect(valuesOf(snapshot.scan({}))).rejects.toMatchObject({ code: "snapshot_gone" });
   });
 
+  it("is listed for administrators, who delete it by what the list shows", async () => {
+    const short = await kv.snapshot({ prefix: "a/" });
+    const long = await kv.snapshot({ prefix: "p".repeat(200) });
+    const listed = await kv.admin.listSnapshots();
+    expect(listed).toHaveLength(2);
+    expect(listed.find(({ id }) => id === short.id)).toMatchObject({
+      keyspaces: ["default"],
+      start: "a/",
+      end: "a0",
+      shards: 3,
+    });
+    await expect(kv.admin.listSnapshots({ keyspace: "none" })).rejects.toMatchObject({
+      code: "no_such_keyspace",
+    });
+    for (const { id } of listed) expect(await kv.admin.deleteSnapshot(id)).toEqual({ deleted: true });
+    expect(await kv.admin.listSnapshots({ keyspace: "default" })).toEqual([]);
+    await expect(long.get("p".repeat(200))).rejects.toMatchObject({ code: "snapshot_gone" });
+    await Promise.all([short.close(), long.close()]);
+  });
+
   it("rejects what a snapshot cannot do, and names the cause", async () => {
     await using snapshot = await kv.snapshot({ prefix: "a/" });
     const consistency = { snapshot: snapshot.id };
