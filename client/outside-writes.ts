@@ -82,8 +82,7 @@ export class OutsideWrites {
     } finally {
       this.#isRunning = false;
       running -= 1;
-      // Before Node 24, an enabled storage slows every promise of the process.
-      if (running === 0) storage.disable();
+      if (running === 0) disableStorage();
     }
   }
 
@@ -125,6 +124,15 @@ export class ObservedCaller extends Caller {
     read: (response: HttpResponse, isInDoubt: () => boolean) => Promise<T>,
   ): Promise<T> {
     return OutsideWrites.observe(this, request, super.open(request, options, read));
+  }
+}
+
+/** Before Node 24, an enabled storage slows every promise of the process. */
+function disableStorage(): void {
+  try {
+    storage?.disable();
+  } catch {
+    // Other runtimes may lack this experimental method. The storage then stays enabled, which is harmless.
   }
 }
 

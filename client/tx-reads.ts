@@ -9,8 +9,9 @@ import { inKeyspace, op } from "./operations.ts";
 import type { Snapshot, SnapshotOptions } from "./snapshot.ts";
 import type { Space } from "./space.ts";
 import { sendTransaction } from "./transaction.ts";
+import { SharedSnapshots, type SnapshotShare } from "./tx-snapshots.ts";
 import type { Entry, Keys, Read } from "./types.ts";
-import { atMost } from "./within.ts";
+import { atMost, timedOut, within } from "./within.ts";
 import type { KeyspaceRange } from "./written-ranges.ts";
 
 /** The server's limit for one transaction. */
@@ -23,6 +24,10 @@ const snapshotTtlMs = 15_000;
 const closeMsMax = 500;
 /** An attempt to fix a state may take this share of the time left. Optimistic runs get the rest. */
 const fixShare = 0.5;
+/** A read times out just before the call, so that the call fails with the read's error, which names the cause. */
+const readShare = 0.99;
+
+const snapshotsByCaller = new WeakMap<Space["caller"], SharedSnapshots>();
 
 /** A client in one keyspace. */
 export interface TxClient {
@@ -49,7 +54,8 @@ type FixedState =
   | { readonly kind: "keys"; readonly values: ReadonlyMap<string, Stored | null> }
   | {
       readonly kind: "snapshot";
-      readonly snapshot: Snapshot;
+      readonly id: string;
+      readonly share: SnapshotShare;
       readonly keyspaces: readonly string[];
       readonly bounds: Bounds;
     };
@@ -104,9 +110,9 @@ export class RunReads {
 
   #optionsFor(keyspace: string, rangeOf: () => Bounds): Read {
     const state = this.#state;
-    const call = this.#deadline.call();
+    const call = this.#deadline.call(readShare);
     if (state?.kind === "snapshot" && state.keyspaces.includes(keyspace) && covers(state.bounds, rangeOf()))
-      return { ...call, consistency: { snapshot: state.snapshot.id } };
+      return { ...call, consistency: { snapshot: state.id } };
     this.isFixed = false;
     return call;
   }
@@ -131,10 +137,17 @@ export class TxReads {
   readonly #ranges: KeyspaceRange[] = [];
   #conflicts = 0;
   #hadSnapshot = false;
+  readonly #snapshots: SharedSnapshots;
+  /** The snapshots up to this request are older than the call, or have failed it. */
+  #lastUnfit: number;
 
   constructor(client: TxClient, deadline: Deadline) {
+    const { caller } = client.space;
     this.#client = client;
     this.#deadline = deadline;
+    this.#snapshots = snapshotsByCaller.get(caller) ?? new SharedSnapshots();
+    snapshotsByCaller.set(caller, this.#snapshots);
+    this.#lastUnfit = this.#snapshots.requests;
   }
 
   begin(): RunReads {
@@ -162,7 +175,7 @@ export class TxReads {
     const state = this.#state;
     this.#state = undefined;
     if (state?.kind !== "snapshot") return;
-    const closed = state.snapshot.close();
+    const closed = state.share.leave();
     const waitMs = Math.max(0, Math.min(closeMsMax, this.#deadline.leftMs));
     await atMost(this.#client.space.caller.seams, waitMs, undefined, () => closed);
   }
@@ -188,15 +201,32 @@ export class TxReads {
     const keys = [...this.#keys.values()];
     const keyspaces = [...new Set([...keys, ...this.#ranges].map(({ keyspace }) => keyspace))];
     const common = commonPrefix([...keys.map(({ key }) => boundsOf({ key })), ...this.#ranges]);
-    const open = async (prefix: Uint8Array): Promise<FixedState> => {
-      const options = { ...this.#deadline.call(fixShare), keyspaces, prefix, ttl: snapshotTtlMs };
-      const snapshot = await this.#client.snapshot(options);
-      this.#hadSnapshot = true;
-      return { kind: "snapshot", snapshot, keyspaces, bounds: boundsOf({ prefix }) };
-    };
     const whole =
-      this.#hadSnapshot && common.length > 0 ? await open(toBytes("")).catch(unavailable) : undefined;
-    return whole ?? open(common).catch(unavailable);
+      this.#hadSnapshot && common.length > 0 ? await this.#join(keyspaces, toBytes("")) : undefined;
+    return whole ?? this.#join(keyspaces, common);
+  }
+
+  async #join(keyspaces: readonly string[], prefix: Uint8Array): Promise<FixedState | undefined> {
+    const { signal, ...call } = this.#deadline.call(fixShare);
+    const { space, snapshot } = this.#client;
+    // The request may serve other calls too, so this call's signal ends only its wait.
+    const share = this.#snapshots.join(JSON.stringify([keyspaces, textOf(prefix)]), this.#lastUnfit, () =>
+      snapshot({ ...call, keyspaces, prefix, ttl: snapshotTtlMs }),
+    );
+    this.#lastUnfit = share.request;
+    try {
+      const { id } = await within(
+        space.caller.seams,
+        space.caller.timeoutMs(call),
+        signal,
+        () => share.opened,
+      );
+      this.#hadSnapshot = true;
+      return { kind: "snapshot", id, share, keyspaces, bounds: boundsOf({ prefix }) };
+    } catch (error) {
+      void share.leave();
+      return error === timedOut ? undefined : unavailable(error);
+    }
   }
 }
 

@@ -136,7 +136,11 @@ class TxCall<R> {
     };
     try {
       const result = await outside.during(() => this.#deadline.run("transaction", callback));
-      if ("value" in result) await gate.checkComplete(caller.seams.soon ?? queueMicrotask);
+      if ("value" in result) {
+        const soon = caller.seams.soon ?? queueMicrotask;
+        const check = await this.#deadline.run("transaction", () => gate.checkComplete(soon));
+        if ("error" in check) throw check.error;
+      }
       return { buffer, outside, result };
     } finally {
       gate.close(false);

@@ -67,7 +67,7 @@ class TxView<T> implements TxKeys<T> {
   put(key: Key, value: T, options: TxPutOptions = {}): void {
     // Encoding starts now, so that later changes of `value` do not count. The commit or a read reports its failure.
     const encoded = encodeValue(this.#codec, value, this.#buffer.caller.seams.warn);
-    encoded.catch(() => {});
+    void this.#buffer.gate.read(() => encoded);
     const contentType = contentTypeOf(this.#codec, value);
     const codec = { ...anyValue, contentType, encode: () => encoded };
     const operation = op.put(this.#prefix.wholeKey(key), null, { ...options, codec });

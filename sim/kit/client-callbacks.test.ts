@@ -163,6 +163,10 @@ describe("a run that overwrites its own read is not repeated (R67)", () => {
 describe("a callback that hangs", () => {
   it.each<[string, (options: object) => Promise<unknown>]>([
     ["transaction", (options) => kv.transaction(never, options)],
+    [
+      "a codec in a transaction",
+      (options) => kv.transaction((tx) => tx.at("", { ...counter, encode: never }).put("n", 1), options),
+    ],
     ["update", (options) => kv.update("n", never, options)],
   ])("%s ends by its timeout and by its signal", async (_name, call) => {
     await expect(call({ timeout: 60 })).rejects.toMatchObject({ code: "timeout", outcome: "not_applied" });

@@ -78,6 +78,26 @@ it.each<[string, number, (tx: Tx, run: number) => Promise<number>]>([
     await expect(snapshot.get("bank/100")).rejects.toMatchObject({ code: "snapshot_gone" });
 });
 
+it("concurrent readers share snapshots, but none uses one that is older than its call", async () => {
+  const before = snapshots.length;
+  const read = (whileFixed: () => Promise<unknown>): Promise<unknown> => {
+    let runs = 0;
+    return kv.transaction(async (tx) => {
+      const [entry] = await tx.scan({ prefix: "{s}" });
+      await (++runs < 3 ? rival.increment("{s}b") : whileFixed());
+      return entry?.value;
+    });
+  };
+  await kv.put("{s}a", "old");
+  let late: Promise<unknown> | undefined;
+  // The first reader keeps its snapshot open until a reader that started later has finished.
+  const startLate = () => (late ??= rival.put("{s}a", "new").then(() => read(async () => {})));
+  expect([await read(startLate), await late]).toEqual(["old", "new"]);
+  const values = await Promise.all(Array.from({ length: 12 }, () => read(async () => {})));
+  expect(new Set(values)).toEqual(new Set(["new"]));
+  expect(snapshots.length - before).toBeLessThan(8);
+});
+
 it("a run on a fixed state is still validated if it writes", async () => {
   let runs = 0;
   await kv.transaction(async (tx) => {
