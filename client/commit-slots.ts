@@ -1,4 +1,5 @@
 import type { Deadline } from "./callback.ts";
+import type { Caller, CallOptions } from "./caller.ts";
 import { KvorumError } from "./errors.ts";
 import { type Condition, inKeyspace, op, when } from "./operations.ts";
 import type { Space } from "./space.ts";
@@ -18,6 +19,19 @@ export interface Scope {
   /** Commits with equal `keys` and `home` have their idempotency records in the same place. */
   readonly home: string;
 }
+
+/** Sends a commit. @returns undefined if its conditions failed */
+type Send<T> = (options: CallOptions) => Promise<T | undefined>;
+
+/** A commit whose call ended before it knew the result, or before it had released the slot. */
+interface Unreleased {
+  readonly slot: string;
+  readonly send: Send<unknown>;
+}
+
+/** How many of those a client keeps for the repeats of their calls. */
+const unreleasedMax = 64;
+const unreleasedByCaller = new WeakMap<Caller, readonly Unreleased[]>();
 
 /**
  * Applies a read-modify-write at most once per idempotency key of the user (R67, ADR 39).
@@ -42,17 +56,12 @@ export class CommitSlots {
     this.#id = idempotencyKey || undefined;
   }
 
-  /**
-   * @param send - sends the commit with this idempotency key; returns undefined if its conditions failed
-   * @throws KvorumError `idempotency_conflict` with the outcome `unknown` if an earlier call may have committed
-   */
-  async commit<T>(
-    scopeOf: () => Scope,
-    send: (once: { readonly idempotencyKey?: string }) => Promise<T | undefined>,
-  ): Promise<T | undefined> {
+  /** @throws KvorumError `idempotency_conflict` with the outcome `unknown` if an earlier call may have committed */
+  async commit<T>(scopeOf: () => Scope, send: Send<T>): Promise<T | undefined> {
     const id = this.#id;
-    if (id === undefined) return send({});
+    if (id === undefined) return send(this.#deadline.call());
     const { keys, home } = scopeOf();
+    const claim = JSON.stringify([keys, home]);
     /** @returns the keys that already have a different record */
     const record = async (at: readonly Located[], name: string, content: string): Promise<Located[]> => {
       const isOwn = await Promise.all(at.map((key) => this.#record(key, derived(id, name), content)));
@@ -60,25 +69,57 @@ export class CommitSlots {
     };
     for (;;) {
       const slot = this.#next++;
-      let taken: readonly Located[] = await record(keys, `claim${slot}`, JSON.stringify([keys, home]));
+      const idempotencyKey = slot === 0 ? id : derived(id, `commit${slot}`);
+      const own = { slot: `${idempotencyKey} ${claim}`, send };
+      // Without the release, another client's repeat stops at this slot, which is safe.
+      const release = (): Promise<unknown> =>
+        record(keys, `release${slot}`, "released").catch(() => this.#remember(own));
+      let taken: readonly Located[] = await record(keys, `claim${slot}`, claim);
       if (taken.length === 0) {
         try {
-          const result = await send({ idempotencyKey: slot === 0 ? id : derived(id, `commit${slot}`) });
-          // Without the release, a repeat of the call stops at this slot, which is safe.
-          if (result === undefined) await record(keys, `release${slot}`, "released").catch(() => {});
+          const result = await send({ ...this.#deadline.call(), idempotencyKey });
+          if (result === undefined) await release();
           return result;
         } catch (error) {
-          if (!KvorumError.is(error, "idempotency_conflict")) throw error;
-          taken = keys;
+          if (!KvorumError.is(error, "idempotency_conflict")) {
+            this.#remember(own);
+            throw error;
+          }
         }
+        if (await this.#hasFailed(own.slot, idempotencyKey)) {
+          await release();
+          continue;
+        }
+        taken = keys;
       }
       // A record cannot be read. It shows only by rejecting another request.
       const released = await record(taken, `release${slot}`, "probe");
       if (released.length < taken.length) {
-        const message = `${this.#method}: an earlier call with this idempotencyKey has reached its commit, so this call applied nothing. The earlier one was applied, unless it failed or was interrupted there`;
+        const message = `${this.#method}: an earlier call with this idempotencyKey has reached its commit, so this call applied nothing. The earlier one was applied, unless it was interrupted there`;
         throw new KvorumError("idempotency_conflict", message, { status: 422, outcome: "unknown" });
       }
     }
+  }
+
+  #remember(commit: Unreleased): void {
+    const { caller } = this.#space;
+    unreleasedByCaller.set(caller, [...(unreleasedByCaller.get(caller) ?? []), commit].slice(-unreleasedMax));
+  }
+
+  /** Whether a slot's record is a failed commit of this client. The server replays its result to the same request. */
+  async #hasFailed(slot: string, idempotencyKey: string): Promise<boolean> {
+    for (const earlier of unreleasedByCaller.get(this.#space.caller) ?? []) {
+      if (earlier.slot !== slot) continue;
+      try {
+        return (await earlier.send({ ...this.#deadline.call(), idempotencyKey })) === undefined;
+      } catch (error) {
+        if (!KvorumError.is(error)) throw error;
+        // A later repeat may still learn the result.
+        if (error.retryable)
+          throw new KvorumError(error.code, error.message, { ...error, outcome: "unknown" });
+      }
+    }
+    return false;
   }
 
   /**

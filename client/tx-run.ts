@@ -154,8 +154,7 @@ class TxCall<R> {
     const transaction = { if: buffer.conditions(), then: buffer.operations() };
     const committed = await this.#slots.commit(
       () => buffer.scope(),
-      async (once) => {
-        const options = { ...this.#deadline.call(), ...once };
+      async (options) => {
         return (await sendTransaction(this.#client.space, transaction, true, options)).succeeded || undefined;
       },
     );

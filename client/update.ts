@@ -55,8 +55,8 @@ export async function update<T>(
     const keeps = keepTtl === true && old !== null;
     const done = await slots.commit(
       () => ({ keys: [own], home: "update" }),
-      async (once) => {
-        const call = { ...deadline.call(), ...once, ifRevision: old?.revision ?? 0 };
+      async (sending) => {
+        const call = { ...sending, ifRevision: old?.revision ?? 0 };
         const lifetime = keeps ? { keepTtl } : { ttl, lease };
         const written = await (value === null
           ? keys.delete(key, call)

@@ -1,6 +1,6 @@
 /** What `kv.transaction` and `kv.update` do with a callback that misbehaves, against a real cluster. */
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import { counter, type Kvorum, op, type Tx, when } from "#client";
+import { counter, Kvorum, op, type Tx, when } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
 
 let cluster: TestCluster;
@@ -291,6 +291,35 @@ describe("a repeat with the same idempotencyKey is not applied, and is not repor
     await order(async () => {});
     await expect(order(async () => {})).rejects.toMatchObject(repeated);
     expect(await numberAt("n")).toBe(201);
+  });
+
+  it.each([
+    ["was applied", 0, "1"],
+    ["had conflicted", 1, "101"],
+  ])("after a lost response to a commit that %s", async (_name, conflicts, expected) => {
+    const once = fresh();
+    let isLossy = true;
+    const client = new Kvorum({
+      urls: cluster.nodes.map(({ url }) => url),
+      retry: false,
+      batching: false,
+      timeout: "1m",
+      async fetch(url, init) {
+        const response = await cluster.fetch(url, init);
+        if (isLossy && new Headers(init.headers).get("idempotency-key") === once.idempotencyKey)
+          throw new TypeError("terminated");
+        return response;
+      },
+    });
+    const order = () =>
+      client.transaction(async (tx) => {
+        await add(tx, "n");
+        if (isLossy && conflicts > 0) await rival.increment("n", 100);
+      }, once);
+    await expect(order()).rejects.toMatchObject({ code: "unavailable", outcome: "unknown" });
+    isLossy = false;
+    await (conflicts > 0 ? order() : expect(order()).rejects.toMatchObject(repeated));
+    expect((await kv.get("n"))?.value).toBe(expected);
   });
 
   it("an identical repeat succeeds, and other keys are another scope", async () => {

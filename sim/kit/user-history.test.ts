@@ -13,10 +13,10 @@ class ScriptedUser {
   readonly history = new UserHistory(() => this.nowMs++);
   nowMs = 0;
 
-  put(value: string, script: number | "unknown" | "not_applied"): this {
+  put(value: string, script: number | "unknown" | "not_applied", id?: string): this {
     const step = { kind: "put", key: bytes("a"), value: bytes(value), contentType: "text/plain" } as const;
     const program = { guards: [], steps: [step], otherwise: [], isSeries: true } as const;
-    const end = this.history.program({ keyspace, program });
+    const end = this.history.program({ keyspace, program, id });
     if (typeof script === "number") {
       const results = [{ kind: "put", revision: script }] as const;
       end({ ...served, kind: "ran", answer: { kind: "series", results }, replayed: false });
@@ -148,4 +148,9 @@ describe("the history of users' transactions", () => {
     });
     expect(check).toThrow("strictly serializable history: no serial order");
   });
+});
+
+it("a different request may take the idempotency key of one that was not applied", () => {
+  const user = new ScriptedUser().put("x", "not_applied", "id").put("y", 5, "id").get("y", 5);
+  expect(() => check(user)).not.toThrow();
 });

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import { type AdminRequest, idempotencyKeyOf, inRange, keyAfter } from "#proto";
 import type {
   KeyRange,
@@ -54,7 +55,7 @@ export class UserHistory {
   readonly #nowMs: () => number;
   readonly #operations: Operation[] = [];
   readonly #writes = new Set<Write>();
-  readonly #writesById = new Map<string, Write>();
+  readonly #writesById = new Map<string, Write[]>();
   readonly #rangeOperations: RangeOperation[] = [];
   /** Every key that users have accessed, by its name in the history. */
   readonly #keys = new Map<string, { readonly keyspace: string; readonly key: Uint8Array }>();
@@ -203,20 +204,26 @@ export class UserHistory {
   #writeOf({ keyspace, program, client, id = client && idempotencyKeyOf(client) }: WriteIntent): Write {
     const [first] = [...program.guards, ...program.steps, ...program.otherwise];
     const name = id && first && `${id} ${this.#name(first.keyspace ?? keyspace, first.key)}`;
-    const known = name === undefined ? undefined : this.#writesById.get(name);
-    if (known !== undefined) return known;
-    const called = this.#moment();
     const named = (ops: TxnRequest["steps"]): NamedOp[] =>
       ops.map((op) => namedOp(op, (key) => this.#name(op.keyspace ?? keyspace, key)));
     const branches = { steps: named(program.steps), otherwise: named(program.otherwise) };
-    const write: Write = { called, keyspace, program, branches, inDoubt: 0 };
+    // If the first request with an id was never applied, a different one can take its place.
+    const sameId = name === undefined ? [] : entryOf(this.#writesById, name, () => []);
+    const known = sameId.find((other) =>
+      isDeepStrictEqual(
+        [other.branches, other.program.guards, other.program.counts],
+        [branches, program.guards, program.counts],
+      ),
+    );
+    if (known !== undefined) return known;
+    const write: Write = { called: this.#moment(), keyspace, program, branches, inDoubt: 0 };
     this.#writes.add(write);
     for (const op of [...program.steps, ...program.otherwise]) {
       // A key may be deleted at any time after it has been attached to a lease.
       const range = { start: op.key.slice(), end: keyAfter(op.key) };
       if ("lease" in op) this.rangeDelete({ keyspace: op.keyspace ?? keyspace, range });
     }
-    if (name !== undefined) this.#writesById.set(name, write);
+    sameId.push(write);
     return write;
   }
 
