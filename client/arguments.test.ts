@@ -62,6 +62,7 @@ describe("R66: an argument that could do harm is rejected by name, and nothing i
     ["options.ifRevision", (kv) => kv.update("k", () => 1, any({ ifRevision: 3 }))],
     ["options.ifRevision", () => (op.touch as (...args: unknown[]) => unknown)("k", 5, { ifRevision: 3 })],
     ["tx.put: options.ifAbsent", (kv) => kv.transaction((tx) => tx.put("k", 1, any({ ifAbsent: true })))],
+    ["options.ttl", (kv) => kv.transaction((tx) => tx.put("k", 1, { ttl: Number.MAX_SAFE_INTEGER }))],
     ["tx.scan: range.prefix", (kv) => kv.transaction((tx) => tx.scan({ prefix: absent }))],
     ["options.ifAbsent", (kv) => kv.put("k", 1, { ifRevision: 3, ifAbsent: true })],
     ["options.ifAbsent", (kv) => kv.put("k", 1, { ifAbsent: any(1) })],

@@ -53,6 +53,9 @@ export const duration: Check = is(
   'a duration above 0, such as 500 (ms) or "30s"',
   (given) => (isString(given) || isNumeric(given)) && parseDuration(`${given}`) > 0,
 );
+/** The client computes expiry times, and a `Date` ends at 8.64e15 ms. */
+const ttl: Check = (given, own, warn) =>
+  parseDuration(`${duration(given, own, warn)}`) < 8e15 ? given : mismatch(own, "at most 3650d", given);
 export const flag: Check = is(
   "true or false",
   (given) => typeof given === "boolean",
@@ -233,7 +236,7 @@ const watching: Table<WatchOptions> = {
   onCompacted: lenient('"reset" or "throw"', (given) => given === "reset" || given === "throw"),
 };
 
-export const lifetime: Table<Pick<Write, "ttl"> & KeepTtl & Attach> = { ttl: duration, keepTtl: flag, lease };
+export const lifetime: Table<Pick<Write, "ttl"> & KeepTtl & Attach> = { ttl, keepTtl: flag, lease };
 export const conditional: Readonly<Record<string, Check>> = { ifRevision: revision, ifAbsent };
 /** A delete ends any lifetime. */
 export const deleting: typeof lifetime = { ttl: unused, keepTtl: unused, lease: unused };
@@ -251,7 +254,7 @@ const locking: Table<LockOptions> = {
 export const callOptions: Check = writing(call);
 
 /** An increment keeps the TTL in any case. */
-const incrementing = { ttl: duration, keepTtl: unused };
+const incrementing = { ttl, keepTtl: unused };
 export const incrementOptions: Check = writing(incrementing);
 
 type Methods = { readonly [Kind in "throwing" | "rejecting"]: Record<string, Record<string, Check>> };
@@ -306,6 +309,15 @@ export const txMethods: Methods = {
     increment: { key, by, options: incrementOptions },
   },
   rejecting: { get: { key, options: reading({}) } },
+};
+
+/** The methods of `SnapshotKeys`. */
+export const snapshotMethods: Methods = {
+  throwing: { scan: { range, options: reading(scanning) } },
+  rejecting: {
+    get: { key, options: reading(call) },
+    getMany: { keys: listOf(key), options: reading({ ...call, onInvalid }) },
+  },
 };
 
 /** The methods that `Kvorum` adds to `Keys`. */

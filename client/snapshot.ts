@@ -1,5 +1,8 @@
+import { snapshotMethods } from "./arguments.ts";
+import { boundsOf, isEmpty } from "./bounds.ts";
 import { toJson } from "./bytes.ts";
 import type { Caller } from "./caller.ts";
+import { addChecks } from "./check.ts";
 import { anyValue, type Codec } from "./codec.ts";
 import { msOf, spanOf } from "./duration.ts";
 import { KvorumError } from "./errors.ts";
@@ -21,7 +24,7 @@ import { sleep } from "./within.ts";
 export interface SnapshotOptions extends Call {
   /** The keyspaces to cover. Default: the client's. */
   readonly keyspaces?: readonly string[];
-  /** Covers only the keys with this prefix, or those from `start` to `end`. Fewer shards may then take part. */
+  /** Covers only the keys that have this prefix and lie from `start` to `end`. Fewer shards may then take part. */
   readonly prefix?: Key;
   readonly start?: Key;
   readonly end?: Key;
@@ -75,8 +78,7 @@ export async function openSnapshot(
   name: string,
   { keyspaces = [name], prefix, start, end, ttl = 60_000, ...call }: SnapshotOptions,
 ): Promise<Snapshot> {
-  const bound = (key: Key | undefined) => (key === undefined ? key : toJson(key));
-  const scope = { keyspaces, prefix: bound(prefix), start: bound(start), end: bound(end) };
+  const scope = { keyspaces, ...scopeOf(prefix, start, end) };
   const body = JSON.stringify({ ...scope, ttl: spanOf(ttl) });
   const headers = { "content-type": "application/json" };
   const { id } = await callJson<{ id: string }>(
@@ -92,8 +94,18 @@ export async function openSnapshot(
     control.abort();
     await caller.call({ method: "DELETE", path: `/v1/snapshots/${held.snapshot}` }).catch(() => {});
   };
-  const keyspace = (other: string): SnapshotKeyspace => keyspaceAt(own.keyspace(other), held);
-  return { ...keyspaceAt(own, held), id, keyspace, close, [Symbol.asyncDispose]: close };
+  const keyspace = (other: string): SnapshotKeyspace => keyspaceAt(own.keyspace(other), held, caller);
+  return { ...keyspaceAt(own, held, caller), id, keyspace, close, [Symbol.asyncDispose]: close };
+}
+
+/** Servers take a prefix or bounds, but not both, and no empty range. The scope of an empty intersection is one key. */
+function scopeOf(prefix: Key | undefined, start: Key | undefined, end: Key | undefined): object {
+  const bound = (key: Key | undefined) => (key === undefined ? key : toJson(key));
+  if (prefix === undefined || (start ?? end) === undefined)
+    return { prefix: bound(prefix), start: bound(start), end: bound(end) };
+  const both = boundsOf({ prefix, start: start ?? "", end: end ?? "" });
+  const covered = isEmpty(both) ? boundsOf({ key: both.start }) : both;
+  return { start: bound(covered.start), end: bound(covered.end) };
 }
 
 /** The `consistency` of a snapshot's reads. */
@@ -138,7 +150,7 @@ async function keepOpen(
   }
 }
 
-function keyspaceAt(keyspace: Keyspace, consistency: Held): SnapshotKeyspace {
+function keyspaceAt(keyspace: Keyspace, consistency: Held, { seams }: Caller): SnapshotKeyspace {
   const at = <T>(prefix: string, codec = anyValue as Codec<T>): SnapshotKeys<T> => {
     const keys = keyspace.at(prefix, codec);
     const scan = (range: Range, options?: SnapshotScanOptions) => {
@@ -146,11 +158,12 @@ function keyspaceAt(keyspace: Keyspace, consistency: Held): SnapshotKeyspace {
       heldByScans.set(pages, consistency);
       return pages;
     };
-    return {
+    const reads: SnapshotKeys<T> = {
       get: (key, options) => keys.get(key, { ...options, consistency }),
       getMany: (many, options) => keys.getMany(many, { ...options, consistency }),
       scan: scan as SnapshotKeys<T>["scan"],
     };
+    return addChecks(reads, "snapshot.", () => seams.warn, snapshotMethods);
   };
   return { ...at<Value>(""), at };
 }

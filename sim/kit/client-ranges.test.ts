@@ -54,6 +54,10 @@ it.each(["", "v/"].flatMap((view) => cases.map(([range, selected]) => ({ view, r
     using live = await own.live(range);
     expect([...live.keys()].sort()).toEqual(selected);
     if (view === "") {
+      if (!("key" in range || "all" in range)) {
+        await using snapshot = await kv.snapshot(range);
+        expect(await keysIn(snapshot.scan(range))).toEqual(selected);
+      }
       expect(await kv.txn({ if: [when.count(range, selected.length)] })).toMatchObject({ succeeded: true });
     }
     expect(await own.deleteRange(range)).toEqual({ deleted: selected.length });

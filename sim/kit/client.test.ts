@@ -15,7 +15,7 @@ afterAll(async () => {
   await cluster.check();
   await cluster[Symbol.asyncDispose]();
 });
-beforeEach(() => kv.deleteRange({ prefix: "" }));
+beforeEach(() => kv.deleteRange({ all: true }));
 
 async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
   const list: T[] = [];

@@ -1,0 +1,197 @@
+/** Every public function of the client with valid arguments, for tests that replace one of them. @module */
+import * as z from "zod";
+import * as exported from "../mod.ts";
+import { ClientFixture, problem, type ScriptedResponse } from "./fixture.ts";
+
+const { op, text, when } = exported;
+
+/** The type of a parameter or option. */
+export type Kind =
+  | "key"
+  | "string"
+  | "name"
+  | "integer"
+  | "duration"
+  | "flag"
+  | "function"
+  | "object"
+  | "value"
+  /** An invalid one is ignored with a warning. */
+  | "hint";
+
+/** A valid argument, or a valid field of one. */
+export class Slot {
+  readonly kind: Kind;
+  readonly valid: unknown;
+  /** Undefined is invalid too. */
+  readonly isRequired: boolean;
+
+  constructor(kind: Kind, valid: unknown, isRequired = false) {
+    this.kind = kind;
+    this.valid = valid;
+    this.isRequired = isRequired;
+  }
+}
+
+/** Parameters by name, in order. A plain object or array stands for one whose members are slots. */
+export type Parameters = Readonly<Record<string, unknown>>;
+
+const required = (kind: Kind, valid: unknown): Slot => new Slot(kind, valid, true);
+const key = required("key", "k");
+const name = required("name", "n");
+const prefix = required("string", "p/");
+const value = required("value", "v");
+const revision = required("integer", 3);
+const integer = new Slot("integer", 2);
+const ttl = new Slot("duration", "10s");
+const needsTtl = required("duration", "10s");
+const flag = new Slot("flag", false);
+const hint = new Slot("hint", "throw");
+const string = new Slot("string", "s");
+const callback = required("function", () => null);
+const codec = new Slot("object", text);
+const lease = new Slot("string", "id");
+const bound = new Slot("key", "k");
+const range = { prefix: key, start: bound, end: new Slot("key", "l") };
+const call = {
+  signal: new Slot("object", new AbortController().signal),
+  timeout: ttl,
+  trace: new Slot("function", () => {}),
+  traceparent: new Slot("hint", "00-1-2-01"),
+};
+const read = { ...call, consistency: { minRevision: integer, maxStaleness: ttl } };
+const write = { ...call, idempotencyKey: string };
+const condition = { ifRevision: revision, ifAbsent: flag };
+const lifetime = { ttl, keepTtl: flag, lease };
+const scanning = { ...call, reverse: flag, limit: integer, cursor: string, keysOnly: flag, onInvalid: hint };
+const operations = [required("object", op.get("k"))];
+
+const keys = {
+  get: { key, options: read },
+  getMany: { keys: [key], options: { ...read, onInvalid: hint } },
+  put: { key, value, options: { ...write, ...lifetime, ...condition } },
+  delete: { key, options: { ...write, ifRevision: revision } },
+  increment: { key, by: integer, options: { ...write, ttl } },
+  touch: { key, ttl: needsTtl, options: { ...write, ifRevision: revision } },
+  update: { key, change: callback, options: { ...call, ...lifetime } },
+  scan: { range, options: { ...scanning, ...read } },
+  deleteRange: { range: { prefix: key, start: key, end: required("key", "l") }, options: call },
+  watch: {
+    range: { key },
+    options: { ...call, from: string, initial: flag, onCompacted: hint, onInvalid: hint },
+  },
+  live: { range, options: { ...call, onInvalid: hint } },
+};
+const txKeys = {
+  get: { key },
+  scan: { range, options: { reverse: flag, limit: integer, onInvalid: hint } },
+  put: { key, value, options: lifetime },
+  delete: { key },
+  increment: { key, by: integer, options: { ttl } },
+};
+const snapshotKeys = {
+  get: { key, options: call },
+  getMany: { keys: [key], options: { ...call, onInvalid: hint } },
+  scan: { range, options: scanning },
+};
+const views = { at: { prefix, codec }, keyspace: { name } };
+
+/** The admin API's methods come from one table, and so do their checks. */
+function adminMethods(admin: object): Record<string, Parameters> {
+  const common = { fields: { dry_run: flag }, options: call };
+  const subjectOf = (method: string): string | undefined =>
+    /^(list(?!ShardEvents)|create|getShardMap)/.test(method)
+      ? undefined
+      : /node|shard|keyspace|operation|snapshot/i
+          .exec(method.replace(/Leader|Replica/, "Shard"))?.[0]
+          .toLowerCase();
+  const entries = Object.keys(admin).map((method) => {
+    const subject = subjectOf(method);
+    return [method, subject === undefined ? common : { [subject]: name, ...common }];
+  });
+  return { ...Object.fromEntries(entries), waitForOperation: { operation: name, options: call } };
+}
+
+export interface Surface {
+  /** Calls `use` with the object. */
+  readonly open: (use: (target: object) => unknown) => unknown;
+  readonly methods: Readonly<Record<string, Parameters>>;
+}
+
+/** Once the handles are open, the servers reject every request, so that each call ends at its first one. */
+export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces: Record<string, Surface> }> {
+  const fixture = new ClientFixture({ batching: false, leaderRouting: false });
+  const { kv } = fixture;
+  const ready: ScriptedResponse = { pieces: ['{"type":"progress","token":"t","ready":true}\n'], stays: true };
+  fixture.answer = ({ what }) => (what.includes("/watch") ? ready : { body: { id: "id", revision: 1 } });
+  const snapshot = await kv.snapshot();
+  const of = (target: object, methods: Surface["methods"]): Surface => ({
+    open: (use) => use(target),
+    methods,
+  });
+  const surfaces: Record<string, Surface> = {
+    exports: of(
+      { ...exported, Kvorum: (options: never) => new exported.Kvorum(options), KvorumError: undefined },
+      {
+        Kvorum: {
+          options: {
+            urls: new Slot("string", "http://n1"),
+            keyspace: new Slot("name", "n"),
+            token: new Slot("function", () => ""),
+            timeout: ttl,
+            fetch: new Slot("function", () => {}),
+            seams: { nowMs: new Slot("function", () => 0), warn: new Slot("function", () => {}) },
+          },
+        },
+        json: { schema: required("object", z.string()) },
+        inKeyspace: { keyspace: prefix, part: operations[0] },
+      },
+    ),
+    Kvorum: of(kv, {
+      ...keys,
+      ...views,
+      batch: { operations, options: { ...read, ...write } },
+      txn: {
+        transaction: { if: [required("object", when.exists("k"))], then: operations, else: operations },
+        options: write,
+      },
+      transaction: { callback, options: call },
+      snapshot: { options: { ...call, keyspaces: [name], prefix: bound, start: bound, end: bound, ttl } },
+      lease: { options: { ...call, ttl: needsTtl } },
+      lock: { key, options: { ...call, ttl: needsTtl, wait: ttl, value: new Slot("value", "v") } },
+    }),
+    view: of(kv.at("p/"), keys),
+    admin: of(kv.admin, adminMethods(kv.admin)),
+    op: of(op, {
+      put: { key, value, options: { ...lifetime, ...condition, codec } },
+      get: { key, codec },
+      delete: { key, options: { ifRevision: revision } },
+      increment: { key, by: integer, options: { ttl } },
+      touch: { key, ttl: needsTtl },
+    }),
+    when: of(when, {
+      revision: { key, revision },
+      value: { key, value, codec },
+      exists: { key },
+      absent: { key },
+      lease: { lease: required("string", "id") },
+      count: { range, count: revision },
+    }),
+    tx: { open: (use) => kv.transaction(use), methods: { ...txKeys, ...views } },
+    txView: { open: (use) => kv.transaction((tx) => use(tx.at("p/"))), methods: txKeys },
+    snapshot: of(snapshot, { ...snapshotKeys, ...views, close: {} }),
+    snapshotKeyspace: of(snapshot.keyspace("n"), { ...snapshotKeys, at: views.at }),
+    snapshotView: of(snapshot.at("p/"), snapshotKeys),
+    lease: of(await kv.lease({ ttl: "1h" }), { revoke: { options: call } }),
+    lock: of(await kv.lock("k", { ttl: "1h" }), { release: {} }),
+    // The other two are internal.
+    live: of(await kv.live({}), {
+      onChange: { listener: callback },
+      close: {},
+      follow: {},
+      removingInvalid: {},
+    }),
+  };
+  fixture.answer = () => problem(403, "forbidden");
+  return { fixture, surfaces };
+}
