@@ -248,6 +248,17 @@ it("node-redis, in RESP2 and RESP3: values, times, transactions", async () => {
   }
 });
 
+it("node-redis connects with a user and a password although the server needs none", async () => {
+  for (const RESP of [2, 3] as const) {
+    const socket = { port, reconnectStrategy: false } as const;
+    const redis = createClient({ socket, RESP, username: "default", password: "unused" });
+    redis.on("error", () => {});
+    await redis.connect();
+    onTestFinished(() => redis.destroy());
+    expect(await redis.ping()).toBe("PONG");
+  }
+});
+
 it("connect-redis keeps sessions", async () => {
   const redis = createClient({ socket: { port } });
   onTestFinished(() => redis.destroy());

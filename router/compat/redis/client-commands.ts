@@ -4,6 +4,7 @@ import { type Arguments, type CommandSpec, noKeys, noValue } from "./command.ts"
 import { databasesCount } from "./databases.ts";
 import { readGlob } from "./glob.ts";
 import { bulk, ok, type Reply, ReplyError, syntaxError } from "./reply.ts";
+import { wrongArity } from "./string-commands.ts";
 
 /** The Redis version to report. Clients use it for feature detection. */
 export const redisVersion = "7.4.0";
@@ -21,6 +22,8 @@ export interface ClientContext {
 export interface ClientCommand extends CommandSpec {
   /** The command is allowed before authentication. */
   readonly allowsAnonymous?: true;
+  /** The arity of each subcommand, counted like that of the command. */
+  readonly subcommands?: Readonly<Record<string, number>>;
   /** @throws ReplyError */
   reply(args: Arguments, context: ClientContext): Reply;
 }
@@ -33,14 +36,23 @@ export const clientCommands: Readonly<Record<string, ClientCommand>> = {
   ECHO: plain(2, ([, message]) => message ?? null),
   HELLO: { ...plain(-1, hello), allowsAnonymous: true },
   AUTH: { ...plain(-2, auth), allowsAnonymous: true },
-  CLIENT: plain(-2, clientInfo),
-  COMMAND: plain(-1, commandInfo),
-  CONFIG: plain(-2, config),
-  FUNCTION: plain(-2, ([, subcommand]) => {
-    // Functions are not supported, so there is nothing to flush.
-    if (nameIn(subcommand) === "FLUSH") return ok;
-    throw unknownSubcommand("FUNCTION", subcommand);
-  }),
+  CLIENT: {
+    ...plain(-2, clientInfo),
+    subcommands: {
+      ID: 2,
+      GETNAME: 2,
+      SETNAME: 3,
+      SETINFO: 4,
+      "NO-EVICT": 3,
+      "NO-TOUCH": 3,
+      INFO: 2,
+      LIST: -2,
+    },
+  },
+  COMMAND: { ...plain(-1, commandInfo), subcommands: { COUNT: 2, LIST: -2, INFO: -2, DOCS: -2 } },
+  CONFIG: { ...plain(-2, config), subcommands: { GET: -3 } },
+  // Functions are not supported, so there is nothing to flush.
+  FUNCTION: { ...plain(-2, () => ok), subcommands: { FLUSH: -2 } },
   INFO: plain(-1, ([, ...sections], context) => bulk(info(sections.map(nameIn), context))),
 };
 
@@ -52,21 +64,37 @@ function nameIn(argument: Uint8Array | undefined): string {
   return argument === undefined ? "" : latin1Of(argument).toUpperCase();
 }
 
-function unknownSubcommand(command: string, subcommand: Uint8Array = noValue): ReplyError {
-  const name = latin1Of(subcommand.subarray(0, 128));
-  return new ReplyError(`ERR unknown subcommand '${name}'. Try ${command} HELP.`);
+/** Checks the number of arguments, and the subcommand if the command has any. @throws ReplyError */
+export function checkArity(name: string, { arity }: CommandSpec, args: Arguments): void {
+  if (!hasArity(args, arity)) throw wrongArity(name.toLowerCase());
+  const subcommands = clientCommands[name]?.subcommands;
+  const word = args[1]?.subarray(0, 128);
+  if (subcommands === undefined || word === undefined) return;
+  const ownArity = subcommands[nameIn(word)];
+  if (ownArity === undefined)
+    throw new ReplyError(`ERR unknown subcommand '${latin1Of(word)}'. Try ${name} HELP.`);
+  if (!hasArity(args, ownArity)) throw wrongArity(`${name}|${nameIn(word)}`.toLowerCase());
 }
 
-/** `AUTH [user] token`. The user name is ignored. */
+function hasArity({ length }: Arguments, arity: number): boolean {
+  return arity < 0 ? length >= -arity : length === arity;
+}
+
+/**
+ * `AUTH [user] token`. With tokens, the user name is ignored. Without, there is only the user `default`, which accepts any
+ * password, as in Redis.
+ */
 function auth([, ...words]: Arguments, { client, requiresAuth }: ClientContext): Reply {
   if (words.length > 2) throw syntaxError();
-  if (!requiresAuth)
+  if (!requiresAuth && words.length === 1)
     // Clients recognise this exact text and continue.
     throw new ReplyError(
       "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?",
     );
-  if (!client.authenticate(latin1Of(words.at(-1) ?? noValue)))
-    throw new ReplyError("WRONGPASS invalid username-password pair or user is disabled.");
+  const isAccepted = requiresAuth
+    ? client.authenticate(latin1Of(words.at(-1) ?? noValue))
+    : latin1Of(words[0] ?? noValue) === "default";
+  if (!isAccepted) throw new ReplyError("WRONGPASS invalid username-password pair or user is disabled.");
   return ok;
 }
 
@@ -123,16 +151,12 @@ function clientInfo([, subcommand, first]: Arguments, { client }: ClientContext)
     case "SETNAME":
       client.name = readName(first ?? noValue);
       return ok;
-    // Accepted and ignored: the name of the client library, and eviction hints.
-    case "SETINFO":
-    case "NO-EVICT":
-    case "NO-TOUCH":
-      return ok;
     case "INFO":
     case "LIST":
       return bulk(`id=${client.id} name=${client.name} db=${client.database} resp=${client.protocol}\n`);
     default:
-      throw unknownSubcommand("CLIENT", subcommand);
+      // Accepted and ignored: the name of the client library, and eviction hints.
+      return ok;
   }
 }
 
@@ -152,10 +176,9 @@ function commandInfo([, subcommand, ...names]: Arguments, { commands }: ClientCo
       return all.map((name) => bulk(name.toLowerCase()));
     case "INFO":
       return (names.length === 0 ? all : names.map(nameIn)).map(describe);
-    case "DOCS":
-      return new Map();
     default:
-      throw unknownSubcommand("COMMAND", subcommand);
+      // `DOCS`: there are none.
+      return new Map();
   }
 }
 
@@ -170,8 +193,8 @@ const settings: Readonly<Record<string, string>> = {
   timeout: "0",
 };
 
-function config([, subcommand, ...patterns]: Arguments): Reply {
-  if (nameIn(subcommand) !== "GET") throw unknownSubcommand("CONFIG", subcommand);
+/** `CONFIG GET pattern…` */
+function config([, , ...patterns]: Arguments): Reply {
   const globs = patterns.map((pattern) => readGlob(Buffer.from(latin1Of(pattern).toLowerCase(), "latin1")));
   const found = Object.entries(settings).filter(([name]) =>
     globs.some((glob) => glob.matches(Buffer.from(name))),

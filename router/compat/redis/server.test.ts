@@ -13,9 +13,11 @@ import {
 import { countAlive, txnOutcomeOf, type WriteOutcome } from "#router/http/fixture";
 import { type Failure, plainWriteOf, type ReadIntent, type TxnIntent } from "#router/routing";
 import { realClock, seededRandom, silentLogger } from "#runtime";
+import { clientCommands } from "./client-commands.ts";
 import { CommandReader } from "./command-reader.ts";
 import type { DatabaseRouter } from "./databases.ts";
 import { RedisServer } from "./server.ts";
+import { allCommands } from "./session.ts";
 
 const done = { kind: "put", revision: 7, attempts: 1 } as const;
 const absent = { kind: "absent", attempts: 1 } as const;
@@ -147,6 +149,38 @@ describe("outcomes (R24)", () => {
       "+QUEUED",
       "-CLUSTERDOWN no leader",
     ]);
+  });
+});
+
+describe("every command", () => {
+  /** Each command and subcommand, with its arity. */
+  const forms = [...allCommands].flatMap(([name, { arity }]) => {
+    const subcommands = Object.entries(clientCommands[name]?.subcommands ?? {});
+    const own = subcommands.length === 0 || arity === -1 ? [{ name, arity }] : [];
+    return [...own, ...subcommands.map(([word, arity]) => ({ name: `${name} ${word}`, arity }))];
+  });
+
+  it("is listed in the migration guide, which lists no other", () => {
+    const page = readFileSync(new URL("../../../docs/guides/migrating.md", import.meta.url), "utf8");
+    const section = /^### Redis commands$(.*?)^#/ms.exec(page)?.[1] ?? "";
+    const listed = [...section.matchAll(/`([^`]+)`/g)].map(([, name]) => name);
+    expect(listed.sort()).toEqual(forms.map(({ name }) => name).sort());
+  });
+
+  it("with too few or too many arguments discards the transaction that contains it", async () => {
+    const fixture = new Fixture();
+    const malformed = forms.flatMap(({ name, arity }) => {
+      const more = Math.abs(arity) - name.split(" ").length;
+      const counts = [...(more > 0 ? [more - 1] : []), ...(arity > 0 ? [more + 1] : [])];
+      return counts.map((count) => name + " x".repeat(count));
+    });
+    for (const command of malformed) {
+      const [, , rejection, last] = await fixture.send("MULTI", "DEL a", command, "EXEC");
+      expect(rejection, command).toContain("wrong number of arguments");
+      expect(last, command).toMatch(command === "EXEC x" ? /^-ERR EXEC without MULTI/ : /^-EXECABORT/);
+    }
+    expect(malformed).toEqual(expect.arrayContaining(["WATCH", "DISCARD x", "EXEC x", "CLIENT SETNAME"]));
+    expect(fixture.requests).toEqual([]);
   });
 });
 

@@ -2,7 +2,7 @@ import { latin1Of, marksSince } from "#proto";
 import { authorise, checkKey, type Grant, grantWithin, type SlowLog } from "#router/http";
 import type { ReadSpec } from "#router/routing";
 import type { Clock, Random } from "#runtime";
-import { type ClientContext, clientCommands } from "./client-commands.ts";
+import { type ClientContext, checkArity, clientCommands } from "./client-commands.ts";
 import { ClientState, type TokenStore } from "./client-state.ts";
 import {
   type Arguments,
@@ -22,7 +22,6 @@ import { keyCommands } from "./key-commands.ts";
 import { integerIn } from "./numbers.ts";
 import { Pipeline, type PipelineOptions, replyOf } from "./pipeline.ts";
 import { ok, type Reply, ReplyError } from "./reply.ts";
-import { wrongArity } from "./string-commands.ts";
 import { Transaction } from "./transaction.ts";
 
 /** Dependencies that all sessions share. */
@@ -136,13 +135,13 @@ export class Session {
       if (this.#inFlight === 0) this.#isExclusive = false;
       responder.respond(reply);
     };
+    let isAdmitted = false;
     try {
+      this.#admit(name, command);
+      isAdmitted = true;
       this.#serve(name, command, { respond, reserve: responder.reserve, isBlocking: responder.isBlocking });
     } catch (error) {
-      const rejection = rejectionOf(error);
-      // A command that could not be queued makes `EXEC` abort.
-      if (this.#isInMulti && !unqueuedCommands.includes(name)) this.#transaction?.break();
-      respond(rejection);
+      respond(this.#reject(name, rejectionOf(error), isAdmitted));
     }
   }
 
@@ -151,16 +150,34 @@ export class Session {
     this.#pipeline.dispatch(mayRead);
   }
 
-  /** @throws ReplyError, Problem */
-  #serve(name: string, { args, bytes, isTooLarge }: Command, responder: Responder): void {
+  /** The checks that precede both queueing and execution. @throws ReplyError */
+  #admit(name: string, { args, isTooLarge }: Command): void {
     const known = allCommands.get(name);
     if (known === undefined) throw unknownCommand(args);
     if (isTooLarge) throw new ReplyError("ERR the command is too long: see max_value_bytes");
-    if (known.arity < 0 ? args.length < -known.arity : args.length !== known.arity)
-      throw wrongArity(name.toLowerCase());
+    checkArity(name, known, args);
     const allowsAnonymous =
       name === "QUIT" || name === "RESET" || clientCommands[name]?.allowsAnonymous === true;
     if (!allowsAnonymous) this.#grant();
+  }
+
+  /**
+   * As in Redis, a command that was not admitted or not queued makes `EXEC` abort, so that no transaction runs without a
+   * part that the client meant it to have. An `EXEC` that was not admitted ends the transaction and its watches.
+   * @returns the reply
+   */
+  #reject(name: string, rejection: ReplyError, isAdmitted: boolean): ReplyError {
+    if (name === "EXEC" && !isAdmitted) {
+      this.#transaction = undefined;
+      const why = rejection.message.replace(/^ERR /, "");
+      return new ReplyError(`EXECABORT Transaction discarded because of: ${why}`);
+    }
+    if (this.#isInMulti && !(isAdmitted && unqueuedCommands.includes(name))) this.#transaction?.break();
+    return rejection;
+  }
+
+  /** @throws ReplyError, Problem */
+  #serve(name: string, { args, bytes }: Command, responder: Responder): void {
     if (this.#isInMulti && !unqueuedCommands.includes(name))
       responder.respond(this.#queue(name, args, bytes));
     else if (isSessionCommand(name)) this.#serveSession(name, args, responder);
