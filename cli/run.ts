@@ -1,3 +1,4 @@
+import { checkAmbiguity } from "./args/ambiguity.ts";
 import { config } from "./args/flags.ts";
 import { parseArguments } from "./args/parse.ts";
 import { fileKey, resolve, type Sources, UsageError } from "./args/setting.ts";
@@ -43,6 +44,7 @@ async function parseAndRun({ argv, environment, io }: Invocation): Promise<numbe
   const { command, args, flags, passed } = parsed;
   const sources = await withFile({ flags, environment }, io);
   const values = resolve(command.settings, sources, allFileKeys());
+  for (const warning of checkAmbiguity(command, sources)) io.err(`kvorum: warning: ${warning}\n`);
   const execute = await command.load();
   return execute({ values, args, passed, environment, io, commands });
 }

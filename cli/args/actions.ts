@@ -27,7 +27,7 @@ export function withActions(
   return (context) => {
     const { args, values } = context;
     const [action, which = "", ...more] = args;
-    const found = action === undefined ? bare : actions[action];
+    const found = action === undefined ? bare : Object.hasOwn(actions, action) ? actions[action] : undefined;
     if (found === undefined) {
       const known = Object.keys(actions).join(", ");
       throw new UsageError(`${name}: unknown action ${JSON.stringify(action)}: expected one of ${known}`);

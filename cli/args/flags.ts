@@ -80,6 +80,7 @@ export const token: Setting<string> = textSetting({
   flag: "token",
   value: "TOKEN",
   help: "bearer token; prefer KVORUM_TOKEN, which other users cannot see",
+  mayBeEmpty: true,
 });
 export const tlsCa: Setting<string> = textSetting({
   flag: "tls-ca",
@@ -136,6 +137,7 @@ export const contentType: Setting<string> = textSetting({
   flag: "content-type",
   value: "TYPE",
   help: "media type to store with the value (default application/octet-stream)",
+  mayBeEmpty: true,
 });
 export const idempotencyId: Setting<string> = textSetting(
   {
@@ -181,16 +183,23 @@ export const prefix: Setting<string> = textSetting({
   flag: "prefix",
   value: "PREFIX",
   help: "select the keys that start with PREFIX",
+  mayBeEmpty: true,
+});
+export const all: Setting<boolean> = switchSetting({
+  flag: "all",
+  help: "delete every key of the keyspace; valid only on the command line",
 });
 export const start: Setting<string> = textSetting({
   flag: "start",
   value: "KEY",
   help: "start of the key range (inclusive)",
+  mayBeEmpty: true,
 });
 export const end: Setting<string> = textSetting({
   flag: "end",
   value: "KEY",
   help: "end of the key range (exclusive)",
+  mayBeEmpty: true,
 });
 export const limit: Setting<number> = integerSetting(
   { flag: "limit", value: "N", help: "print at most N keys (default: all)" },

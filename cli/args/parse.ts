@@ -41,7 +41,7 @@ export function parseArguments(argv: readonly string[], commands: readonly Comma
     if (/^-\D/.test(word)) readFlag(command, word, words, flags);
     else args.push(word);
   }
-  checkCount(command, args);
+  checkArguments(command, args);
   return { kind: "run", command, args, flags, passed };
 }
 
@@ -60,16 +60,27 @@ function readFlag(
   const setting = settings.find((each) => each.flag === flag);
   if (setting === undefined || (no !== undefined && (setting.value !== undefined || joined !== undefined)))
     throw new UsageError(`${name}: unknown flag ${word}: see kvorum ${name} --help`);
+  // In `--id $UNSET --if-absent`, the shell drops the value, and the next flag would be lost in its place.
+  const next = /^--(?:no-)?([^=]+)/.exec(words[0] ?? "")?.[1];
+  if (joined === undefined && setting.value !== undefined && settings.some((each) => each.flag === next))
+    throw new UsageError(
+      `${name}: --${flag} needs a value, but the flag --${next} follows; if that is the value, join them with =`,
+    );
   const text = joined ?? (setting.value === undefined ? String(no === undefined) : words.shift());
   if (text === undefined) throw new UsageError(`${name}: --${flag} needs a value: ${setting.value}`);
   flags.set(setting.flag, [...(flags.get(setting.flag) ?? []), text]);
 }
 
-function checkCount(command: Command, args: readonly string[]): void {
+function checkArguments(command: Command, args: readonly string[]): void {
   const missing = command.args[args.length];
   if (missing?.startsWith("<")) throw new UsageError(`${command.name}: ${missing} is missing`);
   const isOpen = command.args.at(-1)?.includes("...") === true;
   if (args.length > command.args.length && !isOpen) {
     throw new UsageError(`${command.name}: too many arguments: ${args.slice(command.args.length).join(" ")}`);
+  }
+  for (const [at, arg] of args.entries()) {
+    const declared = command.args[at] ?? command.args.at(-1);
+    // Only a value can be empty. An empty path would name the working directory.
+    if (arg === "" && declared !== "[value]") throw new UsageError(`${command.name}: ${declared} is empty`);
   }
 }

@@ -177,12 +177,14 @@ function single<T>(named: Valued, parse: (text: string) => T): Setting<T> {
   return { ...named, repeats: false, parse: (texts) => parse(last(texts)) };
 }
 
+/** The empty text is rejected unless `mayBeEmpty`, because it usually comes from a variable that is not set. */
 export function textSetting(
-  named: Valued,
+  { mayBeEmpty = false, ...named }: Valued & { readonly mayBeEmpty?: boolean },
   check: (text: string) => string | undefined = () => undefined,
 ): Setting<string> {
   return single(named, (text) => {
-    const problem = check(text);
+    const problem =
+      check(text) ?? (text === "" && !mayBeEmpty ? `expected ${named.value}, got ""` : undefined);
     if (problem !== undefined) throw new BadValue(problem);
     return text;
   });

@@ -32,6 +32,10 @@ export function configurationPage(): string {
     ),
     "Separate the items of a list by commas, or use an array in the file. A file may contain the keys of " +
       "other commands, but an unknown key is an error.",
+    "If a flag that is not a list is repeated, its last value counts, with a warning. A command that changes keys " +
+      "rejects different values for its own flags and for `--keyspace`. Only `--prefix`, `--start`, `--end`, " +
+      "`--content-type`, `--labels` and `--token` may be empty, and `kvorum del` takes no empty prefix. " +
+      "A value that looks like a flag of the command must be joined with `=`, as in `--id=--json`.",
     "## Server flags",
     "`kvorum node`, `kvorum router` and `kvorum dev` all take these flags.",
     flagTable(shared),

@@ -1,8 +1,14 @@
 import * as set from "../../args/flags.ts";
+import type { Setting } from "../../args/setting.ts";
 import type { Command } from "../../command.ts";
 
 const range = [set.prefix, set.start, set.end];
-const document = { args: [], passes: false, settings: [set.file, set.idempotencyId, ...set.dataSettings] };
+const document = { args: [], passes: false, ...writing([set.file, set.idempotencyId]) };
+
+/** The settings of a command that changes keys. Its own flags and the keyspace decide what it changes. */
+function writing(own: readonly Setting<unknown>[]): Pick<Command, "settings" | "targets"> {
+  return { settings: [...own, ...set.dataSettings], targets: [...own, set.keyspace] };
+}
 
 /** The commands that read and write keys. */
 export const dataCommands: readonly Command[] = [
@@ -18,7 +24,7 @@ export const dataCommands: readonly Command[] = [
       "kvorum put -- key -value-with-a-dash",
     ],
     passes: false,
-    settings: [
+    ...writing([
       set.file,
       set.ttl,
       set.lease,
@@ -26,8 +32,7 @@ export const dataCommands: readonly Command[] = [
       set.ifAbsent,
       set.contentType,
       set.idempotencyId,
-      ...set.dataSettings,
-    ],
+    ]),
     load: async () => (await import("./single-key.ts")).put,
   },
   {
@@ -45,11 +50,15 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "del",
-    summary: "Delete a key, or all keys with a prefix",
+    summary: "Delete a key, the keys with a prefix, or all keys",
     args: ["[key]"],
-    examples: ["kvorum del greeting", "kvorum del --prefix session/ --yes"],
+    examples: [
+      "kvorum del greeting",
+      "kvorum del --prefix session/ --yes",
+      "kvorum del --all --keyspace scratch --yes",
+    ],
     passes: false,
-    settings: [set.prefix, set.yes, set.ifRevision, set.idempotencyId, ...set.dataSettings],
+    ...writing([set.prefix, set.all, set.yes, set.ifRevision, set.idempotencyId]),
     load: async () => (await import("./del.ts")).del,
   },
   {
@@ -62,7 +71,7 @@ export const dataCommands: readonly Command[] = [
       "kvorum incr calls/10.0.0.7 --ttl 1m --json      # the TTL starts with the first call",
     ],
     passes: false,
-    settings: [set.ttl, set.idempotencyId, ...set.dataSettings],
+    ...writing([set.ttl, set.idempotencyId]),
     load: async () => (await import("./single-key.ts")).incr,
   },
   {
@@ -71,7 +80,7 @@ export const dataCommands: readonly Command[] = [
     args: ["<key>"],
     examples: ["kvorum touch session/7 --ttl 30m"],
     passes: false,
-    settings: [set.ttl, set.ifRevision, set.idempotencyId, ...set.dataSettings],
+    ...writing([set.ttl, set.ifRevision, set.idempotencyId]),
     load: async () => (await import("./single-key.ts")).touch,
   },
   {
@@ -150,7 +159,7 @@ export const dataCommands: readonly Command[] = [
     args: [],
     examples: ["kvorum import < backup.ndjson", "kvorum export --url $OLD | kvorum import --url $NEW"],
     passes: false,
-    settings: [set.file, set.stream, ...set.dataSettings],
+    ...writing([set.file, set.stream]),
     load: async () => (await import("./import.ts")).importRows,
   },
   {
@@ -187,7 +196,7 @@ export const dataCommands: readonly Command[] = [
     args: ["<dir|file|->"],
     examples: ["kvorum restore /backups/2026-11-21", "gunzip < users.gz | kvorum restore -"],
     passes: false,
-    settings: [set.stream, ...set.dataSettings],
+    ...writing([set.stream]),
     load: async () => (await import("../backup/restore.ts")).restore,
   },
 ];

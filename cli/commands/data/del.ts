@@ -1,25 +1,44 @@
 import { type Api, openApi } from "../../api/api.ts";
 import { asDocument, print } from "../../api/documents.ts";
 import { pathOf } from "../../api/keys.ts";
-import { idempotencyId, ifRevision, keyspace, prefix, yes } from "../../args/flags.ts";
-import { UsageError } from "../../args/setting.ts";
+import { all, idempotencyId, ifRevision, keyspace, prefix, yes } from "../../args/flags.ts";
+import { environmentName, UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { plainText } from "../../output/values.ts";
 import { deleteKey } from "./single-key.ts";
 
-/** `kvorum del KEY`, `kvorum del --prefix PREFIX` */
+/** `kvorum del KEY`, `kvorum del --prefix PREFIX`, `kvorum del --all` */
 export const del: Run = (context) => {
   const { values, args } = context;
-  const keyPrefix = values.get(prefix);
+  const keyPrefix = prefixOf(context);
   if (keyPrefix === undefined) return deleteKey(context);
-  if (args.length > 0) throw new UsageError("del: give a key or --prefix, not both");
+  const selector = keyPrefix === "" ? "--all" : "--prefix";
+  if (args.length > 0) throw new UsageError(`del: give a key or ${selector}, not both`);
   for (const setting of [ifRevision, idempotencyId]) {
     if (values.source(setting) === "flag")
-      throw new UsageError(`del --prefix: --${setting.flag} does not apply`);
+      throw new UsageError(`del ${selector}: --${setting.flag} does not apply`);
   }
   return deletePrefix(context, keyPrefix);
 };
+
+/**
+ * Only `--all` on the command line selects every key, so that no unset variable can.
+ * @returns the prefix to delete, which is empty for all keys; undefined for a single key
+ */
+function prefixOf({ values, environment }: Context): string | undefined {
+  const keyPrefix = values.get(prefix);
+  if (!values.get(all, false)) {
+    if (keyPrefix === "") throw new UsageError("del: --prefix is empty; to delete every key, use --all");
+    return keyPrefix;
+  }
+  if (values.source(all) !== "flag") throw new UsageError("del: --all is valid only on the command line");
+  if (keyPrefix !== undefined) throw new UsageError("del: give --prefix or --all, not both");
+  const variable = environmentName(keyspace.flag);
+  if (environment[variable] === "" && values.source(keyspace) !== "flag")
+    throw new UsageError(`del --all: ${variable} is empty; name the keyspace with --keyspace`);
+  return "";
+}
 
 async function deletePrefix(context: Context, keyPrefix: string): Promise<number> {
   const { values, io } = context;

@@ -97,9 +97,9 @@ describe("del --prefix", () => {
     ]);
   });
 
-  it("sets all=true for an empty prefix", async () => {
+  it("sets all=true for --all", async () => {
     respondWith({ deleted: 1, cursor: null });
-    expect((await fixture.kvorum(["del", "--prefix", "", "--yes"])).out).toBe("deleted 1 key\n");
+    expect((await fixture.kvorum(["del", "--all", "--yes"])).out).toBe("deleted 1 key\n");
     expect(fixture.requests[0]?.url).toBe("/v1/scan?prefix=&all=true");
   });
 

@@ -153,7 +153,6 @@ describe("a new cluster", () => {
 
   it.each([
     ...[
-      "",
       "a..b",
       "a.",
       "a_b",
@@ -170,6 +169,7 @@ describe("a new cluster", () => {
     ]
       .concat("1.2.3", "10.0.0.256", "0x7f", "fe80::1%eth0", "x".repeat(64), `${"x.".repeat(64)}x`)
       .map((host): [string[], string] => [["ok", host], "expected an IP address or a host name"]),
+    [["ok", ""], "is empty"],
     [["a", "A"], "a is given twice"],
     [["2001:db8::1", "[2001:db8:0::1]"], "is given twice"],
     [["a", "localhost"], "loopback"],

@@ -1,0 +1,128 @@
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { checkAmbiguity } from "./args/ambiguity.ts";
+import { parseArguments } from "./args/parse.ts";
+import { resolve } from "./args/setting.ts";
+import type { Command } from "./command.ts";
+import { commands } from "./commands/catalog.ts";
+import { CliFixture, type Given } from "./testing/fixture.ts";
+
+/** Parses a command line as `run` does, but does not run the command. @returns the warnings */
+function check(command: Command, words: readonly string[]): readonly string[] {
+  const parsed = parseArguments([command.name, ...words], commands);
+  if (parsed.kind !== "run") return expect.unreachable();
+  const sources = { flags: parsed.flags, environment: {} };
+  const warnings = checkAmbiguity(command, sources);
+  resolve(command.settings, sources, []);
+  return warnings;
+}
+
+/** A new command must be added to one of these lists. */
+const changingKeys = "put del incr touch batch txn import restore".split(" ");
+const others = [
+  ..."dev node host router init nats-config get scan watch leases export snapshots backup status nodes shards".split(
+    " ",
+  ),
+  ..."keyspaces operations rebalance compact config locate why recover demo bench doctor version completion".split(
+    " ",
+  ),
+];
+/** An empty one of these selects no more than its absence would, or is the value that is meant. */
+const mayBeEmpty = ["prefix", "start", "end", "content-type", "labels", "token"];
+
+it("every command is classified, and those that change keys declare their targets", () => {
+  expect(commands.map(({ name }) => name).sort()).toEqual([...changingKeys, ...others].sort());
+  expect(commands.filter(({ targets }) => targets !== undefined).map(({ name }) => name)).toEqual(
+    changingKeys,
+  );
+});
+
+describe.each(commands.map((command) => [command.name, command] as const))("%s", (_, command) => {
+  const required = command.args.filter((arg) => arg.startsWith("<")).map(() => "x");
+  const valued = command.settings.filter(({ value }) => value !== undefined);
+
+  it("rejects an empty or missing value of a flag, and an empty argument", () => {
+    for (const { flag } of valued) {
+      if (!mayBeEmpty.includes(flag))
+        expect(() => check(command, [...required, `--${flag}`, ""]), flag).toThrow(`--${flag}: expected`);
+      expect(() => check(command, [...required, `--${flag}`, "--config=x"]), flag).toThrow("needs a value");
+    }
+    for (const [at, arg] of command.args.entries()) {
+      const words = command.args.map((_, i) => (i === at ? "" : "x"));
+      if (arg === "[value]") expect(check(command, words)).toEqual([]);
+      else expect(() => check(command, words), arg).toThrow(`${arg} is empty`);
+    }
+  });
+
+  it("never drops a value of a repeated flag silently", () => {
+    for (const setting of valued.filter(({ repeats }) => !repeats)) {
+      const twice = (...texts: string[]) =>
+        checkAmbiguity(command, { flags: new Map([[setting.flag, texts]]), environment: {} });
+      expect(twice("a", "a")).toEqual([]);
+      if (command.targets?.includes(setting))
+        expect(() => twice("a", "b")).toThrow(`--${setting.flag} is given`);
+      else expect(twice("a", "b")).toEqual([expect.stringContaining(`--${setting.flag} is given`)]);
+    }
+  });
+});
+
+describe("against a server", () => {
+  let fixture: CliFixture;
+  beforeAll(async () => {
+    fixture = await CliFixture.open();
+    fixture.respond = () => ({ body: '{"deleted":1,"cursor":null,"revision":1}' });
+  });
+  afterAll(() => fixture.close());
+  beforeEach(() => void fixture.requests.splice(0));
+  const kvorum = (line: string, given?: Given) =>
+    fixture.kvorum(
+      line.split(" ").map((word) => word.replace('""', "")),
+      given,
+    );
+
+  it.each<[string, string, Given?]>([
+    ['del --prefix "" --yes', "--all"],
+    ["del --prefix= --yes", "--all"],
+    ['del --prefix ""', "--all", { answer: "y" }],
+    ['del --prefix a/ --prefix "" --yes', "more than once"],
+    ["del --prefix a/ --keyspace a --keyspace b --yes", "more than once"],
+    ["del --yes --prefix --keyspace=a", "needs a value"],
+    ['del --all --prefix "" --yes', "not both"],
+    ["del --all k --yes", "not both"],
+    ["del --all", "--yes"],
+    ["del --yes", "key"],
+    ["del --yes", "key", { environment: { KVORUM_PREFIX: "" } }],
+    ["del --yes", "command line", { environment: { KVORUM_ALL: "1" } }],
+    ["del --yes --config c", "command line", { files: { c: '{"all":true}' } }],
+    ["del --yes --config c", "--all", { files: { c: '{"prefix":""}' } }],
+    ["del --all --yes", "KVORUM_KEYSPACE", { environment: { KVORUM_KEYSPACE: "" } }],
+    ['del k --if-revision ""', "--if-revision"],
+    ["del k --id --if-revision=7", "needs a value"],
+    ["put k v --content-type --if-absent", "needs a value"],
+    ["put k v --ttl 1h --ttl 1s", "more than once"],
+    ['keyspaces rm "" --yes', "is empty"],
+    ["keyspaces constructor", "unknown action"],
+    ['restore ""', "is empty"],
+  ])("%s sends nothing", async (line, names, given) => {
+    expect(await kvorum(line, given)).toMatchObject({ code: 2, err: expect.stringContaining(names) });
+    expect(fixture.requests).toEqual([]);
+  });
+
+  it.each<[string, string, Given?]>([
+    ['put k ""', ""],
+    ["put k v --id=--if-absent", ""],
+    ["put k v --id --other", ""],
+    ["del k --keyspace a --keyspace a", ""],
+    [
+      "del k --token first --token second",
+      "kvorum: warning: --token is given more than once; the last value counts\n",
+    ],
+    [
+      "del k",
+      "kvorum: warning: KVORUM_KEYSPACE is empty, and counts as unset\n",
+      { environment: { KVORUM_KEYSPACE: "" } },
+    ],
+  ])("%s is sent", async (line, err, given) => {
+    expect(await kvorum(line, given)).toMatchObject({ code: 0, err });
+    expect(fixture.requests).toHaveLength(1);
+  });
+});
