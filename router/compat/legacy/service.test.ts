@@ -279,3 +279,23 @@ function shownProgram(intent: TxnIntent | undefined): object {
     steps: steps.map(({ kind, key }: TxnOp) => `${kind} ${textOf(key)}`),
   };
 }
+
+it.each([
+  "/key",
+  "/key/",
+  "/key?key=a",
+  "/rastore",
+  "/rastore/",
+  "/riot",
+  "/riot?key=",
+  "/riot?kye=a",
+  "/riot/bucket/",
+  "/riot/bucket/b/",
+  "/riot/bucket/b/key",
+  "/riot/bucket/b/key/",
+  "/riot/bucket//key/k",
+])("DELETE %s, which lacks a name, deletes nothing", async (url) => {
+  const fixture = setUp();
+  expect([400, 404, 405]).toContain((await send(fixture, "DELETE", url)).statusCode);
+  expect([fixture.writes, fixture.programs, fixture.rangeDeletes]).toEqual([[], [], []]);
+});

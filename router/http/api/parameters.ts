@@ -31,7 +31,11 @@ export const queryKinds = {
     description:
       "Returns all keys and values in base64. By default only those that are not valid UTF-8 are encoded",
   },
-  end: { kind: "bytes", description: "The end of the range, exclusive. Default: unbounded" },
+  end: {
+    kind: "bytes",
+    description:
+      "The end of the range, exclusive. Default: unbounded. A delete rejects an empty one without `all`",
+  },
   force: {
     kind: "boolean",
     description: "Also removes a node that is down. Its voters then count as missing",

@@ -3,7 +3,7 @@ import { executeSteps, type ReadOutcome, type Router, type StepOutcome } from "#
 import { Problem } from "../api/problem.ts";
 import { authorise } from "../auth/access.ts";
 import { jsonOfBytes } from "../request/byte-values.ts";
-import { matches, parseConditions } from "../request/conditions.ts";
+import { matches, parseConditions, parseWriteConditions } from "../request/conditions.ts";
 import { type KeyedRequest, readContentType, readFreshness, readKeyed } from "../request/data-request.ts";
 import { readLeaseId } from "../request/lease-id.ts";
 import { readWriteIdentity, sessionsOffer } from "../request/write-identity.ts";
@@ -175,6 +175,6 @@ function readChange({ key, query }: KeyedRequest, exchange: Exchange): TxnOp {
 }
 
 function conditionField({ headers }: Exchange): { condition?: Condition } {
-  const condition = parseConditions(headers);
+  const condition = parseWriteConditions(headers);
   return condition === undefined ? {} : { condition };
 }

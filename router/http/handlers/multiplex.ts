@@ -4,6 +4,7 @@ import { resources } from "../api/resources.ts";
 import { partBytesMax } from "../auth/gate.ts";
 import { readFields } from "../fast-path/head-parser.ts";
 import { requireType } from "../request/accept.ts";
+import { rejectConditions } from "../request/conditions.ts";
 import { keyTarget, type Target } from "../request/target.ts";
 import { Exchange, type ExchangeOptions, type RequestFields } from "../server/exchange.ts";
 import type { ServerExchange } from "../server/server-exchange.ts";
@@ -42,6 +43,7 @@ export class MultiplexHandler {
   /** @throws Problem if any frame is malformed, in which case no request has started */
   serve(outer: ServerExchange, body: Uint8Array): void {
     outer.query();
+    rejectConditions(outer.headers);
     requireType(outer, multiplexType);
     if (outer.contentType !== multiplexType)
       throw new Problem("unsupported_media_type", `the body must be ${multiplexType}`);

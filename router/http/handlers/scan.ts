@@ -71,6 +71,7 @@ export class ScanHandler {
   #delete(exchange: Exchange): void {
     rejectConditions(exchange.headers, "idempotency-key");
     const { keyspace, grant, query, timeoutMs } = readRequest(exchange);
+    rejectBody(exchange);
     checkSelector(query);
     const range = readKeyRange(query, false);
     authoriseRange(grant, "write", range);
@@ -103,4 +104,16 @@ function checkSelector(query: Query): void {
   const all = query.take("all") === true;
   if (!selects && !all)
     throw new Problem("bad_parameter", 'parameter "all": must be true to delete every key of the keyspace');
+  // An empty `start` is how released clients ask for all keys before `end`.
+  if (end?.length === 0 && !all)
+    throw new Problem(
+      "bad_parameter",
+      'parameter "end": must not be empty; omit it to delete up to the last key',
+    );
+}
+
+/** Bounds in a body would be ignored. Some libraries send `{}` or `null` in place of no body. @throws Problem */
+function rejectBody({ headers }: Exchange): void {
+  if (Number(headers["content-length"] ?? 0) > "null".length)
+    throw new Problem("bad_request", "a range delete takes no body: put prefix, start and end in the query");
 }

@@ -19,7 +19,19 @@ export function parseConditions(headers: IncomingHttpHeaders): Condition | undef
 }
 
 /**
- * Rejects conditional headers on a request for several keys.
+ * The condition of a write. An `If-None-Match` without any revision, such as a quoted `*`, would always hold, and so
+ * overwrite the key that it was meant to protect.
+ * @throws Problem bad_request
+ */
+export function parseWriteConditions(headers: IncomingHttpHeaders): Condition | undefined {
+  const condition = parseConditions(headers);
+  if (condition?.noneMatch !== "any" && condition?.noneMatch?.length === 0)
+    throw new Problem("bad_request", "If-None-Match of a write must be * without quotes, or list a revision");
+  return condition;
+}
+
+/**
+ * Rejects conditional headers on a request that would not evaluate them.
  * @param more - further headers to reject, in lower case
  * @throws Problem bad_parameter
  */

@@ -22,6 +22,9 @@ export function readTransaction(value: unknown, rules: OperationRules, grant: Gr
   if (!isObject(value) || !Object.keys(value).every((name) => parts.includes(name)))
     throw new Problem("bad_request", 'the body must be {"if":[…],"then":[…],"else":[…]}');
   const [conditions = [], steps = [], otherwise = []] = parts.map((name) => listIn(value, name));
+  // Some languages encode an empty list as null. With an `else`, conditions were meant.
+  if (value["if"] === null && otherwise.length > 0)
+    throw new Problem("bad_request", "if must be an array in a transaction with else");
   const length = conditions.length + steps.length + otherwise.length;
   if (length === 0 || length > txnOpsMax) {
     throw new Problem(

@@ -1,10 +1,10 @@
 import type { IncomingHttpHeaders } from "node:http";
-import { errorCodes, noBytes, type Outcome } from "#proto";
+import { type Code, errorCodes, noBytes, type Outcome } from "#proto";
 import type { CallTiming } from "#router/routing";
 import type { Clock, Logger } from "#runtime";
 import type { Operation } from "../api/operation.ts";
 import { type QueryName, responseHeaders } from "../api/parameters.ts";
-import { Problem, problemJson } from "../api/problem.ts";
+import { Problem, problemFields } from "../api/problem.ts";
 import { operationOf, type Registered, resources } from "../api/resources.ts";
 import { fullGrant, type Grant } from "../auth/access.ts";
 import type { BodyBudget } from "../request/body.ts";
@@ -69,6 +69,8 @@ export abstract class Exchange {
   isBlocking: () => boolean = never;
   /** The request's `timeout`, once its handler has parsed it. */
   timeoutMs = 0;
+  /** See `Service.statusOf`. */
+  statusOf: ((code: Code) => number) | undefined = undefined;
   /** The request waits on purpose, so it is never slow. */
   isLongPoll = false;
   #lastCall: CallTiming | undefined = undefined;
@@ -157,7 +159,9 @@ export abstract class Exchange {
     if (more.close === true) this.#closing = true;
     head += `Content-Type: application/problem+json\r\nKvorum-Code: ${code}\r\nCache-Control: no-store\r\n`;
     this.#failedOutcome = this.#outcomeOf(problem);
-    this.respond(errorCodes[code].status, head, problemJson(problem, this.requestId, this.#failedOutcome));
+    const status = this.statusOf?.(code) ?? errorCodes[code].status;
+    const fields = problemFields(problem, this.requestId, this.#failedOutcome);
+    this.respond(status, head, JSON.stringify({ ...fields, status }));
   }
 
   /** Responds with a thrown `Problem`. Any other error is a bug: it is logged, and the response is `internal`. */

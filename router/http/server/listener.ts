@@ -17,6 +17,7 @@ import { checkHead, type RequestGate } from "../auth/gate.ts";
 import { keepAliveMs } from "../fast-path/exchange.ts";
 import { type BodyLimits, collectBody, overBudget, tooLarge } from "../request/body.ts";
 import { checkContentEncoding, checkTransferEncoding } from "../request/codings.ts";
+import { rejectConditions } from "../request/conditions.ts";
 import { jsonBytesMax, operationsBytesMax } from "../request/json-body.ts";
 import { compileValidator } from "../request/validation.ts";
 import { exchangeOf, maskForRouting, unmaskTarget, unnamedTarget } from "./add-route.ts";
@@ -203,6 +204,7 @@ export class HttpListener {
     const target = matched ?? unnamedTarget(request.originalUrl);
     const id = requestId(headers["x-request-id"]);
     const exchange = new ServerExchange(request.raw, reply.raw, fields, target, id, shared);
+    exchange.statusOf = this.#service.statusOf;
     if (matched === undefined) this.#unmatched.add(exchange);
     request.setDecorator("exchange", exchange);
     // fastify would reject a malformed Content-Type, but a value may have any. The exchange keeps the real one.
@@ -231,6 +233,9 @@ export class HttpListener {
       exchange.grant = gate.grantOf(exchange.authorization);
     }
     if (this.#unmatched.has(exchange)) throw this.#notFound();
+    // A deletion must not ignore the condition that was meant to restrict it.
+    if (method === "DELETE" && resource?.DELETE !== undefined && resource.kind !== "key")
+      rejectConditions(headers);
   }
 
   /** @throws Problem */

@@ -1,4 +1,5 @@
 import type { FastifyInstance } from "fastify";
+import type { Code } from "#proto";
 import type { LeaseApi, RouteCache, Router } from "#router/routing";
 import type { Clock, Logger } from "#runtime";
 import type { ServerExchange } from "./server-exchange.ts";
@@ -11,6 +12,8 @@ export interface Service {
   readonly notFoundText?: string;
   /** The equivalent of the `Authorization` header, for clients that send their token in another way. */
   authorizationOf?(exchange: ServerExchange): string | undefined;
+  /** The status of an error response, for clients that expect another than the API's own. */
+  readonly statusOf?: (code: Code) => number;
   /** Called when the server starts to shut down. Ends streams and long polls. */
   close?(): void;
 }
