@@ -39,14 +39,6 @@ export class Parameters {
     if (raw === undefined) return undefined;
     return decodeText(raw, true) ?? fail(name, "must be percent-encoded UTF-8");
   }
-
-  /** Parses a non-negative integer. @throws Problem bad_parameter */
-  integer(name: string): number | undefined {
-    const text = this.text(name);
-    if (text === undefined) return undefined;
-    const number = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
-    return Number.isSafeInteger(number) ? number : fail(name, "must be a non-negative integer");
-  }
 }
 
 function fail(name: string, why: string): never {

@@ -70,12 +70,14 @@ export class RouterCalls {
     return this.#call<StepOutcome>((done) => executeSteps(this.#router, request, done));
   }
 
-  /** Executes a transaction atomically. @throws Problem */
+  /** Executes a transaction atomically. It has not succeeded if the condition of a step fails. @throws Problem */
   async run(intent: WithoutTimeout<TxnIntent>): Promise<Extract<TxnResponse, { kind: "done" }>> {
     const { answer } = await this.#call<TxnOutcome>((done) =>
       this.#router.execute({ ...intent, timeoutMs: this.leftMs }, done),
     );
     if (answer.kind === "done") return answer;
+    if (answer.kind === "failed" && answer.reason === "precondition_failed")
+      return { kind: "done", succeeded: false, results: [] };
     throw new Problem("internal", "the shard did not apply the transaction atomically", {
       outcome: "unknown",
     });

@@ -2,12 +2,13 @@ import { consulKeyspace as keyspace, latin1Of, systemKeyspace } from "#proto";
 import { lockDelayKey } from "#router/routing";
 import type { CompatRequest } from "../service.ts";
 import { type Session, sessionOf } from "./session-format.ts";
-import { findSession } from "./sessions.ts";
+import { findLease } from "./sessions.ts";
 import type { ConsulOperation, LockFacts } from "./txn-builder.ts";
 
 /**
- * Reads what the `lock` operations depend on, besides their keys. Call it after the keys were read: a key is released and
- * its delay starts in one transaction, so a key that was seen free cannot hide a delay.
+ * Reads what the operations on locks depend on, besides their keys. Call it after the keys were read. A key is released and
+ * its delay starts in one transaction, so a key that was seen free cannot hide a delay. And an ended session never comes
+ * back (R61), so one that is live now was live when its key was read.
  * @throws Problem
  */
 export async function lockFactsFor(
@@ -15,11 +16,15 @@ export async function lockFactsFor(
   operations: readonly ConsulOperation[],
 ): Promise<LockFacts> {
   const locks = operations.flatMap((operation) => (operation.verb === "lock" ? [operation] : []));
+  const ids = new Set(operations.flatMap((operation) => ("session" in operation ? [operation.session] : [])));
+  const live = new Set<string>();
   const behaviors = new Map<string, Session["Behavior"]>();
   const delayed = new Set<string>();
   await Promise.all([
-    ...[...new Set(locks.map(({ session }) => session))].map(async (id) => {
-      const session = sessionOf(await findSession(request, id));
+    ...[...ids].map(async (id) => {
+      const lease = await findLease(request, id);
+      if (lease !== undefined) live.add(id);
+      const session = sessionOf(lease);
       if (session !== undefined) behaviors.set(id, session.Behavior);
     }),
     ...locks.map(async ({ key }) => {
@@ -28,5 +33,5 @@ export async function lockFactsFor(
       if (kind === "found") delayed.add(latin1Of(key));
     }),
   ]);
-  return { behaviors, delayed };
+  return { live, behaviors, delayed };
 }

@@ -1,21 +1,35 @@
-import { consulKeyspace as keyspace } from "#proto";
+import { type Consistency, consulKeyspace as keyspace } from "#proto";
 import { authoriseRange, badParameter, Problem, sandboxHead } from "#router/http";
+import { invariant } from "#runtime";
 import type { CompatRequest } from "../service.ts";
 import type { BlockingQueries } from "./blocking-queries.ts";
 import { parseGoDurationMs } from "./duration.ts";
 import { entryJson, entryOf, textJson } from "./entry.ts";
-import { keySelection, prefixSelection, type Selection, type State, sizeOf, stateOf } from "./state.ts";
+import { indexParameter } from "./operations.ts";
+import type { SharedSnapshots } from "./shared-snapshots.ts";
+import {
+  keySelection,
+  prefixSelection,
+  readAtOneInstant,
+  type Selection,
+  type State,
+  sizeOf,
+} from "./state.ts";
 
 /** Maximum and default wait of a blocking query. The client then repeats the query, as after any wait. */
 const waitMsMax = 60_000;
 
 /** `GET /v1/kv/…` */
-export async function query(request: CompatRequest, blocking: BlockingQueries): Promise<void> {
+export async function query(
+  request: CompatRequest,
+  blocking: BlockingQueries,
+  snapshots: SharedSnapshots,
+): Promise<void> {
   const { parameters, exchange } = request;
   const key = request.captured("key");
   const selection = selectionOf(request, key);
   authoriseRange(request.grantIn(keyspace), "read", selection.range);
-  const { state, index } = await runQuery(request, selection, blocking);
+  const { state, index } = await runQuery(request, selection, blocking, snapshots);
   if (!exchange.admitRead(state.items.reduce((sum, item) => sum + sizeOf(item), 0))) return;
   const head = queryHead(index, state.stalenessMs);
   const [first] = state.items;
@@ -56,10 +70,16 @@ async function runQuery(
   request: CompatRequest,
   selection: Selection,
   blocking: BlockingQueries,
+  snapshots: SharedSnapshots,
 ): Promise<QueryResult> {
-  const known = request.parameters.integer("index") ?? 0;
+  const read = async (consistency: Consistency): Promise<State> => {
+    const [state] = await readAtOneInstant(request, [selection], snapshots, consistency);
+    invariant(state !== undefined, "each selection has a state");
+    return state;
+  };
+  const known = knownIndexOf(request) ?? 0;
   const waitMs = waitMsOf(request);
-  const first = await readIfChanged(request, selection, known);
+  const first = await readIfChanged(request, selection, known, read);
   if (typeof first !== "number") return first;
   // A blocked query holds no memory: `readIfChanged` has dropped the data, and this releases its reservation.
   request.exchange.release();
@@ -70,7 +90,7 @@ async function runQuery(
     waitMs,
   );
   request.calls.restart();
-  const state = await stateOf(request, selection);
+  const state = await read("linearizable");
   // A present key always reports its own revision: `known` may come from another cluster, and must not vouch for the value.
   const isSame = !isChanged && !hasNewerItem(state, known) && !isPresentKey(state, selection);
   return { state, index: isSame ? known : indexOf(state, selection) };
@@ -81,9 +101,9 @@ async function readIfChanged(
   request: CompatRequest,
   selection: Selection,
   known: number,
+  read: (consistency: Consistency) => Promise<State>,
 ): Promise<QueryResult | number> {
-  const consistency = request.parameters.has("stale") ? "stale" : "linearizable";
-  const state = await stateOf(request, selection, consistency);
+  const state = await read(request.parameters.has("stale") ? "stale" : "linearizable");
   const index = indexOf(state, selection);
   if (known === 0 || hasNewerItem(state, known)) return { state, index };
   if (known !== index && mayBeLost(request, state, known)) return { state, index };
@@ -114,6 +134,11 @@ function hasNewerItem({ items }: State, known: number): boolean {
  */
 function indexOf({ items: [first], clockMicros }: State, { isSingle }: Selection): number {
   return isSingle && first !== undefined ? first.stored.revision : clockMicros;
+}
+
+/** The index that the client has seen. As in Consul, an empty one is absent. @throws Problem bad_parameter */
+export function knownIndexOf({ parameters }: CompatRequest): number | undefined {
+  return parameters.text("index") === "" ? undefined : indexParameter(parameters, "index");
 }
 
 /** @throws Problem bad_parameter */

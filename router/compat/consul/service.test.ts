@@ -79,6 +79,18 @@ describe("rejected requests", () => {
     ["GET", "kv/", undefined, 400, "Missing key name"],
     ["GET", "kv/a?index=1&wait=soon", undefined, 400, "wait"],
     ["DELETE", "kv/a?recurse&cas=1", undefined, 400, "recurse and cas"],
+    ["DELETE", "kv?recurse", undefined, 400, "/v1/kv/"],
+    ["DELETE", "kv/", undefined, 400, "at least one byte"],
+    ["DELETE", "kv/a?cas=", undefined, 400, "cas"],
+    ["PUT", "kv/a?cas=", "x", 400, "cas"],
+    ["PUT", "txn", '[{"KV":{"Verb":"delete-tree"}}]', 400, "Key"],
+    ["PUT", "txn", '[{"KV":{"Verb":"delete-tree","Key":null}}]', 400, "Key"],
+    ["PUT", "txn", '[{"KV":{"Verb":"delete-tree","Key":"","Prefix":"a/"}}]', 400, "prefix"],
+    ["PUT", "txn", '[{"KV":{"Verb":"set","Key":"a","Vlaue":"eA=="}}]', 400, "vlaue"],
+    ["PUT", "txn", '[{"KV":{"Verb":"set","Key":"a","Value":"e"}}]', 400, "base64"],
+    ["PUT", "txn", '[{"KV":{"Verb":"set","Key":"a","Flags":18446744073709551616}}]', 400, "flags"],
+    ["PUT", "txn", '[{"KV":{"Verb":"set","Key":"a","Flags":"18446744073709551615"}}]', 400, "flags"],
+    ["PUT", "txn", '[{"KV":{"Verb":"set","Key":"a","Flags":-1}}]', 400, "flags"],
     ["POST", "kv/a", "x", 405, "POST"],
     ["PUT", "txn", "{}", 400, "KV"],
     ["PUT", "txn", '[{"KV":{"Verb":"lock","Key":"a"}}]', 400, "operation 0: Session"],
@@ -110,9 +122,50 @@ describe("rejected requests", () => {
     fixture.onRead = () => undefined;
     const put = send("PUT", "kv/a", "x".repeat(2 ** 20));
     await expect.poll(() => fixture.reads.length).toBe(1);
-    expect(await send("GET", "kv/?recurse")).toMatchObject({ status: 429 });
+    expect(await send("GET", "kv/?recurse")).toMatchObject({
+      status: 500,
+      text: expect.stringContaining("too_busy"),
+    });
     fixture.respondToRead(failed);
-    expect((await put).status).toBe(504);
+    expect((await put).status).toBe(500);
+  });
+});
+
+describe("as in Consul", () => {
+  it("flags and indexes are unsigned 64-bit integers, also in a transaction", async () => {
+    const { fixture, send } = await serve();
+    const max = "18446744073709551615";
+    const set = `[{"KV":{"Verb":"set","Key":"a \\" 9007199254740993","Flags":${max},"Index":0},"Node":null}]`;
+    expect((await send("PUT", "txn", set)).text).toContain(`"Key":"a \\" 9007199254740993","Flags":${max},`);
+    expect(fixture.programs[0]?.program.steps).toMatchObject([{ contentType: expect.stringContaining(max) }]);
+    expect((await send("PUT", "txn", `[{"KV":{"Verb":"cas","Key":"a","Index":${max}}}]`)).status).toBe(409);
+    expect((await send("PUT", `kv/a?cas=${max}`, "x")).text).toBe("false");
+  });
+
+  it("an empty index is absent, and base64 may have line breaks", async () => {
+    const { fixture, send } = await serve();
+    expect((await send("GET", "kv/a?index=")).status).toBe(404);
+    await send("PUT", "txn", JSON.stringify([{ KV: { Verb: "set", Key: "a", Value: "YWJj\nZA==\n" } }]));
+    expect(fixture.programs[0]?.program.steps).toMatchObject([{ value: Buffer.from("abcd") }]);
+  });
+
+  it.each(["unavailable", "timeout", "too_busy", "contention", "storage_full"] as const)(
+    "%s has the status 500, which clients retry",
+    async (code) => {
+      const { fixture, send } = await serve();
+      fixture.onRun = () => ({ ...failed, code });
+      const { status, text } = await send("PUT", "kv/a", "x");
+      expect([status, JSON.parse(text)]).toMatchObject([500, { status: 500, code }]);
+    },
+  );
+
+  it("so has a request to a node that is shutting down", async () => {
+    const { fixture, send } = await serve();
+    fixture.server.drain();
+    expect(await send("GET", "kv/a")).toMatchObject({
+      status: 500,
+      text: expect.stringContaining("shutting down"),
+    });
   });
 });
 
@@ -139,13 +192,13 @@ describe("outcomes (R24)", () => {
     const { fixture, send } = await serve();
     fixture.onRun = () => failed;
     const { status, text } = await send("PUT", "kv/a?cas=42", "x");
-    expect([status, JSON.parse(text).outcome]).toEqual([504, "unknown"]);
+    expect([status, JSON.parse(text).outcome]).toEqual([500, "unknown"]);
   });
 
   it("no key is reported absent while the keyspace is being created", async () => {
     const { fixture, send } = await serve();
     fixture.onScan = () => ({ ...failed, code: "no_such_keyspace", outcome: "not_applied" });
-    expect(await send("GET", "kv/a")).toMatchObject({ status: 503 });
+    expect(await send("GET", "kv/a")).toMatchObject({ status: 500 });
   });
 
   it("a transaction is re-evaluated if a key changes between read and commit", async () => {
@@ -228,7 +281,7 @@ it("R41: requests in flight are limited, not counting blocked queries", async ()
   fixture.onRead = () => undefined;
   const put = send("PUT", "kv/a", "x");
   await expect.poll(() => fixture.reads.length).toBe(1);
-  expect((await send("GET", "kv/a")).status).toBe(429);
+  expect(await send("GET", "kv/a")).toMatchObject({ status: 500, text: expect.stringContaining("too_busy") });
   fixture.respondToRead(failed);
   await put;
   expect((await send("GET", "kv/a")).status).toBe(404);

@@ -1,22 +1,26 @@
-import { consulKeyspace as keyspace } from "#proto";
-import { authorise, authoriseRange, type Backend, Problem, type ServerExchange } from "#router/http";
+import { type Code, errorCodes, consulKeyspace as keyspace } from "#proto";
+import { authorise, type Backend, Problem, type ServerExchange, splitUrl } from "#router/http";
 import { addressesOf } from "../cluster.ts";
 import { ensureKeyspace, isMissingKeyspace } from "../keyspaces.ts";
 import { Parameters } from "../parameters.ts";
 import { type CompatRequest, type CompatRoute, CompatService } from "../service.ts";
 import { BlockingQueries } from "./blocking-queries.ts";
 import { entryJson } from "./entry.ts";
-import { readFlags, readOperations } from "./operations.ts";
+import { indexParameter, readOperations, uint64Parameter } from "./operations.ts";
 import { query } from "./queries.ts";
 import { consulAgent, sessionRoutes } from "./sessions.ts";
+import { SharedSnapshots } from "./shared-snapshots.ts";
 import { prefixSelection } from "./state.ts";
-import { transact } from "./transaction.ts";
+import { type Coordination, transact } from "./transaction.ts";
 import { type ConsulOperation, invalidSession, type Result } from "./txn-builder.ts";
+import { WriteTurns } from "./write-turns.ts";
 
 const createTimeoutMs = 10_000;
 const createRetryMs = 500;
 /** Limit of requests in flight, excluding blocked queries. Each holds memory even after its client disconnects (R41). */
 const defaultRequestsMax = 2_000;
+/** After this many conflicts, `DELETE ?recurse` deletes in batches, which no writer can delay. */
+const treeDeleteTriesMax = 16;
 
 /** Consul's key-value and session APIs over the keyspace `consul`. */
 export class ConsulService extends CompatService {
@@ -31,11 +35,16 @@ export class ConsulService extends CompatService {
 
   constructor(backend: Backend, requestsMax: number = defaultRequestsMax) {
     const blocking = new BlockingQueries();
+    const shared = { snapshots: new SharedSnapshots(backend), turns: new WriteTurns(backend) };
     const consulKv: CompatRoute = {
       paths: ["/v1/kv", "/v1/kv/", "/v1/kv/*"],
-      GET: (request) => query(request, blocking),
-      PUT: put,
-      DELETE: remove,
+      GET: (request) => query(request, blocking, shared.snapshots),
+      PUT: (request) => put(request, shared),
+      DELETE: (request) => remove(request, shared),
+    };
+    const consulTxn: CompatRoute = {
+      paths: ["/v1/txn"],
+      PUT: (request) => serveTransaction(request, shared),
     };
     super({ consulKv, consulTxn, consulStatus, consulAgent, ...sessionRoutes(blocking) }, backend);
     this.#blocking = blocking;
@@ -68,6 +77,9 @@ export class ConsulService extends CompatService {
     return token === undefined ? undefined : `Bearer ${token}`;
   }
 
+  /** Consul reports an outage as 500, and its clients retry no other status. On any other, Patroni demotes its primary. */
+  readonly statusOf = (code: Code): number => (errorCodes[code].retryable ? 500 : errorCodes[code].status);
+
   close(): void {
     this.#isClosed = true;
     this.#blocking.close();
@@ -91,32 +103,30 @@ export class ConsulService extends CompatService {
 }
 
 /** `PUT /v1/kv/{key}` */
-async function put(request: CompatRequest): Promise<void> {
+async function put(request: CompatRequest, shared: Coordination): Promise<void> {
   const { parameters, body } = request;
   const key = request.key();
-  const value = { key, value: body, flags: readFlags(parameters.text("flags") ?? "0") };
+  const value = { key, value: body, flags: uint64Parameter(parameters, "flags") ?? 0n };
   const given = ["cas", "acquire", "release"].filter((name) => parameters.has(name));
   if (given.length > 1) throw new Problem("bad_request", `Conflicting flags: ${given.join(" and ")}`);
-  const index = parameters.integer("cas");
+  const index = indexParameter(parameters, "cas");
   const session = parameters.text("acquire") ?? parameters.text("release");
-  if (session !== undefined)
-    await serveOperation(request, { verb: parameters.has("acquire") ? "lock" : "unlock", session, ...value });
-  else
-    await serveOperation(
-      request,
-      index === undefined ? { verb: "set", ...value } : { verb: "cas", index, ...value },
-    );
+  const operation: ConsulOperation =
+    session !== undefined
+      ? { verb: parameters.has("acquire") ? "lock" : "unlock", session, ...value }
+      : index === undefined
+        ? { verb: "set", ...value }
+        : { verb: "cas", index, ...value };
+  await serveOperation(request, operation, shared);
 }
 
 /** `DELETE /v1/kv/{key}` */
-async function remove(request: CompatRequest): Promise<void> {
-  const { parameters, exchange, calls } = request;
-  const index = parameters.integer("cas");
+async function remove(request: CompatRequest, shared: Coordination): Promise<void> {
+  const { parameters, exchange } = request;
+  const index = indexParameter(parameters, "cas");
   if (parameters.has("recurse")) {
     if (index !== undefined) throw new Problem("bad_request", "Conflicting flags: recurse and cas");
-    const { range } = prefixSelection(request.captured("key"));
-    authoriseRange(request.grantIn(keyspace), "write", range);
-    await calls.deleteRange({ keyspace, range });
+    await removeTree(request, shared);
     exchange.json(200, "", true);
     return;
   }
@@ -124,31 +134,54 @@ async function remove(request: CompatRequest): Promise<void> {
   await serveOperation(
     request,
     index === undefined ? { verb: "delete", key } : { verb: "delete-cas", key, index },
+    shared,
   );
 }
 
-async function serveOperation(request: CompatRequest, operation: ConsulOperation): Promise<void> {
-  const outcome = await transact(request, [operation]);
+/** Deletes a tree atomically if one transaction can, and otherwise in batches. */
+async function removeTree(request: CompatRequest, shared: Coordination): Promise<void> {
+  // `/v1/kv$PREFIX` with an unset variable. Consul deletes nothing for this path either.
+  if (splitUrl(request.exchange.request.url ?? "").path === "/v1/kv")
+    throw new Problem("key_empty", "Missing key name: to delete every key, use the path /v1/kv/");
+  const key = request.captured("key");
+  try {
+    await transact(request, [{ verb: "delete-tree", key }], shared, treeDeleteTriesMax);
+  } catch (error) {
+    const mayBatch =
+      error instanceof Problem && ["request_too_large", "too_busy", "contention"].includes(error.code);
+    if (!mayBatch || error.more.outcome === "unknown") throw error;
+    request.exchange.release();
+    await request.calls.deleteRange({ keyspace, range: prefixSelection(key).range });
+  }
+}
+
+async function serveOperation(
+  request: CompatRequest,
+  operation: ConsulOperation,
+  shared: Coordination,
+): Promise<void> {
+  const outcome = await transact(request, [operation], shared);
   const why = outcome.kind === "rejected" ? outcome.rejections[0]?.why : undefined;
   // Clients recognise a lost session by this status and the start of this text.
   if (why?.startsWith(invalidSession)) request.exchange.respond(500, "Content-Type: text/plain\r\n", why);
   else request.exchange.json(200, "", outcome.kind === "done");
 }
 
-const consulTxn: CompatRoute = {
-  paths: ["/v1/txn"],
-  PUT: async (request) => {
-    const outcome = await transact(request, readOperations(request.body));
-    const head = "Content-Type: application/json\r\n";
-    if (outcome.kind === "done") {
-      const results = outcome.results.map(resultJson).join(",");
-      request.exchange.respond(200, head, `{"Results":[${results}],"Errors":null}`);
-      return;
-    }
-    const errors = outcome.rejections.map(({ at, why }) => ({ OpIndex: at, What: why }));
-    request.exchange.json(409, "", { Results: null, Errors: errors });
-  },
-};
+/** `PUT /v1/txn` */
+async function serveTransaction(request: CompatRequest, shared: Coordination): Promise<void> {
+  const outcome = await transact(request, readOperations(request.body), shared);
+  if (outcome.kind === "done") {
+    const results = outcome.results.map(resultJson).join(",");
+    request.exchange.respond(
+      200,
+      "Content-Type: application/json\r\n",
+      `{"Results":[${results}],"Errors":null}`,
+    );
+    return;
+  }
+  const errors = outcome.rejections.map(({ at, why }) => ({ OpIndex: at, What: why }));
+  request.exchange.json(409, "", { Results: null, Errors: errors });
+}
 
 function resultJson({ entry, withValue }: Result): string {
   return `{"KV":${entryJson(entry, withValue)}}`;

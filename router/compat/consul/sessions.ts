@@ -3,7 +3,7 @@ import { type AccessLevel, authorise, deletableBy, Problem } from "#router/http"
 import { type Lease, leaseRange } from "#router/routing";
 import type { CompatRequest, CompatRoute } from "../service.ts";
 import type { BlockingQueries } from "./blocking-queries.ts";
-import { queryHead, waitMsOf } from "./queries.ts";
+import { knownIndexOf, queryHead, waitMsOf } from "./queries.ts";
 import { readSession, sessionJson, sessionOf } from "./session-format.ts";
 
 /** Consul's API has no pagination, so a longer list is rejected. */
@@ -25,10 +25,14 @@ export function sessionRoutes(blocking: BlockingQueries): Readonly<Record<string
 }
 
 /** The live session with this id, if there is one. @throws Problem */
-export async function findSession({ calls }: CompatRequest, id: string): Promise<Lease | undefined> {
-  if (!isLeaseId(id)) return undefined;
-  const { found } = await calls.leases("find", { lease: id });
+async function findSession(request: CompatRequest, id: string): Promise<Lease | undefined> {
+  const found = await findLease(request, id);
   return found?.session === undefined ? undefined : found;
+}
+
+/** The live lease with this id, which need not have been created as a session. @throws Problem */
+export async function findLease({ calls }: CompatRequest, id: string): Promise<Lease | undefined> {
+  return isLeaseId(id) ? (await calls.leases("find", { lease: id })).found : undefined;
 }
 
 async function create(request: CompatRequest): Promise<void> {
@@ -89,8 +93,8 @@ async function serveQuery(
   watched: LeaseId | undefined,
   read: () => Promise<readonly Lease[]>,
 ): Promise<void> {
-  const { parameters, exchange, calls } = request;
-  const known = parameters.integer("index");
+  const { exchange, calls } = request;
+  const known = knownIndexOf(request);
   const waitMs = waitMsOf(request);
   let sessions = await read();
   if (known === indexOf(sessions)) {

@@ -1,7 +1,15 @@
-import { type Consistency, keyAfter, consulKeyspace as keyspace, noBytes, prefixEnd } from "#proto";
+import {
+  type Consistency,
+  keyAfter,
+  consulKeyspace as keyspace,
+  noBytes,
+  prefixEnd,
+  snapshotsSince,
+} from "#proto";
 import { Problem } from "#router/http";
-import type { KeyRange, ScannedItem } from "#router/routing";
+import type { KeyRange, ReadSpec, ScannedItem } from "#router/routing";
 import type { CompatRequest } from "../service.ts";
+import type { SharedSnapshots } from "./shared-snapshots.ts";
 
 /** The keys that a query selects. */
 export interface Selection {
@@ -17,6 +25,8 @@ export interface State {
   /** The result includes every change up to this revision. */
   readonly clockMicros: number;
   readonly stalenessMs: number;
+  /** Names the shard and its clock, if every page came from that one state. */
+  readonly instant: string | undefined;
 }
 
 /** Consul's API has no pagination, so a larger response is rejected. */
@@ -34,23 +44,52 @@ export function prefixSelection(prefix: Uint8Array, keysOnly = false): Selection
   return { range: { start: prefix, end: prefixEnd(prefix) ?? noBytes }, isSingle: false, keysOnly };
 }
 
-/** @throws Problem */
-export async function stateOf(
+/**
+ * Reads all selections as they were at one instant, so that no result shows a part of a transaction (R73). That costs
+ * nothing more if the shard did not change between the first page and the last. Otherwise the selections are read again in
+ * a snapshot, which no writer can invalidate. A cluster without snapshots returns the pages as they are.
+ * @throws Problem
+ */
+export async function readAtOneInstant(
+  request: CompatRequest,
+  selections: readonly Selection[],
+  snapshots: SharedSnapshots,
+  consistency: Consistency = "linearizable",
+): Promise<readonly State[]> {
+  const readAll = (spec: ReadSpec): Promise<readonly State[]> =>
+    Promise.all(selections.map((selection) => readPages(request, selection, spec)));
+  const states = await readAll({ consistency });
+  const isOneKey = selections.length === 1 && selections[0]?.isSingle === true;
+  const isOneInstant = states.every(({ instant }) => instant !== undefined && instant === states[0]?.instant);
+  if (isOneKey || isOneInstant || request.backend.router.clusterVersion() < snapshotsSince) return states;
+  request.exchange.release();
+  try {
+    return await snapshots.use(request.calls.leftMs, (snapshot) =>
+      readAll({ consistency: "linearizable", snapshot }),
+    );
+  } catch (error) {
+    if (!(error instanceof Problem && ["conflict", "snapshot_gone"].includes(error.code))) throw error;
+    throw new Problem("unavailable", `the read needs a snapshot: ${error.message}`, { retryAfterMs: 1_000 });
+  }
+}
+
+/**
+ * Reads a selection page by page. Pages may show different states.
+ * @param itemsMax - the read stops once it has more items than this
+ * @throws Problem
+ */
+export async function readPages(
   request: CompatRequest,
   { range, keysOnly }: Selection,
-  consistency: Consistency = "linearizable",
+  spec: ReadSpec,
+  itemsMax: number = Number.POSITIVE_INFINITY,
 ): Promise<State> {
   const items: ScannedItem[] = [];
+  const instants = new Set<string | undefined>();
   let [bytes, clockMicros, stalenessMs] = [0, Number.MAX_SAFE_INTEGER, 0];
-  const intent = {
-    keyspace,
-    consistency,
-    keysOnly,
-    reverse: false,
-    limit: pageItemsMax,
-    maxBytes: pageBytesMax,
-  };
-  for (let rest: KeyRange | undefined = range; rest !== undefined; ) {
+  const limit = Math.min(pageItemsMax, itemsMax + 1);
+  const intent = { keyspace, ...spec, keysOnly, reverse: false, limit, maxBytes: pageBytesMax };
+  for (let rest: KeyRange | undefined = range; rest !== undefined && items.length <= itemsMax; ) {
     const page = await request.calls.scan({ ...intent, range: rest });
     const more = page.items.reduce((sum, item) => sum + sizeOf(item), 0);
     bytes += more;
@@ -61,9 +100,11 @@ export async function stateOf(
     // A change between two pages may be missed, so only the earliest clock of all pages is guaranteed.
     clockMicros = Math.min(clockMicros, page.clockMicros);
     stalenessMs = Math.max(stalenessMs, page.stalenessMs ?? 0);
+    const isOneState = page.isMixed !== true && page.shards.length === 1;
+    instants.add(isOneState ? `${page.shards[0]} ${page.clockMicros}` : undefined);
     rest = page.rest === undefined ? undefined : { start: page.rest, end: range.end };
   }
-  return { items, clockMicros, stalenessMs };
+  return { items, clockMicros, stalenessMs, instant: instants.size === 1 ? [...instants][0] : undefined };
 }
 
 /** Reserves memory for a part of the response (R41). @throws Problem too_busy */

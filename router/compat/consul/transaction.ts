@@ -1,44 +1,128 @@
-import { consulKeyspace as keyspace, leasesSince, type TxnOpResult } from "#proto";
+import {
+  commitStepsSince,
+  consulKeyspace as keyspace,
+  leasesSince,
+  snapshotsSince,
+  type TxnOpResult,
+  txnOpsMax,
+} from "#proto";
 import { authorise, authoriseRange, Problem } from "#router/http";
-import type { TxnRequest } from "#router/routing";
+import type { ScannedItem, TxnRequest } from "#router/routing";
 import type { CompatRequest } from "../service.ts";
-import { type Entry, entryOf } from "./entry.ts";
+import { entryOf } from "./entry.ts";
 import { lockFactsFor } from "./locks.ts";
-import { prefixSelection, reserve, sizeOf, stateOf } from "./state.ts";
-import { type ConsulOperation, type Rejection, type Result, TxnBuilder } from "./txn-builder.ts";
+import type { SharedSnapshots } from "./shared-snapshots.ts";
+import {
+  keySelection,
+  prefixSelection,
+  readAtOneInstant,
+  readPages,
+  reserve,
+  type Selection,
+  sizeOf,
+} from "./state.ts";
+import { type ConsulOperation, type Rejection, type Result, TxnBuilder, tooManyKeys } from "./txn-builder.ts";
+import { hullOf, type Turn, type WriteTurns } from "./write-turns.ts";
 
 export type Outcome =
   | { readonly kind: "done"; readonly results: readonly Result[] }
   | { readonly kind: "rejected"; readonly rejections: readonly Rejection[] };
 
+/** What the requests of one node share. */
+export interface Coordination {
+  readonly snapshots: SharedSnapshots;
+  readonly turns: WriteTurns;
+}
+
 /**
- * Executes the operations atomically, with optimistic concurrency control: reads their keys, evaluates them locally,
- * and commits on condition that the keys they depend on are unchanged. On a conflict, which means that another writer
- * made progress, it retries until the deadline. A tree operation covers the keys that exist when the tree is read.
- * @throws Problem
+ * Executes the operations as one serializable transaction (R73), with optimistic concurrency control: reads their keys,
+ * evaluates them locally, and commits on condition that the keys and trees they depend on are unchanged. On a conflict,
+ * which means that another writer made progress, it retries until the deadline. Operations that only read do not retry,
+ * but read one instant.
+ * @param triesMax - gives up after this many conflicts
+ * @throws Problem; `contention` if it gives up
  */
 export async function transact(
   request: CompatRequest,
   operations: readonly ConsulOperation[],
+  { snapshots, turns }: Coordination,
+  triesMax: number = Number.POSITIVE_INFINITY,
 ): Promise<Outcome> {
   for (const operation of operations) check(request, operation);
-  for (;;) {
-    const entries = await entriesFor(request, operations);
-    const hasLeases = request.backend.router.clusterVersion() >= leasesSince;
-    const builder = new TxnBuilder(entries, await lockFactsFor(request, operations), hasLeases);
-    for (const [at, operation] of operations.entries()) builder.add(operation, at);
-    if (builder.rejections.length > 0) return { kind: "rejected", rejections: builder.rejections };
-    const txn = builder.build();
-    request.check(keyspace, ...txn.steps);
-    const { succeeded, results } = await commit(request, txn);
-    if (succeeded) return { kind: "done", results: builder.results(results) };
-    if (request.calls.leftMs <= 1)
-      throw new Problem(
-        "unavailable",
-        "concurrent writes conflicted with the transaction until it timed out",
-        { outcome: "not_applied" },
-      );
+  const { calls, exchange, backend } = request;
+  const hasTree = operations.some(isOfTree);
+  const isReadOnly = operations.every(isReading);
+  if (operations.length === 0) return { kind: "done", results: [] };
+  if (isReadOnly && (hasTree || backend.router.clusterVersion() >= snapshotsSince)) {
+    // Single keys are validated first, because only a write to one of them then costs a snapshot.
+    const validated = hasTree ? undefined : await attempt(request, operations);
+    return validated ?? (await read(request, operations, snapshots));
   }
+  const range = hullOf(operations.map((operation) => selectionOf(operation).range));
+  let turn: Turn | undefined;
+  try {
+    for (let tries = 1; ; tries++) {
+      await turns.wait(range, turn, calls.leftMs);
+      const outcome = await attempt(request, operations);
+      if (outcome !== undefined) return outcome;
+      if (tries === triesMax || calls.leftMs <= 1) throw conflicted();
+      // The next try reserves memory for its own results.
+      exchange.release();
+      turn?.conflicted();
+      if (hasTree || operations.length > 1) turn ??= turns.take(range);
+    }
+  } finally {
+    turn?.end();
+  }
+}
+
+function conflicted(): Problem {
+  const detail = "concurrent writes conflicted with the transaction until it timed out";
+  return new Problem("contention", detail, { outcome: "not_applied" });
+}
+
+/** Evaluates operations that only read, on the state of one instant. */
+async function read(
+  request: CompatRequest,
+  operations: readonly ConsulOperation[],
+  snapshots: SharedSnapshots,
+): Promise<Outcome> {
+  const states = await readAtOneInstant(request, operations.map(selectionOf), snapshots);
+  const builder = await evaluate(
+    request,
+    operations,
+    states.flatMap(({ items }) => items),
+  );
+  const { rejections } = builder;
+  return rejections.length > 0
+    ? { kind: "rejected", rejections }
+    : { kind: "done", results: builder.results([]) };
+}
+
+/** @returns undefined after a conflict */
+async function attempt(
+  request: CompatRequest,
+  operations: readonly ConsulOperation[],
+): Promise<Outcome | undefined> {
+  const found = await Promise.all(operations.map((operation) => itemsFor(request, operation)));
+  const builder = await evaluate(request, operations, found.flat());
+  if (builder.rejections.length > 0) return { kind: "rejected", rejections: builder.rejections };
+  const txn = builder.build(request.backend.router.clusterVersion() >= commitStepsSince);
+  request.check(keyspace, ...txn.steps);
+  const { succeeded, results } = await commit(request, txn);
+  return succeeded ? { kind: "done", results: builder.results(results) } : undefined;
+}
+
+async function evaluate(
+  request: CompatRequest,
+  operations: readonly ConsulOperation[],
+  items: readonly ScannedItem[],
+): Promise<TxnBuilder> {
+  const entries = items.map(({ key, stored }) => entryOf(key, stored));
+  const hasLeases = request.backend.router.clusterVersion() >= leasesSince;
+  const builder = new TxnBuilder(entries, await lockFactsFor(request, operations), hasLeases);
+  for (const [at, operation] of operations.entries()) builder.add(operation, at);
+  return builder;
 }
 
 /**
@@ -47,9 +131,9 @@ export async function transact(
  * moment. An absent key gives no such proof.
  */
 async function commit({ calls }: CompatRequest, txn: TxnRequest): Promise<Committed> {
-  const { guards, steps } = txn;
-  if (steps.length > 0 || guards.some((guard) => guard.kind !== "revision" || guard.revision === 0))
-    return await calls.run({ keyspace, program: txn });
+  const { guards, steps, counts = [] } = txn;
+  const needsLog = guards.some((guard) => guard.kind !== "revision" || guard.revision === 0);
+  if (steps.length > 0 || counts.length > 0 || needsLog) return await calls.run({ keyspace, program: txn });
   if (guards.length <= 1) return { succeeded: true, results: [] };
   const holding = await Promise.all(
     guards.map(async (guard) => {
@@ -74,31 +158,41 @@ const reading: readonly ConsulOperation["verb"][] = [
   "check-session",
 ];
 
-/** @throws Problem */
-function check(request: CompatRequest, { verb, key }: ConsulOperation): void {
-  const grant = request.grantIn(keyspace);
-  const level = reading.includes(verb) ? "read" : "write";
-  if (isOfTree(verb)) authoriseRange(grant, level, prefixSelection(key).range);
-  else authorise(grant, level, key);
+function isReading({ verb }: ConsulOperation): boolean {
+  return reading.includes(verb);
 }
 
-function isOfTree(verb: ConsulOperation["verb"]): boolean {
+function isOfTree({ verb }: ConsulOperation): boolean {
   return verb === "get-tree" || verb === "delete-tree";
 }
 
-async function entriesFor(
-  request: CompatRequest,
-  operations: readonly ConsulOperation[],
-): Promise<readonly Entry[]> {
-  const found = await Promise.all(
-    operations.map(async ({ verb, key }) => {
-      if (isOfTree(verb)) return (await stateOf(request, prefixSelection(key))).items;
-      const outcome = await request.calls.read({ keyspace, key, consistency: "linearizable" });
-      if (outcome.kind !== "found") return [];
-      const item = { key, stored: outcome.stored };
-      if (verb === "get" || verb === "get-or-empty") reserve(request, sizeOf(item));
-      return [item];
-    }),
-  );
-  return found.flat().map(({ key, stored }) => entryOf(key, stored));
+function selectionOf(operation: ConsulOperation): Selection {
+  return isOfTree(operation) ? prefixSelection(operation.key) : keySelection(operation.key);
+}
+
+/** @throws Problem */
+function check(request: CompatRequest, operation: ConsulOperation): void {
+  const grant = request.grantIn(keyspace);
+  const level = isReading(operation) ? "read" : "write";
+  if (isOfTree(operation)) authoriseRange(grant, level, selectionOf(operation).range);
+  else authorise(grant, level, operation.key);
+}
+
+async function itemsFor(request: CompatRequest, operation: ConsulOperation): Promise<readonly ScannedItem[]> {
+  const { verb, key } = operation;
+  if (isOfTree(operation)) {
+    const { items } = await readPages(
+      request,
+      selectionOf(operation),
+      { consistency: "linearizable" },
+      txnOpsMax,
+    );
+    if (items.length > txnOpsMax) throw tooManyKeys();
+    return items;
+  }
+  const outcome = await request.calls.read({ keyspace, key, consistency: "linearizable" });
+  if (outcome.kind !== "found") return [];
+  const item = { key, stored: outcome.stored };
+  if (verb === "get" || verb === "get-or-empty") reserve(request, sizeOf(item));
+  return [item];
 }

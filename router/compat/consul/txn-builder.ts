@@ -1,4 +1,5 @@
 import {
+  type Condition,
   equalBytes,
   consulKeyspace as keyspace,
   latin1Of,
@@ -10,6 +11,7 @@ import {
 import { Problem } from "#router/http";
 import { leaseGuard, lockDelayKey, type TxnRequest } from "#router/routing";
 import { contentTypeOf, type Entry } from "./entry.ts";
+import { treeCounts } from "./tree-counts.ts";
 
 interface Keyed {
   readonly key: Uint8Array;
@@ -31,8 +33,10 @@ export type ConsulOperation = Keyed &
     | { readonly verb: "check-session"; readonly session: string }
   );
 
-/** What `lock` operations depend on, besides their keys. */
+/** What the operations on locks depend on, besides their keys. */
 export interface LockFacts {
+  /** The ids of the leases that have not ended. */
+  readonly live: ReadonlySet<string>;
   /** The behaviour of each live session, by id. */
   readonly behaviors: ReadonlyMap<string, "release" | "delete">;
   /** The keys that are in their lock delay, as `latin1Of(key)`. */
@@ -71,7 +75,7 @@ type PendingEntry = Omit<Entry, "createIndex" | "modifyIndex"> & {
 
 /**
  * Evaluates Consul operations against entries that were read beforehand, and builds the equivalent shard transaction.
- * Its guards ensure that it commits only if every entry that the evaluation depended on is unchanged.
+ * Its guards ensure that it commits only if every entry and tree that the evaluation depended on is unchanged.
  */
 export class TxnBuilder {
   readonly rejections: Rejection[] = [];
@@ -80,6 +84,14 @@ export class TxnBuilder {
   readonly #guards = new Map<string, TxnRequest["guards"][number]>();
   /** Conditions on sessions and lock delays, which are in the internal keyspace. */
   readonly #lockGuards: TxnRequest["guards"][number][] = [];
+  /** The sessions whose locks were checked or released. */
+  readonly #holders = new Set<string>();
+  /** The prefixes of the tree operations. */
+  readonly #trees: Uint8Array[] = [];
+  /** The entries as they were read. */
+  readonly #present: readonly Entry[];
+  /** The keys that a step requires to exist when the transaction starts. */
+  readonly #required = new Set<string>();
   readonly #facts: LockFacts;
   readonly #hasLeases: boolean;
   readonly #changed = new Set<string>();
@@ -90,7 +102,9 @@ export class TxnBuilder {
   constructor(present: readonly Entry[], facts: LockFacts, hasLeases: boolean) {
     this.#facts = facts;
     this.#hasLeases = hasLeases;
-    this.#entries = new Map(present.map((entry) => [latin1Of(entry.key), entry]));
+    const byName = new Map(present.map((entry) => [latin1Of(entry.key), entry]));
+    this.#present = [...byName.values()];
+    this.#entries = byName;
   }
 
   add(operation: ConsulOperation, at: number): void {
@@ -98,11 +112,20 @@ export class TxnBuilder {
     if (why !== undefined) this.rejections.push({ at, why });
   }
 
-  /** @throws Problem request_too_large */
-  build(): TxnRequest {
-    const guards = [...this.#lockGuards, ...this.#guards.values()];
-    if (guards.length + this.#steps.length <= txnOpsMax) return { guards, steps: this.#steps, otherwise: [] };
-    throw new Problem("request_too_large", `a transaction may read and write at most ${txnOpsMax} keys`);
+  /**
+   * @param hasCounts - whether the cluster's version has range conditions. Without, a tree is the keys that were read.
+   * @throws Problem request_too_large
+   */
+  build(hasCounts: boolean): TxnRequest {
+    const steps = this.#steps;
+    // Without a write, the transaction takes effect when its keys were read, and the holders were live then.
+    const holders = steps.length === 0 && this.#trees.length === 0 ? [] : [...this.#holders].map(leaseGuard);
+    const guards = [...this.#lockGuards, ...holders, ...this.#guards.values()];
+    const isRequired = (key: Uint8Array): boolean =>
+      this.#guards.has(latin1Of(key)) || this.#required.has(latin1Of(key));
+    const counts = hasCounts ? treeCounts(this.#trees, this.#present, isRequired) : [];
+    if (guards.length + counts.length + steps.length > txnOpsMax) throw tooManyKeys();
+    return { guards, steps, otherwise: [], ...(counts.length === 0 ? {} : { counts }) };
   }
 
   /** @param results - the results of the transaction's steps */
@@ -149,16 +172,16 @@ export class TxnBuilder {
       case "lock":
         return this.#lock(operation, name);
       case "unlock":
-        if (this.#readGuarded(key)?.session !== operation.session)
+        if (!this.#isHeldBy(key, operation.session))
           return `failed to unlock key ${name}, lock isn't held, or is held by another session`;
         return this.#write(operation, undefined, { kind: "put" });
       case "check-session":
-        if (this.#readGuarded(key)?.session !== operation.session)
+        if (operation.session === "" ? !this.#isFree(key) : !this.#isHeldBy(key, operation.session))
           return `failed session check for key ${name}, the session does not hold its lock`;
         this.#addResult(this.#readGuarded(key), false);
         return undefined;
       case "delete-tree":
-        for (const entry of this.#tree(key)) this.#delete(entry.key);
+        for (const entry of this.#tree(key)) this.#deleteFromTree(entry.key);
         return undefined;
       default:
         return this.#delete(key);
@@ -180,7 +203,22 @@ export class TxnBuilder {
     return entry === undefined ? index === 0 : entry.modifyIndex === index;
   }
 
+  /** A key names its session until the cleanup after the session's end, but the lock is lost with the session. */
+  #isHeldBy(key: Uint8Array, session: string): boolean {
+    if (this.#readGuarded(key)?.session !== session || !this.#facts.live.has(session)) return false;
+    this.#holders.add(session);
+    return true;
+  }
+
+  /** Whether the key exists and is not locked. */
+  #isFree(key: Uint8Array): boolean {
+    const entry = this.#readGuarded(key);
+    return entry !== undefined && entry.session === undefined;
+  }
+
+  /** Returns the current entries of a tree, and makes the transaction conditional on the tree having no others. */
   #tree(prefix: Uint8Array): readonly PendingEntry[] {
+    this.#trees.push(prefix);
     const start = latin1Of(prefix);
     const names = [...this.#entries.keys()].filter((name) => name.startsWith(start)).sort();
     return names.flatMap((name) => this.#entries.get(name) ?? []);
@@ -230,8 +268,15 @@ export class TxnBuilder {
     this.#addResult(entry, false);
   }
 
-  #delete(key: Uint8Array): undefined {
-    this.#steps.push({ kind: "delete", key });
+  /** The tree's count relies on its keys being there. A condition in the step ensures that without a further operation. */
+  #deleteFromTree(key: Uint8Array): void {
+    const isUntouched = !this.#changed.has(latin1Of(key));
+    if (isUntouched) this.#required.add(latin1Of(key));
+    this.#delete(key, isUntouched ? { condition: { match: "any" } } : {});
+  }
+
+  #delete(key: Uint8Array, more: { readonly condition?: Condition } = {}): undefined {
+    this.#steps.push({ kind: "delete", key, ...more });
     this.#entries.delete(latin1Of(key));
     this.#changed.add(latin1Of(key));
   }
@@ -241,6 +286,11 @@ export class TxnBuilder {
     if (entry !== undefined) this.#results.push({ entry, withValue });
     return entry !== undefined;
   }
+}
+
+export function tooManyKeys(): Problem {
+  const detail = `a transaction that writes may read and write at most ${txnOpsMax} keys; a tree counts as its keys and one more`;
+  return new Problem("request_too_large", detail);
 }
 
 const emptyEntry = { value: new Uint8Array(), flags: 0n, createIndex: 0, modifyIndex: 0, lockIndex: 0 };

@@ -1,0 +1,323 @@
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { leaseRowKey, systemKeyspace, type TxnOp } from "#proto";
+import { ConsulService } from "#router/compat";
+import { HttpServer } from "#router/http";
+import type { TxnOutcome } from "#router/routing";
+import { seededRandom, silentLogger } from "#runtime";
+import { TestCluster } from "../testing/cluster.ts";
+
+interface Reply {
+  readonly status: number;
+  readonly text: string;
+}
+
+interface Item {
+  readonly Key: string;
+  readonly Value: string | null;
+  readonly Session?: string;
+}
+
+const op = (Verb: string, Key: string, more: object = {}): object => ({ KV: { Verb, Key, ...more } });
+const set = (key: string, text = "v"): object => op("set", key, { Value: btoa(text) });
+const put = (key: string, value: string | Uint8Array = "v"): TxnOp => ({
+  kind: "put",
+  key: Buffer.from(key),
+  value: Buffer.from(value),
+  contentType: "text/plain",
+});
+const remove = (key: string): TxnOp => ({ kind: "delete", key: Buffer.from(key) });
+const numbers = (count: number): number[] => [...Array(count).keys()];
+const resultsOf = ({ text }: Reply): Item[] => JSON.parse(text).Results.map(({ KV }: { KV: Item }) => KV);
+
+/** The Consul API of two nodes, on loopback ports, over a cluster under a virtual clock. */
+class Fixture extends TestCluster {
+  readonly #ports: number[] = [];
+  /** Runs before the next commit of a Consul request. */
+  beforeCommit: (() => Promise<unknown>) | undefined;
+  snapshotsOpened = 0;
+
+  constructor() {
+    super(["n1", "n2", "n3"], { shards: 1, replicas: 3, partition: "range" });
+  }
+
+  async listen(): Promise<this> {
+    for (const name of ["n1", "n2"]) {
+      const { router, routes } = this.node(name);
+      const execute = router.execute.bind(router);
+      router.execute = (intent, done) => {
+        const before = intent.keyspace === "consul" ? this.beforeCommit : undefined;
+        if (before === undefined) return execute(intent, done);
+        this.beforeCommit = undefined;
+        void before().then(() => execute(intent, done));
+      };
+      const open = router.snapshots.open.bind(router.snapshots);
+      router.snapshots.open = (intent, done) => {
+        this.snapshotsOpened += 1;
+        open(intent, done);
+      };
+      const server = new HttpServer({
+        ...{ name, version: "test", router, cache: routes, corsOrigins: [], hosts: [] },
+        ...{ clock: this.clock, random: seededRandom(1), logger: silentLogger },
+        limits: () => ({ maxValueBytes: 2 ** 20, maxInflightBytes: 2 ** 28 }),
+        readiness: () => ({ ready: true, reasons: [] }),
+        collect: () => [],
+        localView: () => undefined,
+      });
+      this.#ports.push((await server.listenFor((shared) => new ConsulService(shared), "127.0.0.1", 0)).port);
+      this.until("Consul's keyspace exists", () => routes.keyspace("consul") !== undefined && this.isHealthy);
+      onTestFinished(() => this.settle(server.close(0)));
+    }
+    return this;
+  }
+
+  /** Advances virtual time until `work` has finished. */
+  async settle<T>(work: Promise<T>): Promise<T> {
+    let isSettled = false;
+    const end = (): void => {
+      isSettled = true;
+    };
+    work.then(end, end);
+    while (!isSettled) {
+      await new Promise(setImmediate);
+      this.clock.advance(1);
+    }
+    return await work;
+  }
+
+  async send(method: string, path: string, body?: string, node = 0): Promise<Reply> {
+    const init = { method, ...(body === undefined ? {} : { body }) };
+    const response = await fetch(`http://127.0.0.1:${this.#ports[node]}/v1/${path}`, init);
+    return { status: response.status, text: await response.text() };
+  }
+
+  txn(operations: readonly object[], node = 0): Promise<Reply> {
+    return this.send("PUT", "txn", JSON.stringify(operations), node);
+  }
+
+  async keys(prefix: string): Promise<string[]> {
+    const { status, text } = await this.settle(this.send("GET", `kv/${prefix}?keys`));
+    return status === 404 ? [] : JSON.parse(text);
+  }
+
+  /** Writes through the third node, and not through Consul's API. */
+  async commit(steps: readonly TxnOp[], keyspace = "consul"): Promise<void> {
+    const intent = { keyspace, program: { guards: [], steps, otherwise: [] }, timeoutMs: 5_000 };
+    const outcome = await new Promise<TxnOutcome>((done) => this.node("n3").router.execute(intent, done));
+    expect(outcome).toMatchObject({ answer: { kind: "done" } });
+  }
+
+  /** Runs `work` while each of the writers repeats its write. */
+  async beside<T>(
+    writers: readonly ((round: number) => Promise<unknown>)[],
+    work: () => Promise<T>,
+  ): Promise<T> {
+    let isDone = false;
+    const repeat = async (write: (round: number) => Promise<unknown>): Promise<void> => {
+      for (let round = 0; !isDone; round++) await write(round);
+    };
+    const running = writers.map(repeat);
+    const result = work().finally(() => {
+      isDone = true;
+    });
+    return (await this.settle(Promise.all([result, ...running])))[0];
+  }
+
+  async session(attributes: object = {}): Promise<string> {
+    return JSON.parse(
+      (await this.settle(this.send("PUT", "session/create", JSON.stringify(attributes)))).text,
+    ).ID;
+  }
+}
+
+describe("R73: a transaction over a tree is serializable", () => {
+  it("of concurrent replacements of a tree, only the last one's key remains", async () => {
+    const f = await new Fixture().listen();
+    for (const count of [2, 12]) {
+      const replace = (i: number) => f.txn([op("delete-tree", "t/"), set(`t/${count}-${i}`)], i % 2);
+      const replies = await f.settle(Promise.all(numbers(count).map(replace)));
+      expect(replies.map(({ status }) => status)).toEqual(Array(count).fill(200));
+      expect(await f.keys("t/")).toHaveLength(1);
+    }
+  });
+
+  it("a key that appears between the read and the commit is part of the tree", async () => {
+    const f = await new Fixture().listen();
+    const changes = { added: [put("t/new")], "replacing another": [remove("t/a"), put("t/new")] };
+    for (const [name, change] of Object.entries(changes)) {
+      const run = async (...operations: object[]): Promise<Reply> => {
+        await f.settle(f.commit([put("t/a"), put("t/b"), remove("t/new"), remove("copy")]));
+        f.beforeCommit = () => f.commit(change);
+        return await f.settle(f.txn(operations));
+      };
+      await run(op("delete-tree", "t/"));
+      expect(await f.keys("t/"), name).toEqual([]);
+      await run(set("t/a", "overwritten"), op("delete-tree", "t"), op("delete-tree", "t/"));
+      expect(await f.keys("t/"), name).toEqual([]);
+      const read = resultsOf(await run(op("get-tree", "t/"), set("copy"))).map(({ Key }) => Key);
+      expect(read, name).toEqual([...(await f.keys("t/")), "copy"]);
+    }
+  });
+
+  it("deletes a tree of 999 keys or of more bytes than a count may read, and rejects a larger one whole", async () => {
+    const f = await new Fixture().listen();
+    await f.settle(f.commit(numbers(1_000).map((i) => put(`many/${i}`))));
+    expect(await f.settle(f.txn([op("delete-tree", "many/")]))).toMatchObject({ status: 413 });
+    expect(await f.keys("many/")).toHaveLength(1_000);
+    await f.settle(f.commit([remove("many/0")]));
+    expect(await f.settle(f.txn([op("delete-tree", "many/")]))).toMatchObject({ status: 200 });
+    for (const i of numbers(6)) await f.settle(f.commit([put(`large/${i}`, Buffer.alloc(900_000))]));
+    f.beforeCommit = () => f.commit([put("large/4a")]);
+    expect(await f.settle(f.txn([op("delete-tree", "large/")]))).toMatchObject({ status: 200 });
+    expect(await f.keys("")).toEqual([]);
+  });
+
+  it.each([
+    { through: "the same node", node: 0 },
+    { through: "another node", node: 1 },
+  ])("commits while clients keep adding to the tree through $through", async ({ node }) => {
+    const f = await new Fixture().listen();
+    // With slow disks, some write is always in flight between a read and its commit.
+    for (const disk of f.disks.values()) disk.faults.syncDelayMs = () => 10;
+    const writers = numbers(3).map(
+      (i) => (round: number) => f.send("PUT", `kv/t/${i}-${round}`, `${round}`, node),
+    );
+    await f.beside(writers, async () => {
+      for (const round of numbers(4)) {
+        const reply = await f.txn([
+          op("get-tree", "t/"),
+          op("delete-tree", "t/"),
+          set("drained", `${round}`),
+        ]);
+        expect(reply.status).toBe(200);
+      }
+    });
+  });
+
+  it("DELETE ?recurse is one transaction if the tree fits one, and deletes a larger tree too", async () => {
+    const f = await new Fixture().listen();
+    await f.settle(f.commit(numbers(600).map((i) => put(`t/${i}`))));
+    const programs = vi.spyOn(f.node("n1").router, "execute");
+    expect(await f.settle(f.send("DELETE", "kv/t/?recurse"))).toEqual({ status: 200, text: "true" });
+    expect(programs.mock.calls.map(([{ program }]) => program.steps.length)).toEqual([600]);
+    expect(await f.keys("t/")).toEqual([]);
+    for (const part of ["a", "b"]) await f.settle(f.commit(numbers(600).map((i) => put(`t/${part}${i}`))));
+    await f.settle(f.commit([put("other"), put("t".repeat(4_096), Buffer.alloc(1))]));
+    const longest = [set("t".repeat(4_096)), op("delete-tree", "tt"), op("delete-tree", "o".repeat(5_000))];
+    expect(await f.settle(f.txn(longest))).toMatchObject({ status: 200 });
+    expect(await f.settle(f.send("DELETE", "kv/t/?recurse"))).toEqual({ status: 200, text: "true" });
+    expect(await f.keys("")).toEqual(["other"]);
+  });
+});
+
+describe("R73: a read of several pages shows no part of a transaction", () => {
+  /** Each write moves a marker key between the two ends of the tree, and gives both end keys the same value. */
+  const move = (f: Fixture) => (round: number) => {
+    const [from, to] = round % 2 === 0 ? ["t/a-marker", "t/z-marker"] : ["t/z-marker", "t/a-marker"];
+    return f.commit([remove(from), put(to), put("t/a", `${round}`), put("t/z", `${round}`)]);
+  };
+  const expectWhole = (items: readonly Item[]): void => {
+    expect(items.filter(({ Key }) => Key.endsWith("marker"))).toHaveLength(1);
+    const [a, z] = ["t/a", "t/z"].map((key) => items.find(({ Key }) => Key === key)?.Value);
+    expect(a).toBe(z);
+  };
+
+  it.each([
+    { size: "many keys", parts: 2, keys: 600, bytes: 1 },
+    { size: "large values", parts: 3, keys: 1, bytes: 600_000 },
+  ])("$size", async ({ parts, keys, bytes }) => {
+    const f = await new Fixture().listen();
+    for (const part of numbers(parts))
+      await f.settle(f.commit(numbers(keys).map((i) => put(`t/m${part}-${i}`, Buffer.alloc(bytes)))));
+    await f.settle(move(f)(1));
+    expect(JSON.parse((await f.settle(f.send("GET", "kv/t/?recurse"))).text)).toHaveLength(parts * keys + 3);
+    expect(f.snapshotsOpened, "a quiet tree needs no snapshot").toBe(0);
+    await f.beside([move(f)], async () => {
+      for (const node of [0, 1]) {
+        const get = async (query: string) =>
+          JSON.parse((await f.send("GET", `kv/t/?${query}`, undefined, node)).text);
+        expectWhole(await get("recurse"));
+        expectWhole(await get("recurse&stale"));
+        expectWhole((await get("keys")).map((Key: string) => ({ Key })));
+        expectWhole(resultsOf(await f.txn([op("get-tree", "t/")], node)));
+        expectWhole(resultsOf(await f.txn([op("get-tree", "t/a"), op("get-tree", "t/z")], node)));
+        const [a, z] = resultsOf(await f.txn([op("get", "t/a"), op("get", "t/z")], node));
+        expect(a?.Value).toBe(z?.Value);
+      }
+    });
+  });
+
+  it("more readers than max_open_snapshots finish, and leave no snapshot open", async () => {
+    const f = await new Fixture().listen();
+    expect(f.admin("config.set", { changes: { max_open_snapshots: 4 } }).kind).toBe("ok");
+    for (const part of numbers(2)) await f.settle(f.commit(numbers(510).map((i) => put(`t/m${part}-${i}`))));
+    await f.settle(move(f)(1));
+    await f.beside([move(f)], async () => {
+      while (f.snapshotsOpened < 6) {
+        const replies = await Promise.all(numbers(12).map(() => f.send("GET", "kv/t/?keys")));
+        for (const { text } of replies) expectWhole(JSON.parse(text).map((Key: string) => ({ Key })));
+      }
+    });
+  });
+});
+
+describe("a session that has ended holds no lock, although its keys are not yet released", () => {
+  /** Ends the session as its TTL would, with the cleanup delayed. */
+  async function lockedKey(): Promise<{ f: Fixture; Session: string; end: () => Promise<void> }> {
+    const f = await new Fixture().listen();
+    const Session = await f.session();
+    expect((await f.settle(f.send("PUT", `kv/lock?acquire=${Session}`, "held"))).text).toBe("true");
+    for (const { router } of f.nodes.values()) router.leases.reaper.add = () => {};
+    const end = () => f.commit([{ kind: "delete", key: leaseRowKey("lease", Session) }], systemKeyspace);
+    return { f, Session, end };
+  }
+
+  it("check-session, unlock and release fail", async () => {
+    const { f, Session, end } = await lockedKey();
+    const check = op("check-session", "lock", { Session });
+    expect((await f.settle(f.txn([check, set("before")]))).status).toBe(200);
+    expect((await f.settle(f.txn([op("check-session", "before")]))).status).toBe(200);
+    expect((await f.settle(f.txn([op("check-session", "lock")]))).status).toBe(409);
+    await f.settle(end());
+    for (const operations of [[check], [check, set("after")], [op("unlock", "lock", { Session })]])
+      expect((await f.settle(f.txn(operations))).status).toBe(409);
+    expect((await f.settle(f.send("PUT", `kv/lock?release=${Session}`, "released"))).text).toBe("false");
+    expect(JSON.parse((await f.settle(f.send("GET", "kv/lock"))).text)).toMatchObject([
+      { Session, Value: btoa("held") },
+    ]);
+    expect(await f.keys("")).toEqual(["before", "lock"]);
+  });
+
+  it("a session that ends between the check and the commit fails the transaction", async () => {
+    const { f, Session, end } = await lockedKey();
+    f.beforeCommit = end;
+    expect((await f.settle(f.txn([op("check-session", "lock", { Session }), set("fenced")]))).status).toBe(
+      409,
+    );
+    expect(await f.keys("")).toEqual(["lock"]);
+  });
+});
+
+it("without a quorum, every route responds with 500, the only status that Consul's clients retry", async () => {
+  const f = await new Fixture().listen();
+  const session = await f.session({ TTL: "60s" });
+  for (const name of ["n2", "n3"]) f.crash(name);
+  f.clock.advance(3_000);
+  const requests = [
+    ["GET", "kv/a?"],
+    ["GET", "kv/a?recurse&"],
+    ["PUT", "kv/a?", "v"],
+    ["PUT", `kv/a?acquire=${session}&`, "v"],
+    ["DELETE", "kv/a?"],
+    ["DELETE", "kv/a?recurse&"],
+    ["PUT", "txn?", JSON.stringify([set("a")])],
+    ["PUT", "session/create?"],
+    ["PUT", `session/renew/${session}?`],
+    ["PUT", `session/destroy/${session}?`],
+    ["GET", `session/info/${session}?`],
+    ["GET", "session/list?"],
+  ] as const;
+  const replies = await f.settle(
+    Promise.all(requests.map(([method, path, body]) => f.send(method, `${path}timeout=300ms`, body))),
+  );
+  expect(replies.map(({ status }) => status)).toEqual(requests.map(() => 500));
+});

@@ -1,0 +1,90 @@
+import { compareBytes, rangesOverlap } from "#proto";
+import type { Backend } from "#router/http";
+import type { KeyRange } from "#router/routing";
+import type { Clock } from "#runtime";
+import { noticePollMs, TurnNotice } from "./turn-notice.ts";
+
+/** Limits the delay that a transaction causes if it keeps conflicting with writes through other APIs. */
+const waitMsMax = 1_000;
+/** By then this node's earlier writes have finished, so the conflicts come from other nodes. */
+const conflictsBeforeNotice = 3;
+
+/** A transaction's place in the queue. */
+export interface Turn {
+  readonly range: KeyRange;
+  readonly ended: Promise<void>;
+  /** Reports a further conflict. */
+  conflicted(): void;
+  end(): void;
+}
+
+/**
+ * Lets a transaction that has conflicted go before later Consul writes to its keys: first those of this node, and then
+ * those of all nodes. An optimistic transaction over a tree would otherwise never commit while clients keep adding keys to
+ * it. Correctness does not depend on the order: the conditions of each commit alone make it serializable.
+ */
+export class WriteTurns {
+  readonly #clock: Clock;
+  readonly #notice: TurnNotice;
+  /** In order of arrival. */
+  readonly #turns: Turn[] = [];
+
+  constructor(backend: Backend) {
+    this.#clock = backend.clock;
+    this.#notice = new TurnNotice(backend);
+  }
+
+  /** Joins the queue, after a first conflict. The caller must end the turn. */
+  take(range: KeyRange): Turn {
+    let resolve = (): void => {};
+    let conflicts = 1;
+    const turn: Turn = {
+      range,
+      ended: new Promise((done) => {
+        resolve = done;
+      }),
+      conflicted: () => {
+        conflicts += 1;
+        if (conflicts >= conflictsBeforeNotice) this.#notice.post(range);
+      },
+      end: () => {
+        this.#turns.splice(this.#turns.indexOf(turn), 1);
+        if (conflicts >= conflictsBeforeNotice) this.#notice.withdraw();
+        resolve();
+      },
+    };
+    this.#turns.push(turn);
+    return turn;
+  }
+
+  /**
+   * Waits for the last overlapping turn before `own`. A write without a turn waits for the last of all, and for the notice.
+   * @param leftMs - the request's remaining time, of which the wait takes at most half
+   */
+  async wait({ start, end }: KeyRange, own: Turn | undefined, leftMs: number): Promise<void> {
+    const overlaps = (other: KeyRange | undefined): boolean =>
+      other !== undefined && rangesOverlap(other.start, other.end, start, end);
+    const clock = this.#clock;
+    const endMs = clock.nowMs() + Math.min(waitMsMax, leftMs / 2);
+    const earlier = own === undefined ? this.#turns : this.#turns.slice(0, this.#turns.indexOf(own));
+    const last = earlier.findLast(({ range }) => overlaps(range));
+    if (last !== undefined)
+      await new Promise<void>((resolve) => {
+        const cancel = clock.after(endMs - clock.nowMs(), resolve);
+        void last.ended.then(() => {
+          cancel();
+          resolve();
+        });
+      });
+    while (own === undefined && clock.nowMs() + noticePollMs < endMs && overlaps(this.#notice.poll()))
+      await new Promise<void>((resolve) => clock.after(noticePollMs, resolve));
+  }
+}
+
+/** The smallest range that contains all of `ranges`, of which there must be at least one. */
+export function hullOf(ranges: readonly KeyRange[]): KeyRange {
+  return ranges.reduce((a, b) => ({
+    start: compareBytes(a.start, b.start) <= 0 ? a.start : b.start,
+    end: a.end.length === 0 || (b.end.length > 0 && compareBytes(a.end, b.end) >= 0) ? a.end : b.end,
+  }));
+}
