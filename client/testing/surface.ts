@@ -1,5 +1,4 @@
 /** Every public function of the client with valid arguments, for tests that replace one of them. @module */
-import * as z from "zod";
 import * as exported from "../mod.ts";
 import { ClientFixture, problem, type ScriptedResponse } from "./fixture.ts";
 
@@ -143,7 +142,7 @@ export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces
             seams: { nowMs: new Slot("function", () => 0), warn: new Slot("function", () => {}) },
           },
         },
-        json: { schema: required("object", z.string()) },
+        json: { schema: required("object", { "~standard": { validate: () => ({}) } }) },
         inKeyspace: { keyspace: prefix, part: operations[0] },
       },
     ),

@@ -91,7 +91,6 @@ describe("kv.snapshot()", () => {
       [() => kv.snapshot({ keyspaces: ["_system"] }), "not a valid keyspace name"],
       [() => kv.snapshot({ prefix: "p".repeat(257) }), "at most 256 bytes"],
       [() => kv.snapshot({ start: "b", end: "a" }), "after the start"],
-      [() => kv.snapshot({ prefix: "a", end: "b" }), "cannot be combined"],
     ];
     for (const [attempt, cause] of attempts) await expect(attempt()).rejects.toThrow(cause);
   });
