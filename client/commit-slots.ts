@@ -1,9 +1,8 @@
 import type { Deadline } from "./callback.ts";
 import type { Caller, CallOptions } from "./caller.ts";
 import { KvorumError } from "./errors.ts";
-import { type Condition, inKeyspace, op, when } from "./operations.ts";
+import { bodiesOf, type Condition, inKeyspace, op, when } from "./operations.ts";
 import type { Space } from "./space.ts";
-import { sendTransaction } from "./transaction.ts";
 import type { Key } from "./types.ts";
 import { keyspaceOf } from "./written-ranges.ts";
 
@@ -29,7 +28,9 @@ interface Unreleased {
   readonly send: Send<unknown>;
 }
 
-/** How many of those a client keeps for the repeats of their calls. */
+/** The claim of a call that has no commit. Every call passes such a slot. */
+const skipped = "skipped";
+/** How many unreleased commits a client keeps for the repeats of their calls. */
 const unreleasedMax = 64;
 const unreleasedByCaller = new WeakMap<Caller, readonly Unreleased[]>();
 
@@ -45,7 +46,8 @@ export class CommitSlots {
   readonly #space: Space;
   readonly #deadline: Deadline;
   readonly #method: string;
-  readonly #id: string | undefined;
+  /** Empty if the call has none. */
+  readonly #id: string;
   #next = 0;
 
   /** @param method - names the call in the error */
@@ -53,52 +55,72 @@ export class CommitSlots {
     this.#space = space;
     this.#deadline = deadline;
     this.#method = method;
-    this.#id = idempotencyKey || undefined;
+    this.#id = idempotencyKey ?? "";
   }
 
   /** @throws KvorumError `idempotency_conflict` with the outcome `unknown` if an earlier call may have committed */
   async commit<T>(scopeOf: () => Scope, send: Send<T>): Promise<T | undefined> {
-    const id = this.#id;
-    if (id === undefined) return send(this.#deadline.call());
+    if (this.#id === "") return send(this.#deadline.call());
     const { keys, home } = scopeOf();
     const claim = JSON.stringify([keys, home]);
-    /** @returns the keys that already have a different record */
-    const record = async (at: readonly Located[], name: string, content: string): Promise<Located[]> => {
-      const isOwn = await Promise.all(at.map((key) => this.#record(key, derived(id, name), content)));
-      return at.filter((_, i) => !isOwn[i]);
-    };
     for (;;) {
       const slot = this.#next++;
-      const idempotencyKey = slot === 0 ? id : derived(id, `commit${slot}`);
+      const idempotencyKey = slot === 0 ? this.#id : derived(this.#id, `commit${slot}`);
       const own = { slot: `${idempotencyKey} ${claim}`, send };
-      // Without the release, another client's repeat stops at this slot, which is safe.
-      const release = (): Promise<unknown> =>
-        record(keys, `release${slot}`, "released").catch(() => this.#remember(own));
-      let taken: readonly Located[] = await record(keys, `claim${slot}`, claim);
-      if (taken.length === 0) {
-        try {
-          const result = await send({ ...this.#deadline.call(), idempotencyKey });
-          if (result === undefined) await release();
-          return result;
-        } catch (error) {
-          if (!KvorumError.is(error, "idempotency_conflict")) {
-            this.#remember(own);
-            throw error;
-          }
-        }
-        if (await this.#hasFailed(own.slot, idempotencyKey)) {
-          await release();
-          continue;
-        }
-        taken = keys;
+      const { taken } = await this.#record(keys, `claim${slot}`, claim);
+      if (taken.length > 0) {
+        const other = await this.#record(taken, `claim${slot}`, skipped);
+        await this.#checkReleased(other.taken, slot);
+        continue;
       }
-      // A record cannot be read. It shows only by rejecting another request.
-      const released = await record(taken, `release${slot}`, "probe");
-      if (released.length < taken.length) {
-        const message = `${this.#method}: an earlier call with this idempotencyKey has reached its commit, so this call applied nothing. The earlier one was applied, unless it was interrupted there`;
-        throw new KvorumError("idempotency_conflict", message, { status: 422, outcome: "unknown" });
+      try {
+        const result = await send({ ...this.#deadline.call(), idempotencyKey });
+        if (result === undefined) await this.#release(keys, slot, own);
+        return result;
+      } catch (error) {
+        if (!KvorumError.is(error, "idempotency_conflict")) {
+          this.#remember(own);
+          throw error;
+        }
       }
+      if (await this.#hasFailed(own.slot, idempotencyKey)) await this.#release(keys, slot, own);
+      else await this.#checkReleased(keys, slot);
     }
+  }
+
+  /**
+   * Called before a callback's error is passed on. The error may result from the writes of an earlier call, as "sold out"
+   * does after the last item was ordered, and would then wrongly suggest that nothing was applied.
+   * @throws as `commit` does
+   */
+  async checkUnused(error: unknown, keysOf: () => readonly Located[]): Promise<void> {
+    // A read that failed says nothing about the stored data.
+    if (this.#id === "" || (KvorumError.is(error) && error.retryable)) return;
+    const keys = keysOf();
+    try {
+      for (let slot = this.#next; ; slot++) {
+        const { taken, areNew } = await this.#record(keys, `claim${slot}`, skipped);
+        if (areNew) return;
+        await this.#checkReleased(taken, slot);
+      }
+    } catch (failure) {
+      // A token that may only read cannot have committed.
+      if (!KvorumError.is(failure, "forbidden")) throw failure;
+    }
+  }
+
+  /** Never throws. Without the release, another client's repeat stops at this slot, which is safe. */
+  async #release(keys: readonly Located[], slot: number, commit: Unreleased): Promise<void> {
+    const recorded = await this.#record(keys, `release${slot}`, "released").catch(() => undefined);
+    if (recorded?.taken.length !== 0) this.#remember(commit);
+  }
+
+  /** A record cannot be read. It shows only by rejecting a different request. */
+  async #checkReleased(keys: readonly Located[], slot: number): Promise<void> {
+    const { taken } = await this.#record(keys, `release${slot}`, "probe");
+    if (taken.length === keys.length) return;
+    const message = `${this.#method}: an earlier call with this idempotencyKey has reached its commit, so this call applied nothing. The earlier one was applied, unless it was interrupted there`;
+    throw new KvorumError("idempotency_conflict", message, { status: 422, outcome: "unknown" });
   }
 
   #remember(commit: Unreleased): void {
@@ -122,38 +144,32 @@ export class CommitSlots {
     return false;
   }
 
-  /**
-   * Called before a callback's error is passed on. The error may result from the writes of an earlier call, as "sold out"
-   * does after the last item was ordered, and would then wrongly suggest that nothing was applied.
-   * @throws as `commit` does
-   */
-  async checkUnused(keys: () => readonly Located[]): Promise<void> {
-    if (this.#id === undefined || keys().length === 0) return;
-    await this.commit(
-      () => ({ keys: keys(), home: "" }),
-      async () => undefined,
-    ).catch((error: unknown) => {
-      // A token that may only read cannot have committed.
-      if (!KvorumError.is(error, "forbidden")) throw error;
-    });
-  }
-
-  /** @returns false if the idempotency key has a record with other content */
-  async #record({ keyspace, key }: Located, idempotencyKey: string, content: string): Promise<boolean> {
-    const isOwn = keyspace === keyspaceOf(this.#space.path);
-    const located = <T extends Condition>(part: T): T => (isOwn ? part : inKeyspace(keyspace, part));
-    // Servers record only requests that may write. These conditions contradict each other, so this one never does.
-    const transaction = {
-      if: [when.value(key, content), when.absent(key)].map(located),
-      then: [located(op.increment(key, 0))],
+  /** @returns the keys that have a record of this name with other content, and whether none had one before */
+  async #record(
+    keys: readonly Located[],
+    name: string,
+    content: string,
+  ): Promise<{ readonly taken: readonly Located[]; readonly areNew: boolean }> {
+    const { caller, path } = this.#space;
+    const options = { ...this.#deadline.call(), idempotencyKey: derived(this.#id, name) };
+    const replies = await Promise.all(
+      keys.map(async ({ keyspace, key }) => {
+        const bodies = (...parts: Condition[]): Promise<object[]> =>
+          bodiesOf(parts.map((part) => (keyspace === keyspaceOf(path) ? part : inKeyspace(keyspace, part))));
+        // Servers record only requests that may write. These conditions contradict each other, so this one never does.
+        const body = JSON.stringify({
+          if: await bodies(when.value(key, content), when.absent(key)),
+          then: await bodies(op.increment(key, 0)),
+        });
+        const headers = { "content-type": "application/json" };
+        const accepts = ["idempotency_conflict"] as const;
+        return caller.call({ method: "POST", path: `${path}/txn`, headers, body, accepts }, options);
+      }),
+    );
+    return {
+      taken: keys.filter((_, i) => replies[i]?.status === 422),
+      areNew: replies.every(({ status, headers }) => status !== 422 && !headers.get("idempotent-replay")),
     };
-    try {
-      await sendTransaction(this.#space, transaction, false, { ...this.#deadline.call(), idempotencyKey });
-      return true;
-    } catch (error) {
-      if (KvorumError.is(error, "idempotency_conflict")) return false;
-      throw error;
-    }
   }
 }
 

@@ -76,7 +76,7 @@ class TxCall<R> {
     try {
       const { buffer, result } = await this.#repeatUntilValid();
       if ("value" in result) return result.value;
-      await this.#slots.checkUnused(() => buffer.scope().keys);
+      await this.#slots.checkUnused(result.error, () => buffer.scope().keys);
       throw result.error;
     } finally {
       this.#leave();

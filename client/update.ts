@@ -45,7 +45,7 @@ export async function update<T>(
       deadline.run("update", () => change(old === null ? null : old.value)),
     );
     if ("error" in result) {
-      await slots.checkUnused(() => [own]);
+      await slots.checkUnused(result.error, () => [own]);
       throw result.error;
     }
     const { value } = result;

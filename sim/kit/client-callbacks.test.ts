@@ -290,6 +290,7 @@ describe("a repeat with the same idempotencyKey is not applied, and is not repor
     await expect(order(conflicting)).rejects.toThrow("gave up");
     await order(async () => {});
     await expect(order(async () => {})).rejects.toMatchObject(repeated);
+    await expect(order(() => Promise.reject(new Error("sold out")))).rejects.toMatchObject(repeated);
     expect(await numberAt("n")).toBe(201);
   });
 
