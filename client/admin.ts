@@ -76,7 +76,7 @@ export interface Admin {
   /** Lists the open snapshots. It needs a quorum in every shard, or in those of `keyspace`. */
   listSnapshots(fields?: { readonly keyspace?: string }, options?: Call): List<"ListedSnapshot">;
   /** @param snapshot - an `id` from `listSnapshots` */
-  deleteSnapshot(snapshot: string, fields?: None, options?: Call): Returns<"DeletedSnapshot">;
+  removeSnapshot(snapshot: string, fields?: None, options?: Call): Returns<"DeletedSnapshot">;
   listEvents(fields?: { readonly since?: number; readonly last?: number }, options?: Call): List<"Event">;
   listShardEvents(shard: number, fields?: { readonly since?: number }, options?: Call): List<"Event">;
   /**
@@ -87,8 +87,7 @@ export interface Admin {
 }
 
 /**
- * Method and path, relative to `/v1/admin/`.
- * `*` stands for the first argument. A field named after `?` goes in the query instead of the body.
+ * Method and path. `*` stands for the first argument. A field named after `?` goes in the query instead of the body.
  */
 const routes: Readonly<Record<Exclude<keyof Admin, "waitForOperation">, string>> = {
   getCluster: "GET cluster",
@@ -125,8 +124,8 @@ const routes: Readonly<Record<Exclude<keyof Admin, "waitForOperation">, string>>
   changeKeyspace: "PATCH keyspaces/*",
   removeKeyspace: "DELETE keyspaces/*",
   compactLogs: "POST snapshot?shard",
-  listSnapshots: "GET /v1/snapshots",
-  deleteSnapshot: "DELETE /v1/snapshots/*",
+  listSnapshots: "GET snapshots",
+  removeSnapshot: "DELETE snapshots/*",
   listEvents: "GET events",
   listShardEvents: "GET shards/*/events",
 };
@@ -163,7 +162,7 @@ export function adminOf(caller: Caller): Admin {
       const { [inQuery]: queryValue, ...rest } = fields;
       return await request(caller, options, {
         method: method as Request["method"],
-        path: (path[0] === "/" ? "" : "/v1/admin/") + path.replace("*", encodeURIComponent(subject)),
+        path: `/v1/admin/${path.replace("*", encodeURIComponent(subject))}`,
         query: hasBody ? { [inQuery]: queryValue } : rest,
         headers: { accept: "application/json", "content-type": "application/json" },
         ...(hasBody ? { body: stringify(rest), once: method === "POST" } : {}),

@@ -31,7 +31,9 @@ export async function renewSnapshot(api: Api, id: string): Promise<Document> {
 }
 
 export async function deleteSnapshot(api: Api, id: string): Promise<Document> {
-  return asDocument(await api.json({ method: "DELETE", path: pathOf(id), harmless: true }));
+  // The list shows a name for a snapshot whose id the shards do not store.
+  const path = /^[0-9a-f]{32}$/.test(id) ? `/v1/admin/snapshots/${id}` : pathOf(id);
+  return asDocument(await api.json({ method: "DELETE", path, harmless: true }));
 }
 
 /** Tries again while the cluster is too busy, a shard has no leader, or no place is free, but not beyond `--timeout`. */

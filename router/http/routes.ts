@@ -69,8 +69,9 @@ export class ApiService implements Service {
       watch: (exchange) => this.#watch.serve(exchange),
       scan: (exchange) => this.#scan.serve(exchange),
       backup: (exchange) => backup.serve(exchange),
-      snapshots: (exchange, body) =>
-        exchange.method === "POST" ? snapshots.open(exchange, body) : snapshots.list(exchange),
+      snapshots: (exchange, body) => snapshots.open(exchange, body),
+      allSnapshots: (exchange) => snapshots.list(exchange),
+      listedSnapshot: (exchange) => snapshots.remove(exchange),
       snapshotById: (exchange) => snapshots.delete(exchange),
       snapshotRenewal: (exchange, body) => snapshots.renew(exchange, body),
       leases: (exchange, body) => leases.serveAll(exchange, body),

@@ -72,7 +72,7 @@ describe("kv.snapshot()", () => {
     await expect(kv.admin.listSnapshots({ keyspace: "none" })).rejects.toMatchObject({
       code: "no_such_keyspace",
     });
-    for (const { id } of listed) expect(await kv.admin.deleteSnapshot(id)).toEqual({ deleted: true });
+    for (const { id } of listed) expect(await kv.admin.removeSnapshot(id)).toEqual({ deleted: true });
     expect(await kv.admin.listSnapshots({ keyspace: "default" })).toEqual([]);
     await expect(long.get("p".repeat(200))).rejects.toMatchObject({ code: "snapshot_gone" });
     await Promise.all([short.close(), long.close()]);

@@ -148,7 +148,7 @@ const provocations: Readonly<Record<string, (operation: DocumentedOperation) => 
   value_too_large: (operation) =>
     operation.path.includes("/kv") ? { ...example(operation), announced: 9_000_000 } : undefined,
   no_such_keyspace: (operation) =>
-    operation.path === "/v1/snapshots" && operation.method === "POST"
+    operation.path === "/v1/snapshots"
       ? json(operation.path, { keyspaces: ["nowhere"] })
       : operation.path === "/v1/txn"
         ? json(operation.path, { if: [{ keyspace: "nowhere", key: "k", exists: true }] })

@@ -29,7 +29,7 @@ const list: Action = {
     return printList(
       context,
       columns,
-      await fetchAll<"ListedSnapshot">(openApi(context), "/v1/snapshots", query),
+      await fetchAll<"ListedSnapshot">(openApi(context), "/v1/admin/snapshots", query),
     );
   },
 };

@@ -1,15 +1,11 @@
-/** The resources of snapshots. A snapshot may span keyspaces, so they are not served per keyspace. */
+/**
+ * The resources of snapshots. A snapshot may span keyspaces, so they are not served per keyspace. Placement knows nothing of
+ * snapshots, so the router also serves those for administrators.
+ */
 export const snapshotResources = {
   snapshots: {
     path: "/v1/snapshots",
     isClusterWide: true,
-    GET: {
-      id: "listSnapshots",
-      summary: "List the open snapshots, of all keyspaces or of one; needs admin access",
-      query: ["keyspace", "cursor"],
-      responses: { 200: "ListedSnapshot[]" },
-      codes: ["no_such_keyspace"],
-    },
     POST: {
       id: "openSnapshot",
       summary: "Open a snapshot: the state of all shards at one point in time",
@@ -32,6 +28,26 @@ export const snapshotResources = {
       body: "NoFields",
       responses: { 200: "RenewedSnapshot" },
       codes: ["snapshot_gone"],
+    },
+  },
+  allSnapshots: {
+    path: "/v1/admin/snapshots",
+    isClusterWide: true,
+    GET: {
+      id: "listSnapshots",
+      summary: "List the open snapshots, of all keyspaces or of one; needs admin access",
+      query: ["keyspace", "cursor"],
+      responses: { 200: "ListedSnapshot[]" },
+      codes: ["no_such_keyspace"],
+    },
+  },
+  listedSnapshot: {
+    path: "/v1/admin/snapshots/{snapshot}",
+    isClusterWide: true,
+    DELETE: {
+      id: "removeSnapshot",
+      summary: "Delete any listed snapshot",
+      responses: { 200: "DeletedSnapshot" },
     },
   },
 } as const;

@@ -14,7 +14,7 @@ const ids = {
 };
 
 /** The fixture's router is at cluster version 1, so it responds with 503 to every request that passes the checks. */
-it.each<[string, "GET" | "POST" | "DELETE", string, object | undefined, number]>([
+it.each<[string, "POST" | "DELETE", string, object | undefined, number]>([
   ["all", "POST", "", undefined, 503],
   ["prefixed", "POST", "", { prefix: "a/b" }, 503],
   ["prefixed", "POST", "", undefined, 403],
@@ -30,12 +30,6 @@ it.each<[string, "GET" | "POST" | "DELETE", string, object | undefined, number]>
   ["all", "DELETE", "/abc", undefined, 400],
   ["all", "POST", `/${ids.whole}/renew`, { ttl: "1m" }, 400],
   ["all", "POST", "", { keyspaces: "default" }, 400],
-  ["all", "GET", "", undefined, 403],
-  ["root", "GET", "", undefined, 503],
-  ["root", "GET", "?cursor=x", undefined, 400],
-  ["root", "GET", "?keyspace=_system", undefined, 404],
-  ["all", "DELETE", `/${"a".repeat(32)}`, undefined, 403],
-  ["root", "DELETE", `/${"a".repeat(32)}`, undefined, 503],
   ["all", "POST", "", { backup: true }, 503],
   ["all", "POST", "", { backup: "yes" }, 400],
   ["prefixed", "POST", "", { backup: true, prefix: "a/" }, 400],
@@ -49,6 +43,26 @@ it.each<[string, "GET" | "POST" | "DELETE", string, object | undefined, number]>
     ...(payload === undefined ? {} : { payload }),
   };
   const response = await createFixture({ tokens }).server.inject(request);
+  expect(response.statusCode).toBe(status);
+  if (status === 503) expect(response.json().detail).toContain("need cluster version 5");
+});
+
+it.each<[string, "GET" | "DELETE", string, number]>([
+  ["all", "GET", "", 403],
+  ["root", "GET", "", 503],
+  ["root", "GET", "?cursor=x", 400],
+  ["root", "GET", "?keyspace=_system", 404],
+  ["all", "DELETE", `/${"a".repeat(32)}`, 403],
+  ["all", "DELETE", `/${ids.whole}`, 403],
+  ["root", "DELETE", `/${"a".repeat(32)}`, 503],
+  ["root", "DELETE", "/abc", 400],
+])("token %s: %s /v1/admin/snapshots%s gets %i", async (token, method, path, status) => {
+  const headers = { host: "localhost", authorization: `Bearer ${token}` };
+  const response = await createFixture({ tokens }).server.inject({
+    method,
+    url: `/v1/admin/snapshots${path}`,
+    headers,
+  });
   expect(response.statusCode).toBe(status);
   if (status === 503)
     expect(response.json().detail).toContain(`need cluster version ${method === "GET" ? 6 : 5}`);

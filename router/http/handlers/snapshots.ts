@@ -25,7 +25,7 @@ export interface SnapshotOptions {
 }
 
 /**
- * `/v1/snapshots`: opens, renews, lists and deletes snapshots. A request with an id needs read access to all that the snapshot
+ * Opens, renews, lists and deletes snapshots. A request with an id needs read access to all that the snapshot
  * covers. The list needs admin access, because an id lets a reader delete the snapshot.
  */
 export class SnapshotHandlers {
@@ -82,17 +82,25 @@ export class SnapshotHandlers {
 
   /** @throws Problem if the request is invalid */
   delete(exchange: ServerExchange): void {
-    const { snapshots } = this.#options.router;
-    const done = (outcome: CloseOutcome): void => {
-      // Some shards may have closed the snapshot already.
-      if (outcome.kind === "failed") this.#fail(exchange, { outcome: "unknown", ...outcome });
-      else exchange.json(200, this.#head, { deleted: outcome.existed });
-    };
-    const name = exchange.target.captured["snapshot"] ?? "";
-    if (!cutName.test(name)) return snapshots.close(this.#readRequest(exchange), done);
-    const timeoutMs = readHead(exchange);
+    this.#options.router.snapshots.close(this.#readRequest(exchange), (outcome) =>
+      this.#closed(exchange, outcome),
+    );
+  }
+
+  /** Like `delete`, but also accepts the name that the list shows in place of an id. @throws Problem */
+  remove(exchange: ServerExchange): void {
     authorise(exchange.grant, "admin");
-    snapshots.closeNamed(name, timeoutMs, done);
+    const name = exchange.target.captured["snapshot"] ?? "";
+    if (!cutName.test(name)) return this.delete(exchange);
+    this.#options.router.snapshots.closeNamed(name, readHead(exchange), (outcome) =>
+      this.#closed(exchange, outcome),
+    );
+  }
+
+  #closed(exchange: Exchange, outcome: CloseOutcome): void {
+    // Some shards may have closed the snapshot already.
+    if (outcome.kind === "failed") this.#fail(exchange, { outcome: "unknown", ...outcome });
+    else exchange.json(200, this.#head, { deleted: outcome.existed });
   }
 
   /** @throws Problem if the request is invalid */
