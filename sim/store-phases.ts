@@ -3,8 +3,11 @@ import type { History } from "./checker/history.ts";
 import { Violation } from "./checker/violation.ts";
 import type { SimCluster } from "./cluster/cluster.ts";
 import type { Plan } from "./plan.ts";
+import { BusyReaders } from "./workload/store/busy-readers.ts";
 import { addressOf, scratchKeyspace, textOf } from "./workload/store/names.ts";
 import type { StorePlan } from "./workload/store/plan.ts";
+import { checkRecordRetention } from "./workload/store/record-retention.ts";
+import { runScript } from "./workload/store/script.ts";
 import { StoreWorkload } from "./workload/store/store-workload.ts";
 
 /** Advances time until `pending` returns undefined. After `boundMs`, it fails the run with the text of `pending`. */
@@ -89,7 +92,26 @@ export class StorePhases {
     for (const watcher of workload.watchers.all) watcher.disableBackpressure();
     this.#await("watchers receive every change", this.#healMs, () => workload.undelivered());
     for (const watcher of workload.watchers.all) watcher.stop();
+    if (this.#plan.hasBusyReaders === true) this.#checkReaders();
+    if (this.#plan.hasLargeResults === true) this.#checkRetention();
     this.#await("nothing is left behind", this.#healMs, () => this.#leftover());
+  }
+
+  #checkReaders(): void {
+    const { clock, random } = this.#cluster.world;
+    const readers = new BusyReaders(clock, random.fork("busy readers"), () => this.#cluster.endpoints);
+    readers.start();
+    this.#await("readers finish beside writers", 2 * this.#healMs, () => readers.unfinished);
+  }
+
+  #checkRetention(): void {
+    const endpoint = this.#cluster.endpoints.find(({ alive }) => alive);
+    let pending: string | undefined = "a request is in flight";
+    if (endpoint !== undefined)
+      runScript(checkRecordRetention(this.#cluster.world.clock, endpoint), () => {
+        pending = undefined;
+      });
+    this.#await("a retry is replayed after large results", 2 * this.#healMs, () => pending);
   }
 
   #leftover(): string | undefined {

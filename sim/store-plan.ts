@@ -110,6 +110,8 @@ function planStore(random: Random, faultKinds: readonly StoreFaultKind[]): Store
     timeoutMs: pick(random, [300, 600, 1500, 3000]),
     statelessShares: { writers: 0.5, readers: 0.4 },
     mustProgress: false,
+    hasBusyReaders: random.chance(0.5),
+    hasLargeResults: random.chance(0.2),
     faultKinds,
   };
 }

@@ -2,9 +2,8 @@ import { expect, it } from "vitest";
 import type { Router } from "#router/routing";
 import { add, bytes, get, of, TxnCluster } from "../testing/txn-cluster.ts";
 
-const keys = Array.from({ length: 500 }, (_, i) => `k/${String(i).padStart(3, "0")}`);
-const hotKeys = keys.filter((_, i) => i % 12 === 0).slice(0, 40);
-const all = { start: bytes("k/"), end: bytes("k0") };
+const keys = Array.from({ length: 120 }, (_, i) => `z/${100 + i}`);
+const all = { start: bytes("z/"), end: bytes("z0") };
 const common = { keyspace: "default", timeoutMs: 5_000 };
 
 /** Each reader reports the number of keys that it has seen. */
@@ -42,8 +41,7 @@ const initialState: Reader = (router, done) => {
 
 /** The transfers keep the total at 0. */
 const transaction: Reader = (router, done) => {
-  const read = [...hotKeys, ...keys.filter((key) => !hotKeys.includes(key)).slice(0, 60)];
-  const program = { ...of(...read.map(get)), counts: [{ ...all, count: keys.length }] };
+  const program = { ...of(get("a"), ...keys.map(get)), counts: [{ ...all, count: keys.length }] };
   router.execute({ ...common, program }, (outcome) => {
     const results = outcome.kind === "ran" && outcome.answer.kind === "done" ? outcome.answer.results : [];
     const values = results.map((one) =>
@@ -55,7 +53,7 @@ const transaction: Reader = (router, done) => {
 };
 
 const backup: Reader = (router, done) =>
-  router.dump({ ...common, start: Uint8Array.of(0, 0) }, (outcome) => done(outcome.kind));
+  router.dump({ ...common, start: all.start }, (outcome) => done(outcome.kind));
 
 const rangeDelete: Reader = (router, done) =>
   router.deleteRange({ ...common, range: all }, (outcome) =>
@@ -66,49 +64,39 @@ const rangeDelete: Reader = (router, done) =>
     ),
   );
 
-it("R68: every kind of reader finishes beside 60 writers of transactions over several shards", () => {
-  const cluster = new TxnCluster("hash");
-  cluster.execute(of(...keys.map((key) => add(key, 0))));
-  const routers = [cluster.front, ...cluster.nodes.values()].map(({ router }) => router);
+it("R68: every kind of reader finishes while transactions keep some of its keys locked at all times", () => {
+  const cluster = new TxnCluster();
+  cluster.execute(of(...["a", ...keys].map((key) => add(key, 0))));
+  const idle = Array.from({ length: 24 }, (_, batch) => keys.filter((_, i) => i % 24 === batch));
   const writes = { ran: 0, failed: 0 };
-  const transfer = (router: Router): void => {
-    const [from = "", to = "", third = ""] = [0, 1, 2].map(
-      () => hotKeys[cluster.random.below(hotKeys.length)],
-    );
-    const steps = cluster.random.chance(0.5)
-      ? [add(from, -1), add(to)]
-      : [add(from, -2), add(to), add(third)];
-    router.execute({ ...common, program: of(...steps) }, ({ kind }) => {
-      writes[kind] += 1;
-      transfer(router);
-    });
+  /** Closed-loop writers would release their locks together, so each step of the clock starts a transfer. */
+  const step = (): void => {
+    const batch = idle.shift();
+    if (batch !== undefined)
+      cluster.begin(of(add("a", -batch.length), ...batch.map((key) => add(key))), {}, ({ kind }) => {
+        writes[kind] += 1;
+        idle.push(batch);
+      });
+    cluster.clock.advance(0.5);
   };
-  for (const router of routers) for (let i = 0; i < 15; i++) transfer(router);
-  cluster.clock.advance(20);
-  const run = (through: readonly Router[], readers: Record<string, Reader>) =>
-    through.map((router) => {
-      const results: Record<string, number | string> = {};
-      for (const [name, read] of Object.entries(readers))
-        read(router, (result) => {
-          results[name] = result;
-        });
-      return results;
-    });
-  const readers = {
-    scan: scan("linearizable", false),
-    staleScan: scan("stale", true),
-    initialState,
-    transaction,
-    backup,
+  /** Runs the readers at once, and returns the results that arrive within 80 later transactions. */
+  const run = (routers: readonly Router[], ...readers: Reader[]): unknown[] => {
+    const results: unknown[] = [];
+    const { ran } = writes;
+    for (const router of routers) for (const read of readers) read(router, (result) => results.push(result));
+    while (results.length < routers.length * readers.length && writes.ran < ran + 80 && writes.failed === 0)
+      step();
+    return results;
   };
-  const results = run(routers.slice(0, 2), readers);
-  const isComplete = (one: object): boolean => Object.keys(one).length === Object.keys(readers).length;
-  cluster.until("all readers have finished", () => results.every(isComplete), 2_000);
-  const expected = { scan: 500, staleScan: 500, initialState: 500, transaction: 100, backup: "opened" };
-  expect(results).toEqual([expected, expected]);
-  const [deleted = {}] = run([cluster.front.router], { rangeDelete });
-  cluster.until("the range is deleted", () => "rangeDelete" in deleted, 2_000);
-  expect(deleted).toEqual({ rangeDelete: 500 });
+  while (writes.ran + writes.failed < 5) step();
+  const front = [cluster.front.router];
+  const routers = [...front, ...[...cluster.nodes.values()].map(({ router }) => router)];
+  expect(run(routers, scan("linearizable", false), scan("stale", true), initialState)).toEqual(
+    Array(12).fill(120),
+  );
+  expect(run(routers, backup)).toEqual(Array(4).fill("opened"));
+  // These run apart, because they pause the writers, which would let the others through.
+  expect(run(front, transaction)).toEqual([121]);
+  expect(run(front, rangeDelete)).toEqual([120]);
   expect(writes.failed).toBe(0);
-  expect(writes.ran).toBeGreaterThan(60);
 });

@@ -21,6 +21,7 @@ import {
   withBusyReaders,
   withConflicts,
   withMergesUnderLocks,
+  withReadersBesideWriters,
   withRestartsUnderLocks,
   withSplitsUnderCounts,
   withSplitsUnderLocks,
@@ -138,6 +139,14 @@ export const lockMutants: readonly Mutant[] = [
     machine: overlooking(
       (_part, { wanted, isApplying, isFiltered }) => !isApplying && isFiltered && wanted.keys.size === 0,
     ),
+  },
+  {
+    name: "scan-reserves-nothing",
+    about: "R68: new transactions overtake a scan that waits for locks, and starve it",
+    plan: withReadersBesideWriters,
+    node: ({ shards }) => {
+      shards.locking.writes.reserve = () => () => {};
+    },
   },
   {
     name: "put-ignores-shared-lock",

@@ -83,6 +83,18 @@ export const withBusyReaders: Bias = focused({
   faults: (seed) => every(31, 10, 40, (i) => stall(seed + 3 * i, 25)),
 });
 
+export const withReadersBesideWriters: Bias = focused({
+  clients: {},
+  store: { hasBusyReaders: true },
+  plan: { faultMs: 100 },
+});
+
+export const withLargeResults: Bias = focused({
+  clients: {},
+  store: { hasLargeResults: true },
+  plan: { faultMs: 100 },
+});
+
 export const withRepeatedRequests: Bias = focused({ clients: { lists: 3 }, store: { idShare: 1 } });
 
 export const withDuplicateSteps: Bias = focused({

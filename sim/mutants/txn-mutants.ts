@@ -24,7 +24,8 @@ import { conditionHolds } from "../checker/history.ts";
 import { MachineWrapper } from "../probes/machine-wrapper.ts";
 import { withLostResponses, withTransactions } from "./biased-plans.ts";
 import { CommandRewriter, underAnotherSession } from "./command-rewriter.ts";
-import type { Mutant } from "./mutant.ts";
+import { type Mutant, patching } from "./mutant.ts";
+import { withLargeResults } from "./store-plans.ts";
 
 /** Runs an additional action after each command is applied. */
 class AfterApply extends MachineWrapper {
@@ -157,6 +158,15 @@ export const txnMutants: readonly Mutant[] = [
     about: "R22: a request sent twice with one idempotency key is applied twice",
     plan: (plan) => ({ ...withTransactions(plan), idShare: 0.3, sessionShare: 0 }),
     machine: ignoresIdempotencyRecords,
+  },
+  {
+    name: "large-result-evicts-records",
+    about: "R69: a large result counts as many records, and another request's retry is applied again",
+    plan: withLargeResults,
+    machine: patching(({ idempotency }) => {
+      const setLimits = idempotency.setLimits.bind(idempotency);
+      idempotency.setLimits = (limits, now) => setLimits({ ...limits, separatesResults: false }, now);
+    }),
   },
   {
     name: "id-looked-up-after-conditions",

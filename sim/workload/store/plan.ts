@@ -28,6 +28,10 @@ export interface StorePlan {
   readonly timeoutMs: number;
   /** No request may fail, and splits must finish under load. */
   readonly mustProgress: boolean;
+  /** After the faults, readers must finish beside a stream of transactions (R68). */
+  readonly hasBusyReaders?: boolean;
+  /** After the faults, a retry must be replayed despite large results (R69). */
+  readonly hasLargeResults?: boolean;
   /** No part may keep its locks for longer. If unset, faults may prolong them. */
   readonly lockMsMax?: number;
   readonly faultKinds: readonly StoreFaultKind[];

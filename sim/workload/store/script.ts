@@ -20,7 +20,7 @@ export function* wait<T>(start: (done: (result: T) => void) => void): Script<T> 
   return result as T;
 }
 
-export function runScript(script: Script, done: () => void): void {
+export function runScript(script: Script<unknown>, done: () => void): void {
   const next = script.next();
   if (next.done === true) done();
   else next.value(() => runScript(script, done));
