@@ -42,7 +42,7 @@ function manifestOf(name: string): Record<string, Record<string, unknown> | unde
 
 function filesOf(name: string): readonly string[] {
   const paths = readdirSync(join(app, "node_modules", name), { recursive: true, encoding: "utf8" });
-  return paths.filter((path) => /\.[jt]s$/.test(path));
+  return paths.filter((path) => /\.[jt]s$/.test(path) && !path.startsWith("node_modules/"));
 }
 
 /** The other packages that a package's code and types import. */
@@ -120,7 +120,7 @@ describe("the package as it is packed", () => {
     const files = readdirSync(installed, { recursive: true, encoding: "utf8" });
     expect(files).toEqual(expect.arrayContaining(["dist/web/index.html.br", "dist/web/LICENSES.md"]));
     expect(files.filter((path) => /^dist\/web\/dashboard\/.*\.js\.(br|gz)$/.test(path))).toHaveLength(2);
-    expect(files.filter((path) => path.endsWith(".png"))).toEqual([]);
+    expect(files.filter((path) => /^dist\/.*\.png$/.test(path))).toEqual([]);
   });
 
   it("depends on exactly the packages that it imports", () => {
@@ -128,6 +128,18 @@ describe("the package as it is packed", () => {
     // Served as a file by /docs.
     const used = [...importedBy("kvorum"), "rapidoc"];
     expect(Object.keys({ ...dependencies, ...peerDependencies }).sort()).toEqual(used.sort());
+  });
+
+  it("carries its direct and indirect dependencies, so that an install chooses no untested version", () => {
+    const bundled = readdirSync(installed, { recursive: true, encoding: "utf8" }).flatMap(
+      (path) => /^((?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+)\/package\.json$/.exec(path)?.[1] ?? [],
+    );
+    const missing = ["", ...bundled].flatMap((path) =>
+      Object.keys(manifestOf(join("kvorum", path))["dependencies"] ?? {}).filter(
+        (name) => !bundled.some((found) => found.endsWith(`node_modules/${name}`)),
+      ),
+    );
+    expect(missing).toEqual([]);
   });
 
   it("has a prepare hook that succeeds without the build scripts, as npm install in the unpacked tarball needs", async () => {
@@ -339,6 +351,13 @@ describe("the client and the adapters", () => {
     const code = filesOf("kvorum-client").filter((path) => path.endsWith(".js"));
     expect(code.filter((path) => !/^dist\/(cjs\/)?(client|adapters)\//.test(path))).toEqual([]);
   });
+});
+
+it("npm ci --omit=dev --engine-strict accepts this version of Node (ADR 21)", async () => {
+  const checkout = join(folder, "engines");
+  for (const name of ["package.json", "package-lock.json"]) cpSync(join(root, name), join(checkout, name));
+  const flags = ["--omit=dev", "--engine-strict", "--dry-run", "--offline", "--ignore-scripts"];
+  expect(await run("npm", ["ci", ...flags], { folder: checkout })).toMatch(/added \d+ packages/);
 });
 
 /** An install from a git URL runs the same `prepare` hook, but needs a registry. */
