@@ -92,7 +92,8 @@ describe("mutations (R24)", () => {
     send(fixture, 5_000, { operation: "rebalance", parameters: { idempotency_key: "mine" } });
     send(fixture, 5_000, { operation: "rebalance", parameters: { dry_run: true } });
     send(fixture, 5_000, { operation: "shards.why", parameters: { key: "k" } });
-    expect(fixture.rpc.of(adminMethod).map(keyOf)).toEqual(["mine", undefined, undefined]);
+    send(fixture, 5_000, { operation: "nodes.canStop", parameters: { name: "n1" } });
+    expect(fixture.rpc.of(adminMethod).map(keyOf)).toEqual(["mine", undefined, undefined, undefined]);
   });
 
   it("a rejection is not_applied; after a lost attempt the outcome is unknown", () => {

@@ -33,7 +33,7 @@ export type AdminOutcome = Exclude<AdminResponse, { kind: "not_leader" | "pendin
 
 /** A dry run is read-only, whatever its operation. */
 function isReadOnly({ operation, parameters }: AdminRequest): boolean {
-  return /\.(get|list|why)$|^locate$/.test(operation) || parameters["dry_run"] === true;
+  return /\.(get|list|why|canStop)$|^locate$/.test(operation) || parameters["dry_run"] === true;
 }
 
 /**
