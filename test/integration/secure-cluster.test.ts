@@ -228,7 +228,7 @@ it("the command connects over HTTPS, and SIGHUP reloads a node's tokens and cert
   expect(await kvorum([...get, "--tls-ca", pem("renewed")], folder)).toMatchObject({ code: 0, out: "hello" });
   expect((await kvorum([...get, "--tls-ca", caFile], folder)).err).toContain("--tls-ca");
 
-  copyFileSync(pem("expired"), join(folder, "n1.pem"));
+  writeFileSync(join(folder, "n1.pem"), `${readFileSync(pem("expired"))}${readFileSync(pem("key"))}`);
   member(0).process.signal("SIGHUP");
   const isLogged = (): boolean => readFileSync(member(0).logPath, "utf8").includes("expired at 2021-01-01");
   await until("n1 has rejected the expired certificate", isLogged);
