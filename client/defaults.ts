@@ -66,6 +66,21 @@ export function defaultToken(): string | undefined {
   return (globalThis as Globals).process?.env?.["KVORUM_TOKEN"];
 }
 
+/** The part of `AsyncLocalStorage` that the client uses. */
+export interface AsyncStorage<T> {
+  getStore(): T | undefined;
+  run<R>(store: T, work: () => R): R;
+  disable(): void;
+}
+
+/** @returns undefined if the runtime has no `AsyncLocalStorage` */
+export function asyncStorage<T>(): AsyncStorage<T> | undefined {
+  const Storage = builtin<{ AsyncLocalStorage?: new () => AsyncStorage<T> }>(
+    "async_hooks",
+  )?.AsyncLocalStorage;
+  return Storage && new Storage();
+}
+
 interface Globals {
   readonly location?: { readonly origin: string };
   readonly process?: {

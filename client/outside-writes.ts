@@ -5,14 +5,13 @@
  * @module
  */
 import { Caller, type CallOptions, type Reply, type Request } from "./caller.ts";
+import { asyncStorage } from "./defaults.ts";
 import { KvorumError } from "./errors.ts";
 import { type HttpResponse, jsonOf } from "./http.ts";
-import { builtin } from "./node-fetch.ts";
 import { type KeyspaceRange, writtenRanges } from "./written-ranges.ts";
 
-const hooks = builtin<typeof import("node:async_hooks")>("async_hooks");
 /** Holds the runs that the current code is part of, outermost first. */
-const storage = hooks && new hooks.AsyncLocalStorage<readonly OutsideWrites[]>();
+const storage = asyncStorage<readonly OutsideWrites[]>();
 /** The number of callbacks that are running in this process. */
 let running = 0;
 

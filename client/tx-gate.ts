@@ -1,4 +1,5 @@
 import { badParameter, type KvorumError } from "./errors.ts";
+import type { Seams } from "./seams.ts";
 
 const advice =
   "await every read before the callback returns; forEach(async …) does not, for…of and Promise.all do";
@@ -77,10 +78,10 @@ export class TxGate {
    * Waits for the reads in flight, and then for the code that the last reads have resumed.
    * @throws KvorumError `bad_parameter` if the run must not commit
    */
-  async checkComplete(soon: (run: () => void) => void): Promise<void> {
+  async checkComplete({ soon }: Pick<Seams, "soon">): Promise<void> {
     if (this.#failure === undefined) {
       await Promise.all(this.#reads.keys());
-      await new Promise<void>((resolve) => soon(resolve));
+      await new Promise<void>((resolve) => (soon ? soon(resolve) : resolve()));
     }
     if (this.#failure !== undefined) throw this.#failure;
   }

@@ -137,8 +137,7 @@ class TxCall<R> {
     try {
       const result = await outside.during(() => this.#deadline.run("transaction", callback));
       if ("value" in result) {
-        const soon = caller.seams.soon ?? queueMicrotask;
-        const check = await this.#deadline.run("transaction", () => gate.checkComplete(soon));
+        const check = await this.#deadline.run("transaction", () => gate.checkComplete(caller.seams));
         if ("error" in check) throw check.error;
       }
       return { buffer, outside, result };
