@@ -93,8 +93,8 @@ describe("R62: leases that end together share their transactions", () => {
     const before = { entries: cluster.entries, messages: cluster.network.stats.published };
     cluster.run(1_000);
     expect(cluster.backlog).toBe(0);
-    expect(cluster.entries - before.entries).toBeLessThan(200);
-    expect(cluster.network.stats.published - before.messages).toBeLessThan(1_500);
+    expect(cluster.entries - before.entries).toBeLessThan(100);
+    expect(cluster.network.stats.published - before.messages).toBeLessThan(1_000);
     expect(cluster.present(keys)).toEqual([]);
   });
 

@@ -17,7 +17,7 @@ export function isLeaseId(text: string): boolean {
 
 /** @param hex - 32 hexadecimal digits */
 export function leaseIdOfHex(hex: string): LeaseId {
-  return hex.replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-");
+  return [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20), hex.slice(20)].join("-");
 }
 
 export function leaseIdOfBytes(bytes: Uint8Array): LeaseId {

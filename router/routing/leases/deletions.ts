@@ -36,12 +36,13 @@ export class Deletions {
   readonly #first: Lanes<Deletion>;
   readonly #repeated: Lanes<Deletion>;
 
-  constructor(backend: LeaseBackend) {
+  /** @param pause - may delay a shard's next transaction, after one that had space for more leases */
+  constructor(backend: LeaseBackend, pause: (resume: () => void) => void) {
     this.#backend = backend;
     const lanes = (perLaneMax: number): Lanes<Deletion> =>
       new Lanes(backend.clock, {
         ...{ perLaneMax, totalMax, take: countFitting },
-        run: (deletions, _, done) => this.#execute(deletions, done),
+        run: (deletions, _, done) => this.#execute(deletions, isSmall(deletions) ? () => pause(done) : done),
       });
     this.#first = lanes(1);
     this.#repeated = lanes(repeatedPerShardMax);
@@ -76,6 +77,10 @@ function countFitting(waiting: readonly Deletion[]): number {
     count += 1;
   }
   return count;
+}
+
+function isSmall(deletions: readonly Deletion[]): boolean {
+  return deletions.reduce((ops, { keys }) => ops + 1 + keys.length, 0) < leaseKeysMax / 2;
 }
 
 function startsDelay({ keys, lockDelayMs }: Deletion): boolean {

@@ -10,6 +10,8 @@ import type { SharedReads } from "./shared-reads.ts";
 /** Lets the router that revoked a lease delete its keys first, so that the two transactions rarely conflict. */
 const startDelayMs = 50;
 const retryMs = 500;
+/** While more leases are being read, a shard's next transaction waits this long for them. */
+const gatherMs = 100;
 /** The timeout of each call. The first is short, because other leases may share the queue or the transaction. */
 const firstTimeoutMs = 1_000;
 const laterTimeoutMs = 3_000;
@@ -58,7 +60,9 @@ export class Reaper {
   constructor(backend: LeaseBackend, reads: SharedReads) {
     this.#backend = backend;
     this.#reads = reads;
-    this.#deletions = new Deletions(backend);
+    this.#deletions = new Deletions(backend, (resume) =>
+      this.#opening > 0 ? this.#after(gatherMs, resume) : resume(),
+    );
     this.#blocked = new Lanes(backend.clock, {
       ...{ perLaneMax: probesPerShardMax, totalMax: probesMax },
       run: ([{ cleanup, member }], _, done) => this.#probe(cleanup, member, done),
