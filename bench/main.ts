@@ -20,6 +20,7 @@ import {
   type Size,
   shardGrowth,
 } from "./scenarios/growth.ts";
+import { cleanupMsMax, leasesReport, measureLeases } from "./scenarios/leases.ts";
 import { measureMemory, memoryReport } from "./scenarios/memory.ts";
 import { measureRedis, type RedisTarget, redisReport } from "./scenarios/redis.ts";
 import { measureReshape } from "./scenarios/reshape/measure.ts";
@@ -40,6 +41,7 @@ import {
   hasThroughput,
   isCompleteClient,
   isCompleteDashboard,
+  isCompleteLeases,
   isCompleteMemory,
   isCompleteRedis,
   isCompleteReshape,
@@ -92,6 +94,7 @@ async function run(requested: Settings): Promise<void> {
     if (settings.only.includes("shards")) await runShards(settings, directory, environment);
     if (settings.only.includes("watchers")) await runWatchers(settings, directory, environment);
     if (settings.only.includes("snapshots")) await runSnapshots(settings, directory, environment);
+    if (settings.only.includes("leases")) await runLeases(settings, directory, environment);
     if (settings.only.includes("tiers")) await runTiers(settings, directory, environment);
     if (settings.only.includes("space")) await runSpace(settings, directory, environment);
     if (settings.only.includes("dashboard")) await runDashboard(settings, directory, environment);
@@ -280,6 +283,20 @@ async function runSnapshots(settings: Settings, directory: string, environment: 
   await scope.end();
   const report = snapshotsReport({ ...settings, environment, version, puts, openings: [...openings, idle] });
   publish("snapshots", report, settings.docs && isCompleteSnapshots(settings));
+}
+
+async function runLeases(settings: Settings, directory: string, environment: Environment): Promise<void> {
+  const options = { directory: join(directory, "leases"), version: versionOf(root), shards: settings.shards };
+  const kvorum = await startKvorum({ ...options, restart: false }, scope);
+  const cleanups = await measureLeases(kvorum, { ...settings, log });
+  await scope.end();
+  publish(
+    "leases",
+    leasesReport(environment, options, cleanups),
+    settings.docs && isCompleteLeases(settings),
+  );
+  const late = cleanups.filter(({ ms }) => ms > cleanupMsMax).map(({ what }) => what);
+  if (late.length > 0) throw new Error(`leases: not gone within ${cleanupMsMax} ms: ${late.join("; ")}`);
 }
 
 async function runTiers(settings: Settings, directory: string, environment: Environment): Promise<void> {

@@ -25,6 +25,7 @@ describe("the command line", () => {
           "reshape",
           "watchers",
           "snapshots",
+          "leases",
           "tiers",
           "space",
           "redis",

@@ -20,6 +20,7 @@ export type Part =
   | "reshape"
   | "watchers"
   | "snapshots"
+  | "leases"
   | "dashboard"
   | "tiers"
   | "space"
@@ -67,6 +68,8 @@ export interface Settings {
   readonly tiersReadsPerSecond: number;
   readonly dashboardSeconds: number;
   readonly watchers: number;
+  readonly leases: number;
+  readonly blockedLeases: number;
   readonly spaceMib: number;
   readonly redisRequests: number;
   readonly seed: number;
@@ -90,6 +93,7 @@ const parts: readonly Part[] = [
     "reshape",
     "watchers",
     "snapshots",
+    "leases",
     "tiers",
     "space",
     "redis",
@@ -157,10 +161,6 @@ export function parseSettings(argv: readonly string[]): Settings {
     .option("--growth-shards <N,…>", "shard-growth: one cluster for each count", counts, [3, 16, 1000])
     .option("--growth-seconds <N>", "data-growth, shard-growth: length of each measurement", positive, 15)
     .option("--watchers <N>", "watchers: number of clients", count, 1_000)
-    .option("--tiers-mib <N>", "tiers: data size", count, 96)
-    .option("--tiers-seconds <N>", "tiers: time in which the data is written", positive, 80)
-    .option("--tiers-reads-per-second <N>", "tiers: rate of reads", count, 300)
-    .option("--space-mib <N>", "space: size of the JSON values", count, 1024)
     .option("--redis-requests <N>", "redis: requests per measurement", count, 100_000)
     .option("--seed <N>", "seed for keys and values", count, 1)
     .option(
@@ -173,7 +173,15 @@ export function parseSettings(argv: readonly string[]): Settings {
       "only print the results; by default each complete section of docs/benchmarks.md is updated",
     )
     .exitOverride();
-  return withStorageOptions(withReshapeOptions(command)).parse(argv, { from: "user" }).opts<Settings>();
+  return withStorageOptions(withReshapeOptions(withLeaseOptions(command)))
+    .parse(argv, { from: "user" })
+    .opts<Settings>();
+}
+
+function withLeaseOptions(command: Command): Command {
+  return command
+    .option("--leases <N>", "leases: how many end together", count, 5_000)
+    .option("--blocked-leases <N>", "leases: how many wait for a dead shard", count, 600);
 }
 
 function withStorageOptions(command: Command): Command {
@@ -189,6 +197,10 @@ function withStorageOptions(command: Command): Command {
       3,
     )
     .option("--baseline <DIR>", "builds: a built checkout to compare this one with")
+    .option("--tiers-mib <N>", "tiers: data size", count, 96)
+    .option("--tiers-seconds <N>", "tiers: time in which the data is written", positive, 80)
+    .option("--tiers-reads-per-second <N>", "tiers: rate of reads", count, 300)
+    .option("--space-mib <N>", "space: size of the JSON values", count, 1024)
     .option("--memory-mib <N>", "memory: the node's budget", count, 512)
     .option("--memory-data-mib <N>", "memory: data size", count, 5120)
     .option("--memory-value-bytes <N>", "memory: value size", atMost(2 ** 20), 4096);
@@ -260,6 +272,10 @@ export function isCompleteShards({ only, shardCounts }: Settings): boolean {
 
 export function isCompleteWatchers({ only, watchers }: Settings): boolean {
   return only.includes("watchers") && watchers >= 1_000;
+}
+
+export function isCompleteLeases({ leases, blockedLeases }: Settings): boolean {
+  return leases >= 5_000 && blockedLeases >= 600;
 }
 
 export function isCompleteDashboard({ shardCounts, dashboardSeconds }: Settings): boolean {
