@@ -1,4 +1,4 @@
-import { systemKeyspace } from "#proto";
+import { type LeaseId, systemKeyspace } from "#proto";
 import type { TxnIntent, TxnRequest } from "#router/routing";
 import type { NodeProcess } from "../cluster/assembly.ts";
 import type { Mutant } from "./mutant.ts";
@@ -36,6 +36,29 @@ function attachesToEndedLease(node: NodeProcess): void {
     });
 }
 
+/** Cleans at most `slots` leases at once. An attempt keeps its slot until its timeout. */
+function cleansInSlots(slots: number): NonNullable<Mutant["node"]> {
+  return ({ router: { leases } }) => {
+    const waiting: LeaseId[] = [];
+    let free = slots;
+    const startNext = (): void => {
+      const lease = free > 0 ? waiting.shift() : undefined;
+      if (lease === undefined) return;
+      free -= 1;
+      leases.reaper.clean(lease, 3_000, (failure) => {
+        if (failure?.detail.includes("shutting down")) return;
+        if (failure !== undefined) waiting.push(lease);
+        free += 1;
+        startNext();
+      });
+    };
+    leases.reaper.add = (lease) => {
+      waiting.push(lease);
+      startNext();
+    };
+  };
+}
+
 export const leaseMutants: readonly Mutant[] = [
   {
     name: "attach-to-ended-lease",
@@ -51,5 +74,11 @@ export const leaseMutants: readonly Mutant[] = [
       rewriteOps(node, (op) =>
         op.kind === "evict" ? { kind: "delete", keyspace: op.keyspace, key: op.key } : op,
       ),
+  },
+  {
+    name: "blocked-leases-hold-slots",
+    about: "R62: ended leases that wait for a dead shard keep healthy ones from being cleaned",
+    plan: withBusyLeases,
+    node: cleansInSlots(8),
   },
 ];
