@@ -2,6 +2,7 @@ import { entryOf } from "./checker/entry-of.ts";
 import type { History } from "./checker/history.ts";
 import { Violation } from "./checker/violation.ts";
 import type { SimCluster } from "./cluster/cluster.ts";
+import { LeaseCleanupCheck } from "./lease-cleanup.ts";
 import type { Plan } from "./plan.ts";
 import { BusyReaders } from "./workload/store/busy-readers.ts";
 import { addressOf, scratchKeyspace, textOf } from "./workload/store/names.ts";
@@ -94,6 +95,8 @@ export class StorePhases {
     for (const watcher of workload.watchers.all) watcher.stop();
     if (this.#plan.hasBusyReaders === true) this.#checkReaders();
     if (this.#plan.hasLargeResults === true) this.#checkRetention();
+    const blocked = new LeaseCleanupCheck(this.#cluster, this.#await, this.#healMs).run();
+    if (blocked > 0) workload.counts["leases that waited for a dead shard"] = blocked;
     this.#await("nothing is left behind", this.#healMs, () => this.#leftover());
   }
 
