@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { leaseRowKey, systemKeyspace, type TxnOp } from "#proto";
+import { leaseRowKey, snapshotsSince, systemKeyspace, type TxnOp } from "#proto";
 import { ConsulService } from "#router/compat";
 import { HttpServer } from "#router/http";
 import type { TxnOutcome } from "#router/routing";
@@ -158,17 +158,75 @@ describe("R73: a transaction over a tree is serializable", () => {
     }
   });
 
-  it("deletes a tree of 999 keys or of more bytes than a count may read, and rejects a larger one whole", async () => {
+  it("deletes a tree of 1,000 keys or of more bytes than a count may read, and rejects a larger one whole", async () => {
     const f = await new Fixture().listen();
     await f.settle(f.commit(numbers(1_000).map((i) => put(`many/${i}`))));
+    await f.settle(f.commit([put("many/last")]));
     expect(await f.settle(f.txn([op("delete-tree", "many/")]))).toMatchObject({ status: 413 });
-    expect(await f.keys("many/")).toHaveLength(1_000);
+    expect(await f.keys("many/")).toHaveLength(1_001);
     await f.settle(f.commit([remove("many/0")]));
     expect(await f.settle(f.txn([op("delete-tree", "many/")]))).toMatchObject({ status: 200 });
     for (const i of numbers(6)) await f.settle(f.commit([put(`large/${i}`, Buffer.alloc(900_000))]));
     f.beforeCommit = () => f.commit([put("large/4a")]);
     expect(await f.settle(f.txn([op("delete-tree", "large/")]))).toMatchObject({ status: 200 });
     expect(await f.keys("")).toEqual([]);
+  });
+
+  it("replacements of a tree that leaves no room for its counts commit, one after the other", async () => {
+    const f = await new Fixture().listen();
+    for (const part of numbers(2))
+      await f.settle(f.commit(numbers(480).map((i) => put(`t/${part}-${i}`, Buffer.alloc(3_500)))));
+    const replace = (node: number) => f.txn([op("delete-tree", "t/"), set(`t/own-${node}`)], node);
+    const replies = await f.settle(Promise.all([replace(0), replace(1)]));
+    expect(replies.map(({ status }) => status)).toEqual([200, 200]);
+    expect(await f.keys("t/")).toHaveLength(1);
+  });
+
+  it("a transaction that has conflicted delays writes to its keys, and not to the keys between them", async () => {
+    const f = await new Fixture().listen();
+    // The notice to other nodes needs the internal keyspace.
+    await f.session();
+    const waitedMs = new Map<string, number>();
+    const time = async (key: string, node: number): Promise<void> => {
+      const startMs = f.clock.nowMs();
+      await f.send("PUT", `kv/${key}?timeout=60s`, "first", node);
+      // The first write makes its node read the notice.
+      await new Promise<void>((resolve) => f.clock.after(50, resolve));
+      await f.send("PUT", `kv/${key}?timeout=60s`, "second", node);
+      waitedMs.set(`${key} ${node}`, f.clock.nowMs() - startMs);
+    };
+    const conflict = (round: number) => async (): Promise<void> => {
+      if (round === 4) await Promise.all([time("m", 0), time("n", 1), time("z", 0), time("z", 1)]);
+      else {
+        await f.commit([put("a", `${round}`)]);
+        f.beforeCommit = conflict(round + 1);
+      }
+    };
+    f.beforeCommit = conflict(0);
+    const body = JSON.stringify([op("get-or-empty", "a"), set("z")]);
+    expect((await f.settle(f.send("PUT", "txn?timeout=60s", body))).status).toBe(200);
+    expect(
+      [...waitedMs]
+        .filter(([, ms]) => ms >= 500)
+        .map(([write]) => write)
+        .sort(),
+    ).toEqual(["z 0", "z 1"]);
+  });
+
+  it("DELETE ?recurse keeps time for its batches if slow commits conflict", async () => {
+    const f = await new Fixture().listen();
+    await f.settle(f.commit([put("t/old")]));
+    for (const disk of f.disks.values()) disk.faults.syncDelayMs = () => 200;
+    const conflict = (round: number) => async (): Promise<void> => {
+      await f.commit([put(`t/new-${round}`)]);
+      f.beforeCommit = conflict(round + 1);
+    };
+    f.beforeCommit = conflict(0);
+    expect(await f.settle(f.send("DELETE", "kv/t/?recurse&timeout=5s"))).toEqual({
+      status: 200,
+      text: "true",
+    });
+    expect(await f.keys("t/old")).toEqual([]);
   });
 
   it.each([
@@ -244,6 +302,20 @@ describe("R73: a read of several pages shows no part of a transaction", () => {
         expect(a?.Value).toBe(z?.Value);
       }
     });
+  });
+
+  it("without snapshots, a transaction that only reads validates the keys of its trees", async () => {
+    const f = await new Fixture().listen();
+    const write = (text: string) => f.commit([put("t/a", text), put("t/z", text)]);
+    await f.settle(write("old"));
+    const { router } = f.node("n1");
+    vi.spyOn(router, "clusterVersion").mockReturnValue(snapshotsSince - 1);
+    const scan = router.scan.bind(router);
+    vi.spyOn(router, "scan")
+      .mockImplementationOnce(scan)
+      .mockImplementationOnce((intent, done) => void write("new").then(() => scan(intent, done)));
+    const results = resultsOf(await f.settle(f.txn([op("get-tree", "t/a"), op("get-tree", "t/z")])));
+    expect(results.map(({ Value }) => Value)).toEqual([btoa("new"), btoa("new")]);
   });
 
   it("more readers than max_open_snapshots finish, and leave no snapshot open", async () => {

@@ -21,8 +21,10 @@ const verbs = [
   "check-session",
 ] as const satisfies readonly ConsulOperation["verb"][];
 
-/** The fields of a KV operation, in lower case. Consul's Go client sends the last two, which are ignored. */
-const kvFields = ["verb", "key", "value", "flags", "index", "session", "namespace", "partition"];
+/** Consul's Go client sends the first two. An operation that is made from an entry has the others. */
+const ignoredFields = ["namespace", "partition", "lockindex", "createindex", "modifyindex"];
+/** The fields of a KV operation, in lower case. */
+const kvFields = ["verb", "key", "value", "flags", "index", "session", ...ignoredFields];
 
 /** Parses the body of `/v1/txn`. @throws Problem that names the invalid operation */
 export function readOperations(body: Uint8Array): readonly ConsulOperation[] {

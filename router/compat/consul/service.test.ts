@@ -131,6 +131,12 @@ describe("rejected requests", () => {
   });
 });
 
+it("an operation may keep the fields of the entry that it was made from", async () => {
+  const { send } = await serve();
+  const entry = { Key: "a", Value: "eA==", Flags: 0, LockIndex: 0, CreateIndex: 7, ModifyIndex: 7 };
+  expect((await send("PUT", "txn", JSON.stringify([{ KV: { ...entry, Verb: "set" } }]))).status).toBe(200);
+});
+
 describe("as in Consul", () => {
   it("flags and indexes are unsigned 64-bit integers, also in a transaction", async () => {
     const { fixture, send } = await serve();

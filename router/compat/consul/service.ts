@@ -144,14 +144,18 @@ async function removeTree(request: CompatRequest, shared: Coordination): Promise
   if (splitUrl(request.exchange.request.url ?? "").path === "/v1/kv")
     throw new Problem("key_empty", "Missing key name: to delete every key, use the path /v1/kv/");
   const key = request.captured("key");
+  const { calls, parameters } = request;
+  // Slow commits must leave time for the batches.
+  const mayRetry = (conflicts: number): boolean =>
+    conflicts < treeDeleteTriesMax && calls.leftMs > parameters.timeoutMs / 2;
   try {
-    await transact(request, [{ verb: "delete-tree", key }], shared, treeDeleteTriesMax);
+    await transact(request, [{ verb: "delete-tree", key }], shared, mayRetry);
   } catch (error) {
     const mayBatch =
       error instanceof Problem && ["request_too_large", "too_busy", "contention"].includes(error.code);
     if (!mayBatch || error.more.outcome === "unknown") throw error;
     request.exchange.release();
-    await request.calls.deleteRange({ keyspace, range: prefixSelection(key).range });
+    await calls.deleteRange({ keyspace, range: prefixSelection(key).range });
   }
 }
 

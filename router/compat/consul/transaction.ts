@@ -22,7 +22,7 @@ import {
   sizeOf,
 } from "./state.ts";
 import { type ConsulOperation, type Rejection, type Result, TxnBuilder, tooManyKeys } from "./txn-builder.ts";
-import { hullOf, type Turn, type WriteTurns } from "./write-turns.ts";
+import type { Turn, WriteTurns } from "./write-turns.ts";
 
 export type Outcome =
   | { readonly kind: "done"; readonly results: readonly Result[] }
@@ -38,38 +38,38 @@ export interface Coordination {
  * Executes the operations as one serializable transaction (R73), with optimistic concurrency control: reads their keys,
  * evaluates them locally, and commits on condition that the keys and trees they depend on are unchanged. On a conflict,
  * which means that another writer made progress, it retries until the deadline. Operations that only read do not retry,
- * but read one instant.
- * @param triesMax - gives up after this many conflicts
+ * but read one instant, if the cluster has snapshots.
+ * @param mayRetry - called with the number of conflicts so far; false gives up before the deadline
  * @throws Problem; `contention` if it gives up
  */
 export async function transact(
   request: CompatRequest,
   operations: readonly ConsulOperation[],
   { snapshots, turns }: Coordination,
-  triesMax: number = Number.POSITIVE_INFINITY,
+  mayRetry: (conflicts: number) => boolean = () => true,
 ): Promise<Outcome> {
   for (const operation of operations) check(request, operation);
   const { calls, exchange, backend } = request;
   const hasTree = operations.some(isOfTree);
   const isReadOnly = operations.every(isReading);
   if (operations.length === 0) return { kind: "done", results: [] };
-  if (isReadOnly && (hasTree || backend.router.clusterVersion() >= snapshotsSince)) {
+  if (isReadOnly && backend.router.clusterVersion() >= snapshotsSince) {
     // Single keys are validated first, because only a write to one of them then costs a snapshot.
     const validated = hasTree ? undefined : await attempt(request, operations);
     return validated ?? (await read(request, operations, snapshots));
   }
-  const range = hullOf(operations.map((operation) => selectionOf(operation).range));
+  const ranges = operations.map((operation) => selectionOf(operation).range);
   let turn: Turn | undefined;
   try {
     for (let tries = 1; ; tries++) {
-      await turns.wait(range, turn, calls.leftMs);
+      await turns.wait(ranges, turn, calls.leftMs);
       const outcome = await attempt(request, operations);
       if (outcome !== undefined) return outcome;
-      if (tries === triesMax || calls.leftMs <= 1) throw conflicted();
+      if (!mayRetry(tries) || calls.leftMs <= 1) throw conflicted();
       // The next try reserves memory for its own results.
       exchange.release();
       turn?.conflicted();
-      if (hasTree || operations.length > 1) turn ??= turns.take(range);
+      if (hasTree || operations.length > 1) turn ??= turns.take(ranges);
     }
   } finally {
     turn?.end();

@@ -9,12 +9,12 @@ const ttlMs = 1_000;
 export const noticePollMs = 25;
 
 /**
- * Tells the other nodes which range a starving transaction needs, through one row of the internal keyspace. The row is only
+ * Tells the other nodes which ranges a starving transaction needs, through one row of the internal keyspace. The row is only
  * advice, so no request waits for a read or write of it, and failures are ignored.
  */
 export class TurnNotice {
   readonly #backend: Backend;
-  #range: KeyRange | undefined;
+  #ranges: readonly KeyRange[] = [];
   #readAtMs = Number.NEGATIVE_INFINITY;
   #isReading = false;
 
@@ -22,8 +22,8 @@ export class TurnNotice {
     this.#backend = backend;
   }
 
-  /** Returns the range of the notice that was last seen, and reads the notice again in the background. */
-  poll(): KeyRange | undefined {
+  /** Returns the ranges of the notice that was last seen, and reads the notice again in the background. */
+  poll(): readonly KeyRange[] {
     const { router, clock, cache } = this.#backend;
     const ageMs = clock.nowMs() - this.#readAtMs;
     // A read would create the internal keyspace, which holds no notice until the first one has created it.
@@ -34,20 +34,21 @@ export class TurnNotice {
         (outcome) => {
           this.#isReading = false;
           this.#readAtMs = clock.nowMs();
-          this.#range = outcome.kind === "found" ? decodeRange(outcome.stored.value) : undefined;
+          this.#ranges = outcome.kind === "found" ? decodeRanges(outcome.stored.value) : [];
         },
       );
     }
-    return ageMs < ttlMs ? this.#range : undefined;
+    return ageMs < ttlMs ? this.#ranges : [];
   }
 
   /** Replaces any other notice, so its owner repeats this after each conflict. */
-  post({ start, end }: KeyRange): void {
-    this.#write({ kind: "put", key, value: encode([start, end]), contentType: "", ttlMs });
+  post(ranges: readonly KeyRange[]): void {
+    const value = encode([ranges.map(({ start, end }) => [start, end])]);
+    this.#write({ kind: "put", key, value, contentType: "", ttlMs });
   }
 
   withdraw(): void {
-    this.#range = undefined;
+    this.#ranges = [];
     this.#write({ kind: "delete", key });
   }
 
@@ -59,7 +60,9 @@ export class TurnNotice {
   }
 }
 
-function decodeRange(value: Uint8Array): KeyRange {
-  const f = FieldReader.of(value, "turn notice");
-  return { start: f.bytes(), end: f.bytes() };
+function decodeRanges(value: Uint8Array): readonly KeyRange[] {
+  return FieldReader.of(value, "turn notice").list((range) => {
+    const f = new FieldReader(range, "range of a turn notice");
+    return { start: f.bytes(), end: f.bytes() };
+  });
 }

@@ -113,6 +113,8 @@ export class TxnBuilder {
   }
 
   /**
+   * The counts of the trees take only the room that the keys leave, so that they never make a transaction too large. A part
+   * of a tree without its count is the keys that were read (R73).
    * @param hasCounts - whether the cluster's version has range conditions. Without, a tree is the keys that were read.
    * @throws Problem request_too_large
    */
@@ -121,10 +123,11 @@ export class TxnBuilder {
     // Without a write, the transaction takes effect when its keys were read, and the holders were live then.
     const holders = steps.length === 0 && this.#trees.length === 0 ? [] : [...this.#holders].map(leaseGuard);
     const guards = [...this.#lockGuards, ...holders, ...this.#guards.values()];
+    const room = txnOpsMax - guards.length - steps.length;
+    if (room < 0) throw tooManyKeys();
     const isRequired = (key: Uint8Array): boolean =>
       this.#guards.has(latin1Of(key)) || this.#required.has(latin1Of(key));
-    const counts = hasCounts ? treeCounts(this.#trees, this.#present, isRequired) : [];
-    if (guards.length + counts.length + steps.length > txnOpsMax) throw tooManyKeys();
+    const counts = hasCounts ? treeCounts(this.#trees, this.#present, isRequired).slice(0, room) : [];
     return { guards, steps, otherwise: [], ...(counts.length === 0 ? {} : { counts }) };
   }
 
@@ -289,7 +292,7 @@ export class TxnBuilder {
 }
 
 export function tooManyKeys(): Problem {
-  const detail = `a transaction that writes may read and write at most ${txnOpsMax} keys; a tree counts as its keys and one more`;
+  const detail = `a transaction that writes may read and write at most ${txnOpsMax} keys, those of its trees included`;
   return new Problem("request_too_large", detail);
 }
 

@@ -1,4 +1,4 @@
-import { compareBytes, rangesOverlap } from "#proto";
+import { rangesOverlap } from "#proto";
 import type { Backend } from "#router/http";
 import type { KeyRange } from "#router/routing";
 import type { Clock } from "#runtime";
@@ -11,7 +11,7 @@ const conflictsBeforeNotice = 3;
 
 /** A transaction's place in the queue. */
 export interface Turn {
-  readonly range: KeyRange;
+  readonly ranges: readonly KeyRange[];
   readonly ended: Promise<void>;
   /** Reports a further conflict. */
   conflicted(): void;
@@ -35,17 +35,17 @@ export class WriteTurns {
   }
 
   /** Joins the queue, after a first conflict. The caller must end the turn. */
-  take(range: KeyRange): Turn {
+  take(ranges: readonly KeyRange[]): Turn {
     let resolve = (): void => {};
     let conflicts = 1;
     const turn: Turn = {
-      range,
+      ranges,
       ended: new Promise((done) => {
         resolve = done;
       }),
       conflicted: () => {
         conflicts += 1;
-        if (conflicts >= conflictsBeforeNotice) this.#notice.post(range);
+        if (conflicts >= conflictsBeforeNotice) this.#notice.post(ranges);
       },
       end: () => {
         this.#turns.splice(this.#turns.indexOf(turn), 1);
@@ -61,13 +61,15 @@ export class WriteTurns {
    * Waits for the last overlapping turn before `own`. A write without a turn waits for the last of all, and for the notice.
    * @param leftMs - the request's remaining time, of which the wait takes at most half
    */
-  async wait({ start, end }: KeyRange, own: Turn | undefined, leftMs: number): Promise<void> {
-    const overlaps = (other: KeyRange | undefined): boolean =>
-      other !== undefined && rangesOverlap(other.start, other.end, start, end);
+  async wait(ranges: readonly KeyRange[], own: Turn | undefined, leftMs: number): Promise<void> {
+    const overlaps = (others: readonly KeyRange[]): boolean =>
+      others.some((other) =>
+        ranges.some(({ start, end }) => rangesOverlap(other.start, other.end, start, end)),
+      );
     const clock = this.#clock;
     const endMs = clock.nowMs() + Math.min(waitMsMax, leftMs / 2);
     const earlier = own === undefined ? this.#turns : this.#turns.slice(0, this.#turns.indexOf(own));
-    const last = earlier.findLast(({ range }) => overlaps(range));
+    const last = earlier.findLast((turn) => overlaps(turn.ranges));
     if (last !== undefined)
       await new Promise<void>((resolve) => {
         const cancel = clock.after(endMs - clock.nowMs(), resolve);
@@ -79,12 +81,4 @@ export class WriteTurns {
     while (own === undefined && clock.nowMs() + noticePollMs < endMs && overlaps(this.#notice.poll()))
       await new Promise<void>((resolve) => clock.after(noticePollMs, resolve));
   }
-}
-
-/** The smallest range that contains all of `ranges`, of which there must be at least one. */
-export function hullOf(ranges: readonly KeyRange[]): KeyRange {
-  return ranges.reduce((a, b) => ({
-    start: compareBytes(a.start, b.start) <= 0 ? a.start : b.start,
-    end: a.end.length === 0 || (b.end.length > 0 && compareBytes(a.end, b.end) >= 0) ? a.end : b.end,
-  }));
 }
