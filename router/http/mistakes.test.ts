@@ -32,6 +32,7 @@ const valid: Readonly<Record<string, Request>> = {
   renewLease: {},
   openSnapshot: { body: { keyspaces: ["default"], prefix: "a", ttl: "1m" } },
   deleteSnapshot: {},
+  removeSnapshot: {},
   renewSnapshot: { body: {} },
   changeNode: { body: { labels: { zone: "a" }, weight: 2 } },
   removeNode: {},
