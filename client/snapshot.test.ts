@@ -25,7 +25,7 @@ async function renewalsIn(f: ClientFixture): Promise<number> {
 
 const ttl = "3s";
 
-it("a dropped snapshot is no longer renewed", async () => {
+it("R71: a dropped snapshot is not renewed", async () => {
   const f = fixture();
   await f.kv.snapshot({ ttl }).then(() => {});
   expect(await renewalsIn(f)).toBe(0);

@@ -215,7 +215,7 @@ describe("a snapshot over all shards", () => {
     expect(c.any.router.inFlight).toBe(0);
   });
 
-  it("leaves each token places for backups, whatever other tokens hold, also after a split and a restart", () => {
+  it("R71: leaves each token places for backups, whatever other tokens hold, also after a split and a restart", () => {
     const c = new Cluster(1);
     c.configure({ max_open_snapshots: 2 });
     c.putAll("old");
