@@ -17,8 +17,8 @@ export const stepOptionsSince = 6;
 export const txnShardsMax = 256;
 /** Limit of the bytes that one transaction reads on all shards together, counted ranges included. */
 export const txnReadBytesMax: number = 4 * 2 ** 20;
-/** Limit of the occupied slots that the ranges of one part search in a hash keyspace (R13). */
-export const txnSlotsMax: number = 2 ** 18;
+/** Limit of the slots that the ranges of one part search in a hash keyspace (R13). Any two ranges fit. */
+export const txnSlotsMax: number = 2 ** 17;
 const txnIdLengthMax = 64;
 
 /** The address of a part or of a home: the key by which its steps are routed. */

@@ -18,7 +18,7 @@ type SlotKey = readonly [slot: number, key: string];
 const row = encodeValueRow({ revision: 1, contentType: "", value: noBytes });
 
 /** Returns a function that counts ranges over these keys, and reports the cost. */
-function counterOver(keys: readonly SlotKey[]) {
+function counterOver(keys: readonly SlotKey[], rowsMax = Number.POSITIVE_INFINITY) {
   const engine = openMemory(new MemoryDisk());
   writeRows(engine, (tx) => {
     for (const [slot, key] of keys)
@@ -27,14 +27,14 @@ function counterOver(keys: readonly SlotKey[]) {
   return (...ranges: CountedRange[]) => {
     const cost = { seeks: 0, rows: 0 };
     const scan: typeof engine.scan = (range, options) => {
-      const page = engine.scan(range, options);
+      const page = engine.scan(range, { ...options, limit: Math.min(options.limit, rowsMax) });
       cost.seeks += 1;
       cost.rows += page.rows.length / 2;
       return page;
     };
     const counter = new KeyCounter({ scan }, 1, 0, txnReadBytesMax);
     const counts = ranges.map((range) => counter.count(range));
-    return { counts, bytes: counter.bytes, isOverLimit: counter.isOverLimit, ...cost };
+    return { counts, bytes: counter.bytes, slots: counter.slots, isOverLimit: counter.isOverLimit, ...cost };
   };
 }
 
@@ -73,11 +73,24 @@ it("R13: searches all 65,536 slots in a few seeks, up to the limit of slots", ()
   const one = count(range);
   expect(one).toMatchObject({ counts: [1], isOverLimit: false });
   expect(one.seeks).toBeLessThan(300);
-  expect(count(range, range, range, range, range).isOverLimit).toBe(true);
+  expect(count(range, range).isOverLimit).toBe(false);
+  expect(count(range, range, range).isOverLimit).toBe(true);
   expect(count(inAllSlots("p", "q")).isOverLimit).toBe(true);
 });
 
-it("R13: seeks past the other keys of full slots", () => {
-  const keys = Array.from({ length: 4_000 }, (_, i): SlotKey => [i % 8, `${i % 16 < 8 ? "a" : "x"}${i}`]);
-  expect(counterOver(keys)(inAllSlots("p", "q")).rows).toBeLessThan(40);
+it("R13: passes the other keys of a full slot with one seek", () => {
+  const keys = Array.from(
+    { length: 4_000 },
+    (_, i): SlotKey => [i % 100, `${i % 200 < 100 ? "a" : "x"}${i}`],
+  );
+  const { seeks, rows } = counterOver(keys)({ ...inAllSlots("p", "q"), countsSlots: true });
+  expect(seeks).toBeLessThanOrEqual(101);
+  expect(rows).toBeLessThanOrEqual(200);
+});
+
+it("R38: searches the same number of slots, however the rows are paged", () => {
+  const keys = Array.from({ length: 3_000 }, (_, i): SlotKey => [(i * i) % 4_099, `${"apx"[i % 3]}${i}`]);
+  const searched = (rowsMax: number): number =>
+    counterOver(keys, rowsMax)({ ...inAllSlots("p", "q"), countsSlots: true }).slots;
+  expect([searched(1), searched(3)]).toEqual([searched(256), searched(256)]);
 });

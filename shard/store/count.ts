@@ -7,6 +7,7 @@ import {
   inRange,
   type KeyBounds,
   keyAfter,
+  noBytes,
   slotAt,
   slotBoundary,
   slotBytes,
@@ -16,6 +17,8 @@ import type { Engine } from "#storage";
 import { dataRange, type KeyRange } from "./owned-rows.ts";
 
 const pageRows = 256;
+/** The second row shows whether a longer page would save seeks. */
+const pageRowsMin = 2;
 const pageBytes = 256 * 1024;
 /** Every row counts as at least this many bytes, so that the limit also bounds the time of a count (R13). */
 const rowBytesMin = 64;
@@ -31,8 +34,8 @@ export class KeyCounter {
   readonly #keyspace: number;
   readonly #watermarkMs: number;
   readonly #bytesMax: number;
-  /** The occupied slots that were searched. */
-  #slots = 0;
+  /** The searches of a slot that have ended at a key outside the range. Each costs at most one seek. */
+  slots = 0;
   /** The keys and values in the ranges so far, hidden ones included. */
   bytes = 0;
   /** The earliest end of a TTL among the counted keys, in ms since 1970. */
@@ -48,7 +51,7 @@ export class KeyCounter {
 
   /** Once this is true, counts are incomplete. */
   get isOverLimit(): boolean {
-    return this.bytes > this.#bytesMax || this.#slots > txnSlotsMax;
+    return this.bytes > this.#bytesMax || this.slots > txnSlotsMax;
   }
 
   count({ start, end, keys, countsSlots }: CountedRange): number {
@@ -71,28 +74,40 @@ export class KeyCounter {
 
   /**
    * Counts the user keys in `keys`, in every slot of a hash keyspace. Where slots have few other keys, it reads through
-   * them in long pages. Where they have many, it seeks past them.
+   * them in long pages. Where they have many, it seeks past them. It ignores the rows that a seek would have passed, so
+   * both ways have the same result.
    */
   #countSlots(range: KeyRange, keys: KeyBounds, countsSlots: boolean): number {
+    // Without `countsSlots`, every occupied slot must be found, which takes a second seek.
+    const slotStart = countsSlots ? keys.start : noBytes;
+    /** The next needed row is the first from this user key of this slot on. */
+    let [slot, from] = [slotAt(range.start), slotStart];
+    let unread = range.start;
+    let chargedSlot = -1;
     let count = 0;
-    let slot = -1;
-    let limit = 1;
-    for (let start: Uint8Array | undefined = range.start; start !== undefined && !this.isOverLimit; ) {
+    for (let limit = pageRowsMin; slot <= slotMax && !this.isOverLimit; ) {
+      const next = concatBytes(slotBoundary(slot), from);
+      const start = compareBytes(next, unread) > 0 ? next : unread;
       const { rows, finished } = this.#scan({ ...range, start }, limit);
       let needed = 0;
       for (let i = 0; i < rows.length; i += 2) {
         const key = encodedKeyOf(rows[i] as Uint8Array);
-        const isFirst = slotAt(key) !== slot;
-        const isSelected = inRange(key.subarray(slotBytes), keys.start, keys.end);
-        if (isFirst && countsSlots) this.#slots += 1;
-        else if (isFirst) this.bytes += slotCostBytes;
+        const [at, userKey] = [slotAt(key), key.subarray(slotBytes)];
+        if (at < slot || (at === slot && compareBytes(userKey, from) < 0)) continue;
+        needed += 1;
+        if (!countsSlots && at !== chargedSlot) this.bytes += slotCostBytes;
+        chargedSlot = at;
+        const isSelected = inRange(userKey, keys.start, keys.end);
         if (isSelected) count += this.#take(rows[i] as Uint8Array, rows[i + 1] as Uint8Array);
-        if (isFirst || isSelected) needed += 1;
-        slot = slotAt(key);
+        else if (countsSlots) this.slots += 1;
+        const isPast = !isSelected && compareBytes(userKey, keys.start) >= 0;
+        [slot, from] = isPast ? [at + 1, slotStart] : [at, keys.start];
       }
       const last = rows.at(-2);
-      start = finished || last === undefined ? undefined : nextNeeded(encodedKeyOf(last), keys);
-      limit = rows.length / 2 > rowsPerSeek * needed ? 1 : Math.min(2 * limit, pageRows);
+      if (finished || last === undefined) break;
+      unread = keyAfter(encodedKeyOf(last));
+      // Each needed row after the first has saved a seek.
+      limit = rows.length / 2 > rowsPerSeek * (needed - 1) ? pageRowsMin : Math.min(2 * limit, pageRows);
     }
     return count;
   }
@@ -111,12 +126,4 @@ export class KeyCounter {
     if (isEmpty) return { rows: [], finished: true };
     return this.#rows.scan(dataRange(range), { limit, maxBytes: pageBytes });
   }
-}
-
-/** The first position after `key` that can be in `keys` or start a slot; undefined after the last slot. */
-function nextNeeded(key: Uint8Array, keys: KeyBounds): Uint8Array | undefined {
-  const [slot, userKey] = [slotAt(key), key.subarray(slotBytes)];
-  if (compareBytes(userKey, keys.start) < 0) return concatBytes(slotBoundary(slot), keys.start);
-  if (inRange(userKey, keys.start, keys.end)) return keyAfter(key);
-  return slot === slotMax ? undefined : slotBoundary(slot + 1);
 }
