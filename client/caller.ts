@@ -326,11 +326,11 @@ function stepMsOf({ path, query }: Request, timeoutMs: number): number {
 }
 
 /**
- * Whether a request is a write that servers do not deduplicate, such as a range delete. A healthy server must have finished
- * one attempt before the next starts, or the loser would go on deleting after the call has returned.
+ * Whether a request has an effect that servers do not deduplicate. A healthy server must have finished one attempt before the
+ * next starts, or the loser would go on deleting a range after the call has returned, or leave a snapshot open.
  */
-function isExclusive({ method, once }: Request): boolean {
-  return !once && method !== "GET" && method !== "POST";
+function isExclusive({ method, path, once }: Request): boolean {
+  return !once && method !== "GET" && (method !== "POST" || path === "/v1/snapshots");
 }
 
 /** Passes the server's timing to the call. @returns whether the response is the call's result */

@@ -74,6 +74,17 @@ describe("with one address", () => {
     expect(await f.settle(f.kv.deleteRange({ prefix: "a/" }))).toEqual({ deleted: 1 });
   });
 
+  it("a slow server opens one snapshot for a call, not one for each attempt", async () => {
+    const f = lone();
+    let opened = 0;
+    f.answer = ({ timeoutMs }) =>
+      timeoutMs < 4_000
+        ? { ...problem(503, "unavailable"), afterMs: timeoutMs }
+        : { afterMs: 4_000, body: { id: `s${++opened}` } };
+    expect(await f.settle(f.kv.snapshot())).toMatchObject({ id: "s1" });
+    expect(opened).toBe(1);
+  });
+
   it("a lease survives five attempts without a response in one renewal", async () => {
     const f = lone({ body: { id: "l" } }, ...Array<Behaviour>(5).fill("silence"), { body: {} });
     const lease = await f.kv.lease({ ttl: "9s" });
