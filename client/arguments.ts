@@ -38,6 +38,11 @@ function integer(expected: string, min = Number.NEGATIVE_INFINITY): Check {
   );
 }
 
+/** @param convert - as for `is` */
+export function boolean(convert: (value: unknown) => boolean | undefined): Check {
+  return is("true or false", (given) => typeof given === "boolean", convert);
+}
+
 /** A value to write. Its codec checks it. */
 export const value: Check = (given) => given;
 export const string: Check = is("a string", isString);
@@ -56,10 +61,8 @@ export const duration: Check = is(
 /** The client computes expiry times, and a `Date` ends at 8.64e15 ms. */
 const ttl: Check = (given, own, warn) =>
   parseDuration(`${duration(given, own, warn)}`) < 8e15 ? given : mismatch(own, "at most 3650d", given);
-export const flag: Check = is(
-  "true or false",
-  (given) => typeof given === "boolean",
-  (given) => (given === "true" || given === 1 ? true : given === "false" || !given ? false : undefined),
+export const flag: Check = boolean((given) =>
+  given === "true" || given === 1 ? true : given === "false" || !given ? false : undefined,
 );
 
 /** A name in a path. URL parsers remove `.` and `..`, which would address something else. */
@@ -100,6 +103,8 @@ const selects = (field: string, given: Fields): boolean => isSet(field, given) &
 const guards = (field: string, given: Fields): boolean =>
   selects(field, given) || (isSet(field, given) && guarding.test(field));
 
+const noOptions = lenient("an object", () => false);
+
 /** The options of a read. */
 function reading(table: Readonly<Record<string, Check>>): Check {
   const check = fields(table, selects);
@@ -107,8 +112,7 @@ function reading(table: Readonly<Record<string, Check>>): Check {
   return (given, own, warn, first) => {
     if (given === undefined) return given;
     // `keys.map(read)` passes an index.
-    if (given === null || typeof given === "number")
-      return void warn(`${own} is ignored: it should be an object`);
+    if (given === null || given === false || typeof given === "number") return noOptions(given, own, warn);
     // `scan(query, query)` uses one object as the range and as the options.
     return (given === first ? checkShared : check)(given, own, warn);
   };
@@ -116,7 +120,9 @@ function reading(table: Readonly<Record<string, Check>>): Check {
 
 /** The options of a write. */
 export function writing(table: Readonly<Record<string, Check>>): Check {
-  return optional(fields(table, guards, checkCondition));
+  const check = fields(table, guards, checkCondition);
+  // `isTemporary && { ttl }` gives false.
+  return optional((given, own, warn) => (given === false ? noOptions : check)(given, own, warn));
 }
 
 /** Options that must have a `ttl`. */
@@ -133,11 +139,7 @@ function checkCondition({ ifRevision, ifAbsent }: Fields, given: Fields, own: st
     warn(`${own}.ifAbsent is undefined, so the write is unconditional`);
 }
 
-const ifAbsent = is(
-  "true or false",
-  (given) => typeof given === "boolean",
-  (given) => (given ? undefined : false),
-);
+const ifAbsent = boolean((given) => (given ? undefined : false));
 
 /** An option of a related method that has no effect on this one. */
 const unused: Check = (_, own, warn) => void warn(`${own} has no effect here`);
@@ -200,17 +202,21 @@ const onInvalid: Check = lenient(
   (given) => given === "throw" || given === "skip" || isFunction(given),
 );
 
+const idempotencyKey = is(
+  "a string of visible ASCII characters",
+  (given) => isString(given) && /^[!-~]+$/.test(given),
+  textOfNumber,
+);
+
 /** The options of every call. A read has no use for `idempotencyKey`, but may share its options with a write. */
 const call: Table<Call & Pick<Write, "idempotencyKey">> = {
   signal: nullable(is("an AbortSignal", (given) => isFunction(fieldOf(given, "addEventListener")))),
   timeout: duration,
   traceparent: nullable(lenient("a W3C traceparent", (given) => isString(given) && /^[ -~]*$/.test(given))),
   trace: nullable(callback),
-  idempotencyKey: is(
-    "a string of visible ASCII characters",
-    (given) => isString(given) && /^[!-~]+$/.test(given),
-    textOfNumber,
-  ),
+  // `headers.get("idempotency-key")` gives null for a request without one.
+  idempotencyKey: (given, own, warn) =>
+    given === null ? void warn(`${own} is null and ignored`) : idempotencyKey(given, own, warn),
 };
 
 const read: Table<Read> = {

@@ -1,16 +1,6 @@
-import { duration, name } from "./arguments.ts";
+import { boolean, callback, duration, name, value as unchecked } from "./arguments.ts";
 import type { Caller } from "./caller.ts";
-import {
-  type Check,
-  type Fields,
-  fields,
-  is,
-  isMisdirecting,
-  isObject,
-  nullable,
-  once,
-  type Table,
-} from "./check.ts";
+import { type Fields, fields, is, isMisdirecting, isObject, nullable, once, type Table } from "./check.ts";
 import { defaultFetch, defaultSeams, defaultToken, defaultUrls, defaultWarn, overFetch } from "./defaults.ts";
 import { msOf } from "./duration.ts";
 import { badAddress } from "./errors.ts";
@@ -49,17 +39,8 @@ export interface KvorumOptions {
   readonly seams?: Partial<Seams> | undefined;
 }
 
-const isFunction = (value: unknown): boolean => typeof value === "function";
-const hook = nullable(is("a function", isFunction));
-const toggle = nullable(
-  is(
-    "true or false",
-    (value) => typeof value === "boolean",
-    (value) => value !== "false" && Boolean(value),
-  ),
-);
-/** `addressesOf` checks them. */
-const addresses: Check = (value) => value;
+const hook = nullable(callback);
+const toggle = nullable(boolean((value) => value !== "false" && Boolean(value)));
 const seams: Table<Seams> = {
   fetch: hook,
   nowMs: hook,
@@ -73,12 +54,13 @@ const seams: Table<Seams> = {
 const checkSeams = fields(seams, () => false);
 
 const table: Table<KvorumOptions> = {
-  urls: addresses,
-  url: addresses,
+  // `addressesOf` checks the addresses.
+  urls: unchecked,
+  url: unchecked,
   keyspace: name,
   token: is(
     "a string or a function",
-    (value) => typeof value === "string" || isFunction(value),
+    (value) => typeof value === "string" || typeof value === "function",
     (value) => (value === null || value === false || Number.isFinite(value) ? `${value}` : undefined),
   ),
   timeout: duration,
