@@ -1,9 +1,10 @@
 import type { ApiType, SchemaName } from "#proto";
 import { callOptions, flag, nameOrId } from "./arguments.ts";
+import { Deadline } from "./callback.ts";
 import type { Caller, Query, Request } from "./caller.ts";
 import { addChecks, type Check, isObject, mismatch, optional, type Signature } from "./check.ts";
 import { stringify } from "./codec.ts";
-import { KvorumError } from "./errors.ts";
+import { KvorumError, timeoutError } from "./errors.ts";
 import { jsonOf } from "./http.ts";
 import type { Call } from "./types.ts";
 import { pause } from "./within.ts";
@@ -173,20 +174,14 @@ export function adminOf(caller: Caller): Admin {
   const admin: Admin = {
     ...Object.fromEntries(methods),
     async waitForOperation(id, options = {}) {
-      const { seams } = caller;
-      const endMs = seams.nowMs() + caller.timeoutMs(options);
+      const deadline = new Deadline(caller, options);
       for (;;) {
-        const timeout = Math.max(1, endMs - seams.nowMs());
-        const operation = await admin.getOperation(id, {}, { ...options, timeout });
+        const operation = await admin.getOperation(id, {}, deadline.call());
         const { state, detail = operation.reason } = operation;
         if (state === "done") return operation;
         if (state !== "running") throw new KvorumError("blocked", `operation ${id} ${state}: ${detail}`);
-        if (seams.nowMs() + pollIntervalMs > endMs)
-          throw new KvorumError("timeout", `operation ${id} is still running`, {
-            status: 504,
-            retryable: true,
-          });
-        await pause(seams, pollIntervalMs, options.signal);
+        if (pollIntervalMs > deadline.leftMs) throw timeoutError(`operation ${id} is still running`);
+        await pause(caller.seams, pollIntervalMs, options.signal);
       }
     },
   };

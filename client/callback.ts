@@ -1,12 +1,12 @@
 import type { Caller } from "./caller.ts";
-import { KvorumError } from "./errors.ts";
+import { timeoutError } from "./errors.ts";
 import type { Seams } from "./seams.ts";
 import type { Call } from "./types.ts";
 import { timedOut, within } from "./within.ts";
 
 export type Settled<R> = { readonly value: R } | { readonly error: unknown };
 
-/** The time limit and the signal of a call that consists of several requests and runs of a user's callback. */
+/** The time limit and the signal of a call that consists of several requests, and perhaps runs of a user's callback. */
 export class Deadline {
   readonly #seams: Pick<Seams, "nowMs" | "after" | "onCallback">;
   readonly #options: Call;
@@ -46,8 +46,7 @@ export class Deadline {
     } finally {
       end?.();
     }
-    const facts = { status: 504, retryable: true, outcome: "not_applied" } as const;
-    throw new KvorumError("timeout", `${method}: the callback did not return before the timeout`, facts);
+    throw timeoutError(`${method}: the callback did not return before the timeout`, "not_applied");
   }
 }
 

@@ -58,10 +58,19 @@ export class CommitSlots {
     this.#id = idempotencyKey ?? "";
   }
 
-  /** @throws KvorumError `idempotency_conflict` with the outcome `unknown` if an earlier call may have committed */
-  async commit<T>(scopeOf: () => Scope, send: Send<T>): Promise<T | undefined> {
+  /**
+   * @param encode - encodes the commit's values. A codec that rejects one counts as an error of the callback.
+   * @throws KvorumError `idempotency_conflict` with the outcome `unknown` if an earlier call may have committed
+   */
+  async commit<T>(scopeOf: () => Scope, encode: () => unknown, send: Send<T>): Promise<T | undefined> {
     if (this.#id === "") return send(this.#deadline.call());
     const { keys, home } = scopeOf();
+    try {
+      await encode();
+    } catch (error) {
+      await this.checkUnused(error, () => keys);
+      throw error;
+    }
     const claim = JSON.stringify([keys, home]);
     for (;;) {
       const slot = this.#next++;

@@ -88,6 +88,11 @@ export function badAddress(message: string): KvorumError {
   });
 }
 
+/** A call ran out of time between its requests. */
+export function timeoutError(message: string, outcome?: "not_applied"): KvorumError {
+  return new KvorumError("timeout", message, { status: 504, retryable: true, outcome });
+}
+
 /** An argument was rejected before anything was sent. */
 export function badParameter(message: string): KvorumError {
   return new KvorumError("bad_parameter", message, { outcome: "not_applied" });

@@ -51,6 +51,7 @@ it("a live map starts with all keys, and reports changes until it is lost", asyn
     ["a/1", undefined],
   ]);
   expect(contentOf(live)).toEqual(["a/2=v3"]);
+  expect(fixture.warnings).toEqual([expect.stringMatching(/^live: the map has stopped.*forbidden/)]);
 });
 
 it("after compaction, a live map recovers what it missed, and is never empty", async () => {
@@ -82,6 +83,7 @@ it("a live map that cannot start reports why, within its timeout", async () => {
   expect(
     await fixture.settle(fixture.kv.live({}, { signal: AbortSignal.abort(new Error("enough")) })),
   ).toEqual(new Error("enough"));
+  expect(fixture.warnings).toEqual([]);
 });
 
 it("closing a live map releases its connection", async () => {
@@ -89,6 +91,6 @@ it("closing a live map releases its connection", async () => {
   const live = await open(fixture, { pieces: [begun, ready], stays: true });
   expect(fixture.open).toBe(1);
   live.close();
-  await fixture.settle(lostOf(live));
-  expect(fixture.open).toBe(0);
+  await fixture.settle(new Promise<void>((resolve) => fixture.after(1, resolve)));
+  expect([live.lost.aborted, fixture.open, fixture.warnings]).toEqual([true, 0, []]);
 });

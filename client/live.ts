@@ -1,8 +1,8 @@
 import { onAbort } from "./abort.ts";
 import { callback } from "./arguments.ts";
 import type { Caller } from "./caller.ts";
-import { addChecks } from "./check.ts";
-import { KvorumError } from "./errors.ts";
+import { addChecks, type Warn } from "./check.ts";
+import { timeoutError } from "./errors.ts";
 import type { Call, Entry, Keys, Live, OnInvalid, Range, Watch } from "./types.ts";
 import { timedOut, within } from "./within.ts";
 
@@ -24,13 +24,10 @@ export async function openLive<T>(
   const onInvalid = map.removingInvalid(options);
   const watch = keys.watch(range, { ...options, timeout, initial: true, signal: map.lost, onInvalid });
   try {
-    await within(caller.seams, timeoutMs, undefined, () => map.follow(watch));
+    await within(caller.seams, timeoutMs, undefined, () => map.follow(watch, caller.seams.warn));
     return map;
   } catch (error) {
-    const isLate = error === timedOut;
-    const reason = isLate
-      ? new KvorumError("timeout", "live: timed out loading the keys", { status: 504, retryable: true })
-      : error;
+    const reason = error === timedOut ? timeoutError("live: timed out loading the keys") : error;
     map.close(reason);
     throw reason;
   }
@@ -77,10 +74,17 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
   }
 
   /** Resolves when the map holds all current keys, and keeps applying changes afterwards. */
-  follow(watch: Watch<T>): Promise<void> {
+  follow(watch: Watch<T>, warn: Warn | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#read(watch, resolve).catch((error: unknown) => {
+      let isLoaded = false;
+      const ready = (): void => {
+        isLoaded = true;
+        resolve();
+      };
+      this.#read(watch, ready).catch((error: unknown) => {
         reject(error);
+        // No call is left to throw the error, and a program that ignores `lost` would read old values forever.
+        if (isLoaded && !this.lost.aborted) warn?.(`live: the map has stopped following changes: ${error}`);
         this.close(error);
       });
     });

@@ -25,6 +25,6 @@ export interface Seams {
   readonly onCallback?: (() => Cancel) | undefined;
   /** Returns that many random bytes as hexadecimal digits. */
   readonly hex: (bytes: number) => string;
-  /** Receives each warning about an argument once. Default: `process.emitWarning`, or else `console.warn`. */
+  /** Receives each warning once. Default: `process.emitWarning`, or else `console.warn`. */
   readonly warn?: ((message: string) => void) | undefined;
 }

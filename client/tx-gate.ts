@@ -4,15 +4,15 @@ import type { Seams } from "./seams.ts";
 const advice =
   "await every read before the callback returns; forEach(async …) does not, for…of and Promise.all do";
 
-/** A promise that takes its result from `source`, which is called whenever the promise is awaited. */
+/** A promise that takes its result from `source`, which is called whenever the promise gets a handler. */
 class OnDemand<T> extends Promise<T> {
-  readonly #source: () => Promise<T>;
+  readonly #source: (isAwaited: boolean) => Promise<T>;
 
   static override get [Symbol.species](): PromiseConstructor {
     return Promise;
   }
 
-  constructor(source: () => Promise<T>) {
+  constructor(source: (isAwaited: boolean) => Promise<T>) {
     super(() => {});
     this.#source = source;
   }
@@ -21,7 +21,13 @@ class OnDemand<T> extends Promise<T> {
     onValue?: ((value: T) => A | PromiseLike<A>) | null,
     onError?: ((error: unknown) => B | PromiseLike<B>) | null,
   ): Promise<A | B> {
-    return this.#source().then(onValue, onError);
+    const next = this.#source(Boolean(onValue)).then(onValue, onError);
+    if (onValue) return next;
+    // `read.catch(…)` awaits the read only if its own result is awaited.
+    return new OnDemand((isAwaited) => {
+      void this.#source(isAwaited);
+      return next;
+    });
   }
 }
 
@@ -55,12 +61,12 @@ export class TxGate {
         const end = (): boolean => this.#reads.delete(ended);
         const ended: Promise<unknown> = result.then(end, end);
         started = { result, ended };
-      } else if (!this.#reads.has(started.ended)) return started.result;
+      } else if (!isAwaited || !this.#reads.has(started.ended)) return started.result;
       this.#reads.set(started.ended, isAwaited);
       return started.result;
     };
     if (!isLazy) void start(false);
-    return new OnDemand(() => start(true));
+    return new OnDemand(start);
   }
 
   /** @param hasReturned - false if the callback was given up, and still receives the exceptions of its own code */

@@ -1,6 +1,7 @@
 import { Deadline, type Settled } from "./callback.ts";
 import { CommitSlots } from "./commit-slots.ts";
 import { KvorumError } from "./errors.ts";
+import { bodiesOf } from "./operations.ts";
 import { OutsideWrites } from "./outside-writes.ts";
 import type { Space } from "./space.ts";
 import { sendTransaction } from "./transaction.ts";
@@ -153,6 +154,7 @@ class TxCall<R> {
     const transaction = { if: buffer.conditions(), then: buffer.operations() };
     const committed = await this.#slots.commit(
       () => buffer.scope(),
+      () => bodiesOf(transaction.then),
       async (options) => {
         return (await sendTransaction(this.#client.space, transaction, true, options)).succeeded || undefined;
       },

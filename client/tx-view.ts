@@ -1,5 +1,4 @@
 import { txMethods, viewMethods } from "./arguments.ts";
-import { boundsOf } from "./bounds.ts";
 import { textOf, toBytes } from "./bytes.ts";
 import { addChecks } from "./check.ts";
 import { anyValue, type Codec, contentTypeOf, counter, encodeValue } from "./codec.ts";
@@ -42,8 +41,7 @@ class TxView<T> implements TxKeys<T> {
     const { reverse = false, limit = Number.POSITIVE_INFINITY, onInvalid } = options;
     const { gate } = this.#buffer;
     const prefix = this.#prefix;
-    const bounds = boundsOf(range, (key) => prefix.wholeKey(key));
-    const pass = this.#buffer.scan({ keyspace: this.#keyspace, ...bounds }, reverse, limit);
+    const pass = this.#buffer.scan({ keyspace: this.#keyspace, ...prefix.bounds(range) }, reverse, limit);
     const decoding = { codec: this.#codec, prefix: prefix.text, onInvalid };
     async function* entries(isWhole: boolean): AsyncGenerator<Entry<T>> {
       for await (const { key, stored } of pass(isWhole)) {

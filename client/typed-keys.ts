@@ -1,5 +1,6 @@
 import { keysMethods } from "./arguments.ts";
 import { getMany } from "./batch.ts";
+import { Deadline } from "./callback.ts";
 import type { Request } from "./caller.ts";
 import { addChecks } from "./check.ts";
 import { type Codec, contentTypeOf, encodeValue } from "./codec.ts";
@@ -171,16 +172,16 @@ export class TypedKeys<T> implements Keys<T> {
     const isAll = this.#deletesAll(range);
     const selector = `${path}/scan?${this.#prefix.scanQuery(isAll ? {} : range)}`;
     const all = (isAll && this.#prefix.text === "") || undefined;
-    const endMs = caller.seams.nowMs() + caller.timeoutMs(options);
+    const deadline = new Deadline(caller, options);
     let deleted = 0;
     for (let cursor: string | undefined; ; ) {
-      const timeout = Math.max(1, endMs - caller.seams.nowMs());
       const query = { all, cursor };
       const request = { method: "DELETE", path: selector, query } as const;
-      const part = await callJson<{ deleted: number; cursor: string | null }>(caller, request, {
-        ...options,
-        timeout,
-      });
+      const part = await callJson<{ deleted: number; cursor: string | null }>(
+        caller,
+        request,
+        deadline.call(),
+      );
       deleted += part.deleted;
       if (part.cursor === null) return { deleted };
       cursor = part.cursor;

@@ -1,10 +1,10 @@
 import { holds } from "./bounds.ts";
 import { textOf, toBytes } from "./bytes.ts";
 import { Deadline } from "./callback.ts";
-import type { Codec } from "./codec.ts";
+import { type Codec, encodeValue } from "./codec.ts";
 import { CommitSlots } from "./commit-slots.ts";
 import { writtenEntry } from "./entry.ts";
-import { KvorumError } from "./errors.ts";
+import { timeoutError } from "./errors.ts";
 import { leaseIdOf } from "./lease.ts";
 import { OutsideWrites } from "./outside-writes.ts";
 import type { Space } from "./space.ts";
@@ -55,6 +55,7 @@ export async function update<T>(
     const keeps = keepTtl === true && old !== null;
     const done = await slots.commit(
       () => ({ keys: [own], home: "update" }),
+      () => value === null || encodeValue(codec, value),
       async (sending) => {
         const call = { ...sending, ifRevision: old?.revision ?? 0 };
         const lifetime = keeps ? { keepTtl } : { ttl, lease };
@@ -72,10 +73,8 @@ export async function update<T>(
       return writtenEntry(key, value, codec, done.revision, expires, id);
     }
     outside.checkRepeatable("update", "return the new value instead");
-    if (pauseMs >= deadline.leftMs) {
-      const message = "update: timed out, every attempt conflicted with another write";
-      throw new KvorumError("timeout", message, { status: 504, retryable: true, outcome: "not_applied" });
-    }
+    if (pauseMs >= deadline.leftMs)
+      throw timeoutError("update: timed out, every attempt conflicted with another write", "not_applied");
     await pause(caller.seams, caller.jittered(pauseMs), options.signal);
   }
 }

@@ -33,6 +33,7 @@ describe("a run does not commit while a read is pending (R67)", () => {
 
   it.each<[string, (tx: Tx) => unknown]>([
     ["a get", (tx) => void add(tx, "stock")],
+    ["a get behind a catch", (tx) => void (async () => await tx.get("stock").catch(() => null))()],
     ["an awaited scan", (tx) => void tx.scan({}).then(() => tx.put("stock", 1))],
     [
       "a loop over a scan",
@@ -78,6 +79,7 @@ describe("a run does not commit while a read is pending (R67)", () => {
   it("a read that was started in advance and never awaited is harmless", async () => {
     await kv.transaction((tx) => {
       void tx.get("maybe needed");
+      tx.get("may fail").catch(() => {});
       tx.increment("n");
     });
     expect(await numberAt("n")).toBe(1);
@@ -321,6 +323,29 @@ describe("a repeat with the same idempotencyKey is not applied, and is not repor
     isLossy = false;
     await (conflicts > 0 ? order() : expect(order()).rejects.toMatchObject(repeated));
     expect((await kv.get("n"))?.value).toBe(expected);
+  });
+
+  const stock = {
+    ...counter,
+    encode: (left: number) => (left < 0 ? Promise.reject(new Error("sold out")) : `${left}`),
+  };
+  it.each<[string, (once: { idempotencyKey: string }) => Promise<unknown>]>([
+    ["update", (once) => kv.at("", stock).update("n", (left) => (left ?? 0) - 1, once)],
+    [
+      "transaction",
+      (once) =>
+        kv.transaction(async (tx) => {
+          const view = tx.at("", stock);
+          view.put("n", ((await view.get("n"))?.value ?? 0) - 1);
+        }, once),
+    ],
+  ])("a repeated %s whose codec rejects the value", async (_name, take) => {
+    const once = fresh();
+    await expect(take(once)).rejects.toThrow("sold out");
+    await kv.increment("n");
+    await take(once);
+    await expect(take(once)).rejects.toMatchObject(repeated);
+    expect(await numberAt("n")).toBe(0);
   });
 
   it("an identical repeat succeeds, and other keys are another scope", async () => {
