@@ -7,7 +7,7 @@ const program: Txn = {
   guards: [],
   steps: [
     { kind: "get", key: Buffer.from("a") },
-    { kind: "get", key: Buffer.from("b") },
+    { kind: "delete", key: Buffer.from("b") },
   ],
   otherwise: [],
 };
