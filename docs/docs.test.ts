@@ -34,6 +34,9 @@ function linksOf(page: string): { path: string; anchor: string | undefined }[] {
 const files = listFiles("");
 const pages = files.filter((file) => file.endsWith(".md"));
 const manual = pages.filter((page) => page.startsWith("docs/"));
+const isModulePage = (page: string): boolean => page.includes("/") && !manual.includes(page);
+const sourceFiles = /`(\w[\w./-]*\.(?:tsx?|mjs|md))`/g;
+const filesAndFolders = /`(\w[\w./-]*(?:\.(?:tsx?|mjs|md|json|txt|sh|ya?ml)|\/))`/g;
 
 it("every relative link and anchor in a Markdown file resolves", () => {
   const links = pages.flatMap((page) => linksOf(page).map((link) => ({ page, ...link })));
@@ -49,11 +52,50 @@ it("the README or the ADR index links to every page of the manual", () => {
   expect(manual.filter((page) => !linked.includes(page))).toEqual([]);
 });
 
-it("every source file that the manual names exists", () => {
-  const missing = [...manual, "README.md", "CONTRIBUTING.md"].flatMap((page) =>
-    captures(proseOf(page), /`([a-z]+\/[\w./-]+\.(?:ts|mjs|json|txt))`/g)
-      .filter((path) => !exists(path))
-      .map((path) => `${page}: ${path}`),
+describe("every path that a Markdown file names exists", () => {
+  const folders = [...new Set(files.map((file) => `${posix.dirname(file)}/`))];
+  const modules = new Set(files.filter((file) => file.includes("/")).map((file) => file.split("/")[0]));
+  const missing = (find: (page: string) => string[]): string[] =>
+    pages.flatMap((page) => find(page).map((path) => `${page}: ${path}`));
+
+  it("from the repository's root, also in commands", () => {
+    const pattern = new RegExp(`(?<![\\w./#@~-])((?:${[...modules].join("|")})/[\\w./-]*[\\w/])`, "g");
+    const pathsOf = (page: string): string[] => captures(read(page).replaceAll(/\]\(.+?\)/g, ""), pattern);
+    // vitest selects files by the start of their names, and a README also names paths within its own folder.
+    const isKnown = (page: string, path: string): boolean =>
+      exists(path) ||
+      exists(posix.join(page, "..", path)) ||
+      files.some((file) => file.startsWith(`${path}.`));
+    expect(pages.flatMap(pathsOf).length).toBeGreaterThan(300);
+    expect(missing((page) => pathsOf(page).filter((path) => !isKnown(page, path)))).toEqual([]);
+  });
+
+  it("by the end of its name, which in a module's README means a file of that module or of its tests", () => {
+    const isKnown = (page: string, name: string): boolean => {
+      const folder = posix.dirname(page);
+      const scopes = isModulePage(page) ? [`${folder}/`, `test/${folder}/`] : [""];
+      const isNamed = (path: string): boolean =>
+        path.endsWith(`/${name}`) && scopes.some((scope) => path.startsWith(scope));
+      return exists(name) || files.some(isNamed) || folders.some((path) => path.includes(`/${name}`));
+    };
+    // The manual also names the files and folders of a running node, so only its source files are checked.
+    const namesOf = (page: string): string[] =>
+      captures(proseOf(page), isModulePage(page) ? filesAndFolders : sourceFiles).filter(
+        (name) => !/^(dist|data)\//.test(name),
+      );
+    expect(pages.flatMap(namesOf).length).toBeGreaterThan(1_000);
+    expect(missing((page) => namesOf(page).filter((name) => !isKnown(page, name)))).toEqual([]);
+  });
+});
+
+it("the walks of docs/architecture.md name functions that are in their files", () => {
+  const steps = [...read("docs/architecture.md").matchAll(/^\| \d \| `(.+?)`.*\| `(.+)` \|$/gm)];
+  expect(steps.length).toBeGreaterThan(30);
+  const missing = steps.flatMap(([, file = "", names = ""]) =>
+    names
+      .split("`, `")
+      .filter((name) => !new RegExp(`[\\s*]${name}[(<:]`).test(read(file)))
+      .map((name) => `${name} in ${file}`),
   );
   expect(missing).toEqual([]);
 });
