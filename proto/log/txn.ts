@@ -7,7 +7,8 @@ import { type Condition, conditionField, optionalCondition } from "./condition.t
 
 /**
  * A transaction: comparisons and operations that one shard evaluates at apply, in log order. It also encodes every
- * single write that a plain put cannot express, such as one with a TTL, an increment or an idempotency key.
+ * single write that a plain put cannot express, such as one with a TTL or an increment. Below cluster
+ * version 5, that includes every write with an idempotency key.
  */
 export interface Txn {
   /** If all comparisons hold, `steps` runs; otherwise `otherwise` runs. */

@@ -54,7 +54,7 @@ export async function openDataDirectory(dir: string, options: RocksOptions): Pro
       random: cryptoRandom(),
       pinned: { family: "meta", key: identityKey },
     });
-    // A build that reads the journal replays this unguarded copy over the guard, and so still starts.
+    // Every replay of the journal must contain the pinned row (ADR 18).
     await rewriteIdentity(engine);
     return engine;
   } catch (error) {
