@@ -1,5 +1,5 @@
-import { describe, expect, it } from "vitest";
-import { leaseKeysMax, leaseRowKey, systemKeyspace } from "#proto";
+import { describe, expect, it, vi } from "vitest";
+import { encodeCommitStep, leaseKeysMax, leaseRowKey, systemKeyspace } from "#proto";
 import { encodedIn, lockDelayKey, type TxnOutcome } from "#router/routing";
 import { applied, hourMs, keysOf, LeaseCluster, type Op, put, timeoutMs } from "../testing/leases.ts";
 
@@ -244,6 +244,17 @@ describe("a key that has left a lease", () => {
       expect(cluster.attach(lease, ["excess"], "excess")).toMatchObject({ code: "conflict" });
       cluster.call("revoke", lease);
       expect(cluster.present(["swap-1", "swap-2", "swapped", "excess"])).toEqual([]);
+    });
+
+    it("but a transaction with many leases does not send its other keys once for each of them", () => {
+      const leases = [...cluster.leasesFor(keysOf(49, "many")), fill("large")];
+      const steps = leases.map((lease, at) => put(`${at}`.padEnd(1_000), { lease }));
+      const { sender } = cluster.any.router.transactions;
+      const send = vi.spyOn(sender, "send");
+      expect(cluster.execute({ steps })).toMatchObject({ code: "conflict" });
+      const sizes = send.mock.calls.map(([, step]) => encodeCommitStep(step).length);
+      send.mockRestore();
+      expect(Math.max(...sizes)).toBeLessThan(100_000);
     });
 
     it("when concurrent attaches each find space", () => {

@@ -26,6 +26,8 @@ const opsPerLease = 2;
 const pruneShare = 0.5;
 /** Derives the idempotency key of a second try. */
 const secondTry = Buffer.from("second try");
+/** A second try sends each key that a branch detaches once for every lease, unless that could exceed this many keys. */
+const removalsMax = txnOpsMax;
 
 export function attachesKeys({ steps, otherwise }: TxnRequest): boolean {
   return steps.some(isAttach) || otherwise.some(isAttach);
@@ -75,10 +77,12 @@ export class Attacher {
       );
     const onTrue = attachmentsOf(atomic.steps, intent.keyspace);
     const onFalse = attachmentsOf(atomic.otherwise, intent.keyspace);
-    const expand = (attachments: Attachments, branch: Branch): Branch =>
-      withLeaseOps(attachments, branch, (lease) =>
-        turn === "first" ? [] : detachedBy(branch, lease, intent.keyspace),
+    const expand = (attachments: Attachments, branch: Branch): Branch => {
+      const removes = turn === "second" && attachments.size * branch.length <= removalsMax;
+      return withLeaseOps(attachments, branch, (lease) =>
+        removes ? detachedBy(branch, lease, intent.keyspace) : [],
       );
+    };
     const program = {
       ...atomic,
       steps: expand(onTrue, atomic.steps),
