@@ -219,6 +219,7 @@ export {
   initialIdempotencyLimits,
   isIdempotencyKey,
   separateResultsSince,
+  timeOfId,
 } from "./log/idempotency.ts";
 export {
   decodeKeepHistory,

@@ -1,6 +1,12 @@
 import { describe, expect, it } from "vitest";
-import { type ClientWrite, slotBytes } from "#proto";
-import { leaseGuard, type TxnOutcome, type TxnRequest } from "#router/routing";
+import { batchIdempotencyKey, type ClientWrite, idempotencyKeyOf, slotBytes } from "#proto";
+import {
+  executeSteps,
+  leaseGuard,
+  type StepOutcome,
+  type TxnOutcome,
+  type TxnRequest,
+} from "#router/routing";
 import type { AssembledNode } from "../mod.ts";
 import { applied, hourMs, LeaseCluster, noSuchLease, type Op, put, timeoutMs } from "../testing/leases.ts";
 
@@ -36,13 +42,28 @@ class Cluster extends LeaseCluster {
     return result?.kind === "found" ? Number(Buffer.from(result.stored.value)) : undefined;
   }
 
+  /** Delays a router's prepares. @returns a function that sends them */
+  holdPrepares(name: string): () => void {
+    const { sender } = this.node(name).router.transactions;
+    const send = sender.send.bind(sender);
+    const held: (() => void)[] = [];
+    sender.send = (...call) => {
+      if (call[1].kind === "prepare") held.push(() => send(...call));
+      else send(...call);
+    };
+    return () => {
+      sender.send = send;
+      for (const resume of held) resume();
+    };
+  }
+
   /** Makes a node's router claim nothing, like one of cluster version 5. */
   withoutClaims(name: string): AssembledNode {
     const node = this.node(name);
     const { sender } = node.router.transactions;
     const send = sender.send.bind(sender);
     sender.send = (target, step, timeout, done, identity) => {
-      if (step.kind !== "decide" || step.txnId !== "claim")
+      if (step.kind !== "decide" || !/^(claim|look-up)/.test(step.txnId))
         return send(target, step, timeout, done, identity);
       done({ kind: "responded", response: { kind: "read_limit" }, attempts: 0 });
     };
@@ -140,6 +161,60 @@ describe("R70: the scope of an idempotency key is the first data key", () => {
     cluster.run(2_000);
     expect(send("late")).toMatchObject(replayed);
     expect(send("early")).toMatchObject(fresh);
+  });
+
+  it("a retry with a UUIDv7 finds its record then too", () => {
+    const startedMs = Math.floor(cluster.clock.wallMicros() / 1000);
+    const client = { session: "fedcba9876543210", sequence: 1, lowestUnanswered: 1, startedMs };
+    const send = (key: string): TxnOutcome =>
+      cluster.request(
+        { steps: [increment(key), put("worker", { lease: a })] },
+        { id: idempotencyKeyOf(client) },
+      );
+    cluster.admin("config.set", { changes: { idempotency_keep_ms: 4_000 } });
+    expect(send("timed-early")).toMatchObject(fresh);
+    cluster.run(3_000);
+    expect(send("timed-late")).toMatchObject(fresh);
+    cluster.run(2_000);
+    expect(send("timed-late")).toMatchObject(replayed);
+    expect(send("timed-early")).toMatchObject({ code: "idempotency_expired" });
+  });
+
+  it("an attempt that is delayed until that record is dropped applies once beside its retry", () => {
+    const [id, key] = ["delayed", "delayed/late"];
+    const programOf = (first: string) => ({ steps: [increment(first), put(`${id}/worker`, { lease: a })] });
+    cluster.admin("config.set", { changes: { idempotency_keep_ms: 4_000 } });
+    cluster.run(1_000);
+    expect(cluster.execute(programOf(`${id}/early`), id)).toMatchObject(fresh);
+    cluster.run(3_000);
+    const release = cluster.holdPrepares("n1");
+    const outcomes: TxnOutcome[] = [];
+    const send = (name: string): void =>
+      cluster.send(programOf(key), (outcome) => outcomes.push(outcome), id, cluster.node(name));
+    send("n1");
+    cluster.run(100);
+    send("n2");
+    cluster.run(1_500);
+    release();
+    cluster.until("both have ended", () => outcomes.length === 2);
+    expect(outcomes).toMatchObject([applied, applied]);
+    expect(cluster.counter(key)).toBe(1);
+  });
+
+  it("each position of a batch applies once for its data key, whatever the lease", () => {
+    const send = (key: string, lease: string, position: number): StepOutcome => {
+      const request = { keyspace: "default", steps: [put(key, { lease })], timeoutMs };
+      const id = batchIdempotencyKey("b".repeat(128), position);
+      return cluster.wait("the operation", (done) =>
+        executeSteps(cluster.any.router, { ...request, id }, done),
+      );
+    };
+    const sendAll = (): StepOutcome[] => [send("one", a, 0), send("one", b, 999), send("two", a, 0)];
+    const first = sendAll();
+    expect(first).toMatchObject(first.map(() => ({ kind: "put", replayed: false })));
+    expect(sendAll()).toMatchObject(first.map(({ kind }) => ({ kind, replayed: true })));
+    expect([send("one", b, 0), send("two", b, 0)]).toMatchObject([conflict, conflict]);
+    expect(cluster.get("one")).toMatchObject({ stored: { lease: b } });
   });
 });
 

@@ -4,6 +4,7 @@
  * @module
  */
 import { crc32 } from "node:zlib";
+import { latin1Of } from "../codec/bytes.ts";
 import { encode, FieldReader } from "../codec/msgpack.ts";
 
 /** Whether `text` is a valid idempotency key from a client: 1 to 128 visible ASCII characters. */
@@ -22,6 +23,16 @@ export const idempotencyKeyBytesMax = 160;
 /** Whether `text` is valid in a command: a client's idempotency key, optionally with a batch index. */
 export function isCommandId(text: string): boolean {
   return text.length <= idempotencyKeyBytesMax && /^[\x21-\x7e]+(?: \d+)?$/.test(text);
+}
+
+/** The time in a UUIDv7, which may be followed by a batch index, in ms since 1970. Undefined for any other id. */
+export function timeOfId(id: Uint8Array): number | undefined {
+  // The version digit excludes most other ids without a string.
+  if (id[14] !== 0x37) return undefined;
+  const parts = /^([\da-f]{8})-([\da-f]{4})-7[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}(?: \d+)?$/i.exec(
+    latin1Of(id),
+  );
+  return parts === null ? undefined : Number.parseInt(`${parts[1]}${parts[2]}`, 16);
 }
 
 /** Identifies a request, to detect a different one under the same idempotency key. */

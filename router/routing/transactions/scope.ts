@@ -1,4 +1,12 @@
-import { type Decide, encodeMember, equalBytes, type Fingerprint, txnReadBytesMax, type Vote } from "#proto";
+import {
+  type Decide,
+  encodeMember,
+  equalBytes,
+  type Fingerprint,
+  timeOfId,
+  txnReadBytesMax,
+  type Vote,
+} from "#proto";
 import type { Context } from "../calls/call.ts";
 import type { Failure, TxnOutcome } from "../outcome.ts";
 import { derivedIdempotencyKey, derivedKeysSince } from "../write-identity.ts";
@@ -12,6 +20,9 @@ import { emptyPart } from "./try.ts";
 const claimVote = failedVote;
 /** A decide with these votes replays a record if there is one. Otherwise it is rejected, which records nothing. */
 const lookUpVote: Vote = { ...failedVote, holds: true, steps: { readBytes: txnReadBytesMax + 1 } };
+/** The `txnId` of a claim, which its record keeps, says which idempotency key the attempts start with at the home. */
+const ownKeyClaim = "claim";
+const derivedKeyClaim = "claim-derived";
 
 export interface Coordination {
   readonly context: Context;
@@ -30,6 +41,10 @@ export function coordinate(
   if (id === undefined || scope === undefined || isSame(scope, homeOf(spec.txn)))
     new Coordinator(through.context, through.sender, spec, done).start();
   else new ClaimedTransaction(through, spec, { id, scope }, done).start();
+}
+
+function isConflict(result: StepResult): boolean {
+  return result.kind === "failed" && result.code === "idempotency_conflict";
 }
 
 function isSame(a: Target, b: Target): boolean {
@@ -65,23 +80,49 @@ class ClaimedTransaction {
     this.#fingerprint = fingerprintOfRequest(spec.txn);
   }
 
+  /**
+   * Another request's record at the home may be dropped at any time, so two attempts could choose different keys there. The
+   * claim therefore records the choice. A UUIDv7 needs none, because the home rejects it after it has dropped such a record.
+   */
   start(): void {
-    this.#decideNothing(this.#scope, this.#id, claimVote, (isRetry) => {
-      if (!isRetry) return this.#runUnderOwnKey();
-      // The record that made an earlier attempt use the derived key may have been dropped since.
-      const derived = this.#derivedKey();
-      this.#decideNothing(homeOf(this.#spec.txn), derived, lookUpVote, (isRecorded) => {
-        if (isRecorded) this.#run(derived, this.#done);
-        else this.#runUnderOwnKey();
-      });
+    if (timeOfId(Buffer.from(this.#id)) !== undefined) return this.#claim(ownKeyClaim);
+    this.#lookUp(this.#id, (result) => {
+      if (result.kind !== "failed") this.#claim(ownKeyClaim);
+      else if (!isConflict(result)) this.#fail(result);
+      else if (this.#mayDerive) this.#claim(derivedKeyClaim);
+      // Another router may already know of the version.
+      else this.#replayDerivedOr(() => this.#fail(result));
+    });
+  }
+
+  get #mayDerive(): boolean {
+    return this.#through.clusterVersion() >= derivedKeysSince;
+  }
+
+  #claim(txnId: string): void {
+    this.#decideNothing(this.#scope, this.#id, { txnId, votes: claimVote }, (result) => {
+      if (result.kind === "failed") return this.#fail(result);
+      const recorded = result.kind === "responded" ? result.response : undefined;
+      if (recorded?.kind === "decided" && recorded.txnId === derivedKeyClaim)
+        this.#run(this.#derivedKey(), this.#done);
+      // A record that made an earlier attempt use the derived key after its claim may have been dropped since.
+      else if (result.replayed === true) this.#replayDerivedOr(() => this.#runUnderOwnKey());
+      else this.#runUnderOwnKey();
+    });
+  }
+
+  #replayDerivedOr(otherwise: () => void): void {
+    const derived = this.#derivedKey();
+    this.#lookUp(derived, (result) => {
+      if (result.kind === "failed") this.#fail(result);
+      else if (result.replayed === true) this.#run(derived, this.#done);
+      else otherwise();
     });
   }
 
   #runUnderOwnKey(): void {
     this.#run(this.#id, (outcome) => {
-      const isTaken = outcome.kind === "failed" && outcome.code === "idempotency_conflict";
-      if (isTaken && this.#through.clusterVersion() >= derivedKeysSince)
-        this.#run(this.#derivedKey(), this.#done);
+      if (isConflict(outcome) && this.#mayDerive) this.#run(this.#derivedKey(), this.#done);
       else this.#done(outcome);
     });
   }
@@ -99,17 +140,26 @@ class ClaimedTransaction {
     }).start();
   }
 
-  /** Sends a decide that changes no key. @param then - receives whether `id` had a record of this request at `target` */
-  #decideNothing(target: Target, id: string, votes: Vote, then: (isRecorded: boolean) => void): void {
+  /** @param then - receives a replay if the home has a record of this request under `id`, and a conflict for another's */
+  #lookUp(id: string, then: (result: StepResult) => void): void {
+    this.#decideNothing(homeOf(this.#spec.txn), id, { txnId: "look-up", votes: lookUpVote }, then);
+  }
+
+  /** Sends a decide that changes no key. */
+  #decideNothing(
+    target: Target,
+    id: string,
+    fields: Pick<Decide, "txnId" | "votes">,
+    then: (result: StepResult) => void,
+  ): void {
     const { context, sender } = this.#through;
     const step: Decide = {
-      ...{ kind: "decide", txnId: "claim", ticket: 1, priority: 0, hasOtherwise: false },
-      ...{ part: emptyPart, votes, parts: [], fingerprint: this.#fingerprint },
+      ...{ kind: "decide", ticket: 1, priority: 0, hasOtherwise: false },
+      ...{ ...fields, part: emptyPart, parts: [], fingerprint: this.#fingerprint },
     };
     const onResult = (result: StepResult): void => {
       this.#attempts += result.attempts;
-      if (result.kind === "failed") this.#fail(result);
-      else then(result.replayed === true);
+      then(result);
     };
     sender.send(target, step, this.#spec.deadlineMs - context.clock.nowMs(), onResult, { id });
   }

@@ -5,7 +5,6 @@ import {
   commandKeyspace,
   escapeKey,
   type Fingerprint,
-  latin1Of,
   metaTags,
   ProtocolError,
   unescapeKey,
@@ -68,14 +67,4 @@ export function decodeRecord(value: Uint8Array): IdempotencyRecord {
   const atMicros = r.u64();
   const fingerprint = { length: r.u32(), checksum: r.u32() };
   return { atMicros, fingerprint, response: r.bytes(r.remaining) };
-}
-
-/** The time in a UUIDv7, which may be followed by a batch index, in ms since 1970. Undefined for any other id. */
-export function timeOfId(id: Uint8Array): number | undefined {
-  // The version digit excludes most other ids without a string.
-  if (id[14] !== 0x37) return undefined;
-  const parts = /^([\da-f]{8})-([\da-f]{4})-7[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}(?: \d+)?$/i.exec(
-    latin1Of(id),
-  );
-  return parts === null ? undefined : Number.parseInt(`${parts[1]}${parts[2]}`, 16);
 }

@@ -9,12 +9,13 @@ import {
   keyAfter,
   noBytes,
   type ShardDescriptor,
+  timeOfId,
 } from "#proto";
 import type { Engine, OverlayBatch } from "#storage";
 import { idempotencyRange } from "../../store/owned-rows.ts";
 import { type RowsCopy, type RowWriter, stateParts, stateRow } from "../../store/state-rows.ts";
 import { countedBytes, LargeResults } from "./large-results.ts";
-import { decodeRecord, encodeRecord, idOfRow, timeOfId } from "./record-row.ts";
+import { decodeRecord, encodeRecord, idOfRow } from "./record-row.ts";
 import { RecordWindow } from "./window.ts";
 
 /** A request with an idempotency key, `id`. */
