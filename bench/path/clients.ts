@@ -36,6 +36,7 @@ export class Clients {
   readonly #unanswered = new Set<number>();
   #sequence = 0;
   #lowest = 1;
+  #lastSentMs = 0;
 
   constructor(cluster: PathCluster, keys: number, random: Random) {
     this.#cluster = cluster;
@@ -68,7 +69,11 @@ export class Clients {
   }
 
   #finish(isDone: () => boolean): void {
-    while (!isDone()) this.#cluster.turn();
+    // An invariant that fails inside a response's callback is only logged, and its request then never completes.
+    while (!isDone()) {
+      this.#cluster.turn();
+      invariant(this.#cluster.nowMs < this.#lastSentMs + 2 * this.#timeoutMs, "every request completes");
+    }
   }
 
   #leaderOf(key: Uint8Array): Member {
@@ -93,6 +98,7 @@ export class Clients {
     leaders: readonly Member[] | undefined,
   ): () => boolean {
     const { members } = this.#cluster;
+    this.#lastSentMs = this.#cluster.nowMs;
     let left = requests;
     let completed = 0;
     const next = (previous: Member, delayMs: number): void => {
@@ -122,6 +128,7 @@ export class Clients {
   }
 
   #send(member: Member, operation: Operation, at: number, done: () => void): void {
+    this.#lastSentMs = this.#cluster.nowMs;
     const { router } = member.node;
     const target = { keyspace: "default", key: this.#keys[at] as Uint8Array, timeoutMs: this.#timeoutMs };
     if (operation === "txn") {
@@ -148,7 +155,9 @@ export class Clients {
     }
     const consistency = operation === "get" ? "linearizable" : "stale";
     router.read({ ...target, consistency }, ({ kind }) => {
-      invariant(kind === "found", `a written key is found; got ${kind}`);
+      // A follower may not have applied the first write of a key yet.
+      const isLagging = kind === "absent" && consistency === "stale";
+      invariant(kind === "found" || isLagging, `a written key is found; got ${kind}`);
       done();
     });
   }
