@@ -27,7 +27,6 @@ describe("kv.snapshot()", () => {
     const teller = async (from: number): Promise<void> => {
       while (!isOver) {
         const [a = "", b = ""] = [accounts[from], accounts[(from + 1 + (transfers % 5)) % 6]];
-        // biome-ignore lint/suspicious/noThenProperty: the name of a transaction's branch
         await kv.txn({ then: [op.increment(a, -1), op.increment(b, 1)] });
         transfers += 1;
       }
