@@ -123,11 +123,15 @@ class LeaseApi {
   }
 
   async timeCleanup(what: string, prefix: string, endMs: number): Promise<Cleanup> {
-    if (!(await this.#hasKeys(prefix))) throw new Error(`${prefix} has no key before its leases end`);
+    let key = await this.#lastKey(prefix);
+    if (key === undefined) throw new Error(`${prefix} has no key before its leases end`);
     await delay(leftMs(endMs));
-    while (await this.#hasKeys(prefix)) {
-      if (Date.now() > endMs + giveUpMs) throw new Error(`${what}: not deleted within ${giveUpMs} ms`);
-      await delay(pollMs);
+    // A scan reads every shard, and would take the CPU from the cleanup. It runs only after the key that it found is gone.
+    for (; key !== undefined; key = await this.#lastKey(prefix)) {
+      while (await this.#exists(key)) {
+        if (Date.now() > endMs + giveUpMs) throw new Error(`${what}: not deleted within ${giveUpMs} ms`);
+        await delay(pollMs);
+      }
     }
     return { what, ms: Date.now() - endMs };
   }
@@ -139,15 +143,28 @@ class LeaseApi {
     return counts.reduce<number>((sum, count) => sum + Number(count), 0);
   }
 
-  async #hasKeys(prefix: string): Promise<boolean> {
-    const page = await this.#send("GET", `/v1/scan?prefix=${prefix}&limit=1`);
-    const { items, cursor } = JSON.parse(page) as { items: unknown[]; cursor: string | null };
-    return items.length > 0 || cursor !== null;
+  async #lastKey(prefix: string): Promise<string | undefined> {
+    for (let from = ""; ; ) {
+      const page = await this.#send("GET", `/v1/scan?prefix=${prefix}&limit=1&reverse=true${from}`);
+      const { items, cursor } = JSON.parse(page) as { items: { key: string }[]; cursor: string | null };
+      if (items.length > 0 || cursor === null) return items[0]?.key;
+      from = `&cursor=${cursor}`;
+    }
+  }
+
+  async #exists(key: string): Promise<boolean> {
+    const { status } = await fetch(`${this.#nextUrl()}/v1/kv/${key}`, { method: "HEAD" });
+    if (status !== 200 && status !== 404) throw new Error(`HEAD ${key}: ${status}`);
+    return status === 200;
+  }
+
+  #nextUrl(): string | undefined {
+    return this.#urls[this.#next++ % this.#urls.length];
   }
 
   /** Sends a request to the nodes in turn. */
   async #send(method: string, path: string, body?: string): Promise<string> {
-    const url = this.#urls[this.#next++ % this.#urls.length];
+    const url = this.#nextUrl();
     const headers = { "Content-Type": method === "POST" ? "application/json" : "text/plain" };
     const response = await fetch(
       `${url}${path}`,
@@ -166,7 +183,7 @@ export function leasesReport(
 ): string {
   const about = [
     ...describeEnvironment(environment),
-    `- kvorum ${version} with ${shards} shards on three nodes; one key per lease; polled every ${pollMs} ms`,
+    `- kvorum ${version} with ${shards} shards on three nodes; one key per lease; one remaining key is read every ${pollMs} ms`,
   ];
   const table = markdownTable(
     [{ title: "keys", align: "left" }, { title: "gone after, s" }],
