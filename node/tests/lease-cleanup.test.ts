@@ -60,6 +60,15 @@ class Cluster extends LeaseCluster {
     return [...this.nodes.values()].reduce((sum, { router }) => sum + router.leases.pendingCleanups, 0);
   }
 
+  get crossShardTxns(): number {
+    return [...this.nodes.values()].reduce((sum, { router }) => sum + router.stats.crossShardTxns, 0);
+  }
+
+  /** How many of the leases still have their members row. */
+  listsOf(leases: readonly string[]): number {
+    return leases.filter((lease) => this.hasMembers(lease)).length;
+  }
+
   /** Creates the keyspace `frail`, with a single replica. @returns the name of its node */
   createFrail(): string {
     this.admin("keyspaces.create", { name: "frail", shards: 1, replicas: 1 });
@@ -96,14 +105,34 @@ describe("R62: leases that end together share their transactions", () => {
     expect(cluster.entries - before.entries).toBeLessThan(100);
     expect(cluster.network.stats.published - before.messages).toBeLessThan(1_000);
     expect(cluster.present(keys)).toEqual([]);
+    cluster.run(boundMs);
   });
+
+  it.each([false, true])(
+    "keys go without two-phase commit, and their lists follow; all nodes crash: %s",
+    (crashes) => {
+      const keys = keysOf(50, "single");
+      const leases = cluster.leasesFor(keys);
+      const before = cluster.crossShardTxns;
+      cluster.expire(leases);
+      cluster.run(1_000);
+      expect(cluster.crossShardTxns).toBe(before);
+      expect([cluster.present(keys), cluster.listsOf(leases)]).toEqual([[], 50]);
+      if (crashes) {
+        const names = [...cluster.nodes.keys()];
+        for (const name of names) cluster.crash(name);
+        for (const name of names) cluster.start(name);
+        cluster.until("healthy", () => cluster.isHealthy);
+      }
+      cluster.run(boundMs);
+      expect(cluster.listsOf(leases)).toBe(0);
+    },
+  );
 
   it("concurrent revocations through all nodes each return after their keys are gone, and start the lock delays", () => {
     const keys = keysOf(300, "session");
     const leases = cluster.leasesFor(keys, "default", hourMs);
-    const txns = (): number =>
-      [...cluster.nodes.values()].reduce((sum, { router }) => sum + router.stats.crossShardTxns, 0);
-    const before = txns();
+    const before = cluster.crossShardTxns;
     const found = cluster.each<string, string>(leases, (lease, done, at) => {
       const { router } = cluster.node(`n${1 + (at % 3)}`);
       const read = {
@@ -117,7 +146,7 @@ describe("R62: leases that end together share their transactions", () => {
       );
     });
     expect(new Set(found)).toEqual(new Set(["revoked absent"]));
-    expect(txns() - before).toBeLessThan(60);
+    expect(cluster.crossShardTxns - before).toBeLessThan(60);
     const delays = keys.map(
       (key): Op => ({
         kind: "get",

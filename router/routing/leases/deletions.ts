@@ -13,6 +13,8 @@ export interface Deletion {
   readonly lease: LeaseId;
   readonly keys: readonly LeaseMember[];
   readonly lockDelayMs: number;
+  /** Deletes the lease's list too. `keys` must then be all that remain (R62). */
+  readonly withList: boolean;
   /** The number of leases that may share its transaction. */
   readonly leasesMax: number;
   readonly timeoutMs: number;
@@ -27,8 +29,8 @@ const totalMax = 256;
 const repeatedPerShardMax = 16;
 
 /**
- * Deletes the keys and lists of many ended leases in one transaction (R62). Leases are grouped by the shard of their first
- * key, so most transactions have few parts, and a shard that fails delays few others.
+ * Deletes the keys or lists of many ended leases in one transaction (R62). Leases are grouped by the shard of their first
+ * key, so most transactions have one part, and a shard that fails delays few others.
  */
 export class Deletions {
   readonly #backend: LeaseBackend;
@@ -94,10 +96,10 @@ function guardsOf(deletion: Deletion): TxnRequest["guards"] {
 }
 
 function stepsOf(deletion: Deletion): TxnRequest["steps"] {
-  const { lease, keys, lockDelayMs } = deletion;
+  const { lease, keys, lockDelayMs, withList } = deletion;
   const delay = { kind: "put", value: noBytes, contentType: "", ttlMs: lockDelayMs } as const;
   return [
-    { kind: "delete", key: leaseRowKey("members", lease) },
+    ...(withList ? [{ kind: "delete", key: leaseRowKey("members", lease) } as const] : []),
     ...keys.map(({ keyspace, key }) => ({ kind: "evict", keyspace, key, lease }) as const),
     ...(startsDelay(deletion) ? keys : []).map((member) => ({ ...delay, key: lockDelayKey(member) })),
   ];

@@ -10,6 +10,8 @@ import type { SharedReads } from "./shared-reads.ts";
 /** Lets the router that revoked a lease delete its keys first, so that the two transactions rarely conflict. */
 const startDelayMs = 50;
 const retryMs = 500;
+/** No user waits for the deletion of a list, so it follows the keys of a whole burst. */
+const listDelayMs = 3_000;
 /** While more leases are being read, a shard's next transaction waits this long for them. */
 const gatherMs = 100;
 /** The timeout of each call. The first is short, because other leases may share the queue or the transaction. */
@@ -158,17 +160,31 @@ export class Reaper {
     try {
       // A key that has left an ended lease cannot join it again, so the transaction need not lock it.
       const keys = (yield* checkMembers(reads, lease, list)).filter(({ state }) => state === "attached");
+      // A lock delay must start with the release, and only once. Other keys go first and without the list, which takes
+      // one entry and no lock if they share a shard.
+      const withList = lockDelayMs > 0 || keys.length === 0;
       return yield* wait<DeletionOutcome>((resume) => {
         const done = (outcome: DeletionOutcome, leases: number): void => {
           if (outcome.kind !== "deleted")
             cleanup.leasesPerTxn = leases > leasesPerRetryMax ? leasesPerRetryMax : 1;
+          else if (!withList) this.#after(listDelayMs, () => this.#deleteList(lease));
           resume(outcome);
         };
-        this.#deletions.add({ lease, keys, lockDelayMs, leasesMax: cleanup.leasesPerTxn, timeoutMs, done });
+        const leasesMax = cleanup.leasesPerTxn;
+        this.#deletions.add({ lease, keys, lockDelayMs, withList, leasesMax, timeoutMs, done });
       });
     } finally {
       this.#openBytes -= bytes;
     }
+  }
+
+  /** Deletes the list of a lease whose keys are gone. If this node fails first, the next leader finds the list (R62). */
+  #deleteList(lease: LeaseId): void {
+    const done = ({ kind }: DeletionOutcome): void => {
+      if (kind !== "deleted") this.add(lease);
+    };
+    const limits = { leasesMax: leasesPerTxnMax, timeoutMs: laterTimeoutMs };
+    this.#deletions.add({ lease, keys: [], lockDelayMs: 0, withList: true, ...limits, done });
   }
 
   #onAttempt(cleanup: Cleanup, outcome: DeletionOutcome | { readonly kind: "alive" }): void {
