@@ -17,6 +17,9 @@ import { isStored, storedKeys } from "../store/user-rows.ts";
 const slice = { limit: 1_024, maxBytes: 2 ** 20 };
 const pauseMs = 10;
 
+/** @param isCertain - a committed entry has removed the lease's row. Otherwise the receiver checks that it has ended. */
+export type ReportLease = (lease: LeaseId, isCertain: boolean) => void;
+
 /** The shards that this node leads. */
 export interface LedShards {
   groups(): readonly GroupId[];
@@ -27,14 +30,14 @@ export interface LedShards {
 /**
  * Finds the leases that have ended and still have a list of members, in the shards that this node leads (R62). An end is
  * reported as its entry is applied. A new leader searches its rows, because the previous one may have failed before the
- * keys were deleted. A lease may be reported more than once, and the receiver checks that it has ended.
+ * keys were deleted. A lease may be reported more than once.
  */
 export class EndedLeases {
   readonly #engine: Pick<Engine, "get" | "scan">;
   readonly #clock: Clock;
   readonly #led: LedShards;
   #keyspace: number | undefined;
-  #report: (lease: LeaseId) => void = () => {};
+  #report: ReportLease = () => {};
   /** The rows that remain to be searched. */
   readonly #unread = new Map<GroupId, KeyRange>();
   #cancelTimer: Cancel | undefined;
@@ -50,7 +53,7 @@ export class EndedLeases {
    * @param keyspace - the id of the internal keyspace
    * @param report - may be called while an entry is applied
    */
-  start(keyspace: number, report: (lease: LeaseId) => void): void {
+  start(keyspace: number, report: ReportLease): void {
     if (this.#keyspace === keyspace) return;
     this.#keyspace = keyspace;
     this.#report = report;
@@ -65,7 +68,7 @@ export class EndedLeases {
   /** @param key - an encoded key that was deleted or has expired */
   keyRemoved(group: GroupId, key: Uint8Array): void {
     const lease = this.#ledSystemShard(group) && leaseOfRowKey("lease", decodeKey(key, "hash"));
-    if (lease !== undefined) this.#report(lease);
+    if (lease !== undefined) this.#report(lease, true);
   }
 
   /** Searches a shard from its start, after an election or a merge. */
@@ -101,7 +104,7 @@ export class EndedLeases {
       if (lease === undefined) continue;
       const slot = encoded.subarray(0, encoded.length - key.length);
       if (!isStored(this.#engine, shard.keyspace, concatBytes(slot, leaseRowKey("lease", lease))))
-        this.#report(lease);
+        this.#report(lease, false);
     }
     const last = keys.at(-1);
     if (!finished && last !== undefined) this.#unread.set(group, { ...range, start: keyAfter(last) });

@@ -25,6 +25,7 @@ import { watermarkSince } from "../apply/command-table.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { OverdueReads } from "../expiry/overdue-reads.ts";
 import { ExpirySweeper } from "../expiry/sweeper.ts";
+import type { ReportLease } from "../leases/ended-leases.ts";
 import { Locking } from "../locking/locking.ts";
 import type { LockStats } from "../locking/stats.ts";
 import type { ReadCounts } from "../stats/load.ts";
@@ -183,7 +184,7 @@ export class ShardService implements StateMachineFactory {
   }
 
   /** Starts to report the ended leases of the shards led here. @param keyspace - the id of the internal keyspace */
-  reportEndedLeases(keyspace: number, report: (lease: LeaseId) => void): void {
+  reportEndedLeases(keyspace: number, report: ReportLease): void {
     this.#shards.endedLeases.start(keyspace, report);
   }
 

@@ -8,7 +8,7 @@ import { lockDelayKey } from "./rows.ts";
 /** `superseded`: nothing was applied, because another router has deleted one of the transaction's leases. */
 export type DeletionOutcome = { readonly kind: "deleted" | "superseded" } | Failure;
 
-/** An ended lease, with the keys that still name it. */
+/** An ended lease, with the keys that may still name it. */
 export interface Deletion {
   readonly lease: LeaseId;
   readonly keys: readonly LeaseMember[];
@@ -44,7 +44,8 @@ export class Deletions {
     const lanes = (perLaneMax: number): Lanes<Deletion> =>
       new Lanes(backend.clock, {
         ...{ perLaneMax, totalMax, take: countFitting },
-        run: (deletions, _, done) => this.#execute(deletions, isSmall(deletions) ? () => pause(done) : done),
+        run: (deletions, lane, done) =>
+          this.#execute(deletions, lane, isSmall(deletions) ? () => pause(done) : done),
       });
     this.#first = lanes(1);
     this.#repeated = lanes(repeatedPerShardMax);
@@ -57,15 +58,18 @@ export class Deletions {
     lanes.add(`${shard} ${deletion.leasesMax}`, deletion);
   }
 
-  #execute(deletions: readonly [Deletion, ...Deletion[]], release: () => void): void {
+  #execute(deletions: readonly [Deletion, ...Deletion[]], lane: string, release: () => void): void {
     const program = { guards: deletions.flatMap(guardsOf), steps: deletions.flatMap(stepsOf) };
     run(new Calls(this.#backend, deletions[0].timeoutMs).execute(program), (result) => {
+      // The queue of an unavailable shard would otherwise wait for one timeout after another, and fill the reaper's memory.
+      const others = "code" in result ? this.#first.takeWaiting(lane) : [];
       release();
       const outcome: DeletionOutcome =
         "code" in result
           ? result
           : { kind: result.kind === "done" && result.succeeded ? "deleted" : "superseded" };
       for (const { done } of deletions) done(outcome, deletions.length);
+      for (const { done } of others) done(outcome, leasesPerTxnMax);
     });
   }
 }

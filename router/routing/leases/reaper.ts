@@ -1,4 +1,4 @@
-import { encodeMember, equalBytes, type LeaseId, type LeaseMember, leaseRowKey } from "#proto";
+import { decodeMember, encodeMember, equalBytes, type LeaseId, type LeaseMember, leaseRowKey } from "#proto";
 import type { Cancel } from "#runtime";
 import type { Failure } from "../outcome.ts";
 import { type DeletionOutcome, Deletions, leasesPerTxnMax } from "./deletions.ts";
@@ -35,6 +35,8 @@ interface Cleanup {
   isReported: boolean;
   /** It was requested again after the current attempt had started, which may have found the lease alive. */
   isRepeated: boolean;
+  /** The lease is known to have ended, which is permanent (R61). */
+  hasEnded: boolean;
   leasesPerTxn: number;
   lastFailure?: Failure;
 }
@@ -76,12 +78,17 @@ export class Reaper {
     return this.#cleanups.size;
   }
 
-  /** Reports a lease that may have ended. Only sets a timer, so it may be called while an entry is applied. */
-  add(lease: LeaseId): void {
+  /**
+   * Reports a lease that may have ended. Only sets a timer, so it may be called while an entry is applied.
+   * @param isCertain - a committed entry has removed the lease's row
+   */
+  add(lease: LeaseId, isCertain = false): void {
     if (this.#isClosed) return;
-    this.#cleanupOf(lease, (cleanup) =>
-      this.#after(startDelayMs, () => this.#queue(cleanup)),
-    ).isReported = true;
+    const cleanup = this.#cleanupOf(lease, (created) =>
+      this.#after(startDelayMs, () => this.#queue(created)),
+    );
+    cleanup.isReported = true;
+    cleanup.hasEnded ||= isCertain;
   }
 
   /** Deletes the keys of a lease that has ended. `done` receives a failure if they may remain after the timeout. */
@@ -113,7 +120,7 @@ export class Reaper {
       return known;
     }
     const cleanup: Cleanup = {
-      ...{ lease, waiters: new Set(), isReported: false, isRepeated: false },
+      ...{ lease, waiters: new Set(), isReported: false, isRepeated: false, hasEnded: false },
       leasesPerTxn: leasesPerTxnMax,
     };
     this.#cleanups.set(lease, cleanup);
@@ -147,7 +154,8 @@ export class Reaper {
     this.#opening += 1;
     try {
       // No attach succeeds after the end, so a list that is read afterwards is complete.
-      if ((yield* reads.read(leaseRowKey("lease", lease))) !== undefined) return { kind: "alive" };
+      if (!cleanup.hasEnded && (yield* reads.read(leaseRowKey("lease", lease))) !== undefined)
+        return { kind: "alive" };
       list = yield* readMembers(reads, lease);
     } finally {
       this.#opening -= 1;
@@ -158,8 +166,13 @@ export class Reaper {
     this.#openBytes += bytes;
     this.#startDue();
     try {
-      // A key that has left an ended lease cannot join it again, so the transaction need not lock it.
-      const keys = (yield* checkMembers(reads, lease, list)).filter(({ state }) => state === "attached");
+      // A key that has left an ended lease cannot join it again, so the transaction need not lock it. A lease's only key
+      // holds up no other, and `evict` spares it if it has left (R63), so a burst saves that read.
+      const isBurst = this.backlog > leasesPerTxnMax && lastFailure === undefined;
+      const keys =
+        isBurst && members.length === 1 && lockDelayMs === 0
+          ? members.map(decodeMember)
+          : (yield* checkMembers(reads, lease, list)).filter(({ state }) => state === "attached");
       // A lock delay must start with the release, and only once. Other keys go first and without the list, which takes
       // one entry and no lock if they share a shard.
       const withList = lockDelayMs > 0 || keys.length === 0;
