@@ -96,11 +96,14 @@ class Cluster extends LeaseCluster {
 describe("R62: leases that end together share their transactions", () => {
   const cluster = new Cluster();
 
-  it("a thousand expiries cost few entries and messages", () => {
+  it("a thousand expiries cost few entries and messages, and about one read each", () => {
     const keys = keysOf(1_000);
     cluster.expire(cluster.leasesFor(keys));
     const before = { entries: cluster.entries, messages: cluster.network.stats.published };
+    const reads = [...cluster.nodes.values()].map(({ router }) => vi.spyOn(router, "read"));
     cluster.run(1_000);
+    expect(reads.reduce((sum, { mock }) => sum + mock.calls.length, 0)).toBeLessThan(1_500);
+    for (const spy of reads) spy.mockRestore();
     expect(cluster.backlog).toBe(0);
     expect(cluster.entries - before.entries).toBeLessThan(100);
     expect(cluster.network.stats.published - before.messages).toBeLessThan(1_000);
