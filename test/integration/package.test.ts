@@ -127,17 +127,31 @@ describe("the package as it is packed", () => {
     const { dependencies, peerDependencies } = manifestOf("kvorum");
     // Served as a file by /docs.
     const used = [...importedBy("kvorum"), "rapidoc"];
-    expect(Object.keys({ ...dependencies, ...peerDependencies }).sort()).toEqual(used.sort());
+    // npm bundles a peer dependency only if the package lists it itself.
+    const peers = bundledPaths().flatMap(requiredPeersOf);
+    expect(Object.keys({ ...dependencies, ...peerDependencies }).sort()).toEqual(
+      [...new Set([...used, ...peers])].sort(),
+    );
   });
 
-  it("carries its direct and indirect dependencies, so that an install chooses no untested version", () => {
-    const bundled = readdirSync(installed, { recursive: true, encoding: "utf8" }).flatMap(
+  /** The folders of the bundled packages, relative to the installed one. */
+  const bundledPaths = (): string[] =>
+    readdirSync(installed, { recursive: true, encoding: "utf8" }).flatMap(
       (path) => /^((?:.*\/)?node_modules\/(?:@[^/]+\/)?[^/]+)\/package\.json$/.exec(path)?.[1] ?? [],
     );
+
+  const requiredPeersOf = (path: string): string[] => {
+    const { peerDependencies = {}, peerDependenciesMeta = {} } = manifestOf(join("kvorum", path));
+    return Object.keys(peerDependencies).filter((name) => !(name in peerDependenciesMeta));
+  };
+
+  it("carries its direct and indirect dependencies, so that an install chooses no untested version", () => {
+    const bundled = bundledPaths();
     const missing = ["", ...bundled].flatMap((path) =>
-      Object.keys(manifestOf(join("kvorum", path))["dependencies"] ?? {}).filter(
-        (name) => !bundled.some((found) => found.endsWith(`node_modules/${name}`)),
-      ),
+      [
+        ...Object.keys(manifestOf(join("kvorum", path))["dependencies"] ?? {}),
+        ...requiredPeersOf(path),
+      ].filter((name) => !bundled.some((found) => found.endsWith(`node_modules/${name}`))),
     );
     expect(missing).toEqual([]);
   });
