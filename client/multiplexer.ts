@@ -34,14 +34,22 @@ export interface MultiplexerOptions {
   readonly token: () => string | undefined | Promise<string | undefined>;
 }
 
-/** An attempt that waits for its response. */
-interface Pending {
-  readonly request: Outgoing;
+/**
+ * An attempt that waits for its response. It is a class because V8 would allocate an object literal in the old generation
+ * when many are in flight, and each would then keep its whole call alive until a major collection.
+ */
+class Pending {
+  declare readonly request: Outgoing;
   /** Settles the attempt. Only the first call has an effect. */
-  readonly settle: (result: Reply | { readonly error: unknown }) => void;
-  isSettled: boolean;
+  declare readonly settle: (result: Reply | { readonly error: unknown }) => void;
+  isSettled = false;
   /** The HTTP request that carries it. */
-  flight?: Flight;
+  flight: Flight | undefined;
+
+  constructor(request: Outgoing, settle: Pending["settle"]) {
+    this.request = request;
+    this.settle = settle;
+  }
 }
 
 /** One HTTP request. It is aborted once no attempt waits for it. */
@@ -95,7 +103,7 @@ export class Multiplexer {
         if ("error" in result) reject(result.error);
         else resolve(result);
       };
-      const pending: Pending = { request, settle, isSettled: false };
+      const pending = new Pending(request, settle);
       const forget = onAbort(signal, () => abandon(signal?.reason));
       if (typeof token === "object" && token !== null)
         token.then((is) => this.#enqueue(pending, is), abandon);
