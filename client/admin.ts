@@ -1,13 +1,13 @@
 import type { ApiType, SchemaName } from "#proto";
-import { callOptions, flag, nameOrId } from "./arguments.ts";
-import { Deadline } from "./callback.ts";
-import type { Caller, Query, Request } from "./caller.ts";
-import { addChecks, type Check, isObject, mismatch, optional, type Signature } from "./check.ts";
-import { stringify } from "./codec.ts";
-import { KvorumError, timeoutError } from "./errors.ts";
-import { jsonOf } from "./http.ts";
-import type { Call } from "./types.ts";
-import { pause } from "./within.ts";
+import { callOptions, flag, nameOrId } from "./arguments/arguments.ts";
+import { addChecks, type Check, isObject, mismatch, optional, type Signature } from "./arguments/check.ts";
+import { KvorumError, timeoutError } from "./base/errors.ts";
+import type { Call } from "./base/types.ts";
+import { pause } from "./base/within.ts";
+import { Deadline } from "./callbacks/deadline.ts";
+import type { Caller, Query, Request } from "./calls/caller.ts";
+import { jsonOf } from "./transport/http.ts";
+import { stringify } from "./values/codec.ts";
 
 type Returns<Name extends SchemaName> = Promise<ApiType<Name>>;
 type List<Name extends SchemaName> = Promise<readonly ApiType<Name>[]>;

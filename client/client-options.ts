@@ -1,12 +1,28 @@
-import { boolean, callback, duration, name, value as unchecked } from "./arguments.ts";
-import type { Caller } from "./caller.ts";
-import { type Fields, fields, is, isMisdirecting, isObject, nullable, once, type Table } from "./check.ts";
-import { defaultFetch, defaultSeams, defaultToken, defaultUrls, defaultWarn, overFetch } from "./defaults.ts";
-import { msOf } from "./duration.ts";
-import { badAddress } from "./errors.ts";
-import { ObservedCaller } from "./outside-writes.ts";
-import type { Fetch, Seams } from "./seams.ts";
-import type { Duration } from "./types.ts";
+import { boolean, callback, duration, name, value as unchecked } from "./arguments/arguments.ts";
+import {
+  type Fields,
+  fields,
+  is,
+  isMisdirecting,
+  isObject,
+  nullable,
+  once,
+  type Table,
+} from "./arguments/check.ts";
+import { msOf } from "./arguments/duration.ts";
+import { badAddress } from "./base/errors.ts";
+import type { Fetch, Seams } from "./base/seams.ts";
+import type { Duration } from "./base/types.ts";
+import { ObservedCaller } from "./callbacks/outside-writes.ts";
+import type { Caller } from "./calls/caller.ts";
+import {
+  defaultFetch,
+  defaultSeams,
+  defaultToken,
+  defaultUrls,
+  defaultWarn,
+  overFetch,
+} from "./transport/defaults.ts";
 
 const timeoutMsDefault = 10_000;
 

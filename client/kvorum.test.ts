@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from "vitest";
-import { KvorumError } from "./errors.ts";
+import { KvorumError } from "./base/errors.ts";
 import { type Addresses, Kvorum, type KvorumOptions } from "./kvorum.ts";
 
 it.each<[Addresses | KvorumOptions, string[]]>([
@@ -27,7 +27,7 @@ it.each<[unknown]>([[[]], [7401], [[7401]], [{ urls: [] }]])("%j is rejected as 
 
 it("instanceof KvorumError holds across copies of the module, and a subclass stays distinct", async () => {
   vi.resetModules();
-  const other = await import("./errors.ts");
+  const other = await import("./base/errors.ts");
   class Special extends KvorumError {}
   expect(other.KvorumError).not.toBe(KvorumError);
   const values = [new other.KvorumError("timeout", ""), new Special("timeout", ""), new Error(), null];

@@ -1,20 +1,20 @@
 import { type Admin, adminOf } from "./admin.ts";
-import { clientMethods } from "./arguments.ts";
-import { type BatchResults, runBatch } from "./batch.ts";
-import type { Caller } from "./caller.ts";
-import { addChecks, warnings } from "./check.ts";
+import { clientMethods } from "./arguments/arguments.ts";
+import { addChecks, warnings } from "./arguments/check.ts";
+import type { Key, Keys, Lease, LeaseOptions, Lock, LockOptions, Read, Value, Write } from "./base/types.ts";
+import type { Caller } from "./calls/caller.ts";
+import type { Space } from "./calls/space.ts";
 import { type Addresses, callerFor, type KvorumOptions, optionsOf } from "./client-options.ts";
-import { anyValue, bytes, type Codec } from "./codec.ts";
-import { grantLease } from "./lease.ts";
-import { acquireLock } from "./lock.ts";
-import type { Operation } from "./operations.ts";
-import { openSnapshot, type Snapshot, type SnapshotOptions } from "./snapshot.ts";
-import type { Space } from "./space.ts";
-import { runTransaction, type Transaction, type TransactionResult } from "./transaction.ts";
-import { runCallback } from "./tx-run.ts";
-import type { Tx, TxOptions } from "./tx-types.ts";
+import { grantLease } from "./coordination/lease.ts";
+import { acquireLock } from "./coordination/lock.ts";
+import { type BatchResults, runBatch } from "./operations/batch.ts";
+import type { Operation } from "./operations/operations.ts";
+import { runTransaction, type Transaction, type TransactionResult } from "./operations/transaction.ts";
+import { openSnapshot, type Snapshot, type SnapshotOptions } from "./reads/snapshot.ts";
+import { runCallback } from "./transactions/run.ts";
+import type { Tx, TxOptions } from "./transactions/types.ts";
 import { TypedKeys } from "./typed-keys.ts";
-import type { Key, Keys, Lease, LeaseOptions, Lock, LockOptions, Read, Value, Write } from "./types.ts";
+import { anyValue, bytes, type Codec } from "./values/codec.ts";
 
 export type { Addresses, KvorumOptions };
 

@@ -4,24 +4,8 @@
  * @module
  */
 export type { Admin, PlanOptions } from "./admin.ts";
-export type { BatchResults } from "./batch.ts";
-export { bytes, type Codec, counter, type InferOutput, json, type StandardSchemaV1, text } from "./codec.ts";
-export { type Attempt, type Code, type Issue, KvorumError, type Result } from "./errors.ts";
-export { type Addresses, Kvorum, type KvorumOptions } from "./kvorum.ts";
-export {
-  type Condition,
-  type Conditions,
-  inKeyspace,
-  type Operation,
-  type Operations,
-  op,
-  type PutOperationOptions,
-  when,
-} from "./operations.ts";
-export type { Fetch, Seams } from "./seams.ts";
-export type { Snapshot, SnapshotKeys, SnapshotKeyspace, SnapshotOptions } from "./snapshot.ts";
-export type { Transaction, TransactionResult } from "./transaction.ts";
-export type { Tx, TxKeys, TxOptions, TxPutOptions, TxScan, TxScanOptions } from "./tx-types.ts";
+export { type Attempt, type Code, type Issue, KvorumError, type Result } from "./base/errors.ts";
+export type { Fetch, Seams } from "./base/seams.ts";
 export type {
   Attach,
   Call,
@@ -53,4 +37,28 @@ export type {
   WatchOptions,
   Writable,
   Write,
-} from "./types.ts";
+} from "./base/types.ts";
+export { type Addresses, Kvorum, type KvorumOptions } from "./kvorum.ts";
+export type { BatchResults } from "./operations/batch.ts";
+export {
+  type Condition,
+  type Conditions,
+  inKeyspace,
+  type Operation,
+  type Operations,
+  op,
+  type PutOperationOptions,
+  when,
+} from "./operations/operations.ts";
+export type { Transaction, TransactionResult } from "./operations/transaction.ts";
+export type { Snapshot, SnapshotKeys, SnapshotKeyspace, SnapshotOptions } from "./reads/snapshot.ts";
+export type { Tx, TxKeys, TxOptions, TxPutOptions, TxScan, TxScanOptions } from "./transactions/types.ts";
+export {
+  bytes,
+  type Codec,
+  counter,
+  type InferOutput,
+  json,
+  type StandardSchemaV1,
+  text,
+} from "./values/codec.ts";

@@ -1,17 +1,6 @@
-import { keysMethods } from "./arguments.ts";
-import { getMany } from "./batch.ts";
-import { Deadline } from "./callback.ts";
-import type { Request } from "./caller.ts";
-import { addChecks } from "./check.ts";
-import { type Codec, contentTypeOf, encodeValue } from "./codec.ts";
-import { bareEntry, countedOf, type Decoding, entryOf, type Item, storedOf } from "./entry.ts";
-import { badParameter, type Code } from "./errors.ts";
-import { jsonOf } from "./http.ts";
-import { leaseIdOf } from "./lease.ts";
-import { openLive } from "./live.ts";
-import { KeyPrefix } from "./ranges.ts";
-import { Pages, type ScannedItem } from "./scan.ts";
-import { callJson, conditionHeaders, freshness, type Space, ttlOf } from "./space.ts";
+import { keysMethods } from "./arguments/arguments.ts";
+import { addChecks } from "./arguments/check.ts";
+import { badParameter, type Code } from "./base/errors.ts";
 import type {
   Attach,
   Call,
@@ -34,9 +23,20 @@ import type {
   WatchOptions,
   Writable,
   Write,
-} from "./types.ts";
-import { update } from "./update.ts";
-import { KeyWatch } from "./watch.ts";
+} from "./base/types.ts";
+import { Deadline } from "./callbacks/deadline.ts";
+import { update } from "./callbacks/update.ts";
+import type { Request } from "./calls/caller.ts";
+import { callJson, conditionHeaders, freshness, type Space, ttlOf } from "./calls/space.ts";
+import { leaseIdOf } from "./coordination/lease.ts";
+import { getMany } from "./operations/batch.ts";
+import { openLive } from "./reads/live.ts";
+import { Pages, type ScannedItem } from "./reads/scan.ts";
+import { KeyWatch } from "./reads/watch.ts";
+import { jsonOf } from "./transport/http.ts";
+import { type Codec, contentTypeOf, encodeValue } from "./values/codec.ts";
+import { bareEntry, countedOf, type Decoding, entryOf, type Item, storedOf } from "./values/entry.ts";
+import { KeyPrefix } from "./values/ranges.ts";
 
 interface Changed extends Item {
   readonly deleted?: boolean;

@@ -74,7 +74,7 @@ const real: readonly RegExp[] = [
   /^storage\/disk\/(ballast|data-directory|disk-usage)\.ts$/,
   /^storage\/journal\/node-files\.ts$/,
   /^adapters\/(unstorage|express-session)\.ts$/,
-  /^client\/(defaults|node-fetch|testing\/fixture)\.ts$/,
+  /^client\/(transport\/(defaults|node-fetch)|testing\/fixture)\.ts$/,
   /^sim\/(main|cli)[^/]*\.ts$/,
   /^sim\/kit\/real-world\.ts$/,
   /^(web|test|bench)\//,
@@ -134,7 +134,7 @@ describe("the direction of imports", () => {
     expect(cycles).toEqual([]);
   });
 
-  it.each(["raft/host", "shard", "placement"])(
+  it.each(["client", "raft/host", "shard", "placement"])(
     "folders of %s import only from those below them in its README",
     (module) => {
       const rows = read(`${module}/README.md`).matchAll(/^\| \**`([a-z/]+)\/`/gm);

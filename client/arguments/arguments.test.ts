@@ -1,0 +1,196 @@
+/** The decisions of ADR 38, case by case. `arguments.fuzz.test.ts` covers wrong types everywhere. */
+import { runInNewContext } from "node:vm";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import * as z from "zod";
+import { bytes, type Keys, Kvorum, KvorumError, op, text, type Value, when } from "../mod.ts";
+import { ClientFixture } from "../testing/fixture.ts";
+
+/** What JavaScript can pass. */
+const any = (value: unknown): never => value as never;
+const absent = any(undefined);
+
+type Use = (kv: Kvorum, view: Keys<Value>) => unknown;
+
+async function run(use: Use, times = 1): Promise<{ fixture: ClientFixture; error: unknown }> {
+  const fixture = new ClientFixture();
+  fixture.answer = () => ({ body: { revision: 1, items: [], results: [], deleted: 0, cursor: null } });
+  try {
+    for (let i = 0; i < times; i++) {
+      const result = await use(fixture.kv, fixture.kv.at("v/"));
+      if (Symbol.asyncIterator in Object(result))
+        for await (const _ of result as AsyncIterable<unknown>) break;
+    }
+    return { fixture, error: undefined };
+  } catch (error) {
+    return { fixture, error };
+  }
+}
+
+describe("R66: an argument that could do harm is rejected by name, and nothing is sent", () => {
+  const ranges: [string, unknown][] = [
+    ["range.prefx", { prefx: "logs/" }],
+    ["range.prefx", { prefx: undefined }],
+    ["range.limit", { prefix: "logs/", limit: 10 }],
+    ["range.prefix", { prefix: undefined }],
+    ["range.prefix", { prefix: 7 }],
+    ["range.start", { start: undefined }],
+    ["range.start", { start: undefined, end: "b" }],
+    ["range.end", { prefix: "log/", end: undefined }],
+    ["range.end", { prefix: "log/", end: "" }],
+    ["range.all", { all: false }],
+    ["range", "logs/"],
+    ["range", []],
+    ["range", undefined],
+  ];
+  const cases: [string, Use][] = [
+    ...ranges.flatMap(([name, range]): [string, Use][] => [
+      [name, (kv) => kv.deleteRange(any(range))],
+      [name, (_, view) => view.deleteRange(any(range))],
+    ]),
+    ["{ all: true }", (kv) => kv.deleteRange({})],
+    ["{ all: true }", (kv) => kv.at("").deleteRange({ start: "" })],
+    ["options.end", (kv) => kv.deleteRange({ prefix: "a" }, any({ end: "a5" }))],
+    ["options.limit", (kv) => kv.deleteRange({ prefix: "a" }, any({ limit: 5 }))],
+    ["range.prefx", (kv) => kv.scan(any({ prefx: "a" }))],
+    ["options.prefix", (kv) => kv.scan({}, any({ prefix: "a" }))],
+    ["options.keyspace", (kv) => kv.get("k", any({ keyspace: "other" }))],
+    ["consistency.snapshot", (kv) => kv.get("k", { consistency: { snapshot: absent } })],
+    ["key must be a string or a Uint8Array, not 1", (_, view) => view.put(any(1), "ada")],
+    ["options.ifRevision", (kv) => kv.put("k", 1, { ifRevision: absent })],
+    ["options.ifRevision", (kv) => kv.put("k", 1, { ifRevision: absent, ifAbsent: any(false) })],
+    ["options.ifRevision", (kv) => kv.increment("k", 1, any({ ifRevision: 3 }))],
+    ["options.ifRevision", (kv) => kv.update("k", () => 1, any({ ifRevision: 3 }))],
+    ["options.ifRevision", () => (op.touch as (...args: unknown[]) => unknown)("k", 5, { ifRevision: 3 })],
+    ["tx.put: options.ifAbsent", (kv) => kv.transaction((tx) => tx.put("k", 1, any({ ifAbsent: true })))],
+    ["options.ttl", (kv) => kv.transaction((tx) => tx.put("k", 1, { ttl: Number.MAX_SAFE_INTEGER }))],
+    ["tx.scan: range.prefix", (kv) => kv.transaction((tx) => tx.scan({ prefix: absent }))],
+    ["options.ifAbsent", (kv) => kv.put("k", 1, { ifRevision: 3, ifAbsent: true })],
+    ["options.ifAbsent", (kv) => kv.put("k", 1, { ifAbsent: any(1) })],
+    ["options.lease", (kv) => kv.put("k", 1, { lease: any(Promise.resolve({ id: "a" })) })],
+    ["options.idempotencyKey", (kv) => kv.increment("k", 1, { idempotencyKey: "" })],
+    ["options.ttl", (kv) => kv.batch([op.put("k", 1)], any({ ttl: "1s" }))],
+    ["options", (kv) => kv.put("k", 1, any(60))],
+    ["options", (kv) => kv.delete("k", any(3))],
+    ..."expireIn expiresAt expirationTtl TTL ttlMs tll EX px maxAge NX cas ifRevison ifMatch if_revision revision version onlyIfNew keepTTL leaseId idempotency_key"
+      .split(" ")
+      .map((name): [string, Use] => [`options.${name}`, (kv) => kv.put("k", 1, any({ [name]: 1 }))]),
+    ["transaction.when", (kv) => kv.txn(any({ when: [when.absent("k")], then: [op.put("k", 1)] }))],
+    ["transaction.if[0]", (kv) => kv.txn({ if: [op.get("k")], then: [op.put("k", 1)] })],
+    ["name", (kv) => kv.keyspace(absent)],
+    ["codec", (kv) => kv.at("u/", any(z.string()))],
+    ["keyspace", (kv) => kv.admin.removeKeyspace(absent)],
+    ["fields", (kv) => kv.admin.rebalance(any(true))],
+    ["options.dry_run", (kv) => kv.admin.rebalance({}, any({ dry_run: true }))],
+    ["options.keySpace", () => new Kvorum(any({ keySpace: "a" }))],
+    ["options.endpoints", () => new Kvorum(any({ endpoints: ["n1:7401"] }))],
+    ["second argument.keyspace", () => Reflect.construct(Kvorum, ["n1:7401", { keyspace: "a" }])],
+  ];
+  it.each(cases)("%s (%#)", async (name, use) => {
+    const { fixture, error } = await run(use);
+    expect(error).toBeInstanceOf(KvorumError);
+    const message = expect.stringContaining(name);
+    expect(error).toMatchObject({ code: "bad_parameter", outcome: "not_applied", message });
+    expect(fixture.trail).toEqual([]);
+  });
+
+  const cycle: Record<string, unknown> = {};
+  cycle["self"] = cycle;
+  it.each<[string, Use]>([
+    ["a Promise", (kv) => kv.put("k", any(Promise.resolve(1)))],
+    ['an Error in the field "e"', (kv) => kv.put("k", any({ e: Object.assign(new Error(), { code: 1 }) }))],
+    ["a Response", (kv) => kv.put("k", any(new Response()))],
+    ["a Generator", (kv) => kv.put("k", any((function* () {})()))],
+    ["circular", (kv) => kv.put("k", any(cycle))],
+    ["undefined", (kv) => kv.at("", text).put("k", absent)],
+    ["an object", (kv) => kv.at("", bytes).put("k", any({}))],
+    ["a Promise", (kv) => kv.lock("k", { ttl: "5s", value: any(Promise.resolve()) })],
+    ["NaN", (kv) => kv.admin.changeSettings({ watch_keep_ms: Number.NaN })],
+  ])("a value: %s (%#)", async (name, use) => {
+    const { fixture, error } = await run(use);
+    expect(error).toMatchObject({ code: "invalid_value", message: expect.stringContaining(name) });
+    expect(fixture.trail).toEqual([]);
+  });
+
+  it("an invalid address is a TypeError too, and is not shown", async () => {
+    const { error } = await run(() => new Kvorum("http://user:secret@"));
+    expect([error instanceof TypeError, error instanceof KvorumError]).toEqual([true, true]);
+    expect(String(error)).not.toContain("secret");
+  });
+});
+
+describe("a harmless or documented argument keeps working", () => {
+  const query = { prefix: "a", reverse: true };
+  it.each<[string, Use, string]>([
+    ["{ all: true }", (kv) => kv.deleteRange({ prefix: "" }), "DELETE /v1/scan?prefix=&all=true"],
+    ["{ all: true }", (_, view) => view.deleteRange({}), "DELETE /v1/scan?prefix=v%2F"],
+    ["range.limit", (kv) => kv.scan(any({ prefix: "a", limit: 1 })), "GET /v1/scan?prefix=a&limit=1000"],
+    ["options.limit", (kv) => kv.scan({}, { limit: any("5") }), "GET /v1/scan?prefix=&limit=5"],
+    ["options.logger", (kv) => kv.put("k", 1, any({ ttl: 5, logger: {} })), "PUT /v1/kv/k?ttl=5ms"],
+    ["options.ttl", (kv) => kv.get("k", any({ ttl: 5 })), "GET /v1/kv/k"],
+    ["options.ttl", (kv) => kv.delete("k", { ttl: 5 }), "DELETE /v1/kv/k"],
+    ["options", (kv) => kv.get("k", any(0)), "GET /v1/kv/k"],
+    ["options.ifRevision", (kv) => kv.put("k", 1, { ifRevision: any("3") }), "PUT /v1/kv/k"],
+    ["options.ifAbsent", (kv) => kv.put("k", 1, { ifAbsent: absent }), "PUT /v1/kv/k"],
+    ["minRevision", (kv) => kv.get("k", { consistency: { minRevision: absent } }), "GET /v1/kv/k"],
+    ["by", (kv) => kv.increment("k", any("5")), "POST /v1/kv/k?increment=5"],
+    ["name", (kv) => kv.keyspace(any(7)).get("k"), "GET /v1/ks/7/kv/k"],
+    ["codec", (kv) => kv.at("", any({ decode: () => 1 })).get("k"), "GET /v1/kv/k"],
+    ["a Date", (kv) => kv.put("k", any({ at: new Date(0) })), "PUT /v1/kv/k"],
+    ["undefined", (kv) => kv.batch([op.put("k", [undefined])]), "POST /v1/batch"],
+    ["op.put: options.note", (kv) => kv.txn({ then: [op.put("k", 1, any({ note: 1 }))] }), "POST /v1/txn"],
+    ["options.idempotencyKey", (kv) => kv.put("k", 1, { idempotencyKey: any(null) }), "PUT /v1/kv/k"],
+    ["put: options", (kv) => kv.put("k", 1, any(false)), "PUT /v1/kv/k"],
+    ["get: options", (kv) => kv.get("k", any(false)), "GET /v1/kv/k"],
+    ["transaction.if", (kv) => kv.txn({ if: absent, then: [op.put("k", 1)] }), "POST /v1/txn"],
+    ["fields.dry_run", (kv) => kv.admin.rebalance({ dry_run: absent }), "POST /v1/admin/rebalance"],
+  ])("with one warning about %s (%#)", async (name, use, request) => {
+    const { fixture, error } = await run(use, 2);
+    expect(error).toBeUndefined();
+    expect(fixture.received.map(({ what }) => what)).toEqual([request, request]);
+    expect(fixture.warnings).toEqual([expect.stringContaining(name)]);
+  });
+
+  it("one object may be both the range and the options of a scan", async () => {
+    const { fixture } = await run((kv) => kv.scan(query, query));
+    expect(fixture.trail).toEqual(["n1 GET /v1/scan?prefix=a&reverse=true&limit=1000"]);
+  });
+
+  class Options {
+    get ttl(): number {
+      return 5;
+    }
+  }
+  it.each<[Use, string]>([
+    [(kv) => kv.deleteRange({ all: true }), "DELETE /v1/scan?prefix=&all=true"],
+    [(_, view) => view.deleteRange({ all: true }), "DELETE /v1/scan?prefix=v%2F"],
+    [(kv) => kv.scan({ start: absent, end: absent }), "GET /v1/scan?prefix=&limit=1000"],
+    [(kv) => kv.put("k", 1, { ifRevision: absent, ifAbsent: true }), "PUT /v1/kv/k"],
+    [
+      (kv) => kv.put("k", { a: undefined }, { ttl: absent, lease: absent, signal: any(null) }),
+      "PUT /v1/kv/k",
+    ],
+    [(kv) => kv.put("k", any({ url: new URL("http://a") }), new Options()), "PUT /v1/kv/k?ttl=5ms"],
+    [(kv) => kv.put(runInNewContext("Uint8Array.of(1)"), 1, runInNewContext("({})")), "PUT /v1/kv/%01"],
+    [
+      (kv) => kv.get("k", { consistency: { minRevision: 3, maxStaleness: 5 } }),
+      "GET /v1/kv/k?min_revision=3&max_staleness=5ms",
+    ],
+  ])("without a warning (%#)", async (use, request) => {
+    const { fixture, error } = await run(use);
+    expect([error, fixture.trail, fixture.warnings]).toEqual([undefined, [`n1 ${request}`], []]);
+  });
+
+  it("the default warning goes to the process once, for any number of clients", () => {
+    const emitted = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+    onTestFinished(() => emitted.mockRestore());
+    for (let i = 0; i < 3; i++) new Kvorum(any({ url: "n1", colour: "red" }));
+    expect(emitted.mock.calls).toEqual([[expect.stringContaining("options.colour"), "KvorumWarning"]]);
+  });
+
+  it("warnings are bounded", async () => {
+    const { fixture } = await run((kv) => {
+      for (let i = 0; i < 1_000; i++) kv.scan({}, any({ [`option${i}`]: 1 }));
+    });
+    expect(fixture.warnings).toHaveLength(100);
+  });
+});

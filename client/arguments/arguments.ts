@@ -1,0 +1,359 @@
+/**
+ * What each parameter and option of the client accepts (R66, ADR 38). An argument is rejected if the call might not do
+ * what its author meant, and accepted with a warning if the mistake is harmless. Limits are left to the server.
+ * @module
+ */
+
+import { badParameter } from "../base/errors.ts";
+import type {
+  Attach,
+  Call,
+  KeepTtl,
+  LockOptions,
+  Read,
+  ScanOptions,
+  WatchOptions,
+  Write,
+} from "../base/types.ts";
+import {
+  type Check,
+  classOf,
+  type Fields,
+  fields,
+  is,
+  isObject,
+  lenient,
+  listOf,
+  mismatch,
+  nullable,
+  optional,
+  type Table,
+  type Warn,
+} from "./check.ts";
+import { parseDuration } from "./duration-grammar.ts";
+
+const isString = (value: unknown): value is string => typeof value === "string";
+const isFunction = (value: unknown): boolean => typeof value === "function";
+const isNumeric = (value: unknown): boolean => typeof value === "number" || typeof value === "bigint";
+const fieldOf = (value: unknown, field: string): unknown => (value as Fields | null | undefined)?.[field];
+const textOfNumber = (value: unknown): unknown =>
+  Number.isFinite(value) || typeof value === "bigint" ? `${value}` : undefined;
+
+function integer(expected: string, min = Number.NEGATIVE_INFINITY): Check {
+  return is(
+    expected,
+    (value) => Number.isSafeInteger(value) && (value as number) >= min,
+    (value) =>
+      typeof value === "bigint" || (isString(value) && /^-?\d+$/.test(value)) ? +`${value}` : undefined,
+  );
+}
+
+/** @param convert - as for `is` */
+export function boolean(convert: (value: unknown) => boolean | undefined): Check {
+  return is("true or false", (given) => typeof given === "boolean", convert);
+}
+
+/** A value to write. Its codec checks it. */
+export const value: Check = (given) => given;
+export const string: Check = is("a string", isString);
+export const callback: Check = is("a function", isFunction);
+export const key: Check = is(
+  "a string or a Uint8Array",
+  (given) => isString(given) || classOf(given) === "Uint8Array",
+);
+export const revision: Check = integer("a revision (0 for an absent key)", 0);
+export const count: Check = integer("a number of keys", 0);
+export const by: Check = optional(integer("a safe integer"));
+export const duration: Check = is(
+  'a duration above 0, such as 500 (ms) or "30s"',
+  (given) => (isString(given) || isNumeric(given)) && parseDuration(`${given}`) > 0,
+);
+/** The client computes expiry times, and a `Date` ends at 8.64e15 ms. */
+const ttl: Check = (given, own, warn) =>
+  parseDuration(`${duration(given, own, warn)}`) < 8e15 ? given : mismatch(own, "at most 3650d", given);
+export const flag: Check = boolean((given) =>
+  given === "true" || given === 1 ? true : given === "false" || !given ? false : undefined,
+);
+
+/** A name in a path. URL parsers remove `.` and `..`, which would address something else. */
+const isSegment = (given: unknown): boolean => isString(given) && !/^\.{0,2}$/.test(given);
+export const name: Check = is("a name", isSegment, (given) =>
+  Number.isSafeInteger(given) ? `${given}` : undefined,
+);
+export const nameOrId: Check = is(
+  "a name or an id",
+  (given) => isSegment(given) || Number.isSafeInteger(given),
+);
+
+const leaseOrId = is("a lease or its id", (given) => isString(given) && given !== "");
+export const lease: Check = (given, own, warn) => leaseOrId(fieldOf(given, "id") ?? given, own, warn);
+
+export const schema: Check = is("a Standard Schema", (given) =>
+  isFunction(fieldOf(fieldOf(given, "~standard"), "validate")),
+);
+
+/** A codec that only reads needs no `encode`. Some schemas have both methods, but no content type. */
+export const codec: Check = optional((given, own, warn) => {
+  const hasType = isString(fieldOf(given, "contentType"));
+  const methods = ["encode", "decode"].filter((method) => isFunction(fieldOf(given, method)));
+  if (methods.length === 0 || (!hasType && fieldOf(given, "~standard")))
+    mismatch(own, "a codec, such as json(schema)", given);
+  if (methods.length < 2 || !hasType) warn(`${own} should have contentType, encode and decode`);
+  return given;
+});
+
+/** Names that would select other keys. */
+const selecting = /^(key.?space|name.?space|prefix|start|end|snapshot)$/i;
+/** Names that this or another store uses for a lifetime, a condition or the identity of a write, and their misspellings. */
+const guarding =
+  /ttl|^t[tl]l?$|expir|^[ep]x(p|at)?$|max.?age|life|to.?live|seconds|duration|until|leas|^(if|only|unless|when|prev|keep)|^([nx]x|cas|rev)$|revis|^version|match|etag|exist|absent|overwrite|replace|^create(.?only)?$|condition|idem|dry|codec/i;
+
+const isSet = (field: string, given: Fields): boolean => given[field] !== undefined;
+const selects = (field: string, given: Fields): boolean => isSet(field, given) && selecting.test(field);
+const guards = (field: string, given: Fields): boolean =>
+  selects(field, given) || (isSet(field, given) && guarding.test(field));
+
+const noOptions = lenient("an object", () => false);
+
+/** The options of a read. */
+function reading(table: Readonly<Record<string, Check>>): Check {
+  const check = fields(table, selects);
+  const checkShared = fields(table, () => false);
+  return (given, own, warn, first) => {
+    if (given === undefined) return given;
+    // `keys.map(read)` passes an index.
+    if (given === null || given === false || typeof given === "number") return noOptions(given, own, warn);
+    // `scan(query, query)` uses one object as the range and as the options.
+    return (given === first ? checkShared : check)(given, own, warn);
+  };
+}
+
+/** The options of a write. */
+export function writing(table: Readonly<Record<string, Check>>): Check {
+  const check = fields(table, guards, checkCondition);
+  // `isTemporary && { ttl }` gives false.
+  return optional((given, own, warn) => (given === false ? noOptions : check)(given, own, warn));
+}
+
+/** Options that must have a `ttl`. */
+function withTtl(table: Readonly<Record<string, Check>>): Check {
+  return fields(table, guards, (known, _, own, warn) => duration(known["ttl"], `${own}.ttl`, warn));
+}
+
+/** `{ ifRevision: entry?.revision }` must not become an unconditional write when the key is absent. */
+function checkCondition({ ifRevision, ifAbsent }: Fields, given: Fields, own: string, warn: Warn): void {
+  if (ifAbsent && ifRevision) throw badParameter(`${own}.ifAbsent contradicts ifRevision`);
+  if (ifAbsent || ifRevision !== undefined) return;
+  if ("ifRevision" in given) revision(undefined, `${own}.ifRevision`, warn);
+  if ("ifAbsent" in given && ifAbsent === undefined)
+    warn(`${own}.ifAbsent is undefined, so the write is unconditional`);
+}
+
+const ifAbsent = boolean((given) => (given ? undefined : false));
+
+/** An option of a related method that has no effect on this one. */
+const unused: Check = (_, own, warn) => void warn(`${own} has no effect here`);
+
+const selectors = { prefix: key, key, start: key, end: key, all: is("true", (given) => given === true) };
+
+/** An undefined `prefix` or `key` would select every key. */
+function requireDefined(names: readonly string[], given: Fields, own: string, warn: Warn): void {
+  for (const field of names) if (field in given) key(given[field], `${own}.${field}`, warn);
+}
+
+/** A range to read. An unknown field is harmless only beside a known one: `{ prefx }` would select every key. */
+export const range: Check = fields(
+  selectors,
+  (field, given) => selects(field, given) || Object.keys(selectors).every((own) => given[own] === undefined),
+  (_, given, own, warn) => requireDefined(["prefix", "key"], given, own, warn),
+);
+
+/** A range to delete. Nothing in it is ignored, and a bound is never missing by accident. */
+const exactRange = fields(
+  selectors,
+  () => true,
+  ({ end }, given, own, warn) => {
+    requireDefined(["prefix", "key", "start", "end"], given, own, warn);
+    if (fieldOf(end, "length") === 0)
+      throw badParameter(`${own}.end is empty; leave it out to delete up to the last key`);
+  },
+);
+
+const rangeList = listOf(range);
+const ranges: Check = (given, own, warn) => {
+  if (!Array.isArray(given)) return range(given, own, warn);
+  if (given.length === 0) throw badParameter(`${own} is an empty array`);
+  return rangeList(given, own, warn);
+};
+
+const level = is(
+  '"linearizable", "leader", "stale" or an object',
+  (given) => given === "linearizable" || given === "leader" || given === "stale",
+);
+const bound = fields(
+  { maxStaleness: duration, minRevision: revision, snapshot: string },
+  (_, given) => !(given["maxStaleness"] ?? given["minRevision"] ?? given["snapshot"]),
+  (known, given, own, warn) => {
+    if ("snapshot" in given) string(known["snapshot"], `${own}.snapshot`, warn);
+    if (Object.keys(known).length > 0) return;
+    if (!("minRevision" in given)) duration(undefined, `${own}.maxStaleness`, warn);
+    warn(`${own}.minRevision is undefined, so the read is linearizable`);
+  },
+);
+
+/** Allows `Infinity`. */
+function limit(min?: number): Check {
+  const check = integer(min === undefined ? "an integer" : `an integer of at least ${min}`, min);
+  return (given, own, warn) => (given === Number.POSITIVE_INFINITY ? given : check(given, own, warn));
+}
+
+const onInvalid: Check = lenient(
+  '"throw", "skip" or a function',
+  (given) => given === "throw" || given === "skip" || isFunction(given),
+);
+
+const idempotencyKey = is(
+  "a string of visible ASCII characters",
+  (given) => isString(given) && /^[!-~]+$/.test(given),
+  textOfNumber,
+);
+
+/** The options of every call. A read has no use for `idempotencyKey`, but may share its options with a write. */
+const call: Table<Call & Pick<Write, "idempotencyKey">> = {
+  signal: nullable(is("an AbortSignal", (given) => isFunction(fieldOf(given, "addEventListener")))),
+  timeout: duration,
+  traceparent: nullable(lenient("a W3C traceparent", (given) => isString(given) && /^[ -~]*$/.test(given))),
+  trace: nullable(callback),
+  // `headers.get("idempotency-key")` gives null for a request without one.
+  idempotencyKey: (given, own, warn) =>
+    given === null ? void warn(`${own} is null and ignored`) : idempotencyKey(given, own, warn),
+};
+
+const read: Table<Read> = {
+  ...call,
+  consistency: (given, own, warn) => (isObject(given) ? bound : level)(given, own, warn),
+};
+
+/** The options of a scan at a snapshot. */
+const scanning: Table<Omit<ScanOptions, "consistency">> = {
+  ...call,
+  onInvalid,
+  reverse: flag,
+  limit: limit(1),
+  cursor: string,
+  keysOnly: flag,
+};
+
+const watching: Table<WatchOptions> = {
+  ...call,
+  onInvalid,
+  from: string,
+  initial: flag,
+  onCompacted: lenient('"reset" or "throw"', (given) => given === "reset" || given === "throw"),
+};
+
+export const lifetime: Table<Pick<Write, "ttl"> & KeepTtl & Attach> = { ttl, keepTtl: flag, lease };
+export const conditional: Readonly<Record<string, Check>> = { ifRevision: revision, ifAbsent };
+/** A delete ends any lifetime. */
+export const deleting: typeof lifetime = { ttl: unused, keepTtl: unused, lease: unused };
+
+const locking: Table<LockOptions> = {
+  ...call,
+  ttl: duration,
+  // A number that is not positive means not to wait.
+  wait: nullable((given, own, warn) =>
+    typeof given === "number" && !Number.isNaN(given) ? given : duration(given, own, warn),
+  ),
+  value,
+};
+
+export const callOptions: Check = writing(call);
+
+/** An increment keeps the TTL in any case. */
+const incrementing = { ttl, keepTtl: unused };
+export const incrementOptions: Check = writing(incrementing);
+
+type Methods = { readonly [Kind in "throwing" | "rejecting"]: Record<string, Record<string, Check>> };
+
+/** The methods of `Keys`. */
+export const keysMethods: Methods = {
+  throwing: {
+    scan: { range, options: reading({ ...scanning, ...read }) },
+    watch: { range: ranges, options: reading(watching) },
+  },
+  rejecting: {
+    get: { key, options: reading(read) },
+    getMany: { keys: listOf(key), options: reading({ ...read, onInvalid }) },
+    put: { key, value, options: writing({ ...call, ...lifetime, ...conditional }) },
+    delete: { key, options: writing({ ...call, ...deleting, ...conditional }) },
+    increment: { key, by, options: writing({ ...call, ...incrementing }) },
+    touch: { key, ttl: duration, options: writing({ ...call, ...conditional, ttl: unused }) },
+    update: { key, change: callback, options: writing({ ...call, ...lifetime }) },
+    live: { range: ranges, options: reading({ ...call, onInvalid }) },
+    deleteRange: { range: exactRange, options: optional(fields({ ...call, ...deleting }, isSet)) },
+  },
+};
+
+const operations = listOf(
+  is(
+    "an operation from op",
+    (given) => isFunction(fieldOf(given, "body")) && isFunction(fieldOf(given, "read")),
+  ),
+);
+const conditions = listOf(
+  is("a condition from when", (given) => isFunction(fieldOf(given, "body")) && !fieldOf(given, "read")),
+);
+export const part: Check = is("a condition or an operation", (given) => isFunction(fieldOf(given, "body")));
+
+/** An unknown field that holds an object may be a misspelt list of conditions or operations. */
+const transaction = fields(
+  { if: conditions, then: operations, else: operations },
+  (field, given) => guards(field, given) || typeof given[field] === "object",
+  (known, given, own, warn) => {
+    if ("if" in given && !known["if"]) warn(`${own}.if is undefined, so the transaction is unconditional`);
+  },
+);
+
+export const viewMethods: Methods["throwing"] = { keyspace: { name }, at: { prefix: string, codec } };
+
+/** The methods of `TxKeys`. Those without options reject a condition in their place, which they would ignore. */
+export const txMethods: Methods = {
+  throwing: {
+    scan: { range, options: reading({ reverse: flag, limit: limit(), onInvalid }) },
+    put: { key, value, options: writing(lifetime) },
+    delete: { key, options: writing(deleting) },
+    increment: { key, by, options: incrementOptions },
+  },
+  rejecting: { get: { key, options: reading({}) } },
+};
+
+/** The methods of `SnapshotKeys`. */
+export const snapshotMethods: Methods = {
+  throwing: { scan: { range, options: reading(scanning) } },
+  rejecting: {
+    get: { key, options: reading(call) },
+    getMany: { keys: listOf(key), options: reading({ ...call, onInvalid }) },
+  },
+};
+
+/** The methods that `Kvorum` adds to `Keys`. */
+export const clientMethods: Methods = {
+  throwing: viewMethods,
+  rejecting: {
+    batch: { operations, options: writing(read) },
+    txn: { transaction, options: callOptions },
+    transaction: { callback, options: callOptions },
+    snapshot: {
+      options: reading({
+        ...call,
+        keyspaces: listOf(name),
+        prefix: key,
+        start: key,
+        end: key,
+        ttl: duration,
+      }),
+    },
+    lease: { options: withTtl({ ...call, ttl: duration }) },
+    lock: { key, options: withTtl(locking) },
+  },
+};

@@ -1,0 +1,200 @@
+/**
+ * Checks arguments at run time, because types do not protect JavaScript or `any` (R66, ADR 38). This file is the
+ * mechanism; `arguments.ts` has the tables.
+ * @module
+ */
+import { badParameter } from "../base/errors.ts";
+
+/** Reports an argument that is accepted although it is probably a mistake. */
+export type Warn = (message: string) => void;
+
+/**
+ * @param name - the method and the argument, for messages
+ * @param first - for a later parameter, the first argument as it was given
+ * @returns the value in the form that its type declares
+ * @throws KvorumError `bad_parameter`
+ */
+export type Check = (value: unknown, name: string, warn: Warn, first?: unknown) => unknown;
+
+export type Fields = Record<string, unknown>;
+
+/** A check for each field of `T`, so that the compiler rejects a table that misses one. */
+export type Table<T> = { readonly [Name in keyof T]-?: Check };
+
+/** The checks of a method's parameters, in their order. */
+export type Signature = Readonly<Record<string, Check>>;
+
+/** The property that holds a client's `Warn`, for the adapters. It is the same in every copy of this module. */
+export const warnings: unique symbol = Symbol.for("kvorum.warn");
+
+/** Bounds the memory of a program whose mistakes have generated names. */
+const warningsMax = 100;
+const reported = new WeakMap<Warn, Set<string>>();
+
+/** Passes each message to `warn` once, however many clients share that function. */
+export function once(warn: Warn): Warn {
+  const seen = reported.get(warn) ?? new Set();
+  reported.set(warn, seen);
+  return (message) => {
+    if (seen.has(message) || seen.size >= warningsMax) return;
+    seen.add(message);
+    warn(message);
+  };
+}
+
+/** The name of a built-in class. Unlike `instanceof`, it also holds for objects of another realm, as under Jest. */
+export function classOf(value: unknown): string {
+  return Object.prototype.toString.call(value).slice(8, -1);
+}
+
+/** Names the type of a value. It never shows a string, which may be a secret. */
+export function kindOf(value: unknown): string {
+  if (value === undefined || value === null) return `${value}`;
+  if (value === "") return "an empty string";
+  const kind = classOf(value).replace(
+    /^(Array|BigInt|Boolean|Function|Number|Object|String|Symbol)$/,
+    (own) => own.toLowerCase(),
+  );
+  return `${/^[aeio]/i.test(kind) ? "an" : "a"} ${kind}`;
+}
+
+/** @throws KvorumError `bad_parameter` */
+export function mismatch(name: string, expected: string, value: unknown): never {
+  const isShown = typeof value === "number" || typeof value === "boolean";
+  const given = isShown ? value : kindOf(value).replace("a string", "the given string");
+  throw badParameter(`${name} must be ${expected}, not ${given}`);
+}
+
+/**
+ * @param convert - returns the meaning of a value of a wrong type that has only one, or else undefined
+ */
+export function is(
+  expected: string,
+  isValid: (value: unknown) => boolean,
+  convert?: (value: unknown) => unknown,
+): Check {
+  return (value, name, warn) => {
+    if (isValid(value)) return value;
+    const converted = convert?.(value);
+    if (converted === undefined || !isValid(converted)) mismatch(name, expected, value);
+    warn(`${name} should be ${expected}, not ${kindOf(value)}`);
+    return converted;
+  };
+}
+
+/** For an option whose default is safe: an invalid value is ignored with a warning. */
+export function lenient(expected: string, isValid: (value: unknown) => boolean): Check {
+  return (value, name, warn) =>
+    isValid(value) ? value : void warn(`${name} is ignored: it should be ${expected}`);
+}
+
+export function optional(check: Check): Check {
+  return (value, name, warn) => (value === undefined ? value : check(value, name, warn));
+}
+
+/** For an option that other APIs let callers omit with null. */
+export function nullable(check: Check): Check {
+  return (value, name, warn) => (value === null ? undefined : check(value, name, warn));
+}
+
+export function listOf(check: Check): Check {
+  return (value, name, warn) =>
+    Array.isArray(value)
+      ? Array.from(value, (item, i) => check(item, `${name}[${i}]`, warn))
+      : mismatch(name, "an array", value);
+}
+
+/**
+ * Checks an object. Its result is a copy with only the known fields that are not undefined.
+ * @param isRisky - whether to ignore this unknown field could change what the call does, so that it is an error
+ * @param rule - checks the fields together. `given` still has those that are undefined.
+ */
+export function fields(
+  table: Readonly<Record<string, Check>>,
+  isRisky: (field: string, given: Fields) => boolean,
+  rule?: (known: Fields, given: Fields, name: string, warn: Warn) => void,
+): Check {
+  const checks = Object.entries(table);
+  return (value, name, warn) => {
+    if (!isObject(value)) return mismatch(name, "an object", value);
+    for (const field in value) {
+      if (Object.hasOwn(table, field)) continue;
+      const expected = checks.length > 0 ? `; expected one of ${Object.keys(table).join(", ")}` : "";
+      const unknown = `${name}.${field.slice(0, 64)} is unknown`;
+      if (isRisky(field, value)) throw badParameter(unknown + expected);
+      if (value[field] !== undefined) warn(`${unknown} and ignored${expected}`);
+    }
+    const known: Fields = {};
+    // By the table's names, because the getters of a class are not enumerable.
+    for (const [field, check] of checks) {
+      const own = value[field] === undefined ? undefined : check(value[field], `${name}.${field}`, warn);
+      if (own !== undefined) known[field] = own;
+    }
+    rule?.(known, value, name, warn);
+    return known;
+  };
+}
+
+/** Whether to ignore an unknown option of a client or adapter would send calls to the default keyspace or the default address. */
+export function isMisdirecting(field: string, given: Fields): boolean {
+  if (given[field] === undefined) return false;
+  const hasAddress = (given["urls"] ?? given["url"] ?? given["client"]) !== undefined;
+  return (
+    /key.?space|prefix/i.test(field) ||
+    (!hasAddress && /ur[li]|host|port|point|addr|node|server/i.test(field))
+  );
+}
+
+/** Excludes arrays, promises, maps, dates and the like, whose contents are not fields. */
+export function isObject(value: unknown): value is Fields {
+  return Object.prototype.toString.call(value) === "[object Object]";
+}
+
+/** Returns a function that checks the arguments of one method, and replaces them with their checked forms. */
+export function checker(method: string, signature: Signature): (args: unknown[], warn: Warn) => void {
+  const parameters = Object.entries(signature).map(([name, check]) => ({
+    name: `${method}: ${name}`,
+    check,
+  }));
+  return (args, warn) => {
+    const first = args[0];
+    let at = 0;
+    for (const { name, check } of parameters) {
+      args[at] = check(args[at], name, warn, at > 0 ? first : undefined);
+      at += 1;
+    }
+  };
+}
+
+/**
+ * Makes the methods of an object or prototype check their arguments first.
+ * @param scope - precedes a method's name in messages
+ * @param methods - those under `rejecting` return a promise, so they report a bad argument through it
+ */
+export function addChecks<T extends object>(
+  target: T,
+  scope: string,
+  warnOf: (self: T) => Warn | undefined,
+  methods: { readonly [Kind in "throwing" | "rejecting"]?: Readonly<Record<string, Signature>> },
+): T {
+  const own = target as Record<string, (...args: unknown[]) => unknown>;
+  for (const [name, signature] of Object.entries({ ...methods.throwing, ...methods.rejecting })) {
+    const run = own[name];
+    if (run === undefined) throw new Error(`${scope}${name} is not a method`);
+    const check = checker(scope + name, signature);
+    const rejects = methods.rejecting?.[name] !== undefined;
+    own[name] = function (this: T, ...args) {
+      try {
+        check(args, warnOf(this) ?? ignore);
+      } catch (error) {
+        if (rejects) return Promise.reject(error);
+        throw error;
+      }
+      return run.apply(this, args);
+    };
+  }
+  return target;
+}
+
+/** For checks that never warn. */
+export function ignore(): void {}

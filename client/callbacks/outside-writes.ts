@@ -1,0 +1,141 @@
+/**
+ * Detects a callback that invalidates its own reads by writing through the client. Each of its runs would conflict, and
+ * would apply that write again (R67). This needs `AsyncLocalStorage`, which tells the callback's calls from concurrent
+ * ones; browsers have none.
+ * @module
+ */
+
+import { KvorumError } from "../base/errors.ts";
+import { Caller, type CallOptions, type Reply, type Request } from "../calls/caller.ts";
+import { asyncStorage } from "../transport/defaults.ts";
+import { type HttpResponse, jsonOf } from "../transport/http.ts";
+import { type KeyspaceRange, writtenRanges } from "./written-ranges.ts";
+
+/** Holds the runs that the current code is part of, outermost first. */
+const storage = asyncStorage<readonly OutsideWrites[]>();
+/** The number of callbacks that are running in this process. */
+let running = 0;
+
+/** The writes that one run of a callback makes through the client that runs it. */
+export class OutsideWrites {
+  /** The callback was started by another that is still running. */
+  readonly isNested: boolean;
+  readonly #caller: Caller;
+  readonly #findRead: (range: KeyspaceRange) => string | undefined;
+  readonly #inFlight = new Set<Request>();
+  #isRunning = false;
+  #overwritten: string | undefined;
+
+  /** @param findRead - returns a key of the range that the run depends on, if there is one */
+  constructor(caller: Caller, findRead: (range: KeyspaceRange) => string | undefined) {
+    this.#caller = caller;
+    this.#findRead = findRead;
+    this.isNested = OutsideWrites.#runsOf(caller).length > 0;
+  }
+
+  static #runsOf(caller: Caller): readonly OutsideWrites[] {
+    return OutsideWrites.#currentRuns().filter((run) => run.#caller === caller);
+  }
+
+  /** Timers and sockets that a callback has created keep its context after it has returned. */
+  static #currentRuns(): readonly OutsideWrites[] {
+    return storage?.getStore()?.filter((run) => run.#isRunning) ?? [];
+  }
+
+  /** Attributes a request to the runs that make it. @param replyOf - returns the response, if it is known */
+  static observe<T>(
+    caller: Caller,
+    request: Request,
+    sent: Promise<T>,
+    replyOf?: (result: T) => Reply,
+  ): Promise<T> {
+    if (running === 0 || request.method === "GET") return sent;
+    let observed = sent;
+    for (const run of OutsideWrites.#runsOf(caller)) {
+      run.#inFlight.add(request);
+      // Keys that the run reads after the write has ended are not affected by it.
+      const end = (mayBeApplied: boolean, reply?: Reply): void => {
+        run.#inFlight.delete(request);
+        if (mayBeApplied && (reply?.status ?? 0) < 400) run.#note(request, reply);
+      };
+      observed = observed.then(
+        (result) => {
+          end(true, replyOf?.(result));
+          return result;
+        },
+        (error: unknown) => {
+          end(!KvorumError.is(error) || error.outcome !== "not_applied");
+          throw error;
+        },
+      );
+    }
+    return observed;
+  }
+
+  /** @param work - starts the callback, and settles when it has returned or was given up */
+  async during<R>(work: () => Promise<R>): Promise<R> {
+    if (storage === undefined) return work();
+    running += 1;
+    this.#isRunning = true;
+    try {
+      return await storage.run([...OutsideWrites.#currentRuns(), this], work);
+    } finally {
+      this.#isRunning = false;
+      running -= 1;
+      if (running === 0) disableStorage();
+    }
+  }
+
+  /** A key that the run has read and then written, or is writing. */
+  get overwritten(): string | undefined {
+    for (const request of this.#inFlight) this.#note(request);
+    return this.#overwritten;
+  }
+
+  /**
+   * Called before a run is repeated.
+   * @param method - names the call in the error
+   * @throws KvorumError `conflict` if the run has overwritten a key that it read
+   */
+  checkRepeatable(method: string, advice: string): void {
+    const key = this.overwritten;
+    if (key === undefined) return;
+    const message = `${method}: the callback read ${JSON.stringify(key)} and then wrote it outside the ${method}. That write stands, and nothing else was applied. Another run would repeat it: ${advice}`;
+    // `not_applied` would invite the caller to repeat the write (R24).
+    throw new KvorumError("conflict", message, { status: 409, outcome: "unknown" });
+  }
+
+  #note(request: Request, reply?: Reply): void {
+    const isTxn = reply !== undefined && /^\/v1(\/ks\/[^/]+)?\/txn$/.test(request.path);
+    const succeeded = isTxn ? jsonOf<{ succeeded: boolean }>(reply).succeeded : undefined;
+    for (const range of writtenRanges(request, succeeded)) this.#overwritten ??= this.#findRead(range);
+  }
+}
+
+/** A `Caller` that reports its writes to the callbacks that make them. */
+export class ObservedCaller extends Caller {
+  override call(request: Request, options?: CallOptions): Promise<Reply> {
+    return OutsideWrites.observe(this, request, super.call(request, options), itself);
+  }
+
+  override open<T>(
+    request: Request,
+    options: CallOptions,
+    read: (response: HttpResponse, isInDoubt: () => boolean) => Promise<T>,
+  ): Promise<T> {
+    return OutsideWrites.observe(this, request, super.open(request, options, read));
+  }
+}
+
+/** Before Node 24, an enabled storage slows every promise of the process. */
+function disableStorage(): void {
+  try {
+    storage?.disable();
+  } catch {
+    // Other runtimes may lack this experimental method. The storage then stays enabled, which is harmless.
+  }
+}
+
+function itself(reply: Reply): Reply {
+  return reply;
+}

@@ -1,0 +1,424 @@
+import { msOf } from "../arguments/duration.ts";
+import { type Attempt, type Code, KvorumError } from "../base/errors.ts";
+import type { Seams } from "../base/seams.ts";
+import type { Call, Write } from "../base/types.ts";
+import { type Limit, pause, timedOut, within } from "../base/within.ts";
+import {
+  checkHeader,
+  type HttpFetch,
+  type HttpResponse,
+  type Reply,
+  replyOf,
+  withToken,
+} from "../transport/http.ts";
+import { Multiplexer, type Outgoing } from "../transport/multiplexer.ts";
+import { type Failure, failureOfError, failureOfResponse } from "./failure.ts";
+import { hedge, type Tried } from "./hedge.ts";
+import { WriteIds } from "./ids.ts";
+import { Leaders } from "./leaders.ts";
+import { Session } from "./session.ts";
+
+export type { Failure, Reply };
+export { replyOf };
+
+/** Bounds of the exponential backoff between rounds through all addresses. */
+const pauseMsMin = 50;
+const pauseMsMax = 1_000;
+/** The longest timeout that servers accept. */
+const serverMsMax = 60_000;
+/**
+ * The server's timeout is shorter than the client's by up to this much, so that it can still report a write's outcome.
+ */
+const responseMarginMsMax = 500;
+/** An attempt gets at least a third of the remaining time, however many addresses are left. */
+const sharesMax = 3;
+/** With one address, a renewal is hedged more often than other calls: it is cheap, and its failure loses a lock or lease. */
+const renewalSharesMax = 6;
+/** With one address, the longest wait before another attempt. */
+const stepMsMax = 20_000;
+/** The shortest such wait for a continuation, whose timeout is only the remainder of its call's. */
+const continuationStepMsMin = 3_000;
+/** The time limit of a request for routes. */
+const routesMs = 2_000;
+/** The requests that the server accepts inside a multiplexed one, and in a session. */
+const sharedPath = /^\/v1(\/ks\/[^/]+)?\/(kv[/?]|txn$)/;
+
+export type Query = Readonly<Record<string, string | number | boolean | undefined>>;
+
+export interface Request {
+  readonly method: "GET" | "PUT" | "POST" | "DELETE" | "PATCH";
+  /** The escaped path, starting with `/v1`. It may include a query. */
+  readonly path: string;
+  readonly query?: Query | undefined;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string | Uint8Array;
+  /** The request needs an idempotency key or a sequence number. All other requests are safe to repeat without one. */
+  readonly once?: boolean;
+  /** Error codes that are returned as responses instead of thrown. */
+  readonly accepts?: readonly Code[];
+}
+
+export interface CallerOptions<R> {
+  readonly urls: readonly string[];
+  readonly token: () => string | undefined | Promise<string | undefined>;
+  readonly timeoutMs: number;
+  readonly retry: boolean;
+  readonly seams: Omit<Seams, "fetch">;
+  readonly fetch: HttpFetch<R>;
+  /** Whether concurrent calls share HTTP requests. */
+  readonly batching?: boolean;
+  /** Whether a call for a key starts with the address of the key's leader. */
+  readonly leaderRouting?: boolean;
+  /** The index of the address to try first. Default: a random one, so that clients spread over the nodes. */
+  readonly first?: number;
+  /** Whether a slow attempt at the only address may be joined by another. Default: `retry`. */
+  readonly hedging?: boolean;
+  /** Decides whether to go on after a failed attempt. Default: if the failure is retryable. */
+  readonly goesOn?: (failure: Failure, url: string) => boolean;
+}
+
+export interface CallOptions extends Call {
+  readonly idempotencyKey?: string | undefined;
+}
+
+/**
+ * Sends requests with failover: tries the addresses in turn, with backoff between rounds, until one succeeds or the
+ * call times out. A call starts with the address of its key's leader, or else with the one that last succeeded.
+ * A single address may be a load balancer, so it gets hedged attempts in place of a failover (ADR 42).
+ */
+export class Caller<R extends HttpResponse = HttpResponse> {
+  declare readonly seams: Omit<Seams, "fetch">;
+  /** For each snapshot that this client renews: when a request last named it, in monotonic time. */
+  readonly snapshotReadMs: Map<unknown, number> = new Map();
+  readonly #options: CallerOptions<R>;
+  readonly #ids: WriteIds;
+  readonly #session: Session = new Session(() => this.seams.hex(8));
+  /** One for each address, if calls share requests. */
+  readonly #multiplexers: readonly Multiplexer[];
+  readonly #leaders: Leaders | undefined;
+  #first: number;
+  /** When the idle connections to each address were last closed. */
+  readonly #closedIdleMs: number[] = [];
+
+  constructor(options: CallerOptions<R>) {
+    this.#options = options;
+    this.seams = options.seams;
+    this.#ids = new WriteIds(options.seams);
+    this.#first = options.first ?? Number.parseInt(options.seams.hex(3), 16) % options.urls.length;
+    const { urls, seams, batching, leaderRouting } = options;
+    this.#multiplexers = batching
+      ? urls.map((url) => new Multiplexer(url, { ...options, fetch: this.#fetch }))
+      : [];
+    const get = (target: string, at = this.#first): Promise<Reply> =>
+      this.#sendAlone(
+        at,
+        { method: "GET", target, headers: {}, body: null },
+        { ms: routesMs },
+        undefined,
+        replyOf,
+      );
+    if (leaderRouting && urls.length > 1)
+      this.#leaders = new Leaders({ addresses: urls.length, nowMs: seams.nowMs, get });
+  }
+
+  /** @returns the complete response @throws KvorumError, or the signal's reason */
+  call(request: Request, options: CallOptions = {}): Promise<Reply> {
+    const isShared = sharedPath.test(request.path);
+    const route = this.#leaders?.routeOf(request.path, this.seams.nowMs());
+    const { signal } = options;
+    const state = this.#begin(request, options, isShared);
+    return this.#retry(state, options, route?.at, async (at, outgoing, limit) => {
+      const multiplexer = isShared ? this.#multiplexers[at] : undefined;
+      const reply = await (multiplexer?.send(outgoing, limit, signal) ??
+        this.#sendAlone(at, outgoing, limit, signal, replyOf));
+      if (!isResult(request, options, reply))
+        return doubting(outgoing, failureOfResponse(reply.status, reply.body));
+      if (route && request.once) this.#leaders?.onWritten(route, reply.headers.get("kvorum-served-by"));
+      if (state.id && reply.headers.get("kvorum-sessions")) this.#session.onOffer(this.seams.nowMs());
+      return { result: reply };
+    });
+  }
+
+  /**
+   * @param read - consumes the response. It is part of the attempt, so it is timed and retried with it. `isInDoubt` tells
+   *   whether another attempt may have been applied.
+   */
+  open<T>(
+    request: Request,
+    options: CallOptions,
+    read: (response: R, isInDoubt: () => boolean) => Promise<T>,
+  ): Promise<T> {
+    const state = this.#begin(request, options, false);
+    return this.#retry(state, options, undefined, (at, outgoing, limit) =>
+      this.#sendAlone(at, outgoing, limit, options.signal, async (response) => {
+        if (isResult(request, options, response))
+          return { result: await read(response, () => state.isInDoubt) };
+        return failureOfResponse(response.status, (await replyOf(response)).body);
+      }),
+    );
+  }
+
+  /** Notes the use of a snapshot, and chooses how servers recognise the call's retries. */
+  #begin(request: Request, options: CallOptions, allowsSession: boolean): CallState {
+    const { idempotencyKey } = options;
+    const snapshot = request.query?.["snapshot"];
+    if (snapshot && this.snapshotReadMs.has(snapshot)) this.snapshotReadMs.set(snapshot, this.seams.nowMs());
+    if (idempotencyKey !== undefined || !request.once) return new CallState(request, idempotencyKey);
+    const sequence = allowsSession ? this.#session.begin(this.timeoutMs(options)) : 0;
+    if (sequence === 0) return new CallState(request, this.#ids.next());
+    return new CallState(request, "", sequence, Math.floor(this.#ids.nowMs));
+  }
+
+  /** @param leader - the index of the address to try first, if the key's leader is known */
+  async #retry<T>(
+    state: CallState,
+    options: CallOptions,
+    leader: number | undefined,
+    send: Send<T>,
+  ): Promise<T> {
+    const { urls, retry, hedging = retry, seams, goesOn } = this.#options;
+    const { nowMs } = seams;
+    const timeoutMs = this.timeoutMs(options);
+    const endMs = nowMs() + timeoutMs;
+    let stepMs = hedging && urls.length === 1 ? stepMsOf(state.request, timeoutMs) : Infinity;
+    const first = leader ?? this.#first;
+    const retryAtMs: number[] = [];
+    const { sequence } = state;
+    try {
+      for (let turn = 0, pauseMs = pauseMsMin; ; turn++) {
+        const at = (first + turn) % urls.length;
+        const url = urls[at] ?? "";
+        const startMs = nowMs();
+        // Leave time for the remaining addresses of this round.
+        const shareMs =
+          (endMs - startMs) / (retry ? Math.min(sharesMax, urls.length - (turn % urls.length)) : 1);
+        const attempt = (limit: Limit): Promise<Tried<T>> => {
+          const serverMs = isExclusive(state.request) ? Math.min(limit.ms, stepMs) : limit.ms;
+          const outgoing = this.#outgoing(state, options, serverMs);
+          state.started += 1;
+          return send(at, outgoing, limit).catch((error: unknown) => {
+            options.signal?.throwIfAborted();
+            return doubting(outgoing, failureOfError(error));
+          });
+        };
+        const tried = await (stepMs >= shareMs
+          ? attempt({ ms: shareMs })
+          : hedge({
+              seams,
+              stepMs,
+              endMs,
+              attempt,
+              onOverdue: () => this.#closeIdle(at, stepMs),
+              onFailure: (failure, ms) => {
+                state.note(failure, { url, code: failure.label, ms: Math.round(ms) });
+                goesOn?.(failure, url);
+              },
+            }));
+        if ("result" in tried) {
+          if (at !== leader) this.#first = at;
+          return tried.result;
+        }
+        const tookMs = nowMs() - startMs;
+        if (tried.cause === timedOut) this.#closeIdle(at, tookMs);
+        // The server is alive, but needs more time.
+        else if (tried.problem && tookMs > stepMs / 2) stepMs *= 2;
+        // A node that is cut off from the cluster still responds, but only with errors.
+        if (tried.status >= 500) this.#leaders?.onUnreachable(at);
+        const isReplaced =
+          options.idempotencyKey === undefined &&
+          state.rejectsId(tried) &&
+          (sequence > 0 || this.#ids.isSkewed(state.id));
+        state.note(tried, { url, code: tried.label, ms: Math.round(tookMs) });
+        if (isReplaced) {
+          if (sequence > 0) this.#session.onRejected();
+          state.id = this.#ids.next();
+        } else if (!(goesOn?.(tried, url) ?? (retry && tried.retryable))) throw state.failure(tried);
+        retryAtMs[at] = nowMs() + tried.retryAfterMs;
+        const isRound = (turn + 1) % urls.length === 0;
+        const retryInMs = (retryAtMs[(at + 1) % urls.length] ?? 0) - nowMs();
+        const waitMs = Math.max(retryInMs, isRound && !isReplaced ? this.jittered(pauseMs) : 0);
+        if (isRound) pauseMs = Math.min(2 * pauseMs, pauseMsMax);
+        if (nowMs() + waitMs >= endMs) throw state.failure(tried);
+        if (waitMs > 0) await pause(seams, waitMs, options.signal);
+      }
+    } finally {
+      if (sequence > 0) this.#session.end(sequence);
+    }
+  }
+
+  /**
+   * Closes an address's idle connections after a request has had no response for `silentMs`, because they may lead to the same
+   * hung node. Connections that have responded since the last closing are kept, unless that was early in the silence.
+   */
+  #closeIdle(at: number, silentMs: number): void {
+    const nowMs = this.seams.nowMs();
+    if (nowMs - (this.#closedIdleMs[at] ?? -Infinity) < silentMs / 2) return;
+    this.#closedIdleMs[at] = nowMs;
+    this.#options.fetch.closeIdle?.(this.#options.urls[at] ?? "");
+  }
+
+  /** The time limit of a whole call. */
+  timeoutMs({ timeout }: Call): number {
+    return timeout === undefined ? this.#options.timeoutMs : msOf(timeout);
+  }
+
+  /** When a TTL that is set now expires, by the servers' clock. */
+  expiryOf({ ttl }: Pick<Write, "ttl">): Date | undefined {
+    return ttl === undefined ? undefined : new Date(this.#ids.nowMs + msOf(ttl));
+  }
+
+  /** Returns 50 to 100 % of `ms`, so that clients that failed together do not retry together. */
+  jittered(ms: number): number {
+    return (ms * (256 + Number.parseInt(this.seams.hex(1), 16))) / 512;
+  }
+
+  /** Builds the HTTP request of an attempt that may take `ms`. @throws TypeError if a header is invalid */
+  #outgoing(
+    { request, id, sequence, startedMs }: CallState,
+    { trace, traceparent }: CallOptions,
+    ms: number,
+  ): Outgoing {
+    const headers = { ...request.headers };
+    if (id) headers["idempotency-key"] = id;
+    if (traceparent) headers["traceparent"] = traceparent;
+    if (trace !== undefined) headers["kvorum-trace"] = "1";
+    for (const name in headers) checkHeader(name, headers[name] ?? "");
+    const isInSession = sequence > 0 && !id;
+    if (isInSession) headers["kvorum-session"] = this.#session.header(sequence, startedMs);
+    const timeoutMs = Math.max(
+      1,
+      Math.floor(Math.min(serverMsMax, ms - Math.min(responseMarginMsMax, ms / 10))),
+    );
+    return {
+      method: request.method,
+      target: targetOf(request, timeoutMs) + (isInSession ? "&session=true" : ""),
+      headers,
+      body: request.body ?? null,
+    };
+  }
+
+  /** Sends an HTTP request that no other call shares. @throws as `Multiplexer.send` does */
+  #sendAlone<T>(
+    at: number,
+    { target, method, headers, body }: Outgoing,
+    limit: Limit,
+    signal: AbortSignal | undefined,
+    read: (response: R) => Promise<T>,
+  ): Promise<T> {
+    return within(this.seams, limit, signal, async (ended) => {
+      const token = await this.#options.token();
+      const init = { method, headers: withToken(headers, token), body, signal: ended };
+      return read(await this.#fetch(this.#options.urls[at] + target, init));
+    });
+  }
+
+  readonly #fetch: HttpFetch<R> = async (url, init) => {
+    const response = await this.#options.fetch(url, init);
+    this.#ids.follow(response.headers.get("date"));
+    return response;
+  };
+}
+
+/** Makes an attempt at the address with this index. @throws as `Multiplexer.send` does */
+type Send<T> = (at: number, outgoing: Outgoing, limit: Limit) => Promise<Tried<T>>;
+
+function doubting({ isInDoubt }: Outgoing, failure: Failure): Failure {
+  return isInDoubt ? { ...failure, outcome: "unknown" } : failure;
+}
+
+/** How long an attempt at the only address may go without a response before another starts. */
+function stepMsOf({ path, query }: Request, timeoutMs: number): number {
+  const shares = query?.["touch"] || path.endsWith("/renew") ? renewalSharesMax : sharesMax;
+  return Math.max(query?.["cursor"] ? continuationStepMsMin : 1, Math.min(stepMsMax, timeoutMs / shares));
+}
+
+/**
+ * Whether a request has an effect that servers do not deduplicate. A healthy server must have finished one attempt before the
+ * next starts, or the loser would go on deleting a range after the call has returned, or leave a snapshot open.
+ */
+function isExclusive({ method, path, once }: Request): boolean {
+  return !once && method !== "GET" && (method !== "POST" || path === "/v1/snapshots");
+}
+
+/** Passes the server's timing to the call. @returns whether the response is the call's result */
+function isResult({ accepts }: Request, { trace }: Call, { status, headers }: Omit<Reply, "body">): boolean {
+  trace?.(headers.get("server-timing") ?? "");
+  return (status >= 200 && status < 300) || accepts?.includes(headers.get("kvorum-code") as Code) === true;
+}
+
+/** One request and the history of its attempts. */
+class CallState {
+  declare readonly request: Request;
+  /** The idempotency key, or empty. It takes the place of a sequence number that was rejected. */
+  declare id: string;
+  /** The write's number in the client's session, or 0. */
+  declare readonly sequence: number;
+  /** When a write with a sequence number started, by the servers' clock. */
+  declare readonly startedMs: number;
+  /** The number of attempts, including those in flight. */
+  started = 0;
+  readonly #attempts: Attempt[] = [];
+  /** An earlier attempt may have been applied. */
+  #inDoubt = false;
+  /** No attempt so far has had any effect, so the ID may still be replaced. */
+  #isIdUnused: boolean;
+
+  constructor(request: Request, id = "", sequence = 0, startedMs = 0) {
+    this.request = request;
+    this.id = id;
+    this.sequence = sequence;
+    this.startedMs = startedMs;
+    this.#isIdUnused = id !== "" || sequence > 0;
+  }
+
+  /** Whether an attempt other than the present one may have been applied, or still may be. */
+  get isInDoubt(): boolean {
+    return this.#inDoubt || this.started > this.#attempts.length + 1;
+  }
+
+  note(failure: Failure, attempt: Attempt): void {
+    this.#attempts.push(attempt);
+    if (failure.outcome === "unknown") this.#inDoubt = true;
+    // An ID is replaced at most once.
+    if (this.#inDoubt || failure.isPartial || this.rejectsId(failure)) this.#isIdUnused = false;
+  }
+
+  /** Whether the failure may be a rejection of the idempotency key or sequence number, which no attempt has used yet. */
+  rejectsId({ code }: Failure): boolean {
+    return this.#isIdUnused && (code === "bad_parameter" || code === "idempotency_expired");
+  }
+
+  failure(last: Failure): KvorumError {
+    const { method, path, once } = this.request;
+    // A final 409 or 412 is the recorded result for the idempotency key, so it covers all attempts. Other errors do not,
+    // and neither does `cross_shard`: during an upgrade, one router may reject what another has committed.
+    const isSettled =
+      (last.status === 409 || last.status === 412) && !last.retryable && last.code !== "cross_shard";
+    const outcome = this.#inDoubt && !isSettled ? "unknown" : last.outcome;
+    const isWrite = once || (method !== "GET" && method !== "POST");
+    return new KvorumError(last.code, `${method} ${path}: ${last.detail}${this.#attemptSummary()}`, {
+      ...last,
+      attempts: this.#attempts,
+      outcome: isWrite ? outcome : undefined,
+    });
+  }
+
+  /** Lists the attempts, grouping identical ones. */
+  #attemptSummary(): string {
+    const counts = new Map<string, number>();
+    for (const { url, code } of this.#attempts) {
+      const what = `${url} ${code}`;
+      counts.set(what, (counts.get(what) ?? 0) + 1);
+    }
+    return ` (${[...counts].map(([what, count]) => (count === 1 ? what : `${what} × ${count}`)).join(", ")})`;
+  }
+}
+
+function targetOf({ path, query }: Request, timeoutMs: number): string {
+  let target = path + (path.includes("?") ? "&" : "?");
+  for (const name in query) {
+    const value = query[name];
+    if (value !== undefined && name !== "timeout") target += `${name}=${encodeURIComponent(value)}&`;
+  }
+  return `${target}timeout=${timeoutMs}ms`;
+}

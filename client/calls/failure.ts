@@ -1,0 +1,118 @@
+import type { ApiType, Outcome } from "#proto";
+import { type Code, KvorumError } from "../base/errors.ts";
+import { timedOut } from "../base/within.ts";
+import { jsonOf } from "../transport/http.ts";
+
+/** Why one attempt failed. */
+export interface Failure {
+  readonly code: Code;
+  /** A human-readable message. */
+  readonly detail: string;
+  /** The value for `Attempt.code`. */
+  readonly label: string;
+  readonly status: number;
+  readonly retryable: boolean;
+  /** The outcome of this attempt, assuming that it was a write. */
+  readonly outcome: Outcome;
+  readonly retryAfterMs: number;
+  readonly requestId?: string | undefined;
+  readonly cause?: unknown;
+  /** The server's problem document; absent if there was no response. */
+  readonly problem?: Problem;
+  /** Some operations of the request were applied. */
+  readonly isPartial?: boolean;
+}
+
+export type Problem = Partial<ApiType<"Problem">>;
+
+/** Thrown when a response arrived, but some of its operations failed with a retryable error. */
+export class Unfinished extends Error {
+  declare readonly problem: Problem;
+
+  constructor(problem: Problem) {
+    super(problem.detail);
+    this.problem = problem;
+  }
+}
+
+/** An error of Node's network stack. */
+interface NetworkError {
+  readonly code?: string;
+  readonly message?: string;
+  readonly syscall?: string;
+  /** One for each address of a name. */
+  readonly errors?: readonly NetworkError[];
+}
+
+/**
+ * Whether the error is a failure to connect, which alone proves that nothing was sent (R24). For most codes only the system
+ * call shows that: an established socket also reports `EHOSTUNREACH`, from `read` or `write`.
+ */
+function isUnconnected({ code = "", message = "", syscall, errors }: NetworkError): boolean {
+  if (Array.isArray(errors) && errors.length > 0) return errors.every(isUnconnected);
+  // A custom `fetch` may keep only the message, which starts with the system call.
+  const call = syscall ?? /^(connect|read|write) E/.exec(message)?.[1];
+  if (call === undefined) return /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT)$/.test(code);
+  // A reset comes from a peer that had accepted the connection.
+  return call === "getaddrinfo" || (call === "connect" && code !== "ECONNRESET");
+}
+
+/** @param body - the body of an error response */
+export function failureOfResponse(status: number, body: Uint8Array): Failure {
+  try {
+    return failureOfProblem(status, { ...jsonOf<Problem>({ body }) });
+  } catch {
+    return failureOfProblem(status, {});
+  }
+}
+
+function failureOfProblem(status: number, problem: Problem): Failure {
+  const isServerError = status >= 500;
+  const code = (problem.code ?? (isServerError ? "unavailable" : "bad_request")) as Code;
+  return {
+    code,
+    detail: problem.detail ?? "the response is not a problem document: is this a Kvorum node?",
+    label: problem.code ?? `HTTP ${status}`,
+    status,
+    retryable: problem.retryable ?? isServerError,
+    outcome: problem.outcome ?? (isServerError ? "unknown" : "not_applied"),
+    retryAfterMs: problem.retry_after_ms ?? 0,
+    requestId: problem.request_id,
+    problem,
+  };
+}
+
+/** @param error - what `fetch` threw, or `timedOut` */
+export function failureOfError(error: unknown): Failure {
+  if (error instanceof Unfinished)
+    return { ...failureOfProblem(error.problem.status ?? 503, error.problem), isPartial: true };
+  const common = { retryable: true, retryAfterMs: 0, cause: error };
+  if (error === timedOut) {
+    return {
+      ...common,
+      code: "timeout",
+      label: "timeout",
+      detail: "the request timed out",
+      status: 504,
+      outcome: "unknown",
+    };
+  }
+  const { message, cause } = (error ?? {}) as { message?: string; cause?: NetworkError };
+  const label = cause?.code ?? "unreachable";
+  const detail = cause?.message || (message ?? String(error));
+  const isUnsent = isUnconnected(cause ?? {});
+  return {
+    ...common,
+    code: "unavailable",
+    detail: isUnsent ? `${detail}: is a node running there?` : detail,
+    label,
+    status: 503,
+    outcome: isUnsent ? "not_applied" : "unknown",
+  };
+}
+
+/** The error of one operation of a batch, or of a watch stream. */
+export function errorOfProblem(problem: Problem): KvorumError {
+  const failure = failureOfProblem(problem.status ?? 500, problem);
+  return new KvorumError(failure.code, failure.detail, { ...failure, outcome: problem.outcome });
+}

@@ -1,0 +1,94 @@
+import type { Seams } from "../base/seams.ts";
+import { type Limit, timedOut } from "../base/within.ts";
+import { type Failure, failureOfError } from "./failure.ts";
+
+/** The outcome of one attempt. */
+export type Tried<T> = { readonly result: T } | Failure;
+
+export interface HedgeOptions<T> {
+  readonly seams: Pick<Seams, "after" | "nowMs">;
+  /** The time between the starts of two attempts. */
+  readonly stepMs: number;
+  /** When the call times out, in monotonic time. */
+  readonly endMs: number;
+  /** Makes an attempt. It rejects only if the whole call must end. */
+  readonly attempt: (limit: Limit) => Promise<Tried<T>>;
+  /** Called before each attempt but the first. */
+  readonly onOverdue: () => void;
+  /** Receives the failure of every attempt but the one that is returned, and how long it took. */
+  readonly onFailure: (failure: Failure, ms: number) => void;
+}
+
+interface Hedge extends Limit {
+  readonly startMs: number;
+  failure?: Failure;
+  tookMs?: number;
+}
+
+/**
+ * Hedged requests to one address, which may be a load balancer with a hung node behind it. While no attempt has a result,
+ * another starts after each step. Earlier ones stay in flight, because the client cannot tell a hung node from a slow call.
+ * The first result ends all others. A failure is returned only after all have ended, since any may still be applied (R24).
+ */
+export function hedge<T>(options: HedgeOptions<T>): Promise<Tried<T>> {
+  const { seams, stepMs, endMs, attempt, onOverdue, onFailure } = options;
+  return new Promise((resolve, reject) => {
+    const hedges: Hedge[] = [];
+    let cancelStep: (() => void) | undefined;
+    let isOver = false;
+
+    const expireAll = (): void => {
+      for (const one of hedges) one.expire?.();
+    };
+    const finish = (winner: Hedge): void => {
+      isOver = true;
+      cancelStep?.();
+      for (const one of hedges) {
+        if (one === winner) continue;
+        one.expire?.();
+        onFailure(one.failure ?? failureOfError(timedOut), one.tookMs ?? seams.nowMs() - one.startMs);
+      }
+    };
+    const onTried = (own: Hedge, tried: Tried<T>): void => {
+      if (isOver) return;
+      if ("result" in tried) {
+        finish(own);
+        return resolve(tried);
+      }
+      own.failure = tried;
+      own.tookMs = seams.nowMs() - own.startMs;
+      if (!hedges.every(({ failure }) => failure)) return;
+      // A response says more than its absence.
+      const chosen = hedges.find(isFinal) ?? hedges.findLast(({ failure }) => failure?.problem) ?? own;
+      finish(chosen);
+      resolve(chosen.failure ?? tried);
+    };
+    const start = (): void => {
+      const startMs = seams.nowMs();
+      const own: Hedge = { startMs, ms: endMs - startMs };
+      hedges.push(own);
+      attempt(own).then(
+        (tried) => onTried(own, tried),
+        (error: unknown) => {
+          isOver = true;
+          cancelStep?.();
+          expireAll();
+          reject(error);
+        },
+      );
+      cancelStep = seams.after(stepMs, step);
+    };
+    const step = (): void => {
+      if (hedges.some(isFinal)) return expireAll();
+      // An attempt with so little time would only put the outcome in doubt.
+      if (endMs - seams.nowMs() < stepMs / 2) return;
+      onOverdue();
+      start();
+    };
+    start();
+  });
+}
+
+function isFinal({ failure }: Hedge): boolean {
+  return failure?.retryable === false;
+}

@@ -1,0 +1,110 @@
+import { jsonOf, type Reply } from "../transport/http.ts";
+import { RouteTable } from "./route-table.ts";
+
+/** Routes are fetched only after this many calls, so that a short script sends nothing but its own requests. */
+const callsMin = 50;
+/** Routes that may be outdated are fetched again after this long, plus 1 ms for each shard. */
+const ageMsMin = 1_000;
+/** Others are fetched this many times less often. Reads give no sign that a leader has moved. */
+const freshFactor = 10;
+
+/** Splits the path of a key request into the keyspace's path and the escaped key. */
+const keyPath = /^(\/v1(?:\/ks\/[^/]+)?)\/kv\/(.*)/;
+
+interface Keyspace {
+  table?: RouteTable;
+  fetchedMs: number;
+  isOutdated: boolean;
+}
+
+/** The address for one call. */
+export interface Route {
+  /** The index of the leader's address; undefined if the client has none that it can reach. */
+  readonly at: number | undefined;
+  readonly shard: { leader: string | null };
+  readonly keyspace: Keyspace;
+}
+
+export interface LeadersOptions {
+  readonly addresses: number;
+  readonly nowMs: () => number;
+  /** Makes one short attempt at the address with this index, or at the one that last succeeded. */
+  readonly get: (path: string, at?: number) => Promise<Reply>;
+}
+
+/**
+ * Finds the address of the node that leads a key's shard (ADR 24). This is only a hint, because every node forwards
+ * requests: no call waits for routes, and no result depends on them. Only the configured addresses are ever used.
+ */
+export class Leaders {
+  readonly #options: LeadersOptions;
+  readonly #keyspaces = new Map<string, Keyspace>();
+  /** The index of each reachable node's address, by the node's name. */
+  readonly #addresses = new Map<string | null, number>();
+  #calls = 0;
+
+  constructor(options: LeadersOptions) {
+    this.#options = options;
+  }
+
+  /** @returns undefined if the path names no key, or its keyspace's routes are not known */
+  routeOf(path: string, nowMs: number): Route | undefined {
+    const [, space, escaped = ""] = keyPath.exec(path) ?? [];
+    if (space === undefined || ++this.#calls < callsMin) return undefined;
+    let keyspace = this.#keyspaces.get(space);
+    if (keyspace === undefined) {
+      keyspace = { fetchedMs: -Infinity, isOutdated: false };
+      this.#keyspaces.set(space, keyspace);
+    }
+    const { table, fetchedMs, isOutdated } = keyspace;
+    if (nowMs - fetchedMs > (ageMsMin + (table?.size ?? 0)) * (isOutdated ? 1 : freshFactor))
+      this.#refresh(space, keyspace);
+    const shard = table?.shardOf(unescape(escaped));
+    return shard && { at: this.#addresses.get(shard.leader), shard, keyspace };
+  }
+
+  /** Learns from a successful write, which only a leader serves. */
+  onWritten({ shard, keyspace }: Route, servedBy: string | null): void {
+    if (servedBy === null || servedBy === shard.leader) return;
+    shard.leader = servedBy;
+    keyspace.isOutdated = true;
+  }
+
+  /** Avoids an address until the next refresh finds it reachable. */
+  onUnreachable(at: number): void {
+    this.#forget(at);
+    for (const keyspace of this.#keyspaces.values()) keyspace.isOutdated = true;
+  }
+
+  #refresh(space: string, keyspace: Keyspace): void {
+    const { addresses, get, nowMs } = this.#options;
+    keyspace.fetchedMs = nowMs();
+    keyspace.isOutdated = false;
+    get(`${space}/routes`)
+      .then((reply) => {
+        // An older cluster has no routes to give. A node that is starting or stopping has none yet.
+        keyspace.isOutdated ||= reply.status >= 500;
+        if (reply.status !== 200) return;
+        keyspace.table = new RouteTable(jsonOf(reply));
+        for (let at = 0; at < addresses; at++) this.#identify(at);
+      })
+      .catch(() => {
+        keyspace.isOutdated = true;
+      });
+  }
+
+  #identify(at: number): void {
+    this.#options.get("/readyz", at).then(
+      ({ status, headers }) => {
+        const name = headers.get("kvorum-served-by");
+        this.#forget(at);
+        if (status === 200 && name !== null) this.#addresses.set(name, at);
+      },
+      () => this.#forget(at),
+    );
+  }
+
+  #forget(at: number): void {
+    for (const [name, index] of this.#addresses) if (index === at) this.#addresses.delete(name);
+  }
+}

@@ -1,0 +1,41 @@
+import { spanOf } from "../arguments/duration.ts";
+import type { Consistency, If, Write } from "../base/types.ts";
+import { jsonOf } from "../transport/http.ts";
+import type { Caller, CallOptions, Query, Request } from "./caller.ts";
+
+/** A keyspace, and the `Caller` that sends its requests. */
+export interface Space {
+  readonly caller: Caller;
+  /** The path prefix of `/kv/…`. */
+  readonly path: string;
+}
+
+export async function callJson<T>(caller: Caller, request: Request, options?: CallOptions): Promise<T> {
+  return jsonOf(await caller.call(request, options));
+}
+
+export function freshness(consistency: Consistency | undefined): Query {
+  if (typeof consistency !== "object") return { consistency };
+  if ("snapshot" in consistency) return { snapshot: consistency.snapshot };
+  return {
+    min_revision: "minRevision" in consistency ? consistency.minRevision : undefined,
+    max_staleness: "maxStaleness" in consistency ? spanOf(consistency.maxStaleness) : undefined,
+  };
+}
+
+/** The revision that a write expects; 0 means that the key must be absent. */
+export function expectedRevision(
+  options: Partial<{ ifRevision: number; ifAbsent: true }>,
+): number | undefined {
+  return options.ifAbsent === true ? 0 : options.ifRevision;
+}
+
+export function conditionHeaders(options: object): Readonly<Record<string, string>> {
+  const revision = expectedRevision(options as Partial<If>);
+  if (revision === undefined) return {};
+  return revision === 0 ? { "if-none-match": "*" } : { "if-match": `"${revision}"` };
+}
+
+export function ttlOf({ ttl }: Write): string | undefined {
+  return ttl === undefined ? undefined : spanOf(ttl);
+}

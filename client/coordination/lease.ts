@@ -1,0 +1,43 @@
+import { callOptions } from "../arguments/arguments.ts";
+import { addChecks } from "../arguments/check.ts";
+import { spanOf } from "../arguments/duration.ts";
+import type { Call, Lease, LeaseOptions } from "../base/types.ts";
+import type { Caller } from "../calls/caller.ts";
+import { callJson } from "../calls/space.ts";
+import { Renewal, renewableMs } from "./renewal.ts";
+
+export async function grantLease(caller: Caller, { ttl, ...call }: LeaseOptions): Promise<Lease> {
+  const ttlMs = renewableMs(ttl, "lease");
+  const startMs = caller.seams.nowMs();
+  const request = {
+    method: "POST",
+    path: "/v1/leases",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({ ttl: spanOf(ttlMs) }),
+    once: true,
+  } as const;
+  // A grant that took longer would leave no time for the first renewal.
+  const timeout = Math.min(ttlMs / 2, caller.timeoutMs(call));
+  const { id } = await callJson<{ id: string }>(caller, request, { ...call, timeout });
+  const path = `/v1/leases/${id}`;
+  const renew = { method: "POST", path: `${path}/renew` } as const;
+  const renewal = new Renewal(caller.seams, ttlMs, startMs, (options) => caller.call(renew, options));
+  const revoke = async (options?: Call): Promise<void> => {
+    renewal.stop("the lease was revoked");
+    await caller.call({ method: "DELETE", path }, options);
+  };
+  const lease: Lease = {
+    id,
+    get lost() {
+      return renewal.lost;
+    },
+    revoke,
+    // If this fails, the lease expires.
+    [Symbol.asyncDispose]: () => revoke().catch(() => {}),
+  };
+  return addChecks(lease, "", () => caller.seams.warn, { rejecting: { revoke: { options: callOptions } } });
+}
+
+export function leaseIdOf(lease: Lease | string | undefined): string | undefined {
+  return typeof lease === "object" ? lease.id : lease;
+}

@@ -1,0 +1,89 @@
+import { msOf } from "../arguments/duration.ts";
+import type { Call, Key, Keys, Lock, LockOptions, Value } from "../base/types.ts";
+import { atMost, sleep } from "../base/within.ts";
+import type { Caller } from "../calls/caller.ts";
+import { conflict, Renewal, renewableMs } from "./renewal.ts";
+
+/** How often a waiting caller reads the lock. */
+const pollMs = 1_000;
+
+/** @throws KvorumError `conflict` if the lock is still held after `wait` */
+export async function acquireLock(
+  caller: Caller,
+  keys: Keys<Value>,
+  key: Key,
+  { ttl, wait, value = "", ...call }: LockOptions,
+): Promise<Lock> {
+  const { nowMs } = caller.seams;
+  const ttlMs = renewableMs(ttl, "lock");
+  const timeout = Math.min(ttlMs, caller.timeoutMs(call));
+  const endMs = nowMs() + (typeof wait === "string" ? msOf(wait) : (wait ?? caller.timeoutMs(call)));
+  for (;;) {
+    const startMs = nowMs();
+    const taken = await keys.put(key, value, { ...call, timeout, ttl: ttlMs, ifAbsent: true });
+    if (taken.ok) return new HeldLock(caller, keys, key, taken.revision, ttlMs, startMs);
+    if (nowMs() >= endMs) {
+      throw conflict(`the lock has been held since revision ${taken.current}`);
+    }
+    // Polls as well as watches: after a mass expiry, the key's `expire` event comes seconds after it is absent.
+    await atMost(caller.seams, endMs - nowMs(), call.signal, (signal) => {
+      const done = new AbortController();
+      // Not `AbortSignal.any`: it would pass on the reason `timedOut`, which `sleep` takes for a normal wake-up.
+      const stop = (): void => done.abort();
+      signal.addEventListener("abort", stop);
+      const options = { ...call, signal: done.signal };
+      const waits = [untilRemoved(keys, key, options), untilAbsent(caller, keys, key, options)];
+      return Promise.race(waits).finally(stop);
+    });
+  }
+}
+
+async function untilAbsent({ seams }: Caller, keys: Keys<Value>, key: Key, options: Call): Promise<void> {
+  for (;;) {
+    await sleep(seams, pollMs, options.signal);
+    // A failed poll counts as "held". The watch reports errors that last.
+    if ((await keys.get(key, options).catch(() => "held")) === null) return;
+  }
+}
+
+async function untilRemoved(keys: Keys<Value>, key: Key, options: Call): Promise<void> {
+  let isHeld = false;
+  for await (const { type } of keys.watch({ key }, { ...options, initial: true })) {
+    if (type === "put") isHeld = true;
+    else if (type !== "ready" || !isHeld) return;
+  }
+}
+
+class HeldLock implements Lock {
+  declare readonly fence: number;
+  readonly #keys: Keys<Value>;
+  readonly #key: Key;
+  readonly #ttlMs: number;
+  readonly #renewal: Renewal;
+
+  /** @param startMs - when the lock was requested; its TTL started no earlier */
+  constructor(caller: Caller, keys: Keys<Value>, key: Key, fence: number, ttlMs: number, startMs: number) {
+    this.#keys = keys;
+    this.#key = key;
+    this.fence = fence;
+    this.#ttlMs = ttlMs;
+    this.#renewal = new Renewal(caller.seams, ttlMs, startMs, async (call) => {
+      const { ok } = await keys.touch(key, ttlMs, { ...call, ifRevision: fence });
+      if (!ok) throw conflict("the lock was lost: it expired or was deleted");
+    });
+  }
+
+  get lost(): AbortSignal {
+    return this.#renewal.lost;
+  }
+
+  async release(): Promise<void> {
+    this.#renewal.stop("the lock was released");
+    const options = { ifRevision: this.fence, timeout: this.#ttlMs };
+    await this.#keys.delete(this.#key, options).catch(() => {});
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.release();
+  }
+}

@@ -1,0 +1,108 @@
+import type { Result } from "../base/errors.ts";
+import { KvorumError } from "../base/errors.ts";
+import type { Entry, Key, Read, Write } from "../base/types.ts";
+import type { Request } from "../calls/caller.ts";
+import { errorOfProblem, Unfinished } from "../calls/failure.ts";
+import { freshness, type Space } from "../calls/space.ts";
+import { jsonOf, replyOf } from "../transport/http.ts";
+import { textOf } from "../values/bytes.ts";
+import type { Decoding } from "../values/entry.ts";
+import { bodiesOf, getOperation, type Operation, type OperationResult } from "./operations.ts";
+
+/** The server's limit for one request. */
+const operationsMax = 1_000;
+
+/** The result or error of each operation. A failed operation does not affect the others. */
+export type BatchResults<Ops extends readonly Operation<unknown>[]> = {
+  -readonly [I in keyof Ops]: Ops[I] extends Operation<infer R> ? Result<R> : never;
+};
+
+/** Runs independent operations in one request. */
+export async function runBatch<const Ops extends readonly Operation<unknown>[]>(
+  space: Space,
+  operations: Ops,
+  options: Omit<Write, "ttl"> & Read = {},
+): Promise<BatchResults<Ops>> {
+  const items = await send(space, operations, options);
+  const results = items.map(async (item, i) => {
+    if (item.error !== undefined && !isCondition(item.error.code)) return errorOfProblem(item.error);
+    try {
+      return await operations[i]?.read(item);
+    } catch (error) {
+      // One invalid value must not hide the results of the other operations, which may be writes.
+      if (KvorumError.is(error, "invalid_value")) return error;
+      throw error;
+    }
+  });
+  return (await Promise.all(results)) as BatchResults<Ops>;
+}
+
+/** @param keys - `own` is the key without the prefix, as its entry has it; `whole` includes the prefix */
+export async function getMany<T>(
+  space: Space,
+  keys: readonly { readonly own: Key; readonly whole: Key }[],
+  decoding: Decoding<T>,
+  options: Read,
+): Promise<(Entry<T> | null)[]> {
+  const entries: (Entry<T> | null)[] = [];
+  for (let at = 0; at < keys.length; at += operationsMax) {
+    const part = keys.slice(at, at + operationsMax);
+    const gets = part.map(({ own, whole }) => getOperation(own, decoding, whole));
+    for (const result of await runBatch(space, gets, options)) {
+      if (result instanceof KvorumError) throw result;
+      entries.push(result);
+    }
+  }
+  return entries;
+}
+
+/**
+ * If an operation fails with a retryable error, the whole batch is resent with the same idempotency key, so nothing is
+ * applied twice. A batch with several operations on one key is not resent, because that could reorder them.
+ */
+async function send(
+  { caller, path }: Space,
+  operations: readonly Operation<unknown>[],
+  options: Write & Read,
+): Promise<readonly OperationResult[]> {
+  const keys = new Set(operations.map(({ key }) => textOf(key)));
+  const request: Request = {
+    method: "POST",
+    path: `${path}/batch`,
+    query: freshness(options.consistency),
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify({ ops: await bodiesOf(operations, caller.seams.warn) }),
+    once: operations.some(({ writes }) => writes),
+  };
+  let last: readonly OperationResult[] | undefined;
+  try {
+    return await caller.open(request, options, async (response, isInDoubt) => {
+      const received = jsonOf<{ results: readonly OperationResult[] }>(await replyOf(response)).results;
+      const results = received.map((result, i) => merged(last?.[i], result));
+      last = results;
+      const failed = results.find(({ error }) => error?.retryable);
+      if (failed?.error && keys.size === operations.length) throw new Unfinished(failed.error);
+      return isInDoubt() ? results.map(inDoubt) : results;
+    });
+  } catch (error) {
+    if (last === undefined || !KvorumError.is(error)) throw error;
+    // A later attempt may have applied the operations that failed in the last response.
+    return error.outcome === "unknown" ? last.map(inDoubt) : last;
+  }
+}
+
+/** A retryable error describes only its own attempt (R24). */
+function merged(earlier: OperationResult | undefined, later: OperationResult): OperationResult {
+  if (earlier === undefined || !later.error?.retryable) return later;
+  if (!earlier.error?.retryable) return earlier;
+  return earlier.error.outcome === "unknown" ? inDoubt(later) : later;
+}
+
+function inDoubt(result: OperationResult): OperationResult {
+  return result.error?.retryable ? { ...result, error: { ...result.error, outcome: "unknown" } } : result;
+}
+
+/** An unmet condition is a result, not an error. */
+function isCondition(code: string | undefined): boolean {
+  return code === "precondition_failed" || code === "not_found";
+}

@@ -1,0 +1,72 @@
+import { KvorumError } from "../base/errors.ts";
+import type { Write } from "../base/types.ts";
+import { callJson, type Space } from "../calls/space.ts";
+import { bodiesOf, type Condition, type Operation, type OperationResult } from "./operations.ts";
+
+/** A transaction over any keys. It is fastest if they are in one shard, as keys with the same `{tag}` are. */
+export interface Transaction<
+  Then extends readonly Operation<unknown>[],
+  Else extends readonly Operation<unknown>[],
+> {
+  /** Created with `when`. `then` runs if all are met, or if there are none. */
+  readonly if?: readonly Condition[];
+  /** Created with `op`. */
+  readonly then?: Then;
+  readonly else?: Else;
+}
+
+/** Which branch ran, and the result of each of its operations. */
+export type TransactionResult<
+  Then extends readonly Operation<unknown>[],
+  Else extends readonly Operation<unknown>[],
+> =
+  | { readonly succeeded: true; readonly results: StepResults<Then> }
+  | { readonly succeeded: false; readonly results: StepResults<Else> };
+
+type StepResults<Steps extends readonly Operation<unknown>[]> = {
+  -readonly [I in keyof Steps]: Steps[I] extends Operation<infer R> ? R : never;
+};
+
+/**
+ * @throws KvorumError `contention`, or the error of a failed operation; nothing was applied then. `invalid_value` with
+ * the outcome `unknown` means that the transaction was applied, but a codec rejects a value that it read.
+ */
+export async function runTransaction<
+  const Then extends readonly Operation<unknown>[],
+  const Else extends readonly Operation<unknown>[],
+>(
+  space: Space,
+  transaction: Transaction<Then, Else>,
+  options?: Omit<Write, "ttl">,
+): Promise<TransactionResult<Then, Else>> {
+  const { then: onTrue = [], else: onFalse = [] } = transaction;
+  const { succeeded, results } = await sendTransaction(space, transaction, true, options);
+  const steps = succeeded ? onTrue : onFalse;
+  const read = await Promise.all(results.map((result, i) => steps[i]?.read(result))).catch(
+    (error: unknown) => {
+      if (!KvorumError.is(error, "invalid_value") || !steps.some(({ writes }) => writes)) throw error;
+      // `not_applied` would invite the caller to repeat the writes (R24).
+      const message = `the transaction was applied, but its result is invalid: ${error.message}`;
+      throw new KvorumError(error.code, message, { ...error, outcome: "unknown", cause: error });
+    },
+  );
+  return { succeeded, results: read } as TransactionResult<Then, Else>;
+}
+
+type Operations = readonly Operation<unknown>[];
+
+/** @param once - false only if the transaction writes nothing, so that it is safe to repeat */
+export async function sendTransaction(
+  { caller, path }: Space,
+  { if: conditions = [], then: onTrue = [], else: onFalse = [] }: Transaction<Operations, Operations>,
+  once: boolean,
+  options?: Omit<Write, "ttl">,
+): Promise<{ readonly succeeded: boolean; readonly results: readonly OperationResult[] }> {
+  const body = JSON.stringify({
+    if: await bodiesOf(conditions, caller.seams.warn),
+    then: await bodiesOf(onTrue, caller.seams.warn),
+    else: await bodiesOf(onFalse, caller.seams.warn),
+  });
+  const headers = { "content-type": "application/json" };
+  return callJson(caller, { method: "POST", path: `${path}/txn`, headers, body, once }, options);
+}

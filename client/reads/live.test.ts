@@ -1,0 +1,96 @@
+import { expect, it } from "vitest";
+import { KvorumError } from "../base/errors.ts";
+import type { Live, Value } from "../base/types.ts";
+import { ClientFixture, problem, type ScriptedResponse } from "../testing/fixture.ts";
+
+function line(type: string, token: string, more: object = {}): string {
+  return `${JSON.stringify({ type, token, ...more })}\n`;
+}
+
+function put(token: string, key: string, revision: number): string {
+  return line("put", token, { key, value: `v${revision}`, revision, content_type: "text/plain" });
+}
+
+const begun = line("progress", "t0");
+const ready = line("progress", "t5", { ready: true });
+
+/** A live map over a server that gives these responses, one per connection. */
+async function open(fixture: ClientFixture, ...answers: ScriptedResponse[]): Promise<Live<Value>> {
+  fixture.answer = () => answers.shift() ?? problem(403, "forbidden");
+  const live = await fixture.settle(fixture.kv.live({ prefix: "a/" }));
+  if (live instanceof Error) throw live;
+  return live;
+}
+
+function contentOf(live: Live<Value>): readonly unknown[] {
+  return [...live.values()].map(({ key, value }) => `${key}=${value}`);
+}
+
+function lostOf(live: Live<Value>): Promise<unknown> {
+  return new Promise((resolve) => {
+    if (live.lost.aborted) resolve(live.lost.reason);
+    live.lost.addEventListener("abort", () => resolve(live.lost.reason));
+  });
+}
+
+it("a live map starts with all keys, and reports changes until it is lost", async () => {
+  const fixture = new ClientFixture();
+  const live = await open(
+    fixture,
+    { pieces: [begun, put("t1", "a/1", 1), put("t2", "a/2", 2), ready] },
+    { pieces: [put("t6", "a/2", 3), line("expire", "t7", { key: "a/1", revision: 4 })] },
+  );
+  const notified: unknown[] = [];
+  live.onChange((key, entry) => notified.push([key, entry?.value]));
+  const end = live.onChange(() => notified.push("unsubscribed"));
+  end();
+  expect(contentOf(live)).toEqual(["a/1=v1", "a/2=v2"]);
+  expect(await fixture.settle(lostOf(live))).toMatchObject({ code: "forbidden" });
+  expect(notified).toEqual([
+    ["a/2", "v3"],
+    ["a/1", undefined],
+  ]);
+  expect(contentOf(live)).toEqual(["a/2=v3"]);
+  expect(fixture.warnings).toEqual([expect.stringMatching(/^live: the map has stopped.*forbidden/)]);
+});
+
+it("after compaction, a live map recovers what it missed, and is never empty", async () => {
+  const fixture = new ClientFixture();
+  const live = await open(
+    fixture,
+    { pieces: [begun, put("t1", "a/1", 1), put("t2", "a/2", 2), put("t3", "a/3", 3), ready] },
+    problem(410, "compacted"),
+    { pieces: [put("t8", "a/2", 2), put("t9", "a/3", 9), ready] },
+  );
+  const notified: unknown[] = [];
+  live.onChange((key, entry) => notified.push([key, entry?.value, live.size]));
+  await fixture.settle(lostOf(live));
+  expect(notified).toEqual([
+    ["a/3", "v9", 3],
+    ["a/1", undefined, 2],
+  ]);
+});
+
+it("a live map that cannot start reports why, within its timeout", async () => {
+  const fixture = new ClientFixture({ timeout: "2s" });
+  fixture.answer = () => ({ fails: "ECONNREFUSED" });
+  expect(await fixture.settle(fixture.kv.live({}))).toMatchObject({ code: "unavailable" });
+  fixture.answer = () => ({ pieces: [begun, put("t1", "a/1", 1)], stays: true });
+  const startMs = fixture.nowMs;
+  const error = await fixture.settle(fixture.kv.live({}));
+  expect(KvorumError.is(error, "timeout")).toBe(true);
+  expect(fixture.nowMs - startMs).toBe(2_000);
+  expect(
+    await fixture.settle(fixture.kv.live({}, { signal: AbortSignal.abort(new Error("enough")) })),
+  ).toEqual(new Error("enough"));
+  expect(fixture.warnings).toEqual([]);
+});
+
+it("closing a live map releases its connection", async () => {
+  const fixture = new ClientFixture();
+  const live = await open(fixture, { pieces: [begun, ready], stays: true });
+  expect(fixture.open).toBe(1);
+  live.close();
+  await fixture.settle(new Promise<void>((resolve) => fixture.after(1, resolve)));
+  expect([live.lost.aborted, fixture.open, fixture.warnings]).toEqual([true, 0, []]);
+});

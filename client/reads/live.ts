@@ -1,0 +1,123 @@
+import { callback } from "../arguments/arguments.ts";
+import { addChecks, type Warn } from "../arguments/check.ts";
+import { onAbort } from "../base/abort.ts";
+import { timeoutError } from "../base/errors.ts";
+import type { Call, Entry, Keys, Live, OnInvalid, Range, Watch } from "../base/types.ts";
+import { timedOut, within } from "../base/within.ts";
+import type { Caller } from "../calls/caller.ts";
+
+/** The watch must be established within this share of the timeout. The rest is left for loading the keys. */
+const connectShare = 0.9;
+
+type Listener<T> = Parameters<Live<T>["onChange"]>[0];
+
+/** @throws KvorumError, or the signal's reason */
+export async function openLive<T>(
+  caller: Caller,
+  keys: Keys<T>,
+  range: Range | readonly Range[],
+  options: Call & OnInvalid,
+): Promise<Live<T>> {
+  const timeoutMs = caller.timeoutMs(options);
+  const map = new LiveMap<T>(options.signal);
+  const timeout = timeoutMs * connectShare;
+  const onInvalid = map.removingInvalid(options);
+  const watch = keys.watch(range, { ...options, timeout, initial: true, signal: map.lost, onInvalid });
+  try {
+    await within(caller.seams, timeoutMs, undefined, () => map.follow(watch, caller.seams.warn));
+    return map;
+  } catch (error) {
+    const reason = error === timedOut ? timeoutError("live: timed out loading the keys") : error;
+    map.close(reason);
+    throw reason;
+  }
+}
+
+class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
+  declare readonly lost: AbortSignal;
+  readonly #control = new AbortController();
+  readonly #listeners = new Set<Listener<T>>();
+
+  static {
+    addChecks(LiveMap.prototype, "", () => undefined, { throwing: { onChange: { listener: callback } } });
+  }
+
+  constructor(signal: AbortSignal | undefined) {
+    super();
+    this.lost = this.#control.signal;
+    // Not `AbortSignal.any`, which in Node leaves a reference in `signal` for each map, also after it is closed.
+    const stop = (): void => this.close(signal?.reason);
+    if (signal?.aborted) stop();
+    else this.lost.addEventListener("abort", onAbort(signal, stop));
+  }
+
+  onChange(listener: Listener<T>): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  close(reason?: unknown): void {
+    this.#control.abort(reason);
+  }
+
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
+  /** A skipped key leaves the map, which would otherwise keep a value that the store no longer has. */
+  removingInvalid({ onInvalid }: OnInvalid): OnInvalid["onInvalid"] {
+    if (onInvalid !== "skip" && typeof onInvalid !== "function") return onInvalid;
+    return (error) => {
+      this.#apply(error.key ?? "", undefined);
+      if (onInvalid !== "skip") onInvalid(error);
+    };
+  }
+
+  /** Resolves when the map holds all current keys, and keeps applying changes afterwards. */
+  follow(watch: Watch<T>, warn: Warn | undefined): Promise<void> {
+    return new Promise((resolve, reject) => {
+      let isLoaded = false;
+      const ready = (): void => {
+        isLoaded = true;
+        resolve();
+      };
+      this.#read(watch, ready).catch((error: unknown) => {
+        reject(error);
+        // No call is left to throw the error, and a program that ignores `lost` would read old values forever.
+        if (isLoaded && !this.lost.aborted) warn?.(`live: the map has stopped following changes: ${error}`);
+        this.close(error);
+      });
+    });
+  }
+
+  async #read(watch: Watch<T>, ready: () => void): Promise<void> {
+    /** Keys from before a reset that have not been sent again yet. */
+    let unconfirmed: Set<string> | undefined;
+    for await (const change of watch) {
+      if (change.type === "put") {
+        unconfirmed?.delete(change.entry.key);
+        this.#apply(change.entry.key, change.entry);
+      } else if (change.type === "reset") unconfirmed = new Set(this.keys());
+      else if (change.type === "ready") {
+        for (const key of unconfirmed ?? []) this.#apply(key, undefined);
+        unconfirmed = undefined;
+        ready();
+      } else this.#apply(change.key, undefined);
+    }
+  }
+
+  #apply(key: string, entry: Entry<T> | undefined): void {
+    // After a reset, unchanged keys are sent again.
+    if (this.get(key)?.revision === entry?.revision) return;
+    if (entry === undefined) this.delete(key);
+    else this.set(key, entry);
+    for (const listener of this.#listeners) {
+      try {
+        listener(key, entry);
+      } catch (error) {
+        // Report a listener's error as an unhandled rejection. The map and the other listeners continue.
+        void Promise.reject(error);
+      }
+    }
+  }
+}

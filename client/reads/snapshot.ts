@@ -1,0 +1,169 @@
+import { snapshotMethods } from "../arguments/arguments.ts";
+import { addChecks } from "../arguments/check.ts";
+import { msOf, spanOf } from "../arguments/duration.ts";
+import { KvorumError } from "../base/errors.ts";
+import type {
+  Call,
+  Duration,
+  Entry,
+  Key,
+  Keys,
+  OnInvalid,
+  Range,
+  Scan,
+  ScanOptions,
+  Value,
+} from "../base/types.ts";
+import { sleep } from "../base/within.ts";
+import type { Caller } from "../calls/caller.ts";
+import { callJson } from "../calls/space.ts";
+import { boundsOf, isEmpty } from "../values/bounds.ts";
+import { toJson } from "../values/bytes.ts";
+import { anyValue, type Codec } from "../values/codec.ts";
+
+export interface SnapshotOptions extends Call {
+  /** The keyspaces to cover. Default: the client's. */
+  readonly keyspaces?: readonly string[];
+  /** Covers only the keys that have this prefix and lie from `start` to `end`. Fewer shards may then take part. */
+  readonly prefix?: Key;
+  readonly start?: Key;
+  readonly end?: Key;
+  /** How long the snapshot stays open after it is dropped or this process ends. Default: 1 min. */
+  readonly ttl?: Duration;
+}
+
+type SnapshotScanOptions = Omit<ScanOptions, "consistency">;
+
+/** Reads keys as they were at a snapshot. Each method throws `snapshot_gone` if the snapshot is no longer open. */
+export interface SnapshotKeys<T> {
+  get(key: Key, options?: Call): Promise<Entry<T> | null>;
+  getMany<const K extends readonly Key[]>(
+    keys: K,
+    options?: Call & OnInvalid,
+  ): Promise<{ [I in keyof K]: Entry<T> | null }>;
+  scan(range: Range, options: SnapshotScanOptions & { readonly keysOnly: true }): Scan<undefined>;
+  scan(range: Range, options?: SnapshotScanOptions): Scan<T>;
+}
+
+/** One keyspace at a snapshot. */
+export interface SnapshotKeyspace extends SnapshotKeys<Value> {
+  /** Like `Kvorum.at`. */
+  at(prefix: string): SnapshotKeys<Value>;
+  at<T>(prefix: string, codec: Codec<T>): SnapshotKeys<T>;
+}
+
+/**
+ * The state of all shards at one point in time. It renews itself until it is closed or the program drops it, and does not
+ * keep the process alive.
+ */
+export interface Snapshot extends SnapshotKeyspace, AsyncDisposable {
+  /** Any client can read the snapshot with `consistency: { snapshot: id }`. */
+  readonly id: string;
+  /** Reads another of the snapshot's `keyspaces`. */
+  keyspace(name: string): SnapshotKeyspace;
+  /** Never throws: a snapshot that cannot be deleted expires. */
+  close(): Promise<void>;
+}
+
+/** The part of `Kvorum` that a snapshot reads through. */
+interface Keyspace {
+  at<T>(prefix: string, codec: Codec<T>): Keys<T>;
+  keyspace(name: string): Keyspace;
+}
+
+/** @param name - the name of `own` */
+export async function openSnapshot(
+  caller: Caller,
+  own: Keyspace,
+  name: string,
+  { keyspaces = [name], prefix, start, end, ttl = 60_000, ...call }: SnapshotOptions,
+): Promise<Snapshot> {
+  const scope = { keyspaces, ...scopeOf(prefix, start, end) };
+  const body = JSON.stringify({ ...scope, ttl: spanOf(ttl) });
+  const headers = { "content-type": "application/json" };
+  const { id } = await callJson<{ id: string }>(
+    caller,
+    { method: "POST", path: "/v1/snapshots", headers, body },
+    call,
+  );
+  // Every method and every scan refers to this object, so it is collected only after the program has dropped them all.
+  const held: Held = { snapshot: id };
+  const control = new AbortController();
+  void keepOpen(caller, id, new WeakRef(held), msOf(ttl), control.signal);
+  const close = async (): Promise<void> => {
+    control.abort();
+    await caller.call({ method: "DELETE", path: `/v1/snapshots/${held.snapshot}` }).catch(() => {});
+  };
+  const keyspace = (other: string): SnapshotKeyspace => keyspaceAt(own.keyspace(other), held, caller);
+  return { ...keyspaceAt(own, held, caller), id, keyspace, close, [Symbol.asyncDispose]: close };
+}
+
+/** Servers take a prefix or bounds, but not both, and no empty range. The scope of an empty intersection is one key. */
+function scopeOf(prefix: Key | undefined, start: Key | undefined, end: Key | undefined): object {
+  const bound = (key: Key | undefined) => (key === undefined ? key : toJson(key));
+  if (prefix === undefined || (start ?? end) === undefined)
+    return { prefix: bound(prefix), start: bound(start), end: bound(end) };
+  const both = boundsOf({ prefix, start: start ?? "", end: end ?? "" });
+  const covered = isEmpty(both) ? boundsOf({ key: both.start }) : both;
+  return { start: bound(covered.start), end: bound(covered.end) };
+}
+
+/** The `consistency` of a snapshot's reads. */
+interface Held {
+  readonly snapshot: string;
+}
+
+/** A scan has only a copy of its options, and must keep its snapshot open while it is paused. */
+const heldByScans = new WeakMap<object, Held>();
+
+/**
+ * Renews a snapshot until `signal` aborts, the snapshot is gone, or the program has dropped it: `held` was collected, and the
+ * client has not read by the id for a whole TTL. The wait between two renewals does not keep the process alive.
+ */
+async function keepOpen(
+  caller: Caller,
+  id: string,
+  held: WeakRef<Held>,
+  ttlMs: number,
+  signal: AbortSignal,
+): Promise<void> {
+  const { seams, snapshotReadMs } = caller;
+  const weakly = { after: (delayMs: number, run: () => void) => seams.after(delayMs, run, false, true) };
+  const renew = { method: "POST", path: `/v1/snapshots/${id}/renew` } as const;
+  const timeout = Math.min(caller.timeoutMs({}), (2 * ttlMs) / 3);
+  snapshotReadMs.set(id, -Infinity);
+  try {
+    for (let waitMs = ttlMs / 3; ; ) {
+      await sleep(weakly, waitMs, signal);
+      const startMs = seams.nowMs();
+      if (held.deref() === undefined && startMs - (snapshotReadMs.get(id) ?? 0) > ttlMs) return;
+      await caller.call(renew, { signal, timeout }).catch((error: unknown) => {
+        if (signal.aborted || KvorumError.is(error, "snapshot_gone")) throw error;
+      });
+      // Even after a slow renewal there is a wait, in which the process can exit.
+      waitMs = Math.max(ttlMs / 30, startMs + ttlMs / 3 - seams.nowMs());
+    }
+  } catch {
+    // The next read reports a snapshot that is gone.
+  } finally {
+    snapshotReadMs.delete(id);
+  }
+}
+
+function keyspaceAt(keyspace: Keyspace, consistency: Held, { seams }: Caller): SnapshotKeyspace {
+  const at = <T>(prefix: string, codec = anyValue as Codec<T>): SnapshotKeys<T> => {
+    const keys = keyspace.at(prefix, codec);
+    const scan = (range: Range, options?: SnapshotScanOptions) => {
+      const pages = keys.scan(range, { ...options, consistency });
+      heldByScans.set(pages, consistency);
+      return pages;
+    };
+    const reads: SnapshotKeys<T> = {
+      get: (key, options) => keys.get(key, { ...options, consistency }),
+      getMany: (many, options) => keys.getMany(many, { ...options, consistency }),
+      scan: scan as SnapshotKeys<T>["scan"],
+    };
+    return addChecks(reads, "snapshot.", () => seams.warn, snapshotMethods);
+  };
+  return { ...at<Value>(""), at };
+}

@@ -1,0 +1,270 @@
+import { KvorumError } from "../base/errors.ts";
+import type { Key } from "../base/types.ts";
+import type { Located, Scope } from "../callbacks/commit-slots.ts";
+import type { KeyspaceRange } from "../callbacks/written-ranges.ts";
+import type { Caller } from "../calls/caller.ts";
+import { type Condition, inKeyspace, type Operation, when } from "../operations/operations.ts";
+import { type Bounds, boundsOf, compare, holds, isEmpty } from "../values/bounds.ts";
+import { textOf, toBytes, toJson } from "../values/bytes.ts";
+import { counter } from "../values/codec.ts";
+import type { Stored } from "../values/entry.ts";
+import { TxGate } from "./gate.ts";
+import { idOf, type ReadSet, type Row, type RunReads } from "./reads.ts";
+
+/** A loop may end at any entry, so its pages start small and grow. */
+const pageRowsMin = 32;
+const pageRowsMax = 1_000;
+const pageGrowth = 4;
+
+/** A write that waits for the commit. */
+export interface Buffered {
+  readonly operation: Operation<unknown>;
+  /** What a read of the key returns after this write. `before` is called only if the result depends on it. */
+  readonly after: (before: () => Promise<Stored | null>) => Promise<Stored | null>;
+}
+
+interface KeyState extends Located {
+  read?: Promise<Stored | null>;
+  /** The revision that was read; 0 if the key was absent. */
+  revision?: number;
+  writes: readonly Buffered[];
+}
+
+/** One pass over a range. */
+interface ScanState {
+  readonly range: KeyspaceRange;
+  /** The part of the range that has been fetched. */
+  fetched?: Bounds;
+  /** The part that the callback has seen, and the number of stored keys in it. */
+  consumed?: Bounds;
+  count: number;
+}
+
+/** The reads and writes of one run of a transaction's callback. Keys are complete, with any prefix. */
+export class TxBuffer {
+  readonly gate: TxGate = new TxGate();
+  readonly caller: Caller;
+  readonly #own: string;
+  readonly #reads: RunReads;
+  readonly #keys = new Map<string, KeyState>();
+  readonly #scans: ScanState[] = [];
+  /** Two reads saw one key at different revisions. */
+  #hasChanged = false;
+  #firstRead: Located | undefined;
+
+  /** @param own - the keyspace that the commit is sent to */
+  constructor(caller: Caller, own: string, reads: RunReads) {
+    this.caller = caller;
+    this.#own = own;
+    this.#reads = reads;
+  }
+
+  get(keyspace: string, key: Key): Promise<Stored | null> {
+    const state = this.#stateOf(keyspace, key);
+    return this.#after(state, state.writes);
+  }
+
+  /** @param replaces - the write makes earlier ones of the key irrelevant */
+  write(keyspace: string, write: Buffered, replaces: boolean): void {
+    const state = this.#stateOf(keyspace, write.operation.key);
+    state.writes = replaces ? [write] : [...state.writes, write];
+  }
+
+  /**
+   * A scan sees the writes that were buffered before this call, so a loop never meets the keys that it adds.
+   * @returns a function that starts a pass; `isWhole` says that all its rows will be consumed
+   */
+  scan(range: KeyspaceRange, reverse: boolean, limit: number): (isWhole: boolean) => AsyncGenerator<Row> {
+    const written = [...this.#keys.values()]
+      .filter(
+        ({ keyspace, key, writes }) =>
+          keyspace === range.keyspace && writes.length > 0 && holds(range, toBytes(key)),
+      )
+      .map(({ key, writes }) => [textOf(key), writes] as const);
+    return (isWhole) =>
+      this.#pass(range, reverse, limit, new Map(written), isWhole ? pageRowsMax : pageRowsMin);
+  }
+
+  /** A revision for each key found and the number of keys together exclude every change of the consumed part. */
+  async *#pass(
+    range: KeyspaceRange,
+    reverse: boolean,
+    limit: number,
+    written: Map<string, readonly Buffered[]>,
+    firstRows: number,
+  ): AsyncGenerator<Row> {
+    this.gate.checkOpen();
+    if (limit <= 0 || isEmpty(range)) return;
+    const { keyspace, start } = range;
+    this.#firstRead ??= { keyspace, key: start.length > 0 ? start : "\0" };
+    const scan: ScanState = { range, count: 0 };
+    this.#scans.push(scan);
+    let cursor: string | undefined;
+    for (let left = limit, size = firstRows; ; size = Math.min(pageGrowth * size, pageRowsMax)) {
+      // Each buffered write may be a delete that hides one key.
+      const page = await this.#reads.page(range, {
+        reverse,
+        cursor,
+        limit: Math.min(size, left + written.size),
+      });
+      cursor = page.cursor;
+      const last = page.rows.at(-1);
+      if (cursor !== undefined && last === undefined) continue;
+      const fetched =
+        cursor === undefined || last === undefined ? range : boundsUpTo(range, last.key, reverse);
+      scan.fetched = fetched;
+      const found = new Map(page.rows.map(({ key, stored }) => [textOf(key), stored]));
+      const keys = [...new Set([...found.keys(), ...written.keys()])]
+        .map(toBytes)
+        .filter((key) => holds(fetched, key))
+        .sort((a, b) => (reverse ? -1 : 1) * compare(a, b));
+      for (const key of keys) {
+        const name = textOf(key);
+        const state = this.#stateOf(keyspace, name);
+        const before = found.get(name);
+        if (before !== undefined) {
+          this.#observe(state, before);
+          state.read ??= Promise.resolve(before);
+          scan.count += 1;
+        }
+        scan.consumed = boundsUpTo(range, key, reverse);
+        const stored = await this.#after(state, written.get(name) ?? []);
+        written.delete(name);
+        if (stored === null) continue;
+        yield { key, stored };
+        left -= 1;
+        if (left <= 0) return;
+      }
+      this.gate.checkOpen();
+      if (cursor !== undefined) continue;
+      scan.consumed = range;
+      return;
+    }
+  }
+
+  /** The conditions under which all reads are still current. */
+  conditions(): Condition[] {
+    const revisions = [...this.#keys.values()].flatMap(({ keyspace, key, revision }) =>
+      revision === undefined ? [] : this.#located(keyspace, when.revision(key, revision)),
+    );
+    const counts = this.#scans.flatMap(({ range, consumed, count }) =>
+      consumed === undefined
+        ? []
+        : this.#located(range.keyspace, when.count({ start: consumed.start, end: consumed.end }, count)),
+    );
+    return [...revisions, ...counts];
+  }
+
+  operations(): Operation<unknown>[] {
+    return [...this.#keys.values()].flatMap(({ keyspace, writes }) =>
+      writes.map(({ operation }) => this.#located(keyspace, operation)),
+    );
+  }
+
+  /** The run cannot commit, and its result or error means nothing. */
+  get isInconsistent(): boolean {
+    return this.#hasChanged || this.#reads.isSnapshotGone;
+  }
+
+  /** Whether the reads may have seen different states. One linearizable read cannot, nor can those of a fixed state. */
+  get needsValidation(): boolean {
+    return !this.#reads.isFixed && (this.#scans.length > 0 || this.#states("read").length > 1);
+  }
+
+  /** Identifies the keys that were read, or written. */
+  ids(kind: "read" | "written"): string[] {
+    return this.#states(kind).map(idOf);
+  }
+
+  readSet(): ReadSet {
+    return { keys: this.#states("read"), ranges: this.#scans.map(({ range }) => range) };
+  }
+
+  /** @returns a key of the range, or its start, if a change there can invalidate a read that has started */
+  findRead(range: KeyspaceRange): string | undefined {
+    const { keyspace } = range;
+    for (const state of this.#keys.values())
+      if (state.read && state.keyspace === keyspace && holds(range, toBytes(state.key)))
+        return textOf(state.key);
+    const isScanned = this.#scans.some(
+      ({ range: scanned, fetched = scanned }) =>
+        scanned.keyspace === keyspace && (holds(fetched, range.start) || holds(range, fetched.start)),
+    );
+    return isScanned ? textOf(range.start) : undefined;
+  }
+
+  /**
+   * The scope of an idempotency key. The first read does not depend on the stored data, so a repeat has it on every
+   * branch. The lowest key does not depend on the order of the reads.
+   */
+  scope(): Scope {
+    const [read, written] = [this.#states("read"), this.#states("written")];
+    const used = read.length > 0 ? read : written;
+    const lowest = [...used].sort((a, b) => (idOf(a) < idOf(b) ? -1 : 1))[0];
+    const keys = new Map<string, Located>();
+    for (const one of [this.#firstRead ?? written[0], lowest])
+      if (one) keys.set(idOf(one), { keyspace: one.keyspace, key: textOf(one.key) });
+    // The server derives the place of the record from the commit's keyspaces and the first key in each.
+    const firstKeys = new Map<string, string>();
+    const starts = this.#scans.flatMap(({ range, consumed }) =>
+      consumed === undefined ? [] : { keyspace: range.keyspace, key: consumed.start },
+    );
+    for (const { keyspace, key } of [...read, ...written, ...starts])
+      if (!firstKeys.has(keyspace)) firstKeys.set(keyspace, textOf(key));
+    return { keys: [...keys.values()], home: JSON.stringify([this.#own, ...firstKeys]) };
+  }
+
+  #states(kind: "read" | "written"): KeyState[] {
+    return [...this.#keys.values()].filter(({ revision, writes }) =>
+      kind === "read" ? revision !== undefined : writes.length > 0,
+    );
+  }
+
+  #located<T extends Condition>(keyspace: string, part: T): T {
+    return keyspace === this.#own ? part : inKeyspace(keyspace, part);
+  }
+
+  /** The value of a key after `writes`. */
+  #after(state: KeyState, writes: readonly Buffered[]): Promise<Stored | null> {
+    const read = (): Promise<Stored | null> => {
+      this.#firstRead ??= state;
+      state.read ??= this.#reads.get(state).then((stored) => this.#observe(state, stored));
+      return state.read;
+    };
+    return writes.reduce((before, write) => () => write.after(before), read)();
+  }
+
+  #observe(state: KeyState, stored: Stored | null): Stored | null {
+    const revision = stored?.revision ?? 0;
+    state.revision ??= revision;
+    if (state.revision !== revision) this.#hasChanged = true;
+    return stored;
+  }
+
+  #stateOf(keyspace: string, key: Key): KeyState {
+    this.gate.checkOpen();
+    const id = idOf({ keyspace, key });
+    let state = this.#keys.get(id);
+    if (state === undefined) {
+      state = { keyspace, key, writes: [] };
+      this.#keys.set(id, state);
+    }
+    return state;
+  }
+}
+
+/** A counter after an increment. @throws KvorumError `not_a_number` */
+export async function incremented(key: Key, before: Stored, by: number): Promise<Stored> {
+  let value: number;
+  try {
+    value = await counter.decode(before.value, before.contentType);
+  } catch (cause) {
+    const message = `key ${JSON.stringify(toJson(key))}: the value is not a decimal integer`;
+    throw new KvorumError("not_a_number", message, { outcome: "not_applied", cause });
+  }
+  return { ...before, value: toBytes(`${value + by}`), revision: 0 };
+}
+
+function boundsUpTo({ start, end }: Bounds, last: Uint8Array, reverse: boolean): Bounds {
+  return reverse ? { start: last, end } : { start, end: boundsOf({ key: last }).end };
+}

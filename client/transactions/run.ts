@@ -1,0 +1,213 @@
+import { KvorumError } from "../base/errors.ts";
+import { atMost, pause } from "../base/within.ts";
+import { CommitSlots } from "../callbacks/commit-slots.ts";
+import { Deadline, type Settled } from "../callbacks/deadline.ts";
+import { OutsideWrites } from "../callbacks/outside-writes.ts";
+import type { Space } from "../calls/space.ts";
+import { bodiesOf } from "../operations/operations.ts";
+import { sendTransaction } from "../operations/transaction.ts";
+import { TxBuffer } from "./buffer.ts";
+import { KeyQueues, type Place } from "./queues.ts";
+import { type TxClient, TxReads } from "./reads.ts";
+import type { Tx, TxOptions } from "./types.ts";
+import { TxRoot } from "./view.ts";
+
+/** A pause is at most this share of the time left, so that an old transaction runs more often than young ones. */
+const pauseShareMax = 1 / 24;
+/** After this many conflicts, a transaction also queues for the keys that it only reads. */
+const conflictsBeforeReadQueues = 3;
+/** A run always starts if this much time is left. */
+const lastRunMsMax = 1_000;
+/** A callback loses its place in the queues if it takes this many times as long as the previous run, plus a margin. */
+const holdRunsMax = 2;
+const holdMarginMs = 250;
+
+const queuesByCaller = new WeakMap<Space["caller"], KeyQueues>();
+
+/**
+ * Optimistic concurrency: runs the callback, and commits its writes if all that it read is unchanged. After a conflict
+ * the callback runs again, and its new writes get a new idempotency key. A commit whose outcome is unknown ends the
+ * transaction, because another run could apply it twice (R48).
+ */
+export function runCallback<R>(
+  client: TxClient,
+  callback: (tx: Tx) => R | Promise<R>,
+  options: TxOptions,
+): Promise<R> {
+  return new TxCall(client, callback, options).finish();
+}
+
+/** One run of the callback. */
+interface Run<R> {
+  readonly buffer: TxBuffer;
+  readonly outside: OutsideWrites;
+  readonly result: Settled<R>;
+}
+
+/** The state of one call of `kv.transaction` over its runs. */
+class TxCall<R> {
+  readonly #client: TxClient;
+  readonly #callback: (tx: Tx) => R | Promise<R>;
+  readonly #signal: AbortSignal | undefined;
+  readonly #deadline: Deadline;
+  readonly #reads: TxReads;
+  readonly #slots: CommitSlots;
+  readonly #queues: KeyQueues;
+  #place: Place | undefined;
+  /** The duration of the previous run, including its commit. */
+  #runMs = 0;
+
+  constructor(
+    client: TxClient,
+    callback: (tx: Tx) => R | Promise<R>,
+    { idempotencyKey, ...call }: TxOptions,
+  ) {
+    const { caller } = client.space;
+    this.#client = client;
+    this.#callback = callback;
+    this.#signal = call.signal;
+    this.#deadline = new Deadline(caller, call);
+    this.#reads = new TxReads(client, this.#deadline);
+    this.#slots = new CommitSlots(client.space, this.#deadline, "transaction", idempotencyKey);
+    this.#queues = queuesByCaller.get(caller) ?? new KeyQueues();
+    queuesByCaller.set(caller, this.#queues);
+  }
+
+  async finish(): Promise<R> {
+    try {
+      const { buffer, result } = await this.#repeatUntilValid();
+      if ("value" in result) return result.value;
+      await this.#slots.checkUnused(result.error, () => buffer.scope().keys);
+      throw result.error;
+    } finally {
+      this.#leave();
+      await this.#reads.release();
+    }
+  }
+
+  async #repeatUntilValid(): Promise<Run<R>> {
+    const { seams } = this.#client.space.caller;
+    for (let conflicts = 1; ; conflicts++) {
+      const startMs = seams.nowMs();
+      const run = await this.#run();
+      const { buffer, outside, result } = run;
+      const [read, written] = [buffer.ids("read"), "error" in result ? [] : buffer.ids("written")];
+      const wasRead = new Set(read);
+      const updated = written.filter((key) => wasRead.has(key));
+      // A nested transaction could wait in a queue for the one around it, which waits for it in turn.
+      const isQueued = !outside.isNested && outside.overwritten === undefined;
+      // Of two commits that update one key, one must fail, and it would hold locks on the server meanwhile.
+      const givesWay = isQueued && this.#place === undefined && this.#queues.hasAny(updated);
+      if (isQueued && !givesWay) this.#place ??= this.#queues.join(updated);
+      const verdict = givesWay
+        ? false
+        : await (written.length > 0 ? this.#commit(buffer) : this.#validate(buffer));
+      if (verdict === true) return run;
+      outside.checkRepeatable("transaction", "write through tx, and do not nest transactions");
+      this.#runMs = Math.max(1, seams.nowMs() - startMs);
+      // A commit that the timeout cuts short would turn a certain `not_applied` into `unknown`.
+      const isLate = this.#deadline.leftMs < Math.min(2 * this.#runMs, lastRunMsMax);
+      if (isLate) throw verdict || contention(conflicts);
+      if (written.length > 0) await this.#reads.release();
+      else {
+        this.#leave();
+        if (await this.#reads.fix(buffer.readSet(), verdict !== false)) continue;
+        if (verdict !== false) throw verdict;
+      }
+      if (isQueued)
+        await this.#queueFor(updated.length > 0 && conflicts < conflictsBeforeReadQueues ? updated : read);
+      if (conflicts > 1) await this.#backOff(conflicts);
+    }
+  }
+
+  async #run(): Promise<Run<R>> {
+    const { space, keyspace } = this.#client;
+    const { caller } = space;
+    const buffer = new TxBuffer(caller, keyspace, this.#reads.begin());
+    const { gate } = buffer;
+    const outside = new OutsideWrites(caller, (range) => buffer.findRead(range));
+    const holdMs = holdRunsMax * this.#runMs + holdMarginMs;
+    const cancel = this.#place && caller.seams.after(holdMs, () => this.#leave());
+    const callback = async (): Promise<R> => {
+      try {
+        return await this.#callback(new TxRoot(buffer, keyspace));
+      } finally {
+        gate.close(true);
+      }
+    };
+    try {
+      const result = await outside.during(() => this.#deadline.run("transaction", callback));
+      if ("value" in result) {
+        const check = await this.#deadline.run("transaction", () => gate.checkComplete(caller.seams));
+        if ("error" in check) throw check.error;
+      }
+      return { buffer, outside, result };
+    } finally {
+      gate.close(false);
+      cancel?.();
+    }
+  }
+
+  /** @returns false if a read is no longer current */
+  async #commit(buffer: TxBuffer): Promise<boolean> {
+    if (buffer.isInconsistent) return false;
+    const transaction = { if: buffer.conditions(), then: buffer.operations() };
+    const committed = await this.#slots.commit(
+      () => buffer.scope(),
+      () => bodiesOf(transaction.then),
+      async (options) => {
+        return (await sendTransaction(this.#client.space, transaction, true, options)).succeeded || undefined;
+      },
+    );
+    return committed === true;
+  }
+
+  /**
+   * A run without writes is validated too, and so is one that threw: it may have seen a state that never existed.
+   * @returns whether all reads are still current, or the server's error if they exceed the limits of a transaction
+   */
+  async #validate(buffer: TxBuffer): Promise<boolean | KvorumError> {
+    if (buffer.isInconsistent) return false;
+    const conditions = buffer.needsValidation ? buffer.conditions() : [];
+    if (conditions.length === 0) return true;
+    try {
+      return (await sendTransaction(this.#client.space, { if: conditions }, false, this.#deadline.call()))
+        .succeeded;
+    } catch (error) {
+      if (KvorumError.is(error, "bad_request", "request_too_large")) return error;
+      throw error;
+    }
+  }
+
+  async #queueFor(keys: readonly string[]): Promise<void> {
+    const held = this.#place?.keys;
+    if (held !== undefined && keys.every((key) => held.has(key))) return;
+    this.#leave();
+    this.#place = this.#queues.join(keys);
+    const { turn } = this.#place;
+    const { leftMs } = this.#deadline;
+    // The wait ends in time for one run, in case the queue is long.
+    const waitMs = Math.max(leftMs / 2, leftMs - lastRunMsMax);
+    await atMost(this.#client.space.caller.seams, waitMs, this.#signal, () => turn.then(() => {}));
+  }
+
+  #backOff(conflicts: number): Promise<void> {
+    const { caller } = this.#client.space;
+    const pauseMs = Math.min(this.#runMs * 2 ** (conflicts - 2), this.#deadline.leftMs * pauseShareMax);
+    return pause(caller.seams, caller.jittered(pauseMs), this.#signal);
+  }
+
+  #leave(): void {
+    this.#place?.leave();
+    this.#place = undefined;
+  }
+}
+
+function contention(runs: number): KvorumError {
+  const facts = { status: 409, retryable: true, outcome: "not_applied" } as const;
+  return new KvorumError(
+    "contention",
+    `transaction: timed out, all ${runs} runs conflicted with other writes`,
+    facts,
+  );
+}

@@ -1,0 +1,125 @@
+import { txMethods, viewMethods } from "../arguments/arguments.ts";
+import { addChecks } from "../arguments/check.ts";
+import type { Duration, Entry, Key, Range, Value } from "../base/types.ts";
+import { leaseIdOf } from "../coordination/lease.ts";
+import { op } from "../operations/operations.ts";
+import { textOf, toBytes } from "../values/bytes.ts";
+import { anyValue, type Codec, contentTypeOf, counter, encodeValue } from "../values/codec.ts";
+import { entryOf } from "../values/entry.ts";
+import { KeyPrefix } from "../values/ranges.ts";
+import { type Buffered, incremented, type TxBuffer } from "./buffer.ts";
+import type { Tx, TxKeys, TxPutOptions, TxScan, TxScanOptions } from "./types.ts";
+
+type Ttl = { readonly ttl?: Duration };
+
+/** Implements `TxKeys` for the keys under a prefix of one keyspace, with a codec for their values. */
+class TxView<T> implements TxKeys<T> {
+  readonly #buffer: TxBuffer;
+  readonly #keyspace: string;
+  readonly #prefix: KeyPrefix;
+  readonly #codec: Codec<T>;
+
+  static {
+    addChecks(TxView.prototype, "tx.", (view) => view.#buffer.caller.seams.warn, txMethods);
+  }
+
+  constructor(buffer: TxBuffer, keyspace: string, prefix: string, codec: Codec<T>) {
+    this.#buffer = buffer;
+    this.#keyspace = keyspace;
+    this.#prefix = new KeyPrefix(prefix);
+    this.#codec = codec;
+  }
+
+  get(key: Key): Promise<Entry<T> | null> {
+    return this.#buffer.gate.read(async () => {
+      const stored = await this.#buffer.get(this.#keyspace, this.#prefix.wholeKey(key));
+      return stored && entryOf(key, { codec: this.#codec, prefix: this.#prefix.text }, stored);
+    });
+  }
+
+  scan(range: Range, options: TxScanOptions = {}): TxScan<T> {
+    const { reverse = false, limit = Number.POSITIVE_INFINITY, onInvalid } = options;
+    const { gate } = this.#buffer;
+    const prefix = this.#prefix;
+    const pass = this.#buffer.scan({ keyspace: this.#keyspace, ...prefix.bounds(range) }, reverse, limit);
+    const decoding = { codec: this.#codec, prefix: prefix.text, onInvalid };
+    async function* entries(isWhole: boolean): AsyncGenerator<Entry<T>> {
+      for await (const { key, stored } of pass(isWhole)) {
+        const entry = await entryOf(prefix.ownKey(textOf(key)), decoding, stored);
+        if (entry !== null) yield entry;
+      }
+    }
+    const all = gate.read(async () => {
+      const list: Entry<T>[] = [];
+      for await (const entry of entries(true)) list.push(entry);
+      return list;
+    }, true);
+    return Object.assign(all, {
+      [Symbol.asyncIterator](): AsyncIterator<Entry<T>> {
+        const iterator = entries(false);
+        return { next: () => gate.read(() => iterator.next()), return: () => iterator.return(undefined) };
+      },
+    });
+  }
+
+  put(key: Key, value: T, options: TxPutOptions = {}): void {
+    // Encoding starts now, so that later changes of `value` do not count. The commit or a read reports its failure.
+    const encoded = encodeValue(this.#codec, value, this.#buffer.caller.seams.warn);
+    void this.#buffer.gate.read(() => encoded);
+    const contentType = contentTypeOf(this.#codec, value);
+    const codec = { ...anyValue, contentType, encode: () => encoded };
+    const operation = op.put(this.#prefix.wholeKey(key), null, { ...options, codec });
+    const own = { expires: this.#expiryOf(options), lease: leaseIdOf(options.lease) };
+    const after: Buffered["after"] = async (before) => {
+      const { expires, lease } = (options.keepTtl && (await before())) || own;
+      return { value: toBytes(await encoded), revision: 0, contentType, expires, lease };
+    };
+    // The lifetime to keep may come from an earlier write of this transaction.
+    this.#buffer.write(this.#keyspace, { operation, after }, !options.keepTtl);
+  }
+
+  delete(key: Key): void {
+    const operation = op.delete(this.#prefix.wholeKey(key));
+    this.#buffer.write(this.#keyspace, { operation, after: () => Promise.resolve(null) }, true);
+  }
+
+  increment(key: Key, by = 1, options: Ttl = {}): void {
+    const whole = this.#prefix.wholeKey(key);
+    const operation = op.increment(whole, by, options);
+    const created = { value: toBytes("0"), revision: 0, contentType: counter.contentType };
+    const expires = this.#expiryOf(options);
+    const after: Buffered["after"] = async (before) =>
+      incremented(whole, (await before()) ?? { ...created, expires }, by);
+    this.#buffer.write(this.#keyspace, { operation, after }, false);
+  }
+
+  #expiryOf(options: Ttl): string | undefined {
+    return this.#buffer.caller.expiryOf(options)?.toISOString();
+  }
+}
+
+/** Implements `Tx`. */
+export class TxRoot extends TxView<Value> implements Tx {
+  readonly #buffer: TxBuffer;
+  readonly #keyspace: string;
+
+  static {
+    addChecks(TxRoot.prototype, "tx.", (tx) => tx.#buffer.caller.seams.warn, { throwing: viewMethods });
+  }
+
+  constructor(buffer: TxBuffer, keyspace: string) {
+    super(buffer, keyspace, "", anyValue);
+    this.#buffer = buffer;
+    this.#keyspace = keyspace;
+  }
+
+  at(prefix: string): TxKeys<Value>;
+  at<T>(prefix: string, codec: Codec<T>): TxKeys<T>;
+  at(prefix: string, codec: Codec<Value> = anyValue): TxKeys<Value> {
+    return new TxView(this.#buffer, this.#keyspace, prefix, codec);
+  }
+
+  keyspace(name: string): Tx {
+    return new TxRoot(this.#buffer, name);
+  }
+}

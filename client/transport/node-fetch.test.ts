@@ -1,0 +1,77 @@
+import { once } from "node:events";
+import { createServer, type RequestListener } from "node:http";
+import type { AddressInfo } from "node:net";
+import { afterEach, expect, it, onTestFinished, vi } from "vitest";
+import { Kvorum } from "../kvorum.ts";
+import { canBypassFetch } from "./node-fetch.ts";
+
+afterEach(() => vi.unstubAllGlobals());
+
+async function serve(listener: RequestListener): Promise<{ url: string; connections: () => number }> {
+  let connections = 0;
+  const server = createServer(listener).on("connection", () => connections++);
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => server.close().closeAllConnections());
+  return {
+    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    connections: () => connections,
+  };
+}
+
+const written: RequestListener = (_request, response) => response.end('{"revision":1}');
+
+it("in Node, calls bypass fetch and reuse their connections", async () => {
+  const agents = new Set<string | undefined>();
+  const { url, connections } = await serve((request, response) => {
+    agents.add(request.headers["user-agent"]);
+    written(request, response);
+  });
+  const kv = new Kvorum(url);
+  for (let i = 0; i < 20; i++) await kv.put("a", "é");
+  expect([...agents]).toEqual([undefined]);
+  // A call can start before the previous one has returned its connection to the pool.
+  expect(connections()).toBeLessThanOrEqual(2);
+});
+
+it("a token may end in a line break, as one read from a file does", async () => {
+  const { url } = await serve(({ headers }, response) =>
+    response.writeHead(200, { "content-type": "text/plain" }).end(headers.authorization),
+  );
+  expect((await new Kvorum({ url, token: "secret\n", retry: false }).get("a"))?.value).toBe("Bearer secret");
+});
+
+it("a replaced global fetch is used", async () => {
+  vi.stubGlobal("fetch", () => Promise.resolve(new Response('{"revision":7}')));
+  const { url, connections } = await serve(written);
+  expect(await new Kvorum(url).put("a", 1)).toMatchObject({ revision: 7 });
+  expect(connections()).toBe(0);
+});
+
+it("a global dispatcher with options of its own keeps fetch in use", async () => {
+  await fetch("data:,");
+  const globals = globalThis as unknown as Record<symbol, object>;
+  const key = Symbol.for("undici.globalDispatcher.1");
+  const original = globals[key]!;
+  onTestFinished(() => {
+    globals[key] = original;
+  });
+  expect(canBypassFetch()).toBe(true);
+  globals[key] = Reflect.construct(original.constructor, [{ connect: { ca: "a private CA" } }]);
+  expect(canBypassFetch()).toBe(false);
+});
+
+it("a proxy's redirect is followed", async () => {
+  const target = await serve(written);
+  const proxy = await serve(({ url }, response) =>
+    response.writeHead(307, { location: target.url + url }).end(),
+  );
+  expect(await new Kvorum(proxy.url).put("a", 1)).toMatchObject({ revision: 1 });
+});
+
+it("R24: a response that breaks off leaves the outcome unknown", async () => {
+  const { url } = await serve((_request, response) => {
+    response.writeHead(200, { "content-length": 99 }).write("{", () => response.destroy());
+  });
+  const put = new Kvorum({ url, retry: false }).put("a", 1);
+  await expect(put).rejects.toMatchObject({ code: "unavailable", outcome: "unknown" });
+});

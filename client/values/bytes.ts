@@ -1,0 +1,75 @@
+import { badParameter } from "../base/errors.ts";
+import type { Key } from "../base/types.ts";
+
+const encoder = new TextEncoder();
+/** A leading byte order mark is part of the data. */
+const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
+
+/** In the string form of a key, a byte that is not part of valid UTF-8 is this code unit plus the byte (as in PEP 383). */
+const escapeBase = 0xdc00;
+
+/** The JSON representation of bytes. */
+export type JsonBytes = string | { readonly base64: string };
+
+/** Whether the string has a UTF-8 form. An unpaired surrogate has none: `TextEncoder` and `fetch` replace it silently. */
+export function isWellFormed(text: string): boolean {
+  return !/\p{Surrogate}/u.test(text);
+}
+
+/** @returns undefined if the bytes are not valid UTF-8 */
+export function utf8Of(bytes: Uint8Array): string | undefined {
+  try {
+    return decoder.decode(bytes);
+  } catch {
+    return undefined;
+  }
+}
+
+/** The string form of a key. Distinct keys have distinct strings, and `toBytes` is the inverse. */
+export function textOf(key: Key): string {
+  if (typeof key === "string") return key;
+  let text = utf8Of(key);
+  if (text !== undefined) return text;
+  text = "";
+  for (let at = 0; at < key.length; ) {
+    const byte = key[at] ?? 0;
+    const length = byte < 0xc2 ? 1 : byte < 0xe0 ? 2 : byte < 0xf0 ? 3 : 4;
+    const char = utf8Of(key.subarray(at, at + length));
+    text += char ?? String.fromCharCode(escapeBase + byte);
+    at += char === undefined ? 1 : length;
+  }
+  return text;
+}
+
+/** @throws KvorumError `bad_parameter` for a string that `textOf` never returns */
+export function toBytes(key: Key): Uint8Array {
+  if (typeof key !== "string") return key;
+  if (isWellFormed(key)) return encoder.encode(key);
+  const bytes = Uint8Array.from(
+    [...key].flatMap((char) =>
+      isWellFormed(char) ? [...encoder.encode(char)] : char.charCodeAt(0) - escapeBase,
+    ),
+  );
+  if (textOf(bytes) === key) return bytes;
+  throw badParameter(`the key ${JSON.stringify(key)} has an unpaired surrogate`);
+}
+
+/** Percent-encodes a key. Encoded parts can be concatenated. @throws KvorumError `bad_parameter` */
+export function escapeKey(key: Key): string {
+  if (typeof key === "string" && isWellFormed(key)) return encodeURIComponent(key);
+  return Array.from(toBytes(key), (byte) => `%${byte.toString(16).padStart(2, "0")}`).join("");
+}
+
+/** @throws KvorumError `bad_parameter` */
+export function toJson(data: Key): JsonBytes {
+  if (typeof data === "string" && isWellFormed(data)) return data;
+  let binary = "";
+  for (const byte of toBytes(data)) binary += String.fromCharCode(byte);
+  return { base64: btoa(binary) };
+}
+
+export function fromJson(bytes: JsonBytes): Uint8Array {
+  return typeof bytes === "string"
+    ? encoder.encode(bytes)
+    : Uint8Array.from(atob(bytes.base64), (char) => char.charCodeAt(0));
+}
