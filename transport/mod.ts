@@ -3,9 +3,10 @@
  * below it. The simulated network is in `#transport/testing`.
  * @module
  */
-export type { Fence, SyncPoint } from "./mesh/fence.ts";
+
 export { JoinExchange, type JoinOptions, type JoinResponse } from "./mesh/join.ts";
 export { type TransportLimits, windowsFor } from "./mesh/limits.ts";
+export type { LineageCheck, SyncPoint } from "./mesh/lineage.ts";
 export { Mesh, type MeshOptions } from "./mesh/mesh.ts";
 export { Notices } from "./mesh/notices.ts";
 export type { AbsenceRule } from "./mesh/peers.ts";

@@ -146,7 +146,7 @@ export class AssembledNode {
       ...(bulkWire === undefined ? {} : { bulkWire }),
       clock,
       logger,
-      fence: this.#fence,
+      lineage: this.#fence,
       heartbeatMs: timing.heartbeatMs,
       absence: { leaseMs: timing.leaseMs, minConnectionAgeMs: timing.electionMinMs },
       ...(transportLimits === undefined ? {} : { limits: transportLimits }),

@@ -3,7 +3,7 @@ import { seededRandom, VirtualClock } from "#runtime";
 import { families } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { calmLink, SimNetwork } from "#transport/testing";
-import { withoutFence } from "#transport/testing/forgery";
+import { withoutLineageCheck } from "#transport/testing/forgery";
 import { TestCluster } from "../testing/cluster.ts";
 import { DirectoryFence } from "./fence.ts";
 import { storeDelayMs } from "./witnesses.ts";
@@ -194,7 +194,7 @@ describe("R1: a data directory from an older disk image", () => {
     write(cluster, 20);
     cluster.until("all replicas are caught up", () => cluster.isCaughtUp);
     cluster.crash("n3");
-    startCopy(cluster, image, { wire: withoutFence(cluster.network.wire("copy")) });
+    startCopy(cluster, image, { wire: withoutLineageCheck(cluster.network.wire("copy")) });
     cluster.until("it runs", () => cluster.nodes.has("copy"));
     write(cluster, 20);
     cluster.clock.advance(6000);
@@ -211,7 +211,7 @@ it("a node restarts on a build without a fence, and again on one with it", () =>
   cluster.crash("n2");
   for (const hasFence of [false, true]) {
     cluster.stop("n3");
-    cluster.start("n3", hasFence ? {} : { wire: withoutFence(cluster.network.wire("n3")) });
+    cluster.start("n3", hasFence ? {} : { wire: withoutLineageCheck(cluster.network.wire("n3")) });
     cluster.until("n3 is ready", () => cluster.nodes.get("n3")?.ready() === true);
     write(cluster, 2);
   }

@@ -1,7 +1,7 @@
 import { type Address, addressOf, type BootId, nodeOf } from "#proto";
 import type { Cancel, Clock, Random } from "#runtime";
 import type { Engine } from "#storage";
-import { type Fence, Notices, type SyncPoint, type Wire } from "#transport";
+import { type LineageCheck, Notices, type SyncPoint, type Wire } from "#transport";
 import type { Member } from "../identity/identity.ts";
 import { DirectoryHistory } from "./history.ts";
 import { decodeFenceMessage, encodeFenceMessage, type FenceMessage } from "./messages.ts";
@@ -38,7 +38,7 @@ export interface FatalHandler {
  * confirms that its directory contains the point. A process whose directory does not contain it exits. Before a process serves,
  * it announces itself, so that the peers challenge it and another process of the same node can claim the node id.
  */
-export class DirectoryFence implements Fence {
+export class DirectoryFence implements LineageCheck {
   readonly boot: BootId;
   readonly #parts: DirectoryFenceParts;
   readonly #self: Address;

@@ -1,5 +1,5 @@
 import type { Wire } from "#transport";
-import { withoutFence } from "#transport/testing/forgery";
+import { withoutLineageCheck } from "#transport/testing/forgery";
 import type { CopyFault } from "../faults/schedule.ts";
 import type { Plan } from "../plan.ts";
 import type { Mutant, MutantSite } from "./mutant.ts";
@@ -14,7 +14,8 @@ function withCopy(kind: CopyFault["kind"]): (plan: Plan) => Plan {
   });
 }
 
-const unfenceCopies = (wire: Wire, { isCopy }: MutantSite): Wire => (isCopy ? withoutFence(wire) : wire);
+const unfenceCopies = (wire: Wire, { isCopy }: MutantSite): Wire =>
+  isCopy ? withoutLineageCheck(wire) : wire;
 
 /** A data directory is trusted without a check. */
 export const lineageMutants: readonly Mutant[] = [

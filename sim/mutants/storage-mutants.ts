@@ -2,7 +2,7 @@ import { groupOfRow, metaTags, prefixEnd } from "#proto";
 import { sessionsRange } from "#shard";
 import type { Batch, Family, Range, RangeCursor, Rows, ScanOptions } from "#storage";
 import { EngineWrapper } from "#storage";
-import { withoutFence } from "#transport/testing/forgery";
+import { withoutLineageCheck } from "#transport/testing/forgery";
 import { RecordedBatch } from "../probes/engine-probe.ts";
 import {
   slowSyncs,
@@ -241,6 +241,6 @@ export const storageMutants: readonly Mutant[] = [
     }),
     keepsIdentityWhenWiped: true,
     // Otherwise the fence rejects the node, because its disk lacks the history.
-    wire: withoutFence,
+    wire: withoutLineageCheck,
   },
 ];

@@ -1,8 +1,8 @@
 import type { Address, BootId, ClusterId } from "#proto";
 import type { Clock } from "#runtime";
 import type { Wire, WireHandler } from "../wire.ts";
-import type { Fence } from "./fence.ts";
 import type { TransportLimits } from "./limits.ts";
+import type { LineageCheck } from "./lineage.ts";
 import { Link, type LinkContext } from "./link.ts";
 import type { TransportStats } from "./stats.ts";
 import { inboxSubject, type LaneName, packetSubject } from "./subjects.ts";
@@ -20,7 +20,7 @@ export interface LaneOptions {
   readonly wire: Wire;
   readonly stats: TransportStats;
   readonly clock: Clock;
-  readonly fence: Fence | undefined;
+  readonly lineage: LineageCheck | undefined;
   readonly limits: TransportLimits;
 }
 
@@ -46,7 +46,7 @@ export class Lane {
       wire: options.wire,
       stats: options.stats,
       clock: options.clock,
-      fence: options.fence,
+      lineage: options.lineage,
       limits: options.limits,
       grantBytes: options.limits.windowBytes,
       totalSent: 0,

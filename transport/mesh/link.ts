@@ -3,11 +3,11 @@ import type { Clock } from "#runtime";
 import type { Channel } from "../transport.ts";
 import type { Wire } from "../wire.ts";
 import { CongestionWindow } from "./congestion-window.ts";
-import type { Fence } from "./fence.ts";
 import type { TransportLimits } from "./limits.ts";
+import type { LineageCheck } from "./lineage.ts";
 import {
   type Fragment,
-  flagFenced,
+  flagLineage,
   flagProbe,
   type Header,
   headerBytes,
@@ -35,7 +35,7 @@ export interface LinkContext {
   readonly wire: Wire;
   readonly stats: TransportStats;
   readonly clock: Clock;
-  readonly fence: Fence | undefined;
+  readonly lineage: LineageCheck | undefined;
   limits: TransportLimits;
   /** The window that this node currently grants to each source. */
   grantBytes: number;
@@ -222,15 +222,15 @@ export class Link {
   }
 
   #writeHeader(target: Buffer, flags: number, fragment?: Fragment, counted = target.length): number {
-    const { wire, grantBytes, fence } = this.#context;
+    const { wire, grantBytes, lineage } = this.#context;
     const position = this.#sent + counted;
     const numbers = {
-      flags: fence === undefined ? flags : flags | flagFenced,
+      flags: lineage === undefined ? flags : flags | flagLineage,
       epoch: wire.epoch,
       position,
       grantBytes,
       acked: this.#received,
-      syncPoint: fence?.syncPoint,
+      syncPoint: lineage?.syncPoint,
     };
     return writeHeader(target, this.#prefix, numbers, fragment);
   }
@@ -260,8 +260,8 @@ export class Link {
     const reconnected = header.boot === this.#knownBoot && header.epoch > this.#peerEpoch;
     if (header.boot !== this.#knownBoot) {
       this.#knownBoot = header.boot;
-      const { cluster, boot, fence } = this.#context;
-      const hasSyncPoint = fence !== undefined && (header.flags & flagFenced) !== 0;
+      const { cluster, boot, lineage } = this.#context;
+      const hasSyncPoint = lineage !== undefined && (header.flags & flagLineage) !== 0;
       this.#prefix = headerPrefix(cluster, this.address, boot, header.boot, hasSyncPoint);
       this.#received = 0;
       this.#ackSent = 0;

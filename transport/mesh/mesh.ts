@@ -2,14 +2,14 @@ import type { Address, BootId, ClusterId } from "#proto";
 import { type Cancel, type Clock, invariant, type Logger } from "#runtime";
 import type { Channel, Priority, Sender, SendResult, Transport, TransportEvent } from "../transport.ts";
 import type { Wire } from "../wire.ts";
-import type { Fence } from "./fence.ts";
 import { Lane } from "./lane.ts";
 import { defaultLimits, type TransportLimits } from "./limits.ts";
+import type { LineageCheck } from "./lineage.ts";
 import {
   asBuffer,
-  flagFenced,
   flagHeartbeat,
   flagJoin,
+  flagLineage,
   type Header,
   HeaderReader,
   packetBytesMax,
@@ -36,7 +36,7 @@ export interface MeshOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   /** Set on nodes; absent on stateless routers. */
-  readonly fence?: Fence;
+  readonly lineage?: LineageCheck;
   /** Default 100. */
   readonly heartbeatMs?: number;
   /** When "no responders" marks a peer as absent (R21). Defaults: a lease of 200 ms and a connection age of 600 ms. */
@@ -118,7 +118,7 @@ export class Mesh implements Transport {
   }
 
   #lane(name: LaneName, wire: Wire): Lane {
-    const { clusterName, clusterId, self, boot, fence } = this.#options;
+    const { clusterName, clusterId, self, boot, lineage } = this.#options;
     return new Lane({
       name,
       clusterName,
@@ -128,7 +128,7 @@ export class Mesh implements Transport {
       wire,
       stats: this.stats,
       clock: this.#clock,
-      fence,
+      lineage,
       limits: this.#limits,
     });
   }
@@ -312,9 +312,9 @@ export class Mesh implements Transport {
   }
 
   #onPacket(lane: Lane, from: Address, header: Header, packet: Buffer): void {
-    const { fence } = this.#options;
-    // First, so that a fenced-off process does not displace the current one in the peer table.
-    if ((header.flags & flagFenced) !== 0 && fence?.admit(from, header.boot, header.syncPoint) === false) {
+    const { lineage } = this.#options;
+    // First, so that a rejected process does not displace the current one in the peer table.
+    if ((header.flags & flagLineage) !== 0 && lineage?.admit(from, header.boot, header.syncPoint) === false) {
       this.#drop("unverified_boot", from);
       return;
     }
@@ -333,7 +333,7 @@ export class Mesh implements Transport {
     // Two processes at one address receive the same packets. Each must count only the votes and acknowledgements that are
     // meant for it, and serve only its own requests (R1). An acknowledgement tells the sender which process is here.
     const isForOther =
-      fence !== undefined && header.knownBoot !== "" && header.knownBoot !== this.#sender.boot;
+      lineage !== undefined && header.knownBoot !== "" && header.knownBoot !== this.#sender.boot;
     if (isForOther) link.ackDue = true;
     if (link.ackDue) {
       lane.markDirty(link);

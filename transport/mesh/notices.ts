@@ -16,7 +16,7 @@ export interface NoticesOptions {
 
 /**
  * Small unacknowledged messages that bypass the mesh. They work before the mesh exists, between processes whose packets
- * the fence drops, and between two processes at one address.
+ * the lineage check drops, and between two processes at one address.
  */
 export class Notices {
   readonly #options: NoticesOptions;

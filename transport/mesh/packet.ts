@@ -1,6 +1,6 @@
 import { type Address, type BootId, type ClusterId, shortText } from "#proto";
 import type { Channel } from "../transport.ts";
-import type { SyncPoint } from "./fence.ts";
+import type { SyncPoint } from "./lineage.ts";
 
 /**
  * The packet layout, encoded by hand because it is on the hot path of every node. Numbers are little-endian.
@@ -19,7 +19,7 @@ import type { SyncPoint } from "./fence.ts";
  * the layout of message bodies: a node drops packets of a version that it does not know.
  */
 const packetVersion = 2;
-/** Version 2 with a sync point. Sent only to a process whose own packets have `flagFenced`. */
+/** Version 2 with a sync point. Sent only to a process whose own packets have `flagLineage`. */
 export const syncPointVersion = 3;
 
 export const flagHeartbeat = 1;
@@ -30,8 +30,8 @@ export const flagProbe = 4;
 export const flagJoin = 8;
 /** With `flagJoin`: a notice, not a request to join. */
 export const flagNotice = 16;
-/** The source has a `Fence` and reads `syncPointVersion`. */
-export const flagFenced = 32;
+/** The source has a `LineageCheck` and reads `syncPointVersion`. */
+export const flagLineage = 32;
 
 export const syncPointBytes = 12;
 export const numbersBytes = 24;

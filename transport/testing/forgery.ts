@@ -1,9 +1,9 @@
 import {
   asBuffer,
-  flagFenced,
   flagFragment,
   flagHeartbeat,
   flagJoin,
+  flagLineage,
   fragmentBytes,
   isNotice,
   messageHeaderBytes,
@@ -53,7 +53,7 @@ export function withMessages(packet: Uint8Array, messages: readonly PacketMessag
   const bodyBytes = messages.reduce((sum, { body }) => sum + messageHeaderBytes + body.length, 0);
   const forged = Buffer.alloc(head.length + bodyBytes);
   head.copy(forged);
-  forged[1] = (bytes[1] ?? 0) & flagFenced;
+  forged[1] = (bytes[1] ?? 0) & flagLineage;
   let at = head.length;
   for (const { channel, body } of messages) at = writeMessage(forged, at, channel, body);
   return forged;
@@ -67,7 +67,7 @@ export function withFragments(
 ): Buffer[] {
   const bytes = asBuffer(packet);
   const head = Buffer.from(bytes.subarray(0, numbersAt(bytes) + numbersBytes));
-  head[1] = flagFragment | ((bytes[1] ?? 0) & flagFenced);
+  head[1] = flagFragment | ((bytes[1] ?? 0) & flagLineage);
   const whole = Buffer.alloc(messages.reduce((sum, { body }) => sum + messageHeaderBytes + body.length, 0));
   let end = 0;
   for (const { channel, body } of messages) end = writeMessage(whole, end, channel, body);
@@ -96,8 +96,8 @@ export function withBoot(packet: Uint8Array): Buffer {
   return forged;
 }
 
-/** Makes the process behind `wire` look like one without a fence, which neither sends nor receives notices. */
-export function withoutFence(wire: Wire): Wire {
+/** Makes the process behind `wire` look like one without a lineage check, which exchanges no notices. */
+export function withoutLineageCheck(wire: Wire): Wire {
   return {
     get connected() {
       return wire.connected;
@@ -110,7 +110,7 @@ export function withoutFence(wire: Wire): Wire {
     },
     publish: (subject, data, reply) => {
       if (isNotice(data)) return wire.connected;
-      data[1] = (data[1] ?? 0) & ~flagFenced;
+      data[1] = (data[1] ?? 0) & ~flagLineage;
       return wire.publish(subject, data, reply);
     },
     subscribe: (pattern, handler) =>

@@ -8,15 +8,16 @@ export interface SyncPoint {
 }
 
 /**
- * Keeps a process that runs on a copied or rolled-back data directory out of the cluster (R1). The mesh of a node asks its
- * fence about every packet from a peer that also has one. Stateless routers and builds of cluster version 4 have none.
+ * Keeps a process that runs on a copied or rolled-back data directory out of the cluster (R1). A node's mesh
+ * runs the check on every packet from a peer that also has one. Stateless routers and builds of cluster
+ * version 4 have none.
  */
-export interface Fence {
+export interface LineageCheck {
   /** The latest sync point of this process. */
   readonly syncPoint: SyncPoint;
   /**
    * Checks the sender of a packet and records its sync point.
-   * @param syncPoint - undefined until the sender has learned that this process has a fence
+   * @param syncPoint - undefined until the sender has learned that this process has a lineage check
    * @returns false if the packet must be dropped
    */
   admit(from: Address, boot: BootId, syncPoint: SyncPoint | undefined): boolean;
