@@ -219,7 +219,7 @@ export class Host implements GroupHost {
     return this.#parts.liveness.heartbeat(node);
   }
 
-  create(init: ReplicaInit, done: (result: "created" | "exists" | "tombstone") => void): void {
+  create(init: ReplicaInit, done: (result: "created" | "exists" | "destroyed") => void): void {
     if (this.#parts.failStop.stopped) done("exists");
     else this.#parts.creations.begin({ init, done });
   }

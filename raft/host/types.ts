@@ -170,9 +170,9 @@ export interface GroupHost {
   groups(): readonly GroupId[];
   /** The groups that were active or removed since the previous call. All others have stayed quiesced (R20). */
   takeRecentlyActive(): ReadonlySet<GroupId>;
-  /** Creates an initial replica and calls `done` after it is synced. `exists` and `tombstone` mean nothing changed. */
-  create(init: ReplicaInit, done: (result: "created" | "exists" | "tombstone") => void): void;
-  /** Removes a replica permanently: syncs a tombstone, then deletes its rows in slices (R34, R13). */
+  /** Creates an initial replica and calls `done` after it is synced. `exists` and `destroyed` mean nothing changed. */
+  create(init: ReplicaInit, done: (result: "created" | "exists" | "destroyed") => void): void;
+  /** Removes a replica permanently: syncs a destruction record, then deletes its rows in slices (R34, R13). */
   destroy(group: GroupId, done: () => void): void;
   /**
    * Compacts the log up to the current applied index, as far as R9 allows. A follower that needs those entries gets a

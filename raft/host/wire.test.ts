@@ -53,7 +53,7 @@ const quiesce = fc.constantFrom("none", "ask", "differs");
 
 function bodyOf(...messages: readonly (readonly [GroupId, Message, QuiesceFlag])[]): Uint8Array {
   const body = new ByteWriter();
-  for (const [group, m, mark] of messages) writeMessage(body, group, m, mark);
+  for (const [group, m, quiesce] of messages) writeMessage(body, group, m, quiesce);
   return body.take();
 }
 
@@ -71,7 +71,7 @@ describe("raft messages", () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(id, message, quiesce), { maxLength: 5 }), (list) => {
         const body = bodyOf(...list);
-        const plain = list.map(([group, m, mark]) => ({ group, message: withoutEmpty(m), quiesce: mark }));
+        const plain = list.map(([group, m, quiesce]) => ({ group, message: withoutEmpty(m), quiesce }));
         expect(readMessages(body).map((got) => ({ ...got, message: withoutEmpty(got.message) }))).toEqual(
           plain,
         );
@@ -210,9 +210,15 @@ describe("rows and heartbeats", () => {
       kind: "conf",
     });
     const ranges = [{ family: "data", start: new Uint8Array([1]) } as const];
-    const record = { replica: 3, state: "tombstone", ranges } as const;
+    const record = { replica: 3, state: "destroyed", ranges } as const;
     expect(readReplica(replicaValue(record))).toEqual(record);
     const block = { family: "data", rows: [new Uint8Array([1]), new Uint8Array([2])] } as const;
     expect(decodeBlock(encodeBlock(block))).toEqual(block);
+  });
+
+  it("a destruction record has the bytes that the releases stored (R34)", () => {
+    const stored = encode([3, "tombstone", null]);
+    expect(replicaValue({ replica: 3, state: "destroyed" })).toEqual(stored);
+    expect(readReplica(stored)).toEqual({ replica: 3, state: "destroyed" });
   });
 });

@@ -2,9 +2,9 @@
 export class LogAge {
   #replicatedIndex = 0;
   #oldIndex = 0;
-  /** The value of `#replicatedIndex` when the node had written `#markedAtBytes`. */
-  #markedIndex = 0;
-  #markedAtBytes = Number.NEGATIVE_INFINITY;
+  /** The value of `#replicatedIndex` when the node had written `#sampledAtBytes`. */
+  #sampledIndex = 0;
+  #sampledAtBytes = Number.NEGATIVE_INFINITY;
 
   /** All members have the log up to this index. 0 if that is not known. */
   get replicatedIndex(): number {
@@ -21,10 +21,10 @@ export class LogAge {
    * @returns an index that all members had at least `ageBytes` ago, or 0 if none is known
    */
   oldIndex(writtenBytes: number, ageBytes: number): number {
-    if (writtenBytes - this.#markedAtBytes >= ageBytes) {
-      this.#oldIndex = this.#markedIndex;
-      this.#markedIndex = this.#replicatedIndex;
-      this.#markedAtBytes = writtenBytes;
+    if (writtenBytes - this.#sampledAtBytes >= ageBytes) {
+      this.#oldIndex = this.#sampledIndex;
+      this.#sampledIndex = this.#replicatedIndex;
+      this.#sampledAtBytes = writtenBytes;
     }
     return this.#oldIndex;
   }

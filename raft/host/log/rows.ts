@@ -173,26 +173,30 @@ export function readSnapshot(value: unknown): SnapshotMeta {
 }
 
 /**
- * This node's record of its replica of a group. A tombstone means that all replicas up to `replica` are permanently
- * removed. Tombstones are never deleted (R34).
+ * This node's record of its replica of a group. In the state `destroyed` it is a destruction record: all
+ * replicas up to `replica` are permanently removed. A destruction record is never deleted (R34).
  */
 export interface ReplicaRecord {
   readonly replica: ReplicaId;
-  readonly state: "live" | "tombstone";
-  /** On a tombstone, the ranges that may still contain rows to delete. */
+  readonly state: "live" | "destroyed";
+  /** In a destruction record, the ranges that may still contain rows to delete. */
   readonly ranges?: readonly Range[];
 }
 
 export const replicaRow = (group: GroupId): Uint8Array => groupRow(metaTags.hostReplica, group);
 
+/** How the state `destroyed` is stored. */
+const storedDestroyed = "tombstone";
+
 export function replicaValue(r: ReplicaRecord): Uint8Array {
-  return encode([r.replica, r.state, r.ranges === undefined ? null : r.ranges.map(rangeFields)]);
+  const state = r.state === "live" ? "live" : storedDestroyed;
+  return encode([r.replica, state, r.ranges === undefined ? null : r.ranges.map(rangeFields)]);
 }
 
 export function readReplica(value: Uint8Array): ReplicaRecord {
   const f = FieldReader.of(value, "replica record");
   const replica = f.integer(1);
-  const state = f.choice(["live", "tombstone"] as const);
+  const state = f.choice(["live", storedDestroyed]) === "live" ? "live" : "destroyed";
   const ranges = f.optional((r) => r.list(readRange));
   return { replica, state, ...(ranges === undefined ? {} : { ranges }) };
 }

@@ -11,7 +11,7 @@ import { writeInitialReplica } from "./stored.ts";
 
 export interface Creation {
   readonly init: ReplicaInit;
-  readonly done: (result: "created" | "exists" | "tombstone") => void;
+  readonly done: (result: "created" | "exists" | "destroyed") => void;
 }
 
 interface CreationsParts {
@@ -73,7 +73,7 @@ export class Creations {
     const { group, replica } = init;
     const record = blockingRecord(this.#parts.engine, group, replica);
     if (this.#parts.registry.has(group) || record !== undefined) {
-      this.#parts.callbacks.add(() => done(record?.state === "tombstone" ? "tombstone" : "exists"));
+      this.#parts.callbacks.add(() => done(record?.state === "destroyed" ? "destroyed" : "exists"));
       this.#end(group);
       return false;
     }

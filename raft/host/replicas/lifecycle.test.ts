@@ -36,7 +36,7 @@ function inject(h: HostHarness, from: number, to: number, message: Message, grou
 }
 
 describe("a destroyed replica", () => {
-  it("leaves only a tombstone, whatever was in flight (R34)", () => {
+  it("leaves only a destruction record, whatever was in flight (R34)", () => {
     for (let wait = 0; wait < 30; wait += 1) {
       const h = started({ ...slow, seed: wait + 1 });
       const leader = h.leaderOf(1) ?? 0;
@@ -97,7 +97,7 @@ describe("a destroyed replica", () => {
     h.createOne(1, node, node, three, (result) => results.push(result));
     h.createOne(1, node, node + 10, three, (result) => results.push(result));
     h.until("both results", () => results.length === 2);
-    expect(results).toEqual(["tombstone", "created"]);
+    expect(results).toEqual(["destroyed", "created"]);
   });
 
   it("keeps rows that a live replica now owns (R34)", () => {

@@ -22,7 +22,7 @@ function ownRanges(group: GroupId): Range[] {
 export interface Removal {
   readonly group: GroupId;
   readonly replica: ReplicaId;
-  /** The ranges still to delete. The tombstone lists them too, so that deletion resumes after a crash. */
+  /** The ranges still to delete. The destruction record lists them too, so that deletion resumes after a crash. */
   readonly ranges: Range[];
   readonly spared: readonly Range[];
   readonly waiting: (() => void)[];
@@ -36,7 +36,7 @@ interface RemovalsParts {
 }
 
 /**
- * Removes replicas permanently. The tombstone is written in a turn's synced batch, after all in-flight writes of the
+ * Removes replicas permanently. The destruction record is written in a turn's synced batch, after all in-flight writes of the
  * replica. Only then are its rows deleted, in slices and skipping those of live replicas (R34, R13). Until the deletion
  * completes, no other replica of the group is created here, because it would inherit the log and vote.
  */
@@ -65,7 +65,7 @@ export class Removals {
   }
 
   /**
-   * Starts removing a closed replica. Its tombstone goes into the next turn's batch.
+   * Starts removing a closed replica. Its destruction record goes into the next turn's batch.
    * @param spared - ranges that a snapshot install in the same batch deletes and refills itself
    */
   begin({ group, replica, machine }: Group, done: () => void, spared: readonly Range[] = []): void {
@@ -77,17 +77,17 @@ export class Removals {
   }
 
   /**
-   * Like `begin`, but writes the tombstone to `tx`, which need not be synced. Writes are ordered, so if any of the
+   * Like `begin`, but writes the destruction record to `tx`, which need not be synced. Writes are ordered, so if any of the
    * later deletions survives a crash, `tx` does too.
    * @param leftover - the state machine's rows that no other group takes over
    */
   beginIn(tx: Pick<Batch, "put">, { group, replica }: Group, leftover: readonly Range[]): void {
     const ranges = [...leftover, ...ownRanges(group)];
-    tx.put("meta", replicaRow(group), replicaValue({ replica, state: "tombstone", ranges }));
-    this.resume(group, { replica, state: "tombstone", ranges });
+    tx.put("meta", replicaRow(group), replicaValue({ replica, state: "destroyed", ranges }));
+    this.resume(group, { replica, state: "destroyed", ranges });
   }
 
-  /** Adds the tombstones to the turn's batch, which must be synced if any are returned. */
+  /** Adds the destruction records to the turn's batch, which must be synced if any are returned. */
   collect(batch: Batch): readonly Removal[] {
     const removals = this.#unwritten;
     this.#unwritten = [];
@@ -95,19 +95,19 @@ export class Removals {
       // Read the install marker only now that all the replica's writes are in the engine.
       const left = [...ranges, ...installedRanges(this.#parts.engine, group), ...ownRanges(group)];
       ranges.splice(0, ranges.length, ...left.flatMap((range) => subtract(range, spared)));
-      batch.put("meta", replicaRow(group), replicaValue({ replica, state: "tombstone", ranges }));
+      batch.put("meta", replicaRow(group), replicaValue({ replica, state: "destroyed", ranges }));
     }
     return removals;
   }
 
-  /** Starts deleting rows once the tombstones are durable. */
+  /** Starts deleting rows once the destruction records are durable. */
   written(removals: readonly Removal[]): void {
     for (const removal of removals) {
       this.#parts.cleaner.run(removal.ranges, (batch) => this.#cleared(removal, batch));
     }
   }
 
-  /** Starts deleting the rows of a tombstone that was found at start-up or is about to be written. */
+  /** Starts deleting the rows of a destruction record that was found at start-up or is about to be written. */
   resume(group: GroupId, { replica, ranges }: ReplicaRecord): void {
     if (ranges === undefined) return;
     const removal: Removal = { group, replica, ranges: [...ranges], spared: [], waiting: [] };
@@ -120,9 +120,9 @@ export class Removals {
     return [...this.#pending.values()].flatMap((removal) => removal.ranges);
   }
 
-  /** Clears the tombstone's ranges. The tombstone itself is permanent. */
+  /** Clears the destruction record's ranges. The record itself is permanent. */
   #cleared({ group, replica, waiting }: Removal, batch: Batch): void {
-    batch.put("meta", replicaRow(group), replicaValue({ replica, state: "tombstone" }));
+    batch.put("meta", replicaRow(group), replicaValue({ replica, state: "destroyed" }));
     this.#pending.delete(group);
     for (const then of waiting) this.#parts.callbacks.add(then);
     this.#parts.scheduler.schedule();

@@ -71,7 +71,7 @@ export class SplitChildren {
       return;
     }
     const higher = record !== undefined && (replica === undefined || record.replica > replica);
-    if (replica === undefined || higher || record?.state === "tombstone") {
+    if (replica === undefined || higher || record?.state === "destroyed") {
       this.#parts.logger.info({ group, replica, record }, "split child has no replica on this node");
       this.#parts.orphans.add(tx, group, ranges);
       return;
