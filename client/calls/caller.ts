@@ -16,7 +16,7 @@ import { type Failure, failureOfError, failureOfResponse } from "./failure.ts";
 import { hedge, type Tried } from "./hedge.ts";
 import { WriteIds } from "./ids.ts";
 import { Leaders } from "./leaders.ts";
-import { Session } from "./session.ts";
+import { ClientSession } from "./session.ts";
 
 export type { Failure, Reply };
 export { replyOf };
@@ -40,7 +40,7 @@ const stepMsMax = 20_000;
 const continuationStepMsMin = 3_000;
 /** The time limit of a request for routes. */
 const routesMs = 2_000;
-/** The requests that the server accepts inside a multiplexed one, and in a session. */
+/** The requests that the server accepts inside a multiplexed one, and in a client session. */
 const sharedPath = /^\/v1(\/ks\/[^/]+)?\/(kv[/?]|txn$)/;
 
 export type Query = Readonly<Record<string, string | number | boolean | undefined>>;
@@ -92,7 +92,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   readonly snapshotReadMs: Map<unknown, number> = new Map();
   readonly #options: CallerOptions<R>;
   readonly #ids: WriteIds;
-  readonly #session: Session = new Session(() => this.seams.hex(8));
+  readonly #session: ClientSession = new ClientSession(() => this.seams.hex(8));
   /** One for each address, if calls share requests. */
   readonly #multiplexers: readonly Multiplexer[];
   readonly #leaders: Leaders | undefined;
@@ -351,7 +351,7 @@ class CallState {
   declare readonly request: Request;
   /** The idempotency key, or empty. It takes the place of a sequence number that was rejected. */
   declare id: string;
-  /** The write's number in the client's session, or 0. */
+  /** The write's number in the client session, or 0. */
   declare readonly sequence: number;
   /** When a write with a sequence number started, by the servers' clock. */
   declare readonly startedMs: number;

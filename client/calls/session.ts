@@ -1,14 +1,14 @@
 /** A client opens a session after this many writes within `busyMs`, so that short-lived clients take no place in shards. */
 const busyWrites = 64;
 const busyMs = 10_000;
-/** Shards keep an idle session for 10 minutes. A call that may be retried for longer needs an idempotency key. */
+/** Shards keep an idle client session for 10 minutes. A call that may last longer needs an idempotency key. */
 const timeoutMsMax = 300_000;
 
 /**
  * Numbers the writes of a busy client, so that shards deduplicate their retries without storing a row for each (R59;
  * ADR 25). Each attempt carries the low watermark: the lowest number whose call has not ended.
  */
-export class Session {
+export class ClientSession {
   readonly #newId: () => string;
   #id: string | undefined;
   #isOpen = false;
