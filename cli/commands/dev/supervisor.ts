@@ -27,7 +27,6 @@ import { DevFailure } from "./failure.ts";
 import { type DevPlan, type DevSpec, planDev, restartDelayMs } from "./plan.ts";
 import { portsInUse } from "./ports.ts";
 import { checkReady, httpFetch } from "./ready.ts";
-import { startWatchdog, type Watchdog } from "./watchdog.ts";
 
 export interface DevOptions {
   readonly spec: DevSpec;
@@ -49,7 +48,7 @@ export interface DevOptions {
   readonly token?: string;
 }
 
-/** A nats-server that can be restarted on the same port. */
+/** A nats-server that can be restarted on the same port, and that never outlives this process. */
 export interface ManagedNats {
   readonly url: string;
   /** undefined while it does not run. */
@@ -134,7 +133,6 @@ class DevCluster {
   #marker: Marker;
   #members: readonly Member[] = [];
   #nats: ManagedNats | undefined;
-  #watchdog: Watchdog | undefined;
   readonly #timers: Set<NodeJS.Timeout> = new Set();
   #command: ChildProcess | undefined;
   #wasReady = false;
@@ -170,10 +168,8 @@ class DevCluster {
 
   async #start(): Promise<void> {
     for (const note of this.#plan.notes) this.#deps.print(note);
-    this.#watchdog = startWatchdog();
     const nats = await this.#startNats();
     this.#nats = nats;
-    this.#watchdog.watch(nats.pid);
     this.#watchNats(nats);
     this.#members = Array.from({ length: this.#plan.nodes }, (_, at) => this.#member(at + 1, nats.url));
     for (const member of this.#members) member.process.start();
@@ -265,7 +261,6 @@ class DevCluster {
     this.#later(pollMs, () => {
       if (nats.pid !== undefined) this.#watchNats(nats);
       else {
-        this.#watchdog?.watch(undefined);
         this.#deps.print("nats-server exited");
         if (this.#options.restart)
           this.#later(restartDelayMs(Number.POSITIVE_INFINITY, 1), () => void this.#restartNats(nats));
@@ -276,7 +271,6 @@ class DevCluster {
   async #restartNats(nats: ManagedNats): Promise<void> {
     try {
       await nats.restart();
-      this.#watchdog?.watch(nats.pid);
       this.#deps.print(`nats-server restarted, process id ${nats.pid}`);
     } catch (error) {
       this.#deps.print(error instanceof Error ? error.message : String(error));
@@ -366,7 +360,6 @@ class DevCluster {
     await this.#stopCommand();
     await Promise.all(this.#members.map(({ process }) => process.stop(nodeStopLimitMs)));
     await this.#nats?.stop();
-    await this.#watchdog?.close();
     writeMarker(this.#directory, { ...this.#marker, pid: 0 });
   }
 
