@@ -212,13 +212,6 @@ export class Host implements GroupHost {
     return this.#parts.health.ailment;
   }
 
-  /**
-   * A peer's latest heartbeat: the peer's wall clock when it was sent, and the local monotonic time of arrival (R25).
-   */
-  lastHeartbeat(node: NodeId): { readonly wallMicros: number; readonly atMs: number } | undefined {
-    return this.#parts.liveness.heartbeat(node);
-  }
-
   create(init: ReplicaInit, done: (result: "created" | "exists" | "destroyed") => void): void {
     if (this.#parts.failStop.stopped) done("exists");
     else this.#parts.creations.begin({ init, done });

@@ -13,6 +13,7 @@ import type { HostTiming } from "../config.ts";
 
 /** The payload of a node heartbeat. */
 export interface Heartbeat {
+  /** No receiver uses it, but the releases cannot decode a heartbeat without it. */
   readonly wallMicros: number;
   /** Time since its last completed sync, ms (R8). */
   readonly sinceSyncMs: number;
@@ -101,11 +102,6 @@ export class Liveness {
     this.#transport.heartbeat([...peers].map(addressOf), body);
   }
 
-  /** A peer's latest heartbeat, with the local time of arrival. */
-  heartbeat(node: NodeId): (Heartbeat & { readonly atMs: number }) | undefined {
-    return this.#heartbeats.get(node);
-  }
-
   /** Ignores nodes that are not peers: their heartbeats would not be refreshed and would go stale. */
   onHeartbeat(node: NodeId, heartbeat: Heartbeat): void {
     if (!this.#peers.has(node)) return;
@@ -118,6 +114,11 @@ export class Liveness {
   leaderPenalty(node: NodeId): number {
     const heartbeat = this.#heartbeats.get(node);
     return heartbeat === undefined ? 0 : leaderPenaltyOf(heartbeat);
+  }
+
+  /** Whether the peer's latest heartbeat reported a full disk. */
+  isWithoutSpace(node: NodeId): boolean {
+    return this.#withoutSpace.has(node);
   }
 
   /** Whether the disk of any peer is full. */

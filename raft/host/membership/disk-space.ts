@@ -62,6 +62,6 @@ export class GroupDiskSpace {
 
   #hasSpace(group: Group, id: ReplicaId): boolean {
     const node = group.members.nodeOf(id);
-    return node === undefined || this.#liveness.heartbeat(node)?.ailment !== "no_space";
+    return node === undefined || !this.#liveness.isWithoutSpace(node);
   }
 }
