@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, afterEach, describe, expect, it, vi } from "vitest";
-import { type Logger, silentLogger } from "#runtime";
+import { type Logger, realClock, silentLogger } from "#runtime";
 import { accessOptions, type NatsAccess } from "./access.ts";
 import { connectNats, type NatsOptions } from "./nats-wire.ts";
 import { type NatsServer, startNatsServer } from "./server.ts";
@@ -148,7 +148,7 @@ describe("TLS", () => {
   it("reads a renewed file at the next connect", async () => {
     server = await startNatsServer();
     const file = fileOf(readFileSync(caFile));
-    const { tls } = accessOptions({ tls: { caFile: file }, logger: silentLogger }, [server.url]);
+    const { tls } = accessOptions({ tls: { caFile: file }, logger: silentLogger }, [server.url], realClock());
     writeFileSync(file, readFileSync(certFile));
     expect(tls).toMatchObject({ ca: readFileSync(certFile, "utf8") });
   });
@@ -160,6 +160,7 @@ describe("TLS", () => {
     const { tls } = accessOptions(
       { tls: { caFile: ca, certificate: { certFile: cert, keyFile } }, logger },
       [],
+      realClock(),
     );
     const before = { ...tls };
     rmSync(ca);
@@ -169,6 +170,14 @@ describe("TLS", () => {
       { file: ca, problem: expect.stringContaining("cannot be read") },
       { file: cert, problem: expect.stringContaining("expired at 2021") },
     ]);
+  });
+
+  it("checks the validity of a certificate by the given clock", () => {
+    const logged: object[] = [];
+    const logger = { ...silentLogger, error: (fields: object) => logged.push(fields) };
+    const { tls } = accessOptions({ tls: { caFile }, logger }, [], { wallMicros: () => 0 });
+    expect(tls).toMatchObject({ ca: readFileSync(caFile, "utf8") });
+    expect(logged).toEqual([{ file: caFile, problem: expect.stringContaining("is not valid before") }]);
   });
 
   it.each([

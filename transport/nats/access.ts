@@ -13,7 +13,7 @@ import {
   tokenAuthenticator,
   usernamePasswordAuthenticator,
 } from "@nats-io/transport-node";
-import { decodePem, decodeText, type Logger } from "#runtime";
+import { type Clock, decodePem, decodeText, type Logger } from "#runtime";
 import { authoritiesProblem, identityProblem } from "./certificates.ts";
 
 /** Secrets are passed in files, because command-line arguments are visible to all local users and end up in logs. */
@@ -39,17 +39,19 @@ export interface NatsAccess {
 
 /**
  * Builds the authentication and TLS options of the NATS client.
+ * @param clock - decides whether a renewed certificate is valid
  * @throws Error if a file is unreadable or invalid; the message names the file but never quotes its content
  */
 export function accessOptions(
   { login, tls, logger }: NatsAccess & { readonly logger: Logger },
   servers: readonly string[],
+  clock: Pick<Clock, "wallMicros">,
 ): Pick<ConnectionOptions, "authenticator" | "tls"> {
   // The client does not enforce `tls://`. Without explicit TLS options it would send credentials in plain text.
   const encrypted = tls !== undefined || servers.some((server) => server.startsWith("tls:"));
   return {
     ...(login === undefined ? {} : { authenticator: authenticatorOf(login) }),
-    ...(encrypted ? { tls: tlsOptions(tls ?? {}, servers, logger) } : {}),
+    ...(encrypted ? { tls: tlsOptions(tls ?? {}, servers, logger, () => clock.wallMicros() / 1000) } : {}),
   };
 }
 
@@ -88,6 +90,7 @@ function tlsOptions(
   { caFile, certificate }: NatsTls,
   servers: readonly string[],
   logger: Logger,
+  wallMs: () => number,
 ): TlsOptions {
   const hosts = servers.map((server) => new URL(server).hostname.replaceAll(/[[\]]/g, ""));
   const options: TlsOptions & { checkServerIdentity: typeof checkServerIdentity } = {
@@ -102,7 +105,7 @@ function tlsOptions(
     void Object.defineProperty(options, name, { get, enumerable: true });
   const readPem = (file: string): string => decodePem(file, readBytes(file));
   if (caFile !== undefined) {
-    const check = (pem: string): string | undefined => authoritiesProblem(pem, Date.now());
+    const check = (pem: string): string | undefined => authoritiesProblem(pem, wallMs());
     define(
       "ca",
       lastUsable(caFile, () => readPem(caFile), check, logger),
@@ -111,7 +114,7 @@ function tlsOptions(
   if (certificate !== undefined) {
     const { certFile, keyFile } = certificate;
     const read = (): { cert: string; key: string } => ({ cert: readPem(certFile), key: readPem(keyFile) });
-    const get = lastUsable(certFile, read, (found) => identityProblem(found, "client", Date.now()), logger);
+    const get = lastUsable(certFile, read, (found) => identityProblem(found, "client", wallMs()), logger);
     define("cert", () => get().cert);
     define("key", () => get().key);
   }

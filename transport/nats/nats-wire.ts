@@ -7,7 +7,7 @@ import {
   NatsConnectionImpl,
   type Server,
 } from "@nats-io/transport-node";
-import type { Logger } from "#runtime";
+import { type Logger, realClock } from "#runtime";
 import type { Wire, WireHandler } from "../wire.ts";
 import { accessOptions, type NatsAccess, secretHint } from "./access.ts";
 
@@ -106,7 +106,7 @@ function connectionOptions(options: NatsOptions): ConnectionOptions {
     reconnectToServer: leastRecentlyTried,
     pingInterval: 1_000,
     maxPingOut: 2,
-    ...accessOptions(options, options.servers),
+    ...accessOptions(options, options.servers, realClock()),
   };
 }
 
