@@ -10,7 +10,10 @@ beforeEach(async () => {
 afterEach(() => fixture.close());
 
 const group = (id: number, hasQuorum: boolean): object => ({
-  ...{ id, has_quorum: hasQuorum, leader: null, leaderless_since: null },
+  id,
+  has_quorum: hasQuorum,
+  leader: null,
+  leaderless_since: null,
   replicas: ["n1", "n2", "n3"],
 });
 
@@ -18,7 +21,9 @@ const closed = new URL(await closedUrl()).host;
 const lastSeenAt = "2026-11-21T09:46:24.821Z";
 /** The view of n3 when the other two nodes are down. It has never received a heartbeat from n2. */
 const view = {
-  ...{ node: "n3", at: "2026-11-21T09:50:00.000Z", cluster_id: "c" },
+  node: "n3",
+  at: "2026-11-21T09:50:00.000Z",
+  cluster_id: "c",
   nodes: [
     { name: "n1", http: closed, up: false, heard_at: lastSeenAt },
     { name: "n2", http: closed, up: false, heard_at: null },

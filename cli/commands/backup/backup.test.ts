@@ -20,7 +20,10 @@ afterEach(() => {
 });
 
 const item = (key: string, revision: number, more: object = {}): object => ({
-  ...{ key, value: `of ${key}`, revision, content_type: "text/plain" },
+  key,
+  value: `of ${key}`,
+  revision,
+  content_type: "text/plain",
   ...more,
 });
 
