@@ -63,7 +63,7 @@ export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
     return true;
   }
 
-  /** Resolves to `true` for each item. Keyv 5 hands that to its caller, although its type for stores says `void`. */
+  /** Resolves to `true` for each item. Keyv 5 returns that, although its type for stores says `void`. */
   setMany(items: Item[]): Promise<void>;
   async setMany(items: Item[]): Promise<unknown> {
     await doAll<unknown>(

@@ -14,7 +14,7 @@ type List<Name extends SchemaName> = Promise<readonly ApiType<Name>[]>;
 type Fields<Name extends SchemaName> = ApiType<Name>;
 type None = Readonly<Record<string, never>>;
 
-/** `dry_run` returns a plan and changes nothing. `plan` runs exactly the plan that a dry run returned, or fails. */
+/** `dry_run` returns a plan and changes nothing. `plan` runs exactly a dry run's plan, or fails. */
 export interface PlanOptions {
   readonly dry_run?: boolean;
   readonly plan?: string;

@@ -59,7 +59,7 @@ export type SplitKeyResult =
 export interface ShardOrders {
   /** Returns the initial rows of a new shard. */
   initialRows(shard: ShardDescriptor, keyspace: KeyspaceDescriptor): ReplicaInit["rows"];
-  /** Proposes a split to a shard led here. A repeat is a no-op, because the expected epoch has changed (R6). */
+  /** Proposes a split to a shard led here. A repeat is a no-op, because the epoch has changed (R6). */
   split(group: GroupId, split: SplitCommand, done: (outcome: unknown) => void): void;
   /** Proposes one step of a merge to a shard led here. A repeat is a no-op. */
   merge(group: GroupId, step: MergeStep, done: (outcome: unknown) => void): void;

@@ -178,7 +178,7 @@ export class Placement {
     return this.#leader?.active === true ? this.#leader.model() : undefined;
   }
 
-  /** Subscribes to the events of this process. An event caused by a log entry occurs on every member of group 0. */
+  /** Subscribes to the events of this process. A log entry's event occurs on every member of group 0. */
   onEvent(listener: (event: PlacementEvent) => void): () => void {
     return this.#ring.listen(listener);
   }

@@ -6,7 +6,7 @@ export type Channel = "raft" | "request" | "response" | "bulk" | "event";
 /** `urgent` messages (votes, acknowledgements, heartbeats) bypass the flow-control window (R28); `normal` ones do not. */
 export type Priority = "urgent" | "normal";
 
-/** `queued` means that the next flush sends the message. With any other result, the message was dropped unsent. */
+/** After `queued`, the next flush sends the message. With any other result, it was dropped unsent. */
 export type SendResult = "queued" | "window_full" | "disconnected" | "too_large";
 
 /** The process that sent a packet (R1). */
@@ -16,12 +16,12 @@ export interface Sender {
 }
 
 export type TransportEvent =
-  /** The connection to the network was established or re-established. Messages that were in flight may be lost. */
+  /** The connection to the network was established or re-established. Messages in flight may be lost. */
   | { readonly kind: "connected"; readonly epoch: number }
   | { readonly kind: "disconnected" }
   /** The first packet from a peer, from a new process at its address, or since `peer_absent`. */
   | { readonly kind: "peer_up"; readonly peer: Sender }
-  /** The peer lost its connection to the network and has reconnected. Messages in flight to it may be lost. */
+  /** The peer lost its connection to the network and reconnected. Messages in flight to it may be lost. */
   | { readonly kind: "peer_reconnected"; readonly address: Address }
   /** No process subscribes at this address, according to repeated NATS "no responders" replies (R21). */
   | { readonly kind: "peer_absent"; readonly address: Address };
@@ -44,7 +44,7 @@ export interface Transport {
    * follows without another poll. The caller must not modify `body` afterwards.
    */
   send(to: Address, channel: Channel, body: Uint8Array, priority?: Priority): SendResult;
-  /** Sends one packet to each destination that has queued messages. The packets reach the socket by `Clock.soon`. */
+  /** Sends one packet to each destination with queued messages. They reach the socket by `Clock.soon`. */
   flush(): void;
   /**
    * Announces that the caller will `flush` after the next poll. The automatic flush waits for that call, so that one

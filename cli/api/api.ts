@@ -95,7 +95,7 @@ export function openApi(
   };
 }
 
-/** @throws Error if the server sends nothing for `silenceMs`; the time that the consumer takes does not count */
+/** @throws Error if the server sends nothing for `silenceMs`; the consumer's time does not count */
 async function* chunksOf(stream: NodeResponse["stream"], silenceMs: number): AsyncIterable<Uint8Array> {
   const arm = (): NodeJS.Timeout =>
     setTimeout(() => stream.destroy(new Error(`no data for ${Math.round(silenceMs)} ms`)), silenceMs);
@@ -111,7 +111,7 @@ async function* chunksOf(stream: NodeResponse["stream"], silenceMs: number): Asy
   }
 }
 
-/** Returns a function that reads the TLS files once. It rejects with a UsageError if a file cannot be read. */
+/** Returns a function that reads the TLS files once. An unreadable file makes it reject with a UsageError. */
 export function tlsReader(values: Context["values"], io: Context["io"]): () => Promise<ClientTls> {
   const certificate = pair(values, tlsCert, tlsKey);
   const files = { ca: values.get(tlsCa), cert: certificate?.[0], key: certificate?.[1] };

@@ -52,7 +52,7 @@ export class RequestError extends CommandError {
 export class RetryPolicy {
   readonly #request: Request;
   #error = new RequestError(exitCodes.unavailable, "timed out before the request was sent");
-  /** The attempts that have had a connection, and whose failure has not been reported. Hedged attempts overlap. */
+  /** The attempts that had a connection, and whose failure is not yet reported. Hedged attempts overlap. */
   #connected = 0;
   readonly #worthRetrying: string[];
 

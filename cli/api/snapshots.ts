@@ -6,7 +6,7 @@ import { type Api, openApi } from "./api.ts";
 import { asDocument, type Document } from "./documents.ts";
 import { RequestError } from "./request.ts";
 
-/** The TTL of a snapshot that a command keeps open. It bounds how long the snapshot outlives a command that is killed. */
+/** The TTL of a command's open snapshot. It bounds how long the snapshot outlives a killed command. */
 const keptTtlMs = 60_000;
 const renewEveryMs = 10_000;
 /** The pauses between the tries to open a backup's snapshot. Together they outlast the snapshot of a command that was killed. */

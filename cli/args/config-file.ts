@@ -13,7 +13,7 @@ export function parseConfigFile(path: string, bytes: Uint8Array): ConfigFile {
   }
 }
 
-/** Finds the line of each top-level key in valid JSON. For a repeated key the last one counts, as in `JSON.parse`. */
+/** Finds each top-level key's line in valid JSON. Of repeated keys the last counts, as in `JSON.parse`. */
 function linesOfKeys(text: string): ReadonlyMap<string, number> {
   const lines = new Map<string, number>();
   let line = 1;

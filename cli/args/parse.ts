@@ -49,7 +49,7 @@ function isHelp(word: string): boolean {
   return word === "--help" || word === "-h";
 }
 
-/** Reads `--flag VALUE`, `--flag=VALUE`, `--switch` or `--no-switch`. A separate value is removed from `words`. */
+/** Reads `--flag VALUE`, `--flag=VALUE`, `--switch` or `--no-switch`. Takes a separate value from `words`. */
 function readFlag(
   { name, settings }: Command,
   word: string,

@@ -9,14 +9,14 @@ import type { HostPort } from "#node/config";
 /** Where a setting's value came from. */
 export type Source = "flag" | "environment" | "file" | "default";
 
-/** One setting: `--data-dir` on the command line, `KVORUM_DATA_DIR` in the environment, `data_dir` in a file. */
+/** One setting: `--data-dir` as a flag, `KVORUM_DATA_DIR` in the environment, `data_dir` in a file. */
 export interface Setting<T> {
   /** Long flag without the dashes. */
   readonly flag: string;
   /** Placeholder of the value in help texts; absent for a switch. */
   readonly value?: string;
   readonly help: string;
-  /** The flag may be repeated. A variable then holds a comma-separated list, and a file a list or an array. */
+  /** The flag may repeat. A variable then holds a comma-separated list, and a file a list or an array. */
   readonly repeats: boolean;
   /** @throws BadValue that says what was expected */
   readonly parse: (texts: readonly string[]) => T;
@@ -177,7 +177,7 @@ function single<T>(named: Valued, parse: (text: string) => T): Setting<T> {
   return { ...named, repeats: false, parse: (texts) => parse(last(texts)) };
 }
 
-/** The empty text is rejected unless `mayBeEmpty`, because it usually comes from a variable that is not set. */
+/** The empty text is rejected unless `mayBeEmpty`, because it usually comes from an unset variable. */
 export function textSetting(
   { mayBeEmpty = false, ...named }: Valued & { readonly mayBeEmpty?: boolean },
   check: (text: string) => string | undefined = () => undefined,
@@ -272,13 +272,13 @@ export function isHostPort(value: unknown): value is HostPort {
   return typeof value === "object" && value !== null && "host" in value && "port" in value;
 }
 
-/** @returns the shortest spelling of an IPv6 address without brackets or zone; undefined for any other text */
+/** @returns the shortest spelling of an IPv6 address without brackets or zone; undefined for other text */
 export function canonicalIpv6(text: string): string | undefined {
   const url = `http://[${text}]`;
   return /^[\da-f:.]+$/i.test(text) && URL.canParse(url) ? new URL(url).hostname.slice(1, -1) : undefined;
 }
 
-/** Parses `127.0.0.1:7401`, `[::1]:7401` or `[fe80::1%eth0]:7401`. @returns undefined if it is none of these */
+/** Parses `127.0.0.1:7401`, `[::1]:7401` or `[fe80::1%eth0]:7401`. @returns undefined otherwise */
 export function parseAddress(text: string): HostPort | undefined {
   const [, literal, zone = "", name, digits] =
     /^(?:\[([^%]+)(%[\w.-]+)?\]|([^\s:/[\]]+)):(\d{1,5})$/.exec(text) ?? [];
@@ -288,7 +288,7 @@ export function parseAddress(text: string): HostPort | undefined {
   return host === undefined || port > 65_535 ? undefined : { host: host + zone, port };
 }
 
-/** The addition to an error message if `text` looks like an IPv6 address without brackets; otherwise empty. */
+/** A hint for an error message if `text` looks like an IPv6 address without brackets; otherwise empty. */
 export function bracketHint(text: string): string {
   return /^(?:\w+:\/\/)?[\da-f]*:[\da-f]*:/i.test(text)
     ? "; put an IPv6 address in brackets, as in [::1]"

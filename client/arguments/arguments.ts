@@ -161,7 +161,7 @@ function requireDefined(names: readonly string[], given: Fields, own: string, wa
   for (const field of names) if (field in given) key(given[field], `${own}.${field}`, warn);
 }
 
-/** A range to read. An unknown field is harmless only beside a known one: `{ prefx }` would select every key. */
+/** A range to read. An unknown field is harmless only beside a known one: `{ prefx }` selects every key. */
 export const range: Check = fields(
   selectors,
   (field, given) => selects(field, given) || Object.keys(selectors).every((own) => given[own] === undefined),
@@ -218,7 +218,7 @@ const idempotencyKey = is(
   textOfNumber,
 );
 
-/** The options of every call. A read has no use for `idempotencyKey`, but may share its options with a write. */
+/** The options of every call. A read ignores `idempotencyKey`, but may share its options with a write. */
 const call: Table<Call & Pick<Write, "idempotencyKey">> = {
   signal: nullable(is("an AbortSignal", (given) => isFunction(fieldOf(given, "addEventListener")))),
   timeout: duration,
@@ -316,7 +316,7 @@ const transaction = fields(
 
 export const viewMethods: Methods["throwing"] = { keyspace: { name }, at: { prefix: string, codec } };
 
-/** The methods of `TxKeys`. Those without options reject a condition in their place, which they would ignore. */
+/** The methods of `TxKeys`. Those without options reject a condition there, which they would ignore. */
 export const txMethods: Methods = {
   throwing: {
     scan: { range, options: reading({ reverse: flag, limit: limit(), onInvalid }) },

@@ -24,7 +24,7 @@ export type Table<T> = { readonly [Name in keyof T]-?: Check };
 /** The checks of a method's parameters, in their order. */
 export type Signature = Readonly<Record<string, Check>>;
 
-/** The property that holds a client's `Warn`, for the adapters. It is the same in every copy of this module. */
+/** The property that holds a client's `Warn`, for the adapters. All copies of this module share it. */
 export const warnings: unique symbol = Symbol.for("kvorum.warn");
 
 /** Bounds the memory of a program whose mistakes have generated names. */
@@ -42,7 +42,7 @@ export function once(warn: Warn): Warn {
   };
 }
 
-/** The name of a built-in class. Unlike `instanceof`, it also holds for objects of another realm, as under Jest. */
+/** The name of a built-in class. Unlike `instanceof`, it also holds across realms, as under Jest. */
 export function classOf(value: unknown): string {
   return Object.prototype.toString.call(value).slice(8, -1);
 }

@@ -71,7 +71,7 @@ export class KvorumError<C extends Code = Code> extends Error {
     this.key = facts.key;
   }
 
-  /** Whether `error` is a `KvorumError` with one of `codes`, if any are given. Works across copies of this package. */
+  /** Whether `error` is a `KvorumError`, with one of `codes` if given. Works across copies of the package. */
   static is<C extends Code = Code>(error: unknown, ...codes: readonly C[]): error is KvorumError<C> {
     const isOurs = error instanceof KvorumError || (error instanceof Error && error.name === "KvorumError");
     return isOurs && (codes.length === 0 || codes.includes((error as KvorumError<C>).code));

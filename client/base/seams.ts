@@ -3,7 +3,7 @@ import type { Cancel } from "#runtime";
 /** The part of `fetch` that the client uses. */
 export type Fetch = (url: string, init: RequestInit) => Promise<Response>;
 
-/** The client's injected dependencies: network, clock, timers and randomness. A simulation supplies its own. */
+/** The client's injected dependencies: network, clock, timers and randomness. A simulation has its own. */
 export interface Seams {
   readonly fetch: Fetch;
   /** Monotonic milliseconds. */
@@ -16,7 +16,7 @@ export interface Seams {
    * @param isWeak - the timer does not keep the process alive
    */
   readonly after: (delayMs: number, run: () => void, isAwaited?: boolean, isWeak?: boolean) => Cancel;
-  /** Runs a function after the other callbacks of this iteration of the event loop. If absent, a microtask is used. */
+  /** Runs a function after the other callbacks of this event loop iteration. Defaults to a microtask. */
   readonly soon?: ((run: () => void) => void) | undefined;
   /**
    * Reports that a call waits for a user's callback, until the returned function is called. The callback may wait for real

@@ -174,7 +174,7 @@ export interface Scan<T> extends AsyncIterable<Entry<T>> {
 }
 
 export interface WatchOptions extends Call, OnInvalid {
-  /** Resumes after this token, which must come from a watch on the same keys. Takes precedence over `initial`. */
+  /** Resumes after this token, which must come from a watch on the same keys. Overrides `initial`. */
   readonly from?: string | undefined;
   /** Starts with a `put` for each existing key, followed by `ready`. */
   readonly initial?: boolean | undefined;
@@ -238,7 +238,7 @@ export interface LockOptions extends Call {
   readonly value?: Value | undefined;
 }
 
-/** A lock that is held exclusively until `lost` is aborted. It keeps the process alive until it is released. */
+/** A lock, held exclusively until `lost` is aborted. It keeps the process alive until it is released. */
 export interface Lock extends AsyncDisposable {
   /**
    * Fencing token, which increases with each holder. The protected resource should reject a token below the highest
@@ -293,7 +293,7 @@ export interface Keys<T> {
    * @throws KvorumError `not_a_number`, `out_of_range`
    */
   increment(key: Key, by?: number, options?: Write): Promise<Counted>;
-  /** Sets a new TTL. The value and revision stay the same, and watches see no event. An absent key gives `Refused`. */
+  /** Sets a new TTL. The value and revision stay, and watches see no event. An absent key gives `Refused`. */
   touch(
     key: Key,
     ttl: Duration,
@@ -323,6 +323,6 @@ export interface Keys<T> {
   deleteRange(range: Range, options?: Call): Promise<{ readonly deleted: number }>;
   /** Watches up to 16 keys and prefixes, or one range between two keys. */
   watch(range: Range | readonly Range[], options?: WatchOptions): Watch<T>;
-  /** Returns a live map once it holds all current keys. A key whose value is skipped as invalid is absent from it. */
+  /** Returns a live map once it holds all current keys. It omits keys whose values are skipped as invalid. */
   live(range: Range | readonly Range[], options?: Call & OnInvalid): Promise<Live<T>>;
 }

@@ -64,7 +64,7 @@ export function sleep(
   return atMost(seams, ms, signal, () => new Promise<never>(() => {}));
 }
 
-/** Sleeps while a call waits for nothing else: a simulation advances its clock. @throws the signal's reason */
+/** Sleeps while a call awaits nothing else: a simulation advances its clock. @throws the signal's reason */
 export function pause(
   { after }: Pick<Seams, "after">,
   ms: number,

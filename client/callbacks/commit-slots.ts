@@ -13,7 +13,7 @@ export interface Located {
 
 /** How the repeats of a call find its commit. */
 export interface Scope {
-  /** At least one. Two calls with the same idempotency key exclude each other if they have one of these in common. */
+  /** At least one. Two calls with the same idempotency key exclude each other if they share one of these. */
   readonly keys: readonly Located[];
   /** Commits with equal `keys` and `home` have their idempotency records in the same place. */
   readonly home: string;
@@ -137,7 +137,7 @@ export class CommitSlots {
     unreleasedByCaller.set(caller, [...(unreleasedByCaller.get(caller) ?? []), commit].slice(-unreleasedMax));
   }
 
-  /** Whether a slot's record is a failed commit of this client. The server replays its result to the same request. */
+  /** Whether a slot records a failed commit of this client. The server replays that to the same request. */
   async #hasFailed(slot: string, idempotencyKey: string): Promise<boolean> {
     for (const earlier of unreleasedByCaller.get(this.#space.caller) ?? []) {
       if (earlier.slot !== slot) continue;

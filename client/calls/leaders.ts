@@ -1,7 +1,7 @@
 import { jsonOf, type Reply } from "../transport/http.ts";
 import { RouteTable } from "./route-table.ts";
 
-/** Routes are fetched only after this many calls, so that a short script sends nothing but its own requests. */
+/** Routes are fetched only after this many calls, so that a short script sends only its own requests. */
 const callsMin = 50;
 /** Routes that may be outdated are fetched again after this long, plus 1 ms for each shard. */
 const ageMsMin = 1_000;

@@ -31,7 +31,7 @@ export class RouteTable {
   }
 }
 
-/** The slot of a key, as the servers compute it: FNV-1a of the key or its hash tag, then MurmurHash3's finaliser. */
+/** The slot of a key, as on the servers: FNV-1a of the key or its hash tag, then MurmurHash3's finaliser. */
 export function slotOf(key: string, slots: number): number {
   const open = key.indexOf("{");
   const close = open < 0 ? 0 : key.indexOf("}", open);

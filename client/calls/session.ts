@@ -1,7 +1,7 @@
 /** A client opens a session after this many writes within `busyMs`, so that short-lived clients take no place in shards. */
 const busyWrites = 64;
 const busyMs = 10_000;
-/** Shards keep an idle client session for 10 minutes. A call that may last longer needs an idempotency key. */
+/** Shards keep an idle client session for 10 minutes. A longer call needs an idempotency key. */
 const timeoutMsMax = 300_000;
 
 /**

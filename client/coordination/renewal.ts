@@ -16,7 +16,7 @@ export function renewableMs(ttl: Duration, what: string): number {
   return ttlMs;
 }
 
-/** Renews a lock or lease after every third of its TTL, and signals its loss before the TTL can have ended. */
+/** Renews a lock or lease every third of its TTL, and signals its loss before the TTL can have ended. */
 export class Renewal {
   readonly #seams: Pick<Seams, "nowMs" | "after">;
   readonly #control = new AbortController();

@@ -24,7 +24,7 @@ import { anyValue, type Codec } from "../values/codec.ts";
 export interface SnapshotOptions extends Call {
   /** The keyspaces to cover. Default: the client's. */
   readonly keyspaces?: readonly string[];
-  /** Covers only the keys that have this prefix and lie from `start` to `end`. Fewer shards may then take part. */
+  /** Covers only the keys with this prefix from `start` to `end`. Fewer shards may then take part. */
   readonly prefix?: Key;
   readonly start?: Key;
   readonly end?: Key;
@@ -34,7 +34,7 @@ export interface SnapshotOptions extends Call {
 
 type SnapshotScanOptions = Omit<ScanOptions, "consistency">;
 
-/** Reads keys as they were at a snapshot. Each method throws `snapshot_gone` if the snapshot is no longer open. */
+/** Reads keys as they were at a snapshot. Each method throws `snapshot_gone` once the snapshot is closed. */
 export interface SnapshotKeys<T> {
   get(key: Key, options?: Call): Promise<Entry<T> | null>;
   getMany<const K extends readonly Key[]>(

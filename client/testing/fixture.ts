@@ -17,7 +17,7 @@ export interface ScriptedResponse {
   readonly body?: unknown;
   /** The server's latency. */
   readonly afterMs?: number;
-  /** Replaces `body`: the response arrives in these chunks, after which the connection breaks or stays idle. */
+  /** Replaces `body`: the response arrives in these chunks, then the connection breaks or stays idle. */
   readonly pieces?: readonly (string | Uint8Array | Promise<string>)[];
   readonly stays?: boolean;
 }

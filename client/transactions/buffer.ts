@@ -85,7 +85,7 @@ export class TxBuffer {
       this.#pass(range, reverse, limit, new Map(written), isWhole ? pageRowsMax : pageRowsMin);
   }
 
-  /** A revision for each key found and the number of keys together exclude every change of the consumed part. */
+  /** Each found key's revision and the number of keys together exclude any change of the part consumed. */
   async *#pass(
     range: KeyspaceRange,
     reverse: boolean,

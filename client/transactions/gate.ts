@@ -69,7 +69,7 @@ export class TxGate {
     return new OnDemand(start);
   }
 
-  /** @param hasReturned - false if the callback was given up, and still receives the exceptions of its own code */
+  /** @param hasReturned - false if the callback was given up, and still receives its own exceptions */
   close(hasReturned: boolean): void {
     if (this.#state !== "open") return;
     const awaited = hasReturned ? [...this.#reads.values()].filter(Boolean).length : 0;

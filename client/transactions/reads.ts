@@ -24,7 +24,7 @@ const snapshotTtlMs = 15_000;
 const closeMsMax = 500;
 /** An attempt to fix a state may take this share of the time left. Optimistic runs get the rest. */
 const fixShare = 0.5;
-/** A read times out just before the call, so that the call fails with the read's error, which names the cause. */
+/** A read times out just before the call, so that the call fails with its error, which names the cause. */
 const readShare = 0.99;
 
 const snapshotsByCaller = new WeakMap<Space["caller"], SharedSnapshots>();
@@ -64,7 +64,7 @@ export function idOf({ keyspace, key }: Located): string {
   return `${keyspace}/${textOf(key)}`;
 }
 
-/** The reads of one run. They come from a fixed state if it covers them, and from the current state otherwise. */
+/** The reads of one run. They come from a fixed state if it covers them, otherwise from the current one. */
 export class RunReads {
   /** All reads so far came from the fixed state, so they are consistent whatever has been written since. */
   isFixed: boolean;

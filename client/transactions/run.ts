@@ -12,7 +12,7 @@ import { type TxClient, TxReads } from "./reads.ts";
 import type { Tx, TxOptions } from "./types.ts";
 import { TxRoot } from "./view.ts";
 
-/** A pause is at most this share of the time left, so that an old transaction runs more often than young ones. */
+/** A pause is at most this share of the time left, so old transactions run more often than young ones. */
 const pauseShareMax = 1 / 24;
 /** After this many conflicts, a transaction also queues for the keys that it only reads. */
 const conflictsBeforeReadQueues = 3;

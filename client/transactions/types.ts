@@ -19,13 +19,13 @@ import type { Codec } from "../values/codec.ts";
 export type TxOptions = Omit<Write, "ttl">;
 
 export interface TxPutOptions extends KeepTtl, Attach {
-  /** The key expires after this time. Without `ttl`, `keepTtl` or `lease`, a put removes the key's TTL or lease. */
+  /** The key's lifetime. Without `ttl`, `keepTtl` or `lease`, a put removes the key's TTL or lease. */
   readonly ttl?: Duration;
 }
 
 export interface TxScanOptions extends OnInvalid {
   readonly reverse?: boolean | undefined;
-  /** The maximum number of entries. Changes after the last one returned do not conflict with the transaction. */
+  /** The maximum number of entries. Changes after the last one returned cause no conflict. */
   readonly limit?: number | undefined;
 }
 

@@ -1,4 +1,4 @@
-/** The part of HTTP that the client uses. The global `fetch` and the transport for Node both provide it. @module */
+/** The part of HTTP that the client uses. The global `fetch` and the Node transport provide it. @module */
 
 export interface HttpInit {
   readonly method: string;

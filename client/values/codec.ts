@@ -4,7 +4,7 @@ import { type ErrorFacts, type Issue, KvorumError } from "../base/errors.ts";
 import type { Json, Value } from "../base/types.ts";
 import { isWellFormed, utf8Of } from "./bytes.ts";
 
-/** Converts values of type `T` to and from their stored form. Errors that it throws reach the caller unchanged. */
+/** Converts values of type `T` to and from their stored form. Its exceptions reach the caller unchanged. */
 export interface Codec<T> {
   /** Stored with each value. */
   readonly contentType: string;

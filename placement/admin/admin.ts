@@ -74,7 +74,7 @@ function keyOf(given: unknown): string {
   throw new AdminError("bad_parameter", "Idempotency-Key: must be 1 to 128 visible ASCII characters");
 }
 
-/** Looks up the idempotency key before validation; otherwise a retry could fail because of its own success (R22). */
+/** Looks up the idempotency key before validation; otherwise a retry could fail on its own success (R22). */
 function replay(
   context: AdminContext,
   { key, fingerprint: expected }: { readonly key: string; readonly fingerprint: string },

@@ -6,7 +6,7 @@ export interface CanLose {
   readonly reason: string;
 }
 
-/** Computes the cluster's fault tolerance. The placement group counts too, because nothing is repaired without it. */
+/** Computes the cluster's fault tolerance. The placement group counts too, because every repair needs it. */
 export function canLose(model: Model): CanLose {
   let worst: (Quorum & { readonly group: GroupModel }) | undefined;
   for (const group of [model.placement, ...model.shards.values()]) {

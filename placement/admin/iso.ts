@@ -1,4 +1,4 @@
-/** Formats µs since 1970 as ISO 8601 in UTC, to the millisecond. Deterministic code does not use `Date` (R37). */
+/** Formats µs since 1970 as ISO 8601 in UTC, to the millisecond. Deterministic code avoids `Date` (R37). */
 export function isoOf(micros: number): string {
   const ms = Math.floor(micros / 1000);
   const days = Math.floor(ms / 86_400_000);

@@ -28,7 +28,7 @@ export function rebalance(context: AdminContext, parameters: Parameters, respond
   submit(context, { command: { name: "job.begin", job }, status: 202, body, isOperation: true }, respond);
 }
 
-/** Responds to a dry run. Only this response has the distribution, because the others are stored in the log. */
+/** Responds to a dry run. Only this response has the distribution, because the log stores the others. */
 export function respondWithPlan(model: Model, id: string, plan: Plan, respond: Respond): void {
   const body = { ...planView(model, id, plan), distribution: distributionOf(model, plan.steps) };
   respond({ kind: "ok", status: 200, body });

@@ -156,7 +156,7 @@ function requireAllReplicas({ id, health, descriptor }: GroupModel): void {
   throw new AdminError("blocked", reason, { blockers: [{ shard: id, reason }] });
 }
 
-/** Returns the split boundary for a key. In a hash keyspace, this is the nearest slot boundary inside the shard. */
+/** Returns the split boundary for a key. In a hash keyspace, the nearest slot boundary inside the shard. */
 function boundaryAt(shard: GroupModel, key: Uint8Array): Uint8Array {
   const { descriptor, keyspace } = shard;
   const { partition, slots } = keyspace ?? { partition: "range", slots: 0 };

@@ -8,7 +8,7 @@ import { planTierMoves } from "../planner/tier-moves.ts";
 import { misplacedReplicas, tierObstacle } from "../schedulers/tiers.ts";
 import { hasColdLabel, tierOfNode, tierOfShard } from "../state/tiers.ts";
 
-/** A read counts as hot if it was served from memory, and otherwise for the tier of the node that served it. */
+/** A read counts as hot if served from memory, and otherwise for the tier of the node that served it. */
 export function tiersView(model: Model): ApiType<"Tiers"> {
   const { state } = model;
   const empty = () => ({ nodes: 0, bytes: 0, reads: 0 });

@@ -33,7 +33,7 @@ const reportGapMsPerGroup = 0.5;
 const reportTimeoutMs = 1_000;
 /** The delay before retrying a report that was not accepted. */
 const retryMs = 100;
-/** A node that did not respond, or is not the leader, is skipped for this long if there are other candidates. */
+/** A node that did not respond, or is not the leader, is skipped for this long if other candidates exist. */
 const avoidMs = 1_000;
 /** Back-off for the campaign of a new shard's first leader, whose peers may not exist yet. */
 const campaignRetryMs = [30, 60, 120, 240, 480];
@@ -104,7 +104,7 @@ export class Agent {
     return this.#status;
   }
 
-  /** This node's tier, as last received. Placement decides it, because labels can be changed through the admin API. */
+  /** This node's tier, as last received. Placement decides it, because the admin API can change labels. */
   get tier(): Tier {
     return this.#tier;
   }
@@ -356,7 +356,7 @@ export class Agent {
     this.#timers.add(cancel);
   }
 
-  /** Reports now, and again as soon as the last replica has acknowledged the freeze. Writes are blocked meanwhile. */
+  /** Reports now, and again once the last replica acknowledges the freeze. Writes are blocked meanwhile. */
   #reportFreeze(group: GroupId, attempt: number): void {
     if (this.#stopped) return;
     if (attempt > 0 && attempt < freezePollsMax && this.#reporter.isFreezing(group)) {

@@ -19,7 +19,7 @@ import { Stalls } from "./stalls.ts";
 
 /** How long a shard's size is cached. It is more expensive to obtain than the rest of a report. */
 const statsIntervalMs = 2_000;
-/** How long a split hint is reported. A later split needs a new hint, because data and load have changed by then. */
+/** How long a split hint is reported. A later split needs a new one, because data and load change. */
 const hintRetentionMs = 30_000;
 /** The replicas that each report inspects in rotation, in case one has changed without a notification. */
 const sweepGroups = 64;
@@ -80,7 +80,7 @@ export class ReplicaReporter {
     this.touch(group);
   }
 
-  /** Returns the replicas that changed since they were last acknowledged, or all replicas if `full` is set. */
+  /** Returns the replicas that changed since they were last acknowledged, or all if `full` is set. */
   collect(full: boolean): { readonly replicas: ReplicaReport[]; readonly removed: GroupId[] } {
     const host = this.#parts.host();
     const nowMs = this.#parts.clock.nowMs();

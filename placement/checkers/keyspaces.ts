@@ -11,7 +11,7 @@ export const defaultKeyspace = "default";
 /** The number of two-byte key prefixes. */
 const prefixes = 65_536;
 
-/** Nodes that are started together join within this time. The first shards should be spread over all of them. */
+/** Nodes started together join within this time. The first shards should be spread over all of them. */
 const joinTogetherMs = 500;
 /** How long to wait for the first report of a node that has joined. */
 const firstReportMs = 3_000;
@@ -103,7 +103,7 @@ function usableSites(model: Model, replicas: number): Site[] {
   }));
 }
 
-/** Marks a shard as created after it has a leader and all its remaining initial replicas have been reported. */
+/** Marks a shard as created once it has a leader and all its remaining initial replicas are reported. */
 export const recordCreatedShards: Checker = (model) => {
   const ids: number[] = [];
   for (const shard of model.shards.values()) {

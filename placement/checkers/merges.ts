@@ -6,7 +6,7 @@ import { tierOfShard } from "../state/tiers.ts";
 
 /** A shard is not merged for this long after a split or merge, because the load that caused it may return. */
 const cooldownMs = 600_000;
-/** Two shards are merged automatically only if together they stay below this fraction of the split thresholds. */
+/** Two shards merge automatically only if together they stay below this fraction of the split thresholds. */
 const splitHeadroom = 0.5;
 
 /**

@@ -46,10 +46,10 @@ import { Waiters } from "./waiters.ts";
 
 /** How often the leader checks whether a scheduling pass is needed. */
 const tickMs = 250;
-/** The maximum interval between two passes. It grows with the number of shards, so an idle leader's load does not. */
+/** The maximum interval between passes. It grows with the shard count, so an idle leader's load does not. */
 const idlePassMs = 2_000;
 const idlePassMsPerShard = 3;
-/** Changes within this time share one pass. The time grows with the number of shards, as the cost of a pass does. */
+/** Changes within this time share one pass. It grows with the number of shards, as a pass's cost does. */
 const coalesceMs = 10;
 const coalesceMsPerShard = 0.25;
 const coalesceMsMax = 750;
@@ -59,7 +59,7 @@ const ordersPerReplyMax = 256;
 const nudgeTimeoutMs = 1_000;
 const readTimeoutMs = 700;
 const retryReadMs = 100;
-/** How long a request waits for the first reports of a term. With the preceding read, it fits a router's timeout. */
+/** How long a request awaits a term's first reports. With the preceding read, it fits a router's timeout. */
 const warmWaitMs = 700;
 /** How long a request waits for its change to take effect before the leader responds anyway. */
 const effectWaitMs = 1_000;
@@ -406,7 +406,7 @@ export class Leader {
 
   // ── Joining nodes and routers ──
 
-  /** @param from - a node address requests that exact id, because NATS permissions may allow the node no other */
+  /** @param from - a node address requests that exact id, because NATS permissions may allow it no other */
   onJoin(
     from: Address,
     request: Extract<JoinRequest, { kind: "node" }>,

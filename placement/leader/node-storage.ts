@@ -10,7 +10,7 @@ import {
 } from "#proto";
 import type { PlacementDependencies } from "../dependencies.ts";
 
-/** Shorter than a router's attempt at an admin request, which must get a response although the node has failed. */
+/** Shorter than a router's admin attempt, which must get a response even if the node fails. */
 const timeoutMs = 1_000;
 
 /** Calls a node's storage service. `done` receives undefined if there is no valid response in time. */

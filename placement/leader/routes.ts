@@ -14,7 +14,7 @@ import type { Clock } from "#runtime";
 import type { Transport } from "#transport";
 import type { Model } from "../model/model.ts";
 
-/** For this long after a push, an old reported version is ignored, because the push may still be in flight. */
+/** For this long after a push, an old reported version is ignored, because the push may be in flight. */
 const pushGraceMs = 300;
 /** A large table takes longer to arrive, and a needless copy of it would delay the next push in turn. */
 const pushGraceMsPerRoute = 0.5;

@@ -13,7 +13,7 @@ export class Waiters {
     this.#clock = clock;
   }
 
-  /** Calls `done` as soon as `find` returns a value, or with undefined after `limitMs` or when the leader stops. */
+  /** Calls `done` once `find` returns a value, or with undefined after `limitMs` or when the leader stops. */
   until<T>(find: () => T | undefined, limitMs: number, done: (found: T | undefined) => void): void {
     const untilMs = this.#clock.nowMs() + limitMs;
     let cancel: Cancel = () => {};

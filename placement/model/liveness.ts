@@ -7,7 +7,7 @@ export interface LivenessFacts {
   readonly linkLost: boolean;
   /** The log records the node as down, and it has not reported since. */
   readonly loggedDown: boolean;
-  /** The number of live nodes that share a group with the node, and how many of them cannot reach it either. */
+  /** How many live nodes share a group with the node, and how many of them cannot reach it either. */
   readonly witnesses: number;
   readonly missedBy: number;
   readonly suspectAfterMs: number;

@@ -22,7 +22,7 @@ export function loadOf(model: Pick<Model, "nodes">, shard: GroupModel): Load | u
   return sum;
 }
 
-/** Returns the node whose replica serves the most requests, and so has the best key sample, with its split hint. */
+/** The node whose replica serves the most requests, and so has the best key sample, with its split hint. */
 export function busiestReplica(
   model: Pick<Model, "nodes">,
   shard: GroupModel,

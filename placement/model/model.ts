@@ -97,7 +97,7 @@ export interface ModelInput {
   readonly linkLost: (node: NodeId) => boolean;
 }
 
-/** @param previous - the last model built from these reports. Its shards are reused if their inputs are unchanged. */
+/** @param previous - the last model built from these reports. Shards with unchanged inputs are reused. */
 export function buildModel(input: ModelInput & { readonly ages: Ages }, previous?: Model): Model {
   const { nowMs, wallMicros, self, state } = input;
   const nodes = buildNodes(input);
@@ -358,7 +358,7 @@ export function bytesOf(shard: GroupModel): number {
   return Math.round(shard.lead?.bytes ?? 0);
 }
 
-/** Whether an operation can start: the group is created, has a leader and only voters, and runs no operation. */
+/** Whether an operation can start: the group is created, has a leader and only voters, and runs no other. */
 export function isIdle(group: GroupModel): boolean {
   return group.creation === undefined && isStable(group);
 }

@@ -1,6 +1,6 @@
 import type { Address } from "#proto";
 
-/** Up to this cluster version, routers did not say what they support, and the cluster did not wait for them. */
+/** Up to this cluster version, routers did not say what they support, and were not waited for. */
 const unreportedVersion = 4;
 /** A router that runs registers with a new leader within this time. */
 const firstRegistrationMs = 5_000;

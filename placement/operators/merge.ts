@@ -15,7 +15,7 @@ import type { OperationRow, Step } from "../state/records.ts";
 
 type StepOf<K extends Step["kind"]> = Extract<Step, { kind: K }>;
 
-/** Returns the command that starts the merge step, after the source's leader reports the freeze on all replicas. */
+/** The command that starts the merge step, once the source's leader reports the freeze on all replicas. */
 export function mergeOf(model: Model, operation: OperationRow, source: GroupModel): Command | undefined {
   const { frozen, descriptor } = source.lead ?? {};
   const target = targetOf(model, operation);
@@ -36,7 +36,7 @@ function isAsReported({ descriptor, lead }: GroupModel): boolean {
   return lead !== undefined && isSameEpoch(lead.descriptor.epoch, descriptor.epoch);
 }
 
-/** Whether the operation's merge can no longer be applied. Had it been applied, the operation would have finished. */
+/** Whether the operation's merge can no longer be applied. An applied merge would have finished it. */
 export function isSealed(model: Model, { operation }: GroupModel, step: StepOf<"seal">): boolean {
   const target = operation === undefined ? undefined : targetOf(model, operation);
   return target !== undefined && target.descriptor.epoch.version > step.version;

@@ -7,7 +7,7 @@ import { orderOf } from "./progress.ts";
 /** The shards that are created at a time. Their elections would time out if thousands ran together. */
 const creationsMax = 500;
 
-/** Returns the orders that each node must execute now, in sequence. A node gets at most one order per group. */
+/** The orders that each node must execute now, in sequence. A node gets at most one order per group. */
 export function planOrders(model: Model): Map<NodeId, Order[]> {
   const orders = new Map<NodeId, Order[]>();
   const give = (node: NodeId, order: Order): void => {

@@ -91,7 +91,7 @@ function hintFor(model: Model, group: GroupModel, step: Extract<Step, { kind: "s
   return fits ? hint : undefined;
 }
 
-/** Judges a step by the reported state, not by the orders sent. It does not matter who did it, when, or how often. */
+/** Judges a step by the reported state, not the orders sent. Who did it, when or how often is irrelevant. */
 function isDone(model: Model, group: GroupModel, step: Step): boolean {
   switch (step.kind) {
     case "transfer":
@@ -198,7 +198,7 @@ function impossibleReason(model: Model, group: GroupModel, step: Step, ageMs: nu
   return undefined;
 }
 
-/** Returns the order for the current step of an operation, and the node to execute it, usually the group's leader. */
+/** The order for an operation's current step, and the node to execute it, usually the group's leader. */
 export function orderOf(
   model: Model,
   operation: OperationRow,

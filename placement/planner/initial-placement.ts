@@ -7,7 +7,7 @@ import { lowest } from "./rank.ts";
 export interface Site extends Located {
   /** The number of replicas that the node already holds. */
   readonly replicas: number;
-  /** The node is not in the new shards' tier. It is used only for lack of nodes, zones or hosts in that tier (R65). */
+  /** The node is not in the new shards' tier. It is used only if that lacks nodes, zones or hosts (R65). */
   readonly isOffTier?: boolean;
 }
 

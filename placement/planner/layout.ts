@@ -125,7 +125,7 @@ export class Layout {
     return new Peers(this.#on.values());
   }
 
-  /** The copysets of the nodes that accept replicas, each within one tier. Simulated moves do not change them. */
+  /** The copysets of the nodes that accept replicas, each within one tier. Simulated moves keep them. */
   get copysets(): readonly (readonly NodeId[])[] {
     if (this.#copysets !== undefined) return this.#copysets;
     const nodes = [...this.nodes.values()].filter((node) => node.acceptsReplicas);
@@ -268,7 +268,7 @@ export class Layout {
     });
   }
 
-  /** Returns the `spread` of the loads of the nodes that accept replicas, in the worse tier. 0 is perfect balance. */
+  /** The `spread` of the loads of the nodes that accept replicas, in the worse tier. 0 is perfect balance. */
   imbalance(): number {
     const spreads = this.eachTier().map((tier) =>
       spread(

@@ -6,7 +6,7 @@ import { isUseful, planReplicaBalance } from "./replica-moves.ts";
 
 /** Without new nodes, regrouping must leave at most this fraction of the pairs of peers. Repeated plans therefore converge. */
 const pairsFractionMax = 0.8;
-/** The moves that even out what regrouping leaves. Each takes long to find, and later balancing does the rest. */
+/** The moves that even out what regrouping leaves. Each is slow to find; later balancing does the rest. */
 const correctionsMax = 32;
 
 /** Estimates the replicas that the empty nodes receive in any balanced layout. */
@@ -111,7 +111,7 @@ function balanceWithin(layout: Layout, shard: LayoutShard, home: readonly NodeId
   }
 }
 
-/** Moves the shard to these nodes directly. A replica is replaced within its zone or host where possible (R60). */
+/** Moves the shard directly to these nodes. A replica stays in its zone or host where possible (R60). */
 function moveTo(layout: Layout, shard: LayoutShard, wanted: readonly NodeId[]): ReplicaMove[] {
   const moves: ReplicaMove[] = [];
   for (;;) {

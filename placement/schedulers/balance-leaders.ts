@@ -6,7 +6,7 @@ import { tierOfNode } from "../state/tiers.ts";
 
 /** The maximum number of concurrent leader transfers. Each one pauses its shard briefly. */
 const transfersMax = 8;
-/** A large cluster may transfer this share of its leaders at once, so that a returning node is filled in minutes. */
+/** A large cluster may transfer this share of its leaders at once, so a returning node fills in minutes. */
 const transfersShare = 1 / 50;
 const transfersOfLargeMax = 128;
 /** A shard's leader is not transferred again for this long, or for longer after a failure. */
@@ -60,7 +60,7 @@ export const balanceLeaders: Checker = (model) => {
   });
 };
 
-/** Returns the targets of recently failed transfers. Another transfer to them would probably fail too (R39). */
+/** The targets of recently failed transfers. Another transfer to them would probably fail too (R39). */
 function targetsInCooldown(model: Model): Set<number> {
   const coolingDown = new Set<number>();
   for (const row of model.state.operations.values()) {

@@ -32,7 +32,7 @@ export function separationReason(model: Model, { shard, from, to }: ReplicaMove)
   return `replicas of shard ${shard} share a zone or host: move one from ${nameOf(model, from)} to ${nameOf(model, to)}`;
 }
 
-/** The delay between two moves off a full disk. The space is freed only after RocksDB has compacted its files. */
+/** The delay between two moves off a full disk. The space is freed only after RocksDB compacts its files. */
 const evacuationCooldownMs = 30_000;
 
 /** Moves replicas off nodes that are low on disk space, one at a time per node (R39). */
@@ -58,7 +58,7 @@ export const evacuateFullDisks: Checker = (model) => {
   );
 };
 
-/** Balances replicas by count, size and node weight, within each tier. It plans nothing for a balanced cluster. */
+/** Balances replicas by count, size and node weight, within each tier. A balanced cluster gets no moves. */
 export const balanceReplicas: Checker = (model) => {
   if (!model.settings.rebalance_enabled || isMovingJobRunning(model)) return [];
   const staying = [...model.nodes.values()].filter(({ row }) => isStaying(row.membership));

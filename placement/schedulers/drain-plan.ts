@@ -1,4 +1,4 @@
-/** The plan of a drain. Without one, the draining node chooses the successors of its leaders itself (R35). @module */
+/** The plan of a drain. Without one, the draining node chooses its leaders' successors (R35). @module */
 import type { NodeId } from "#proto";
 import { taskBlocker } from "../checkers/jobs.ts";
 import { isVoter, type Model, nameOf } from "../model/model.ts";

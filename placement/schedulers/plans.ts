@@ -167,7 +167,7 @@ function tierBlockers(model: Model, layout: Layout): Blocker[] {
   }));
 }
 
-/** Reports shards without a quorum. A shard that is only electing a leader will have one when its step is due. */
+/** Reports shards without a quorum. A shard in an election will have a leader when its step is due. */
 function leaderless(model: Model, shards: readonly GroupModel[]): Blocker[] {
   return shards
     .filter((shard) => !canHaveLeader(model, shard))

@@ -5,7 +5,7 @@ import type { Layout, ReplicaMove } from "../planner/layout.ts";
 import { planRegrouping, replicasForEmptyNodes } from "../planner/regroup.ts";
 import type { Task } from "../state/records.ts";
 
-/** Regrouping starts by itself only if it needs at most this multiple of the moves that balancing needs anyway. */
+/** Regrouping starts by itself only if it needs at most this multiple of the moves that balancing needs. */
 const movesFactorMax = 4;
 /** A job's row holds all its tasks, and is written again for each. */
 const tasksMax = 4_000;

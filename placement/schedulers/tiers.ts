@@ -16,7 +16,7 @@ export const moveToTiers: Checker = (model) => {
   return beginMoves(model, dueTierMoves(model), "move_replica", (move) => tierMoveReason(model, move));
 };
 
-/** The next move of each misplaced shard. A shard that lacks a replica waits for its return or repair (R65). */
+/** The next move of each misplaced shard. A shard that lacks a replica awaits its return or repair (R65). */
 export function dueTierMoves(model: Model): ReplicaMove[] {
   if (!hasColdNodes(model.state)) return [];
   const only = ({ id }: LayoutShard): boolean => model.shards.get(id)?.health === "healthy";

@@ -39,7 +39,7 @@ const since: Readonly<Record<Command["name"], number>> = {
   once: 1,
 };
 
-/** Settings that can be changed only from a version on, because an older build would drop them from the command. */
+/** Settings that can change only from a version on, because older builds drop them from the command. */
 const settingsSince: ReadonlyMap<string, number> = new Map<keyof Settings, number>([
   ["max_open_snapshots", snapshotsSince],
   ["snapshot_keep_bytes", snapshotsSince],

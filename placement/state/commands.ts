@@ -57,9 +57,9 @@ const records = {
         tier: "KeyspaceTier?",
       },
       "keyspace.tier": { id: "positive", tier: "KeyspaceTier" },
-      /** Changes the tier of shards whose keyspace has the tier `auto`. The schedulers then move their replicas. */
+      /** Changes the tier of shards in keyspaces of tier `auto`. The schedulers then move their replicas. */
       "shards.tier": { ids: "positive[]", tier: ["warm", "cold"], reason: "string" },
-      /** Records the quiet time of such shards, so that the next placement leader does not count from zero. */
+      /** Records the quiet time of such shards, so the next placement leader does not count from zero. */
       "shards.quiet": { ids: "positive[]", quietMs: "uint" },
       /** Retires the keyspace's shards at once. A job tracks the destruction of their `total` replicas. */
       "keyspace.delete": { id: "positive", total: "uint", reason: "string" },
@@ -105,7 +105,7 @@ const records = {
       /** Finishes a task that needs no operation or cannot have one. */
       "job.task": { id: "positive", task: "uint", state: ["done", "failed"], detail: "string" },
       "job.end": { id: "positive", state: "FinalState", detail: "string" },
-      /** Applies `command` at most once per idempotency key. A retry must have the same request fingerprint. */
+      /** Applies `command` at most once per idempotency key. A retry must have the same fingerprint. */
       once: {
         key: "string",
         fingerprint: "string",
@@ -119,7 +119,7 @@ const records = {
 
 type Schema = StateSchema & typeof records;
 
-/** A command of placement's log. Apply validates it again and rejects it if the state no longer allows it (R12). */
+/** A command of placement's log. Apply validates it again, and rejects it if the state forbids it (R12). */
 export type Command = TypeOf<Schema, "PlacementCommand">;
 export type CommandOf<N extends Command["name"]> = Extract<Command, { readonly name: N }>;
 export type NewJob = TypeOf<Schema, "NewJob">;
@@ -129,7 +129,7 @@ const codec: Codec<Command> = codecOf<Schema, "PlacementCommand">(
   "PlacementCommand",
 );
 export const encodeCommand: Codec<Command>["encode"] = codec.encode;
-/** @throws ProtocolError for an unknown or malformed command. The replica must stop rather than skip it (R11). */
+/** @throws ProtocolError for an unknown or malformed command. The replica must stop, not skip it (R11). */
 export const decodeCommand: Codec<Command>["decode"] = codec.decode;
 
 /**

@@ -24,7 +24,7 @@ interface ClusterNames {
 
 export const bootstrapNodeId: NodeId = 1;
 
-/** Returns the first replica of group 0 for `--bootstrap`. The node becomes node 1 with replica 1, the only voter. */
+/** The first replica of group 0 for `--bootstrap`. The node is node 1, replica 1 and the only voter. */
 export function bootstrapReplica(
   options: ClusterNames & {
     readonly defaultKeyspace: KeyspaceSpec;

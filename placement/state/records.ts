@@ -16,7 +16,7 @@ const records = {
     /** The cluster version, which every node supports. It never decreases, and nothing newer is proposed (R11). */
     version: "positive",
     defaultKeyspace: "...KeyspaceSpec",
-    /** Cluster ids are derived from it (R43). Only nodes of the cluster ever receive it. Empty in older clusters. */
+    /** Cluster ids derive from it (R43). Only the cluster's nodes receive it. Empty in older clusters. */
     secret: "StringOrEmpty",
     /** Nodes had the label `tier=cold` before the cluster had tiers. It has no effect until a keyspace's tier is set. */
     ignoresTierLabels: "flag",
@@ -88,7 +88,7 @@ const records = {
       suggest: { by: "SplitBy", ways: "SplitWays" },
       /** A child starts at each boundary; the parent keeps the keys before the first. A no-op at another epoch (R6). */
       split: { expected: "...Epoch", boundaries: "bytes[]", children: "SplitChild[]" },
-      /** Freezes the source of a merge. A `merge` step is appended after the freeze is in every replica's log. */
+      /** Freezes the source of a merge. A `merge` step follows once the freeze is in every replica's log. */
       freeze: {},
       /** The target takes over the source's range. A no-op at another epoch of the target (R6). */
       merge: { expected: "...Epoch", source: "ShardDescriptor", frozen: "Frozen" },
@@ -138,9 +138,9 @@ const records = {
     move: "MoveInfo?",
     /** The job that the operation belongs to. */
     job: "positive?",
-    /** Any foreground operation preempts it. Only for operations that leave nothing to clean up when they stop. */
+    /** Any foreground operation preempts it. Only for operations that leave nothing to clean up. */
     background: "flag",
-    /** In a merge, the shard that takes over the range of `group`. No other operation may run on it either. */
+    /** In a merge, the shard that takes over `group`'s range. No other operation may run on it either. */
     target: "positive?",
     /** Present while a merge is rolled back: its final state, and the reason. */
     rollback: "Rollback?",
@@ -171,7 +171,7 @@ const records = {
     "scatter",
     "delete_keyspace",
   ],
-  /** A change to many groups: a `NewJob` with its id and state. Jobs and operations share one sequence of ids. */
+  /** A change to many groups: a `NewJob` with its id and state. Jobs and operations share an id sequence. */
   JobRow: {
     id: "positive",
     kind: "JobKind",

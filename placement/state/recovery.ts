@@ -110,7 +110,7 @@ export function recoverPlacement(
   return entries;
 }
 
-/** Adds a survivor that joined too late for this replica to know it. The node reports its details when it starts. */
+/** Adds a survivor that joined too late for this replica to know it. It reports its details at its start. */
 function putNode(tables: Tables, node: PlacementRecovery["left"][number], wallMicros: number): void {
   const labels = {};
   const unknown = { http: "", labels, startLabels: labels, weight: 1, version: "", joinedMicros: wallMicros };

@@ -199,7 +199,7 @@ export class Tables {
   }
 }
 
-/** Reads all of placement's rows. @throws ProtocolError if a row is malformed. The replica must then stop (R11). */
+/** Reads placement's rows. @throws ProtocolError if one is malformed. The replica must then stop (R11). */
 export function loadState(engine: Engine): PlacementState {
   const state = emptyState();
   const cursor = engine.cursor([placementRange]);

@@ -19,7 +19,7 @@ export function hasColdNodes(state: PlacementState): boolean {
   return [...state.nodes.keys()].some((id) => tierOfNode(state, id) === "cold");
 }
 
-/** The tier on which a group's replicas belong. The placement group and the internal keyspace are always warm. */
+/** The tier for a group's replicas. The placement group and the internal keyspace are always warm. */
 export function tierOfShard({ shards, keyspaces }: PlacementState, id: GroupId): Tier {
   const row = shards.get(id);
   const tier = row === undefined ? undefined : keyspaces.get(row.descriptor.keyspace)?.tier;

@@ -329,7 +329,7 @@ export class PlacementHarness extends VirtualCluster<string> {
     }
   }
 
-  /** Starts a cluster and waits until the default keyspace is healthy and the placement group has its voters. */
+  /** Starts a cluster and waits until the default keyspace is healthy and placement has its voters. */
   cluster(names: readonly string[] = ["n1", "n2", "n3"]): void {
     const [first = "n1", ...others] = names;
     this.bootstrap(first);

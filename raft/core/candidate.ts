@@ -3,7 +3,7 @@ import { handleAppend, handleHeartbeat, handleSnapshot } from "./follower.ts";
 import type { Raft } from "./raft.ts";
 import type { Message } from "./types.ts";
 
-/** Handles a message of the current term on a candidate or pre-candidate. A pre-vote response has the next term. */
+/** Handles a message of the current term on a (pre-)candidate. A pre-vote response has the next term. */
 export function stepCandidate(raft: Raft, message: Message): void {
   switch (message.kind) {
     case "append":

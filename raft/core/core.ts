@@ -98,7 +98,7 @@ export class Core {
     return this.#raft.log.applied;
   }
 
-  /** Index of the last entry, durable or not. After a successful proposal on the leader, the proposal's last entry. */
+  /** Index of the last entry, durable or not. After a leader accepts a proposal, that of its last entry. */
   get lastIndex(): number {
     return this.#raft.log.last;
   }
@@ -117,7 +117,7 @@ export class Core {
     return this.#raft.transferTarget;
   }
 
-  /** When this replica last had contact with a leader, on the host's monotonic clock; −Infinity if never (R17). */
+  /** This replica's last contact with a leader, on the host's monotonic clock; −Infinity if never (R17). */
   get contactMs(): number {
     return this.#raft.contactMs;
   }
@@ -265,7 +265,7 @@ export class Core {
     return "ok";
   }
 
-  /** The leader is known to have failed, so votes need not wait for the election timeout. Leases still apply. */
+  /** The leader is known to have failed, so votes need not await the election timeout. Leases still apply. */
   #forgetLeader(): StepResult {
     const raft = this.#raft;
     // Without the timed leases of R17, lease reads are safe only if followers never forget their leader.
@@ -275,7 +275,7 @@ export class Core {
     return "ok";
   }
 
-  /** With `lazyCommit`, sends the commit index to the followers now. Does nothing unless this replica leads. */
+  /** With `lazyCommit`, sends the commit index to the followers now. Has no effect except on a leader. */
   shareCommit(): void {
     if (this.#raft.role === "leader") this.#raft.shareCommit();
   }
@@ -318,7 +318,7 @@ export class Core {
     );
   }
 
-  /** Returns the accumulated work, which the host must complete. Synchronous storage allows one Ready at a time. */
+  /** Returns the work that the host must complete. Synchronous storage allows one Ready at a time. */
   takeReady(): Ready {
     const raft = this.#raft;
     invariant(this.#outstanding === undefined, "the previous Ready must be advanced first");

@@ -4,7 +4,7 @@ import type { CoreConfig, LogReader } from "./types.ts";
 export interface RequiredConfig {
   readonly id: number;
   readonly storage: LogReader;
-  /** Returns a random integer in [0, bound). Replicas that draw the same timeouts would split their votes forever. */
+  /** Returns a random integer in [0, bound). Replicas with equal timeouts would split their votes forever. */
   readonly below: (bound: number) => number;
 }
 

@@ -94,7 +94,7 @@ export function handleVote(raft: Raft, message: Message): void {
   }
 }
 
-/** Rejects a (pre-)vote. Includes the commit index, in case the candidate has that entry but not its commit. */
+/** Rejects a (pre-)vote. Includes the commit index, in case the candidate has that entry uncommitted. */
 export function rejectVote(raft: Raft, message: Message): void {
   const kind = message.kind === "preVote" ? "preVoteResponse" : "voteResponse";
   const response = { kind, to: message.from, term: raft.term, reject: true } as const;

@@ -20,7 +20,7 @@ export class Inflights {
     return this.#items.length;
   }
 
-  /** Whether the window is full. One message may exceed the byte limit, or a large entry could never be sent. */
+  /** Whether the window is full. One message may exceed the byte limit, or a large entry is never sent. */
   get full(): boolean {
     return this.#items.length >= this.#limit || this.#bytes >= this.#bytesLimit;
   }

@@ -88,7 +88,7 @@ function sendTimeoutNow(raft: Raft, to: number): void {
   raft.send({ kind: "timeoutNow", to });
 }
 
-/** Thesis 3.10: catches `target` up, then tells it to campaign. The transfer is aborted after an election timeout. */
+/** Thesis 3.10: catches `target` up, then tells it to campaign. An election timeout aborts the transfer. */
 export function transferTo(raft: Raft, target: number): StepResult {
   const peer = raft.peer(target);
   if (peer === undefined || peer.isLearner) return "not_voter";

@@ -84,7 +84,7 @@ export class RaftLog {
     return this.term(index) === term;
   }
 
-  /** Section 5.4.1: whether the given log has a later last term, or the same term and at least the same length. */
+  /** Section 5.4.1: whether the given log has a later last term, or the same term and is at least as long. */
   isUpToDate(lastIndex: number, lastTerm: number): boolean {
     const own = this.lastTerm();
     return lastTerm > own || (lastTerm === own && lastIndex >= this.#last);

@@ -72,7 +72,7 @@ export class Raft {
 
   /** The host's monotonic clock at the last input that carried it. */
   nowMs: number = Number.NEGATIVE_INFINITY;
-  /** Time of the last contact with a leader of any term. Elections and `forgetLeader` do not reset it (R17). */
+  /** The last contact with a leader of any term. Elections and `forgetLeader` do not reset it (R17). */
   contactMs: number = Number.NEGATIVE_INFINITY;
   /** True if this replica has never had a leader, not even before a restart (R17). */
   neverHadLeader: boolean;
@@ -163,7 +163,7 @@ export class Raft {
     this.maybeSendAppend(peer, true);
   }
 
-  /** Sends an append if flow control allows, and an empty one only if `ifEmpty`. Returns whether it sent a message. */
+  /** Sends an append if flow control allows, an empty one only if `ifEmpty`. Returns whether it did. */
   maybeSendAppend(peer: Progress, ifEmpty: boolean): boolean {
     if (peer.paused) return false;
     const previous = peer.next - 1;
@@ -493,7 +493,7 @@ export class Raft {
 
   // ---- Reads
 
-  /** Handles a ReadIndex request on the leader. `confirmed` means that the request itself proves a quorum (R18). */
+  /** Handles a ReadIndex request on the leader. If `confirmed`, the request itself proves a quorum (R18). */
   read(request: ReadRequest, confirmed: boolean): "ok" | "ignored" | Refusal {
     if (
       this.reads.has(request) ||

@@ -108,11 +108,11 @@ export interface Message {
   readonly context?: string | undefined;
   /** vote, preVote: this campaign follows the leader's own TimeoutNow (exempt from leases, R17). */
   readonly transfer?: boolean | undefined;
-  /** append, heartbeat: the leader's monotonic send time in ms. The response echoes it to renew the lease (R17). */
+  /** append, heartbeat: the leader's monotonic send time in ms. Its echo renews the lease (R17). */
   readonly sentAtMs?: number | undefined;
 }
 
-/** A confirmed read, to be served once `index` is applied locally. `context` is the id given to `readIndex`. */
+/** A confirmed read, to serve once `index` is applied locally. `context` is the id given to `readIndex`. */
 export interface ReadState {
   readonly context: string;
   readonly index: number;
@@ -210,7 +210,7 @@ export type Input =
    * for rejecting votes (R17, R20). It renews no lease and does not reset the election timer.
    */
   | { readonly kind: "contact"; readonly nowMs: number }
-  /** Asynchronous storage: the write of the Ready that carried `ack` is durable. Step these in Ready order. */
+  /** Asynchronous storage: the write of the Ready that carried `ack` is durable. Step in Ready order. */
   | { readonly kind: "appended"; readonly ack: AppendAck }
   /** Asynchronous storage: all entries up to `index` are applied, or covered by a snapshot. */
   | { readonly kind: "applied"; readonly index: number };

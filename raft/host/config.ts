@@ -13,7 +13,7 @@ export interface HostTiming {
   readonly readRetryMs: number;
   /** A write in flight for longer than this suspends the node's heartbeats and gives up its leases (R8). */
   readonly slowWriteMs: number;
-  /** A node transfers its leaderships if its syncs take this long and four times as long as its peers' (R39). */
+  /** A node gives up leadership if its syncs take this long and four times as long as its peers' (R39). */
   readonly slowSyncMs: number;
 }
 

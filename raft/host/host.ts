@@ -179,7 +179,7 @@ export class Host implements GroupHost {
 
   // ---- Node operations
 
-  /** Returns a function that compacts every log up to the entry that is applied now, unless an absent node needs it. */
+  /** Returns a function that compacts every log up to what is applied now, unless an absent node needs it. */
   prepareCompaction(): (done: () => void) => void {
     return this.#parts.compactions.prepareAll(this.#parts.registry.all());
   }

@@ -63,7 +63,7 @@ export interface StateMachine {
 export interface StateMachineFactory {
   /** Returns undefined if this node must not host the group. */
   make(group: GroupId, replica: ReplicaId): StateMachine | undefined;
-  /** Whether a leader's message may create this replica. If the method is absent, any replica is allowed (R40). */
+  /** Whether a leader's message may create this replica. Without this method, any is allowed (R40). */
   expects?(group: GroupId, replica: ReplicaId): boolean;
 }
 
@@ -148,7 +148,7 @@ export type GroupSpaceStatus = "enough" | "elsewhere" | "none";
 /** The host's interface to the state machines and services of a node. */
 export interface GroupHost {
   readonly nodeId: NodeId;
-  /** Proposes `command` on this replica, which must be the leader. Commands of the same turn share an entry. */
+  /** Proposes `command` on this replica, which must be the leader. Commands of one turn share an entry. */
   propose(group: GroupId, command: Uint8Array, done: (outcome: ProposeOutcome) => void): void;
   proposeConfChange(group: GroupId, change: ConfChange, done: (outcome: ProposeOutcome) => void): void;
   /**
@@ -168,11 +168,11 @@ export interface GroupHost {
   campaign(group: GroupId): void;
   view(group: GroupId): GroupView | undefined;
   groups(): readonly GroupId[];
-  /** The groups that were active or removed since the previous call. All others have stayed quiesced (R20). */
+  /** The groups that were active or removed since the previous call. All others stayed quiesced (R20). */
   takeRecentlyActive(): ReadonlySet<GroupId>;
-  /** Creates an initial replica and calls `done` after it is synced. `exists` and `destroyed` mean nothing changed. */
+  /** Creates an initial replica, syncs it, and calls `done`. `exists` and `destroyed` change nothing. */
   create(init: ReplicaInit, done: (result: "created" | "exists" | "destroyed") => void): void;
-  /** Removes a replica permanently: syncs a destruction record, then deletes its rows in slices (R34, R13). */
+  /** Removes a replica: syncs a destruction record, then deletes its rows in slices (R34, R13). */
   destroy(group: GroupId, done: () => void): void;
   /**
    * Compacts the log up to the current applied index, as far as R9 allows. A follower that needs those entries gets a

@@ -11,7 +11,7 @@ export type JoinResponse =
 
 /** `u8 version | u8 flags | u8 kind (1 request, 2 response) | u32 request id | body` */
 const headerBytes = 7;
-/** Independent of the mesh's packet version: a joining node of any build must be able to detect the cluster (R30). */
+/** Independent of the mesh's packet version: a joining node of any build must detect the cluster (R30). */
 const joinVersion = 1;
 const kindRequest = 1;
 const kindResponse = 2;

@@ -6,7 +6,7 @@ export interface TransportLimits {
   readonly maxMessageBytes: number;
   /** Maximum bytes in flight to one destination. */
   readonly windowBytes: number;
-  /** Minimum window granted to a source, regardless of the number of sources. The largest value must fit into it. */
+  /** Minimum window granted to a source, however many there are. The largest value must fit into it. */
   readonly minWindowBytes: number;
   /**
    * The server's `max_pending`: it disconnects a slow consumer beyond this backlog. Defaults to the server's default,

@@ -3,7 +3,7 @@ import type { Address, BootId } from "#proto";
 /** How many synced writes a node's data directory had completed when its process sent a packet. */
 export interface SyncPoint {
   readonly sequence: number;
-  /** A 32-bit checksum that only the node itself can compute, so that a damaged sync point proves nothing (R40). */
+  /** A 32-bit checksum that only the node itself can compute, so a damaged point proves nothing (R40). */
   readonly check: number;
 }
 

@@ -162,7 +162,7 @@ export function writeMessage(target: Buffer, at: number, channel: Channel, body:
 
 /** Parses and validates the headers of packets addressed to one node of one cluster. */
 export class HeaderReader {
-  /** The encoded cluster id and destination that each packet must have, so that one comparison checks both. */
+  /** The encoded cluster id and destination that each packet must have, so one comparison checks both. */
   readonly #expected: Buffer;
   readonly #clusterBytes: number;
 
@@ -222,7 +222,7 @@ function readNumbers(packet: Buffer, at: number, boot: BootId, knownBoot: BootId
   return { flags, boot, knownBoot, epoch, position, grantBytes, acked, syncPoint, fragment, bodyStart };
 }
 
-/** Accepts only a consistent fragment header, which guarantees that fragments neither overlap nor leave gaps. */
+/** Accepts only a consistent fragment header, so that fragments neither overlap nor leave gaps. */
 function readFragment(packet: Buffer, at: number): Fragment | undefined {
   const bodyBytes = packet.length - at - fragmentBytes;
   if (bodyBytes < 1) return undefined;

@@ -24,7 +24,7 @@ const reinstateAfterMs = 500;
 const retiredMax = 8;
 
 export interface AbsenceRule {
-  /** "No responders" must persist for the lease duration, so that every lease of the absent node has expired. */
+  /** "No responders" must persist for the lease duration, so that the absent node's leases have expired. */
   readonly leaseMs: number;
   /** Minimum age of our own connection. After a server restart, all peers briefly appear absent. */
   readonly minConnectionAgeMs: number;

@@ -6,7 +6,7 @@ export type LaneName = "main" | "bulk";
 
 const prefixes: Readonly<Record<LaneName, string>> = { main: "kvorum", bulk: "kvorum-bulk" };
 
-/** An address is one subject token: no dots, wildcards or white space, and short enough for a one-byte length. */
+/** An address is one subject token: no dots, wildcards or white space, and its length fits in one byte. */
 export function isAddress(text: string): boolean {
   return /^[A-Za-z0-9_-]{1,64}$/.test(text);
 }

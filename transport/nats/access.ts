@@ -16,7 +16,7 @@ import {
 import { type Clock, decodePem, decodeText, type Logger } from "#runtime";
 import { authoritiesProblem, identityProblem } from "./certificates.ts";
 
-/** Secrets are passed in files, because command-line arguments are visible to all local users and end up in logs. */
+/** Secrets are passed in files, because all local users can see arguments, and they end up in logs. */
 export type NatsLogin =
   | { readonly by: "password"; readonly user: string; readonly file: string }
   /** For `nkey` the file holds the seed; for `credentials` it is the file that `nsc` writes. */
@@ -150,7 +150,7 @@ function lastUsable<T>(
   };
 }
 
-/** Explains a rejected password or token if its file holds more than the secret seems to be. @returns "" otherwise */
+/** Explains a rejected password or token whose file seems to hold more than that. @returns "" otherwise */
 export function secretHint({ by, file }: NatsLogin): string {
   if (by !== "password" && by !== "token") return "";
   try {

@@ -1,4 +1,4 @@
-/** Finds the faults of PEM files that OpenSSL loads without an error, and that then fail every handshake. @module */
+/** Finds faults of PEM files that OpenSSL loads silently, and that then fail every handshake. @module */
 import { createPrivateKey, X509Certificate } from "node:crypto";
 
 const purposes = { server: "1.3.6.1.5.5.7.3.1", client: "1.3.6.1.5.5.7.3.2" } as const;

@@ -12,7 +12,7 @@ import type { Wire, WireHandler } from "../wire.ts";
 import { accessOptions, type NatsAccess, secretHint } from "./access.ts";
 
 export interface NatsOptions extends NatsAccess {
-  /** `nats://host:port` or `tls://…` URLs of one NATS cluster. Servers that the cluster advertises are not used. */
+  /** `nats://host:port` or `tls://…` URLs of one NATS cluster. Servers that it advertises are not used. */
   readonly servers: readonly string[];
   /** Shown in the server's monitoring. */
   readonly name: string;

@@ -77,7 +77,7 @@ export class FrameWriter {
   }
 }
 
-/** A 32-bit hash of the boot id. Two processes of a node collide with a probability of one in four billion. */
+/** A 32-bit hash of the boot id. Two processes of a node collide with a chance of one in four billion. */
 export function tagOf(boot: string): number {
   return fnv1aText(boot);
 }

@@ -1,7 +1,7 @@
 import type { Address } from "#proto";
 import type { SendResult, Transport } from "../transport.ts";
 
-/** Limit of queued responses over all destinations. It equals a router's memory limit for its own requests. */
+/** Limit of responses queued for all destinations. It equals a router's memory limit for its own requests. */
 const queuedBytesMax = 64 * 1024 * 1024;
 
 /**

@@ -16,7 +16,7 @@ import {
 import { ResponseQueue } from "./response-queue.ts";
 import type { RpcStats } from "./stats.ts";
 
-/** After this many undecodable requests the rest of a message is skipped, because each costs an exception (R40). */
+/** After this many undecodable requests the rest of a message is skipped: each costs an exception (R40). */
 const undecodableMax = 8;
 /** Limit of cached responders. Each new router process has a new address, so the oldest are evicted. */
 const respondersMax = 4_096;

@@ -5,7 +5,7 @@ export type RpcFailure =
   | "unreachable"
   /** The window to the peer is full or, if `sent` is true, the peer's response queue is full. */
   | "too_busy"
-  /** This node is disconnected from the network, or either side lost its connection before the response arrived. */
+  /** This node is disconnected, or either side lost its connection before the response arrived. */
   | "disconnected"
   /** The request exceeds `maxMessageBytes`. A retry cannot succeed. */
   | "too_large";

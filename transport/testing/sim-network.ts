@@ -163,7 +163,7 @@ export class SimNetwork {
     for (const host of [...this.#paused]) this.resume(host);
   }
 
-  /** Makes a host stop reading. Its messages queue up, and the server disconnects it beyond `maxPendingBytes`. */
+  /** Stops a host's reads. Its messages queue up, and the server disconnects it beyond `maxPendingBytes`. */
   pause(host: string): void {
     this.#paused.add(host);
   }
@@ -254,7 +254,7 @@ export class SimNetwork {
     }
   }
 
-  /** Returns the matching subscriptions of connected wires; the server forgets those of a dropped connection. */
+  /** The matching subscriptions of connected wires; the server forgets those of a dropped connection. */
   #matching(subject: string): Subscription[] {
     const wildcard = `${subject.slice(0, subject.lastIndexOf(".") + 1)}*`;
     const found: Subscription[] = [];

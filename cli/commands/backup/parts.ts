@@ -29,7 +29,7 @@ export interface PartHead {
   readonly start: string;
   /** The start of the next part; empty in the keyspace's last part. */
   readonly end: string;
-  /** Changes with a recovery, another cluster or a re-created keyspace. Earlier releases did not record it. */
+  /** Changes with a recovery, another cluster or a re-created keyspace. Earlier releases omit it. */
   readonly origin?: number;
   readonly revision: number;
   readonly at: string;

@@ -1,4 +1,4 @@
-/** Reads a backup twice: first to check it and to learn what it needs of a cluster, then to restore it. @module */
+/** Reads a backup twice: to check it and learn what it needs of a cluster, then to restore it. @module */
 import { existsSync } from "node:fs";
 import { readdir, readFile, stat } from "node:fs/promises";
 import { join } from "node:path";

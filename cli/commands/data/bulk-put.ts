@@ -47,7 +47,7 @@ export async function* batchesOf<Item extends Row>(
   if (batch.length > 0) yield batch;
 }
 
-/** A row's share of a batch, in bytes. A PUT accepts a content type that is not ASCII, but a batch does not. */
+/** A row's share of a batch, in bytes. A PUT accepts a non-ASCII content type, but a batch does not. */
 function weightOf(row: Row): number {
   if (/[\x80-\xff]/.test(row.contentType ?? "")) return Number.POSITIVE_INFINITY;
   return Buffer.byteLength(JSON.stringify(operationOf(row)));
@@ -207,7 +207,7 @@ export function deferInterrupt({ io }: Pick<Context, "io">): () => void {
   };
 }
 
-/** Adds to an expected error the report of what was written before it. Other errors are returned unchanged. */
+/** Adds to an expected error what was written before it. Other errors are returned unchanged. */
 export function withProgress(error: unknown, progress: string): unknown {
   if (!(error instanceof CommandError || error instanceof TextError || error instanceof UsageError))
     return error;

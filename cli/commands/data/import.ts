@@ -19,7 +19,7 @@ interface NumberedRow extends Row {
   readonly line: number;
 }
 
-/** `kvorum import`: validates all rows, then writes them in order. A failure reports which lines were written. */
+/** `kvorum import`: validates all rows, then writes them in order. A failure reports the lines written. */
 export const importRows: Run = async (context) => {
   const { values, io } = context;
   const input = openInput(context, values.get(file));

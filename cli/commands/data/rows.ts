@@ -102,7 +102,7 @@ const isoTime =
   /^((?:\d{4}|\+\d{6})-\d\d-\d\d)(?:[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)? ?(?:Z|UTC|[+-]\d\d:?\d\d))?$/i;
 const httpTime = /^(?:\w{3}, )?\d\d? [A-Z]{3} \d{4} \d\d:\d\d:\d\d (?:GMT|UTC|[+-]\d{4})$/i;
 
-/** `Date.parse` alone would guess at 01/02/2030, use this machine's time zone, and turn February 30 into March. */
+/** `Date.parse` alone would guess at 01/02/2030, use the local time zone, and turn February 30 into March. */
 function expiresMsOf(value: unknown): number {
   const text = typeof value === "string" ? value.trim() : "";
   const day = isoTime.exec(text)?.[1];

@@ -82,7 +82,7 @@ function conditionsOf({ values }: Context): Readonly<Record<string, string>> {
   return revision === undefined ? {} : { "if-match": `"${revision}"` };
 }
 
-/** Converts the response to a row as `scan --json` prints it: text if the value is UTF-8, otherwise base64. */
+/** The response as a row, as `scan --json` prints it: text if the value is UTF-8, otherwise base64. */
 function itemOf(key: string, reply: Reply): object {
   const expires = reply.headers.get("kvorum-expires");
   const leaseId = reply.headers.get("kvorum-lease");

@@ -9,7 +9,7 @@ const markerName = "dev.json";
 /** The content of `dev.json`, next to the nodes' data directories. */
 export interface Marker extends ExistingCluster {
   readonly format: 1;
-  /** Node 1 has created the cluster and must never bootstrap again, even if its directory is emptied (R30). */
+  /** Node 1 has created the cluster and must never bootstrap again, even with an emptied directory (R30). */
   readonly bootstrapped: boolean;
   /** The process ID of the running supervisor, or 0. */
   readonly pid: number;
@@ -79,7 +79,7 @@ export function natsTokenPath(directory: string): string {
   return join(natsFolder(directory), "token");
 }
 
-/** Writes a file that only this user can read. An existing file is removed first, because it may have a wider mode. */
+/** Writes a file readable only by this user. An existing file is removed first, as its mode may be wider. */
 export function writeSecret(path: string, secret: string): void {
   rmSync(path, { force: true });
   writeFileSync(path, secret, { mode: 0o600, flag: "wx" });

@@ -118,7 +118,7 @@ export class HostSupervisor {
     for (const { process } of this.#members) process?.kill(signal);
   }
 
-  /** The nodes transfer their leaderships to other hosts, and then exit (R35). @returns those that failed to */
+  /** The nodes transfer their leaderships to other hosts and exit (R35). @returns those that failed to */
   async #stop(): Promise<readonly string[]> {
     this.#stoppingSinceMs = performance.now();
     for (const { restart } of this.#members) clearTimeout(restart);

@@ -5,14 +5,14 @@ import type { Clock, Logger } from "#runtime";
 
 /** The process exits after this time even if shutdown has not finished. That loses no acknowledged write. */
 const stopLimitMs = 9500;
-/** Signals this close together count as one: under npm, Ctrl-C arrives from the terminal and again from npm. */
+/** Signals this close together count as one: under npm, Ctrl-C arrives from the terminal and from npm. */
 export const sameSignalMs = 500;
 
 export interface LifecycleOptions {
   readonly start: () => Promise<RunningServer>;
   /** The process, for its signals. */
   readonly signals: Pick<EventEmitter, "on" | "off">;
-  /** The pipe from `kvorum dev`. Any data on it, or its end, stops the server without leader transfer (R35). */
+  /** The pipe from `kvorum dev`. Any data, or its end, stops the server without leader transfer (R35). */
   readonly stopPipe?: Readable;
   readonly clock: Clock;
   readonly logger: Logger;

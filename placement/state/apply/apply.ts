@@ -33,7 +33,7 @@ export function applyCommand(tables: Tables, command: Command, stampMicros: numb
   return { ...applied, events: [...applied.events, ...cancelOperationsOfEndedJobs(tables, stampMicros)] };
 }
 
-/** Cancels the running operations of jobs that have ended. The checkers clean up after them as after any failure. */
+/** Cancels the running operations of ended jobs. The checkers clean up after them as after any failure. */
 function cancelOperationsOfEndedJobs(tables: Tables, stampMicros: number): NewEvent[] {
   const { operations, jobs } = tables.state;
   return [...operations.values()].flatMap((row) => {
@@ -116,7 +116,7 @@ function applyOne(tables: Tables, command: Command, stampMicros: number): Applie
   }
 }
 
-/** Applies a command at most once per idempotency key. A rejection is not recorded, because a retry may succeed. */
+/** Applies a command at most once per idempotency key. No rejection is recorded: a retry may succeed. */
 function once(tables: Tables, c: CommandOf<"once">, stampMicros: number): Applied {
   const known = tables.state.once.get(c.key);
   if (known !== undefined && known.atMicros + idempotencyRetentionMicros > stampMicros) {

@@ -5,7 +5,7 @@ import { type Applied, done, rejected } from "./result.ts";
 
 /** Applies the commands for merges. @module */
 
-/** Appends the merge step after the source is frozen. The step is logged in full before it is ordered (R32). */
+/** Appends the merge step after the source is frozen. It is logged in full before it is ordered (R32). */
 export function decideMerge(tables: Tables, c: CommandOf<"operation.merge">, stampMicros: number): Applied {
   const { state } = tables;
   const row = state.operations.get(c.id);

@@ -188,7 +188,7 @@ function trimOperations(tables: Tables): void {
   }
 }
 
-/** The split of an ended operation may still be in its shard's log. Its ids are needed until the epoch changes. */
+/** An ended operation's split may still be in its shard's log. Its ids are needed until the epoch changes. */
 function mayStillSplit(state: PlacementState, row: OperationRow): boolean {
   const step = row.steps[row.at];
   if (step?.kind !== "split") return false;

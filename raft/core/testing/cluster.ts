@@ -221,7 +221,7 @@ export class Cluster {
   }
 }
 
-/** A cluster, by default of the voters 1 to 3, that has elected replica 1. `newcomers` run but are not members yet. */
+/** A cluster, by default of voters 1 to 3, led by replica 1. `newcomers` run but are not members yet. */
 export function led(options: Partial<ClusterOptions> = {}, ...newcomers: readonly number[]): Cluster {
   const cluster = new Cluster({ voters: [1, 2, 3], ...options });
   for (const id of newcomers) cluster.add(id);

@@ -68,7 +68,7 @@ export class ManualCompactions {
     return run;
   }
 
-  /** Adds one slice of each compaction to the turn's batch. Callbacks run after the engine has accepted the batch. */
+  /** Adds one slice of each compaction to the turn's batch. Callbacks run once the engine accepts it. */
   collect(batch: Batch): void {
     for (const [group, { to, done }] of this.#requests) {
       if (group.closed || group.installing) {

@@ -139,7 +139,7 @@ export class Group implements GroupView {
 
   // ---- Lifecycle
 
-  /** True while a snapshot is being installed. The group steps no messages and serves no reads meanwhile (R4). */
+  /** True during a snapshot's install. The group steps no messages and serves no reads meanwhile (R4). */
   get installing(): boolean {
     return this.#installing;
   }

@@ -19,7 +19,7 @@ interface QueuedConfChange {
 
 const none: readonly QueuedConfChange[] = [];
 
-/** The pending proposals of one replica: those queued for the next turn, and those appended but not yet applied. */
+/** One replica's pending proposals: those queued for the next turn, and those appended but not applied. */
 export class Proposals {
   readonly #core: Core;
   readonly #machine: StateMachine;
@@ -57,7 +57,7 @@ export class Proposals {
     this.#confChanges.push({ change, done });
   }
 
-  /** Batches the queued commands into entries, up to the entry size limit, and proposes them. Runs once per turn. */
+  /** Once per turn, batches the queued commands into entries, up to the size limit, and proposes them. */
   proposeCommands(): void {
     if (this.#commands.length === 0) return;
     const commands = this.#commands;
@@ -79,7 +79,7 @@ export class Proposals {
     }
   }
 
-  /** Removes the queued configuration changes, so that the caller can validate them before proposing (R10). */
+  /** Removes the queued configuration changes, for the caller to validate before proposing (R10). */
   takeConfChanges(): readonly QueuedConfChange[] {
     if (this.#confChanges.length === 0) return none;
     const changes = this.#confChanges;
@@ -129,7 +129,7 @@ export class Proposals {
     this.#resolveAll(dropped, { kind: "dropped" });
   }
 
-  /** Called when the replica closes. Queued proposals are rejected; the outcome of appended ones is unknown. */
+  /** When the replica closes, queued proposals are rejected; the outcome of appended ones is unknown. */
   abandon(reason: "no_replica" | "stopped"): void {
     const rejected = { kind: "refused", reason } as const;
     for (const { done } of [...this.#commands, ...this.#confChanges])

@@ -28,7 +28,7 @@ export class Quiescence {
     this.#wakeOn = noNodes;
   }
 
-  /** Whether a quiesced leader must wake when `node` returns: its replica may be lagging, or cannot campaign. */
+  /** Whether a quiesced leader must wake when `node` returns: its replica may lag, or cannot campaign. */
   wakesOn(node: NodeId): boolean {
     return this.#wakeOn.has(node);
   }

@@ -95,7 +95,7 @@ export class Reads {
     this.#queued = pushed(this.#queued, waiter);
   }
 
-  /** Sends one ReadIndex request for all queued reads. Lease reads skip the request while the lease is held. */
+  /** Sends one ReadIndex request for all queued reads. Lease reads skip the request during the lease. */
   requestIndex(nowMs: number): void {
     if (this.#queued.length === 0) return;
     let waiters = this.#queued;
@@ -145,7 +145,7 @@ export class Reads {
     this.#confirmed = pushed(this.#confirmed, { waiters: sent.waiters, sentAtMs: sent.sentAtMs, index });
   }
 
-  /** Serves the reads whose index is applied. The state is known to be current as of their request time (R19). */
+  /** Serves the reads whose index is applied. The state is current as of their request time (R19). */
   serve(): void {
     if (this.#confirmed.length === 0) return;
     const applied = this.#log.applied.index;

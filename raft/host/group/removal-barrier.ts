@@ -42,7 +42,7 @@ export class RemovalBarrier {
     this.#deferred.push(callback);
   }
 
-  /** Runs once per turn, after all other proposals: an empty entry is needed only if no other entry was appended. */
+  /** Runs once per turn, after all other proposals: an empty entry is needed only if none was appended. */
   step(): void {
     if (this.#index === undefined) return;
     const core = this.#core;
@@ -53,7 +53,7 @@ export class RemovalBarrier {
     }
   }
 
-  /** Releases the deferred callbacks: the barrier has committed, or is now another leader's responsibility. */
+  /** Releases the deferred callbacks: the barrier has committed, or has passed to another leader. */
   end(): void {
     this.#index = undefined;
     const deferred = this.#deferred;

@@ -2,7 +2,7 @@ import type { GroupId, NodeId } from "#proto";
 import type { Clock } from "#runtime";
 import type { Group } from "./group.ts";
 
-/** Tracks the groups that the next turn must process, and the active groups. Only active groups are ticked (R20). */
+/** Tracks the groups that the next turn must process, and the active ones, which alone are ticked (R20). */
 export class Scheduler {
   readonly #clock: Clock;
   readonly #active: Set<Group> = new Set();
@@ -84,7 +84,7 @@ export class Scheduler {
     this.enqueue(group);
   }
 
-  /** Like `wake`, but the group may quiesce again as soon as its followers are caught up, as after a write (ADR 15). */
+  /** Like `wake`, but the group may quiesce again once its followers catch up, as after a write (ADR 15). */
   wakeBriefly(group: Group): void {
     if (!group.quiesced) return;
     const nowMs = this.#clock.nowMs();

@@ -57,7 +57,7 @@ export class Waiters {
     return { applied, dropped };
   }
 
-  /** Called after a snapshot at `index` is installed. The outcome of the entries that it covers is unknown. */
+  /** Called after a snapshot at `index` is installed. The outcome of entries that it covers is unknown. */
   settleBySnapshot(
     index: number,
     term: number,

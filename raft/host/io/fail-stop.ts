@@ -25,7 +25,7 @@ export class FailStop {
     return this.#stopped;
   }
 
-  /** Whether callbacks are suppressed too. After a fatal error, the outcome of in-flight writes is unknown (R8). */
+  /** Whether callbacks are suppressed too. A fatal error leaves in-flight writes' outcome unknown (R8). */
   get silent(): boolean {
     return this.#silent;
   }

@@ -52,7 +52,7 @@ export function rowRange(family: Range["family"], row: Uint8Array): Range {
   return { family, start: row, end: keyAfter(row) };
 }
 
-/** Rows that belong to the node and its host, not to a state machine. No snapshot may delete or write them (R40). */
+/** Rows of the node and its host, not of a state machine. No snapshot may delete or write them (R40). */
 export const hostRows: readonly Range[] = [
   { family: "raft", start: noBytes },
   { family: "meta", start: noBytes, end: Uint8Array.of(metaTags.shardState) },

@@ -3,7 +3,7 @@ import type { Clock } from "#runtime";
 import type { Batch, Engine, Range } from "#storage";
 import type { FailStop } from "./fail-stop.ts";
 
-/** Pause after a slice, as a multiple of its duration. Background work thus uses at most a quarter of the thread. */
+/** Pause after a slice, as a multiple of its duration. Background work uses at most 25 % of the thread. */
 const pauseFactor = 3;
 const pauseMsMin = 1;
 /** Maximum bytes read by one deletion slice. */

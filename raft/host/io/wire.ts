@@ -65,7 +65,7 @@ const has = {
 
 const contextBytesMax = 255;
 
-/** Limits on messages per body and entries per message. Each costs the receiver time, however small it is (R40). */
+/** Limits on messages per body and entries per message. Even a small one costs the receiver time (R40). */
 export const messagesMax = 4096;
 const entriesMax = 2 ** 14;
 

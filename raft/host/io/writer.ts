@@ -94,7 +94,7 @@ export class Writer {
     return isKnown ? Math.max(meanMs, oldestMs) : undefined;
   }
 
-  /** Whether a write has stalled. The node then stops sending heartbeats, so that other nodes take over (R8). */
+  /** Whether a write has stalled. The node then stops sending heartbeats, so that others take over (R8). */
   get isSlow(): boolean {
     const sinceMs = this.#inFlight[0];
     return sinceMs !== undefined && this.#clock.nowMs() - sinceMs > this.#timing.slowWriteMs;

@@ -126,7 +126,7 @@ export class Failover {
 
   readonly #wakeBriefly = (group: Group): void => this.#scheduler.wakeBriefly(group);
 
-  /** A restarted node leads no group, so the followers that quiesced under its previous process must wake (R20). */
+  /** A restarted node leads no group, so followers quiesced under its previous process must wake (R20). */
   nodeRestarted(node: NodeId, boot: BootId): void {
     for (const group of this.#followersOf(node)) {
       const { leaderBoot } = group.leadership;
@@ -154,7 +154,7 @@ export class Failover {
     );
   }
 
-  /** @param isGone - the leader's process has ended. A leader that is only silent may return before the campaign. */
+  /** @param isGone - the leader's process has ended. A merely silent one may return before the campaign. */
   #replaceLeader(group: Group, isGone: boolean): void {
     const lost = group.core.leader;
     if (isGone) this.#forgetLeader(group);

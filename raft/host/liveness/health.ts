@@ -13,7 +13,7 @@ const heartbeatsPerSyncs = 10;
 /** Cold nodes may have disks of very different kinds, so their syncs count as slow only from this multiple of `slowSyncMs`. */
 const coldFactor = 5;
 
-/** Monitors this node's disk for low space and slow syncs. An unhealthy node gives up its leaderships (R39). */
+/** Monitors this node's disk for low space and slow syncs. An unhealthy node gives up leadership (R39). */
 export class Health {
   readonly #engine: Engine;
   readonly #clock: Clock;

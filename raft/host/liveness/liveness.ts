@@ -17,7 +17,7 @@ export interface Heartbeat {
   readonly wallMicros: number;
   /** Time since its last completed sync, ms (R8). */
   readonly sinceSyncMs: number;
-  /** The node is giving up its leaderships and may stop at any moment, so it must not receive new ones (R35). */
+  /** The node is giving up its leaderships and may stop at any moment, so it must get no new ones (R35). */
   readonly draining: boolean;
   readonly ailment?: DiskCondition | undefined;
   /** Its recent sync latency, ms. */
@@ -148,7 +148,7 @@ export class Liveness {
     return node !== undefined && !this.#suspected.has(node);
   }
 
-  /** Counts only heartbeats, not other packets, because a node with a stalled disk withholds only heartbeats (R8). */
+  /** Counts only heartbeats, because a node with a stalled disk still sends its other packets (R8). */
   lastHeartbeatMs(node: NodeId): number | undefined {
     return this.#heartbeats.get(node)?.atMs;
   }
@@ -161,7 +161,7 @@ export class Liveness {
     return node;
   }
 
-  /** Must run after the sockets have been polled (R15). @returns the newly suspected and the recovered peers */
+  /** Must run after the sockets are polled (R15). @returns the newly suspected and the recovered peers */
   check(): { readonly lost: readonly NodeId[]; readonly back: readonly NodeId[] } {
     const nowMs = this.#clock.nowMs();
     const lost: NodeId[] = [];

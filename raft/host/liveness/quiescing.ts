@@ -52,7 +52,7 @@ export class Quiescing {
     this.#timing = parts.timing;
   }
 
-  /** Quiesces a leader if nothing is pending and all live followers are caught up. @returns whether it quiesced */
+  /** Quiesces a leader if nothing is pending and all live followers are caught up. @returns whether it did */
   quiesceIfIdle(group: Group, nowMs: number): boolean {
     const { core } = group;
     // Unsent messages would wake the followers again.
@@ -78,7 +78,7 @@ export class Quiescing {
     return true;
   }
 
-  /** Quiescing is the only time that a follower learns about the other replicas: all on live nodes are caught up. */
+  /** Only when it quiesces does a follower learn about the others: all on live nodes are caught up. */
   #quiesce(group: Group, wakeOn?: ReadonlySet<NodeId>): void {
     if (!this.#liveness.anySuspected) group.logAge.replicated(group.lastIndex);
     this.#scheduler.quiesce(group, wakeOn);
@@ -135,7 +135,7 @@ export class Quiescing {
     }
   }
 
-  /** Called after a quiesce request is stepped. Quiesces this follower if its state matches the leader's exactly. */
+  /** After a quiesce request is stepped, quiesces this follower if its state equals the leader's. */
   quiesceIfAgreed(group: Group, message: Message): void {
     const { core } = group;
     const isCaughtUp =

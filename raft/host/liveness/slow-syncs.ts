@@ -1,4 +1,4 @@
-/** Consecutive samples needed to declare the disk slow, and healthy again. The hysteresis stops leaders flapping. */
+/** Consecutive samples to declare the disk slow, and healthy again. The hysteresis stops leaders flapping. */
 const samplesToDegrade = 3;
 const samplesToRecover = 30;
 /** A disk is slow if its syncs take this many times the median of its peers. */

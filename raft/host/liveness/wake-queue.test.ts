@@ -23,7 +23,7 @@ function cluster() {
     [...h.hosts.values()].every(
       (host) => host.size.awake === 0 && groups.every((id) => h.hosts.has(host.view(id)?.leaderNode ?? 0)),
     );
-  /** Runs until every replica is quiesced and knows a live leader. @returns the most groups awake on one node */
+  /** Runs until all replicas quiesce under a live leader. @returns the most groups awake on one node */
   const settle = (): number => {
     let most = 0;
     for (let step = 0; !isSettled(); step++) {

@@ -135,7 +135,7 @@ export class WakeQueue {
     if (wasQuiesced && !group.quiesced) this.#admitted.set(group, this.#parts.clock.nowMs());
   }
 
-  /** A group without a live quorum would stay active, so such groups leave half of the window to the others. */
+  /** A group without a live quorum would stay active, so such groups leave half the window to the others. */
   #isWorthWaking(group: Group): boolean {
     const { scheduler, limits } = this.#parts;
     return scheduler.active.size < limits.wakeWindow / 2 || this.hasLiveQuorum(group);

@@ -44,7 +44,7 @@ export class LogStore implements LogReader {
   #last: number;
   #lastTerm: number;
   #hardState: HardState;
-  /** The lowest possible configuration change that the stored commit index does not cover; 0 if there is none. */
+  /** The lowest possible configuration change above the stored commit index; 0 if there is none. */
   #openConf = 0;
   #lastConf = 0;
   #applied: Applied;
@@ -54,7 +54,7 @@ export class LogStore implements LogReader {
   #cacheBytes = 0;
   /** Approximate size of the log rows: estimated on first use, then updated incrementally. */
   #bytes: number | undefined;
-  /** The inclusive range of rows at or below #truncated that a snapshot made obsolete and that may still exist. */
+  /** The inclusive range of rows at or below #truncated that a snapshot made obsolete but may remain. */
   #obsolete: { from: number; readonly to: number } | undefined;
 
   constructor(engine: Engine, group: GroupId) {
@@ -111,7 +111,7 @@ export class LogStore implements LogReader {
     return this.#applied;
   }
 
-  /** Updates the applied state in memory. Call `putApplied` on the batch that holds the state machine's rows. */
+  /** Updates the applied state in memory. Call `putApplied` on the batch of the state machine's rows. */
   setApplied(applied: Applied): void {
     this.#applied = applied;
   }
@@ -195,7 +195,7 @@ export class LogStore implements LogReader {
     batch.put("raft", hardStateRow(this.#group), hardStateValue(state));
   }
 
-  /** Replaces the log from the first entry's index onward. The truncated suffix is deleted in the same batch (R3). */
+  /** Replaces the log from the first entry's index on. The same batch deletes the truncated suffix (R3). */
   append(batch: Batch, entries: readonly Entry[]): void {
     const first = entries[0];
     const last = entries[entries.length - 1];

@@ -101,7 +101,7 @@ export class ConfChanges {
   }
 }
 
-/** Returns the configuration after `change`, or undefined if the change is invalid, as after an earlier void change. */
+/** The configuration after `change`, or undefined if it is invalid, as after an earlier void change. */
 function preview(group: Group, change: ConfChange): ConfState | undefined {
   try {
     return group.core.previewConfChange(change);

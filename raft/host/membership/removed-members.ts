@@ -36,7 +36,7 @@ export class RemovedMembers {
     this.#clock = clock;
   }
 
-  /** Captures the leader's view of the members before a change is applied. Returns undefined on other roles. */
+  /** Captures the leader's view of the members before a change is applied. Undefined in other roles. */
   before(group: Group): ReadonlyMap<ReplicaId, Member> | undefined {
     if (group.core.role !== "leader") return undefined;
     const members = new Map<ReplicaId, Member>();

@@ -22,7 +22,7 @@ function ownRanges(group: GroupId): Range[] {
 export interface Removal {
   readonly group: GroupId;
   readonly replica: ReplicaId;
-  /** The ranges still to delete. The destruction record lists them too, so that deletion resumes after a crash. */
+  /** The ranges still to delete. The destruction record lists them, so deletion resumes after a crash. */
   readonly ranges: Range[];
   readonly spared: readonly Range[];
   readonly waiting: (() => void)[];
@@ -107,7 +107,7 @@ export class Removals {
     }
   }
 
-  /** Starts deleting the rows of a destruction record that was found at start-up or is about to be written. */
+  /** Starts deleting the rows of a destruction record found at start-up or about to be written. */
   resume(group: GroupId, { replica, ranges }: ReplicaRecord): void {
     if (ranges === undefined) return;
     const removal: Removal = { group, replica, ranges: [...ranges], spared: [], waiting: [] };

@@ -28,7 +28,7 @@ interface ReplicasParts {
   readonly release: (group: Group) => void;
 }
 
-/** Manages the set of local replicas: opens stored ones, creates them for leaders' messages, and removes them. */
+/** Manages the local replicas: opens stored ones, creates them for leaders' messages, and removes them. */
 export class Replicas {
   readonly #parts: ReplicasParts;
 

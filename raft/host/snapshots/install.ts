@@ -27,7 +27,7 @@ export class Installs {
     this.#parts = parts;
   }
 
-  /** Installs in slices, so that other groups keep running (R13), then calls `then`. The marker must be durable. */
+  /** Installs in slices, so other groups keep running (R13), then calls `then`. The marker must be synced. */
   run(group: Group, then: () => void): void {
     const next = this.#begin(group.group);
     inSlices(this.#parts.clock, this.#parts.failStop, () => {

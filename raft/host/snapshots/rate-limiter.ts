@@ -64,7 +64,7 @@ export class RateLimiter {
     this.#tokens -= amount;
   }
 
-  /** Adjusts the rate for an acknowledgement that took `delayMs` longer than the fastest one of its stream. */
+  /** Adjusts the rate for an acknowledgement that took `delayMs` longer than the fastest of its stream. */
   acknowledged(delayMs: number): void {
     this.#share =
       delayMs > queueMs

@@ -160,7 +160,7 @@ export class SnapshotReceiver {
     return false;
   }
 
-  /** Called when the core ignored the snapshot because its log is up to date. The sender continues with appends. */
+  /** Called when the core ignored the snapshot because its log is up to date. The sender resumes appends. */
   ignored(group: GroupId): void {
     const staging = this.#staging.get(group);
     this.discard(group);

@@ -6,7 +6,7 @@ import type { Scheduler } from "../group/scheduler.ts";
 import type { FailStop } from "../io/fail-stop.ts";
 import type { Outbox } from "../io/outbox.ts";
 
-/** How long a follower has to apply the split, measured from the core's first attempt to send it a snapshot. */
+/** How long a follower has to apply the split, measured from the core's first try to send it a snapshot. */
 const graceMs = 1_000;
 const probeEveryMs = 50;
 
@@ -26,7 +26,7 @@ interface SplitGraceParts {
  */
 export class SplitGrace {
   readonly #parts: SplitGraceParts;
-  /** For each local child, its other initial members and the time at which the grace period of each started. */
+  /** For each local child, its other initial members and when the grace period of each started. */
   readonly #awaited: WeakMap<Group, Map<ReplicaId, number | undefined>> = new WeakMap();
 
   constructor(parts: SplitGraceParts) {

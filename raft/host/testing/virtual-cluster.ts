@@ -7,7 +7,7 @@ import { defaultLimits, defaultTiming, type HostLimits } from "../config.ts";
 import { Host } from "../host.ts";
 import type { HostOptions } from "../options.ts";
 
-/** The base of the in-process test clusters: a virtual clock, a simulated network, and a disk for each node. */
+/** The base of the in-process test clusters: a virtual clock, a simulated network, and a disk per node. */
 export class VirtualCluster<Id> {
   readonly clock: VirtualClock = new VirtualClock();
   readonly random: Random;

@@ -30,7 +30,7 @@ interface TickParts {
   readonly removed: RemovedMembers;
 }
 
-/** Periodic work. The timer only sets a flag; the turn evaluates timeouts after it has read the sockets (R15). */
+/** Periodic work. The timer only sets a flag; the turn evaluates timeouts after the socket poll (R15). */
 export class Ticks {
   readonly #parts: TickParts;
   #due = false;
