@@ -47,7 +47,10 @@ const isClient = (value: unknown): value is Kvorum => isObject(value) && typeof 
 
 const checkClient = is("a Kvorum client", isClient);
 
-/** A number is accepted as its digits. Anything else would give unrelated items one key, such as `[object Object]`. */
+/**
+ * A number is accepted as its digits. Anything else would give unrelated items one key, such as
+ * `[object Object]`.
+ */
 const checkText = is(
   "a string",
   (value) => typeof value === "string",
@@ -65,7 +68,8 @@ export function connect<Options extends AdapterOptions>(
   defaultPrefix: string,
   own: Readonly<Record<string, Check>> = {},
 ): Connection<Options> {
-  // Anything but options or a client is an address, so that a wrong type fails and does not select the default address.
+  // Anything but options or a client is an address, so that a wrong type fails and does not select the
+  // default address.
   const isAddresses = !isObject(argument) || "href" in argument;
   // Not `instanceof`: the client may come from the other module form.
   const given = isAddresses ? { urls: argument } : isClient(argument) ? { client: argument } : argument;
@@ -97,8 +101,8 @@ export function textOf(key: unknown, name: string, warn: Warn): string {
 }
 
 /**
- * Deletes an adapter's keys. Only `prefix: ""` in its options makes that every key of the keyspace, which is documented but
- * may come from an empty variable.
+ * Deletes an adapter's keys. Only `prefix: ""` in its options makes that every key of the keyspace, which is
+ * documented but may come from an empty variable.
  */
 export async function clearPrefix({ kv, warn }: Connection<unknown>, prefix: string): Promise<void> {
   if (prefix === "") warn("the adapter's prefix is empty, so clearing it deletes every key of the keyspace");
@@ -122,7 +126,8 @@ export function cacheTtl(ttl: unknown, unitMs = 1): { readonly ttl?: number } {
 }
 
 /**
- * Runs operations in batches. @throws KvorumError of the first that failed; others in its batch may have been applied
+ * Runs operations in batches. @throws KvorumError of the first that failed; others in its batch may have been
+ * applied
  */
 export async function doAll<R>(kv: Kvorum, operations: readonly Operation<R>[]): Promise<readonly R[]> {
   const all: R[] = [];

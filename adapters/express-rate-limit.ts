@@ -16,8 +16,8 @@ import {
 export type { AdapterOptions } from "./connection.ts";
 
 /**
- * Counts hits across all servers. Each hit counts once, even if it is retried after a lost response. Give independent
- * limiters different prefixes; the default `prefix` is `rate-limit/`.
+ * Counts hits across all servers. Each hit counts once, even if it is retried after a lost response. Give
+ * independent limiters different prefixes; the default `prefix` is `rate-limit/`.
  */
 export class KvorumRateLimitStore implements Store {
   readonly localKeys = false;
@@ -50,8 +50,9 @@ export class KvorumRateLimitStore implements Store {
   /** Takes one hit back. Does nothing if the window is over or the count is zero. */
   async decrement(key: string): Promise<void> {
     const name = this.#name(key);
-    // Transactions have no "greater than" condition. The last two operations cancel out, but they overflow, and so
-    // abort the transaction, exactly if the new count is negative. Unlike compare-and-swap, this needs no retries.
+    // Transactions have no "greater than" condition. The last two operations cancel out, but they overflow,
+    // and so abort the transaction, exactly if the new count is negative. Unlike compare-and-swap, this needs
+    // no retries.
     const steps = [-1, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER].map((by) => op.increment(name, by));
     try {
       await this.#kv.txn({ if: [when.exists(name)], then: steps });

@@ -1,5 +1,6 @@
 /**
- * A store for express-session and `@fastify/session`: `import { KvorumSessionStore } from "kvorum/express-session"`.
+ * A store for express-session and `@fastify/session`:
+ * `import { KvorumSessionStore } from "kvorum/express-session"`.
  * @module
  */
 import { type SessionData, Store } from "express-session";
@@ -21,7 +22,10 @@ const sessionCodec: Codec<SessionData> = {
   decode: async (bytes, contentType) => JSON.parse(await text.decode(bytes, contentType)),
 };
 
-/** Stores each session as JSON under `prefix` (default `sessions/`) plus its id. A session expires with its cookie. */
+/**
+ * Stores each session as JSON under `prefix` (default `sessions/`) plus its id. A session expires with its
+ * cookie.
+ */
 export class KvorumSessionStore extends Store {
   readonly #sessions: Keys<SessionData>;
   readonly #connection: Connection<unknown>;
@@ -94,8 +98,9 @@ export class KvorumSessionStore extends Store {
 }
 
 /**
- * The time until the session's cookie expires, in ms. A session that `get` returned is plain JSON: its cookie has
- * `expires` as a string, and no `maxAge`. `expires` is null or false for a cookie that ends with the browser.
+ * The time until the session's cookie expires, in ms. A session that `get` returned is plain JSON: its cookie
+ * has `expires` as a string, and no `maxAge`. `expires` is null or false for a cookie that ends with the
+ * browser.
  */
 function ttlMsOf({ cookie }: SessionData): number {
   const ms = cookie.expires ? new Date(cookie.expires).getTime() - Date.now() : cookie.maxAge;

@@ -1,5 +1,6 @@
 /**
- * A store for Keyv, and thus for cacheable, cache-manager and NestJS: `import { KeyvKvorum } from "kvorum/keyv"`.
+ * A store for Keyv, and thus for cacheable, cache-manager and NestJS:
+ * `import { KeyvKvorum } from "kvorum/keyv"`.
  * @module
  */
 import { EventEmitter } from "node:events";
@@ -41,7 +42,10 @@ export class KeyvKvorum extends EventEmitter implements KeyvStoreAdapter {
     this.#prefix = this.#connection.prefix;
   }
 
-  /** Keyv 6 reads this when it adopts a store, and Keyv 5 never does. The two expect different results of `deleteMany`. */
+  /**
+   * Keyv 6 reads this when it adopts a store, and Keyv 5 never does. The two expect different results of
+   * `deleteMany`.
+   */
   get capabilities(): undefined {
     this.#isKeyv6 = true;
     return undefined;

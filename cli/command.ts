@@ -52,7 +52,10 @@ export interface Command {
   /** Takes `-- CMD…`. */
   readonly passes: boolean;
   readonly settings: readonly Setting<unknown>[];
-  /** The settings that decide what the command deletes or overwrites. It rejects two different values for one of them. */
+  /**
+   * The settings that decide what the command deletes or overwrites. It rejects two different values for one
+   * of them.
+   */
   readonly targets?: readonly Setting<unknown>[];
   /** Loads the command's code on demand, so that no command pays for loading the others. */
   readonly load: () => Promise<Run>;

@@ -31,8 +31,8 @@ export type Problem = Received<"Problem">;
 
 /**
  * Maps an error response to an exit code.
- * @param writes - whether the request was a write. A write that fails with a server error may have been applied, unless
- *   the response states its outcome.
+ * @param writes - whether the request was a write. A write that fails with a server error may have been
+ *   applied, unless the response states its outcome.
  */
 export function exitCodeOf(problem: Problem, writes: boolean): ExitCode {
   if (problem.outcome === "unknown") return exitCodes.unknown;

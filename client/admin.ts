@@ -21,8 +21,9 @@ export interface PlanOptions {
 }
 
 /**
- * The admin API: nodes, shards, keyspaces and settings. Methods, fields and responses have the names of the HTTP API,
- * which every node documents at `/docs`. A long-running change returns an operation id: see `waitForOperation`.
+ * The admin API: nodes, shards, keyspaces and settings. Methods, fields and responses have the names of the
+ * HTTP API, which every node documents at `/docs`. A long-running change returns an operation id: see
+ * `waitForOperation`.
  */
 export interface Admin {
   getCluster(fields?: None, options?: Call): Returns<"Cluster">;
@@ -88,7 +89,8 @@ export interface Admin {
 }
 
 /**
- * Method and path. `*` stands for the first argument. A field named after `?` goes in the query instead of the body.
+ * Method and path. `*` stands for the first argument. A field named after `?` goes in the query instead of
+ * the body.
  */
 const routes: Readonly<Record<Exclude<keyof Admin, "waitForOperation">, string>> = {
   getCluster: "GET cluster",

@@ -32,8 +32,8 @@ export type Addresses = Address | readonly Address[];
 
 export interface KvorumOptions {
   /**
-   * Addresses of any nodes or routers of one cluster, as an array or separated by commas. Default: `KVORUM_URL`, then
-   * the page's origin in a browser, then `http://127.0.0.1:7401`.
+   * Addresses of any nodes or routers of one cluster, as an array or separated by commas. Default:
+   * `KVORUM_URL`, then the page's origin in a browser, then `http://127.0.0.1:7401`.
    */
   readonly urls?: Addresses | undefined;
   /** Another name for `urls`. */
@@ -95,11 +95,13 @@ const checkOptions = fields(table, isMisdirecting);
 const checkSurplus = fields({}, (field) => /key.?space|prefix/i.test(field));
 
 /**
- * @param surplus - a second argument of the constructor, as other clients take their options after the address
+ * @param surplus - a second argument of the constructor, as other clients take their options after the
+ *   address
  * @throws KvorumError `bad_parameter`
  */
 export function optionsOf(argument: Addresses | KvorumOptions, surplus: unknown): KvorumOptions {
-  // Anything but an options object is an address, so that a wrong type fails and does not select the default address.
+  // Anything but an options object is an address, so that a wrong type fails and does not select the default
+  // address.
   const given: Fields = isObject(argument) && !("href" in argument) ? argument : { urls: argument };
   const custom = (given["seams"] as Partial<Seams> | undefined)?.warn;
   const warn = once(typeof custom === "function" ? custom : defaultWarn);

@@ -24,8 +24,8 @@ const callers = new WeakMap<object, Caller>();
 /**
  * A client of a Kvorum cluster, for Node and browsers. It connects on the first call.
  *
- * A call fails over between addresses until it succeeds or times out. Writes carry an idempotency key, so a retried
- * write is applied at most once.
+ * A call fails over between addresses until it succeeds or times out. Writes carry an idempotency key, so a
+ * retried write is applied at most once.
  */
 export class Kvorum extends TypedKeys<Value> {
   readonly #options: KvorumOptions;
@@ -68,8 +68,8 @@ export class Kvorum extends TypedKeys<Value> {
   }
 
   /**
-   * Returns a view of the keys that start with `prefix`. Keys are passed and returned without the prefix. A codec gives
-   * the values a type: `kv.at("users/", json(User))`.
+   * Returns a view of the keys that start with `prefix`. Keys are passed and returned without the prefix. A
+   * codec gives the values a type: `kv.at("users/", json(User))`.
    */
   at(prefix: string): Keys<Value>;
   at<T>(prefix: string, codec: Codec<T>): Keys<T>;
@@ -102,11 +102,12 @@ export class Kvorum extends TypedKeys<Value> {
   }
 
   /**
-   * Runs `callback` as one serializable transaction over any keys, and returns its result. Its writes are applied together
-   * when it returns, and not at all if it throws. If another write has changed what it read, it runs again, so it must have
-   * no other effects. The timeout and the signal cover all runs, and end the call even if the callback hangs.
-   * @throws KvorumError `contention` if every run conflicted; `bad_parameter` if the callback returned before its reads;
-   * `conflict` if it overwrote its own reads outside `tx`; or what the callback throws
+   * Runs `callback` as one serializable transaction over any keys, and returns its result. Its writes are
+   * applied together when it returns, and not at all if it throws. If another write has changed what it read,
+   * it runs again, so it must have no other effects. The timeout and the signal cover all runs, and end the
+   * call even if the callback hangs.
+   * @throws KvorumError `contention` if every run conflicted; `bad_parameter` if the callback returned before
+   * its reads; `conflict` if it overwrote its own reads outside `tx`; or what the callback throws
    */
   transaction<R>(callback: (tx: Tx) => R | Promise<R>, options: TxOptions = {}): Promise<R> {
     const { keyspace = "default" } = this.#options;
@@ -117,8 +118,8 @@ export class Kvorum extends TypedKeys<Value> {
   }
 
   /**
-   * Opens a snapshot, which shows all shards at one point in time: `await using snapshot = await kv.snapshot()`. It renews
-   * itself until it is closed.
+   * Opens a snapshot, which shows all shards at one point in time:
+   * `await using snapshot = await kv.snapshot()`. It renews itself until it is closed.
    * @throws KvorumError `conflict` if `max_open_snapshots` are open
    */
   snapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
@@ -126,16 +127,16 @@ export class Kvorum extends TypedKeys<Value> {
   }
 
   /**
-   * Grants a lease that renews itself: `await using lease = await kv.lease({ ttl: "10s" })`. The keys that are put with
-   * `{ lease }`, in any keyspace, are deleted together when it ends.
+   * Grants a lease that renews itself: `await using lease = await kv.lease({ ttl: "10s" })`. The keys that
+   * are put with `{ lease }`, in any keyspace, are deleted together when it ends.
    */
   lease(options: LeaseOptions): Promise<Lease> {
     return grantLease(this.#space.caller, options);
   }
 
   /**
-   * Acquires a distributed lock: `await using lock = await kv.lock("jobs/nightly", { ttl: "10s" })`. The lock is not
-   * fair: when it is released, any waiter may get it.
+   * Acquires a distributed lock: `await using lock = await kv.lock("jobs/nightly", { ttl: "10s" })`. The lock
+   * is not fair: when it is released, any waiter may get it.
    * @throws KvorumError `conflict` if the lock is still held after `wait`
    */
   lock(key: Key, options: LockOptions): Promise<Lock> {

@@ -1,6 +1,6 @@
 /**
- * The Kvorum client for Node and browsers: `import { Kvorum } from "kvorum"`. It uses the HTTP API through `fetch`, and
- * has no dependencies.
+ * The Kvorum client for Node and browsers: `import { Kvorum } from "kvorum"`. It uses the HTTP API through
+ * `fetch`, and has no dependencies.
  * @module
  */
 export type { Admin, PlanOptions } from "./admin.ts";

@@ -189,8 +189,8 @@ export class TypedKeys<T> implements Keys<T> {
   }
 
   /**
-   * Whether the range is every key of this view. Only `{ all: true }` says so plainly (R66). An empty prefix, and `{}` in
-   * a view with a prefix, are documented to mean the same, but may come from an empty variable.
+   * Whether the range is every key of this view. Only `{ all: true }` says so plainly (R66). An empty prefix,
+   * and `{}` in a view with a prefix, are documented to mean the same, but may come from an empty variable.
    * @throws KvorumError `bad_parameter`
    */
   #deletesAll(range: Range): boolean {

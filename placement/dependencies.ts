@@ -117,7 +117,9 @@ export interface PlacementDependencies {
   readonly shards: ShardReporter;
   readonly orders: ShardOrders;
   readonly routes: RouteSink;
-  /** Nodes through which to find the placement leader: the members at join time and those in the last routes. */
+  /**
+   * Nodes through which to find the placement leader: the members at join time and those in the last routes.
+   */
   readonly seeds: () => readonly Address[];
   readonly events: PlacementEvents;
 }

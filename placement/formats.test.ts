@@ -8,7 +8,10 @@ import { emptyState } from "./state/state.ts";
 import { loadState, Tables } from "./state/tables.ts";
 import * as samples from "./testing/format-samples.ts";
 
-/** The bytes that released builds write. Add lines for new records. Change an existing line only to append an optional field. */
+/**
+ * The bytes that released builds write. Add lines for new records. Change an existing line only to append an
+ * optional field.
+ */
 interface Golden {
   readonly name: string;
   /** A message or a command, or the keys and values of rows. */

@@ -1,6 +1,6 @@
 /**
- * Decides which node holds which shard: the replicated state of group 0, the leader's scheduling, the agent on
- * every node, and the admin operations. See README.md.
+ * Decides which node holds which shard: the replicated state of group 0, the leader's scheduling, the agent
+ * on every node, and the admin operations. See README.md.
  * @module
  */
 

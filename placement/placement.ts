@@ -36,8 +36,8 @@ import { EventRing, type PlacementEvent } from "./state/events.ts";
 import { PlacementMachine } from "./state/machine.ts";
 
 /**
- * Placement on one node. It runs the agent on every node, the state machine on members of group 0, and the `Leader`
- * while this node leads that group.
+ * Placement on one node. It runs the agent on every node, the state machine on members of group 0, and the
+ * `Leader` while this node leads that group.
  */
 export class Placement {
   readonly #parts: PlacementDependencies;

@@ -1,6 +1,6 @@
 /**
- * Messaging between nodes: the `Transport` interface, its implementation `Mesh`, RPC on top of it, and the NATS `Wire`
- * below it. The simulated network is in `#transport/testing`.
+ * Messaging between nodes: the `Transport` interface, its implementation `Mesh`, RPC on top of it, and the
+ * NATS `Wire` below it. The simulated network is in `#transport/testing`.
  * @module
  */
 

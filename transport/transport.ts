@@ -3,7 +3,10 @@ import type { Address } from "#proto";
 /** The purpose of a message. The receiver registers one handler per channel. */
 export type Channel = "raft" | "request" | "response" | "bulk" | "event";
 
-/** `urgent` messages (votes, acknowledgements, heartbeats) bypass the flow-control window (R28); `normal` ones do not. */
+/**
+ * `urgent` messages (votes, acknowledgements, heartbeats) bypass the flow-control window (R28); `normal` ones
+ * do not.
+ */
 export type Priority = "urgent" | "normal";
 
 /** After `queued`, the next flush sends the message. With any other result, it was dropped unsent. */
@@ -27,11 +30,12 @@ export type TransportEvent =
   | { readonly kind: "peer_absent"; readonly address: Address };
 
 /**
- * At-most-once messaging between nodes. Each flush sends one packet per destination, and each packet identifies both
- * ends. The transport applies flow control, and fragments messages that exceed the network's packet limit.
+ * At-most-once messaging between nodes. Each flush sends one packet per destination, and each packet
+ * identifies both ends. The transport applies flow control, and fragments messages that exceed the network's
+ * packet limit.
  *
- * NATS may lose messages, but never duplicates them or reorders them within a connection. The simulated network may do
- * all three.
+ * NATS may lose messages, but never duplicates them or reorders them within a connection. The simulated
+ * network may do all three.
  */
 export interface Transport {
   readonly self: Address;
@@ -39,16 +43,17 @@ export interface Transport {
   readonly maxMessageBytes: number;
   readonly connected: boolean;
   /**
-   * Queues `body` for the next `flush`, which runs automatically after the next socket poll (`Clock.soon`) unless it is
-   * called earlier. A message to `self` bypasses the network: it is delivered after the next poll, and a response to it
-   * follows without another poll. The caller must not modify `body` afterwards.
+   * Queues `body` for the next `flush`, which runs automatically after the next socket poll (`Clock.soon`)
+   * unless it is called earlier. A message to `self` bypasses the network: it is delivered after the next
+   * poll, and a response to it follows without another poll. The caller must not modify `body` afterwards.
    */
   send(to: Address, channel: Channel, body: Uint8Array, priority?: Priority): SendResult;
   /** Sends one packet to each destination with queued messages. They reach the socket by `Clock.soon`. */
   flush(): void;
   /**
-   * Announces that the caller will `flush` after the next poll. The automatic flush waits for that call, so that one
-   * packet is sent instead of two. If the call does not come, the automatic flush runs one poll later.
+   * Announces that the caller will `flush` after the next poll. The automatic flush waits for that call, so
+   * that one packet is sent instead of two. If the call does not come, the automatic flush runs one poll
+   * later.
    */
   expectFlush(): void;
   /**
@@ -57,16 +62,17 @@ export interface Transport {
    */
   onFlush(beforeFlush: () => void): () => void;
   /**
-   * Registers the handler of a channel. `body` is a view that may pin a larger buffer, so copy what you retain. An
-   * exception from the handler is counted and logged with the sender's address; it never stops the reader.
+   * Registers the handler of a channel. `body` is a view that may pin a larger buffer, so copy what you
+   * retain. An exception from the handler is counted and logged with the sender's address; it never stops the
+   * reader.
    */
   handle(channel: Channel, handler: (from: Sender, body: Uint8Array) => void): void;
   onEvent(handler: (event: TransportEvent) => void): void;
   /** Registers a callback that runs once after each burst of received packets has been dispatched. */
   onBurstEnd(handler: () => void): void;
   /**
-   * Replaces the set of peers that receive heartbeats. `body` is called for each heartbeat; returning undefined
-   * suppresses the heartbeat (R8).
+   * Replaces the set of peers that receive heartbeats. `body` is called for each heartbeat; returning
+   * undefined suppresses the heartbeat (R8).
    */
   heartbeat(peers: readonly Address[], body: () => Uint8Array | undefined): void;
   onHeartbeat(handler: (from: Sender, body: Uint8Array) => void): void;

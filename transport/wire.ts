@@ -1,14 +1,14 @@
 /**
  * Called for each message of a subscription. `data` is a view that may pin a larger buffer.
- * @param noResponders - true if the server reports that a message with this reply subject had no subscriber; `data` is
- *   then empty
+ * @param noResponders - true if the server reports that a message with this reply subject had no subscriber;
+ *   `data` is then empty
  */
 export type WireHandler = (subject: string, data: Uint8Array, noResponders: boolean) => void;
 
 /**
- * The part of a publish/subscribe network that `Mesh` needs: unacknowledged, at-most-once delivery, ordered between one
- * publisher and one subscriber while both stay connected. The interface is small so that the same `Mesh` runs over NATS
- * and over the simulated network.
+ * The part of a publish/subscribe network that `Mesh` needs: unacknowledged, at-most-once delivery, ordered
+ * between one publisher and one subscriber while both stay connected. The interface is small so that the same
+ * `Mesh` runs over NATS and over the simulated network.
  */
 export interface Wire {
   readonly connected: boolean;
@@ -17,15 +17,15 @@ export interface Wire {
   /** Size limit of `data` in one publish. */
   readonly maxPayloadBytes: number;
   /**
-   * Publishes a message and takes ownership of `data`. Does nothing while disconnected, because the NATS client would
-   * buffer the message and silently drop it when it reconnects.
+   * Publishes a message and takes ownership of `data`. Does nothing while disconnected, because the NATS
+   * client would buffer the message and silently drop it when it reconnects.
    * @param reply - the subject on which the server reports "no responders"
    * @returns false if nothing was sent
    */
   publish(subject: string, data: Uint8Array, reply?: string): boolean;
   /**
-   * Subscribes to a subject, whose last token may be `*`. The subscription survives reconnects. An exception from the
-   * handler is logged and never stops the reader.
+   * Subscribes to a subject, whose last token may be `*`. The subscription survives reconnects. An exception
+   * from the handler is logged and never stops the reader.
    * @returns a function that unsubscribes
    */
   subscribe(subject: string, handler: WireHandler): () => void;

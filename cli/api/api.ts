@@ -10,14 +10,18 @@ import { errorCode, type Request, RetryPolicy, targetOf } from "./request.ts";
 
 export const defaultUrls: readonly string[] = ["http://127.0.0.1:7401"];
 const defaultTimeoutMs = 5000;
-/** The longest deadline that a server accepts, plus time for its response. A server that is silent for longer is stuck. */
+/**
+ * The longest deadline that a server accepts, plus time for its response. A server that is silent for longer
+ * is stuck.
+ */
 const attemptMsMax = 60_500;
 /** An idle stream sends a heartbeat every 5 s. */
 const silenceMsMax = 15_000;
 
 /**
- * The cluster at `--url`, through the client's retry loop. `--timeout` bounds all requests of one `Api` together; without
- * it, each request has 5 s. Every method throws a CommandError with the exit code of the failure.
+ * The cluster at `--url`, through the client's retry loop. `--timeout` bounds all requests of one `Api`
+ * together; without it, each request has 5 s. Every method throws a CommandError with the exit code of the
+ * failure.
  */
 export interface Api {
   call(request: Request): Promise<Reply>;

@@ -11,7 +11,10 @@ import {
 /** Query parameters. Undefined ones are omitted. */
 export type Query = Readonly<Record<string, string | Uint8Array | undefined>>;
 
-/** A write whose outcome is unknown is retried only if it is sent `once`, under an idempotency key, or is `harmless`. */
+/**
+ * A write whose outcome is unknown is retried only if it is sent `once`, under an idempotency key, or is
+ * `harmless`.
+ */
 export interface Request extends Omit<ClientRequest, "query" | "accepts"> {
   readonly query?: Query;
   /** The user's key for `once`. Default: a generated one. */
@@ -45,9 +48,9 @@ export class RequestError extends CommandError {
 }
 
 /**
- * Maps the failed attempts of one request to exit codes, and tells the client whether to go on. Unlike an application, a
- * command fails at once when no address accepts a connection: it goes on only while an address is untried or its
- * failure retryable, or to learn the outcome of a write.
+ * Maps the failed attempts of one request to exit codes, and tells the client whether to go on. Unlike an
+ * application, a command fails at once when no address accepts a connection: it goes on only while an address
+ * is untried or its failure retryable, or to learn the outcome of a write.
  */
 export class RetryPolicy {
   readonly #request: Request;
@@ -82,7 +85,8 @@ export class RetryPolicy {
     const error = this.#errorOf(failure, url, method !== "GET");
     this.#connected = Math.max(0, this.#connected - 1);
     const { status, retryable } = error.problem;
-    // An idempotent write has one result, whichever attempt receives it. Any other failure says nothing about earlier attempts.
+    // An idempotent write has one result, whichever attempt receives it. Any other failure says nothing about
+    // earlier attempts.
     const wasInDoubt = this.#error.exitCode === exitCodes.unknown;
     if (!wasInDoubt || status === 409 || status === 412) this.#error = error;
     if (error.exitCode === exitCodes.unavailable) {

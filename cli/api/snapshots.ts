@@ -9,7 +9,10 @@ import { RequestError } from "./request.ts";
 /** The TTL of a command's open snapshot. It bounds how long the snapshot outlives a killed command. */
 const keptTtlMs = 60_000;
 const renewEveryMs = 10_000;
-/** The pauses between the tries to open a backup's snapshot. Together they outlast the snapshot of a command that was killed. */
+/**
+ * The pauses between the tries to open a backup's snapshot. Together they outlast the snapshot of a command
+ * that was killed.
+ */
 const openPausesMs = [200, 1_000, 2_000, 5_000, 5_000, 10_000, 10_000, 15_000, 15_000];
 
 /** A retry may open a second snapshot, which expires unused. */
@@ -36,7 +39,10 @@ export async function deleteSnapshot(api: Api, id: string): Promise<Document> {
   return asDocument(await api.json({ method: "DELETE", path, harmless: true }));
 }
 
-/** Tries again while the cluster is too busy, a shard has no leader, or no place is free, but not beyond `--timeout`. */
+/**
+ * Tries again while the cluster is too busy, a shard has no leader, or no place is free, but not beyond
+ * `--timeout`.
+ */
 async function openForBackup(
   context: Pick<Context, "values" | "io">,
   keyspaces: readonly string[],

@@ -14,8 +14,8 @@ export interface Action {
 }
 
 /**
- * Builds a command from actions. A flag that does not apply to the action is rejected, because the user expects it to
- * have an effect.
+ * Builds a command from actions. A flag that does not apply to the action is rejected, because the user
+ * expects it to have an effect.
  * @param bare - runs if no action is given
  */
 export function withActions(

@@ -2,8 +2,8 @@ import type { Command } from "../command.ts";
 import { environmentName, type Sources, UsageError } from "./setting.ts";
 
 /**
- * Finds the settings whose value may not be the one that the user meant. Of a repeated flag the last value counts, and an
- * empty variable counts as unset. Messages omit the values, which may be secrets.
+ * Finds the settings whose value may not be the one that the user meant. Of a repeated flag the last value
+ * counts, and an empty variable counts as unset. Messages omit the values, which may be secrets.
  * @returns a warning for each
  * @throws UsageError if a flag that decides what is deleted or overwritten has several values
  */

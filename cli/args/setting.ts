@@ -1,6 +1,6 @@
 /**
- * Resolves settings from flags, the environment and a config file, in that order of precedence. One declaration covers
- * all three sources. The module does no I/O.
+ * Resolves settings from flags, the environment and a config file, in that order of precedence. One
+ * declaration covers all three sources. The module does no I/O.
  * @module
  */
 import { parseDurationMs } from "#client/duration";

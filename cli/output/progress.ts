@@ -13,8 +13,8 @@ export const failuresMax = 30;
 const barColumns = 24;
 
 /**
- * Polls an operation until it finishes. Progress goes to stderr: a bar on a terminal, lines otherwise. Interrupting the
- * command does not cancel the operation.
+ * Polls an operation until it finishes. Progress goes to stderr: a bar on a terminal, lines otherwise.
+ * Interrupting the command does not cancel the operation.
  * @throws CommandError if the operation failed or was cancelled
  */
 export async function follow(context: Context, id: string, done: string): Promise<number> {

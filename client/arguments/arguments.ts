@@ -1,6 +1,7 @@
 /**
- * What each parameter and option of the client accepts (R66, ADR 38). An argument is rejected if the call might not do
- * what its author meant, and accepted with a warning if the mistake is harmless. Limits are left to the server.
+ * What each parameter and option of the client accepts (R66, ADR 38). An argument is rejected if the call
+ * might not do what its author meant, and accepted with a warning if the mistake is harmless. Limits are left
+ * to the server.
  * @module
  */
 
@@ -104,7 +105,10 @@ export const codec: Check = optional((given, own, warn) => {
 
 /** Names that would select other keys. */
 const selecting = /^(key.?space|name.?space|prefix|start|end|snapshot)$/i;
-/** Names that this or another store uses for a lifetime, a condition or the identity of a write, and their misspellings. */
+/**
+ * Names that this or another store uses for a lifetime, a condition or the identity of a write, and their
+ * misspellings.
+ */
 const guarding =
   /ttl|^t[tl]l?$|expir|^[ep]x(p|at)?$|max.?age|life|to.?live|seconds|duration|until|leas|^(if|only|unless|when|prev|keep)|^([nx]x|cas|rev)$|revis|^version|match|etag|exist|absent|overwrite|replace|^create(.?only)?$|condition|idem|dry|codec/i;
 

@@ -1,6 +1,6 @@
 /**
- * Checks arguments at run time, because types do not protect JavaScript or `any` (R66, ADR 38). This file is the
- * mechanism; `arguments.ts` has the tables.
+ * Checks arguments at run time, because types do not protect JavaScript or `any` (R66, ADR 38). This file is
+ * the mechanism; `arguments.ts` has the tables.
  * @module
  */
 import { badParameter } from "../base/errors.ts";
@@ -106,7 +106,8 @@ export function listOf(check: Check): Check {
 
 /**
  * Checks an object. Its result is a copy with only the known fields that are not undefined.
- * @param isRisky - whether to ignore this unknown field could change what the call does, so that it is an error
+ * @param isRisky - whether to ignore this unknown field could change what the call does, so that it is an
+ *   error
  * @param rule - checks the fields together. `given` still has those that are undefined.
  */
 export function fields(
@@ -135,7 +136,10 @@ export function fields(
   };
 }
 
-/** Whether to ignore an unknown option of a client or adapter would send calls to the default keyspace or the default address. */
+/**
+ * Whether to ignore an unknown option of a client or adapter would send calls to the default keyspace or the
+ * default address.
+ */
 export function isMisdirecting(field: string, given: Fields): boolean {
   if (given[field] === undefined) return false;
   const hasAddress = (given["urls"] ?? given["url"] ?? given["client"]) !== undefined;

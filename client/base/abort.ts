@@ -8,8 +8,9 @@ class Callbacks extends Set<() => void> {
 const waiting = new WeakMap<AbortSignal, Callbacks>();
 
 /**
- * Calls `run` when `signal` aborts. All callbacks of a signal share one listener, which is removed with the last of them.
- * A listener for each would make Node warn of a leak at the eleventh, and take quadratic time to add.
+ * Calls `run` when `signal` aborts. All callbacks of a signal share one listener, which is removed with the
+ * last of them. A listener for each would make Node warn of a leak at the eleventh, and take quadratic time
+ * to add.
  * @returns a function that removes the callback
  */
 export function onAbort(signal: AbortSignal | undefined, run: () => void): () => void {

@@ -19,8 +19,8 @@ export interface Seams {
   /** Runs a function after the other callbacks of this event loop iteration. Defaults to a microtask. */
   readonly soon?: ((run: () => void) => void) | undefined;
   /**
-   * Reports that a call waits for a user's callback, until the returned function is called. The callback may wait for real
-   * I/O or forever, so a simulation must neither skip to the call's timeout nor stop its clock.
+   * Reports that a call waits for a user's callback, until the returned function is called. The callback may
+   * wait for real I/O or forever, so a simulation must neither skip to the call's timeout nor stop its clock.
    */
   readonly onCallback?: (() => Cancel) | undefined;
   /** Returns that many random bytes as hexadecimal digits. */

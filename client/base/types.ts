@@ -15,13 +15,14 @@ export type Json =
   | { readonly [name: string]: Json | undefined };
 
 /**
- * A string is stored as text, a `Uint8Array` as bytes, and anything else as JSON. Each is read back as the same type.
+ * A string is stored as text, a `Uint8Array` as bytes, and anything else as JSON. Each is read back as the
+ * same type.
  */
 export type Value = Json | Uint8Array;
 
 /**
- * The values that can be written to keys of type `T`. TypeScript never considers an `interface` assignable to `Json`,
- * because it can be augmented. So if `T` allows any JSON, the fields of `V` are checked one by one.
+ * The values that can be written to keys of type `T`. TypeScript never considers an `interface` assignable to
+ * `Json`, because it can be augmented. So if `T` allows any JSON, the fields of `V` are checked one by one.
  */
 export type Writable<T, V> = T | (Value extends T ? V & Plain<V> : never);
 
@@ -40,7 +41,8 @@ export type Duration = number | `${number}${"ms" | "s" | "m" | "h" | "d"}`;
 /**
  * The consistency level of a read.
  * - `linearizable`, the default: sees every write that was acknowledged before the read started.
- * - `leader`: the same without a quorum round trip, provided that the nodes' clocks run at about the same rate.
+ * - `leader`: the same without a quorum round trip, provided that the nodes' clocks run at about the same
+ *   rate.
  * - `stale`: served by the nearest replica, which may lag.
  * - `{ maxStaleness }`, `{ minRevision }`: a stale read that satisfies the given bound.
  * - `{ snapshot }`: reads the state at the open snapshot with this id.
@@ -75,8 +77,8 @@ export interface Write extends Call {
   /** The key expires after this time. Without it, a put removes any TTL that the key had. */
   readonly ttl?: Duration | undefined;
   /**
-   * 1 to 128 visible ASCII characters. Generated for each call by default. Pass one to retry a call safely after a
-   * restart.
+   * 1 to 128 visible ASCII characters. Generated for each call by default. Pass one to retry a call safely
+   * after a restart.
    */
   readonly idempotencyKey?: string | undefined;
 }
@@ -88,28 +90,32 @@ export interface KeepTtl {
 
 export interface Attach {
   /**
-   * Attaches the key to a lease, whose end deletes it. Cannot be combined with `ttl` or `keepTtl`. The put throws
-   * `no_such_lease` if the lease has ended, and `conflict` if it already has 256 other keys.
+   * Attaches the key to a lease, whose end deletes it. Cannot be combined with `ttl` or `keepTtl`. The put
+   * throws `no_such_lease` if the lease has ended, and `conflict` if it already has 256 other keys.
    */
   readonly lease?: Lease | string | undefined;
 }
 
 export interface OnInvalid {
   /**
-   * What a read of several keys does with a value that the codec rejects. `throw`, the default: the read fails. `skip`:
-   * the entry is left out. A function: the entry is left out, and the function receives the error, which has the `key`.
+   * What a read of several keys does with a value that the codec rejects. `throw`, the default: the read
+   * fails. `skip`: the entry is left out. A function: the entry is left out, and the function receives the
+   * error, which has the `key`.
    */
   readonly onInvalid?: "throw" | "skip" | ((error: KvorumError<"invalid_value">) => void) | undefined;
 }
 
-/** The condition of a write. It is checked atomically: of two writers that expect the same state, only one succeeds. */
+/**
+ * The condition of a write. It is checked atomically: of two writers that expect the same state, only one
+ * succeeds.
+ */
 export type If = { readonly ifRevision: number } | { readonly ifAbsent: true };
 
 /** A key with its value and metadata. */
 export interface Entry<T> {
   /**
-   * Identifies the key exactly, in any call. A byte that is not part of valid UTF-8 appears as the unpaired surrogate
-   * U+DC00 plus the byte.
+   * Identifies the key exactly, in any call. A byte that is not part of valid UTF-8 appears as the unpaired
+   * surrogate U+DC00 plus the byte.
    */
   readonly key: string;
   readonly keyBytes: Uint8Array;
@@ -144,8 +150,8 @@ export interface Counted {
 }
 
 /**
- * A prefix, a single key, or the keys from `start` (inclusive) to `end` (exclusive). Several fields select the keys that
- * satisfy all of them. `{ all: true }` selects all keys, and so does `{}` in a read.
+ * A prefix, a single key, or the keys from `start` (inclusive) to `end` (exclusive). Several fields select
+ * the keys that satisfy all of them. `{ all: true }` selects all keys, and so does `{}` in a read.
  */
 export type Range =
   | { readonly prefix: Key; readonly start?: Key; readonly end?: Key }
@@ -206,8 +212,9 @@ interface Gone {
 }
 
 /**
- * A stream that yields each change once, in order per key. It survives dropped connections, node failures and cluster
- * restarts. It ends when its signal aborts or the loop exits. `timeout` limits only the time to establish it.
+ * A stream that yields each change once, in order per key. It survives dropped connections, node failures and
+ * cluster restarts. It ends when its signal aborts or the loop exits. `timeout` limits only the time to
+ * establish it.
  */
 export interface Watch<T> extends AsyncIterable<Change<T>> {
   /** The latest resume token: that of the last change, or a later one after an idle period. */
@@ -215,8 +222,8 @@ export interface Watch<T> extends AsyncIterable<Change<T>> {
 }
 
 /**
- * A map of the keys in a range that a watch keeps current. While no server is reachable, it keeps its last state, and
- * it catches up afterwards. Its connection keeps the process alive until the map is closed.
+ * A map of the keys in a range that a watch keeps current. While no server is reachable, it keeps its last
+ * state, and it catches up afterwards. Its connection keeps the process alive until the map is closed.
  */
 export interface Live<T> extends ReadonlyMap<string, Entry<T>>, Disposable {
   /** Aborted when the map stops being updated: it was closed, or it met an error that retries cannot fix. */
@@ -241,8 +248,8 @@ export interface LockOptions extends Call {
 /** A lock, held exclusively until `lost` is aborted. It keeps the process alive until it is released. */
 export interface Lock extends AsyncDisposable {
   /**
-   * Fencing token, which increases with each holder. The protected resource should reject a token below the highest
-   * that it has seen, because a paused process may not know yet that it has lost the lock.
+   * Fencing token, which increases with each holder. The protected resource should reject a token below the
+   * highest that it has seen, because a paused process may not know yet that it has lost the lock.
    */
   readonly fence: number;
   /** Aborted as soon as another process may hold the lock. The reason says why. */
@@ -260,21 +267,27 @@ export interface LeaseOptions extends Call {
 export interface Lease extends AsyncDisposable {
   readonly id: string;
   /**
-   * Aborted before the lease can have expired, and at the next renewal after another process has revoked it. The reason
-   * says why. A paused process learns this late, so guard important writes with `when.lease`.
+   * Aborted before the lease can have expired, and at the next renewal after another process has revoked it.
+   * The reason says why. A paused process learns this late, so guard important writes with `when.lease`.
    */
   readonly lost: AbortSignal;
-  /** Stops the renewals and ends the lease. Resolves once its keys are gone. Disposal does the same, but never throws. */
+  /**
+   * Stops the renewals and ends the lease. Resolves once its keys are gone. Disposal does the same, but never
+   * throws.
+   */
   revoke(options?: Call): Promise<void>;
 }
 
-/** Operations on keys whose values have type `T`. Failed calls throw a `KvorumError`; an invalid argument gives `bad_parameter`. */
+/**
+ * Operations on keys whose values have type `T`. Failed calls throw a `KvorumError`; an invalid argument
+ * gives `bad_parameter`.
+ */
 export interface Keys<T> {
   /** Reads a key. @returns null if the key is absent */
   get(key: Key, options?: Read): Promise<Entry<T> | null>;
   /**
-   * Reads several keys in as few requests as possible. The result is not a snapshot: each key is read independently. An
-   * absent or skipped entry is null.
+   * Reads several keys in as few requests as possible. The result is not a snapshot: each key is read
+   * independently. An absent or skipped entry is null.
    */
   getMany<const K extends readonly Key[]>(
     keys: K,
@@ -289,7 +302,8 @@ export interface Keys<T> {
   /** Deletes a key. `deleted` says whether it existed. */
   delete(key: Key, options?: Write): Promise<{ readonly deleted: boolean }>;
   /**
-   * Atomically adds `by` (default 1) to a counter. An absent key counts as 0, and `ttl` applies only in that case.
+   * Atomically adds `by` (default 1) to a counter. An absent key counts as 0, and `ttl` applies only in that
+   * case.
    * @throws KvorumError `not_a_number`, `out_of_range`
    */
   increment(key: Key, by?: number, options?: Write): Promise<Counted>;
@@ -300,12 +314,14 @@ export interface Keys<T> {
     options?: Omit<Write, "ttl"> & { readonly ifRevision?: number },
   ): Promise<Done | Refused>;
   /**
-   * Read-modify-write with optimistic concurrency. `change` receives the current value, or null if the key is absent,
-   * and returns the new value, or null to delete the key. It is called again if another write intervenes. Without `ttl`
-   * or `keepTtl` the key no longer expires. With `keepTtl`, `ttl` or `lease` applies only if the update creates the key.
+   * Read-modify-write with optimistic concurrency. `change` receives the current value, or null if the key is
+   * absent, and returns the new value, or null to delete the key. It is called again if another write
+   * intervenes. Without `ttl` or `keepTtl` the key no longer expires. With `keepTtl`, `ttl` or `lease`
+   * applies only if the update creates the key.
    * @returns the new entry, or null if the key is now absent
    * @throws KvorumError `timeout`, even if `change` hangs; `conflict` if `change` writes the key itself;
-   * `idempotency_conflict` with the outcome `unknown` if an earlier call with this `idempotencyKey` has written
+   * `idempotency_conflict` with the outcome `unknown` if an earlier call with this `idempotencyKey` has
+   * written
    */
   update(
     key: Key,
@@ -316,8 +332,8 @@ export interface Keys<T> {
   /** Iterates over a range in key order. */
   scan(range: Range, options?: ScanOptions): Scan<T>;
   /**
-   * Deletes all keys in a range; `{ all: true }` deletes every key. This is not atomic: a key that is written meanwhile may
-   * or may not survive.
+   * Deletes all keys in a range; `{ all: true }` deletes every key. This is not atomic: a key that is written
+   * meanwhile may or may not survive.
    * @throws KvorumError `bad_parameter` if the range has an unknown or undefined field, or an empty `end`
    */
   deleteRange(range: Range, options?: Call): Promise<{ readonly deleted: number }>;

@@ -37,10 +37,11 @@ const unreleasedByCaller = new WeakMap<Caller, readonly Unreleased[]>();
 /**
  * Applies a read-modify-write at most once per idempotency key of the user (R67, ADR 39).
  *
- * A server records one request per key, even a commit whose conditions failed, and rejects every other. Each run has a
- * different commit, so the commits take numbered slots, each with its own derived key. A call moves on to the next slot
- * only if the current one has certainly failed. It leaves two kinds of records, which change no key:
- * a *claim* on the keys of the scope before the commit, and a *release* after a commit that failed.
+ * A server records one request per key, even a commit whose conditions failed, and rejects every other. Each
+ * run has a different commit, so the commits take numbered slots, each with its own derived key. A call moves
+ * on to the next slot only if the current one has certainly failed. It leaves two kinds of records, which
+ * change no key: a *claim* on the keys of the scope before the commit, and a *release* after a commit that
+ * failed.
  */
 export class CommitSlots {
   readonly #space: Space;
@@ -60,7 +61,8 @@ export class CommitSlots {
 
   /**
    * @param encode - encodes the commit's values. A codec that rejects one counts as an error of the callback.
-   * @throws KvorumError `idempotency_conflict` with the outcome `unknown` if an earlier call may have committed
+   * @throws KvorumError `idempotency_conflict` with the outcome `unknown` if an earlier call may have
+   *   committed
    */
   async commit<T>(scopeOf: () => Scope, encode: () => unknown, send: Send<T>): Promise<T | undefined> {
     if (this.#id === "") return send(this.#deadline.call());
@@ -98,8 +100,9 @@ export class CommitSlots {
   }
 
   /**
-   * Called before a callback's error is passed on. The error may result from the writes of an earlier call, as "sold out"
-   * does after the last item was ordered, and would then wrongly suggest that nothing was applied.
+   * Called before a callback's error is passed on. The error may result from the writes of an earlier call,
+   * as "sold out" does after the last item was ordered, and would then wrongly suggest that nothing was
+   * applied.
    * @throws as `commit` does
    */
   async checkUnused(error: unknown, keysOf: () => readonly Located[]): Promise<void> {
@@ -165,7 +168,8 @@ export class CommitSlots {
       keys.map(async ({ keyspace, key }) => {
         const bodies = (...parts: Condition[]): Promise<object[]> =>
           bodiesOf(parts.map((part) => (keyspace === keyspaceOf(path) ? part : inKeyspace(keyspace, part))));
-        // Servers record only requests that may write. These conditions contradict each other, so this one never does.
+        // Servers record only requests that may write. These conditions contradict each other, so this one
+        // never does.
         const body = JSON.stringify({
           if: await bodies(when.value(key, content), when.absent(key)),
           then: await bodies(op.increment(key, 0)),
@@ -182,7 +186,10 @@ export class CommitSlots {
   }
 }
 
-/** An idempotency key of at most 128 characters. A UUID keeps its form and time, so that it expires like the original. */
+/**
+ * An idempotency key of at most 128 characters. A UUID keeps its form and time, so that it expires like the
+ * original.
+ */
 function derived(id: string, name: string): string {
   let hash = 0x811c9dc5;
   for (const char of `${id} ${name}`) hash = Math.imul(hash ^ char.charCodeAt(0), 0x01000193);

@@ -6,7 +6,10 @@ import type { Caller } from "../calls/caller.ts";
 
 export type Settled<R> = { readonly value: R } | { readonly error: unknown };
 
-/** The time limit and the signal of a call that consists of several requests, and perhaps runs of a user's callback. */
+/**
+ * The time limit and the signal of a call that consists of several requests, and perhaps runs of a user's
+ * callback.
+ */
 export class Deadline {
   readonly #seams: Pick<Seams, "nowMs" | "after" | "onCallback">;
   readonly #options: Call;

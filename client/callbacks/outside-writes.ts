@@ -1,7 +1,7 @@
 /**
- * Detects a callback that invalidates its own reads by writing through the client. Each of its runs would conflict, and
- * would apply that write again (R67). This needs `AsyncLocalStorage`, which tells the callback's calls from concurrent
- * ones; browsers have none.
+ * Detects a callback that invalidates its own reads by writing through the client. Each of its runs would
+ * conflict, and would apply that write again (R67). This needs `AsyncLocalStorage`, which tells the
+ * callback's calls from concurrent ones; browsers have none.
  * @module
  */
 

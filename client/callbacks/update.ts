@@ -50,8 +50,8 @@ export async function update<T>(
     }
     const { value } = result;
     if (value === null && old === null) return null;
-    // The server keeps the TTL. One computed from `old` would drift, and would undo a concurrent touch, which leaves the
-    // revision unchanged.
+    // The server keeps the TTL. One computed from `old` would drift, and would undo a concurrent touch, which
+    // leaves the revision unchanged.
     const keeps = keepTtl === true && old !== null;
     const done = await slots.commit(
       () => ({ keys: [own], home: "update" }),

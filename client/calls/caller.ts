@@ -27,12 +27,16 @@ const pauseMsMax = 1_000;
 /** The longest timeout that servers accept. */
 const serverMsMax = 60_000;
 /**
- * The server's timeout is shorter than the client's by up to this much, so that it can still report a write's outcome.
+ * The server's timeout is shorter than the client's by up to this much, so that it can still report a write's
+ * outcome.
  */
 const responseMarginMsMax = 500;
 /** An attempt gets at least a third of the remaining time, however many addresses are left. */
 const sharesMax = 3;
-/** With one address, a renewal is hedged more often than other calls: it is cheap, and its failure loses a lock or lease. */
+/**
+ * With one address, a renewal is hedged more often than other calls: it is cheap, and its failure loses a
+ * lock or lease.
+ */
 const renewalSharesMax = 6;
 /** With one address, the longest wait before another attempt. */
 const stepMsMax = 20_000;
@@ -52,7 +56,10 @@ export interface Request {
   readonly query?: Query | undefined;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array;
-  /** The request needs an idempotency key or a sequence number. All other requests are safe to repeat without one. */
+  /**
+   * The request needs an idempotency key or a sequence number. All other requests are safe to repeat without
+   * one.
+   */
   readonly once?: boolean;
   /** Error codes that are returned as responses instead of thrown. */
   readonly accepts?: readonly Code[];
@@ -82,9 +89,10 @@ export interface CallOptions extends Call {
 }
 
 /**
- * Sends requests with failover: tries the addresses in turn, with backoff between rounds, until one succeeds or the
- * call times out. A call starts with the address of its key's leader, or else with the one that last succeeded.
- * A single address may be a load balancer, so it gets hedged attempts in place of a failover (ADR 42).
+ * Sends requests with failover: tries the addresses in turn, with backoff between rounds, until one succeeds
+ * or the call times out. A call starts with the address of its key's leader, or else with the one that last
+ * succeeded. A single address may be a load balancer, so it gets hedged attempts in place of a failover (ADR
+ * 42).
  */
 export class Caller<R extends HttpResponse = HttpResponse> {
   declare readonly seams: Omit<Seams, "fetch">;
@@ -140,8 +148,8 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   }
 
   /**
-   * @param read - consumes the response. It is part of the attempt, so it is timed and retried with it. `isInDoubt` tells
-   *   whether another attempt may have been applied.
+   * @param read - consumes the response. It is part of the attempt, so it is timed and retried with it.
+   *   `isInDoubt` tells whether another attempt may have been applied.
    */
   open<T>(
     request: Request,
@@ -247,8 +255,9 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   }
 
   /**
-   * Closes an address's idle connections after a request has had no response for `silentMs`, because they may lead to the same
-   * hung node. Connections that have responded since the last closing are kept, unless that was early in the silence.
+   * Closes an address's idle connections after a request has had no response for `silentMs`, because they may
+   * lead to the same hung node. Connections that have responded since the last closing are kept, unless that
+   * was early in the silence.
    */
   #closeIdle(at: number, silentMs: number): void {
     const nowMs = this.seams.nowMs();
@@ -333,8 +342,9 @@ function stepMsOf({ path, query }: Request, timeoutMs: number): number {
 }
 
 /**
- * Whether a request has an effect that servers do not deduplicate. A healthy server must have finished one attempt before the
- * next starts, or the loser would go on deleting a range after the call has returned, or leave a snapshot open.
+ * Whether a request has an effect that servers do not deduplicate. A healthy server must have finished one
+ * attempt before the next starts, or the loser would go on deleting a range after the call has returned, or
+ * leave a snapshot open.
  */
 function isExclusive({ method, path, once }: Request): boolean {
   return !once && method !== "GET" && (method !== "POST" || path === "/v1/snapshots");
@@ -383,15 +393,19 @@ class CallState {
     if (this.#inDoubt || failure.isPartial || this.rejectsId(failure)) this.#isIdUnused = false;
   }
 
-  /** Whether the failure may be a rejection of the idempotency key or sequence number, which no attempt has used yet. */
+  /**
+   * Whether the failure may be a rejection of the idempotency key or sequence number, which no attempt has
+   * used yet.
+   */
   rejectsId({ code }: Failure): boolean {
     return this.#isIdUnused && (code === "bad_parameter" || code === "idempotency_expired");
   }
 
   failure(last: Failure): KvorumError {
     const { method, path, once } = this.request;
-    // A final 409 or 412 is the recorded result for the idempotency key, so it covers all attempts. Other errors do not,
-    // and neither does `cross_shard`: during an upgrade, one router may reject what another has committed.
+    // A final 409 or 412 is the recorded result for the idempotency key, so it covers all attempts. Other
+    // errors do not, and neither does `cross_shard`: during an upgrade, one router may reject what another
+    // has committed.
     const isSettled =
       (last.status === 409 || last.status === 412) && !last.retryable && last.code !== "cross_shard";
     const outcome = this.#inDoubt && !isSettled ? "unknown" : last.outcome;

@@ -45,8 +45,8 @@ interface NetworkError {
 }
 
 /**
- * Whether the error is a failure to connect, which alone proves that nothing was sent (R24). For most codes only the system
- * call shows that: an established socket also reports `EHOSTUNREACH`, from `read` or `write`.
+ * Whether the error is a failure to connect, which alone proves that nothing was sent (R24). For most codes
+ * only the system call shows that: an established socket also reports `EHOSTUNREACH`, from `read` or `write`.
  */
 function isUnconnected({ code = "", message = "", syscall, errors }: NetworkError): boolean {
   if (Array.isArray(errors) && errors.length > 0) return errors.every(isUnconnected);

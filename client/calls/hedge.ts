@@ -26,9 +26,10 @@ interface Hedge extends Limit {
 }
 
 /**
- * Hedged requests to one address, which may be a load balancer with a hung node behind it. While no attempt has a result,
- * another starts after each step. Earlier ones stay in flight, because the client cannot tell a hung node from a slow call.
- * The first result ends all others. A failure is returned only after all have ended, since any may still be applied (R24).
+ * Hedged requests to one address, which may be a load balancer with a hung node behind it. While no attempt
+ * has a result, another starts after each step. Earlier ones stay in flight, because the client cannot tell a
+ * hung node from a slow call. The first result ends all others. A failure is returned only after all have
+ * ended, since any may still be applied (R24).
  */
 export function hedge<T>(options: HedgeOptions<T>): Promise<Tried<T>> {
   const { seams, stepMs, endMs, attempt, onOverdue, onFailure } = options;

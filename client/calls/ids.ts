@@ -4,8 +4,8 @@ import type { Seams } from "../base/seams.ts";
 const skewMsMax = 5_000;
 
 /**
- * Generates idempotency keys. They are UUIDv7s, whose timestamp tells a server whether the key's record may have
- * expired. The timestamp therefore follows the servers' clock, not the local one.
+ * Generates idempotency keys. They are UUIDv7s, whose timestamp tells a server whether the key's record may
+ * have expired. The timestamp therefore follows the servers' clock, not the local one.
  */
 export class WriteIds {
   readonly #seams: Pick<Seams, "wallMs" | "hex">;

@@ -33,8 +33,9 @@ export interface LeadersOptions {
 }
 
 /**
- * Finds the address of the node that leads a key's shard (ADR 24). This is only a hint, because every node forwards
- * requests: no call waits for routes, and no result depends on them. Only the configured addresses are ever used.
+ * Finds the address of the node that leads a key's shard (ADR 24). This is only a hint, because every node
+ * forwards requests: no call waits for routes, and no result depends on them. Only the configured addresses
+ * are ever used.
  */
 export class Leaders {
   readonly #options: LeadersOptions;

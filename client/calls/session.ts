@@ -1,12 +1,15 @@
-/** A client opens a session after this many writes within `busyMs`, so that short-lived clients take no place in shards. */
+/**
+ * A client opens a session after this many writes within `busyMs`, so that short-lived clients take no place
+ * in shards.
+ */
 const busyWrites = 64;
 const busyMs = 10_000;
 /** Shards keep an idle client session for 10 minutes. A longer call needs an idempotency key. */
 const timeoutMsMax = 300_000;
 
 /**
- * Numbers the writes of a busy client, so that shards deduplicate their retries without storing a row for each (R59;
- * ADR 25). Each attempt carries the low watermark: the lowest number whose call has not ended.
+ * Numbers the writes of a busy client, so that shards deduplicate their retries without storing a row for
+ * each (R59; ADR 25). Each attempt carries the low watermark: the lowest number whose call has not ended.
  */
 export class ClientSession {
   readonly #newId: () => string;
@@ -30,7 +33,10 @@ export class ClientSession {
     if (++this.#writes >= this.#writesMin) this.#isOpen = true;
   }
 
-  /** Returns to idempotency keys. A proxy may reject sessions every time, so the next one needs twice as many writes. */
+  /**
+   * Returns to idempotency keys. A proxy may reject sessions every time, so the next one needs twice as many
+   * writes.
+   */
   onRejected(): void {
     if (this.#isOpen) this.#writesMin *= 2;
     this.#isOpen = false;

@@ -25,10 +25,12 @@ export async function acquireLock(
     if (nowMs() >= endMs) {
       throw conflict(`the lock has been held since revision ${taken.current}`);
     }
-    // Polls as well as watches: after a mass expiry, the key's `expire` event comes seconds after it is absent.
+    // Polls as well as watches: after a mass expiry, the key's `expire` event comes seconds after it is
+    // absent.
     await atMost(caller.seams, endMs - nowMs(), call.signal, (signal) => {
       const done = new AbortController();
-      // Not `AbortSignal.any`: it would pass on the reason `timedOut`, which `sleep` takes for a normal wake-up.
+      // Not `AbortSignal.any`: it would pass on the reason `timedOut`, which `sleep` takes for a normal
+      // wake-up.
       const stop = (): void => done.abort();
       signal.addEventListener("abort", stop);
       const options = { ...call, signal: done.signal };

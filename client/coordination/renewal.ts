@@ -5,7 +5,8 @@ import type { Call, Duration } from "../base/types.ts";
 import { sleep } from "../base/within.ts";
 
 /**
- * A TTL expires by the leader's clock. The next leader's can be this far ahead: each is within 500 ms of a third clock.
+ * A TTL expires by the leader's clock. The next leader's can be this far ahead: each is within 500 ms of a
+ * third clock.
  */
 const skewMs = 1_000;
 

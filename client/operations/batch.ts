@@ -57,8 +57,9 @@ export async function getMany<T>(
 }
 
 /**
- * If an operation fails with a retryable error, the whole batch is resent with the same idempotency key, so nothing is
- * applied twice. A batch with several operations on one key is not resent, because that could reorder them.
+ * If an operation fails with a retryable error, the whole batch is resent with the same idempotency key, so
+ * nothing is applied twice. A batch with several operations on one key is not resent, because that could
+ * reorder them.
  */
 async function send(
   { caller, path }: Space,

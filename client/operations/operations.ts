@@ -176,7 +176,10 @@ export function bodiesOf(parts: readonly Condition[], warn?: Warn): Promise<obje
   return Promise.all(parts.map(({ body }) => body(warn)));
 }
 
-/** Adds checks to the functions that create parts. A part has no client yet, so it keeps its warnings until it is sent. */
+/**
+ * Adds checks to the functions that create parts. A part has no client yet, so it keeps its warnings until it
+ * is sent.
+ */
 function checked<T extends object>(scope: string, create: T, signatures: Record<keyof T, Signature>): T {
   const entries = Object.entries<Signature>(signatures).map(([name, signature]) => {
     const check = checker(scope + name, signature);

@@ -28,8 +28,9 @@ type StepResults<Steps extends readonly Operation<unknown>[]> = {
 };
 
 /**
- * @throws KvorumError `contention`, or the error of a failed operation; nothing was applied then. `invalid_value` with
- * the outcome `unknown` means that the transaction was applied, but a codec rejects a value that it read.
+ * @throws KvorumError `contention`, or the error of a failed operation; nothing was applied then.
+ * `invalid_value` with the outcome `unknown` means that the transaction was applied, but a codec rejects a
+ * value that it read.
  */
 export async function runTransaction<
   const Then extends readonly Operation<unknown>[],

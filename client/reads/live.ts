@@ -45,7 +45,8 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
   constructor(signal: AbortSignal | undefined) {
     super();
     this.lost = this.#control.signal;
-    // Not `AbortSignal.any`, which in Node leaves a reference in `signal` for each map, also after it is closed.
+    // Not `AbortSignal.any`, which in Node leaves a reference in `signal` for each map, also after it is
+    // closed.
     const stop = (): void => this.close(signal?.reason);
     if (signal?.aborted) stop();
     else this.lost.addEventListener("abort", onAbort(signal, stop));
@@ -83,7 +84,8 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
       };
       this.#read(watch, ready).catch((error: unknown) => {
         reject(error);
-        // No call is left to throw the error, and a program that ignores `lost` would read old values forever.
+        // No call is left to throw the error, and a program that ignores `lost` would read old values
+        // forever.
         if (isLoaded && !this.lost.aborted) warn?.(`live: the map has stopped following changes: ${error}`);
         this.close(error);
       });

@@ -53,8 +53,8 @@ export interface SnapshotKeyspace extends SnapshotKeys<Value> {
 }
 
 /**
- * The state of all shards at one point in time. It renews itself until it is closed or the program drops it, and does not
- * keep the process alive.
+ * The state of all shards at one point in time. It renews itself until it is closed or the program drops it,
+ * and does not keep the process alive.
  */
 export interface Snapshot extends SnapshotKeyspace, AsyncDisposable {
   /** Any client can read the snapshot with `consistency: { snapshot: id }`. */
@@ -86,7 +86,8 @@ export async function openSnapshot(
     { method: "POST", path: "/v1/snapshots", headers, body },
     call,
   );
-  // Every method and every scan refers to this object, so it is collected only after the program has dropped them all.
+  // Every method and every scan refers to this object, so it is collected only after the program has dropped
+  // them all.
   const held: Held = { snapshot: id };
   const control = new AbortController();
   void keepOpen(caller, id, new WeakRef(held), msOf(ttl), control.signal);
@@ -98,7 +99,10 @@ export async function openSnapshot(
   return { ...keyspaceAt(own, held, caller), id, keyspace, close, [Symbol.asyncDispose]: close };
 }
 
-/** Servers take a prefix or bounds, but not both, and no empty range. The scope of an empty intersection is one key. */
+/**
+ * Servers take a prefix or bounds, but not both, and no empty range. The scope of an empty intersection is
+ * one key.
+ */
 function scopeOf(prefix: Key | undefined, start: Key | undefined, end: Key | undefined): object {
   const bound = (key: Key | undefined) => (key === undefined ? key : toJson(key));
   if (prefix === undefined || (start ?? end) === undefined)
@@ -117,8 +121,9 @@ interface Held {
 const heldByScans = new WeakMap<object, Held>();
 
 /**
- * Renews a snapshot until `signal` aborts, the snapshot is gone, or the program has dropped it: `held` was collected, and the
- * client has not read by the id for a whole TTL. The wait between two renewals does not keep the process alive.
+ * Renews a snapshot until `signal` aborts, the snapshot is gone, or the program has dropped it: `held` was
+ * collected, and the client has not read by the id for a whole TTL. The wait between two renewals does not
+ * keep the process alive.
  */
 async function keepOpen(
   caller: Caller,

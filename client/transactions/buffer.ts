@@ -166,7 +166,10 @@ export class TxBuffer {
     return this.#hasChanged || this.#reads.isSnapshotGone;
   }
 
-  /** Whether the reads may have seen different states. One linearizable read cannot, nor can those of a fixed state. */
+  /**
+   * Whether the reads may have seen different states. One linearizable read cannot, nor can those of a fixed
+   * state.
+   */
   get needsValidation(): boolean {
     return !this.#reads.isFixed && (this.#scans.length > 0 || this.#states("read").length > 1);
   }
@@ -194,8 +197,8 @@ export class TxBuffer {
   }
 
   /**
-   * The scope of an idempotency key. The first read does not depend on the stored data, so a repeat has it on every
-   * branch. The lowest key does not depend on the order of the reads.
+   * The scope of an idempotency key. The first read does not depend on the stored data, so a repeat has it on
+   * every branch. The lowest key does not depend on the order of the reads.
    */
   scope(): Scope {
     const [read, written] = [this.#states("read"), this.#states("written")];

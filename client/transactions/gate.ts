@@ -32,13 +32,15 @@ class OnDemand<T> extends Promise<T> {
 }
 
 /**
- * Keeps a run from committing while a part of its callback is still at work (R67). Such a part shows in two ways: it awaits
- * a read when the callback returns, or it uses `tx` afterwards. A read that nothing awaits is harmless.
+ * Keeps a run from committing while a part of its callback is still at work (R67). Such a part shows in two
+ * ways: it awaits a read when the callback returns, or it uses `tx` afterwards. A read that nothing awaits is
+ * harmless.
  */
 export class TxGate {
   /**
-   * `abandoned`: the callback left awaited reads behind, so the run fails with an error of its own. The code behind those
-   * reads may continue without effect, because an exception there would be an unhandled rejection.
+   * `abandoned`: the callback left awaited reads behind, so the run fails with an error of its own. The code
+   * behind those reads may continue without effect, because an exception there would be an unhandled
+   * rejection.
    */
   #state: "open" | "ended" | "abandoned" = "open";
   #failure: KvorumError | undefined;

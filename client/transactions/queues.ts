@@ -7,9 +7,10 @@ export interface Place {
 }
 
 /**
- * First-come, first-served queues for the transactions of one client that update a key. Without them, most runs on a
- * hot key would be wasted, and an unlucky transaction could lose every time. They affect only fairness: the server
- * validates every commit. A transaction joins all its queues at once, so no two wait for each other.
+ * First-come, first-served queues for the transactions of one client that update a key. Without them, most
+ * runs on a hot key would be wasted, and an unlucky transaction could lose every time. They affect only
+ * fairness: the server validates every commit. A transaction joins all its queues at once, so no two wait for
+ * each other.
  */
 export class KeyQueues {
   readonly #last = new Map<string, Promise<void>>();

@@ -124,9 +124,9 @@ export class RunReads {
 }
 
 /**
- * Chooses what the runs of one transaction read. A run that reads many keys beside writers almost never passes its
- * validation. If it writes nothing, it is therefore repeated on a fixed state, and is serialized at that state's instant
- * (R67). A run that writes is validated wherever its reads came from.
+ * Chooses what the runs of one transaction read. A run that reads many keys beside writers almost never
+ * passes its validation. If it writes nothing, it is therefore repeated on a fixed state, and is serialized
+ * at that state's instant (R67). A run that writes is validated wherever its reads came from.
  */
 export class TxReads {
   readonly #client: TxClient;
@@ -155,8 +155,8 @@ export class TxReads {
   }
 
   /**
-   * Fixes a state after a run without writes has failed. A snapshot pauses the writes of its shards, so it is the last
-   * resort: after two conflicts, or for more reads than one transaction can validate.
+   * Fixes a state after a run without writes has failed. A snapshot pauses the writes of its shards, so it is
+   * the last resort: after two conflicts, or for more reads than one transaction can validate.
    * @returns false if the next run has to be optimistic
    */
   async fix({ keys, ranges }: ReadSet, isTooLarge: boolean): Promise<boolean> {
@@ -194,8 +194,8 @@ export class TxReads {
   }
 
   /**
-   * The first snapshot covers the common prefix of the reads, which may involve fewer shards. If a run reads beyond it,
-   * the next covers whole keyspaces, provided that the token allows this.
+   * The first snapshot covers the common prefix of the reads, which may involve fewer shards. If a run reads
+   * beyond it, the next covers whole keyspaces, provided that the token allows this.
    */
   async #openSnapshot(): Promise<FixedState | undefined> {
     const keys = [...this.#keys.values()];

@@ -18,16 +18,19 @@ const pauseShareMax = 1 / 24;
 const conflictsBeforeReadQueues = 3;
 /** A run always starts if this much time is left. */
 const lastRunMsMax = 1_000;
-/** A callback loses its place in the queues if it takes this many times as long as the previous run, plus a margin. */
+/**
+ * A callback loses its place in the queues if it takes this many times as long as the previous run, plus a
+ * margin.
+ */
 const holdRunsMax = 2;
 const holdMarginMs = 250;
 
 const queuesByCaller = new WeakMap<Space["caller"], KeyQueues>();
 
 /**
- * Optimistic concurrency: runs the callback, and commits its writes if all that it read is unchanged. After a conflict
- * the callback runs again, and its new writes get a new idempotency key. A commit whose outcome is unknown ends the
- * transaction, because another run could apply it twice (R48).
+ * Optimistic concurrency: runs the callback, and commits its writes if all that it read is unchanged. After a
+ * conflict the callback runs again, and its new writes get a new idempotency key. A commit whose outcome is
+ * unknown ends the transaction, because another run could apply it twice (R48).
  */
 export function runCallback<R>(
   client: TxClient,
@@ -163,8 +166,10 @@ class TxCall<R> {
   }
 
   /**
-   * A run without writes is validated too, and so is one that threw: it may have seen a state that never existed.
-   * @returns whether all reads are still current, or the server's error if they exceed the limits of a transaction
+   * A run without writes is validated too, and so is one that threw: it may have seen a state that never
+   * existed.
+   * @returns whether all reads are still current, or the server's error if they exceed the limits of a
+   *   transaction
    */
   async #validate(buffer: TxBuffer): Promise<boolean | KvorumError> {
     if (buffer.isInconsistent) return false;

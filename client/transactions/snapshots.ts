@@ -10,8 +10,9 @@ export interface SnapshotShare {
 }
 
 /**
- * The snapshots of one client's transactions. Servers allow only a few at a time, so concurrent transactions share them.
- * A transaction may use one that was requested after its own start, because that instant lies within the call (R67).
+ * The snapshots of one client's transactions. Servers allow only a few at a time, so concurrent transactions
+ * share them. A transaction may use one that was requested after its own start, because that instant lies
+ * within the call (R67).
  */
 export class SharedSnapshots {
   /** The number of snapshots requested so far. */

@@ -14,7 +14,8 @@ import type { Codec } from "../values/codec.ts";
 
 /**
  * With an `idempotencyKey`, a repeat of a transaction that has committed applies nothing, and throws
- * `idempotency_conflict` with the outcome `unknown`. The repeat must have the same first read, or the same keys.
+ * `idempotency_conflict` with the outcome `unknown`. The repeat must have the same first read, or the same
+ * keys.
  */
 export type TxOptions = Omit<Write, "ttl">;
 
@@ -30,28 +31,28 @@ export interface TxScanOptions extends OnInvalid {
 }
 
 /**
- * The entries of a range in key order. Await it for an array, or iterate with `for await`, which fetches pages as it
- * goes. Nothing is read before either.
+ * The entries of a range in key order. Await it for an array, or iterate with `for await`, which fetches
+ * pages as it goes. Nothing is read before either.
  */
 export type TxScan<T> = Promise<Entry<T>[]> & AsyncIterable<Entry<T>>;
 
 /**
- * Keys with values of type `T` inside a transaction. Writes are buffered until the callback returns. Reads see them,
- * with revision 0.
+ * Keys with values of type `T` inside a transaction. Writes are buffered until the callback returns. Reads
+ * see them, with revision 0.
  */
 export interface TxKeys<T> {
   /** @returns null if the key is absent */
   get(key: Key): Promise<Entry<T> | null>;
   /**
-   * Reads a range, with the writes that were buffered before this call. The transaction commits only if no key was
-   * changed, added or removed meanwhile in the part of the range that the callback has consumed.
+   * Reads a range, with the writes that were buffered before this call. The transaction commits only if no
+   * key was changed, added or removed meanwhile in the part of the range that the callback has consumed.
    */
   scan(range: Range, options?: TxScanOptions): TxScan<T>;
   put<V>(key: Key, value: Writable<T, V>, options?: TxPutOptions): void;
   delete(key: Key): void;
   /**
-   * Adds `by` (default 1) to a counter at commit. It does not read the key, so it conflicts with no other write. An
-   * absent key counts as 0, and `ttl` applies only in that case.
+   * Adds `by` (default 1) to a counter at commit. It does not read the key, so it conflicts with no other
+   * write. An absent key counts as 0, and `ttl` applies only in that case.
    */
   increment(key: Key, by?: number, options?: { readonly ttl?: Duration }): void;
 }

@@ -63,7 +63,8 @@ class TxView<T> implements TxKeys<T> {
   }
 
   put(key: Key, value: T, options: TxPutOptions = {}): void {
-    // Encoding starts now, so that later changes of `value` do not count. The commit or a read reports its failure.
+    // Encoding starts now, so that later changes of `value` do not count. The commit or a read reports its
+    // failure.
     const encoded = encodeValue(this.#codec, value, this.#buffer.caller.seams.warn);
     void this.#buffer.gate.read(() => encoded);
     const contentType = contentTypeOf(this.#codec, value);

@@ -1,6 +1,6 @@
 /**
- * The framing of `POST /v1/multiplex`, shared by the client and the server. A frame is the lengths of its head and body
- * as two big-endian 32-bit integers, then the head in UTF-8, then the body.
+ * The framing of `POST /v1/multiplex`, shared by the client and the server. A frame is the lengths of its
+ * head and body as two big-endian 32-bit integers, then the head in UTF-8, then the body.
  * @module
  */
 
@@ -50,7 +50,10 @@ function encodeWithin(frames: readonly Frame[], unitBytes: number): Uint8Array |
   return bytes.subarray(0, at);
 }
 
-/** Decodes frames from chunks of any size. It allocates only for bytes that have arrived, never for an announced length. */
+/**
+ * Decodes frames from chunks of any size. It allocates only for bytes that have arrived, never for an
+ * announced length.
+ */
 export class FrameReader {
   #chunks: Uint8Array[] = [];
   #bytes = 0;

@@ -6,13 +6,17 @@ import { type HttpFetch, type HttpInit, type HttpResponse, type Reply, replyOf, 
 
 /** A request with a longer target and body travels alone, because sharing would save little. */
 const sharedLengthMax = 16 * 1024;
-/** The limit for all shared requests together. Even as UTF-8, it stays below the 1 MiB that proxies accept by default. */
+/**
+ * The limit for all shared requests together. Even as UTF-8, it stays below the 1 MiB that proxies accept by
+ * default.
+ */
 const totalLengthMax = 256 * 1024;
 /** How long an address gets plain requests after it has rejected a multiplexed one. */
 const plainMs = 30_000;
 /**
- * After a request with this many attempts, later ones wait for its first response, for a time that grows with its size.
- * Without that, the calls of a busy client drift apart into ever smaller requests, each with its own fixed cost on every replica.
+ * After a request with this many attempts, later ones wait for its first response, for a time that grows with
+ * its size. Without that, the calls of a busy client drift apart into ever smaller requests, each with its
+ * own fixed cost on every replica.
  */
 const holdingMin = 4;
 const holdMsPerAttempt = 2;
@@ -24,7 +28,10 @@ const endMs = 1_000;
 export interface Outgoing extends Omit<HttpInit, "signal"> {
   /** The path and query. */
   readonly target: string;
-  /** Set if the request was sent twice, and the first response could not be read. No failure then proves anything (R24). */
+  /**
+   * Set if the request was sent twice, and the first response could not be read. No failure then proves
+   * anything (R24).
+   */
   isInDoubt?: boolean;
 }
 
@@ -35,8 +42,9 @@ export interface MultiplexerOptions {
 }
 
 /**
- * An attempt that waits for its response. It is a class because V8 would allocate an object literal in the old generation
- * when many are in flight, and each would then keep its whole call alive until a major collection.
+ * An attempt that waits for its response. It is a class because V8 would allocate an object literal in the
+ * old generation when many are in flight, and each would then keep its whole call alive until a major
+ * collection.
  */
 class Pending {
   declare readonly request: Outgoing;
@@ -61,8 +69,8 @@ interface Flight {
 }
 
 /**
- * Sends the attempts for one address, and lets those of one event loop iteration share an HTTP request (ADR 24). Responses
- * arrive in the order in which they complete, so a stalled attempt delays no other.
+ * Sends the attempts for one address, and lets those of one event loop iteration share an HTTP request (ADR
+ * 24). Responses arrive in the order in which they complete, so a stalled attempt delays no other.
  */
 export class Multiplexer {
   readonly #url: string;
@@ -121,8 +129,8 @@ export class Multiplexer {
 
   #scheduleFlush(): void {
     const { soon } = this.#options.seams;
-    // An idle client sends as soon as the running code has finished. A busy one also collects the calls that the other
-    // callbacks of this iteration make.
+    // An idle client sends as soon as the running code has finished. A busy one also collects the calls that
+    // the other callbacks of this iteration make.
     if (this.#flights > 0 && soon) soon(this.#flush);
     else void Promise.resolve().then(this.#flush);
   }
@@ -186,7 +194,8 @@ export class Multiplexer {
         await this.#deliver(response, attempts, flight);
       } else this.#onRejected(await replyOf(response), attempts, token);
     } catch (error) {
-      // A proxy or a custom `fetch` may fail at a request that it does not know. The retries are then sent plainly.
+      // A proxy or a custom `fetch` may fail at a request that it does not know. The retries are then sent
+      // plainly.
       if (!lone && !this.#isProven) this.#plainUntilMs = this.#options.seams.nowMs() + plainMs;
       for (const { settle } of attempts) settle({ error });
       flight.control.abort(error);
@@ -220,7 +229,8 @@ export class Multiplexer {
       for (const { settle } of attempts) settle(reply);
       return;
     }
-    // An older server or a proxy does not serve the route. Every request is safe to repeat, so none fails for this.
+    // An older server or a proxy does not serve the route. Every request is safe to repeat, so none fails for
+    // this.
     this.#plainUntilMs = this.#options.seams.nowMs() + plainMs;
     for (const pending of attempts) {
       pending.request.isInDoubt = status < 300;

@@ -23,8 +23,9 @@ let checkedDispatcher: unknown;
 let isDefaultDispatcher = true;
 
 /**
- * Whether `node:http` would do what the global `fetch` does. It would not if a program has replaced `fetch`, as tests and
- * instrumentation do, or has given it a dispatcher with a proxy or TLS options. Both can happen at any time.
+ * Whether `node:http` would do what the global `fetch` does. It would not if a program has replaced `fetch`,
+ * as tests and instrumentation do, or has given it a dispatcher with a proxy or TLS options. Both can happen
+ * at any time.
  */
 export function canBypassFetch(): boolean {
   const { fetch } = globalThis;
@@ -51,7 +52,8 @@ const agents = new Map<string, Agent>();
 /** The options that reuse connections. Idle connections do not keep the process alive. */
 export function pooled(url: string, method: string): RequestOptions {
   const protocol = protocolOf(url);
-  // A connection leaves the server's fast path at its first other request (ADR 6), so those have their own pool.
+  // A connection leaves the server's fast path at its first other request (ADR 6), so those have their own
+  // pool.
   const pool = protocol + (method !== "POST" && url.includes("/kv/"));
   let agent = agents.get(pool);
   if (agent === undefined) {
@@ -75,8 +77,10 @@ function protocolOf(url: string): string {
 }
 
 /**
- * A `fetch` on `node:http`, which takes a fraction of the CPU time of the global one. It does not follow redirects.
- * @param onConnect - called when a new connection is established, after which the request may have reached the server
+ * A `fetch` on `node:http`, which takes a fraction of the CPU time of the global one. It does not follow
+ * redirects.
+ * @param onConnect - called when a new connection is established, after which the request may have reached
+ *   the server
  * @throws TypeError with the socket's error as its `cause`, like the global `fetch`
  */
 export function nodeFetch(

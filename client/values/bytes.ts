@@ -5,13 +5,19 @@ const encoder = new TextEncoder();
 /** A leading byte order mark is part of the data. */
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** In the string form of a key, a byte that is not part of valid UTF-8 is this code unit plus the byte (as in PEP 383). */
+/**
+ * In the string form of a key, a byte that is not part of valid UTF-8 is this code unit plus the byte (as in
+ * PEP 383).
+ */
 const escapeBase = 0xdc00;
 
 /** The JSON representation of bytes. */
 export type JsonBytes = string | { readonly base64: string };
 
-/** Whether the string has a UTF-8 form. An unpaired surrogate has none: `TextEncoder` and `fetch` replace it silently. */
+/**
+ * Whether the string has a UTF-8 form. An unpaired surrogate has none: `TextEncoder` and `fetch` replace it
+ * silently.
+ */
 export function isWellFormed(text: string): boolean {
   return !/\p{Surrogate}/u.test(text);
 }

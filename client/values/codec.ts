@@ -64,8 +64,8 @@ export const bytes: Codec<Uint8Array> = {
 };
 
 /**
- * JSON values validated by a Standard Schema (zod, valibot, arktype and others). A read returns the schema's output. A
- * write first checks that the encoded value could be read back.
+ * JSON values validated by a Standard Schema (zod, valibot, arktype and others). A read returns the schema's
+ * output. A write first checks that the encoded value could be read back.
  * @throws KvorumError `invalid_value` with the schema's `issues`; `bad_parameter` if `schema` is not a schema
  */
 export function json<S extends StandardSchemaV1>(schema: S): Codec<InferOutput<S>> {
@@ -87,8 +87,8 @@ export function json<S extends StandardSchemaV1>(schema: S): Codec<InferOutput<S
 }
 
 /**
- * The default codec, which distinguishes text, bytes and JSON by content type. A string that has no UTF-8 form is
- * stored as JSON, and stored text that is not UTF-8 is read as bytes, so that neither changes.
+ * The default codec, which distinguishes text, bytes and JSON by content type. A string that has no UTF-8
+ * form is stored as JSON, and stored text that is not UTF-8 is read as bytes, so that neither changes.
  */
 export const anyValue: Codec<Value> = {
   contentType: "",

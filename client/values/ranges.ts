@@ -58,8 +58,8 @@ export class KeyPrefix {
   }
 
   /**
-   * Servers watch a list of keys and prefixes, or one range that is not empty. Any other intersection is watched through
-   * its key or prefix, and `includes` then tells which changes belong to it.
+   * Servers watch a list of keys and prefixes, or one range that is not empty. Any other intersection is
+   * watched through its key or prefix, and `includes` then tells which changes belong to it.
    */
   watchQuery(ranges: readonly Range[]): { query: string; includes?: (key: JsonBytes) => boolean } {
     let isWider = false;

@@ -87,7 +87,8 @@ function replay(
 }
 
 /**
- * Operations whose response is delayed until the change has taken effect. This also applies to replayed responses.
+ * Operations whose response is delayed until the change has taken effect. This also applies to replayed
+ * responses.
  */
 const effects: ReadonlyMap<string, typeof awaitKeyspaceCreated> = new Map([
   ["keyspaces.create", awaitKeyspaceCreated],

@@ -7,8 +7,9 @@ import { AdminError, type Parameters } from "./parameters.ts";
 const blockersMax = 16;
 
 /**
- * `{name}`: checks that every group with a replica on the node has a quorum of current voters without it (R72). It
- * reserves nothing, but a draining node does not count, so a check after each drain keeps two operators apart.
+ * `{name}`: checks that every group with a replica on the node has a quorum of current voters without it
+ * (R72). It reserves nothing, but a draining node does not count, so a check after each drain keeps two
+ * operators apart.
  * @throws AdminError blocked
  */
 export function canStopNode({ model }: AdminContext, parameters: Parameters, respond: Respond): void {

@@ -3,8 +3,9 @@ import { type AdminContext, type PendingCheck, type RawParameters, type Respond,
 import { AdminError, type Parameters } from "./parameters.ts";
 
 /**
- * Delays the response until all live nodes have the new settings, so that a client that raised a limit can rely on
- * it through any node. A node that does not confirm in time receives the settings with a later report.
+ * Delays the response until all live nodes have the new settings, so that a client that raised a limit can
+ * rely on it through any node. A node that does not confirm in time receives the settings with a later
+ * report.
  */
 export function awaitSettingsDelivered(
   { waitFor }: AdminContext,

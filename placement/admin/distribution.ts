@@ -6,8 +6,8 @@ import { tierOfNode } from "../state/tiers.ts";
 import { isListed } from "./system-keyspace.ts";
 
 /**
- * What each node holds now, and will hold after the steps. Raft chooses the successor of a leader whose replica moves,
- * so those leaders are a prediction.
+ * What each node holds now, and will hold after the steps. Raft chooses the successor of a leader whose
+ * replica moves, so those leaders are a prediction.
  */
 export function distributionOf(model: Model, steps: readonly PlannedStep[]): ApiType<"NodeShare">[] {
   const holdersNow = ({ descriptor }: GroupModel): NodeId[] => descriptor.replicas.map((r) => r.nodeId);

@@ -11,8 +11,8 @@ export function isoOf(micros: number): string {
 }
 
 /**
- * Converts days since 1970-01-01 to a Gregorian date. The calculation starts each year in March, so that the leap
- * day is the last day of its year. An era of 400 years has 146,097 days.
+ * Converts days since 1970-01-01 to a Gregorian date. The calculation starts each year in March, so that the
+ * leap day is the last day of its year. An era of 400 years has 146,097 days.
  */
 function civilOf(daysSince1970: number): { year: number; month: number; day: number } {
   const days = daysSince1970 + 719_468;

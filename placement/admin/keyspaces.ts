@@ -18,7 +18,10 @@ const slotsMax = 65_536;
 /** The initial boundaries of a range keyspace are two bytes long. */
 const shardsMax = 65_536;
 
-/** `{name, partition?, slots?, shards?, replicas?, tier?}`. Defaults come from the bootstrap and the `replicas` setting. */
+/**
+ * `{name, partition?, slots?, shards?, replicas?, tier?}`. Defaults come from the bootstrap and the
+ * `replicas` setting.
+ */
 export function createKeyspace(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
   const defaults = model.state.cluster?.defaultKeyspace;

@@ -19,7 +19,10 @@ export function getNode(context: AdminContext, parameters: Parameters, respond: 
   else context.storage(node.row.id, { action: "status" }, reply);
 }
 
-/** `{name}`: starts to compact the node's store, unless that is running. Nothing is logged, because a repeat is harmless. */
+/**
+ * `{name}`: starts to compact the node's store, unless that is running. Nothing is logged, because a repeat
+ * is harmless.
+ */
 export function compactNode(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
   const { row, liveness } = takeNode(model, parameters);

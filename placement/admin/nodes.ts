@@ -55,8 +55,8 @@ function readWeight(value: unknown): number | undefined {
 }
 
 /**
- * `{name, for?, dry_run?, plan?}`: moves the node's leaders away and keeps its replicas. Repair is suspended for the
- * duration `for`.
+ * `{name, for?, dry_run?, plan?}`: moves the node's leaders away and keeps its replicas. Repair is suspended
+ * for the duration `for`.
  */
 export function drainNode(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;

@@ -10,8 +10,8 @@ function needsRollback({ kind, steps, at }: OperationRow): boolean {
 }
 
 /**
- * `{id}`: stops an operation or job at its current step. The checkers then clean up: they remove a leftover learner
- * and complete a joint change. A node that was being drained or decommissioned becomes active again.
+ * `{id}`: stops an operation or job at its current step. The checkers then clean up: they remove a leftover
+ * learner and complete a joint change. A node that was being drained or decommissioned becomes active again.
  */
 export function cancelOperation(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { state } = context.model;

@@ -15,8 +15,8 @@ export class AdminError extends Error {
 }
 
 /**
- * Validates the parameters of one request. An unknown parameter or a wrong type throws an `AdminError` that names
- * it.
+ * Validates the parameters of one request. An unknown parameter or a wrong type throws an `AdminError` that
+ * names it.
  */
 export class Parameters {
   readonly #left: Map<string, unknown>;

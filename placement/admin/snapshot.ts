@@ -2,8 +2,9 @@ import { type AdminContext, type Respond, submit } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 
 /**
- * `{shard?}`: compacts each replica's log up to its applied index, so that a replica that needs older entries gets
- * a snapshot. Responds with the number of compacted replicas. Replicas on nodes that are not up are skipped.
+ * `{shard?}`: compacts each replica's log up to its applied index, so that a replica that needs older entries
+ * gets a snapshot. Responds with the number of compacted replicas. Replicas on nodes that are not up are
+ * skipped.
  */
 export function takeSnapshots(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;

@@ -6,7 +6,10 @@ import { findKeyspace } from "../state/state.ts";
 import { type AdminContext, type Respond, submit } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 
-/** Creates the internal keyspace unless it exists. Routers request this on first use; no HTTP route leads here. */
+/**
+ * Creates the internal keyspace unless it exists. Routers request this on first use; no HTTP route leads
+ * here.
+ */
 export function ensureSystemKeyspace(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
   parameters.end();

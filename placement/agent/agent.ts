@@ -189,8 +189,8 @@ export class Agent {
   }
 
   /**
-   * Chooses the recipient of a report: the leader of the local replica of group 0, then hints, then other nodes in
-   * rotation.
+   * Chooses the recipient of a report: the leader of the local replica of group 0, then hints, then other
+   * nodes in rotation.
    */
   #target(): NodeId | undefined {
     const { host, routes, seeds, clock, nodeId } = this.#parts;
@@ -339,9 +339,9 @@ export class Agent {
   }
 
   /**
-   * Whether the local replica of a merge target has yet to apply the merge, and so still needs the source's rows
-   * (R34). An uninitialised target replica does not need them: it was added after the merge and will receive a
-   * snapshot.
+   * Whether the local replica of a merge target has yet to apply the merge, and so still needs the source's
+   * rows (R34). An uninitialised target replica does not need them: it was added after the merge and will
+   * receive a snapshot.
    */
   #isNeededBy(into: MergedInto): boolean {
     const target = this.#parts.shards.descriptorOf(into.group);

@@ -97,9 +97,9 @@ export interface JoinDependencies {
 const retryMs = 500;
 
 /**
- * Checks whether a cluster with this name exists (R30). Probes repeatedly for `listenMs`; if nothing responds,
- * there is none. Time without a connection does not count, because silence proves nothing while no probe can be
- * sent.
+ * Checks whether a cluster with this name exists (R30). Probes repeatedly for `listenMs`; if nothing
+ * responds, there is none. Time without a connection does not count, because silence proves nothing while no
+ * probe can be sent.
  */
 export function probeCluster(
   parts: JoinDependencies,
@@ -148,7 +148,9 @@ export type JoinOutcome =
   /** The request timed out, because the node that has the name cannot be replaced yet. */
   | { readonly kind: "waiting"; readonly detail: string };
 
-/** Requests to join until the placement leader responds or `timeoutMs` passes. The nonce must survive a crash. */
+/**
+ * Requests to join until the placement leader responds or `timeoutMs` passes. The nonce must survive a crash.
+ */
 export function requestToJoin(
   parts: JoinDependencies,
   request: Omit<NodeRequest, "kind">,

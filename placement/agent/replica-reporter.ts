@@ -24,12 +24,15 @@ const hintRetentionMs = 30_000;
 /** The replicas that each report inspects in rotation, in case one has changed without a notification. */
 const sweepGroups = 64;
 
-/** A lag that crosses this number of entries is always reported, so that a replica that catches up is noticed. */
+/**
+ * A lag that crosses this number of entries is always reported, so that a replica that catches up is noticed.
+ */
 const nearlyCaughtUpLag = 64;
 
 /**
  * Builds the replica section of a node's reports and tracks what placement has acknowledged. It inspects only
- * groups that were active, have load or have changed, and a few others, so that idle groups cost nothing (R33).
+ * groups that were active, have load or have changed, and a few others, so that idle groups cost nothing
+ * (R33).
  */
 export class ReplicaReporter {
   /** Whether placement decides tiers by rates that are otherwise too small to be worth a report. */
@@ -148,8 +151,8 @@ export class ReplicaReporter {
       confVersion: descriptor?.epoch.confVersion ?? 0,
     } as const;
     if (state !== "leader" || descriptor === undefined) return head;
-    // Placement destroys the replicas that a reported membership omits, so a membership is reported only after it
-    // can no longer be reverted (R10).
+    // Placement destroys the replicas that a reported membership omits, so a membership is reported only
+    // after it can no longer be reverted (R10).
     if (!view.settled) return previous?.lead !== undefined && previous.term === term ? undefined : head;
     return { ...head, lead: this.#lead(view, descriptor, load, nowMs) };
   }
@@ -293,7 +296,8 @@ function hintDiffers(previous: SplitHint | undefined, now: SplitHint | undefined
 function peerDiffers(previous: PeerReport | undefined, now: PeerReport): boolean {
   if (previous === undefined || previous.replicaId !== now.replicaId) return true;
   if (previous.active !== now.active || previous.state !== now.state) return true;
-  // A lag that reaches zero is always reported, so that a check for full replication does not wait for more load.
+  // A lag that reaches zero is always reported, so that a check for full replication does not wait for more
+  // load.
   const hasCaughtUp = now.lag === 0 && previous.lag > 0;
   return (
     hasCaughtUp ||

@@ -9,7 +9,10 @@ interface Lagging {
   readonly sinceMs: number;
 }
 
-/** Finds the followers of groups led here that are reachable but make no progress. They cannot help to commit a write. */
+/**
+ * Finds the followers of groups led here that are reachable but make no progress. They cannot help to commit
+ * a write.
+ */
 export class Stalls {
   readonly #groups = new Map<GroupId, Map<ReplicaId, Lagging>>();
 

@@ -219,7 +219,8 @@ export function taskBlocker(model: Model, task: Task, limiter: MoveLimiter): str
 }
 
 /**
- * Plans moves for the replicas that remain after a decommission's tasks, because some failed or shards were added.
+ * Plans moves for the replicas that remain after a decommission's tasks, because some failed or shards were
+ * added.
  */
 function planRemainingMoves(model: Model, { id, node }: JobRow): Command[] {
   if (node === undefined) return [];

@@ -72,8 +72,8 @@ export function planKeyspace(
     return `keyspace ${spec.keyspace} needs ${spec.replicas} nodes, but only ${sites.length} are available`;
   }
   const { keyspace, partition, slots, replicas } = spec;
-  // The keys of a range keyspace are not known yet, so the first two bytes are divided evenly. Splits adjust this
-  // later.
+  // The keys of a range keyspace are not known yet, so the first two bytes are divided evenly. Splits adjust
+  // this later.
   const bounds = evenBoundaries(partition === "hash" ? slots : prefixes, spec.shards);
   const used = new Set(placements.flat());
   const names = sites
@@ -86,7 +86,10 @@ export function planKeyspace(
   return { name: "keyspace.create", ...command, ...(spec.tier === undefined ? {} : { tier: spec.tier }) };
 }
 
-/** Returns the usable nodes. Nodes with an unhealthy disk are included only if the others are too few, or on too few hosts. */
+/**
+ * Returns the usable nodes. Nodes with an unhealthy disk are included only if the others are too few, or on
+ * too few hosts.
+ */
 function usableSites(model: Model, replicas: number): Site[] {
   const counts = new Map<number, number>();
   for (const { descriptor } of model.shards.values()) {

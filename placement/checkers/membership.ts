@@ -58,9 +58,9 @@ export const checkLearners: Checker = (model) => {
 };
 
 /**
- * Keeps the placement group at 1, 3 or 5 voters: as many as `placement_replicas` and the available hosts allow. A
- * voter on a node that is down or leaving is removed only when another node can replace it. So is a voter on a cold
- * node, by a healthy node that shares no more zones and hosts with the others.
+ * Keeps the placement group at 1, 3 or 5 voters: as many as `placement_replicas` and the available hosts
+ * allow. A voter on a node that is down or leaving is removed only when another node can replace it. So is a
+ * voter on a cold node, by a healthy node that shares no more zones and hosts with the others.
  */
 export const checkPlacementVoters: Checker = (model) => {
   const { placement } = model;
@@ -110,7 +110,8 @@ function chooseVoters(
   const all = [...model.nodes.values()].map((node) => node.row);
   const chosen: Located[] = [];
   while (chosen.length < wanted) {
-    // A voter that shares a host may stay until a node on another host can replace it, but none is added (R60).
+    // A voter that shares a host may stay until a node on another host can replace it, but none is added
+    // (R60).
     const isStrict = needsDistinctHosts(all, (chosen.length + 1) | 1);
     const candidates = [...kept, ...fresh.filter((node) => !(isStrict && sharesHost(node, chosen)))];
     const next = lowest(

@@ -10,8 +10,8 @@ const cooldownMs = 600_000;
 const splitHeadroom = 0.5;
 
 /**
- * Merges small, idle, adjacent shards of one tier if `merge_enabled` is set. One merge runs at a time, and a keyspace keeps at
- * least as many shards as there are usable nodes.
+ * Merges small, idle, adjacent shards of one tier if `merge_enabled` is set. One merge runs at a time, and a
+ * keyspace keeps at least as many shards as there are usable nodes.
  */
 export const checkMerges: Checker = (model) => {
   const { merge_enabled, merge_bytes: bytesMax, split_bytes, split_qps } = model.settings;

@@ -2,8 +2,9 @@ import { type GroupModel, type Model, quorumsOf } from "../model/model.ts";
 import type { NodeRow } from "../state/records.ts";
 
 /**
- * Checks whether a node may be deleted so that an empty data directory can join under its name (R64). A deletion is
- * permanent, and the old directory may only be unmounted. No group may therefore need that directory for its quorum.
+ * Checks whether a node may be deleted so that an empty data directory can join under its name (R64). A
+ * deletion is permanent, and the old directory may only be unmounted. No group may therefore need that
+ * directory for its quorum.
  * @param modelOf - called only once the node is logged as down, because building a model visits every shard
  * @returns what the replacement waits for, or undefined if the node may be deleted
  */

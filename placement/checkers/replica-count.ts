@@ -18,9 +18,9 @@ import type { Command } from "../state/commands.ts";
 import { tierOfShard } from "../state/tiers.ts";
 
 /**
- * Brings each shard to its keyspace's replica count. One joint change adds or removes two voters, so the count
- * stays odd (R10). It runs even if `rebalance_enabled` is off: too few replicas risk data, and too many cost
- * writes.
+ * Brings each shard to its keyspace's replica count. One joint change adds or removes two voters, so the
+ * count stays odd (R10). It runs even if `rebalance_enabled` is off: too few replicas risk data, and too many
+ * cost writes.
  */
 export const checkReplicaCount: Checker = (model) => {
   const wrong = [...model.shards.values()].filter(
@@ -85,8 +85,8 @@ function shrink(model: Model, layout: Layout, shard: GroupModel, limiter: MoveLi
 }
 
 /**
- * Chooses two replicas to remove: first unavailable or leaving ones, then those that share a zone or host, then
- * those on the wrong tier, then by load.
+ * Chooses two replicas to remove: first unavailable or leaving ones, then those that share a zone or host,
+ * then those on the wrong tier, then by load.
  */
 function leastNeeded(model: Model, layout: Layout, shard: GroupModel): NodeId[] {
   const removed: NodeId[] = [];

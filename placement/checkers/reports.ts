@@ -14,8 +14,8 @@ export const recordEpochs: Checker = (model) => {
 };
 
 /**
- * Records which nodes are down, so that the next placement leader knows at once, and changes of their addresses,
- * builds and labels.
+ * Records which nodes are down, so that the next placement leader knows at once, and changes of their
+ * addresses, builds and labels.
  */
 export const recordNodes: Checker = (model) => {
   const commands: Command[] = [];
@@ -38,8 +38,8 @@ export const recordNodes: Checker = (model) => {
 };
 
 /**
- * Raises the cluster version to the lowest that any node or stateless router supports (R11, R58). A node that is down
- * counts with the version it last reported, because it will return with the same build.
+ * Raises the cluster version to the lowest that any node or stateless router supports (R11, R58). A node that
+ * is down counts with the version it last reported, because it will return with the same build.
  */
 export const raiseClusterVersion: Checker = ({ state, nodes, routersSupport = Number.POSITIVE_INFINITY }) => {
   const supported = [...nodes.values()].map(({ row, reported }) =>

@@ -25,7 +25,8 @@ export const recordSplits: Checker = (model) => {
 };
 
 /**
- * Compares the ranges, because merges also raise the version. After a split, the parent ends at the first boundary.
+ * Compares the ranges, because merges also raise the version. After a split, the parent ends at the first
+ * boundary.
  */
 function isDoneBy(
   step: ReturnType<typeof splitStep>,

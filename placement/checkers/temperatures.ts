@@ -10,8 +10,8 @@ const quietSteps = 8;
 const changesPerPass = 64;
 
 /**
- * Decides the tier of the shards of `auto` keyspaces, and logs their quiet time. It moves nothing, and runs even if
- * `rebalance_enabled` is off, so that a dry run shows the moves that are due.
+ * Decides the tier of the shards of `auto` keyspaces, and logs their quiet time. It moves nothing, and runs
+ * even if `rebalance_enabled` is off, so that a dry run shows the moves that are due.
  */
 export const checkTemperatures: Checker = (model) => {
   if (model.tierUnits.size === 0) return [];

@@ -12,8 +12,8 @@ import type { PlacementDependencies } from "../dependencies.ts";
 import type { Model } from "../model/model.ts";
 
 /**
- * Log compaction on request. The placement leader calls every node that holds a replica, and each node calls its
- * Raft host. Compaction is idempotent, so placement's log records only that it took place.
+ * Log compaction on request. The placement leader calls every node that holds a replica, and each node calls
+ * its Raft host. Compaction is idempotent, so placement's log records only that it took place.
  * @module
  */
 

@@ -66,7 +66,8 @@ const effectWaitMs = 1_000;
 
 /**
  * The placement leader for one term. It receives reports, builds the model, proposes the commands that `plan`
- * returns, and sends orders to the nodes. Each term has a new instance, which inherits only the replicated state.
+ * returns, and sends orders to the nodes. Each term has a new instance, which inherits only the replicated
+ * state.
  */
 export class Leader {
   readonly term: number;
@@ -207,9 +208,9 @@ export class Leader {
   }
 
   /**
-   * Whether the Raft host misses a node's heartbeats (R21) and the node has not reported since. A report overrides
-   * the suspicion, because the node may have no reason to send heartbeats: a replaced local replica still counts it
-   * as a peer.
+   * Whether the Raft host misses a node's heartbeats (R21) and the node has not reported since. A report
+   * overrides the suspicion, because the node may have no reason to send heartbeats: a replaced local replica
+   * still counts it as a peer.
    */
   #isLinkLost(node: NodeId): boolean {
     const { clock, host } = this.#parts;
@@ -267,8 +268,8 @@ export class Leader {
   }
 
   /**
-   * Withholds destroy orders for group 0 until its membership is settled. A removed member is needed until then
-   * (R10).
+   * Withholds destroy orders for group 0 until its membership is settled. A removed member is needed until
+   * then (R10).
    */
   #deferPlacementDestroys(orders: Map<NodeId, Order[]>): Map<NodeId, Order[]> {
     if (this.#parts.host().view(placementGroup)?.settled !== false) return orders;
@@ -347,7 +348,10 @@ export class Leader {
     };
   }
 
-  /** A node drains itself only after the steps of a requested plan. The job comes from the state, which is never behind. */
+  /**
+   * A node drains itself only after the steps of a requested plan. The job comes from the state, which is
+   * never behind.
+   */
   #isDrainDeferred(node: NodeId): boolean {
     const { state } = this.#machine;
     if (state.nodes.get(node)?.membership !== "draining" || this.#lastModel === undefined) return false;
@@ -479,9 +483,9 @@ export class Leader {
   }
 
   /**
-   * Provides a model that reflects every earlier decision. It waits for proposals in flight, because a plan that
-   * missed them would move the same shards elsewhere. It also waits until the model is warm, so that a missing
-   * report is meaningful. `done` receives undefined on timeout or loss of leadership.
+   * Provides a model that reflects every earlier decision. It waits for proposals in flight, because a plan
+   * that missed them would move the same shards elsewhere. It also waits until the model is warm, so that a
+   * missing report is meaningful. `done` receives undefined on timeout or loss of leadership.
    */
   whenCurrent(done: (model: Model | undefined) => void): void {
     const find = (): Model | undefined => {

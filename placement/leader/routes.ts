@@ -39,8 +39,8 @@ export interface PublisherOptions {
 }
 
 /**
- * Builds the route table for one placement term and pushes its changes. A subscriber with the previous version gets
- * a delta; a subscriber that reports any other version gets the full table.
+ * Builds the route table for one placement term and pushes its changes. A subscriber with the previous
+ * version gets a delta; a subscriber that reports any other version gets the full table.
  */
 export class RoutePublisher {
   readonly #options: PublisherOptions;
@@ -85,8 +85,8 @@ export class RoutePublisher {
   }
 
   /**
-   * Records the table version of a node or router. If it is out of date, sends the full table, unless a push may
-   * still be in flight.
+   * Records the table version of a node or router. If it is out of date, sends the full table, unless a push
+   * may still be in flight.
    */
   onVersionReported(address: Address, version: RouteVersion): void {
     const nowMs = this.#options.clock.nowMs();

@@ -27,8 +27,8 @@ const recorders: readonly Checker[] = [
 ];
 
 /**
- * The checkers and schedulers by priority: cleanup, then safety, then user jobs, then shard sizes, then tiers and balance.
- * The first one that returns commands ends the pass.
+ * The checkers and schedulers by priority: cleanup, then safety, then user jobs, then shard sizes, then tiers
+ * and balance. The first one that returns commands ends the pass.
  */
 const checkers: readonly Checker[] = [
   checkDefaultKeyspace,
@@ -50,8 +50,8 @@ const checkers: readonly Checker[] = [
 ];
 
 /**
- * Runs one scheduling pass and returns the commands to propose. If there is a fact to record or an operation to
- * advance, new work waits for the next pass, so that it is planned from current state.
+ * Runs one scheduling pass and returns the commands to propose. If there is a fact to record or an operation
+ * to advance, new work waits for the next pass, so that it is planned from current state.
  */
 export function plan(model: Model): readonly Command[] {
   const updates = [...recorders, checkOperations].flatMap((check) => [...check(model)]);

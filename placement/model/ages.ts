@@ -16,9 +16,9 @@ interface Seen {
 }
 
 /**
- * Measures ages on the leader's monotonic clock. Log timestamps are unsuitable because they follow wall clocks: a
- * jump by days would delay every timeout for days or fire all of them at once. A new leader counts from zero, so a
- * leader change can delay a timeout but never shorten it.
+ * Measures ages on the leader's monotonic clock. Log timestamps are unsuitable because they follow wall
+ * clocks: a jump by days would delay every timeout for days or fire all of them at once. A new leader counts
+ * from zero, so a leader change can delay a timeout but never shorten it.
  */
 export class AgeTracker {
   #operations: ReadonlyMap<number, Seen> = new Map();

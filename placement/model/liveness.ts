@@ -15,9 +15,9 @@ export interface LivenessFacts {
 }
 
 /**
- * Classifies a node. It is `suspect` as soon as its link is lost or its reports stop, and then receives nothing
- * new. It is `down`, which starts repair, only after a long silence that most witnesses confirm (R32). Otherwise a
- * broken link to the placement leader alone would move every replica off a healthy node.
+ * Classifies a node. It is `suspect` as soon as its link is lost or its reports stop, and then receives
+ * nothing new. It is `down`, which starts repair, only after a long silence that most witnesses confirm
+ * (R32). Otherwise a broken link to the placement leader alone would move every replica off a healthy node.
  */
 export function livenessOf(f: LivenessFacts): Liveness {
   if (f.loggedDown) return "down";

@@ -23,8 +23,8 @@ interface Sample {
 }
 
 /**
- * The recent load of each key range, in the memory of the placement leader. It records ranges and not shard ids, so a
- * sample stays meaningful after a split or merge.
+ * The recent load of each key range, in the memory of the placement leader. It records ranges and not shard
+ * ids, so a sample stays meaningful after a split or merge.
  */
 export class LoadHistory {
   #samples: Sample[] = [];

@@ -33,7 +33,8 @@ export function busiestReplica(
 }
 
 /**
- * Lists the leader first. Omits a replica that has not applied the last split or merge, because its range differs.
+ * Lists the leader first. Omits a replica that has not applied the last split or merge, because its range
+ * differs.
  */
 export function loadsByNode({ nodes }: Pick<Model, "nodes">, shard: GroupModel): Map<NodeId, LoadReport> {
   const loads = new Map<NodeId, LoadReport>();

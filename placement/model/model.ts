@@ -54,7 +54,8 @@ export interface GroupModel {
   /** The members of the descriptor that nodes which are up have reported. */
   readonly present: ReadonlySet<ReplicaId>;
   /**
-   * The members of `present` that the leader does not report as unreachable or stalled. Only they count for health.
+   * The members of `present` that the leader does not report as unreachable or stalled. Only they count for
+   * health.
    */
   readonly working: ReadonlySet<ReplicaId>;
   readonly health: Health;
@@ -62,7 +63,8 @@ export interface GroupModel {
 }
 
 /**
- * The placement leader's view of the cluster at one moment: the replicated state combined with the nodes' reports.
+ * The placement leader's view of the cluster at one moment: the replicated state combined with the nodes'
+ * reports.
  */
 export interface Model {
   readonly nowMs: number;
@@ -72,8 +74,8 @@ export interface Model {
   readonly state: PlacementState;
   readonly ages: Ages;
   /**
-   * Every node has reported in this placement term or has had time to. Until then a missing report means nothing,
-   * and no new work is scheduled.
+   * Every node has reported in this placement term or has had time to. Until then a missing report means
+   * nothing, and no new work is scheduled.
    */
   readonly warm: boolean;
   /** The highest cluster version that the stateless routers allow (R58). Absent: any. */
@@ -386,7 +388,7 @@ export function deadNodes(model: Model): Set<NodeId> {
 }
 
 /**
- * Inspects the model and returns the commands to propose now, if any. A checker is pure: it reads no clock and
- * sends nothing.
+ * Inspects the model and returns the commands to propose now, if any. A checker is pure: it reads no clock
+ * and sends nothing.
  */
 export type Checker = (model: Model) => readonly Command[];

@@ -64,8 +64,8 @@ export class ReportStore {
   }
 
   /**
-   * Ingests a report. A delta holds absolute values, so it applies to its base report or any later one. A delta
-   * with any other base triggers a full report.
+   * Ingests a report. A delta holds absolute values, so it applies to its base report or any later one. A
+   * delta with any other base triggers a full report.
    * @param gapMs - after this long without a report, the node counts as newly arrived
    */
   take(node: NodeId, boot: BootId, report: NodeReport, nowMs: number, gapMs: number): IngestResult {
@@ -74,7 +74,8 @@ export class ReportStore {
     const isSilent = previous !== undefined && nowMs - previous.lastSeenMs > gapMs;
     // The report arrived out of order.
     if (isOutdated && !isSilent) return { wantFull: false, changed: false };
-    // No report is delayed for this long, so the stored sequence number was not the node's own. Start over (R40).
+    // No report is delayed for this long, so the stored sequence number was not the node's own. Start over
+    // (R40).
     const same = previous?.boot === boot && !isOutdated ? previous : undefined;
     const full = report.info !== undefined && report.baseTerm === 0;
     const fits = same !== undefined && report.baseTerm === this.#term && report.baseSequence <= same.sequence;
@@ -121,15 +122,17 @@ function mergeReplicas(
 }
 
 /**
- * Estimates the offset of a node's wall clock from the leader's monotonic clock, in µs. A delayed report makes the
- * clock look slow, so the largest recent sample counts. A clock that was set back is detected after three reports.
+ * Estimates the offset of a node's wall clock from the leader's monotonic clock, in µs. A delayed report
+ * makes the clock look slow, so the largest recent sample counts. A clock that was set back is detected after
+ * three reports.
  */
 export function clockOffset(reported: ReportedNode): number {
   return reported.clockOffsets.reduce((max, offset) => Math.max(max, offset), Number.NEGATIVE_INFINITY);
 }
 
 /**
- * Returns the nodes whose clock is within `maxSkewMs` of fewer than half of the live nodes, including itself (R25).
+ * Returns the nodes whose clock is within `maxSkewMs` of fewer than half of the live nodes, including itself
+ * (R25).
  * @param offsets - the clock offsets of the live nodes, in µs
  */
 export function skewedClocks(offsets: ReadonlyMap<NodeId, number>, maxSkewMs: number): Set<NodeId> {

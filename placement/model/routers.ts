@@ -8,8 +8,8 @@ const firstRegistrationMs = 5_000;
 const silenceMsMax = 10_000;
 
 /**
- * The cluster versions that the stateless routers support (R58). Routers are not in the replicated state, so each
- * placement leader learns them from their registrations.
+ * The cluster versions that the stateless routers support (R58). Routers are not in the replicated state, so
+ * each placement leader learns them from their registrations.
  */
 export class RouterVersions {
   readonly #routers = new Map<Address, { readonly supports: number; readonly seenAtMs: number }>();

@@ -5,14 +5,18 @@ import { loadOf } from "./load.ts";
 import type { GroupModel, Model } from "./model.ts";
 import type { TierUnit, TierUnits } from "./tier-unit.ts";
 
-/** A move, split or merge discards the counts of requests. The rates are complete again after the time that they average. */
+/**
+ * A move, split or merge discards the counts of requests. The rates are complete again after the time that
+ * they average.
+ */
 const restMs = 10_000;
 
 type Observed = Omit<Model, "tierUnits">;
 
 /**
- * Integrates temperatures on the leader's monotonic clock, and only while reports arrive. A new leader, a split and a
- * merge resume from the logged quiet time and from no busy time, so they can delay a change of tier but never hasten it.
+ * Integrates temperatures on the leader's monotonic clock, and only while reports arrive. A new leader, a
+ * split and a merge resume from the logged quiet time and from no busy time, so they can delay a change of
+ * tier but never hasten it.
  */
 export class TemperatureTracker {
   #units: TierUnits = new Map();
@@ -82,8 +86,9 @@ function observe(model: Observed, shards: readonly GroupModel[]): Omit<TierUnit,
 }
 
 /**
- * A report that changes a temperature triggers an update, so the previous temperature held since `sinceMs`. A burst
- * costs the quiet time in which `cold_qps` would have allowed its requests; a stray request must not restart a day.
+ * A report that changes a temperature triggers an update, so the previous temperature held since `sinceMs`. A
+ * burst costs the quiet time in which `cold_qps` would have allowed its requests; a stray request must not
+ * restart a day.
  */
 function advance(
   unit: TierUnit,

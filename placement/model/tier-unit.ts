@@ -1,8 +1,8 @@
 import type { GroupId, KeyspaceDescriptor, Tier } from "#proto";
 
 /**
- * The shards that change tier together, and their history. That is one shard of a range keyspace, or all shards of a
- * hash keyspace, which spreads its busy keys over all of them.
+ * The shards that change tier together, and their history. That is one shard of a range keyspace, or all
+ * shards of a hash keyspace, which spreads its busy keys over all of them.
  */
 export interface TierUnit {
   readonly keyspace: KeyspaceDescriptor;
@@ -18,7 +18,10 @@ export interface TierUnit {
   readonly temperature: number | undefined;
   /** Writes and all reads, per second: the temperature with the empty caches of newly moved replicas. */
   readonly requestsPerSecond: number;
-  /** The time below `cold_qps`, less a charge for the requests above it. At most `cold_after_ms`; 0 in the cold tier. */
+  /**
+   * The time below `cold_qps`, less a charge for the requests above it. At most `cold_after_ms`; 0 in the
+   * cold tier.
+   */
   readonly quietMs: number;
   /** The time at or above `warm_qps`, less the time below it. At most `warm_after_ms`. */
   readonly busyMs: number;

@@ -22,8 +22,9 @@ function targetOf({ descriptor }: GroupModel, { from, to }: Omit<MoveInfo, "byte
 }
 
 /**
- * Builds the operation that moves a replica: add a learner, wait until it catches up, make one joint change, and
- * destroy the old replica. With `waitForLimiter`, the operation first waits until `max_concurrent_moves` admits it.
+ * Builds the operation that moves a replica: add a learner, wait until it catches up, make one joint change,
+ * and destroy the old replica. With `waitForLimiter`, the operation first waits until `max_concurrent_moves`
+ * admits it.
  */
 export function beginMove(
   group: GroupModel,
@@ -69,8 +70,8 @@ export function beginTransfer(
 export const leave: Step = { kind: "conf", changes: [], joint: false, added: [] };
 
 /**
- * Returns the steps that make the nodes of `target` the only voters. New replicas catch up as learners, and then
- * one joint change swaps the voters, so the group never has an even size (R10).
+ * Returns the steps that make the nodes of `target` the only voters. New replicas catch up as learners, and
+ * then one joint change swaps the voters, so the group never has an even size (R10).
  */
 export function stepsTo(group: GroupModel, target: ReadonlySet<NodeId>): Step[] {
   const { replicas } = group.descriptor;
@@ -113,8 +114,8 @@ function isVoterAt(replica: ReplicaDescriptor | undefined): boolean {
 }
 
 /**
- * Builds the operation that merges `source` into `target`. It moves the source's replicas to the target's nodes and
- * then freezes the source.
+ * Builds the operation that merges `source` into `target`. It moves the source's replicas to the target's
+ * nodes and then freezes the source.
  */
 export function beginMerge(source: GroupModel, target: GroupModel, reason: string): Command {
   const nodes = new Set<NodeId>(target.descriptor.replicas.filter(isVoter).map((r) => r.nodeId));
@@ -139,8 +140,8 @@ export function beginMerge(source: GroupModel, target: GroupModel, reason: strin
     group: source.id,
     target: target.id,
     reason,
-    // The freeze waits for all replicas of both shards to catch up. It times out soon, so that it does not block
-    // repair.
+    // The freeze waits for all replicas of both shards to catch up. It times out soon, so that it does not
+    // block repair.
     steps: [...wait, ...moves, { kind: "freeze" }],
     ...move,
   };

@@ -20,8 +20,8 @@ export function mergeOf(model: Model, operation: OperationRow, source: GroupMode
   const { frozen, descriptor } = source.lead ?? {};
   const target = targetOf(model, operation);
   if (frozen?.operation !== operation.id || !frozen.everywhere || descriptor === undefined) return undefined;
-  // Every replica of the target must exist durably. Otherwise a node could create one after the merge, by applying
-  // a split late, and that replica would need source rows that have been destroyed by then.
+  // Every replica of the target must exist durably. Otherwise a node could create one after the merge, by
+  // applying a split late, and that replica would need source rows that have been destroyed by then.
   if (target?.lead?.rooted !== true || !isAsReported(target)) return undefined;
   const { everywhere: _, ...rest } = frozen;
   return { name: "operation.merge", id: operation.id, source: descriptor, frozen: rest };

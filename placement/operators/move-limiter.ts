@@ -3,8 +3,8 @@ import type { Model } from "../model/model.ts";
 import type { MoveInfo } from "../state/records.ts";
 
 /**
- * Enforces `max_concurrent_moves`, which counts the moves that a node takes part in as source or as target. A node
- * that is not up does not count as a source, because its replicas are copied from other nodes.
+ * Enforces `max_concurrent_moves`, which counts the moves that a node takes part in as source or as target. A
+ * node that is not up does not count as a source, because its replicas are copied from other nodes.
  */
 export class MoveLimiter {
   readonly #model: Model;

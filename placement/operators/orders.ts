@@ -46,7 +46,8 @@ export function planOrders(model: Model): Map<NodeId, Order[]> {
 }
 
 /**
- * Orders the destruction of orphans: replicas of a retired shard, and replicas that a newer membership omits (R34).
+ * Orders the destruction of orphans: replicas of a retired shard, and replicas that a newer membership omits
+ * (R34).
  */
 function* planDestroys(model: Model): Generator<[NodeId, Order]> {
   for (const [node, { reported }] of model.nodes) {

@@ -98,8 +98,8 @@ function isDone(model: Model, group: GroupModel, step: Step): boolean {
       return group.leader?.replicaId === step.to;
     case "handOver": {
       const others = group.descriptor.replicas.filter((r) => isVoter(r) && !step.from.includes(r.replicaId));
-      // No order transfers leadership to an unhealthy node (R39), but the membership change itself does if it must
-      // (R10).
+      // No order transfers leadership to an unhealthy node (R39), but the membership change itself does if it
+      // must (R10).
       if (!others.some(({ nodeId }) => mayLead(model, nodeId))) return true;
       return group.leader !== undefined && !step.from.includes(group.leader.replicaId);
     }
@@ -153,8 +153,8 @@ function failureReason(
 }
 
 /**
- * Multiplies the nominal copy time. A snapshot stream slows down for user traffic and shares its rate with other
- * streams.
+ * Multiplies the nominal copy time. A snapshot stream slows down for user traffic and shares its rate with
+ * other streams.
  */
 const copyTimeFactor = 4 / slowestStreamShare;
 
@@ -181,8 +181,8 @@ function impossibleReason(model: Model, group: GroupModel, step: Step, ageMs: nu
       if (node === undefined || node.liveness === "down") return `${nameOf(model, replica.nodeId)} is down`;
       // The leader sends nothing to a replica whose disk is full (ADR 12).
       if (node.reported?.ailment === "no_space") return `${node.row.name} has no disk space left`;
-      // A node holds one replica of a shard at a time, so the leftover of an earlier operation must be removed
-      // first.
+      // A node holds one replica of a shard at a time, so the leftover of an earlier operation must be
+      // removed first.
       const isTaken = group.descriptor.replicas.some((r) => r.nodeId === replica.nodeId && r.replicaId < id);
       if (isTaken) return `${node.row.name} has another replica of the shard`;
     }
@@ -259,7 +259,10 @@ function isUp(model: Model, group: GroupModel, id: ReplicaId): boolean {
   return replica !== undefined && model.nodes.get(replica.nodeId)?.liveness === "up";
 }
 
-/** Chooses a leader outside `without`: a caught-up voter, preferably on the settled warm node with the fewest leaders. */
+/**
+ * Chooses a leader outside `without`: a caught-up voter, preferably on the settled warm node with the fewest
+ * leaders.
+ */
 function chooseSuccessor(
   model: Model,
   group: GroupModel,

@@ -18,15 +18,15 @@ import { Layout, type LayoutNode, type LayoutShard } from "./layout.ts";
 /** Background work leaves a shard alone for this long after a failed move. */
 const failureCooldownMs = 60_000;
 /**
- * Background work keeps this multiple of the low-space threshold free (R36), so that a replica that left a full
- * disk does not return at once.
+ * Background work keeps this multiple of the low-space threshold free (R36), so that a replica that left a
+ * full disk does not return at once.
  */
 const spareFactor = 2;
 
 /**
  * Builds the layout on which moves are planned.
- * - `background`: pins shards that are busy or had a failed move within `cooldownMs`, and excludes the targets of
- * those moves.
+ * - `background`: pins shards that are busy or had a failed move within `cooldownMs`, and excludes the
+ * targets of those moves.
  * - `allowSlowDisks`: accepts nodes with a slow disk as targets.
  */
 export function buildLayout(

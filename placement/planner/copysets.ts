@@ -1,6 +1,7 @@
 /**
- * Copysets: a partition of the nodes into small sets, each of which should hold all replicas of its shards. A node then
- * replicates with a few peers at any cluster size, so its packets stay full and its heartbeats few (ADR 26).
+ * Copysets: a partition of the nodes into small sets, each of which should hold all replicas of its shards. A
+ * node then replicates with a few peers at any cluster size, so its packets stay full and its heartbeats few
+ * (ADR 26).
  * @module
  */
 import type { NodeId } from "#proto";
@@ -43,10 +44,10 @@ export class Peers {
 }
 
 /**
- * Partitions `nodes` into copysets of at least `size` nodes. Copysets are not stored: they follow from where the shards
- * are, so a layout that already forms copysets yields the same ones again. Every copyset can hold a shard with as few
- * shared zones and hosts as the whole cluster could. Nodes that are left over join a copyset, which has fewer than twice
- * `size` nodes unless the zones are very uneven.
+ * Partitions `nodes` into copysets of at least `size` nodes. Copysets are not stored: they follow from where
+ * the shards are, so a layout that already forms copysets yields the same ones again. Every copyset can hold
+ * a shard with as few shared zones and hosts as the whole cluster could. Nodes that are left over join a
+ * copyset, which has fewer than twice `size` nodes unless the zones are very uneven.
  */
 export function formCopysets<T extends Located>(nodes: readonly T[], peers: Peers, size: number): T[][] {
   if (size < 2 || nodes.length < 2 * size) return [[...nodes]];
@@ -62,7 +63,8 @@ export function formCopysets<T extends Located>(nodes: readonly T[], peers: Peer
     for (const { id } of copyset) free.delete(id);
   }
   for (const node of free.values()) {
-    // Without a reason to part them, the leftovers stay together: one irregular copyset is easier to balance than two.
+    // Without a reason to part them, the leftovers stay together: one irregular copyset is easier to balance
+    // than two.
     const home = lowest(copysets, (copyset) =>
       copyset.length < 2 * size - 1
         ? [0, -peers.affinity(node.id, copyset), conflictsWith(node, copyset), -copyset.length]
@@ -74,8 +76,8 @@ export function formCopysets<T extends Located>(nodes: readonly T[], peers: Peer
 }
 
 /**
- * Chooses `size` free nodes: those with the fewest conflicts, then those with the most common shards, and then those
- * from the zones and hosts with the most free nodes, which would otherwise be left over.
+ * Chooses `size` free nodes: those with the fewest conflicts, then those with the most common shards, and
+ * then those from the zones and hosts with the most free nodes, which would otherwise be left over.
  */
 function gather<T extends Located>(free: ReadonlyMap<NodeId, T>, peers: Peers, size: number): T[] {
   const nodes = [...free.values()];

@@ -40,8 +40,8 @@ export function countHosts(nodes: readonly Located[]): number {
 }
 
 /**
- * Whether a group of this size must have each replica on a different host (R60). The only exception is a cluster of
- * individually started nodes on fewer hosts than replicas, such as a test cluster on one machine.
+ * Whether a group of this size must have each replica on a different host (R60). The only exception is a
+ * cluster of individually started nodes on fewer hosts than replicas, such as a test cluster on one machine.
  * @param nodes - all nodes of the cluster, including those that are down: a failure must not lift the rule
  */
 export function needsDistinctHosts(nodes: readonly Located[], replicas: number): boolean {

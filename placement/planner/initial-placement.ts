@@ -19,10 +19,11 @@ export interface SpreadOptions {
 }
 
 /**
- * Chooses `replicas` distinct nodes for each of `shards` new shards, and lists each shard's first leader first. A
- * shard goes to the copyset whose nodes hold the fewest replicas. There, a replica prefers a zone and host that its
- * shard does not use yet, and then the node with the fewest replicas. Without labels, replica counts that start equal
- * stay within one of each other. Leaders are as balanced as the replicas allow.
+ * Chooses `replicas` distinct nodes for each of `shards` new shards, and lists each shard's first leader
+ * first. A shard goes to the copyset whose nodes hold the fewest replicas. There, a replica prefers a zone
+ * and host that its shard does not use yet, and then the node with the fewest replicas. Without labels,
+ * replica counts that start equal stay within one of each other. Leaders are as balanced as the replicas
+ * allow.
  * @returns undefined if there are fewer sites, or required hosts, than replicas
  */
 export function spreadShards(

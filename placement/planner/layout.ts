@@ -40,8 +40,8 @@ export interface ReplicaMove {
 const sizeUnitMinBytes = 1024 * 1024;
 
 /**
- * A mutable copy of the replica layout, on which the planner simulates moves. A replica costs 1, plus 1 for each
- * mean shard size of data. The load of a node is the cost of its replicas divided by its weight.
+ * A mutable copy of the replica layout, on which the planner simulates moves. A replica costs 1, plus 1 for
+ * each mean shard size of data. The load of a node is the cost of its replicas divided by its weight.
  */
 export class Layout {
   readonly nodes: ReadonlyMap<NodeId, LayoutNode>;
@@ -79,8 +79,8 @@ export class Layout {
   }
 
   /**
-   * Runs a planner on each tier, and applies its moves to this layout. The planner sees only that tier's shards, and no
-   * other node accepts replicas, so balance is judged within the tier and no move leaves it.
+   * Runs a planner on each tier, and applies its moves to this layout. The planner sees only that tier's
+   * shards, and no other node accepts replicas, so balance is judged within the tier and no move leaves it.
    */
   planEachTier(plan: (tier: Layout) => ReplicaMove[]): ReplicaMove[] {
     if (!this.hasBothTiers) return plan(this);
@@ -182,8 +182,8 @@ export class Layout {
   }
 
   /**
-   * Whether the node accepts replicas, has no replica of this shard, has space for one, and is on a host that may hold
-   * one (R60).
+   * Whether the node accepts replicas, has no replica of this shard, has space for one, and is on a host that
+   * may hold one (R60).
    * @param from - the node whose replica the new one replaces, if any
    */
   fits(shard: LayoutShard, node: NodeId, from?: NodeId): boolean {
@@ -198,7 +198,10 @@ export class Layout {
     );
   }
 
-  /** Whether a move that is not needed for durability may be made: the target fits, and adds no zone or host conflict. */
+  /**
+   * Whether a move that is not needed for durability may be made: the target fits, and adds no zone or host
+   * conflict.
+   */
   allowsMove(shard: LayoutShard, from: NodeId, to: NodeId): boolean {
     return (
       this.fits(shard, to, from) &&
@@ -255,9 +258,9 @@ export class Layout {
   }
 
   /**
-   * Chooses the target for the replica on `from`: the node with the fewest conflicts, then in the shard's tier (R65), then
-   * with the lowest load. A node in the copyset of the shard's other replicas wins if its load is higher by less than half
-   * a replica.
+   * Chooses the target for the replica on `from`: the node with the fewest conflicts, then in the shard's
+   * tier (R65), then with the lowest load. A node in the copyset of the shard's other replicas wins if its
+   * load is higher by less than half a replica.
    */
   bestFor(shard: LayoutShard, from: NodeId): NodeId | undefined {
     const targets = [...this.nodes.keys()].filter((node) => this.fits(shard, node, from));

@@ -18,9 +18,9 @@ export interface LeaderMove {
 }
 
 /**
- * Plans transfers that balance the leader counts of `nodes`. Each round moves one leader from a node to a node with
- * at least two fewer, directly or along a chain (A to B, and one of B's to C). The algorithm therefore terminates,
- * and a second plan is empty.
+ * Plans transfers that balance the leader counts of `nodes`. Each round moves one leader from a node to a
+ * node with at least two fewer, directly or along a chain (A to B, and one of B's to C). The algorithm
+ * therefore terminates, and a second plan is empty.
  * @param limit - the maximum number of transfers; a chain is never cut short
  */
 export function leaderMoves(
@@ -62,8 +62,8 @@ interface Link {
 }
 
 /**
- * Finds by breadth-first search the shortest chain from the node with the most leaders to a node with at least two
- * fewer. Among equally near nodes, it picks the one with the fewest leaders.
+ * Finds by breadth-first search the shortest chain from the node with the most leaders to a node with at
+ * least two fewer. Among equally near nodes, it picks the one with the fewest leaders.
  */
 function findChain(
   counts: ReadonlyMap<NodeId, number>,

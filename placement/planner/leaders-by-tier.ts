@@ -3,8 +3,9 @@ import { type LeaderMove, type Leadership, leaderMoves } from "./leader-moves.ts
 import { lowest } from "./rank.ts";
 
 /**
- * Plans the transfers that take leaders from cold nodes to warm ones, and then those that balance the leader counts within
- * each tier. A leader's disk delays every write, so a shard is led from a cold node only if it has no warm candidate.
+ * Plans the transfers that take leaders from cold nodes to warm ones, and then those that balance the leader
+ * counts within each tier. A leader's disk delays every write, so a shard is led from a cold node only if it
+ * has no warm candidate.
  * @param nodes - the nodes that may receive leaders
  * @param limit - the most transfers of each of these three kinds
  */

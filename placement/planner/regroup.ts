@@ -4,7 +4,10 @@ import type { Layout, LayoutShard, ReplicaMove } from "./layout.ts";
 import { lowest } from "./rank.ts";
 import { isUseful, planReplicaBalance } from "./replica-moves.ts";
 
-/** Without new nodes, regrouping must leave at most this fraction of the pairs of peers. Repeated plans therefore converge. */
+/**
+ * Without new nodes, regrouping must leave at most this fraction of the pairs of peers. Repeated plans
+ * therefore converge.
+ */
 const pairsFractionMax = 0.8;
 /** The moves that even out what regrouping leaves. Each is slow to find; later balancing does the rest. */
 const correctionsMax = 32;
@@ -21,9 +24,9 @@ export function replicasForEmptyNodes(layout: Layout): number {
 }
 
 /**
- * Plans moves that leave the nodes balanced and the shards in copysets, and applies them to `layout`. No move adds a
- * failure domain conflict, and no replica moves twice. It takes a few passes over the shards, because it runs on the
- * placement leader's only thread.
+ * Plans moves that leave the nodes balanced and the shards in copysets, and applies them to `layout`. No move
+ * adds a failure domain conflict, and no replica moves twice. It takes a few passes over the shards, because
+ * it runs on the placement leader's only thread.
  * @returns no moves if no node is empty and regrouping would save few pairs of peers
  */
 export function planRegrouping(layout: Layout): ReplicaMove[] {
@@ -44,7 +47,10 @@ interface Home {
   cost: number;
 }
 
-/** Gives each copyset its share of the shards by weight, and prefers the shards of which it holds the most replicas. */
+/**
+ * Gives each copyset its share of the shards by weight, and prefers the shards of which it holds the most
+ * replicas.
+ */
 function chooseHomes(layout: Layout): Map<LayoutShard, readonly NodeId[]> {
   const homes = layout.copysets.map((nodes): Home => {
     const weight = nodes.reduce((sum, node) => sum + (layout.nodes.get(node)?.weight ?? 0), 0);

@@ -3,18 +3,18 @@ import type { Layout, LayoutShard, ReplicaMove } from "./layout.ts";
 import { compareRanks, lowest } from "./rank.ts";
 
 /**
- * A move needs a load difference of at least this fraction of the replica's shares on both nodes together. With
- * much less, the move would only swap the two loads and could be planned back. It is below 1 because sizes are
- * estimates, accurate to a tenth.
+ * A move needs a load difference of at least this fraction of the replica's shares on both nodes together.
+ * With much less, the move would only swap the two loads and could be planned back. It is below 1 because
+ * sizes are estimates, accurate to a tenth.
  */
 const minimumGain = 0.9;
 /** Background balancing ignores load differences below this fraction of the mean load. */
 export const backgroundTolerance = 0.05;
 
 /**
- * Plans moves from the most loaded nodes to the least loaded ones, and applies them to `layout`. Each move lowers
- * the sum of squared loads, so the algorithm terminates and a second plan is empty. No move adds a failure domain
- * conflict.
+ * Plans moves from the most loaded nodes to the least loaded ones, and applies them to `layout`. Each move
+ * lowers the sum of squared loads, so the algorithm terminates and a second plan is empty. No move adds a
+ * failure domain conflict.
  * @param tolerance - differences below this fraction of the mean load are ignored
  * @param limit - the maximum number of moves
  */
@@ -67,9 +67,9 @@ export function isUseful(
 }
 
 /**
- * Finds a useful move of a shard that spans copysets, into a copyset that holds another of its replicas. Load then
- * passes between copysets in whole shards. A shard that is still moving counts too: its next move cannot start yet, but
- * planning it keeps a second shard from leaving its copyset instead.
+ * Finds a useful move of a shard that spans copysets, into a copyset that holds another of its replicas. Load
+ * then passes between copysets in whole shards. A shard that is still moving counts too: its next move cannot
+ * start yet, but planning it keeps a second shard from leaving its copyset instead.
  */
 function gatheringMove(layout: Layout, differenceMin: number, arrived: Arrived): Move | undefined {
   if (layout.copysets.length < 2) return undefined;
@@ -94,8 +94,8 @@ function gatheringMove(layout: Layout, differenceMin: number, arrived: Arrived):
 }
 
 /**
- * Picks the replica to move from `from` to `to`: a follower if possible, then the one that best balances the two
- * nodes.
+ * Picks the replica to move from `from` to `to`: a follower if possible, then the one that best balances the
+ * two nodes.
  */
 function pick(layout: Layout, from: NodeId, to: NodeId, arrived: Arrived): LayoutShard | undefined {
   const difference = layout.load(from) - layout.load(to);

@@ -3,9 +3,11 @@ import type { Layout, LayoutShard, ReplicaMove } from "./layout.ts";
 import { compareRanks, lowest } from "./rank.ts";
 
 /**
- * Plans moves of misplaced replicas, and applies them to `layout`. Each move takes one replica into its shard's tier and
- * adds no failure domain conflict, so the plan terminates, and a replica without such a target stays (R65).
- * @param options.perShard - the most moves of one shard. Its later moves may be safe only after the earlier ones.
+ * Plans moves of misplaced replicas, and applies them to `layout`. Each move takes one replica into its
+ * shard's tier and adds no failure domain conflict, so the plan terminates, and a replica without such a
+ * target stays (R65).
+ * @param options.perShard - the most moves of one shard. Its later moves may be safe only after the earlier
+ *   ones.
  * @param options.limit - the most moves in all
  */
 export function planTierMoves(
@@ -22,7 +24,8 @@ export function planTierMoves(
     limit = Number.POSITIVE_INFINITY,
     only = () => true,
   } = options;
-  // Requests are waiting for the shards that return. A shard that spans both tiers is finished before another starts.
+  // Requests are waiting for the shards that return. A shard that spans both tiers is finished before another
+  // starts.
   const due = [...layout.shards.values()]
     .map((shard) => ({ shard, misplaced: layout.misplaced(shard).length }))
     .filter(({ shard, misplaced }) => misplaced > 0 && shard.movable && only(shard))
@@ -39,7 +42,10 @@ export function planTierMoves(
   return moves;
 }
 
-/** Followers go first, so that the shard changes its leader only once. A shard keeps to one copyset of its new tier. */
+/**
+ * Followers go first, so that the shard changes its leader only once. A shard keeps to one copyset of its new
+ * tier.
+ */
 function nextMove(layout: Layout, shard: LayoutShard): Omit<ReplicaMove, "bytes"> | undefined {
   const targets = [...layout.nodes.keys()].filter((node) => layout.isInTier(shard, node));
   const moves = layout

@@ -13,7 +13,8 @@ import { areNodesStarting, hasEmptyNode, regroupForNewNodes } from "./regroup.ts
 import { dueTierMoves } from "./tiers.ts";
 
 /**
- * The maximum number of moves planned in one pass. Moves that exceed the concurrency limit are planned again later.
+ * The maximum number of moves planned in one pass. Moves that exceed the concurrency limit are planned again
+ * later.
  */
 const movesPerPass = 32;
 

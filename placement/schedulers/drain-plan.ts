@@ -8,7 +8,10 @@ import { tierOfNode } from "../state/tiers.ts";
 import type { Blocker, Plan, PlannedStep } from "./plan-cache.ts";
 import { etaOf, leaderSpread, leadersNow, rounded, transferEtaMs } from "./plans.ts";
 
-/** Gives each shard that `node` leads to the working voter with the fewest leaders, and a warm one if there is any. */
+/**
+ * Gives each shard that `node` leads to the working voter with the fewest leaders, and a warm one if there is
+ * any.
+ */
 export function planDrain(model: Model, node: NodeId, blockers: readonly Blocker[]): Plan {
   const name = nameOf(model, node);
   const leaders = leadersNow(model);
@@ -62,8 +65,8 @@ function canLead({ nodes }: Model, id: NodeId): boolean {
 }
 
 /**
- * Whether a drain is still running the steps of its plan. The node is not told to drain until then, because it would
- * choose other successors. Blocked steps do not delay it.
+ * Whether a drain is still running the steps of its plan. The node is not told to drain until then, because
+ * it would choose other successors. Blocked steps do not delay it.
  */
 export function isFollowingPlan(model: Model, job: JobRow | undefined): boolean {
   if (job?.kind !== "drain") return false;

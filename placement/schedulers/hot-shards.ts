@@ -25,9 +25,9 @@ interface Swap {
 }
 
 /**
- * Transfers the leader of a busy shard from a hot node to a less loaded one of its tier. If that would unbalance the leader
- * counts, the leader of a quiet shard moves the other way. Each step narrows the load gap, so the process
- * converges.
+ * Transfers the leader of a busy shard from a hot node to a less loaded one of its tier. If that would
+ * unbalance the leader counts, the leader of a quiet shard moves the other way. Each step narrows the load
+ * gap, so the process converges.
  */
 export const balanceHotShards: Checker = (model) => {
   if (!model.settings.rebalance_enabled) return [];

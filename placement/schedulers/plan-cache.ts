@@ -39,7 +39,8 @@ interface Entry {
 }
 
 /**
- * The result of a lookup. `changed`: the plan is stale or was evicted. `unknown`: this cluster never issued the id.
+ * The result of a lookup. `changed`: the plan is stale or was evicted. `unknown`: this cluster never issued
+ * the id.
  */
 export type Found =
   | { readonly kind: "plan"; readonly plan: Plan }
@@ -47,9 +48,9 @@ export type Found =
   | { readonly kind: "unknown" };
 
 /**
- * Caches the plans of dry runs, each with a fingerprint of the model it was built from, so that a plan is executed
- * exactly as shown or not at all. The cache is in the leader's memory. A checksum in the id identifies the plans of
- * earlier leaders.
+ * Caches the plans of dry runs, each with a fingerprint of the model it was built from, so that a plan is
+ * executed exactly as shown or not at all. The cache is in the leader's memory. A checksum in the id
+ * identifies the plans of earlier leaders.
  */
 export class PlanCache {
   readonly #term: number;

@@ -19,14 +19,15 @@ import { regroupReason } from "./regroup.ts";
 import { tierMoveReason, tierObstacle } from "./tiers.ts";
 
 /**
- * The time a move takes besides copying data: adding the learner, and entering and leaving the joint configuration.
+ * The time a move takes besides copying data: adding the learner, and entering and leaving the joint
+ * configuration.
  */
 const moveOverheadMs = 2_000;
 export const transferEtaMs = 500;
 
 /**
- * Plans all the work of the background schedulers at once: separate replicas, move them to their tiers, regroup and
- * balance them, and balance leaders.
+ * Plans all the work of the background schedulers at once: separate replicas, move them to their tiers,
+ * regroup and balance them, and balance leaders.
  */
 export function planRebalance(model: Model): Plan {
   const layout = buildLayout(model, { background: false });
@@ -93,8 +94,8 @@ function moveStep(model: Model, move: ReplicaMove, reason: string): PlannedStep 
 }
 
 /**
- * Predicts the leaders after the moves. A leader whose replica moves is succeeded by the warm voter with the fewest
- * leaders.
+ * Predicts the leaders after the moves. A leader whose replica moves is succeeded by the warm voter with the
+ * fewest leaders.
  */
 export function leadershipsAfter(model: Model, layout: Pick<Layout, "on" | "tierOf">): Leadership[] {
   const counts = new Map<NodeId, number>();
@@ -243,8 +244,8 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
 }
 
 /**
- * Estimates a plan's duration as that of its busiest node. A sender shares its rate among its moves, and each node
- * runs `max_concurrent_moves` at a time.
+ * Estimates a plan's duration as that of its busiest node. A sender shares its rate among its moves, and each
+ * node runs `max_concurrent_moves` at a time.
  */
 export function etaOf(model: Model, steps: readonly PlannedStep[]): number {
   const { max_concurrent_moves: concurrency, move_bytes_per_s: rate } = model.settings;
@@ -276,8 +277,8 @@ export function tasksOf(steps: readonly PlannedStep[]): Task[] {
 }
 
 /**
- * Plans moves of one shard's replicas to the least loaded nodes, and of its leader to the node with the fewest
- * leaders.
+ * Plans moves of one shard's replicas to the least loaded nodes, and of its leader to the node with the
+ * fewest leaders.
  */
 export function planScatter(model: Model, shard: GroupModel): PlannedStep[] {
   const layout = buildLayout(model, { background: false });

@@ -12,14 +12,18 @@ const tasksMax = 4_000;
 /** A failed or cancelled rebalance is not followed by another for this long. */
 const cooldownMicros = 600_000_000;
 
-/** Whether the cluster is large enough for several copysets, and has a node that could take replicas but holds none. */
+/**
+ * Whether the cluster is large enough for several copysets, and has a node that could take replicas but holds
+ * none.
+ */
 export function hasEmptyNode(layout: Layout): boolean {
   return replicasForEmptyNodes(layout) > 0 && layout.copysets.length > 1;
 }
 
 /**
- * Fills new nodes with one rebalance job that keeps the shards in copysets. Single moves would take replicas from all
- * nodes, and make the new node a peer of each. A cluster without a new node is regrouped only on request.
+ * Fills new nodes with one rebalance job that keeps the shards in copysets. Single moves would take replicas
+ * from all nodes, and make the new node a peer of each. A cluster without a new node is regrouped only on
+ * request.
  */
 export const regroupForNewNodes: Checker = (model) => {
   if (hasAbandonedRebalance(model)) return [];

@@ -2,8 +2,8 @@ import { type Settings, snapshotsSince, tiersSince } from "#proto";
 import type { Command } from "./commands.ts";
 
 /**
- * The cluster version from which each command may be proposed. Below it, some member could not apply the command
- * and would have to stop (R11). A new command, or a new meaning of an existing one, needs the
+ * The cluster version from which each command may be proposed. Below it, some member could not apply the
+ * command and would have to stop (R11). A new command, or a new meaning of an existing one, needs the
  * `supportedClusterVersion` of the build that introduces it.
  */
 const since: Readonly<Record<Command["name"], number>> = {

@@ -35,8 +35,8 @@ const records = {
       "node.liveness": { id: "positive", down: "boolean" },
       "node.update": { id: "positive", labels: "StoredLabels?", weight: "number?" },
       /**
-       * Drains, undrains, decommissions or recommissions a node. The membership changes at once, and the job does the
-       * work. A drain suspends repair until `untilMicros`.
+       * Drains, undrains, decommissions or recommissions a node. The membership changes at once, and the job
+       * does the work. A drain suspends repair until `untilMicros`.
        */
       "node.membership": { id: "positive", membership: "Membership", untilMicros: "uint?", job: "NewJob" },
       /** With `force`, a node that is down is deleted even if it holds replicas. */

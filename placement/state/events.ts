@@ -17,8 +17,8 @@ export interface PlacementEvent {
 export type NewEvent = Omit<PlacementEvent, "id">;
 
 /**
- * An in-memory ring buffer of this process's latest events. An event caused by a log entry is in every member's
- * ring.
+ * An in-memory ring buffer of this process's latest events. An event caused by a log entry is in every
+ * member's ring.
  */
 export class EventRing {
   readonly #events: PlacementEvent[] = [];

@@ -45,7 +45,8 @@ export function bootstrapReplica(
 }
 
 /**
- * Returns a founder's first replica of group 0. The rows depend only on the charter, so they are equal on all voters.
+ * Returns a founder's first replica of group 0. The rows depend only on the charter, so they are equal on all
+ * voters.
  * @returns undefined if the founder is not a voter
  */
 export function founderReplica(names: ClusterNames, charter: Charter, self: NodeId): ReplicaInit | undefined {
@@ -66,8 +67,8 @@ export function founderReplica(names: ClusterNames, charter: Charter, self: Node
 }
 
 /**
- * Three founders on distinct hosts (R60), so that the cluster survives the loss of any disk from its first moment. With
- * fewer hosts, the coordinator is the only voter.
+ * Three founders on distinct hosts (R60), so that the cluster survives the loss of any disk from its first
+ * moment. With fewer hosts, the coordinator is the only voter.
  */
 function firstVoters({ founders }: Charter): readonly Founder[] {
   const distinct = founders.filter(

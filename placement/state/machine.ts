@@ -78,7 +78,8 @@ export class PlacementMachine implements StateMachine {
   applyConfChange(_entry: Entry, change: ConfChange, conf: ConfState, tx: OverlayBatch): boolean {
     const { own } = this.state;
     const context = change.context.length === 0 ? undefined : decodeConfContext(change.context);
-    // Only leaving a joint configuration needs no epoch, because it means the same whenever it is applied (R6).
+    // Only leaving a joint configuration needs no epoch, because it means the same whenever it is applied
+    // (R6).
     if (context === undefined && change.changes.length > 0) return false;
     if (context !== undefined && context.expectedConfVersion !== own.epoch.confVersion) return false;
     const replicas = replicasOfConf(conf, own.replicas, context?.replicas ?? []);
@@ -130,10 +131,10 @@ function decodeEntry(data: Uint8Array): {
 }
 
 /**
- * Returns the reason why a replica is an orphan, if it is one: its shard is retired, or a membership at least as
- * new as its own omits it (R34).
- * @param confVersion - from the replica's own descriptor. 0 means uninitialised: the shard's log may be about to
- * add the replica, so it is an orphan only after the operation that created it has ended.
+ * Returns the reason why a replica is an orphan, if it is one: its shard is retired, or a membership at least
+ * as new as its own omits it (R34).
+ * @param confVersion - from the replica's own descriptor. 0 means uninitialised: the shard's log may be about
+ * to add the replica, so it is an orphan only after the operation that created it has ended.
  */
 export function orphanReason(
   state: PlacementState,
@@ -153,9 +154,9 @@ export function orphanReason(
 }
 
 /**
- * Judges an uninitialised replica that is not a member. Either a running operation is adding it as a learner, or it
- * is a former learner or split child that was removed. A removed replica blocks the next replica of its group on
- * that node, so it must not wait for an unrelated operation to end.
+ * Judges an uninitialised replica that is not a member. Either a running operation is adding it as a learner,
+ * or it is a former learner or split child that was removed. A removed replica blocks the next replica of its
+ * group on that node, so it must not wait for an unrelated operation to end.
  */
 function abandonedReason(state: PlacementState, group: GroupId, replica: ReplicaId): string | undefined {
   for (const row of state.operations.values()) {

@@ -1,8 +1,9 @@
 import { type PlacementTypes, placementTypes, type TypeOf } from "#proto";
 
 /**
- * The rows of placement's replicated state, and the records that rows and commands share. The order of the fields and
- * all enum values and variant names are stored on disk; see `proto/placement/schema.ts` for the notation.
+ * The rows of placement's replicated state, and the records that rows and commands share. The order of the
+ * fields and all enum values and variant names are stored on disk; see `proto/placement/schema.ts` for the
+ * notation.
  * @module
  */
 
@@ -13,12 +14,18 @@ const records = {
     id: "string",
     name: "string",
     createdMicros: "uint",
-    /** The cluster version, which every node supports. It never decreases, and nothing newer is proposed (R11). */
+    /**
+     * The cluster version, which every node supports. It never decreases, and nothing newer is proposed
+     * (R11).
+     */
     version: "positive",
     defaultKeyspace: "...KeyspaceSpec",
     /** Cluster ids derive from it (R43). Only the cluster's nodes receive it. Empty in older clusters. */
     secret: "StringOrEmpty",
-    /** Nodes had the label `tier=cold` before the cluster had tiers. It has no effect until a keyspace's tier is set. */
+    /**
+     * Nodes had the label `tier=cold` before the cluster had tiers. It has no effect until a keyspace's tier
+     * is set.
+     */
     ignoresTierLabels: "flag",
   },
   /** The next ids to assign. Ids are never reused. */
@@ -86,13 +93,19 @@ const records = {
       gone: { replicas: "StepReplica[]" },
       /** Requests split keys from a replica. A `split` step then replaces this step. */
       suggest: { by: "SplitBy", ways: "SplitWays" },
-      /** A child starts at each boundary; the parent keeps the keys before the first. A no-op at another epoch (R6). */
+      /**
+       * A child starts at each boundary; the parent keeps the keys before the first. A no-op at another epoch
+       * (R6).
+       */
       split: { expected: "...Epoch", boundaries: "bytes[]", children: "SplitChild[]" },
       /** Freezes the source of a merge. A `merge` step follows once the freeze is in every replica's log. */
       freeze: {},
       /** The target takes over the source's range. A no-op at another epoch of the target (R6). */
       merge: { expected: "...Epoch", source: "ShardDescriptor", frozen: "Frozen" },
-      /** The first step of a rollback: raises the target's version above `version`, so the merge can no longer apply. */
+      /**
+       * The first step of a rollback: raises the target's version above `version`, so the merge can no longer
+       * apply.
+       */
       seal: { version: "uint" },
       /** The last step of a rollback: the source resumes, at a version above `version`. */
       thaw: { version: "uint" },

@@ -14,7 +14,8 @@ import type { Counters } from "./records.ts";
 import { loadState, Tables } from "./tables.ts";
 
 /**
- * Reads and rewrites placement's state on the disk of a stopped node, to recover from the loss of a quorum (R43).
+ * Reads and rewrites placement's state on the disk of a stopped node, to recover from the loss of a quorum
+ * (R43).
  * @module
  */
 

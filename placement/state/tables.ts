@@ -33,8 +33,9 @@ const retiredCodec: Codec<MergedInto | undefined> = {
 };
 
 /**
- * Placement's rows in the `meta` family have the key `[metaTags.placement][table tag][id, 8 bytes big-endian]` and
- * hold one object each. The whole state is thus one key range, and a command writes only what it changes.
+ * Placement's rows in the `meta` family have the key
+ * `[metaTags.placement][table tag][id, 8 bytes big-endian]` and hold one object each. The whole state is thus
+ * one key range, and a command writes only what it changes.
  */
 const tables = {
   cluster: { tag: 1, ...codecOf(stateSchema, "ClusterRow") },

@@ -7,7 +7,10 @@ export function hasColdLabel({ labels }: Pick<NodeRow, "labels">): boolean {
   return labels[tierLabel] === "cold";
 }
 
-/** A deleted node counts as warm. So does every node until the label is in force: see `ClusterRow.ignoresTierLabels`. */
+/**
+ * A deleted node counts as warm. So does every node until the label is in force: see
+ * `ClusterRow.ignoresTierLabels`.
+ */
 export function tierOfNode({ cluster, nodes }: PlacementState, id: NodeId): Tier {
   const row = nodes.get(id);
   const isInForce =

@@ -4,8 +4,8 @@ import type { Step } from "../state/records.ts";
 import type { Tables } from "../state/tables.ts";
 
 /**
- * A sample of every message, command and row, with and without its optional fields. `formats.jsonl` holds their
- * bytes. Neighbouring fields have different values, so that swapping two fields changes the bytes.
+ * A sample of every message, command and row, with and without its optional fields. `formats.jsonl` holds
+ * their bytes. Neighbouring fields have different values, so that swapping two fields changes the bytes.
  * @module
  */
 

@@ -37,8 +37,8 @@ import { bootstrapNodeId, bootstrapReplica } from "../state/first-replica.ts";
 import type { KeyspaceSpec } from "../state/records.ts";
 
 /**
- * Runs several nodes with real Raft hosts, transports and placement in one process, under a virtual clock. Shards
- * are stubs that hold only their descriptor.
+ * Runs several nodes with real Raft hosts, transports and placement in one process, under a virtual clock.
+ * Shards are stubs that hold only their descriptor.
  * @module
  */
 

@@ -11,7 +11,8 @@ export class ConfChangeError extends Error {
 }
 
 /**
- * The configuration after a change. `renewed` lists removed members, whose progress resets if the change re-adds them.
+ * The configuration after a change. `renewed` lists removed members, whose progress resets if the change
+ * re-adds them.
  */
 export interface NextConf {
   readonly conf: ConfState;
@@ -34,7 +35,8 @@ export function isJoint(conf: ConfState): boolean {
 
 /**
  * Returns the configuration that results from applying `change` to `conf`.
- * @throws ConfChangeError if the change is invalid, for example if no voter would remain or `conf` is already joint
+ * @throws ConfChangeError if the change is invalid, for example if no voter would remain or `conf` is already
+ *   joint
  */
 export function changeConf(conf: ConfState, change: ConfChange): NextConf {
   if (leavesJoint(change)) return { conf: leaveJoint(conf), renewed: new Set() };
@@ -129,7 +131,8 @@ function sorted(ids: ReadonlySet<number>): number[] {
 }
 
 /**
- * Validates a configuration from a disk or a snapshot. Having no voters is valid: the replica is awaiting a snapshot.
+ * Validates a configuration from a disk or a snapshot. Having no voters is valid: the replica is awaiting a
+ * snapshot.
  * @returns a description of the problem, or undefined if the configuration is valid
  */
 export function confProblem(conf: ConfState): string | undefined {

@@ -7,8 +7,8 @@ const kinds = ["voter", "learner", "remove"] as const;
 const none = new Uint8Array(0);
 
 /**
- * Encodes the data of a `conf` entry, as MessagePack of [transition, [kind, id, kind, id …], context]. Leaving a joint
- * configuration without a context encodes as empty data, so that no size limit can reject it.
+ * Encodes the data of a `conf` entry, as MessagePack of [transition, [kind, id, kind, id …], context].
+ * Leaving a joint configuration without a context encodes as empty data, so that no size limit can reject it.
  */
 export function encodeConfChange(change: ConfChange): Uint8Array {
   if (change.transition === "auto" && change.changes.length === 0 && change.context.length === 0) return none;

@@ -42,13 +42,13 @@ interface Outstanding {
 }
 
 /**
- * The Raft algorithm for one replica, as a deterministic state machine. `step` processes an input, and `takeReady`
- * returns the accumulated work for the host. The core performs no I/O, and gets time and randomness only from its
- * inputs and configuration.
+ * The Raft algorithm for one replica, as a deterministic state machine. `step` processes an input, and
+ * `takeReady` returns the accumulated work for the host. The core performs no I/O, and gets time and
+ * randomness only from its inputs and configuration.
  *
- * With synchronous storage, call `takeReady`, do the work in the order that `Ready` specifies, then call `advance`.
- * Only one Ready may be outstanding, but inputs may be stepped meanwhile. With `asyncStorage`, several Readys may be
- * outstanding, and each write and each apply is acknowledged by an input.
+ * With synchronous storage, call `takeReady`, do the work in the order that `Ready` specifies, then call
+ * `advance`. Only one Ready may be outstanding, but inputs may be stepped meanwhile. With `asyncStorage`,
+ * several Readys may be outstanding, and each write and each apply is acknowledged by an input.
  *
  * To quiesce a group, stop ticking it.
  */
@@ -128,8 +128,8 @@ export class Core {
   }
 
   /**
-   * The send time, on the leader's clock, of the latest message of this term that a quorum has acknowledged (R19). It
-   * is −Infinity if there is none, on other roles, and if `leaseMs` is 0.
+   * The send time, on the leader's clock, of the latest message of this term that a quorum has acknowledged
+   * (R19). It is −Infinity if there is none, on other roles, and if `leaseMs` is 0.
    */
   get confirmedMs(): number {
     return this.#raft.config.leaseMs > 0 ? this.#raft.confirmedMs() : Number.NEGATIVE_INFINITY;
@@ -141,8 +141,8 @@ export class Core {
   }
 
   /**
-   * Whether this replica is an idle leader that may quiesce (R20): every member is caught up, all entries are committed
-   * and applied, and no read, configuration change or leader transfer is in progress.
+   * Whether this replica is an idle leader that may quiesce (R20): every member is caught up, all entries are
+   * committed and applied, and no read, configuration change or leader transfer is in progress.
    */
   get isLevel(): boolean {
     const raft = this.#raft;
@@ -164,7 +164,8 @@ export class Core {
   }
 
   /**
-   * The lowest match index of the peers in the Replicate state, which need no entry up to it. Infinity on non-leaders.
+   * The lowest match index of the peers in the Replicate state, which need no entry up to it. Infinity on
+   * non-leaders.
    */
   get acknowledgedByAll(): number {
     const { role, peers } = this.#raft;
@@ -283,16 +284,17 @@ export class Core {
   // ---- Configuration
 
   /**
-   * Returns the configuration that `change` would produce, without applying it. For the host's checks at apply (R6).
+   * Returns the configuration that `change` would produce, without applying it. For the host's checks at
+   * apply (R6).
    */
   previewConfChange(change: ConfChange): ConfState {
     return changeConf(this.#raft.conf, change).conf;
   }
 
   /**
-   * Puts the change of a committed `conf` entry into effect. Call this while applying the entry, before its `advance`
-   * or `applied`; to void the entry, do not call it. Does nothing if a snapshot, whose configuration is newer, has been
-   * accepted meanwhile.
+   * Puts the change of a committed `conf` entry into effect. Call this while applying the entry, before its
+   * `advance` or `applied`; to void the entry, do not call it. Does nothing if a snapshot, whose
+   * configuration is newer, has been accepted meanwhile.
    * @throws ConfChangeError if the change is invalid
    */
   applyConfChange(change: ConfChange): ConfState {
@@ -362,7 +364,10 @@ export class Core {
     return isSame ? undefined : raft.hardState;
   }
 
-  /** Until the term and vote are durable, all messages wait for the sync, even those that normally do not (R2). */
+  /**
+   * Until the term and vote are durable, all messages wait for the sync, even those that normally do not
+   * (R2).
+   */
   #takeMessages(): {
     readonly sendNow: readonly Message[];
     readonly sendAfterSync: readonly Message[];
@@ -385,7 +390,8 @@ export class Core {
     const { log, term } = this.#raft;
     const unstable = log.hasUnstable();
     return {
-      // The last entry of the log, not just of this write, because an earlier acknowledgement may have been ignored.
+      // The last entry of the log, not just of this write, because an earlier acknowledgement may have been
+      // ignored.
       index: unstable ? log.last : 0,
       term: unstable ? log.lastTerm() : 0,
       snapshotIndex: snapshot?.index ?? 0,
@@ -426,8 +432,8 @@ export class Core {
     const raft = this.#raft;
     this.#durable = ack.hardState;
     for (const message of ack.toSelf) stepMessage(raft, message);
-    // ABA problem: after a term change, an entry may have been replaced and then restored while the write of the
-    // replacement is still in flight. Only the acknowledgement of a later write counts then.
+    // ABA problem: after a term change, an entry may have been replaced and then restored while the write of
+    // the replacement is still in flight. Only the acknowledgement of a later write counts then.
     if (ack.index > 0 && ack.coreTerm === raft.term) raft.log.stableTo(ack.index, ack.term);
     if (ack.snapshotIndex > 0) {
       raft.log.snapshotInstalled(ack.snapshotIndex);

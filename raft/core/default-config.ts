@@ -9,10 +9,10 @@ export interface RequiredConfig {
 }
 
 /**
- * Returns a safe configuration for synchronous storage: pre-vote and check-quorum on, reads confirmed by a quorum, an
- * election timeout of 10 to 19 ticks, and a heartbeat on every tick. The limits are 1 MiB per message, 256 messages in
- * flight and 64 MiB uncommitted. Leases (R17) are off; to enable them, set `leaseMs` below the election timeout and set
- * `noVoteBeforeMs`.
+ * Returns a safe configuration for synchronous storage: pre-vote and check-quorum on, reads confirmed by a
+ * quorum, an election timeout of 10 to 19 ticks, and a heartbeat on every tick. The limits are 1 MiB per
+ * message, 256 messages in flight and 64 MiB uncommitted. Leases (R17) are off; to enable them, set `leaseMs`
+ * below the election timeout and set `noVoteBeforeMs`.
  */
 export function defaultConfig({ id, storage, below }: RequiredConfig): CoreConfig {
   const electionTicks = 10;

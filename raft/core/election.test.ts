@@ -277,7 +277,8 @@ describe("a rejected vote carries the commit index", () => {
     cluster.settle();
     cluster.tick(1);
     cluster.settle();
-    // Replica 2 gets the entry that leaves the joint configuration, but not its commit. Replica 1 has a longer log.
+    // Replica 2 gets the entry that leaves the joint configuration, but not its commit. Replica 1 has a
+    // longer log.
     cluster.lose(
       ({ kind, commit, entries }) => kind !== "appendResponse" && (commit === 3 || entries?.[0]?.index === 4),
     );

@@ -2,8 +2,8 @@ import type { Raft } from "./raft.ts";
 import type { Message } from "./types.ts";
 
 /**
- * Campaigning and voting. See the Raft paper, sections 5.2 and 5.4.1; the thesis, 9.6 for pre-vote and 4.2.3 and 6.4
- * for disruptive servers; and R17 for leases.
+ * Campaigning and voting. See the Raft paper, sections 5.2 and 5.4.1; the thesis, 9.6 for pre-vote and 4.2.3
+ * and 6.4 for disruptive servers; and R17 for leases.
  * @module
  */
 
@@ -30,7 +30,8 @@ export function campaign(raft: Raft, kind: Campaign): void {
   const logTerm = raft.log.lastTerm();
   for (const peer of raft.peers) {
     if (!raft.isVoter(peer.id)) continue;
-    // The candidate's own vote counts only once it is durable, so it arrives as a message like the others (R2).
+    // The candidate's own vote counts only once it is durable, so it arrives as a message like the others
+    // (R2).
     if (peer.id === raft.id) raft.send({ kind: response, to: peer.id, term });
     else if (kind === "transfer")
       raft.send({ kind: request, to: peer.id, term, index, logTerm, transfer: true });
@@ -51,8 +52,9 @@ function hasUnappliedConfChange(raft: Raft): boolean {
 }
 
 /**
- * Whether a vote now, even for this replica, could elect a second leader during the first one's lease (R17). Voters
- * wait 10% longer than the lease to allow for clock drift. A replica that has never had a leader is bound by no lease.
+ * Whether a vote now, even for this replica, could elect a second leader during the first one's lease (R17).
+ * Voters wait 10% longer than the lease to allow for clock drift. A replica that has never had a leader is
+ * bound by no lease.
  */
 function inLeaderLease(raft: Raft): boolean {
   const { leaseMs, noVoteBeforeMs } = raft.config;
@@ -84,7 +86,8 @@ export function handleVote(raft: Raft, message: Message): void {
   const kind = isPreVote ? "preVoteResponse" : "voteResponse";
   // Learners vote too: a learner may have been promoted without knowing it yet.
   if (free && raft.log.isUpToDate(message.index ?? 0, message.logTerm ?? 0)) {
-    // Respond with the requested term. A pre-candidate asks for a higher one, and would drop an older response.
+    // Respond with the requested term. A pre-candidate asks for a higher one, and would drop an older
+    // response.
     raft.send({ kind, to: message.from, term: message.term });
     if (isPreVote) return;
     raft.electionElapsed = 0;
@@ -104,9 +107,10 @@ export function rejectVote(raft: Raft, message: Message): void {
 }
 
 /**
- * Adopts the commit index from a rejected vote, whatever its term, because a commit is permanent. Without this a group
- * can deadlock: the leader applies the exit from a joint configuration that removes it and steps down, while the
- * remaining voters, unaware that the entry is committed, still need votes from the outgoing half.
+ * Adopts the commit index from a rejected vote, whatever its term, because a commit is permanent. Without
+ * this a group can deadlock: the leader applies the exit from a joint configuration that removes it and steps
+ * down, while the remaining voters, unaware that the entry is committed, still need votes from the outgoing
+ * half.
  */
 export function learnCommit(raft: Raft, { commit, logTerm, reject }: Message): void {
   if (reject !== true || commit === undefined || logTerm === undefined || raft.role === "leader") return;

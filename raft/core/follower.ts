@@ -57,8 +57,8 @@ export function handleAppend(raft: Raft, message: Message): void {
     respond(raft, message, { kind: "appendResponse", to, index: lastNew });
     return;
   }
-  // Section 5.3, fast backtracking: the leader's terms up to `previous` are at most `previousTerm`, so the logs cannot
-  // match where the local term is higher.
+  // Section 5.3, fast backtracking: the leader's terms up to `previous` are at most `previousTerm`, so the
+  // logs cannot match where the local term is higher.
   const hint = raft.log.findConflictByTerm(Math.min(previous, raft.log.last), previousTerm);
   const rejection = { index: previous, reject: true, rejectHint: hint.index, logTerm: hint.term };
   respond(raft, message, { kind: "appendResponse", to, ...rejection });

@@ -1,8 +1,8 @@
 import { invariant, pushed } from "#runtime";
 
 /**
- * The sliding window of appends in flight to one follower, limited by count and by bytes. An append is identified by
- * the index of its last entry. Acknowledgements are cumulative.
+ * The sliding window of appends in flight to one follower, limited by count and by bytes. An append is
+ * identified by the index of its last entry. Acknowledgements are cumulative.
  */
 export class Inflights {
   readonly #limit: number;

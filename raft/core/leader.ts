@@ -36,8 +36,8 @@ function noteResponse(raft: Raft, peer: Progress, { sentAtMs }: Message): void {
 function onRejection(raft: Raft, peer: Progress, message: Message): void {
   const hint = message.rejectHint ?? 0;
   const hintTerm = message.logTerm ?? 0;
-  // The leader's half of fast backtracking. Terms never decrease along a log, so the logs cannot match where the
-  // leader's term is above the follower's term at the hint.
+  // The leader's half of fast backtracking. Terms never decrease along a log, so the logs cannot match where
+  // the leader's term is above the follower's term at the hint.
   const meet = hintTerm > 0 ? raft.log.findConflictByTerm(hint, hintTerm).index : hint;
   if (!peer.rejectedAt(message.index ?? 0, meet)) return;
   if (peer.state === "Replicate") peer.becomeProbe();
@@ -161,7 +161,8 @@ export function reportSnapshot(raft: Raft, id: number, ok: boolean): StepResult 
   // After a failure, the probe must not start from a snapshot that the follower lacks.
   if (!ok) peer.pendingSnapshot = 0;
   peer.becomeProbe();
-  // After a success, wait for the follower to acknowledge the install. After a failure, back off for one heartbeat.
+  // After a success, wait for the follower to acknowledge the install. After a failure, back off for one
+  // heartbeat.
   peer.flowPaused = true;
   return "ok";
 }

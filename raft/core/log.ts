@@ -7,9 +7,9 @@ const TAIL_BYTES = 1 << 20;
 const noEntries: readonly Entry[] = [];
 
 /**
- * The core's view of the log: the host's stored entries followed by an in-memory tail. The tail holds the unstable
- * entries and the stable ones that are not yet applied, so the normal path (propose, send, commit, apply) never reads
- * storage. Its indexes are ordered `base <= unstableFrom <= inProgressTo <= last + 1`:
+ * The core's view of the log: the host's stored entries followed by an in-memory tail. The tail holds the
+ * unstable entries and the stable ones that are not yet applied, so the normal path (propose, send, commit,
+ * apply) never reads storage. Its indexes are ordered `base <= unstableFrom <= inProgressTo <= last + 1`:
  * - [base, unstableFrom): stable but unapplied
  * - [unstableFrom, inProgressTo): being written
  * - [inProgressTo, last]: not yet returned in a Ready
@@ -92,7 +92,8 @@ export class RaftLog {
 
   /**
    * Section 5.3, receiver: appends `entries` after (`previous`, `previousTerm`) and commits up to `commit`.
-   * @returns the last index known to match the sender's log, or undefined if the logs do not match at `previous`
+   * @returns the last index known to match the sender's log, or undefined if the logs do not match at
+   *   `previous`
    */
   maybeAppend(
     previous: number,
@@ -150,8 +151,9 @@ export class RaftLog {
   }
 
   /**
-   * Returns the highest index at which this log could match one that has `term` at `index`: the largest index at or
-   * below `index` whose term is at most `term`. This skips a whole term per round trip instead of one entry.
+   * Returns the highest index at which this log could match one that has `term` at `index`: the largest index
+   * at or below `index` whose term is at most `term`. This skips a whole term per round trip instead of one
+   * entry.
    */
   findConflictByTerm(index: number, term: number): { readonly index: number; readonly term: number } {
     for (let at = index; at > 0; at--) {
@@ -241,8 +243,8 @@ export class RaftLog {
   }
 
   /**
-   * Marks the entries up to `index` as durable, provided that the entry at `index` still has `term`. The caller
-   * guarantees that no in-flight write can overwrite them.
+   * Marks the entries up to `index` as durable, provided that the entry at `index` still has `term`. The
+   * caller guarantees that no in-flight write can overwrite them.
    */
   stableTo(index: number, term: number): void {
     if (index < this.#unstableFrom || this.term(index) !== term) return;

@@ -1,5 +1,6 @@
 /**
- * The Raft algorithm as a pure state machine. Start with `Core`, and use `MemoryLog` to experiment. Depends only on
+ * The Raft algorithm as a pure state machine. Start with `Core`, and use `MemoryLog` to experiment. Depends
+ * only on
  * #runtime's assertions and a MessagePack codec for configuration changes.
  * @module
  */

@@ -2,7 +2,8 @@ import { Inflights } from "./inflights.ts";
 import type { ProgressStatus } from "./types.ts";
 
 /**
- * The leader's replication state for one replica, including itself. `state` determines what the leader may send:
+ * The leader's replication state for one replica, including itself. `state` determines what the leader may
+ * send:
  * - Probe: one append at a time, until the leader finds where the logs match.
  * - Replicate: pipelined appends, within the in-flight window.
  * - Snapshot: nothing, until the snapshot in flight succeeds or fails.
@@ -25,7 +26,10 @@ export class Progress {
   isLearner: boolean;
   /** The highest commit index sent that the replica can use. */
   sentCommit = 0;
-  /** The send time, on the leader's clock, of the latest message of this term that the replica responded to (R17). */
+  /**
+   * The send time, on the leader's clock, of the latest message of this term that the replica responded to
+   * (R17).
+   */
   ackedSentAtMs: number = Number.NEGATIVE_INFINITY;
   /** The latest read batch that the replica has confirmed in this term (R18). */
   confirmedRead = 0;
@@ -104,8 +108,8 @@ export class Progress {
   }
 
   /**
-   * Records the rejection of the append after index `rejected`; the logs may match at `hint`. Returns false if the
-   * rejection is stale, that is, reordered or duplicated.
+   * Records the rejection of the append after index `rejected`; the logs may match at `hint`. Returns false
+   * if the rejection is stale, that is, reordered or duplicated.
    */
   rejectedAt(rejected: number, hint: number): boolean {
     if (this.state === "Replicate") {

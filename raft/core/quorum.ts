@@ -1,6 +1,6 @@
 /**
- * Majority and joint quorums (thesis 4.3), as pure functions. An empty set of voters accepts everything, so a non-joint
- * configuration needs only one majority.
+ * Majority and joint quorums (thesis 4.3), as pure functions. An empty set of voters accepts everything, so a
+ * non-joint configuration needs only one majority.
  * @module
  */
 

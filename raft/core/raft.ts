@@ -26,9 +26,9 @@ type Mutable<T> = { -readonly [Field in keyof T]: T[Field] };
 export type MessageDraft = Omit<Mutable<Message>, "from" | "term"> & { term?: number };
 
 /**
- * The state of one replica and the operations that all roles share: sending, counting quorums and changing roles.
- * Message handling is in leader.ts, follower.ts and candidate.ts, and the public interface is in core.ts. Messages and
- * writes accumulate here until the host takes them.
+ * The state of one replica and the operations that all roles share: sending, counting quorums and changing
+ * roles. Message handling is in leader.ts, follower.ts and candidate.ts, and the public interface is in
+ * core.ts. Messages and writes accumulate here until the host takes them.
  */
 export class Raft {
   readonly config: CoreConfig;
@@ -59,7 +59,8 @@ export class Raft {
   /** Leader only: the target of the leader transfer in progress (thesis 3.10), or 0. */
   transferTarget = 0;
   /**
-   * After a TimeoutNow, the target may win at any moment, so the leader holds no lease for the rest of the term (R17).
+   * After a TimeoutNow, the target may win at any moment, so the leader holds no lease for the rest of the
+   * term (R17).
    */
   sentTimeoutNow = false;
   /** Leader only: no configuration change may be proposed until this index is applied. */
@@ -205,7 +206,8 @@ export class Raft {
   }
 
   /**
-   * Whether commits are broadcast immediately. Despite `lazyCommit`, they are while a configuration change is pending.
+   * Whether commits are broadcast immediately. Despite `lazyCommit`, they are while a configuration change is
+   * pending.
    */
   get commitsAtOnce(): boolean {
     return this.config.lazyCommit !== true || this.pendingConfIndex > this.log.applied;
@@ -284,7 +286,8 @@ export class Raft {
   }
 
   /**
-   * Whether the lease is held (R17). False until the term's first commit, because the commit index may lag until then.
+   * Whether the lease is held (R17). False until the term's first commit, because the commit index may lag
+   * until then.
    */
   leaseHeld(nowMs: number): boolean {
     if (this.config.leaseMs === 0 || this.role !== "leader" || this.sentTimeoutNow) return false;
@@ -362,12 +365,16 @@ export class Raft {
 
   // ---- The leader's own log
 
-  /** Appends entries on the leader. Returns false, and appends nothing, if they exceed the uncommitted-bytes limit. */
+  /**
+   * Appends entries on the leader. Returns false, and appends nothing, if they exceed the uncommitted-bytes
+   * limit.
+   */
   appendOwn(drafts: readonly Pick<Entry, "kind" | "data">[]): boolean {
     let bytes = 0;
     for (const draft of drafts) bytes += draft.data.length;
     const limit = this.config.maxUncommittedBytes;
-    // An oversized proposal passes if nothing is uncommitted. Empty entries (no-ops, leaving joint) always pass.
+    // An oversized proposal passes if nothing is uncommitted. Empty entries (no-ops, leaving joint) always
+    // pass.
     if (limit > 0 && bytes > 0 && this.uncommittedBytes > 0 && this.uncommittedBytes + bytes > limit) {
       return false;
     }
@@ -422,7 +429,8 @@ export class Raft {
     const applied = Math.max(index, this.log.applied);
     this.log.appliedTo(applied, bytes);
     if (this.role !== "leader" || !this.conf.autoLeave || applied < this.pendingConfIndex) return;
-    // Leave the joint configuration. During a leader transfer this is rejected, and retried after the next apply.
+    // Leave the joint configuration. During a leader transfer this is rejected, and retried after the next
+    // apply.
     this.propose([{ kind: "conf", data: noData }]);
   }
 

@@ -12,10 +12,10 @@ interface ReadBatch {
 }
 
 /**
- * ReadIndex on the leader (thesis 6.4, steps 2 and 3). Reads wait in batches until a quorum has responded to a
- * heartbeat sent after they arrived. A batch closes when its heartbeats are returned in a Ready, because a response to
- * an earlier heartbeat proves nothing about a later read (R18). A leader never reuses a batch number, and responses
- * count only within its term.
+ * ReadIndex on the leader (thesis 6.4, steps 2 and 3). Reads wait in batches until a quorum has responded to
+ * a heartbeat sent after they arrived. A batch closes when its heartbeats are returned in a Ready, because a
+ * response to an earlier heartbeat proves nothing about a later read (R18). A leader never reuses a batch
+ * number, and responses count only within its term.
  */
 export class ReadQueue {
   #batches: ReadBatch[] = [];

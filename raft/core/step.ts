@@ -53,7 +53,8 @@ export function propose(raft: Raft, drafts: readonly Pick<Entry, "kind" | "data"
 }
 
 /**
- * Applies the rules for all servers (figure 2), then those of the role. Also handles the replica's messages to itself.
+ * Applies the rules for all servers (figure 2), then those of the role. Also handles the replica's messages
+ * to itself.
  */
 export function stepMessage(raft: Raft, message: Message): StepResult {
   if (message.term > raft.term) {
@@ -117,8 +118,9 @@ function handleOlderTerm(raft: Raft, message: Message): StepResult {
   const { kind, from } = message;
   const { checkQuorum, preVote, leaseMs } = raft.config;
   if ((kind === "append" || kind === "heartbeat") && (checkQuorum || preVote || leaseMs > 0)) {
-    // This replica's term advanced during a partition, and the others ignore its vote requests while their leader is
-    // healthy. This response makes the leader adopt the higher term, so that the replica can rejoin.
+    // This replica's term advanced during a partition, and the others ignore its vote requests while their
+    // leader is healthy. This response makes the leader adopt the higher term, so that the replica can
+    // rejoin.
     raft.send({ kind: "appendResponse", to: from, index: 0 });
     return "ok";
   }

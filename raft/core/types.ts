@@ -1,7 +1,7 @@
 /**
- * The types of the Raft core: its inputs (`Input`), outputs (`Ready`) and messages (`Message`). Indexes, terms and
- * replica ids are safe integers, and 0 means "none". The design follows etcd's raft, and the names follow the Raft
- * paper.
+ * The types of the Raft core: its inputs (`Input`), outputs (`Ready`) and messages (`Message`). Indexes,
+ * terms and replica ids are safe integers, and 0 means "none". The design follows etcd's raft, and the names
+ * follow the Raft paper.
  * @module
  */
 
@@ -155,28 +155,29 @@ export interface CoreConfig {
   readonly forwardProposals: boolean;
   readonly stepDownOnRemoval: boolean;
   /**
-   * Whether a rejected (pre-)vote carries the voter's commit index. This unblocks a candidate that cannot win under a
-   * configuration which the others have already left. raft-rs does this; etcd does not. Default true.
+   * Whether a rejected (pre-)vote carries the voter's commit index. This unblocks a candidate that cannot win
+   * under a configuration which the others have already left. raft-rs does this; etcd does not. Default true.
    */
   readonly commitInVotes?: boolean;
   /**
-   * Whether to send a new commit index lazily: with the next append or heartbeat, before the response to a follower's
-   * read, or on `shareCommit`. Saves two messages per follower and commit (skip_bcast_commit in raft-rs). Commits are
-   * still broadcast at once while a configuration change is pending. Default false, as in etcd.
+   * Whether to send a new commit index lazily: with the next append or heartbeat, before the response to a
+   * follower's read, or on `shareCommit`. Saves two messages per follower and commit (skip_bcast_commit in
+   * raft-rs). Commits are still broadcast at once while a configuration change is pending. Default false, as
+   * in etcd.
    */
   readonly lazyCommit?: boolean;
   readonly validateConfChanges: boolean;
   /**
-   * How `validateConfChanges` treats a change that is invalid or proposed while another is pending. `refuse`, the
-   * default, rejects it and appends nothing. `blank` appends an empty normal entry instead, as etcd does.
+   * How `validateConfChanges` treats a change that is invalid or proposed while another is pending. `refuse`,
+   * the default, rejects it and appends nothing. `blank` appends an empty normal entry instead, as etcd does.
    */
   readonly invalidConfChange?: "refuse" | "blank";
   /** Like etcd's AsyncStorageWrites: inputs acknowledge appends and applies, instead of `advance`. */
   readonly asyncStorage: boolean;
   /**
-   * The lease duration in ms, measured from send time (L in R17). A replica grants no (pre-)vote within this time of
-   * its last contact with the leader, nor before `noVoteBeforeMs`. 0 disables leases, and etcd's in-lease check (an
-   * election timeout, with `checkQuorum`) applies instead.
+   * The lease duration in ms, measured from send time (L in R17). A replica grants no (pre-)vote within this
+   * time of its last contact with the leader, nor before `noVoteBeforeMs`. 0 disables leases, and etcd's
+   * in-lease check (an election timeout, with `checkQuorum`) applies instead.
    */
   readonly leaseMs: number;
   /** No vote is granted before this time on the host's monotonic clock (R17). Used only if `leaseMs` > 0. */
@@ -194,20 +195,21 @@ export type Input =
   | { readonly kind: "readIndex"; readonly context: string; readonly nowMs: number }
   | { readonly kind: "reportUnreachable"; readonly id: number }
   /**
-   * Pauses or resumes replication to a member whose disk is full; a held member gets only heartbeats. Step this on
-   * followers too, because a newly elected leader would otherwise send the member its backlog at once.
+   * Pauses or resumes replication to a member whose disk is full; a held member gets only heartbeats. Step
+   * this on followers too, because a newly elected leader would otherwise send the member its backlog at
+   * once.
    */
   | { readonly kind: "hold"; readonly id: number; readonly held: boolean }
   | { readonly kind: "reportSnapshot"; readonly id: number; readonly ok: boolean }
   | { readonly kind: "forgetLeader" }
   /**
-   * Resets the timers when the host resumes ticking a quiesced group (R20). A leader sends a heartbeat on the next
-   * tick, unless `toPropose` is set, in which case the append wakes the followers.
+   * Resets the timers when the host resumes ticking a quiesced group (R20). A leader sends a heartbeat on the
+   * next tick, unless `toPropose` is set, in which case the append wakes the followers.
    */
   | { readonly kind: "wake"; readonly nowMs: number; readonly toPropose?: boolean }
   /**
-   * Reports that a follower's node has received a node heartbeat from its leader's node. This counts as contact only
-   * for rejecting votes (R17, R20). It renews no lease and does not reset the election timer.
+   * Reports that a follower's node has received a node heartbeat from its leader's node. This counts as
+   * contact only for rejecting votes (R17, R20). It renews no lease and does not reset the election timer.
    */
   | { readonly kind: "contact"; readonly nowMs: number }
   /** Asynchronous storage: the write of the Ready that carried `ack` is durable. Step in Ready order. */
@@ -216,9 +218,9 @@ export type Input =
   | { readonly kind: "applied"; readonly index: number };
 
 /**
- * Identifies a Ready's write under asynchronous storage. Return it unchanged in an `appended` input once that write and
- * all earlier ones are durable. It is ABA-safe: the log position counts only if neither the core's term nor the term of
- * the entry at `index` has changed meanwhile.
+ * Identifies a Ready's write under asynchronous storage. Return it unchanged in an `appended` input once that
+ * write and all earlier ones are durable. It is ABA-safe: the log position counts only if neither the core's
+ * term nor the term of the entry at `index` has changed meanwhile.
  */
 export interface AppendAck {
   /** Index and term of the last entry returned for writing so far; 0 if there is none. */
@@ -250,12 +252,12 @@ export type StepResult = "ok" | "ignored" | Refusal;
 /**
  * The work that the host must do, in this order (R2):
  * 1. Send `sendNow`, which need not wait for the write.
- * 2. Write `hardState`, `snapshot` and `append` in one batch, and sync it if `mustSync`. `append` replaces the stored
- * entries from its first index onward.
+ * 2. Write `hardState`, `snapshot` and `append` in one batch, and sync it if `mustSync`. `append` replaces
+ * the stored entries from its first index onward.
  * 3. Send `sendAfterSync`, apply `committed`, and call `advance`.
  *
- * Committed entries at or below `stableIndex` are already durable, and may be applied and acknowledged to clients
- * before the write. Later ones are part of `append` and must wait for it.
+ * Committed entries at or below `stableIndex` are already durable, and may be applied and acknowledged to
+ * clients before the write. Later ones are part of `append` and must wait for it.
  */
 export interface Ready {
   readonly hardState?: HardState;

@@ -30,8 +30,8 @@ export const defaultTiming: HostTiming = {
 };
 
 /**
- * Size limits of the host. The limits are soft: a single command, entry or row always passes, so no limit depends on
- * the maximum value size (R29).
+ * Size limits of the host. The limits are soft: a single command, entry or row always passes, so no limit
+ * depends on the maximum value size (R29).
  */
 export interface HostLimits {
   readonly maxEntriesBytesPerMessage: number;

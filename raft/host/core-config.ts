@@ -9,7 +9,8 @@ export type MakeCore = (config: CoreConfig, group: GroupId) => Core;
 
 /**
  * The core configuration that the host uses: pre-vote, check-quorum, asynchronous storage and leases (R17).
- * @param forgottenMs - until this time the node may have had contacts with a leader that the new core does not know of
+ * @param forgottenMs - until this time the node may have had contacts with a leader that the new core does
+ *   not know of
  */
 export function coreConfig(
   options: {

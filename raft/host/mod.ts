@@ -1,6 +1,6 @@
 /**
- * Multi-Raft: runs all groups of a node in one loop. Each iteration, called a turn, writes one batch for all groups and
- * batches their messages by destination.
+ * Multi-Raft: runs all groups of a node in one loop. Each iteration, called a turn, writes one batch for all
+ * groups and batches their messages by destination.
  * @module
  */
 export { defaultLimits, defaultTiming, type HostLimits, type HostTiming } from "./config.ts";

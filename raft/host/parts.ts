@@ -58,8 +58,8 @@ export interface HostParts {
 }
 
 /**
- * Creates and connects the components of a host. A component that depends on one created later receives a closure,
- * which is never called before all components exist.
+ * Creates and connects the components of a host. A component that depends on one created later receives a
+ * closure, which is never called before all components exist.
  */
 export function makeParts(options: HostOptions): HostParts {
   const { clock } = options;

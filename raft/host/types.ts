@@ -3,8 +3,9 @@ import type { ConfChange, ConfState, Entry, ProgressStatus, Refusal, Role } from
 import type { OverlayBatch, Range } from "#storage";
 
 /**
- * Merges away another group's local replica: applies its log up to `at`, which must be committed and present, and
- * removes it. The entry being applied decides which group owns its rows; `leftover` lists the rows to delete.
+ * Merges away another group's local replica: applies its log up to `at`, which must be committed and present,
+ * and removes it. The entry being applied decides which group owns its rows; `leftover` lists the rows to
+ * delete.
  * @throws InvariantError if the replica or the entry is missing, which stops the node (R11)
  */
 export type TakeOver = (
@@ -14,30 +15,30 @@ export type TakeOver = (
 ) => void;
 
 /**
- * The state machine of a group: a shard or placement. All methods are synchronous and deterministic, so the same
- * entries produce the same rows on every replica (R38). User input must never make `apply` throw (R12); an exception
- * stops the replica (R11).
+ * The state machine of a group: a shard or placement. All methods are synchronous and deterministic, so the
+ * same entries produce the same rows on every replica (R38). User input must never make `apply` throw (R12);
+ * an exception stops the replica (R11).
  */
 export interface StateMachine {
   /** Encodes the commands of one turn as the data of one entry. Called on the leader. */
   encodeEntry(commands: readonly Uint8Array[]): Uint8Array;
   /**
-   * Applies a non-empty normal entry. Reads through `tx` see all earlier entries. `takeOver` is valid only during the
-   * call.
+   * Applies a non-empty normal entry. Reads through `tx` see all earlier entries. `takeOver` is valid only
+   * during the call.
    * @returns one result per command of the entry, in order
    */
   apply(entry: Entry, tx: OverlayBatch, takeOver: TakeOver): readonly unknown[];
   /** Whether `apply` can decode `data`. Checked before an entry from another node is appended (R40). */
   canDecode?(data: Uint8Array): boolean;
   /**
-   * Writes the in-memory state that changed since the last call. Called after each run of applied entries, in the batch
-   * that holds their applied index, so that rows and memory agree whenever the state is reloaded or a snapshot starts.
-   * Must be very cheap when little has changed.
+   * Writes the in-memory state that changed since the last call. Called after each run of applied entries, in
+   * the batch that holds their applied index, so that rows and memory agree whenever the state is reloaded or
+   * a snapshot starts. Must be very cheap when little has changed.
    */
   checkpoint?(tx: OverlayBatch): void;
   /**
-   * Returns, once each, the groups that the last applied entry split off. The host writes their initial states to the
-   * same batch and opens them (R5).
+   * Returns, once each, the groups that the last applied entry split off. The host writes their initial
+   * states to the same batch and opens them (R5).
    */
   takeChildren?(): readonly ChildInit[];
   /**
@@ -83,8 +84,8 @@ export interface GroupView {
   /** A snapshot is being installed, and the rows are incomplete until it finishes (R4). */
   readonly installing: boolean;
   /**
-   * On a leader, whether the configuration would survive any crash. Until then, removed replicas may still be needed
-   * and must not be destroyed (R10). Always true on other roles.
+   * On a leader, whether the configuration would survive any crash. Until then, removed replicas may still be
+   * needed and must not be destroyed (R10). Always true on other roles.
    */
   readonly settled: boolean;
   /** Monotonic time in ms since which no leader is known; undefined while there is one. */
@@ -98,7 +99,8 @@ export interface GroupView {
  * - `applied`: `result` is the value that `apply` returned for the command.
  * - `refused`: never appended.
  * - `dropped`: appended but overwritten by another leader's entry, so never applied.
- * - `unknown`: this replica does not know the outcome, because a snapshot covered the entry or the replica closed.
+ * - `unknown`: this replica does not know the outcome, because a snapshot covered the entry or the replica
+ *   closed.
  */
 export type ProposeOutcome =
   | { readonly kind: "applied"; readonly result: unknown; readonly index: number }
@@ -140,8 +142,8 @@ export interface ChildInit extends Omit<ReplicaInit, "replica"> {
 }
 
 /**
- * Whether a group has the disk space to accept writes that grow its data (R36). `elsewhere` means that the leader's
- * disk is full and another replica is about to take over.
+ * Whether a group has the disk space to accept writes that grow its data (R36). `elsewhere` means that the
+ * leader's disk is full and another replica is about to take over.
  */
 export type GroupSpaceStatus = "enough" | "elsewhere" | "none";
 
@@ -152,8 +154,8 @@ export interface GroupHost {
   propose(group: GroupId, command: Uint8Array, done: (outcome: ProposeOutcome) => void): void;
   proposeConfChange(group: GroupId, change: ConfChange, done: (outcome: ProposeOutcome) => void): void;
   /**
-   * Waits until a local read is linearizable, on the leader or a follower (ReadIndex, batched per turn). With `lease`,
-   * a leader that holds its lease skips the quorum round (R17). Calls `done` once.
+   * Waits until a local read is linearizable, on the leader or a follower (ReadIndex, batched per turn). With
+   * `lease`, a leader that holds its lease skips the quorum round (R17). Calls `done` once.
    */
   read(
     group: GroupId,
@@ -175,8 +177,8 @@ export interface GroupHost {
   /** Removes a replica: syncs a destruction record, then deletes its rows in slices (R34, R13). */
   destroy(group: GroupId, done: () => void): void;
   /**
-   * Compacts the log up to the current applied index, as far as R9 allows. A follower that needs those entries gets a
-   * snapshot instead. `compacted` is false if no local replica is able to compact now.
+   * Compacts the log up to the current applied index, as far as R9 allows. A follower that needs those
+   * entries gets a snapshot instead. `compacted` is false if no local replica is able to compact now.
    */
   compact(group: GroupId, done: (compacted: boolean) => void): void;
   /** Whether this host's failure detector suspects `node` (R21). */

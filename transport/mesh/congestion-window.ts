@@ -1,6 +1,9 @@
 import type { Clock } from "#runtime";
 
-/** Heartbeats queue behind the bytes in flight. A leader whose heartbeats are delayed longer than this is suspected. */
+/**
+ * Heartbeats queue behind the bytes in flight. A leader whose heartbeats are delayed longer than this is
+ * suspected.
+ */
 const queueMsMax = 250;
 const initialBytes = 4 * 1024 * 1024;
 /** On a link that is too slow even for this window, heartbeats are late but writes still make progress. */
@@ -9,8 +12,9 @@ const bytesMin = 1024 * 1024;
 const largeBytesMin = 64 * 1024;
 
 /**
- * A delay-based congestion window: limits the bytes in flight to one address so that heartbeats stay on time (R42). One
- * packet at a time is timed until its acknowledgement. A slow round trip halves the window and a fast one doubles it.
+ * A delay-based congestion window: limits the bytes in flight to one address so that heartbeats stay on time
+ * (R42). One packet at a time is timed until its acknowledgement. A slow round trip halves the window and a
+ * fast one doubles it.
  */
 export class CongestionWindow {
   readonly #clock: Clock;

@@ -220,7 +220,8 @@ describe("the packet layer over a faulty network", () => {
           clock.advance(300);
         }
       }),
-      // The example has a lost tail of less than half the window, and a message that needs more than the remainder.
+      // The example has a lost tail of less than half the window, and a message that needs more than the
+      // remainder.
       { numRuns: 60, examples: [[728687507, { loss: 0.5, reorder: 0 }, false]] },
     );
   });

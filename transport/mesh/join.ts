@@ -25,8 +25,9 @@ export interface JoinOptions {
 }
 
 /**
- * Requests from processes that do not know the cluster id yet, and the members' responses (R30). These packets carry no
- * cluster id. The wire can be shared with a `Mesh`, at the same time or later; `close` leaves it open.
+ * Requests from processes that do not know the cluster id yet, and the members' responses (R30). These
+ * packets carry no cluster id. The wire can be shared with a `Mesh`, at the same time or later; `close`
+ * leaves it open.
  */
 export class JoinExchange {
   /** Count of malformed packets. */
@@ -49,7 +50,8 @@ export class JoinExchange {
 
   /**
    * Sends a request to all members, each of which may respond. The caller is responsible for retries.
-   * @returns a function that stops waiting for responses; undefined if the wire is disconnected and nothing was sent
+   * @returns a function that stops waiting for responses; undefined if the wire is disconnected and nothing
+   *   was sent
    */
   request(body: Uint8Array, onResponse: (response: JoinResponse) => void): (() => void) | undefined {
     const { clusterName, self, wire } = this.#options;

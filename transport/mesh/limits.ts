@@ -9,8 +9,8 @@ export interface TransportLimits {
   /** Minimum window granted to a source, however many there are. The largest value must fit into it. */
   readonly minWindowBytes: number;
   /**
-   * The server's `max_pending`: it disconnects a slow consumer beyond this backlog. Defaults to the server's default,
-   * 64 MiB.
+   * The server's `max_pending`: it disconnects a slow consumer beyond this backlog. Defaults to the server's
+   * default, 64 MiB.
    */
   readonly natsMaxPendingBytes: number;
 }
@@ -26,8 +26,8 @@ export function windowsFor(maxValueBytes: number): Pick<TransportLimits, "window
 }
 
 /**
- * The message limit follows the upper bound of `max_value_bytes`, not its current value. A node may not know yet that
- * the setting was raised, and its log may hold values that an earlier setting allowed.
+ * The message limit follows the upper bound of `max_value_bytes`, not its current value. A node may not know
+ * yet that the setting was raised, and its log may hold values that an earlier setting allowed.
  */
 export const defaultLimits: TransportLimits = {
   maxMessageBytes: 2 * valueBytesMax,

@@ -21,7 +21,10 @@ import {
 import { Reassembly } from "./reassembly.ts";
 import type { TransportStats } from "./stats.ts";
 
-/** After this many heartbeat intervals without an acknowledgement, even a few bytes in flight are presumed lost. */
+/**
+ * After this many heartbeat intervals without an acknowledgement, even a few bytes in flight are presumed
+ * lost.
+ */
 const stalledTicksMax = 4;
 
 const largeBytesMin = 64 * 1024;
@@ -44,13 +47,13 @@ export interface LinkContext {
 }
 
 /**
- * The state between this process and one address over one connection: the send queue, the flow-control windows of both
- * directions, and incomplete fragmented messages.
+ * The state between this process and one address over one connection: the send queue, the flow-control
+ * windows of both directions, and incomplete fragmented messages.
  *
- * Flow control (R28): each packet carries `position`, a count of the bytes sent to the destination that never decreases
- * within a process. The receiver echoes the last position that it saw as a cumulative acknowledgement. A lost packet or
- * a wrong position (R40) therefore cannot stall the window: the next packet or heartbeat supersedes it. A new
- * connection epoch on either side resets the window.
+ * Flow control (R28): each packet carries `position`, a count of the bytes sent to the destination that never
+ * decreases within a process. The receiver echoes the last position that it saw as a cumulative
+ * acknowledgement. A lost packet or a wrong position (R40) therefore cannot stall the window: the next packet
+ * or heartbeat supersedes it. A new connection epoch on either side resets the window.
  */
 export class Link {
   readonly address: Address;
@@ -106,9 +109,9 @@ export class Link {
   /**
    * Whether a message of normal priority may be queued. With nothing in flight, any message may (R28).
    *
-   * A large request needs most of the window to be free: it starts new work, and must not crowd out the Raft appends
-   * that complete earlier writes (R42). A busy leader's appends never leave that much free, so to prevent starvation
-   * one large request is exempt after each half window of other traffic.
+   * A large request needs most of the window to be free: it starts new work, and must not crowd out the Raft
+   * appends that complete earlier writes (R42). A busy leader's appends never leave that much free, so to
+   * prevent starvation one large request is exempt after each half window of other traffic.
    */
   admits(channel: Channel, bodyBytes: number): boolean {
     const usedBytes = this.#sent - this.#acked + this.#queuedBytes;
@@ -251,8 +254,8 @@ export class Link {
   }
 
   /**
-   * Updates both directions from a received header. The caller must already have dropped packets of superseded
-   * processes.
+   * Updates both directions from a received header. The caller must already have dropped packets of
+   * superseded processes.
    * @returns true if the already known process has reconnected
    */
   onHeader(header: Header, nowMs: number): boolean {
@@ -287,8 +290,9 @@ export class Link {
   }
 
   /**
-   * Another connection has shown that `boot` holds the address now. What this link knows about an earlier process is void: the new
-   * one would drop packets that name the earlier boot id, or that have a layout it cannot read.
+   * Another connection has shown that `boot` holds the address now. What this link knows about an earlier
+   * process is void: the new one would drop packets that name the earlier boot id, or that have a layout it
+   * cannot read.
    */
   forgetProcessOtherThan(boot: BootId): void {
     if (this.#knownBoot === boot || this.#knownBoot === "") return;
@@ -303,10 +307,12 @@ export class Link {
   }
 
   /**
-   * Runs once per heartbeat interval. Sends a pending acknowledgement, and probes a stalled window so that tail loss
-   * cannot close it permanently (R28). A window that is at least half full is probed at once. A smaller tail may still
-   * be in flight, so it is probed after a few intervals; it would block a message that needs nearly the whole window.
-   * @param sendsHeartbeats - true if this peer gets heartbeats, which already serve as acknowledgement and probe
+   * Runs once per heartbeat interval. Sends a pending acknowledgement, and probes a stalled window so that
+   * tail loss cannot close it permanently (R28). A window that is at least half full is probed at once. A
+   * smaller tail may still be in flight, so it is probed after a few intervals; it would block a message that
+   * needs nearly the whole window.
+   * @param sendsHeartbeats - true if this peer gets heartbeats, which already serve as acknowledgement and
+   *   probe
    */
   tick(sendsHeartbeats: boolean): void {
     const inFlightBytes = this.#sent - this.#acked;

@@ -26,8 +26,8 @@ export interface MeshOptions {
   readonly clusterId: ClusterId;
   readonly self: Address;
   /**
-   * The boot id of this process. Create at most one mesh per boot id and address, because window positions never
-   * restart.
+   * The boot id of this process. Create at most one mesh per boot id and address, because window positions
+   * never restart.
    */
   readonly boot: BootId;
   readonly wire: Wire;
@@ -39,22 +39,28 @@ export interface MeshOptions {
   readonly lineage?: LineageCheck;
   /** Default 100. */
   readonly heartbeatMs?: number;
-  /** When "no responders" marks a peer as absent (R21). Defaults: a lease of 200 ms and a connection age of 600 ms. */
+  /**
+   * When "no responders" marks a peer as absent (R21). Defaults: a lease of 200 ms and a connection age of
+   * 600 ms.
+   */
   readonly absence?: Partial<AbsenceRule>;
   readonly limits?: Partial<TransportLimits>;
 }
 
 type MessageHandler = (from: Sender, body: Uint8Array) => void;
 
-/** Rounds of local delivery per poll: enough for two request-response pairs. Further messages wait for the next poll. */
+/**
+ * Rounds of local delivery per poll: enough for two request-response pairs. Further messages wait for the
+ * next poll.
+ */
 const localRoundsMax = 4;
 /** Heartbeats between two sweeps for idle links. */
 const sweepEveryHeartbeats = 10;
 const dropLogEveryMs = 1_000;
 
 /**
- * The packet layer: implements `Transport` over any `Wire`. It uses only the injected clock and never awaits. It owns
- * its wires, so `close` closes them.
+ * The packet layer: implements `Transport` over any `Wire`. It uses only the injected clock and never awaits.
+ * It owns its wires, so `close` closes them.
  */
 export class Mesh implements Transport {
   readonly self: Address;
@@ -180,7 +186,10 @@ export class Mesh implements Transport {
     this.#clock.soon(() => this.#deliverAndFlush());
   }
 
-  /** Delivers local messages and flushes, repeatedly, so that a local request gets its response without another poll. */
+  /**
+   * Delivers local messages and flushes, repeatedly, so that a local request gets its response without
+   * another poll.
+   */
   #deliverAndFlush(): void {
     for (let round = 0; round < localRoundsMax; round++) {
       this.#deliverLocal();
@@ -330,8 +339,9 @@ export class Mesh implements Transport {
     const reconnected = link.onHeader(header, nowMs);
     if (peerStatus === "up")
       for (const each of this.#lanes) each.link(from).forgetProcessOtherThan(header.boot);
-    // Two processes at one address receive the same packets. Each must count only the votes and acknowledgements that are
-    // meant for it, and serve only its own requests (R1). An acknowledgement tells the sender which process is here.
+    // Two processes at one address receive the same packets. Each must count only the votes and
+    // acknowledgements that are meant for it, and serve only its own requests (R1). An acknowledgement tells
+    // the sender which process is here.
     const isForOther =
       lineage !== undefined && header.knownBoot !== "" && header.knownBoot !== this.#sender.boot;
     if (isForOther) link.ackDue = true;
@@ -407,8 +417,9 @@ export class Mesh implements Transport {
   }
 
   /**
-   * A burst ends after the next poll. By then every packet that was waiting in the socket has been dispatched, even if
-   * that took several reads. This adds no latency, because a Raft turn would not start before that poll.
+   * A burst ends after the next poll. By then every packet that was waiting in the socket has been
+   * dispatched, even if that took several reads. This adds no latency, because a Raft turn would not start
+   * before that poll.
    */
   #openBurst(): void {
     if (this.#burstOpen) return;
@@ -444,7 +455,8 @@ export class Mesh implements Transport {
 
   #onHeartbeatTimer(): void {
     if (this.#closed) return;
-    // Scheduled from now, so that a stall causes one late heartbeat rather than one for each that was missed (R15).
+    // Scheduled from now, so that a stall causes one late heartbeat rather than one for each that was missed
+    // (R15).
     this.#cancelHeartbeat = this.#clock.after(this.#heartbeatMs, () => this.#onHeartbeatTimer());
     const suppressed = !this.#sendHeartbeats() && this.#heartbeatPeers.size > 0;
     for (const lane of this.#lanes) {
@@ -456,7 +468,10 @@ export class Mesh implements Transport {
     if (this.#heartbeatCount % sweepEveryHeartbeats === 0) this.#sweep();
   }
 
-  /** @returns false if nothing was sent, for example because the wire is disconnected or heartbeats are suppressed (R8) */
+  /**
+   * @returns false if nothing was sent, for example because the wire is disconnected or heartbeats are
+   *   suppressed (R8)
+   */
   #sendHeartbeats(): boolean {
     const { wire } = this.#main;
     if (this.#closed || !wire.connected || this.#heartbeatPeers.size === 0) return false;
@@ -468,7 +483,8 @@ export class Mesh implements Transport {
     const { clusterName } = this.#options;
     this.#heartbeatSentMs = this.#clock.nowMs();
     for (const peer of this.#heartbeatPeers) {
-      // The reply subject makes "no responders" arrive in our inbox as if from the peer, which identifies that peer.
+      // The reply subject makes "no responders" arrive in our inbox as if from the peer, which identifies
+      // that peer.
       const reply = packetSubject("main", clusterName, this.self, peer);
       this.#main.link(peer).sendHeartbeat(flagHeartbeat, body, reply);
     }

@@ -15,8 +15,8 @@ export interface NoticesOptions {
 }
 
 /**
- * Small unacknowledged messages that bypass the mesh. They work before the mesh exists, between processes whose packets
- * the lineage check drops, and between two processes at one address.
+ * Small unacknowledged messages that bypass the mesh. They work before the mesh exists, between processes
+ * whose packets the lineage check drops, and between two processes at one address.
  */
 export class Notices {
   readonly #options: NoticesOptions;

@@ -15,8 +15,8 @@ import type { SyncPoint } from "./lineage.ts";
  * then the heartbeat's body, or messages, each: u8 channel | u32 length | body
  * ```
  *
- * The source's address is the last token of the subject, where a NATS server can enforce it. The version also covers
- * the layout of message bodies: a node drops packets of a version that it does not know.
+ * The source's address is the last token of the subject, where a NATS server can enforce it. The version also
+ * covers the layout of message bodies: a node drops packets of a version that it does not know.
  */
 const packetVersion = 2;
 /** Version 2 with a sync point. Sent only to a process whose own packets have `flagLineage`. */
@@ -43,8 +43,8 @@ export const messageHeaderBytes = 5;
 export const messagesMax = 256;
 
 /**
- * Limit of a packet, even if the server allows more, because a packet is processed without yielding (R40). A larger
- * message is fragmented, and shares its fragments with no other message.
+ * Limit of a packet, even if the server allows more, because a packet is processed without yielding (R40). A
+ * larger message is fragmented, and shares its fragments with no other message.
  */
 export const packetBytesMax: number = 1024 * 1024;
 
@@ -91,7 +91,10 @@ export type HeaderFault =
   | { readonly fault: "version" | "destination" | "malformed" }
   | { readonly fault: "cluster"; readonly cluster: ClusterId };
 
-/** Encodes the part of the header that is constant until the destination restarts, with space for a sync point. */
+/**
+ * Encodes the part of the header that is constant until the destination restarts, with space for a sync
+ * point.
+ */
 export function headerPrefix(
   cluster: ClusterId,
   destination: Address,
@@ -240,9 +243,10 @@ function readFragment(packet: Buffer, at: number): Fragment | undefined {
 }
 
 /**
- * Calls `visit` with a view of each message in `bytes`. The channel is undefined if this build does not know it.
- * @returns false if the bytes end inside a message or hold more than `countMax` messages; the earlier messages have
- *   been visited
+ * Calls `visit` with a view of each message in `bytes`. The channel is undefined if this build does not know
+ * it.
+ * @returns false if the bytes end inside a message or hold more than `countMax` messages; the earlier
+ *   messages have been visited
  */
 export function readMessages(
   bytes: Buffer,

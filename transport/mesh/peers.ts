@@ -14,9 +14,9 @@ interface Peer {
 }
 
 /**
- * A superseded process is reinstated if it still sends and its successor has been silent for this long. Otherwise a
- * single packet with a wrong boot id would lock it out permanently (R40). Packets of a dead process arrive sooner, if
- * at all.
+ * A superseded process is reinstated if it still sends and its successor has been silent for this long.
+ * Otherwise a single packet with a wrong boot id would lock it out permanently (R40). Packets of a dead
+ * process arrive sooner, if at all.
  */
 const reinstateAfterMs = 500;
 
@@ -49,7 +49,8 @@ export class PeerTable {
 
   /**
    * Records a received packet.
-   * @param epoch - the epoch of the connection that received it; undefined for the bulk connection, which R21 ignores
+   * @param epoch - the epoch of the connection that received it; undefined for the bulk connection, which R21
+   *   ignores
    */
   onPacket(address: Address, boot: BootId, nowMs: number, epoch: number | undefined): PeerStatus {
     const peer = this.#peers.get(address) ?? this.#add(address);

@@ -9,8 +9,8 @@ interface PartialPacket {
 }
 
 /**
- * Reassembles the fragmented packets of one source in bounded memory (R28). At the limit, the oldest incomplete packets
- * are evicted: on an ordered network they must have lost a fragment.
+ * Reassembles the fragmented packets of one source in bounded memory (R28). At the limit, the oldest
+ * incomplete packets are evicted: on an ordered network they must have lost a fragment.
  */
 export class Reassembly {
   readonly #partials = new Map<number, PartialPacket>();

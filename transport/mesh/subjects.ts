@@ -12,8 +12,9 @@ export function isAddress(text: string): boolean {
 }
 
 /**
- * Returns `kvorum.<cluster>.<destination>.<source>`. The source comes last so that NATS permissions can restrict each
- * user to publishing on `kvorum.<cluster>.*.<self>` and subscribing to `kvorum.<cluster>.<self>.*` (R1).
+ * Returns `kvorum.<cluster>.<destination>.<source>`. The source comes last so that NATS permissions can
+ * restrict each user to publishing on `kvorum.<cluster>.*.<self>` and subscribing to
+ * `kvorum.<cluster>.<self>.*` (R1).
  */
 export function packetSubject(
   lane: LaneName,
@@ -32,8 +33,8 @@ export function inboxSubject(lane: LaneName, cluster: string, self: Address): st
 }
 
 /**
- * The destination that means "every member" in join traffic. No node has this address: ids are digits or start with
- * `x`.
+ * The destination that means "every member" in join traffic. No node has this address: ids are digits or
+ * start with `x`.
  */
 export const joinAddress: Address = "join";
 

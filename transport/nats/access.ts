@@ -47,7 +47,8 @@ export function accessOptions(
   servers: readonly string[],
   clock: Pick<Clock, "wallMicros">,
 ): Pick<ConnectionOptions, "authenticator" | "tls"> {
-  // The client does not enforce `tls://`. Without explicit TLS options it would send credentials in plain text.
+  // The client does not enforce `tls://`. Without explicit TLS options it would send credentials in plain
+  // text.
   const encrypted = tls !== undefined || servers.some((server) => server.startsWith("tls:"));
   return {
     ...(login === undefined ? {} : { authenticator: authenticatorOf(login) }),
@@ -62,7 +63,8 @@ function authenticatorOf(login: NatsLogin): Authenticator {
     try {
       last = readAuthenticator(login);
     } catch {
-      // Keep the last secret: throwing here would close the client permanently, and the file may be valid next time.
+      // Keep the last secret: throwing here would close the client permanently, and the file may be valid
+      // next time.
     }
     return last(nonce);
   };
@@ -122,8 +124,8 @@ function tlsOptions(
 }
 
 /**
- * Returns a function that reads a file again, and keeps the previous content if the new one is unusable. A bad renewal
- * would otherwise cut the node off at its next reconnect. Each problem is logged once.
+ * Returns a function that reads a file again, and keeps the previous content if the new one is unusable. A
+ * bad renewal would otherwise cut the node off at its next reconnect. Each problem is logged once.
  * @throws Error if the first read fails
  */
 function lastUsable<T>(

@@ -86,9 +86,9 @@ async function wireOf(connection: NatsConnection, options: NatsOptions): Promise
 }
 
 /**
- * Options for fast failure detection and reconnects; the client's defaults take seconds to minutes. Authorization
- * errors do not stop the reconnects, because a server that starts with an outdated configuration would otherwise cut a
- * node off permanently.
+ * Options for fast failure detection and reconnects; the client's defaults take seconds to minutes.
+ * Authorization errors do not stop the reconnects, because a server that starts with an outdated
+ * configuration would otherwise cut a node off permanently.
  */
 function connectionOptions(options: NatsOptions): ConnectionOptions {
   return {
@@ -100,7 +100,8 @@ function connectionOptions(options: NatsOptions): ConnectionOptions {
     reconnectJitterTLS: 50,
     maxReconnectAttempts: -1,
     ignoreAuthErrorAbort: true,
-    // With servers that advertise each other, the client would cycle forever and never report a failed first connect.
+    // With servers that advertise each other, the client would cycle forever and never report a failed first
+    // connect.
     ignoreClusterUpdates: true,
     // By default the client would first retry the server that it has just lost.
     reconnectToServer: leastRecentlyTried,
@@ -118,8 +119,8 @@ function leastRecentlyTried(servers: readonly Server[]): Server | null {
 }
 
 /**
- * Force-closes the connection to a server that no longer responds to pings. The client would wait for its send buffer
- * to drain, which never happens with a hung server.
+ * Force-closes the connection to a server that no longer responds to pings. The client would wait for its
+ * send buffer to drain, which never happens with a hung server.
  */
 function forceClose(connection: NatsConnection): void {
   if (!(connection instanceof NatsConnectionImpl)) return;

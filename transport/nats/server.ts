@@ -51,8 +51,9 @@ export function findNatsServer(): string | undefined {
 }
 
 /**
- * Starts a nats-server for development and tests. The server runs in its own process group, so that Ctrl-C in the
- * terminal does not stop it before the nodes (R35). It never outlives this process, however this process exits.
+ * Starts a nats-server for development and tests. The server runs in its own process group, so that Ctrl-C in
+ * the terminal does not stop it before the nodes (R35). It never outlives this process, however this process
+ * exits.
  * @throws Error if nats-server is not installed or fails to start
  */
 export async function startNatsServer(options: NatsServerOptions = {}): Promise<NatsServer> {
@@ -165,8 +166,8 @@ class NatsServerProcess implements NatsServer {
 }
 
 /**
- * Starts a watchdog process that kills the server when its stdin closes. That happens when this process exits, even by
- * `kill -9`.
+ * Starts a watchdog process that kills the server when its stdin closes. That happens when this process
+ * exits, even by `kill -9`.
  */
 function startWatchdog(pid: number): ChildProcess {
   const watchdog = spawn("/bin/sh", ["-c", `cat >/dev/null; kill -9 ${pid}`], {

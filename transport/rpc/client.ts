@@ -31,8 +31,8 @@ export interface RpcClientOptions {
 }
 
 /**
- * The client side of `Rpc`. Batches all requests to one address between two flushes into one message. It neither
- * retries nor times out: the caller enforces its own deadline.
+ * The client side of `Rpc`. Batches all requests to one address between two flushes into one message. It
+ * neither retries nor times out: the caller enforces its own deadline.
  */
 export class RpcClient {
   readonly #options: RpcClientOptions;

@@ -7,8 +7,8 @@ import { fnv1aText } from "#runtime";
  *
  * `u32 tag of the caller's boot id | frames, each: u32 request id | u16 code | u32 length | body`
  *
- * A response carries the id of its request. On the `request` channel the code is the method; on `response` it is a
- * `status`.
+ * A response carries the id of its request. On the `request` channel the code is the method; on `response` it
+ * is a `status`.
  */
 export const tagBytes = 4;
 export const frameHeaderBytes = 10;

@@ -5,9 +5,9 @@ const initialSlots = 1024;
 /**
  * The requests in flight, indexed by ids that increase and wrap at 2^32.
  *
- * This is an array because a `Map` leaks here. V8 regularly replaces the table of a `Map` with constant churn, and
- * links each old table to its successor for the sake of iterators. Once one table is promoted to the old generation, it
- * keeps all later tables and their requests alive until the next full collection.
+ * This is an array because a `Map` leaks here. V8 regularly replaces the table of a `Map` with constant
+ * churn, and links each old table to its successor for the sake of iterators. Once one table is promoted to
+ * the old generation, it keeps all later tables and their requests alive until the next full collection.
  */
 export class RequestTable {
   /** A request is stored at its id modulo the length, which is a power of two. */

@@ -2,8 +2,9 @@ import type { Address, ByteWriter } from "#proto";
 import type { RpcFailure } from "./stats.ts";
 
 /**
- * A request in flight. The caller allocates this one object and needs no closures. Exactly one of `onResponse` and
- * `onFailure` runs, never before `Rpc.send` returns, unless `Rpc.forget` cancels the request first.
+ * A request in flight. The caller allocates this one object and needs no closures. Exactly one of
+ * `onResponse` and `onFailure` runs, never before `Rpc.send` returns, unless `Rpc.forget` cancels the request
+ * first.
  */
 export abstract class Request {
   /** @internal 0 while the request is not in flight. */

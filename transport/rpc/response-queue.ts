@@ -5,8 +5,9 @@ import type { SendResult, Transport } from "../transport.ts";
 const queuedBytesMax = 64 * 1024 * 1024;
 
 /**
- * Sends responses, and queues those that meet a full window (R28). Dropping them would leave the caller waiting until
- * its deadline for a request that has already taken effect. Each response is sent at most once, in order.
+ * Sends responses, and queues those that meet a full window (R28). Dropping them would leave the caller
+ * waiting until its deadline for a request that has already taken effect. Each response is sent at most once,
+ * in order.
  */
 export class ResponseQueue {
   readonly #transport: Transport;

@@ -14,14 +14,17 @@ export type RpcResult =
   | { readonly ok: false; readonly reason: RpcFailure; readonly sent: boolean };
 
 /**
- * Handles one request. The handler may call `reply` later, once; if it never does, the caller times out. `body` is a
- * view that may pin a larger buffer, so copy what you retain.
+ * Handles one request. The handler may call `reply` later, once; if it never does, the caller times out.
+ * `body` is a view that may pin a larger buffer, so copy what you retain.
  */
 export type RpcHandler = (from: Sender, body: Uint8Array, reply: (body: Uint8Array) => void) => void;
 
 export interface RpcOptions {
   readonly transport: Transport;
-  /** The boot id of this process. Each message carries its hash, so that responses to an earlier process are ignored. */
+  /**
+   * The boot id of this process. Each message carries its hash, so that responses to an earlier process are
+   * ignored.
+   */
   readonly boot: BootId;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -32,11 +35,11 @@ const bootsMax = 4_096;
 const malformedLogEveryMs = 1_000;
 
 /**
- * Request-response messaging over a `Transport`, correlated by request id. Delivery is at most once: nothing is retried
- * automatically. All requests to one address between two flushes share one message.
+ * Request-response messaging over a `Transport`, correlated by request id. Delivery is at most once: nothing
+ * is retried automatically. All requests to one address between two flushes share one message.
  *
- * There are two APIs. `send` and `receive` allocate almost nothing per request, and carry user reads and writes. `call`
- * and `serve` work with byte arrays and timeouts, and carry everything else.
+ * There are two APIs. `send` and `receive` allocate almost nothing per request, and carry user reads and
+ * writes. `call` and `serve` work with byte arrays and timeouts, and carry everything else.
  */
 export class Rpc {
   readonly stats: RpcStats = emptyRpcStats();

@@ -22,9 +22,10 @@ const undecodableMax = 8;
 const respondersMax = 4_096;
 
 /**
- * Handles one request, whose body is `message` from `start` to `end` and may pin a larger buffer. The handler calls
- * `responder.respond(id, …)` once, now or later; otherwise the caller waits until its deadline. It throws
- * `ProtocolError` for an undecodable request, which is then counted and logged with the sender's address.
+ * Handles one request, whose body is `message` from `start` to `end` and may pin a larger buffer. The handler
+ * calls `responder.respond(id, …)` once, now or later; otherwise the caller waits until its deadline. It
+ * throws `ProtocolError` for an undecodable request, which is then counted and logged with the sender's
+ * address.
  */
 export type RequestHandler = (
   responder: Responder,

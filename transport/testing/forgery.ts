@@ -18,7 +18,8 @@ import type { Channel } from "../transport.ts";
 import type { Wire } from "../wire.ts";
 
 /**
- * Derives from real packets the ones that a faulty peer might send (R40). Used by tests and the packet fuzzer.
+ * Derives from real packets the ones that a faulty peer might send (R40). Used by tests and the packet
+ * fuzzer.
  * @module
  */
 export interface PacketMessage {

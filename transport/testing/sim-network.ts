@@ -77,9 +77,9 @@ export interface SimNetworkStats {
 }
 
 /**
- * Simulates a NATS server and its client connections under an injected clock. By default, delivery is at most once and
- * ordered between two connections. Each wire belongs to a host, and faults are injected between hosts. The same seed
- * and the same calls produce the same run.
+ * Simulates a NATS server and its client connections under an injected clock. By default, delivery is at most
+ * once and ordered between two connections. Each wire belongs to a host, and faults are injected between
+ * hosts. The same seed and the same calls produce the same run.
  */
 export class SimNetwork {
   readonly stats: SimNetworkStats = {
@@ -149,8 +149,8 @@ export class SimNetwork {
   }
 
   /**
-   * Silently cuts a host off from the server in both directions, like a pulled cable. Its connection and subscriptions
-   * remain, so other hosts get no "no responders".
+   * Silently cuts a host off from the server in both directions, like a pulled cable. Its connection and
+   * subscriptions remain, so other hosts get no "no responders".
    */
   isolate(host: string): void {
     this.#isolated.add(host);

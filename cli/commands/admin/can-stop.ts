@@ -8,7 +8,10 @@ import { within } from "./flags.ts";
 
 const pollMs = 500;
 
-/** `kvorum nodes can-stop NAME`: exits with 0 only if the cluster has confirmed that it can do without the node (R72). */
+/**
+ * `kvorum nodes can-stop NAME`: exits with 0 only if the cluster has confirmed that it can do without the
+ * node (R72).
+ */
 export const canStop: Action = {
   names: "node",
   flags: [within],

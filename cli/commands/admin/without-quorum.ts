@@ -7,8 +7,8 @@ import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { table } from "../../output/table.ts";
 
 /**
- * The fallback of `status`, `nodes` and `doctor` when placement is unavailable: combines the local views of the
- * reachable nodes.
+ * The fallback of `status`, `nodes` and `doctor` when placement is unavailable: combines the local views of
+ * the reachable nodes.
  * @module
  */
 
@@ -24,7 +24,10 @@ interface NodeState {
   readonly http: string | undefined;
 }
 
-/** Wraps a command: if placement is unavailable, prints the nodes' local views and then fails with the original error. */
+/**
+ * Wraps a command: if placement is unavailable, prints the nodes' local views and then fails with the
+ * original error.
+ */
 export function orWithoutQuorum(run: Run): Run {
   return async (context) => {
     try {

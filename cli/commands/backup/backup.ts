@@ -152,7 +152,8 @@ async function backUpKeyspace(
 }
 
 /**
- * Parts of different histories describe no state that ever existed, and their boundaries may not even refer to the same keys.
+ * Parts of different histories describe no state that ever existed, and their boundaries may not even refer
+ * to the same keys.
  * @throws CommandError
  */
 function checkSameHistory(previous: PartHead, next: PartHead): void {

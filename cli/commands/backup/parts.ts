@@ -10,9 +10,9 @@ import { plainText } from "../../output/values.ts";
 import { parseRow, type Row } from "../data/rows.ts";
 
 /**
- * The backup format. A backup is a sequence of parts, each a snapshot of one shard as `/v1/backup` returns it: a header
- * line, one line per key, and a trailer with the key count and the SHA-256 of the preceding lines. A final line marks
- * the backup as complete.
+ * The backup format. A backup is a sequence of parts, each a snapshot of one shard as `/v1/backup` returns
+ * it: a header line, one line per key, and a trailer with the key count and the SHA-256 of the preceding
+ * lines. A final line marks the backup as complete.
  * @module
  */
 
@@ -20,7 +20,10 @@ import { parseRow, type Row } from "../data/rows.ts";
 export interface PartHead {
   readonly keyspace: string;
   readonly partition: Partition;
-  /** The keyspace's shape, which earlier releases did not record. `replicas` only if it overrides the cluster's setting. */
+  /**
+   * The keyspace's shape, which earlier releases did not record. `replicas` only if it overrides the
+   * cluster's setting.
+   */
   readonly slots?: number;
   readonly shards?: number;
   readonly replicas?: number;

@@ -29,7 +29,8 @@ export class KeyspaceRestorer {
   async prepare(keyspaces: readonly SavedKeyspace[]): Promise<void> {
     const unseen = keyspaces.filter(({ name }) => !this.#seen.has(name));
     const existing = unseen.length === 0 ? [] : await fetchAll<"Keyspace">(openApi(this.#context), path);
-    // The keyspace that needs the most nodes goes first, so that a cluster that is too small is left unchanged.
+    // The keyspace that needs the most nodes goes first, so that a cluster that is too small is left
+    // unchanged.
     for (const saved of unseen.toSorted((a, b) => (b.shape.replicas ?? 0) - (a.shape.replicas ?? 0))) {
       const found = existing.find(({ name }) => name === saved.name);
       if (found !== undefined) this.#compare(saved, found);

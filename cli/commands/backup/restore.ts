@@ -24,8 +24,9 @@ interface SavedRow extends Row {
 }
 
 /**
- * `kvorum restore DIR|FILE|-`: writes the keys that are missing or older than in the backup, and keeps newer ones. The
- * backup is checked, compared with the cluster's limits, and given its keyspaces before the first key is written.
+ * `kvorum restore DIR|FILE|-`: writes the keys that are missing or older than in the backup, and keeps newer
+ * ones. The backup is checked, compared with the cluster's limits, and given its keyspaces before the first
+ * key is written.
  */
 export const restore: Run = async (context) => {
   const restorer = new Restorer(context);

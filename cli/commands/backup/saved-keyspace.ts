@@ -45,7 +45,10 @@ export class SavedKeyspace {
     this.#slots?.addKey(row.key);
   }
 
-  /** Earlier releases recorded only the partition. Their shard count is the number of parts, and the slots are inferred. */
+  /**
+   * Earlier releases recorded only the partition. Their shard count is the number of parts, and the slots are
+   * inferred.
+   */
   get shape(): Shape {
     const { partition, slots, replicas, tier } = this.#first;
     const shards = this.#isComplete ? this.boundaries.length + 1 : this.#first.shards;
@@ -67,7 +70,10 @@ export class SavedKeyspace {
     return even.every((boundary, i) => Buffer.from(boundary).toString("hex") === this.boundaries[i]);
   }
 
-  /** A few keys usually leave one candidate. Otherwise the most likely: even boundaries, then the nearest to the default. */
+  /**
+   * A few keys usually leave one candidate. Otherwise the most likely: even boundaries, then the nearest to
+   * the default.
+   */
   #inferredSlots(): number | undefined {
     if (this.#slots === undefined || !this.#isComplete) return undefined;
     const all = this.#slots.remaining;
@@ -77,7 +83,10 @@ export class SavedKeyspace {
   }
 }
 
-/** The slot counts that fit a hash keyspace's parts. A part lists the keys of its slots, sorted by slot and then by key. */
+/**
+ * The slot counts that fit a hash keyspace's parts. A part lists the keys of its slots, sorted by slot and
+ * then by key.
+ */
 class SlotCandidates {
   /** Ascending. */
   remaining: readonly number[] = Array.from({ length: Math.log2(slotsMax) + 1 }, (_, i) => 2 ** i);

@@ -114,7 +114,10 @@ function isConflict({ code }: Problem): boolean {
   return code === "precondition_failed";
 }
 
-/** @returns for each row its problem, or undefined if it was written @throws CommandError if the request failed */
+/**
+ * @returns for each row its problem, or undefined if it was written
+ * @throws CommandError if the request failed
+ */
 async function send(
   api: Api,
   base: string,
@@ -168,8 +171,9 @@ async function holds(api: Api, base: string, { key, value }: Row): Promise<boole
 }
 
 /**
- * Checks the largest value of an input against the cluster's `max_value_bytes`. The check is skipped if the settings cannot
- * be read: a token for one keyspace may not read them, and writes also work while placement is unavailable.
+ * Checks the largest value of an input against the cluster's `max_value_bytes`. The check is skipped if the
+ * settings cannot be read: a token for one keyspace may not read them, and writes also work while placement
+ * is unavailable.
  * @param describe - names the value in the error
  * @throws CommandError
  */

@@ -6,8 +6,8 @@ import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { bytesOf, plainText } from "../../output/values.ts";
 
 /**
- * Runs the user's program once for each watch event, in order and never concurrently. The program gets the value on
- * stdin (with `--json`, the event), and the type, key and revision in its environment.
+ * Runs the user's program once for each watch event, in order and never concurrently. The program gets the
+ * value on stdin (with `--json`, the event), and the type, key and revision in its environment.
  */
 export class WatchHandler {
   readonly #context: Context;

@@ -44,7 +44,10 @@ async function follow(
   return exitCodes.ok;
 }
 
-/** Yields changes, and resumes after the last one when a response breaks off. It does not reconnect after `signal`. */
+/**
+ * Yields changes, and resumes after the last one when a response breaks off. It does not reconnect after
+ * `signal`.
+ */
 async function* eventsOf(context: Context, signal: AbortSignal): AsyncIterable<Document> {
   const { io } = context;
   const path = pathOf(context, "watch");

@@ -2,8 +2,9 @@ import { extname } from "node:path";
 import { fileURLToPath } from "node:url";
 
 /**
- * Locates a program of `bench/`. It runs as a separate process, because `bench/` depends on every other module and
- * nothing else may delay its measurements. The package ships it only if `scripts/setup/distribution.mjs` lists it.
+ * Locates a program of `bench/`. It runs as a separate process, because `bench/` depends on every other
+ * module and nothing else may delay its measurements. The package ships it only if
+ * `scripts/setup/distribution.mjs` lists it.
  * @returns the command line that starts it
  */
 export function benchProgram(name: string): readonly string[] {

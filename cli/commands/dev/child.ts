@@ -11,8 +11,8 @@ export interface NodeProcessOptions {
   readonly command: readonly string[];
   readonly environment: Readonly<Record<string, string | undefined>>;
   /**
-   * Receives stdout and stderr directly, so that a suspended or dead supervisor cannot block the node. By default they go
-   * to the supervisor's stderr.
+   * Receives stdout and stderr directly, so that a suspended or dead supervisor cannot block the node. By
+   * default they go to the supervisor's stderr.
    */
   readonly logPath?: string;
   /** The node has joined its cluster and is listening. */
@@ -33,8 +33,8 @@ export interface NodeExit {
 const stopFd = 3;
 
 /**
- * One node process. It has its own process group, so Ctrl-C reaches only the supervisor. It stops on any data in its
- * stop pipe, or when the pipe closes because the supervisor has died (R35).
+ * One node process. It has its own process group, so Ctrl-C reaches only the supervisor. It stops on any data
+ * in its stop pipe, or when the pipe closes because the supervisor has died (R35).
  */
 export class NodeProcess {
   readonly #options: NodeProcessOptions;
@@ -132,7 +132,10 @@ function lastErrors(path: string, from: number): readonly string[] {
   }
 }
 
-/** Removes the KVORUM_ variables, which are meant for the supervisor or for clients. Nodes get their settings as flags. */
+/**
+ * Removes the KVORUM_ variables, which are meant for the supervisor or for clients. Nodes get their settings
+ * as flags.
+ */
 export function nodeEnvironment(
   environment: NodeProcessOptions["environment"],
 ): Record<string, string | undefined> {

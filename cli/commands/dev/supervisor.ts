@@ -177,8 +177,8 @@ class DevCluster {
 
   async #startNats(): Promise<ManagedNats> {
     const storeDir = natsFolder(this.#directory);
-    // Other local users can reach the port, so NATS requires a token. It is new for each run, and only this user can
-    // read it.
+    // Other local users can reach the port, so NATS requires a token. It is new for each run, and only this
+    // user can read it.
     const token = randomBytes(32).toString("hex");
     writeSecret(natsTokenPath(this.#directory), token);
     const configuration = `authorization { token: "${token}" }`;

@@ -28,8 +28,8 @@ interface Member {
 }
 
 /**
- * A node that exits is restarted, and the others keep serving. The host gives up only if it can do nothing useful: every
- * node fails at start-up, or the node that is to create the cluster does.
+ * A node that exits is restarted, and the others keep serving. The host gives up only if it can do nothing
+ * useful: every node fails at start-up, or the node that is to create the cluster does.
  */
 export class HostSupervisor {
   readonly #deps: HostDependencies;

@@ -51,7 +51,8 @@ export async function issueCertificate(authority: KeyedCertificate, host: string
   const der = createPrivateKey(authority.key).export({ type: "pkcs8", format: "der" });
   const keys = await generateKeys();
   const certificate = await X509CertificateGenerator.create({
-    // nats-server identifies a host without a DNS name by the whole subject, which must therefore have no other field.
+    // nats-server identifies a host without a DNS name by the whole subject, which must therefore have no
+    // other field.
     subject: [{ CN: [host.slice(0, commonNameMax)] }],
     issuer: issuer.subjectName,
     publicKey: keys.publicKey,

@@ -92,8 +92,9 @@ export function httpUrlOf(host: string): string {
 }
 
 /**
- * Returns a folder for each added host. Its NATS server opens the routes to all others. Its nodes log in only to the
- * servers that are added with it, because the older servers do not know them. No existing host therefore changes.
+ * Returns a folder for each added host. Its NATS server opens the routes to all others. Its nodes log in only
+ * to the servers that are added with it, because the older servers do not know them. No existing host
+ * therefore changes.
  */
 export async function newHostFiles(cluster: Cluster, added: readonly Host[], labels: Labels): Promise<Files> {
   const users = [...cluster.hosts, ...added].map(

@@ -20,7 +20,10 @@ import { authorityProblem } from "./certificates.ts";
 import type { Cluster, Files } from "./files.ts";
 import { type Host, parseHost } from "./hosts.ts";
 
-/** Only the first hosts may found a cluster. Added hosts that could would found a second one if they were cut off. */
+/**
+ * Only the first hosts may found a cluster. Added hosts that could would found a second one if they were cut
+ * off.
+ */
 const foundingKeys = ["bootstrap", "bootstrap_expect", "shards", "replicas", "partition"];
 
 /**
@@ -55,8 +58,8 @@ export function exists(path: string): boolean {
 }
 
 /**
- * Reads the cluster from its folder. The host with the lowest ID supplies the settings and the tokens, so that an
- * operator's edits carry over to new hosts.
+ * Reads the cluster from its folder. The host with the lowest ID supplies the settings and the tokens, so
+ * that an operator's edits carry over to new hosts.
  * @throws Error that names the missing or invalid file, and quotes no secret
  */
 export function readCluster(dir: string): Cluster {

@@ -54,7 +54,10 @@ export function planHosts(
   return hosts;
 }
 
-/** The result is safe to use unquoted in a path, a shell script, a unit and a NATS configuration. @throws UsageError */
+/**
+ * The result is safe to use unquoted in a path, a shell script, a unit and a NATS configuration.
+ * @throws UsageError
+ */
 export function parseHost(text: string): string {
   const host = canonicalIpv6(text.replace(/^\[(.*)\]$/, "$1")) ?? text.toLowerCase();
   if (host === "0.0.0.0" || host === "::") throw new UsageError(`${text} is not the address of one host`);

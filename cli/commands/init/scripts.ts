@@ -1,8 +1,8 @@
 /** The shell scripts that install a host's folder. They are the same for every cluster. @module */
 
 /**
- * A program for `node - SECONDS` on a host, which waits that long until its node responds to `path` with 200. The request
- * stays on the host and carries no secret, so the certificate is not checked.
+ * A program for `node - SECONDS` on a host, which waits that long until its node responds to `path` with 200.
+ * The request stays on the host and carries no secret, so the certificate is not checked.
  */
 function waitFor(path: string): string {
   return `const { http } = JSON.parse(require("fs").readFileSync("/etc/kvorum/kvorum.json", "utf8").trim());

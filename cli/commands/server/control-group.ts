@@ -1,6 +1,7 @@
 /**
- * Reads the memory limits of the process's control group. `process.constrainedMemory()` does not serve: it ignores the
- * group's ancestors, and takes a reservation of version 1 (`memory.soft_limit_in_bytes`) for a limit.
+ * Reads the memory limits of the process's control group. `process.constrainedMemory()` does not serve: it
+ * ignores the group's ancestors, and takes a reservation of version 1 (`memory.soft_limit_in_bytes`) for a
+ * limit.
  * @module
  */
 import { readFileSync } from "node:fs";

@@ -18,9 +18,10 @@ export function machineMemory(): MachineMemory {
 }
 
 /**
- * The budget of each node: a share of the container's limit, or else of half of the host's memory. The other half is
- * left to the page cache and other programs. A limit on an ancestor only lowers the budget, because it may cover all
- * programs of the host. The budget is never below the least one, so that a small machine still starts.
+ * The budget of each node: a share of the container's limit, or else of half of the host's memory. The other
+ * half is left to the page cache and other programs. A limit on an ancestor only lowers the budget, because
+ * it may cover all programs of the host. The budget is never below the least one, so that a small machine
+ * still starts.
  * @param supervised - the number of nodes that a supervisor starts; undefined for a node on its own
  */
 export function defaultMemoryBytes(
@@ -39,9 +40,9 @@ export function memoryFlags(givenBytes: number | undefined, nodes: number): read
 }
 
 /**
- * Makes glibc use huge pages if the budget in a node's `flags` allows it: a node allocates and frees memory constantly,
- * and each new page costs a fault, but huge pages add about 100 MiB under load. glibc reads the variable only at process
- * start; other systems ignore it.
+ * Makes glibc use huge pages if the budget in a node's `flags` allows it: a node allocates and frees memory
+ * constantly, and each new page costs a fault, but huge pages add about 100 MiB under load. glibc reads the
+ * variable only at process start; other systems ignore it.
  */
 export function allocatorEnvironment(flags: readonly string[]): Readonly<Record<string, string>> {
   const isSmall = Number(flags[flags.indexOf("--memory") + 1]) < roomyBytes;

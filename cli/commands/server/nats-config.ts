@@ -75,9 +75,10 @@ export function routeSecretOf(configuration: string): string | undefined {
 }
 
 /**
- * One file serves all hosts: nats-server ignores the route to itself, and identifies clients by their certificates.
- * @param secret - the password of routes. A route may publish on any subject, so a node's certificate alone must not be
- *   enough to open one.
+ * One file serves all hosts: nats-server ignores the route to itself, and identifies clients by their
+ * certificates.
+ * @param secret - the password of routes. A route may publish on any subject, so a node's certificate alone
+ *   must not be enough to open one.
  */
 export function natsConfiguration(
   name: string,

@@ -33,8 +33,8 @@ interface Source {
 }
 
 /**
- * `kvorum recover DIR|FILE…`: recovers a cluster that has lost its quorum from the surviving data directories. Prints
- * the plan for each shard; with `--plan`, applies that plan to the given directories.
+ * `kvorum recover DIR|FILE…`: recovers a cluster that has lost its quorum from the surviving data
+ * directories. Prints the plan for each shard; with `--plan`, applies that plan to the given directories.
  */
 export const recover: Run = async (context) => {
   const { args, values, io } = context;

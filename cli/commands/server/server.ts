@@ -19,7 +19,10 @@ import { stderrLogger } from "./logger.ts";
 import { defaultMemoryBytes, machineMemory } from "./memory.ts";
 import { natsAccess } from "./nats-access.ts";
 
-/** Internal: the file descriptor of the pipe through which a supervisor stops its nodes, and learns that they started. */
+/**
+ * Internal: the file descriptor of the pipe through which a supervisor stops its nodes, and learns that they
+ * started.
+ */
 const stopFdVariable = "KVORUM_STOP_FD";
 
 const natsMaxPendingBytes = 64 * 2 ** 20;
@@ -156,7 +159,8 @@ function serve(
   letHeapGrow(options.memoryBytes);
   for (const event of ["uncaughtException", "unhandledRejection"]) {
     process.on(event, (error: unknown) => {
-      // The state after an uncaught error is unknown: exit, and let the next start recover from the disk (R8).
+      // The state after an uncaught error is unknown: exit, and let the next start recover from the disk
+      // (R8).
       logger.error({ err: error }, event);
       io.err(`kvorum: ${error instanceof Error ? error.message : String(error)}\n`);
       process.exit(1);

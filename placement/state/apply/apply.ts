@@ -23,8 +23,8 @@ const idempotencyRetentionMicros = 24 * 3_600_000_000;
 export const idempotencyRowsMax = 1_000;
 
 /**
- * Applies one command. The result depends only on the state, the command and the timestamp. A command that the
- * state does not allow is rejected and changes nothing.
+ * Applies one command. The result depends only on the state, the command and the timestamp. A command that
+ * the state does not allow is rejected and changes nothing.
  */
 export function applyCommand(tables: Tables, command: Command, stampMicros: number): Applied {
   const applied = applyOne(tables, command, stampMicros);
@@ -150,8 +150,8 @@ function setConfig(tables: Tables, c: CommandOf<"config.set">, stampMicros: numb
   const settings = changeSettings(state.settings, changes);
   if (typeof settings === "string") return rejected(settings);
   tables.putSettings(settings, state.settingsVersion + 1);
-  // As with TiKV's max-replicas, the setting also applies to existing keyspaces. `checkReplicaCount` adjusts their
-  // shards.
+  // As with TiKV's max-replicas, the setting also applies to existing keyspaces. `checkReplicaCount` adjusts
+  // their shards.
   for (const keyspace of [...state.keyspaces.values()]) {
     if (keyspace.ownReplicas === true || keyspace.replicas === settings.replicas) continue;
     tables.putKeyspace({ ...keyspace, replicas: settings.replicas });

@@ -72,7 +72,8 @@ export function extendJob(tables: Tables, c: CommandOf<"job.extend">): Applied {
 }
 
 /**
- * Ends a job. An unfinished drain or decommission makes its node active again, so that no manual repair is needed.
+ * Ends a job. An unfinished drain or decommission makes its node active again, so that no manual repair is
+ * needed.
  */
 export function endJob(tables: Tables, c: CommandOf<"job.end">, stampMicros: number): Applied {
   const { state } = tables;

@@ -68,8 +68,8 @@ function operationEvent(kind: string, shard: GroupId, reason: string, atMicros: 
 }
 
 /**
- * Assigns the ids of new replicas and of a split's children. Ids are assigned only at apply, so a command names a
- * new replica by the negated id of its node. All mentions of one node become the same replica.
+ * Assigns the ids of new replicas and of a split's children. Ids are assigned only at apply, so a command
+ * names a new replica by the negated id of its node. All mentions of one node become the same replica.
  */
 function assignIds(tables: Tables, group: GroupId, steps: readonly Step[]): Step[] {
   const assigned = new Map<NodeId, ReplicaId>();

@@ -133,8 +133,8 @@ export function reportShards(tables: Tables, c: CommandOf<"shards.report">): App
 }
 
 /**
- * Whether a report has a newer epoch of the same range, after a membership change (R32) or a step of an incomplete
- * merge. Only the split and merge commands change ranges.
+ * Whether a report has a newer epoch of the same range, after a membership change (R32) or a step of an
+ * incomplete merge. Only the split and merge commands change ranges.
  */
 export function isNewerDescriptor(reported: ShardDescriptor, known: ShardDescriptor): boolean {
   const { version, confVersion } = known.epoch;
@@ -165,8 +165,8 @@ export function retireShards(tables: Tables, c: CommandOf<"shards.retire">, stam
 }
 
 /**
- * Records a split. The parent keeps the keys before the first boundary, and a child starts at each boundary. One
- * command updates all of them, so the shards always tile their keyspace.
+ * Records a split. The parent keeps the keys before the first boundary, and a child starts at each boundary.
+ * One command updates all of them, so the shards always tile their keyspace.
  */
 export function splitShard(tables: Tables, c: CommandOf<"shards.split">, stampMicros: number): Applied {
   const { state } = tables;
@@ -191,7 +191,8 @@ export function splitShard(tables: Tables, c: CommandOf<"shards.split">, stampMi
 }
 
 /**
- * Records a merge. One command retires the source and extends the target, so the shards always tile their keyspace.
+ * Records a merge. One command retires the source and extends the target, so the shards always tile their
+ * keyspace.
  */
 export function mergeShards(tables: Tables, c: CommandOf<"shards.merge">, stampMicros: number): Applied {
   const { state } = tables;

@@ -11,8 +11,8 @@ import { type Applied, done, rejected } from "./result.ts";
 type TierFields = Pick<ShardRow, "cold" | "quietMs">;
 
 /**
- * Returns the cluster's row at a higher version. A `tier=cold` label from before tiers existed means something else, and
- * an upgrade must not empty the nodes that have it.
+ * Returns the cluster's row at a higher version. A `tier=cold` label from before tiers existed means
+ * something else, and an upgrade must not empty the nodes that have it.
  */
 export function clusterAt({ nodes }: PlacementState, cluster: ClusterRow, version: number): ClusterRow {
   const gainsTiers = cluster.version < tiersSince && version >= tiersSince;
@@ -75,12 +75,18 @@ export function setShardsQuiet(tables: Tables, { ids, quietMs }: CommandOf<"shar
   return done();
 }
 
-/** The children of a split hold their parent's data on their parent's nodes, so they inherit its tier and quiet time. */
+/**
+ * The children of a split hold their parent's data on their parent's nodes, so they inherit its tier and
+ * quiet time.
+ */
 export function tierFieldsOf({ cold, quietMs }: ShardRow): TierFields {
   return { ...(cold === undefined ? {} : { cold }), ...(quietMs === undefined ? {} : { quietMs }) };
 }
 
-/** A merged shard is cold only if both were. Otherwise it has been quiet for as long as the warm one that was busy last. */
+/**
+ * A merged shard is cold only if both were. Otherwise it has been quiet for as long as the warm one that was
+ * busy last.
+ */
 export function mergedRow(target: ShardRow, source: ShardRow): ShardRow {
   const warm = [target, source].filter((row) => row.cold !== true);
   if (warm.length === 0) return target;

@@ -48,9 +48,9 @@ interface Replica {
 }
 
 /**
- * A Raft group under random faults: message loss, duplication and reordering, partitions, crashes that lose unsynced
- * writes, clock offset and drift, membership changes and compaction. Invariants are checked after every event. At the
- * end the faults stop, and the group must commit again.
+ * A Raft group under random faults: message loss, duplication and reordering, partitions, crashes that lose
+ * unsynced writes, clock offset and drift, membership changes and compaction. Invariants are checked after
+ * every event. At the end the faults stop, and the group must commit again.
  */
 class Chaos {
   readonly #random: Random;

@@ -59,8 +59,8 @@ export interface Member {
 }
 
 /**
- * An in-process Raft group for tests, with controllable message loss, instantly durable synchronous storage and a
- * manual clock.
+ * An in-process Raft group for tests, with controllable message loss, instantly durable synchronous storage
+ * and a manual clock.
  */
 export class Cluster {
   readonly members: Map<number, Member> = new Map();

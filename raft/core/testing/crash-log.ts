@@ -23,7 +23,8 @@ interface Image {
 type Write = (image: Image) => Image;
 
 /**
- * A log that guarantees only what was synced. A crash may lose any suffix of the unsynced writes, as with a real WAL.
+ * A log that guarantees only what was synced. A crash may lose any suffix of the unsynced writes, as with a
+ * real WAL.
  */
 export class CrashLog implements LogReader {
   #synced: Image;

@@ -2,13 +2,17 @@ import type { HostLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { Liveness } from "../liveness/liveness.ts";
 
-/** An entry is old once the node has written this multiple of `compactLogBytes` after it: a quarter of the journal. */
+/**
+ * An entry is old once the node has written this multiple of `compactLogBytes` after it: a quarter of the
+ * journal.
+ */
 const ageInLogs = 8;
 
 /**
- * Returns the index to compact to once the log exceeds `compactLogBytes` (R9). The target never passes an outgoing
- * snapshot, and the slowest live follower holds it back until the log reaches `compactCapBytes`. Every replica keeps
- * half of its applied entries, so that it can catch up other replicas if it becomes leader.
+ * Returns the index to compact to once the log exceeds `compactLogBytes` (R9). The target never passes an
+ * outgoing snapshot, and the slowest live follower holds it back until the log reaches `compactCapBytes`.
+ * Every replica keeps half of its applied entries, so that it can catch up other replicas if it becomes
+ * leader.
  */
 export function compactionTarget(
   group: Group,
@@ -24,9 +28,10 @@ export function compactionTarget(
 }
 
 /**
- * Returns the index to compact to by age, regardless of the log's size. Many small logs together outgrow the journal,
- * and each entry would then be read back, written to RocksDB and deleted there (ADR 15). Only entries that all members
- * have are compacted; otherwise an absent or lagging node would need a snapshot of every group.
+ * Returns the index to compact to by age, regardless of the log's size. Many small logs together outgrow the
+ * journal, and each entry would then be read back, written to RocksDB and deleted there (ADR 15). Only
+ * entries that all members have are compacted; otherwise an absent or lagging node would need a snapshot of
+ * every group.
  * @param writtenBytes - bytes written by this node since it started
  */
 export function agedTarget(

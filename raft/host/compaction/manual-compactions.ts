@@ -9,7 +9,9 @@ import { clampTarget } from "./compaction.ts";
 export type CompactDone = (compacted: boolean) => void;
 
 interface PendingCompaction {
-  /** At most the applied index at the latest request. The core has advanced past it by the turn that compacts. */
+  /**
+   * At most the applied index at the latest request. The core has advanced past it by the turn that compacts.
+   */
   to: number;
   readonly done: CompactDone[];
 }
@@ -22,9 +24,9 @@ interface ManualCompactionsParts {
 }
 
 /**
- * Compactions requested through `Host.compact`, regardless of log size. Each log is compacted to the index that was
- * applied at the time of the request, as far as R9 allows, one slice per turn (R13). Only turns write to logs;
- * otherwise an older truncated-state row could overwrite a newer one.
+ * Compactions requested through `Host.compact`, regardless of log size. Each log is compacted to the index
+ * that was applied at the time of the request, as far as R9 allows, one slice per turn (R13). Only turns
+ * write to logs; otherwise an older truncated-state row could overwrite a newer one.
  */
 export class ManualCompactions {
   readonly #parts: ManualCompactionsParts;
@@ -47,9 +49,9 @@ export class ManualCompactions {
   }
 
   /**
-   * Notes the applied indexes, and returns a function that compacts up to them. The caller leaves enough time in
-   * between for live replicas to receive those entries. While a node is suspected, only entries that all members are
-   * known to have are compacted, or it would need a snapshot of every group.
+   * Notes the applied indexes, and returns a function that compacts up to them. The caller leaves enough time
+   * in between for live replicas to receive those entries. While a node is suspected, only entries that all
+   * members are known to have are compacted, or it would need a snapshot of every group.
    */
   prepareAll(groups: Iterable<Group>): (done: () => void) => void {
     const noted = [...groups].map((group) => ({ group, applied: group.log.applied.index }));

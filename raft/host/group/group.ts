@@ -15,8 +15,8 @@ import { RemovalBarrier } from "./removal-barrier.ts";
 const noProgress: ReadonlyMap<ReplicaId, ProgressStatus> = new Map();
 
 /**
- * The local replica of one group: its core, log and state machine, plus the per-group state that the host tracks. Each
- * component is the only writer of its own state.
+ * The local replica of one group: its core, log and state machine, plus the per-group state that the host
+ * tracks. Each component is the only writer of its own state.
  */
 export class Group implements GroupView {
   readonly group: GroupId;

@@ -45,7 +45,8 @@ export class ReadIds {
 }
 
 /**
- * The linearizable reads of one group. A read is queued, sent, confirmed at an index, and served once that is applied.
+ * The linearizable reads of one group. A read is queued, sent, confirmed at an index, and served once that is
+ * applied.
  */
 export class Reads {
   readonly #core: Core;
@@ -85,7 +86,8 @@ export class Reads {
   }
 
   /**
-   * Local time at which the most recently served ReadIndex was first requested. Staleness is measured from it (R19).
+   * Local time at which the most recently served ReadIndex was first requested. Staleness is measured from it
+   * (R19).
    */
   get confirmedMs(): number | undefined {
     return this.#confirmedMs;
@@ -159,8 +161,8 @@ export class Reads {
   }
 
   /**
-   * Retries overdue requests under a new id, and fails reads that are past their deadline. Earlier ids stay valid;
-   * otherwise no read could succeed while responses take longer than the retry interval (R39).
+   * Retries overdue requests under a new id, and fails reads that are past their deadline. Earlier ids stay
+   * valid; otherwise no read could succeed while responses take longer than the retry interval (R39).
    */
   retry(nowMs: number): void {
     if (this.#sent.size === 0 && this.#confirmed.length === 0) return;

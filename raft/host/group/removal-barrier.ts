@@ -2,13 +2,14 @@ import type { ConfState, Core } from "#raft/core";
 import type { CallbackQueue } from "../io/callbacks.ts";
 
 /**
- * Delays the completion of a configuration change that removes voters until the change survives a power failure (R10).
+ * Delays the completion of a configuration change that removes voters until the change survives a power
+ * failure (R10).
  *
  * The commit index is written without a sync (R38). If all replicas lose power, they may restart in the joint
- * configuration and need a majority of the outgoing voters again. The barrier is the first entry appended after the
- * change was applied. The log store persists a commit index that passes a configuration change, so once the barrier
- * entry commits, a majority of the new configuration has the change durably committed. The removed replicas may then be
- * destroyed.
+ * configuration and need a majority of the outgoing voters again. The barrier is the first entry appended
+ * after the change was applied. The log store persists a commit index that passes a configuration change, so
+ * once the barrier entry commits, a majority of the new configuration has the change durably committed. The
+ * removed replicas may then be destroyed.
  */
 export class RemovalBarrier {
   readonly #core: Core;

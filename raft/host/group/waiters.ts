@@ -21,12 +21,15 @@ export interface Settled {
 const none: readonly EntryWaiter[] = [];
 
 /**
- * Entries that this replica appended as leader and whose outcome is undecided. In a later term, the same replica may
- * append at the same index while the older entry survives on another node and can still commit. An index can therefore
- * have several waiters, and only an applied entry decides between them.
+ * Entries that this replica appended as leader and whose outcome is undecided. In a later term, the same
+ * replica may append at the same index while the older entry survives on another node and can still commit.
+ * An index can therefore have several waiters, and only an applied entry decides between them.
  */
 export class Waiters {
-  /** Sorted by index. Not a Map, which would reallocate its table each time it is emptied, after nearly every entry. */
+  /**
+   * Sorted by index. Not a Map, which would reallocate its table each time it is emptied, after nearly every
+   * entry.
+   */
   #waiting: EntryWaiter[] = [];
   /** A lower bound on the terms of all waiters. */
   #oldestTerm = Number.POSITIVE_INFINITY;
@@ -43,8 +46,9 @@ export class Waiters {
   }
 
   /**
-   * Called for every applied entry. Terms never decrease along a log, so no entry of an older term can commit after
-   * this one. Waiters of older terms are dropped at once, instead of when the log reaches their index again.
+   * Called for every applied entry. Terms never decrease along a log, so no entry of an older term can commit
+   * after this one. Waiters of older terms are dropped at once, instead of when the log reaches their index
+   * again.
    */
   settle(index: number, term: number): Settled {
     let dropped = this.#oldestTerm < term ? this.#takeOlderThan(term) : none;

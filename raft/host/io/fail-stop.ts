@@ -1,8 +1,8 @@
 import type { Logger } from "#runtime";
 
 /**
- * Tracks whether the host has stopped, on request or after a fatal error. A node that cannot trust its disk or its log
- * stops instead of sending a wrong message or result (R8, R11).
+ * Tracks whether the host has stopped, on request or after a fatal error. A node that cannot trust its disk
+ * or its log stops instead of sending a wrong message or result (R8, R11).
  */
 export class FailStop {
   readonly #logger: Logger;

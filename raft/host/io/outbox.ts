@@ -16,8 +16,8 @@ interface Lane {
 const bodyBytesMax = 4 * 1024 * 1024;
 
 /**
- * Batches the Raft messages of a turn by destination node. Each node gets one body that is subject to flow control and
- * one urgent body that bypasses it (R28).
+ * Batches the Raft messages of a turn by destination node. Each node gets one body that is subject to flow
+ * control and one urgent body that bypasses it (R28).
  */
 export class Outbox {
   readonly #transport: Transport;

@@ -2,7 +2,8 @@ import { compareBytes, groupRow, keyAfter, metaTags, noBytes } from "#proto";
 import type { Range } from "#storage";
 
 /**
- * Set operations on half-open row ranges. They keep clean-up and snapshots away from other replicas' rows (R5, R34).
+ * Set operations on half-open row ranges. They keep clean-up and snapshots away from other replicas' rows
+ * (R5, R34).
  * @module
  */
 

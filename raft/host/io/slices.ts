@@ -10,8 +10,8 @@ const pauseMsMin = 1;
 const sliceBytes = 1024 * 1024;
 
 /**
- * Runs background work in slices: the first immediately, and each later one after a pause in proportion to the duration
- * of the previous slice (R13).
+ * Runs background work in slices: the first immediately, and each later one after a pause in proportion to
+ * the duration of the previous slice (R13).
  * @param slice - runs one slice and returns whether work remains
  */
 export function inSlices(clock: Clock, failStop: Pick<FailStop, "guarded">, slice: () => boolean): void {
@@ -24,8 +24,8 @@ export function inSlices(clock: Clock, failStop: Pick<FailStop, "guarded">, slic
 
 /**
  * Deletes one slice of rows from the start of a range.
- * @returns the rest of the range, if any. Continue from there: a scan from the original start has to skip every deleted
- * row, so each slice would block the thread for longer than the previous one.
+ * @returns the rest of the range, if any. Continue from there: a scan from the original start has to skip
+ * every deleted row, so each slice would block the thread for longer than the previous one.
  */
 export function deleteSlice(
   engine: Engine,

@@ -3,8 +3,9 @@ import type { Entry, Message, MessageKind } from "#raft/core";
 import { termMax } from "../log/rows.ts";
 
 /**
- * The quiesce protocol, carried on the core's messages (R20). `ask`, on a heartbeat, requests that the follower quiesce
- * at this commit index. `differs`, on the response, means that the follower's state differs and it stays active.
+ * The quiesce protocol, carried on the core's messages (R20). `ask`, on a heartbeat, requests that the
+ * follower quiesce at this commit index. `differs`, on the response, means that the follower's state differs
+ * and it stays active.
  */
 export type QuiesceFlag = "none" | "ask" | "differs";
 
@@ -41,14 +42,17 @@ const kinds: readonly MessageKind[] = [
 const codeOfKind: ReadonlyMap<MessageKind, number> = new Map(kinds.map((kind, i) => [kind, i]));
 
 /**
- * Whether each kind is valid on this channel. Snapshots are streamed with their data (R4), and proposals are never
- * forwarded (R24).
+ * Whether each kind is valid on this channel. Snapshots are streamed with their data (R4), and proposals are
+ * never forwarded (R24).
  */
 const isSent: readonly boolean[] = kinds.map(
   (kind) => kind !== "snapshot" && kind !== "propose" && kind !== "forgetLeader",
 );
 
-/** Flag bits. Those up to `entries` mark the optional fields that follow, in this order; the rest are booleans. */
+/**
+ * Flag bits. Those up to `entries` mark the optional fields that follow, in this order; the rest are
+ * booleans.
+ */
 const has = {
   logTerm: 1,
   index: 2,
@@ -70,13 +74,14 @@ export const messagesMax = 4096;
 const entriesMax = 2 ** 14;
 
 /**
- * Group and replica ids are sequential, so a larger id is invalid (R40). An id from a message may be persisted, and
- * would then block every replica with a lower id (R34).
+ * Group and replica ids are sequential, so a larger id is invalid (R40). An id from a message may be
+ * persisted, and would then block every replica with a lower id (R34).
  */
 const idMax = 2 ** 32 - 1;
 
 /**
- * Appends one message to a body, which holds all messages of a turn for one node. Times are in µs. The layout is
+ * Appends one message to a body, which holds all messages of a turn for one node. Times are in µs. The layout
+ * is
  * `u8 kind | u16 flags | u64 group, from, to, term | optional numbers, u64 each | u8 length, context | entries`,
  * with the entries as `u32 count | u64 first index | each u8 kind, u64 term, u32 length, data`.
  */
@@ -128,8 +133,8 @@ function writeEntries(target: ByteWriter, entries: readonly Entry[]): void {
 }
 
 /**
- * Decodes all messages of a body. Entry data points into a copy of the body, because a view into `body` itself would
- * pin a whole socket chunk for as long as the log caches the entry.
+ * Decodes all messages of a body. Entry data points into a copy of the body, because a view into `body`
+ * itself would pin a whole socket chunk for as long as the log caches the entry.
  * @throws ProtocolError
  */
 export function readMessages(body: Uint8Array): GroupMessage[] {

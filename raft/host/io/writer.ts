@@ -47,8 +47,8 @@ export class Writer {
   }
 
   /**
-   * Writes a turn's batch. `then` runs once this batch and all earlier ones are written, and synced if requested. It
-   * runs immediately if the batch is empty and no write is in flight.
+   * Writes a turn's batch. `then` runs once this batch and all earlier ones are written, and synced if
+   * requested. It runs immediately if the batch is empty and no write is in flight.
    */
   writeTurn(batch: Batch, sync: boolean, then: () => void): void {
     if (batch.size === 0 && this.#inFlight.length === 0) return then();
@@ -83,7 +83,8 @@ export class Writer {
   }
 
   /**
-   * Mean sync latency in ms since the last call, or the age of the oldest in-flight write if larger; else undefined.
+   * Mean sync latency in ms since the last call, or the age of the oldest in-flight write if larger; else
+   * undefined.
    */
   takeSyncMs(): number | undefined {
     const meanMs = this.#syncs === 0 ? 0 : this.#syncsMs / this.#syncs;

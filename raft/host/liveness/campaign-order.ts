@@ -3,8 +3,8 @@ import type { Group } from "../group/group.ts";
 import type { Liveness } from "./liveness.ts";
 
 /**
- * Returns this replica's position in the order in which the live voters campaign after losing their leader. The order
- * differs between groups, so that a failed node's leaderships spread over the other nodes (R20).
+ * Returns this replica's position in the order in which the live voters campaign after losing their leader.
+ * The order differs between groups, so that a failed node's leaderships spread over the other nodes (R20).
  * @returns 0 for the first to campaign; undefined if this replica is not a voter
  */
 export function campaignRank(

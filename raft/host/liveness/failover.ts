@@ -20,8 +20,8 @@ interface Campaign {
 const campaignTries = 10;
 
 /**
- * Reacts when a peer node fails, returns or restarts. Only the groups that it led wake up, and their voters campaign
- * one at a time, so that thousands of simultaneous elections do not end in split votes (R20, R21).
+ * Reacts when a peer node fails, returns or restarts. Only the groups that it led wake up, and their voters
+ * campaign one at a time, so that thousands of simultaneous elections do not end in split votes (R20, R21).
  */
 export class Failover {
   readonly queue: WakeQueue;
@@ -94,7 +94,8 @@ export class Failover {
   }
 
   /**
-   * A leader rejects proposals during a transfer, so abort transfers to a failed node instead of awaiting the timeout.
+   * A leader rejects proposals during a transfer, so abort transfers to a failed node instead of awaiting the
+   * timeout.
    */
   #abortTransfersTo(node: NodeId): void {
     for (const group of this.#scheduler.active) {

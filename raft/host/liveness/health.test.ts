@@ -102,7 +102,8 @@ describe("a node whose disk fills (R36, R39)", () => {
     h.host(4).destroy(2, () => {});
     h.run(1_000);
     leaveFree(h, 4, 2 ** 33);
-    // Longer than a tick, so that the leader checks the new member's disk space before it learns what the member lacks.
+    // Longer than a tick, so that the leader checks the new member's disk space before it learns what the
+    // member lacks.
     h.network.setDefaultLink({ delayMsMin: 60, delayMsMax: 60 });
     const changes = [{ kind: "learner", id: 4 }] as const;
     h.host(leader).proposeConfChange(

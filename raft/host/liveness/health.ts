@@ -10,7 +10,10 @@ import { SlowSyncs } from "./slow-syncs.ts";
 const ticksPerSpace = 4;
 /** Heartbeat intervals between checks of sync latency. */
 const heartbeatsPerSyncs = 10;
-/** Cold nodes may have disks of very different kinds, so their syncs count as slow only from this multiple of `slowSyncMs`. */
+/**
+ * Cold nodes may have disks of very different kinds, so their syncs count as slow only from this multiple of
+ * `slowSyncMs`.
+ */
 const coldFactor = 5;
 
 /** Monitors this node's disk for low space and slow syncs. An unhealthy node gives up leadership (R39). */

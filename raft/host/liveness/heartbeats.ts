@@ -40,8 +40,8 @@ export class Heartbeats {
         const node = group.members.nodeOf(replica);
         if (node !== undefined && node !== this.#parts.nodeId) peers.add(node);
       }
-      // A new replica knows no members yet. Its leader sends a snapshot only once it knows that this node has free
-      // space (ADR 12).
+      // A new replica knows no members yet. Its leader sends a snapshot only once it knows that this node has
+      // free space (ADR 12).
       if (!group.initialised && group.leaderNode !== undefined) peers.add(group.leaderNode);
     }
     this.#parts.liveness.setPeers(peers, () => this.#payload());

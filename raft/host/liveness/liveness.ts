@@ -30,8 +30,8 @@ export interface Heartbeat {
 export const maxLeaderPenalty: number = diskConditions.length + 1;
 
 /**
- * How unsuitable a node is as a leader: 0 if healthy, higher with a slow disk, higher still with a full one (R39), and
- * highest while draining. Leaderships move to nodes with a lower penalty.
+ * How unsuitable a node is as a leader: 0 if healthy, higher with a slow disk, higher still with a full one
+ * (R39), and highest while draining. Leaderships move to nodes with a lower penalty.
  */
 export function leaderPenaltyOf({ draining, ailment }: Pick<Heartbeat, "draining" | "ailment">): number {
   if (draining) return maxLeaderPenalty;
@@ -64,8 +64,8 @@ export function decodeHeartbeat(body: Uint8Array): Heartbeat {
 }
 
 /**
- * The failure detector. A peer is suspected after an election timeout without a heartbeat, or when NATS reports no
- * responders under the conditions of R21. Liveness is tracked per node, not per group.
+ * The failure detector. A peer is suspected after an election timeout without a heartbeat, or when NATS
+ * reports no responders under the conditions of R21. Liveness is tracked per node, not per group.
  */
 export class Liveness {
   readonly #clock: Clock;
@@ -153,7 +153,10 @@ export class Liveness {
     return this.#heartbeats.get(node)?.atMs;
   }
 
-  /** Called when NATS reports no responders for `address`. @returns the node, if it is a peer, even a suspected one */
+  /**
+   * Called when NATS reports no responders for `address`.
+   * @returns the node, if it is a peer, even a suspected one
+   */
   absent(address: string): NodeId | undefined {
     const node = nodeOf(address);
     if (node === undefined || !this.#peers.has(node)) return undefined;

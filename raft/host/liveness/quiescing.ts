@@ -24,9 +24,9 @@ interface Plan {
 }
 
 /**
- * Quiesces idle groups (R20). An idle leader asks its followers to quiesce at its commit index, and quiesces without
- * waiting for them. A follower whose state differs declines and stays active. A quiesced group gets no ticks and sends
- * nothing. It wakes on a proposal, a read, a message or the failure of its leader's node.
+ * Quiesces idle groups (R20). An idle leader asks its followers to quiesce at its commit index, and quiesces
+ * without waiting for them. A follower whose state differs declines and stays active. A quiesced group gets
+ * no ticks and sends nothing. It wakes on a proposal, a read, a message or the failure of its leader's node.
  */
 export class Quiescing {
   readonly #scheduler: Scheduler;
@@ -57,7 +57,8 @@ export class Quiescing {
     const { core } = group;
     // Unsent messages would wake the followers again.
     if (core.role !== "leader" || !this.#isIdle(group, nowMs) || core.hasReady()) return false;
-    // Require recent contact with a quorum: a partitioned leader must stay active for check-quorum to depose it.
+    // Require recent contact with a quorum: a partitioned leader must stay active for check-quorum to depose
+    // it.
     if (nowMs - core.confirmedMs > this.#timing.leaseMs) return false;
     const plan = this.#plan(group);
     if (plan === undefined) return false;
@@ -85,9 +86,9 @@ export class Quiescing {
   }
 
   /**
-   * Writes need no lease and wake the followers themselves, so a write-only group quiesces as soon as all replicas are
-   * caught up. With many groups, each is written rarely and would otherwise pay several heartbeat rounds per write (ADR
-   * 15).
+   * Writes need no lease and wake the followers themselves, so a write-only group quiesces as soon as all
+   * replicas are caught up. With many groups, each is written rarely and would otherwise pay several
+   * heartbeat rounds per write (ADR 15).
    */
   #isIdle({ quiescence, core }: Group, nowMs: number): boolean {
     const { quiesceAfterMs } = this.#timing;
@@ -110,7 +111,8 @@ export class Quiescing {
       const node = group.members.nodeOf(replica);
       if (node === undefined) return undefined;
       const isCaughtUp = progress.match === last;
-      // A learner that has received nothing does not send heartbeats to this node, so its return would go unnoticed.
+      // A learner that has received nothing does not send heartbeats to this node, so its return would go
+      // unnoticed.
       if (progress.isLearner && progress.match === 0) return undefined;
       const isLive = this.#liveness.isLive(node);
       if (isLive && (!isCaughtUp || progress.state !== "Replicate")) return undefined;
@@ -125,7 +127,8 @@ export class Quiescing {
   }
 
   /**
-   * Called after possible message loss: a follower that missed a quiesce request would campaign against a live leader.
+   * Called after possible message loss: a follower that missed a quiesce request would campaign against a
+   * live leader.
    */
   wakeRecentlyQuiesced(nowMs: number): void {
     const { quiesceAfterMs, electionMaxMs } = this.#timing;
@@ -144,7 +147,8 @@ export class Quiescing {
       core.leader === message.from &&
       core.lastIndex === message.commit &&
       core.commit === message.commit;
-    // A node's failure is signalled only once, so a follower that quiesced under a suspected leader would never wake.
+    // A node's failure is signalled only once, so a follower that quiesced under a suspected leader would
+    // never wake.
     if (isCaughtUp && !group.hasWork && this.#liveness.isLive(group.leaderNode)) return this.#quiesce(group);
     group.quiescence.decline();
     this.#scheduler.wake(group);
@@ -158,7 +162,8 @@ export class Quiescing {
     else if (!isHeartbeat) group.quiescence.noteActivity(nowMs);
     if (!group.quiesced) return;
     if (message.kind === "vote" || message.kind === "preVote") this.#beforeVote(group, message);
-    // A quiesced leader still receives late heartbeat responses. Only a declined request or a newer term wakes it.
+    // A quiesced leader still receives late heartbeat responses. Only a declined request or a newer term
+    // wakes it.
     const isSameTerm = message.term <= group.core.term;
     const isLateResponse = message.kind === "heartbeatResponse" && flag !== "differs" && isSameTerm;
     if (isElection) this.#scheduler.wakeBriefly(group);
@@ -166,8 +171,9 @@ export class Quiescing {
   }
 
   /**
-   * Prepares a quiesced follower for a vote request. The latest node heartbeat counts as contact with the leader, but
-   * only for rejecting votes (R17). A request from the leader itself means that it no longer leads (R20).
+   * Prepares a quiesced follower for a vote request. The latest node heartbeat counts as contact with the
+   * leader, but only for rejecting votes (R17). A request from the leader itself means that it no longer
+   * leads (R20).
    */
   #beforeVote(group: Group, message: Message): void {
     const { core } = group;

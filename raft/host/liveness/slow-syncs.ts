@@ -5,8 +5,8 @@ const samplesToRecover = 30;
 const slowFactor = 4;
 
 /**
- * Detects whether this node's syncs are slow relative to its peers' (R39). If all nodes are slow, none counts as slow,
- * because moving leaders would not help.
+ * Detects whether this node's syncs are slow relative to its peers' (R39). If all nodes are slow, none counts
+ * as slow, because moving leaders would not help.
  */
 export class SlowSyncs {
   readonly #slowMs: number;

@@ -36,9 +36,10 @@ interface WakeQueueParts {
 }
 
 /**
- * Admission control for the groups that a node's failure, return or restart concerns (R20). At most `wakeWindow` of them
- * are awake at a time, and the others wait quiesced. Thousands of groups that woke together would delay each other's
- * messages beyond the election timeout, and the resulting elections would sustain the overload.
+ * Admission control for the groups that a node's failure, return or restart concerns (R20). At most
+ * `wakeWindow` of them are awake at a time, and the others wait quiesced. Thousands of groups that woke
+ * together would delay each other's messages beyond the election timeout, and the resulting elections would
+ * sustain the overload.
  */
 export class WakeQueue {
   readonly #parts: WakeQueueParts;
@@ -59,8 +60,8 @@ export class WakeQueue {
   }
 
   /**
-   * Queues a campaign. A replica that still has a leader keeps it until then, so the leader's return cancels the
-   * campaign at no cost. Call `admit` afterwards.
+   * Queues a campaign. A replica that still has a leader keeps it until then, so the leader's return cancels
+   * the campaign at no cost. Call `admit` afterwards.
    * @returns false if this replica is not a voter
    */
   elect(group: Group, lost: ReplicaId): boolean {
@@ -71,8 +72,8 @@ export class WakeQueue {
   }
 
   /**
-   * While too many groups are active, quiesces one that has no leader and queues its campaign. This bounds the elections
-   * that timers start, as after a restart.
+   * While too many groups are active, quiesces one that has no leader and queues its campaign. This bounds
+   * the elections that timers start, as after a restart.
    * @returns whether the group was quiesced
    */
   defer(group: Group): boolean {
@@ -97,7 +98,8 @@ export class WakeQueue {
       othersCampaign ||= group.term !== election.term;
       this.#elections.delete(group);
     }
-    // An earlier voter that is still working through its own queue must not be overtaken, or the votes would split.
+    // An earlier voter that is still working through its own queue must not be overtaken, or the votes would
+    // split.
     for (const election of this.#elections.values())
       election.waitedTicks = othersCampaign ? 0 : election.waitedTicks + 1;
     this.admit();
@@ -106,7 +108,8 @@ export class WakeQueue {
   /** Admits waiting groups while the window has space. A group that is active already needs none. */
   admit(): void {
     const due = [...this.#elections].filter(([, e]) => e.waitedTicks >= e.rank * this.#ticksPerRank);
-    // Later voters start from the other end, so that they meet a slow first voter in as few groups as possible.
+    // Later voters start from the other end, so that they meet a slow first voter in as few groups as
+    // possible.
     const later = due.filter(([, { rank }]) => rank > 0).reverse();
     for (const [group, election] of [...due.filter(([, { rank }]) => rank === 0), ...later]) {
       if (group.quiesced && !(this.#hasSpace && this.#isWorthWaking(group))) continue;
@@ -150,8 +153,9 @@ export class WakeQueue {
   }
 
   /**
-   * A group leaves the window when it quiesces. One that clients keep active leaves after an election timeout, and one
-   * without a leader after even a yielding replica's timeout, which is three times as long, has passed.
+   * A group leaves the window when it quiesces. One that clients keep active leaves after an election
+   * timeout, and one without a leader after even a yielding replica's timeout, which is three times as long,
+   * has passed.
    */
   #isDone(group: Group, awakeMs: number): boolean {
     const { electionMinMs, electionMaxMs } = this.#parts.timing;

@@ -34,8 +34,8 @@ const nothing: Truncated = { index: 0, term: 0 };
 const cacheBytesMax = 512 * 1024;
 
 /**
- * One group's log and hard state, stored in the `raft` family. Changes go into the caller's batch, so the engine holds
- * them only after that batch is written.
+ * One group's log and hard state, stored in the `raft` family. Changes go into the caller's batch, so the
+ * engine holds them only after that batch is written.
  */
 export class LogStore implements LogReader {
   readonly #engine: Engine;
@@ -67,13 +67,14 @@ export class LogStore implements LogReader {
     this.#applied = applied === undefined ? { ...nothing, conf: noConf } : readApplied(applied);
     this.#truncated = truncated === undefined ? nothing : readTruncated(truncated);
     const stored = hardState === undefined ? { term: 0, vote: 0, commit: 0 } : readHardState(hardState);
-    // Only committed entries are applied, so the applied index is a lower bound on the commit index. The stored hard
-    // state may be older.
+    // Only committed entries are applied, so the applied index is a lower bound on the commit index. The
+    // stored hard state may be older.
     this.#hardState = { ...stored, commit: Math.max(stored.commit, this.#applied.index) };
     const last = this.#findLast();
     this.#last = last?.index ?? this.#truncated.index;
     this.#lastTerm = last?.term ?? this.#truncated.term;
-    // Assume that the uncommitted tail holds a configuration change: one extra write is cheaper than reading it.
+    // Assume that the uncommitted tail holds a configuration change: one extra write is cheaper than reading
+    // it.
     if (this.#last > this.#hardState.commit) this.#openConf = this.#hardState.commit + 1;
     this.#lastConf = this.#openConf === 0 ? 0 : this.#last;
     this.#obsolete = this.#findObsolete();
@@ -186,9 +187,9 @@ export class LogStore implements LogReader {
   setHardState(batch: Batch, state: HardState): void {
     const { term, vote } = this.#hardState;
     this.#hardState = state;
-    // Skip the write if only the commit index changed. It may regress after a restart, but never below the applied
-    // index, which is stored with the state (R38). A commit index that passes a configuration change must be written
-    // (R10).
+    // Skip the write if only the commit index changed. It may regress after a restart, but never below the
+    // applied index, which is stored with the state (R38). A commit index that passes a configuration change
+    // must be written (R10).
     const passesConf = this.#openConf !== 0 && state.commit >= this.#openConf;
     if (state.term === term && state.vote === vote && !passesConf) return;
     if (passesConf) this.#openConf = state.commit < this.#lastConf ? state.commit + 1 : 0;
@@ -243,7 +244,8 @@ export class LogStore implements LogReader {
   }
 
   /**
-   * Evicts cached entries up to `index`, which are no longer needed, before the GC promotes them to the old generation.
+   * Evicts cached entries up to `index`, which are no longer needed, before the GC promotes them to the old
+   * generation.
    */
   release(index: number): void {
     const drop = index + 1 - this.#cacheFirst();
@@ -287,9 +289,9 @@ export class LogStore implements LogReader {
   }
 
   /**
-   * Replaces the whole log with a snapshot, whose rows are installed after the install marker is durable (R4). Entries
-   * after the snapshot's index are deleted in this batch, or they would appear to continue it (R3). Earlier entries are
-   * unreachable, and are deleted later in slices (R13).
+   * Replaces the whole log with a snapshot, whose rows are installed after the install marker is durable
+   * (R4). Entries after the snapshot's index are deleted in this batch, or they would appear to continue it
+   * (R3). Earlier entries are unreachable, and are deleted later in slices (R13).
    */
   reset(batch: Batch, meta: SnapshotMeta): void {
     for (let at = meta.index + 1; at <= this.#last; at++) batch.delete("raft", entryRow(this.#group, at));

@@ -15,8 +15,8 @@ import type { ConfState, Entry, HardState, SnapshotMeta } from "#raft/core";
 import { families, type Range } from "#storage";
 
 /**
- * The host's row formats. Keys in the `raft` family are `[group, 8 bytes][tag][index, 8 bytes]`, so log rows sort by
- * index. The `meta` family holds replica records, applied states and incoming snapshots.
+ * The host's row formats. Keys in the `raft` family are `[group, 8 bytes][tag][index, 8 bytes]`, so log rows
+ * sort by index. The `meta` family holds replica records, applied states and incoming snapshots.
  * @module
  */
 const tags = { truncated: 0, hardState: 1, entry: 2 } as const;
@@ -67,9 +67,9 @@ export function readEntry(index: number, value: Uint8Array): Entry {
 }
 
 /**
- * Hard state and applied state are written with nearly every entry, so they use a fixed layout. Older versions wrote
- * MessagePack arrays, which never start with this format byte. The encoded values own their memory, because those of an
- * idle group stay in memory for a long time.
+ * Hard state and applied state are written with nearly every entry, so they use a fixed layout. Older
+ * versions wrote MessagePack arrays, which never start with this format byte. The encoded values own their
+ * memory, because those of an idle group stay in memory for a long time.
  */
 const fixedFormat = 1;
 const writer = new ByteWriter();
@@ -122,7 +122,10 @@ export interface Applied {
 
 export const appliedRow = (group: GroupId): Uint8Array => groupRow(metaTags.hostApplied, group);
 
-/** `u8 format | u64 index | u64 term`, the four lists of the configuration as `u16 length | u64 each`, `u8 autoLeave` */
+/**
+ * `u8 format | u64 index | u64 term`, the four lists of the configuration as `u16 length | u64 each`,
+ * `u8 autoLeave`
+ */
 export function appliedValue({ index, term, conf }: Applied): Uint8Array {
   writer.u8(fixedFormat);
   writer.u64(index);

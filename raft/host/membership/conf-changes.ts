@@ -44,7 +44,8 @@ export class ConfChanges {
   }
 
   /**
-   * A change that would remove this leader starts a leader transfer instead; the caller retries on the new one (R10).
+   * A change that would remove this leader starts a leader transfer instead; the caller retries on the new
+   * one (R10).
    */
   #rejectionReason(group: Group, change: ConfChange): RejectionReason | undefined {
     if (group.core.role !== "leader") return undefined;
@@ -78,9 +79,9 @@ export class ConfChanges {
   }
 
   /**
-   * Keeps a group from staying in a joint configuration (R10). Runs once per second. After `jointTimeoutMs` the leader
-   * proposes to leave it, subject to the usual checks. A leader that is not an incoming voter transfers leadership at
-   * once.
+   * Keeps a group from staying in a joint configuration (R10). Runs once per second. After `jointTimeoutMs`
+   * the leader proposes to leave it, subject to the usual checks. A leader that is not an incoming voter
+   * transfers leadership at once.
    */
   checkJoint(group: Group, nowMs: number): void {
     const { core } = group;

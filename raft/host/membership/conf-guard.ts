@@ -15,9 +15,10 @@ type ConfVerdict =
 /**
  * Checks a configuration change before the leader proposes it (R10).
  * - The resulting number of voters must be odd.
- * - Each half of the result needs a quorum of live, caught-up voters, or the group could neither proceed nor revert.
- * - A leader never removes itself. If it is the only outgoing voter, no other replica can lead yet, so it may enter the
- *   joint configuration and transfer leadership there.
+ * - Each half of the result needs a quorum of live, caught-up voters, or the group could neither proceed nor
+ *   revert.
+ * - A leader never removes itself. If it is the only outgoing voter, no other replica can lead yet, so it may
+ *   enter the joint configuration and transfer leadership there.
  * @param next - the configuration immediately after the change, joint or not
  */
 export function checkConfChange(

@@ -33,8 +33,9 @@ export class GroupDiskSpace {
   }
 
   /**
-   * Pauses replication to followers whose disks are full, provided that the other voters form a quorum. Runs on every
-   * tick, on followers too: a newly elected leader would otherwise send the full follower its backlog at once.
+   * Pauses replication to followers whose disks are full, provided that the other voters form a quorum. Runs
+   * on every tick, on followers too: a newly elected leader would otherwise send the full follower its
+   * backlog at once.
    */
   pauseFullFollowers(group: Group): void {
     const wasPausing = this.#pausing.has(group);

@@ -24,9 +24,9 @@ export class LeaderTransfer {
   }
 
   /**
-   * Asks the group's leader, local or remote, to transfer leadership to `to`. Does nothing if the target is suspected,
-   * or if it is draining (R35) or unhealthy (R39) and this node is not worse off. A failed transfer is costly: the
-   * leader rejects proposals for up to an election timeout.
+   * Asks the group's leader, local or remote, to transfer leadership to `to`. Does nothing if the target is
+   * suspected, or if it is draining (R35) or unhealthy (R39) and this node is not worse off. A failed
+   * transfer is costly: the leader rejects proposals for up to an election timeout.
    */
   transfer(group: Group, to: ReplicaId): void {
     const node = group.members.nodeOf(to);
@@ -48,7 +48,8 @@ export class LeaderTransfer {
   }
 
   /**
-   * Transfers leadership to a voter of `next`. This replica is leaving, so a target with an unhealthy disk is allowed.
+   * Transfers leadership to a voter of `next`. This replica is leaving, so a target with an unhealthy disk is
+   * allowed.
    */
   toVoterOf(group: Group, next: ConfState): void {
     const to = this.#successor(group, maxLeaderPenalty, next.voters);

@@ -22,9 +22,9 @@ interface Removed {
 }
 
 /**
- * Replicates the removal entry to removed members (R10). The core no longer tracks them, so they would not learn of
- * their removal, and would campaign in vain until they query placement (R34). For one minute, the leader that removed a
- * member sends it the log up to that entry, bypassing the core.
+ * Replicates the removal entry to removed members (R10). The core no longer tracks them, so they would not
+ * learn of their removal, and would campaign in vain until they query placement (R34). For one minute, the
+ * leader that removed a member sends it the log up to that entry, bypassing the core.
  */
 export class RemovedMembers {
   readonly #outbox: Outbox;

@@ -23,7 +23,10 @@ interface CreationsParts {
   readonly callbacks: CallbackQueue;
 }
 
-/** Creates the initial replicas of new groups at placement's request. Each is synced before it is acknowledged (R5). */
+/**
+ * Creates the initial replicas of new groups at placement's request. Each is synced before it is acknowledged
+ * (R5).
+ */
 export class Creations {
   readonly #parts: CreationsParts;
   #unwritten: Creation[] = [];

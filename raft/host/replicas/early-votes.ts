@@ -12,9 +12,9 @@ interface Vote {
 }
 
 /**
- * Buffers vote requests for the child of a split that this node has not applied yet. The parent's leader sends them in
- * the same turn as the split's commit. Dropping them would leave the child leaderless for an election timeout. TiKV
- * buffers them too.
+ * Buffers vote requests for the child of a split that this node has not applied yet. The parent's leader
+ * sends them in the same turn as the split's commit. Dropping them would leave the child leaderless for an
+ * election timeout. TiKV buffers them too.
  */
 export class EarlyVotes<T extends Vote> {
   #kept: { readonly vote: T; readonly atMs: number }[] = [];

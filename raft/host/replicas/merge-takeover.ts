@@ -22,8 +22,8 @@ interface MergeTakeoverParts {
 }
 
 /**
- * Removes the replica of a group that is merged into another. This happens in the batch that applies the target group's
- * merge entry, or in the batch that starts installing a snapshot of the target group.
+ * Removes the replica of a group that is merged into another. This happens in the batch that applies the
+ * target group's merge entry, or in the batch that starts installing a snapshot of the target group.
  */
 export class MergeTakeover {
   readonly #parts: MergeTakeoverParts;
@@ -46,8 +46,8 @@ export class MergeTakeover {
   }
 
   /**
-   * Applies the log up to `index`. Every replica has these entries. They are committed, even if the local commit
-   * index is still lower.
+   * Applies the log up to `index`. Every replica has these entries. They are committed, even if the local
+   * commit index is still lower.
    */
   #catchUp(group: Group, { index, term }: { index: number; term: number }, tx: OverlayBatch): void {
     const { log, group: id } = group;
@@ -60,8 +60,8 @@ export class MergeTakeover {
   }
 
   /**
-   * Called before a snapshot of `group` is installed. Removes, in the same batch, the replicas of groups that were
-   * merged into it. Rows within `ranges` are left for the install to delete.
+   * Called before a snapshot of `group` is installed. Removes, in the same batch, the replicas of groups that
+   * were merged into it. Rows within `ranges` are left for the install to delete.
    */
   forSnapshot(group: Group, takenOver: readonly GroupId[], ranges: readonly Range[]): void {
     for (const id of takenOver) {

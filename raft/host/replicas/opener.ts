@@ -38,7 +38,8 @@ export class Opener {
   }
 
   /**
-   * @param replaced - a closed replica of the group. Its responses may have renewed a lease, which binds this one (R17).
+   * @param replaced - a closed replica of the group. Its responses may have renewed a lease, which binds this
+   *   one (R17).
    * @returns undefined if the state machine factory declines the group
    */
   open(id: GroupId, replica: ReplicaId, replaced?: Group): Group | undefined {

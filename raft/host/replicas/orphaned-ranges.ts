@@ -7,9 +7,9 @@ import type { RangeCleaner } from "./range-cleaner.ts";
 const leftoverRows = tagRange(metaTags.hostLeftover);
 
 /**
- * Deletes the rows of split children that have no replica on this node. The split's batch records their ranges, so the
- * deletion resumes after a crash. It runs in slices (R13), and overlapping snapshots are rejected until it completes
- * (R5).
+ * Deletes the rows of split children that have no replica on this node. The split's batch records their
+ * ranges, so the deletion resumes after a crash. It runs in slices (R13), and overlapping snapshots are
+ * rejected until it completes (R5).
  */
 export class OrphanedRanges {
   readonly #engine: Engine;

@@ -36,9 +36,10 @@ interface RemovalsParts {
 }
 
 /**
- * Removes replicas permanently. The destruction record is written in a turn's synced batch, after all in-flight writes of the
- * replica. Only then are its rows deleted, in slices and skipping those of live replicas (R34, R13). Until the deletion
- * completes, no other replica of the group is created here, because it would inherit the log and vote.
+ * Removes replicas permanently. The destruction record is written in a turn's synced batch, after all
+ * in-flight writes of the replica. Only then are its rows deleted, in slices and skipping those of live
+ * replicas (R34, R13). Until the deletion completes, no other replica of the group is created here, because
+ * it would inherit the log and vote.
  */
 export class Removals {
   readonly #parts: RemovalsParts;
@@ -77,8 +78,8 @@ export class Removals {
   }
 
   /**
-   * Like `begin`, but writes the destruction record to `tx`, which need not be synced. Writes are ordered, so if any of the
-   * later deletions survives a crash, `tx` does too.
+   * Like `begin`, but writes the destruction record to `tx`, which need not be synced. Writes are ordered, so
+   * if any of the later deletions survives a crash, `tx` does too.
    * @param leftover - the state machine's rows that no other group takes over
    */
   beginIn(tx: Pick<Batch, "put">, { group, replica }: Group, leftover: readonly Range[]): void {

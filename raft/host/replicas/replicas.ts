@@ -49,8 +49,9 @@ export class Replicas {
   }
 
   /**
-   * Returns the replica that a message addresses, creating it if necessary. Only a leader's message creates a replica,
-   * and never if one with the same or a higher id existed here. It cannot vote until it has a configuration (R5).
+   * Returns the replica that a message addresses, creating it if necessary. Only a leader's message creates a
+   * replica, and never if one with the same or a higher id existed here. It cannot vote until it has a
+   * configuration (R5).
    */
   forMessage(
     id: GroupId,

@@ -24,7 +24,8 @@ interface Unopened {
   readonly group: GroupId;
   readonly replica: ReplicaId;
   /**
-   * True if this node leads the parent. The child then campaigns at once, which minimises its time without a leader.
+   * True if this node leads the parent. The child then campaigns at once, which minimises its time without a
+   * leader.
    */
   readonly campaign: boolean;
 }
@@ -44,9 +45,9 @@ interface SplitChildrenParts {
 }
 
 /**
- * Creates the children of splits (R5). Their initial states share a batch with the parent's change, so a crash keeps
- * both or neither, and they open in the same turn. If this node must not have a replica of the child, the rows that the
- * parent gave up are deleted.
+ * Creates the children of splits (R5). Their initial states share a batch with the parent's change, so a
+ * crash keeps both or neither, and they open in the same turn. If this node must not have a replica of the
+ * child, the rows that the parent gave up are deleted.
  */
 export class SplitChildren {
   readonly #parts: SplitChildrenParts;

@@ -19,7 +19,8 @@ export interface StoredReplica {
   readonly conf: ConfState;
   readonly applied: number;
   /**
-   * The last log entry. The replica with the most up-to-date log has every entry that any other knows to be committed.
+   * The last log entry. The replica with the most up-to-date log has every entry that any other knows to be
+   * committed.
    */
   readonly last: { readonly index: number; readonly term: number };
   /** A snapshot install was interrupted. The rows are incomplete until the node runs again (R4). */
@@ -62,7 +63,8 @@ export function lastUnapplied(
 }
 
 /**
- * Makes the replica the only voter of its group. When the node starts, it elects itself and commits its whole log.
+ * Makes the replica the only voter of its group. When the node starts, it elects itself and commits its whole
+ * log.
  * @param more - data of normal entries to append to the log
  */
 export function forceSoleVoter(

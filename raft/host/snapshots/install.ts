@@ -49,9 +49,9 @@ export class Installs {
   }
 
   /**
-   * At start-up, completes interrupted installs and deletes the chunks of interrupted streams. No group is running yet,
-   * so there is no need to yield. The loops check for a stop because the engine ignores writes after a failed one (R8),
-   * and they would otherwise never end.
+   * At start-up, completes interrupted installs and deletes the chunks of interrupted streams. No group is
+   * running yet, so there is no need to yield. The loops check for a stop because the engine ignores writes
+   * after a failed one (R8), and they would otherwise never end.
    */
   recover(): void {
     for (;;) {
@@ -77,9 +77,9 @@ export class Installs {
 }
 
 /**
- * Returns a function that runs one slice of an install and returns whether work remains (R13). The install deletes the
- * old rows, writes the staged rows, and finally writes the applied state and deletes the marker. The marker and the
- * staged chunks are kept until the end, so that the install can restart after a crash.
+ * Returns a function that runs one slice of an install and returns whether work remains (R13). The install
+ * deletes the old rows, writes the staged rows, and finally writes the applied state and deletes the marker.
+ * The marker and the staged chunks are kept until the end, so that the install can restart after a crash.
  */
 function installer(
   engine: Engine,
@@ -90,7 +90,8 @@ function installer(
   const marker = engine.get("meta", installMarkerRow(group));
   invariant(marker !== undefined, `group ${group}: install marker is missing`);
   const end = decodeEnd(marker);
-  // The old and new ranges mostly coincide, and a second scan would have to skip all deleted rows in one slice.
+  // The old and new ranges mostly coincide, and a second scan would have to skip all deleted rows in one
+  // slice.
   const toClear = disjoint(end.ranges);
   let chunk = 0;
   return () => {

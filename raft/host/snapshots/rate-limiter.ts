@@ -1,6 +1,9 @@
 import type { Cancel, Clock } from "#runtime";
 
-/** Bucket capacity, in ms at the current rate. It makes up for late timers, but allows no large burst after a pause. */
+/**
+ * Bucket capacity, in ms at the current rate. It makes up for late timers, but allows no large burst after a
+ * pause.
+ */
 const burstMs = 20;
 /** A chunk that takes this much longer than the fastest one was queued, and so were users' requests. */
 const queueMs = 5;
@@ -11,9 +14,10 @@ const decreaseFactor = 0.9;
 const increaseShare = 1 / 64;
 
 /**
- * Token bucket that keeps snapshot traffic from delaying foreground requests (R13). One chunk may overdraw it. The rate
- * adapts by delay-based AIMD, as in LEDBAT (RFC 6817). It rises toward the limit while chunks are acknowledged
- * promptly, and falls while they queue anywhere: in either event loop, on the network or at the receiver's disk.
+ * Token bucket that keeps snapshot traffic from delaying foreground requests (R13). One chunk may overdraw
+ * it. The rate adapts by delay-based AIMD, as in LEDBAT (RFC 6817). It rises toward the limit while chunks
+ * are acknowledged promptly, and falls while they queue anywhere: in either event loop, on the network or at
+ * the receiver's disk.
  */
 export class RateLimiter {
   readonly #clock: Clock;
@@ -51,7 +55,8 @@ export class RateLimiter {
     this.#tokens = Math.min(this.#burst, this.#tokens + (rate * (nowMs - this.#refilledMs)) / 1000);
     this.#refilledMs = nowMs;
     if (this.#tokens >= 0) return true;
-    // Wait a whole number of ms, at least one, so that a rounding error cannot cause repeated zero-length waits.
+    // Wait a whole number of ms, at least one, so that a rounding error cannot cause repeated zero-length
+    // waits.
     const waitMs = Math.max(1, Math.ceil((-this.#tokens / rate) * 1000));
     this.#cancel ??= this.#clock.after(waitMs, () => {
       this.#cancel = undefined;

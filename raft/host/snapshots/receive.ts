@@ -45,9 +45,10 @@ const silentMs = 60_000;
 const overlapsOther = "it overlaps another replica here, or rows that are no replica's";
 
 /**
- * Receives snapshot streams (R4). Chunks are staged in rows of their own, next to the current state. The snapshot is
- * stepped into the core only when all chunks have arrived and the checksum matches. The old state is deleted only after
- * the install marker is synced; after a crash, the install resumes from the marker and the staged chunks.
+ * Receives snapshot streams (R4). Chunks are staged in rows of their own, next to the current state. The
+ * snapshot is stepped into the core only when all chunks have arrived and the checksum matches. The old state
+ * is deleted only after the install marker is synced; after a crash, the install resumes from the marker and
+ * the staged chunks.
  */
 export class SnapshotReceiver {
   readonly #engine: Engine;
@@ -78,8 +79,8 @@ export class SnapshotReceiver {
   onChunk(group: Group, node: NodeId, chunk: Chunk, nowMs: number): Message | undefined {
     const id = group.group;
     let staging = this.#staging.get(id);
-    // A newer stream must wait until the core has accepted or rejected a complete one. Its first chunk would otherwise
-    // discard chunks that are about to be installed.
+    // A newer stream must wait until the core has accepted or rejected a complete one. Its first chunk would
+    // otherwise discard chunks that are about to be installed.
     const isBusy = group.installing || staging?.end !== undefined;
     if (chunk.sequence === 0 && staging?.id !== chunk.id && !isBusy) {
       this.discard(id);
@@ -168,7 +169,8 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Deletes the staged chunks. Must not be called once the install marker is written, because the install needs them.
+   * Deletes the staged chunks. Must not be called once the install marker is written, because the install
+   * needs them.
    */
   discard(group: GroupId): void {
     const staging = this.#staging.get(group);
@@ -194,7 +196,8 @@ export class SnapshotReceiver {
 
   /**
    * Adds the install marker to the batch that holds the Raft state. The batch must be synced.
-   * @param oldRanges - the state machine's current ranges, recorded so that they are still deleted after a crash
+   * @param oldRanges - the state machine's current ranges, recorded so that they are still deleted after a
+   *   crash
    * @returns the ranges and the merged groups that the install replaces
    */
   writeMarker(group: GroupId, batch: Batch, oldRanges: readonly Range[]): SnapshotEnd {

@@ -3,8 +3,8 @@ import type { Engine, Range } from "#storage";
 import { decodeEnd } from "./wire.ts";
 
 /**
- * The `meta` rows of an incoming snapshot: one row per staged chunk, and the install marker, which commits the replica
- * to replacing its state with those chunks (R4).
+ * The `meta` rows of an incoming snapshot: one row per staged chunk, and the install marker, which commits
+ * the replica to replacing its state with those chunks (R4).
  * @module
  */
 

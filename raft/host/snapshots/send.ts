@@ -43,8 +43,9 @@ const stalledMs = 10_000;
 /** Chunks sent per call. Two per acknowledgement let the window fill up. */
 const chunksAtOnce = 2;
 /**
- * Streams snapshots to followers whose missing entries were compacted, under a sliding window and a rate limit. The
- * cursor and the snapshot's index are captured together, so that they describe the same state (R4).
+ * Streams snapshots to followers whose missing entries were compacted, under a sliding window and a rate
+ * limit. The cursor and the snapshot's index are captured together, so that they describe the same state
+ * (R4).
  */
 export class SnapshotSender {
   readonly #engine: Engine;
@@ -91,8 +92,8 @@ export class SnapshotSender {
   begin(group: Group, node: NodeId, message: Message): void {
     const { core } = group;
     if (core.role !== "leader" || core.term !== message.term) return;
-    // Use the current applied index, not the message's. The cursor sees entries that were applied since the core
-    // created the message, and under the older index the receiver would apply them twice.
+    // Use the current applied index, not the message's. The cursor sees entries that were applied since the
+    // core created the message, and under the older index the receiver would apply them twice.
     const meta = group.log.snapshot();
     if (meta === undefined) return;
     this.abort(group, message.to);
@@ -196,7 +197,8 @@ export class SnapshotSender {
   }
 
   /**
-   * Sends at most `chunksAtOnce` chunks, which keeps turns short (R13). Each acknowledgement triggers the next call.
+   * Sends at most `chunksAtOnce` chunks, which keeps turns short (R13). Each acknowledgement triggers the
+   * next call.
    */
   #pump(sending: Sending): void {
     // Send the first chunk alone, so that a snapshot rejected for overlap costs only one chunk.
@@ -206,7 +208,8 @@ export class SnapshotSender {
       sending.unsent ??= this.#next(sending);
       const { bytes, isEnd } = sending.unsent;
       const result = this.#transport.send(addressOf(sending.node), "bulk", bytes);
-      // The transport window is shared, and starts small for a new peer. Keep the chunk until there is space (R28).
+      // The transport window is shared, and starts small for a new peer. Keep the chunk until there is space
+      // (R28).
       if (result === "window_full") return;
       if (result !== "queued") {
         this.#drop(sending);

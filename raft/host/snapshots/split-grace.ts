@@ -20,9 +20,10 @@ interface SplitGraceParts {
 }
 
 /**
- * Delays snapshots from the leader of a split's child to followers that have not applied the split yet. Applying it
- * gives them the same state, and until then they would reject the snapshot (R5). Meanwhile this class probes them at
- * the start of the log, because the core sends no appends to a follower that is waiting for a snapshot.
+ * Delays snapshots from the leader of a split's child to followers that have not applied the split yet.
+ * Applying it gives them the same state, and until then they would reject the snapshot (R5). Meanwhile this
+ * class probes them at the start of the log, because the core sends no appends to a follower that is waiting
+ * for a snapshot.
  */
 export class SplitGrace {
   readonly #parts: SplitGraceParts;

@@ -38,8 +38,8 @@ interface Tracked {
 }
 
 /**
- * Hosts with several groups under random crashes, slow disks, message loss, duplication and reordering, partitions,
- * membership changes and removals. At the end the faults stop, and all replicas must converge.
+ * Hosts with several groups under random crashes, slow disks, message loss, duplication and reordering,
+ * partitions, membership changes and removals. At the end the faults stop, and all replicas must converge.
  */
 export class HostFuzz {
   readonly report: FuzzReport = {

@@ -7,8 +7,8 @@ import { ListMachine } from "./list-machine.ts";
 import { HostCluster, type HostClusterOptions } from "./virtual-cluster.ts";
 
 /**
- * Runs several hosts in one process under a virtual clock, with `ListMachine` as the state machine. By default, replica
- * i of every group is on node i.
+ * Runs several hosts in one process under a virtual clock, with `ListMachine` as the state machine. By
+ * default, replica i of every group is on node i.
  * @module
  */
 

@@ -19,9 +19,9 @@ export function nodeOfReplica(replica: ReplicaId): NodeId {
 }
 
 /**
- * A test state machine that stores each command under [tag, group, index, part], which exposes reordering, loss and
- * duplication. It also keeps a hash chain over all entries, which an entry applied twice would change permanently. The
- * chain is kept in memory and written at checkpoints.
+ * A test state machine that stores each command under [tag, group, index, part], which exposes reordering,
+ * loss and duplication. It also keeps a hash chain over all entries, which an entry applied twice would
+ * change permanently. The chain is kept in memory and written at checkpoints.
  */
 export class ListMachine implements StateMachine {
   readonly #engine: Engine;

@@ -42,8 +42,8 @@ export class Applier {
   }
 
   /**
-   * Applies the committed entries of all groups to the turn's batch and queues the callbacks. The core returns only
-   * entries that are locally durable (R2), so the callbacks need not wait for this turn's write.
+   * Applies the committed entries of all groups to the turn's batch and queues the callbacks. The core
+   * returns only entries that are locally durable (R2), so the callbacks need not wait for this turn's write.
    */
   applyCommitted(duties: readonly { readonly group: Group; readonly ready: Ready }[], batch: Batch): void {
     let tx: OverlayBatch | undefined;

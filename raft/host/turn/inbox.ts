@@ -48,9 +48,9 @@ const messagesPerTurnMax = 4096;
 const logEveryMs = 1_000;
 
 /**
- * Receives messages from other nodes, and queues Raft messages for the next turn. A decoding error propagates to the
- * transport, which counts it and logs the sender. A message that fails validation is rejected here (R40). Any other
- * error is a local fault and stops the node (R11).
+ * Receives messages from other nodes, and queues Raft messages for the next turn. A decoding error propagates
+ * to the transport, which counts it and logs the sender. A message that fails validation is rejected here
+ * (R40). Any other error is a local fault and stops the node (R11).
  */
 export class Inbox {
   readonly #parts: InboxParts;

@@ -81,8 +81,8 @@ interface Written {
  * 4. Submits one batch to the engine (group commit).
  * 5. Runs the callbacks and sends the messages.
  *
- * A turn never waits for the disk. When a batch becomes durable, in turn order, its votes and acknowledgements are sent
- * and the cores are notified, without waiting for another turn (R2).
+ * A turn never waits for the disk. When a batch becomes durable, in turn order, its votes and
+ * acknowledgements are sent and the cores are notified, without waiting for another turn (R2).
  */
 export class TurnLoop {
   readonly #parts: TurnParts;
@@ -101,8 +101,8 @@ export class TurnLoop {
   }
 
   /**
-   * Schedules a turn after the next socket poll, so that input from all sockets shares it. The fixed costs, one write
-   * and one packet per peer, are paid per turn rather than per message.
+   * Schedules a turn after the next socket poll, so that input from all sockets shares it. The fixed costs,
+   * one write and one packet per peer, are paid per turn rather than per message.
    */
   schedule(): void {
     const { clock, failStop, transport } = this.#parts;

@@ -3,17 +3,17 @@ import { ConfChangeError, decodeConfChange, type Entry, type Message } from "#ra
 import type { Group } from "../group/group.ts";
 
 /**
- * The maximum term increase in one message. Each election takes a good part of a second, so no replica misses this
- * many. The bound keeps a bad message from exhausting the terms that a log row can hold.
+ * The maximum term increase in one message. Each election takes a good part of a second, so no replica misses
+ * this many. The bound keeps a bad message from exhausting the terms that a log row can hold.
  */
 const termIncreaseMax = 2 ** 24;
 /** The maximum term for an uninitialised replica, which has no term to compare with. */
 const firstTermMax = 2 ** 40;
 
 /**
- * Validates an incoming Raft message before it is stepped. Rejects a message that would violate a precondition of the
- * core or persist invalid state (R40). This is not authentication: a valid message may be forged, but cannot crash the
- * node.
+ * Validates an incoming Raft message before it is stepped. Rejects a message that would violate a
+ * precondition of the core or persist invalid state (R40). This is not authentication: a valid message may be
+ * forged, but cannot crash the node.
  * @returns the reason for rejection, or undefined if the message is valid
  */
 export function validateMessage(group: Group, message: Message): string | undefined {

@@ -3,14 +3,18 @@ import type { Clock } from "#runtime";
 /** The maximum interval between write-only turns. */
 const delayMsMax = 3;
 const sampleEveryMs = 50;
-/** The delay grows while the thread's idle fraction is below the minimum, and shrinks while it is above the maximum. */
+/**
+ * The delay grows while the thread's idle fraction is below the minimum, and shrinks while it is above the
+ * maximum.
+ */
 const idleShareMin = 0.4;
 const idleShareMax = 0.55;
 
 /**
- * Adaptive batching of writes, like interrupt coalescing in a network card. A turn costs one sync and one packet per
- * peer, whether it carries one write or twenty. When the thread or its CPU is saturated, write-only turns are delayed
- * by a few milliseconds, which the writes would otherwise spend in queues. Reads are never delayed.
+ * Adaptive batching of writes, like interrupt coalescing in a network card. A turn costs one sync and one
+ * packet per peer, whether it carries one write or twenty. When the thread or its CPU is saturated,
+ * write-only turns are delayed by a few milliseconds, which the writes would otherwise spend in queues. Reads
+ * are never delayed.
  */
 export class WriteDelay {
   readonly #clock: Clock;
