@@ -4,10 +4,10 @@
  * @module
  */
 
-export { type AssembleResult, assembleNode } from "./assembly/assemble.ts";
+export { assembleNode } from "./assembly/assemble.ts";
 export { AssembledNode } from "./assembly/node.ts";
 export type { AssembleOptions } from "./assembly/options.ts";
-export { AssembledRouter, type AssembleRouterOptions, assembleRouter } from "./assembly/router.ts";
+export { AssembledRouter, assembleRouter } from "./assembly/router.ts";
 export { type Identity, readIdentity } from "./identity/identity.ts";
 export { readSequence } from "./lineage/history.ts";
 export { readWitnessRow } from "./lineage/rows.ts";

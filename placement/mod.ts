@@ -6,7 +6,6 @@
 
 export { clusterView } from "./admin/views.ts";
 export {
-  type JoinDependencies,
   type JoinOutcome,
   joinAsRouter,
   probeCluster,
@@ -14,21 +13,10 @@ export {
   type RouterWelcome,
   requestToJoin,
 } from "./agent/join.ts";
-export type {
-  Capacity,
-  PlacementDependencies,
-  PlacementEvents,
-  RouteSink,
-  ShardOrders,
-  ShardReporter,
-  ShardStats,
-  SplitKeyRequest,
-  SplitKeyResult,
-} from "./dependencies.ts";
+export type { PlacementDependencies } from "./dependencies.ts";
 export { Placement } from "./placement.ts";
-export type { PlacementEvent } from "./state/events.ts";
-export { type BootstrapNode, bootstrapReplica, founderReplica } from "./state/first-replica.ts";
-export type { Counters, KeyspaceSpec } from "./state/records.ts";
+export { bootstrapReplica, founderReplica } from "./state/first-replica.ts";
+export type { Counters } from "./state/records.ts";
 export {
   type PlacementRecovery,
   recoverPlacement,

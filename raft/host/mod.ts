@@ -12,7 +12,6 @@ export {
   writeMessage as writeRaftMessage,
 } from "./io/wire.ts";
 export { appliedRow, appliedValue, hardStateRow, hardStateValue } from "./log/rows.ts";
-export type { HostOptions, HostStats } from "./options.ts";
 export {
   forceSoleVoter,
   lastUnapplied,

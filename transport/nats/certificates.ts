@@ -21,8 +21,7 @@ export function identityProblem(
   }
   if (own.keyUsage?.includes(purposes[purpose]) === false)
     return `the certificate does not allow ${purpose} authentication`;
-  // Only the direct issuer is checked. Above it, a peer may know another path than an expired
-  // cross-signature.
+  // Only the direct issuer is checked. Above it, a peer may have a path around an expired cross-signature.
   const issuers = chain.filter((issuer) => own.checkIssued(issuer));
   return (
     noneValid([own], "the certificate", wallMs) ?? noneValid(issuers, "the certificate's issuer", wallMs)
