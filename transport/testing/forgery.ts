@@ -80,10 +80,10 @@ export function withFragments(
   });
 }
 
-/** Copies `packet` with a different window position. */
+/** Copies `packet` with a different window position. Join traffic has none, and stays as it is. */
 export function withPosition(packet: Uint8Array, position: number): Buffer {
   const forged = Buffer.from(packet);
-  forged.writeDoubleLE(position, numbersAt(forged) + 4);
+  if (((forged[1] ?? 0) & flagJoin) === 0) forged.writeDoubleLE(position, numbersAt(forged) + 4);
   return forged;
 }
 
