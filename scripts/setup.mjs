@@ -5,12 +5,16 @@
 //   node scripts/setup.mjs packages  only the npm packages
 //   node scripts/setup.mjs build     the packages and the build (the simulator needs no nats-server)
 //   node scripts/setup.mjs prepare   the same, as npm's hook: makes the checkout installable
+//   node scripts/setup.mjs apt NAME...  only these Debian packages
+//   node scripts/setup.mjs conda SPEC   only this package of conda-forge; prints the folder of its programs
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { build } from "./setup/build.mjs";
 import {
   checkNode,
   installBrowser,
+  installFromConda,
+  installFromDebian,
   installPackages,
   installServer,
   mustPrepare,
@@ -18,10 +22,13 @@ import {
 } from "./setup/machine.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
-const [, , mode] = process.argv;
+const [, , mode, ...names] = process.argv;
 
 try {
-  if (mode !== "prepare" || mustPrepare(root)) {
+  if (mode === "apt") await installFromDebian(names);
+  else if (mode === "conda")
+    for (const spec of names) process.stdout.write(`${installFromConda(root, spec)}\n`);
+  else if (mode !== "prepare" || mustPrepare(root)) {
     checkNode();
     installPackages(root);
     if (mode === undefined || mode === "test") await installServer();

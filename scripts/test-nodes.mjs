@@ -1,43 +1,53 @@
 // `npm run test:nodes` runs the integration tests of the client, the command and the data API under other versions of
-// Node. Their binaries come from the npm package `node`. `npm run test:nodes -- 24` selects one version.
+// Node, which micromamba installs from conda-forge. An argument selects a major version (`-- 24`), or is the path of a
+// Node that is already installed. With `--setup`, the versions are only installed.
 import { spawnSync } from "node:child_process";
-import { mkdirSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { existsSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
+import { installFromConda, SetupError } from "./setup/machine.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const vitest = join(root, "node_modules/vitest/vitest.mjs");
 const files = ["client", "command-line", "data-api"].map((name) => `test/integration/${name}.test.ts`);
 
 /**
- * @param {string} version - a major version
+ * @param {string} version - a major version, or a path
  * @returns {string} the path of its program
  */
-function install(version) {
-  const folder = join(root, ".cache/nodes", version);
-  mkdirSync(folder, { recursive: true });
-  writeFileSync(join(folder, "package.json"), "{}");
-  const options = ["--no-audit", "--no-fund", "--loglevel=error"];
-  const { status } = spawnSync("npm", ["install", ...options, `node@${version}`], {
-    cwd: folder,
-    stdio: "inherit",
-  });
-  if (status !== 0) throw new Error(`npm has no Node ${version} for this machine`);
-  return join(folder, "node_modules/node/bin/node");
+function provide(version) {
+  if (/^[\d.]+$/.test(version)) return join(installFromConda(root, `nodejs=${version}`), "node");
+  if (!existsSync(version)) throw new SetupError(`${version} is neither a version nor the path of a program`);
+  return resolve(version);
 }
 
-const [, , ...wanted] = process.argv;
-const failed = (wanted.length > 0 ? wanted : ["22", "24", "26"]).filter((version) => {
-  process.stdout.write(`\n== Node ${version}\n`);
-  const node = install(version);
+/** @param {string} node - the path of its program */
+function passes(node) {
   // Processes that the tests start must use this Node too.
   const env = { ...process.env, PATH: `${dirname(node)}:${process.env["PATH"]}` };
-  const run = spawnSync(node, [vitest, "run", "--project", "integration", ...files], {
-    cwd: root,
-    env,
-    stdio: "inherit",
-  });
-  return run.status !== 0;
-});
-process.stdout.write(failed.length === 0 ? "\nall passed\n" : `\nfailed under Node ${failed.join(", ")}\n`);
-process.exit(failed.length === 0 ? 0 : 1);
+  const args = [vitest, "run", "--project", "integration", ...files];
+  return spawnSync(node, args, { cwd: root, env, stdio: "inherit" }).status === 0;
+}
+
+const args = process.argv.slice(2);
+const wanted = args.filter((arg) => arg !== "--setup");
+const versions = wanted.length > 0 ? wanted : ["22", "24", "26"];
+try {
+  const nodes = versions.map((version) => ({ version, node: provide(version) }));
+  if (!args.includes("--setup")) {
+    // vitest ignores a name that matches no file.
+    for (const file of files) if (!existsSync(join(root, file))) throw new Error(`${file} does not exist`);
+    const failed = nodes.flatMap(({ version, node }) => {
+      process.stdout.write(`\n== Node ${version}\n`);
+      return passes(node) ? [] : [version];
+    });
+    process.stdout.write(
+      failed.length === 0 ? "\nall passed\n" : `\nfailed under Node ${failed.join(", ")}\n`,
+    );
+    process.exitCode = failed.length === 0 ? 0 : 1;
+  }
+} catch (error) {
+  if (!(error instanceof SetupError)) throw error;
+  process.stderr.write(`kvorum: ${error.message}\n`);
+  process.exitCode = 2;
+}

@@ -1,9 +1,10 @@
 import { spawnSync } from "node:child_process";
-import { accessSync, constants, existsSync, statSync } from "node:fs";
+import { accessSync, constants, existsSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline/promises";
 import {
   chromium,
+  debianPackages,
   isYes,
   natsServer,
   needsPreparing,
@@ -86,12 +87,46 @@ export function installBrowser() {
   return install(chromium, () => process.env["KVORUM_TEST_CHROMIUM"] ?? names.map(findProgram).find(Boolean));
 }
 
+/** @param {string[]} packages - by their names in Debian */
+export function installFromDebian(packages) {
+  return runPackageManager(debianPackages(packages));
+}
+
+/**
+ * Installs a package of conda-forge into a folder of its own under `.cache/`, unless it is there.
+ * @param {string} root - the repository
+ * @param {string} spec - such as `consul` or `nodejs=24`
+ * @returns {string} the folder of its programs
+ */
+export function installFromConda(root, spec) {
+  if (!/^\w[\w-]*(=[\d.]+)?$/.test(spec)) throw new SetupError(`"${spec}" is not NAME or NAME=VERSION`);
+  const prefix = join(root, ".cache/conda", spec.replace("=", "-"));
+  // Written last, so that an interrupted installation is repeated.
+  const stamp = join(prefix, ".installed");
+  if (!existsSync(stamp)) {
+    if (findProgram("micromamba") === undefined)
+      throw new SetupError(`${spec} comes from conda-forge, and micromamba is not on the PATH`);
+    rmSync(prefix, { recursive: true, force: true });
+    if (!run("micromamba", ["create", "-y", "-p", prefix, "--override-channels", "-c", "conda-forge", spec]))
+      throw new SetupError(`micromamba could not install ${spec} from conda-forge`);
+    writeFileSync(stamp, "");
+  }
+  return join(prefix, "bin");
+}
+
 /**
  * @param {import("./plan.mjs").Program} wanted
  * @param {() => string | undefined} find - returns its path, if it is installed
  */
 async function install(wanted, find) {
   if (find() !== undefined) return;
+  await runPackageManager(wanted);
+  if (find() === undefined)
+    throw new SetupError(`${wanted.name} was installed but is not found: put its folder on your PATH`);
+}
+
+/** @param {import("./plan.mjs").Program} wanted */
+async function runPackageManager(wanted) {
   const { name } = wanted;
   const plan = planInstall(
     {
@@ -112,9 +147,6 @@ async function install(wanted, find) {
     const done = run(program, args, undefined, { DEBIAN_FRONTEND: "noninteractive" });
     if (!done && !optional)
       throw new SetupError(`${command.join(" ")} failed: install ${name} and start again`);
-  }
-  if (find() === undefined) {
-    throw new SetupError(`${name} was installed but is not found: put the folder that holds it on your PATH`);
   }
 }
 

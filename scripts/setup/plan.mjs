@@ -62,6 +62,7 @@ export function serverCandidates(path) {
  * @typedef {object} Program
  * @property {string} name - of the program and of its package
  * @property {string} byHand - how to get it without a package manager
+ * @property {string[]} [args] - what the package manager gets in place of the name
  * @property {string[]} [notFrom] - the package managers that do not offer it
  */
 
@@ -91,6 +92,21 @@ const managers = [
   { program: "brew", needsRoot: false, install: ["install"] },
 ];
 
+/**
+ * Packages by their names in Debian, which other package managers do not share. Recommended packages are left out,
+ * because some of them start services.
+ * @param {string[]} packages
+ * @returns {Program}
+ */
+export function debianPackages(packages) {
+  return {
+    name: packages.join(", "),
+    byHand: "install the equivalent of your system",
+    args: ["--no-install-recommends", ...packages],
+    notFrom: managers.map(({ program }) => program).filter((program) => program !== "apt-get"),
+  };
+}
+
 /** @param {string[]} command */
 const line = (command) => command.join(" ");
 
@@ -101,13 +117,13 @@ const line = (command) => command.join(" ");
  * @param {Program} wanted
  * @returns {Plan}
  */
-export function planInstall(machine, { name, byHand, notFrom = [] }) {
+export function planInstall(machine, { name, byHand, args = [name], notFrom = [] }) {
   const manager = managers.find(({ program }) => machine.has(program) && !notFrom.includes(program));
   if (manager === undefined)
     return { kind: "cannot", message: `${name} was not found, and no package manager offers it: ${byHand}` };
   const { program, update } = manager;
   const asOther = manager.needsRoot && !machine.root;
-  const install = [program, ...manager.install, name];
+  const install = [program, ...manager.install, ...args];
   if (asOther && !machine.has("sudo"))
     return { kind: "cannot", message: `${name} was not found; run as root: ${line(install)}` };
   const prefix = asOther ? ["sudo"] : [];

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import {
   chromium,
+  debianPackages,
   isYes,
   natsServer,
   needsPreparing,
@@ -122,6 +123,16 @@ it("the tests' browser comes from apt, and otherwise from a variable", () => {
     kind: "cannot",
     message: expect.stringContaining("KVORUM_TEST_CHROMIUM"),
   });
+});
+
+it("Debian packages come only from apt, without recommended ones, and after a confirmation", () => {
+  const wanted = debianPackages(["patroni", "postgresql"]);
+  const plan = planInstall({ root: false, terminal: true, has: having("apt-get", "sudo") }, wanted);
+  expect(plan).toMatchObject({ kind: "run", ask: true });
+  expect(plan.kind === "run" && plan.steps.at(-1)?.command.join(" ")).toBe(
+    "sudo apt-get install -y --no-install-recommends patroni postgresql",
+  );
+  expect(planInstall({ root: true, terminal: true, has: having("dnf") }, wanted).kind).toBe("cannot");
 });
 
 describe("what has to be built", () => {
