@@ -1,5 +1,5 @@
 import { execFileSync } from "node:child_process";
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, it } from "vitest";
 import type { HttpClient } from "../support/client/http.ts";
@@ -7,14 +7,12 @@ import { runCommand } from "../support/launcher/command.ts";
 import { kvorumMain, root } from "../support/launcher/root.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
 import { type Contents, readKeys, readKeyspaces, readShards, type StoredKey, send } from "./contents.ts";
+import { releases } from "./list.ts";
 import { clockAt, startSingleNode } from "./single-node.ts";
 import { missingFrom } from "./surface.ts";
 
 const here = join(root, "test/releases");
 const read = (...path: string[]): string => readFileSync(join(here, ...path), "utf8");
-const releases = readdirSync(here, { withFileTypes: true })
-  .filter((entry) => entry.isDirectory())
-  .map(({ name }) => name);
 const scope = fileScope();
 
 it("has the recordings", () => {

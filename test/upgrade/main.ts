@@ -1,6 +1,6 @@
 /**
- * `npm run upgrade -- --from FOLDER` performs the documented rolling upgrade from an older build to this one, under
- * load, and checks the clients' history at the end.
+ * `npm run upgrade` performs the documented upgrade from an older build to this one, under load, and checks the
+ * clients' history at the end.
  * @module
  */
 import { existsSync } from "node:fs";
@@ -12,6 +12,7 @@ import { parseArgs } from "node:util";
 import { Kvorum, KvorumError, op } from "#client";
 import { supportedClusterVersion } from "#proto";
 import { seededRandom } from "#runtime";
+import { releases } from "../releases/list.ts";
 import type { HttpClient } from "../support/client/http.ts";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";
 import { kvorum } from "../support/launcher/command.ts";
@@ -23,18 +24,29 @@ import { Increments } from "../support/workload/increments.ts";
 import { Recorder } from "../support/workload/recorder.ts";
 import { Workload } from "../support/workload/workload.ts";
 import { Orders } from "./orders.ts";
+import { buildRelease } from "./release-build.ts";
 
-const usage = "usage: npm run upgrade -- --from FOLDER (a checkout of the older version, built there)";
+const usage = `usage: npm run upgrade -- --release ${releases.join("|")}
+       npm run upgrade -- --from FOLDER (a checkout of the older version, built there)`;
+
+/** An older cluster is stopped as a whole for its upgrade. */
+const rollingSince = 4;
 
 /** How long both builds serve side by side after each step, ms. */
 const sideBySideMs = 3_000;
 
 async function main(): Promise<number> {
-  const { values } = parseArgs({ options: { from: { type: "string" } } });
-  const checkout = resolve(values.from ?? "");
+  const { values } = parseArgs({ options: { from: { type: "string" }, release: { type: "string" } } });
+  const { from, release } = values;
+  if ((from === undefined) === (release === undefined))
+    throw new Error("expected either --release or --from");
+  if (release !== undefined && !releases.includes(release)) throw new Error(`unknown release ${release}`);
+  const checkout = release === undefined ? resolve(from ?? "") : buildRelease(release);
   const older = join(checkout, "dist/node/main.js");
-  if (values.from === undefined || !existsSync(older)) throw new Error(`${older} does not exist`);
+  if (!existsSync(older)) throw new Error(`${older} does not exist`);
   const scope = new Scope();
+  for (const signal of ["SIGINT", "SIGTERM"] as const)
+    process.once(signal, () => void scope.end("upgrade").finally(() => process.exit(130)));
   let violations: readonly string[] = ["the upgrade did not finish"];
   try {
     const folder = scope.folder();
@@ -58,18 +70,26 @@ async function upgrade(cluster: Cluster, checkout: string): Promise<readonly str
   const before = await versionOf(cluster);
   const urls = cluster.clients.map(({ url }) => url);
   const checks = before >= featuresSince ? await startFeatureLoads(urls, checkout) : [];
-  const increments = new Increments(new Kvorum({ urls, timeout: "30s" }), 16);
+  const isRolling = before >= rollingSince;
+  const startIncrements = (): Increments => new Increments(new Kvorum({ urls, timeout: "30s" }), 16);
+  // Cluster version 1 has no idempotency keys, without which a retried increment may count twice.
+  let increments = isRolling ? startIncrements() : undefined;
   const gating: string[] = [];
   load.start();
   try {
-    for (const member of cluster.members) {
-      if (before < featuresSince)
-        for (const name of await workingFeatures(urls))
-          gating.push(`${name} work before ${member.name} is upgraded`);
-      away.add(member);
-      await replace(cluster, member);
-      away.delete(member);
-      await delay(sideBySideMs);
+    if (isRolling) {
+      for (const member of cluster.members) {
+        if (before < featuresSince)
+          for (const name of await workingFeatures(urls))
+            gating.push(`${name} work before ${member.name} is upgraded`);
+        away.add(member);
+        await replace(cluster, member);
+        away.delete(member);
+        await delay(sideBySideMs);
+      }
+    } else {
+      await until("the older build has acknowledged writes", () => recorder.acknowledged > 1_000);
+      await replaceAll(cluster);
     }
     await until(
       "the cluster is at this build's version",
@@ -81,8 +101,11 @@ async function upgrade(cluster: Cluster, checkout: string): Promise<readonly str
       async () => (await workingFeatures(urls)).length === expected,
     );
     say(`${Object.keys(features).join(", ")} work`);
+    increments ??= startIncrements();
+    const upgradedMs = performance.now();
+    await until("the upgraded cluster serves the load", () => load.succeeded(upgradedMs) > 500);
   } finally {
-    await Promise.all([load.stop(), increments.stop()]);
+    await Promise.all([load.stop(), increments?.stop()]);
   }
   await recorder.readAll(cluster.clients);
   const failed = Object.entries(load.failures()).map(([what, count]) => `${count} × ${what}`);
@@ -162,6 +185,7 @@ async function replace(cluster: Cluster, member: Member): Promise<void> {
     if (code !== 0) throw new Error(`kvorum ${args.join(" ")}: ${err}`);
     return out;
   };
+  await command("nodes", "can-stop", name, "--within", "10m");
   await command("nodes", "drain", name, "--for", "30m");
   await member.terminate();
   member.useBuild(kvorumMain);
@@ -173,6 +197,17 @@ async function replace(cluster: Cluster, member: Member): Promise<void> {
     async () => /(\d+) total, \1 healthy/.test(await command("status")) || undefined,
   );
   say(`${name} runs this build`);
+}
+
+/** Follows the changelog's steps for cluster version 1: all nodes stop before any starts with this build. */
+async function replaceAll(cluster: Cluster): Promise<void> {
+  await Promise.all(cluster.members.map((member) => member.terminate()));
+  for (const member of cluster.members) {
+    member.useBuild(kvorumMain);
+    member.start();
+  }
+  await cluster.untilHealthy();
+  say("the whole cluster was stopped, and runs this build");
 }
 
 async function versionOf(cluster: Cluster): Promise<number> {
