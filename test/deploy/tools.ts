@@ -3,9 +3,10 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { runCommand } from "../support/launcher/command.ts";
 import { root } from "../support/launcher/root.ts";
+import type { DeployProgram } from "../verify/programs.ts";
 
 /** @throws Error that names every missing program */
-export function requireTools(...programs: readonly string[]): void {
+export function requireTools(...programs: readonly DeployProgram[]): void {
   const folders = (process.env["PATH"] ?? "").split(":");
   const missing = programs.filter((program) => !folders.some((folder) => existsSync(join(folder, program))));
   if (missing.length > 0) throw new Error(`not on the PATH: ${missing.join(", ")}; see deploy/README.md`);

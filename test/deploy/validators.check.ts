@@ -50,7 +50,7 @@ it("the chart passes helm lint, rejects bad values, and limits the alerts to its
 });
 
 it("an API server accepts the chart under the restricted Pod Security Standard, and an upgrade keeps the secrets", async () => {
-  const programs = ["etcd", "kube-apiserver", "helm"];
+  const programs = ["etcd", "kube-apiserver", "helm"] as const;
   requireTools(...programs, "curl");
   const copies: Record<string, string> = { "/deploy": join(root, "deploy") };
   const paths = await Promise.all(

@@ -1,0 +1,30 @@
+/** `npm run verify` runs the checks that are too slow for continuous integration, or need more programs. @module */
+import { setMaxListeners } from "node:events";
+import process from "node:process";
+import { UsageError } from "./host.ts";
+import { parseOptions } from "./options.ts";
+import { listParts } from "./parts.ts";
+import { realHost } from "./real-host.ts";
+import { exitCodes, verify } from "./verify.ts";
+
+const interruption = new AbortController();
+// Each running command listens, and there is one for each core.
+setMaxListeners(0, interruption.signal);
+const host = realHost(interruption.signal);
+// A repeated signal changes nothing, because npm forwards the Ctrl-C that the terminal has already sent.
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const)
+  process.on(signal, () => {
+    if (!interruption.signal.aborted) host.say("\nstopping");
+    interruption.abort();
+  });
+// A closed terminal or pipe must not end this process before its commands.
+process.stdout.on("error", () => interruption.abort());
+
+try {
+  const options = parseOptions(process.argv.slice(2));
+  process.exitCode = await verify(host, listParts(options), options);
+} catch (error) {
+  if (!(error instanceof UsageError)) throw error;
+  process.stderr.write(`verify: ${error.message}\n`);
+  process.exitCode = exitCodes.usage;
+}
