@@ -1,6 +1,7 @@
-// `npm run test:nodes` runs the integration tests of the client, the command and the data API under other versions of
-// Node, which micromamba installs from conda-forge. An argument selects a major version (`-- 24`), or is the path of a
-// Node that is already installed. With `--setup`, the versions are only installed.
+// `npm run test:nodes` runs the integration tests of the client, the command and the data API under other
+// versions of Node, which micromamba installs from conda-forge. An argument selects a major version
+// (`-- 24`), or is the path of a Node that is already installed. With `--setup`, the versions are only
+// installed.
 import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";

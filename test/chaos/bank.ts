@@ -15,7 +15,7 @@ export interface BankOptions {
   readonly say: (line: string) => void;
 }
 
-/** Runs a bank under faults, while shards are split, merged and moved. @returns whether no violation was found */
+/** Runs a bank under faults, while shards are split, merged and moved. @returns whether it passed */
 export async function runBank({ cluster, faults, minutes, seed, say }: BankOptions): Promise<boolean> {
   const random = seededRandom(seed);
   const kv = new Kvorum(cluster.clients.map(({ url }) => url));
@@ -59,7 +59,11 @@ export async function runBank({ cluster, faults, minutes, seed, say }: BankOptio
   return violations.length === 0;
 }
 
-/** Runs one random operation on a shard. @returns its kind, if it was completed @throws KvorumError if it is rejected */
+/**
+ * Runs one random operation on a shard.
+ * @returns its kind, if it was completed
+ * @throws KvorumError if it is rejected
+ */
 async function reshape(
   admin: Admin,
   random: Random,

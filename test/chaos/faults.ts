@@ -73,7 +73,8 @@ export const processFaults: readonly Fault[] = [
     pickTargets: one,
     run: async (random, targets) => {
       for (const member of membersOf(targets)) member.process.signal("SIGSTOP");
-      // Pauses on the scale of the lease, of an election timeout, and of the time after which a node counts as down.
+      // Pauses on the scale of the lease, of an election timeout, and of the time after which a node counts
+      // as down.
       await pause(random, 50, [500, 2000, 12_000][random.below(3)] ?? 500);
       for (const member of membersOf(targets)) member.process.signal("SIGCONT");
     },

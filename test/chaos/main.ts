@@ -1,7 +1,8 @@
 /**
- * `npm run chaos -- --minutes M --seed S` injects random faults into a real cluster under load, and checks the
- * clients' history after each round. Real processes are not deterministic: a seed gives the same faults, but not the
- * same run. `npm run chaos:power` and its siblings inject faults into the infrastructure (`environments/`).
+ * `npm run chaos -- --minutes M --seed S` injects random faults into a real cluster under load, and checks
+ * the clients' history after each round. Real processes are not deterministic: a seed gives the same faults,
+ * but not the same run. `npm run chaos:power` and its siblings inject faults into the infrastructure
+ * (`environments/`).
  * @module
  */
 import process from "node:process";

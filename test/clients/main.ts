@@ -1,6 +1,6 @@
 /**
- * `npm run test:clients [-- NAME...]` runs unmodified third-party programs against the Consul and Redis APIs of a real
- * cluster of three nodes.
+ * `npm run test:clients [-- NAME...]` runs unmodified third-party programs against the Consul and Redis APIs
+ * of a real cluster of three nodes.
  * @module
  */
 import { mkdirSync } from "node:fs";

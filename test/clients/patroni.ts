@@ -20,7 +20,7 @@ interface Member {
   readonly port: number;
 }
 
-/** Two Patroni members elect a leader. The leader is killed without a chance to resign, so its session must expire. */
+/** Two Patroni members elect a leader. It is killed before it can resign, so its session must expire. */
 export const patroniFailover: Check = () => {
   const [patroni, bin] = [patroniProgram(), postgresFolder()];
   return async (target) => {

@@ -2,7 +2,10 @@ import { spawnSync } from "node:child_process";
 import { accessSync, constants, readdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
 
-/** Finds the third-party programs of the checks. Each function throws a `MissingProgram` that says what to install. @module */
+/**
+ * Finds the third-party programs of the checks. Each function throws a `MissingProgram` that says what to
+ * install. @module
+ */
 
 export class MissingProgram extends Error {}
 
@@ -40,7 +43,10 @@ export function postgresFolder(): string {
   );
 }
 
-/** A Python that can import the module. Debian's packages belong to its own interpreter, which may not be first on PATH. */
+/**
+ * A Python that can import the module. Debian's packages belong to its own interpreter, which may not be
+ * first on PATH.
+ */
 export function pythonWith(module: string, advice: string): string {
   const imports = (python: string): boolean => spawnSync(python, ["-c", `import ${module}`]).status === 0;
   return ["python3", "/usr/bin/python3"].find(imports) ?? missing(`the Python module ${module}`, advice);

@@ -6,7 +6,7 @@ import { until } from "../support/wait.ts";
 import { type Check, consulEntry, offline, start } from "./check.ts";
 import { tofuProgram } from "./programs.ts";
 
-/** `terraform_data` is built in, so no provider is downloaded. Its creation lasts until the file `proceed` exists. */
+/** `terraform_data` is built in, so no provider is downloaded. Its creation waits for the file `proceed`. */
 const configuration = (address: string): string => `
 terraform {
   backend "consul" {

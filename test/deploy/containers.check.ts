@@ -1,4 +1,7 @@
-/** Runs the commands, environment and files of the Dockerfile, the Compose file and the chart as plain processes. @module */
+/**
+ * Runs the commands, environment and files of the Dockerfile, the Compose file and the chart as plain
+ * processes. @module
+ */
 import { chownSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";

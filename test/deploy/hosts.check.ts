@@ -1,4 +1,4 @@
-/** A new operator follows the deployment guide: from the tarball, over ssh, to hosts in network namespaces. @module */
+/** Follows the deployment guide: from the tarball, over ssh, to hosts in network namespaces. @module */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, expect, it } from "vitest";
@@ -50,7 +50,8 @@ beforeAll(async () => {
   const shared = scope.folder();
   await tool(["npm", "pack", "--pack-destination", shared]);
   const [tarball = ""] = readdirSync(shared);
-  // The hosts have no registry. This install puts the dependencies in the cache, of which each host gets a copy.
+  // The hosts have no registry. This install puts the dependencies in the cache, of which each host gets a
+  // copy.
   await tool(
     ["npm", "install", "--ignore-scripts", "--prefix", scope.folder(), join(shared, tarball)],
     inheritedEnvironment(),

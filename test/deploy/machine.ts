@@ -30,8 +30,8 @@ export interface ExecOptions {
 const systemPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /**
- * A machine has its own processes, network and files. It starts with a copy-on-write view of this machine's `/usr`,
- * `/etc` and `/var`, and so with its Debian and its Node.
+ * A machine has its own processes, network and files. It starts with a copy-on-write view of this machine's
+ * `/usr`, `/etc` and `/var`, and so with its Debian and its Node.
  */
 export class Machine {
   readonly name: string;

@@ -1,4 +1,7 @@
-/** Turns the chart's manifests into containers, as the StatefulSet controller, the kubelet and DNS would. @module */
+/**
+ * Turns the chart's manifests into containers, as the StatefulSet controller, the kubelet and DNS
+ * would. @module
+ */
 import { chmodSync, chownSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseAllDocuments } from "yaml";

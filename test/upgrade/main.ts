@@ -1,6 +1,6 @@
 /**
- * `npm run upgrade` performs the documented upgrade from an older build to this one, under load, and checks the
- * clients' history at the end.
+ * `npm run upgrade` performs the documented upgrade from an older build to this one, under load, and checks
+ * the clients' history at the end.
  * @module
  */
 import { existsSync } from "node:fs";

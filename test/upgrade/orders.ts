@@ -5,8 +5,9 @@ import { until } from "../support/wait.ts";
 const workerKeys = 20;
 
 /**
- * Pays orders in transactions that also attach a key to a lease. Each order is sent through every node with one
- * idempotency key, and again after the upgrade, and must count once (R22). Keys of leases that end must vanish (R62).
+ * Pays orders in transactions that also attach a key to a lease. Each order is sent through every node with
+ * one idempotency key, and again after the upgrade, and must count once (R22). Keys of leases that end must
+ * vanish (R62).
  */
 export class Orders {
   count = 0;

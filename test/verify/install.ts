@@ -1,6 +1,7 @@
 /**
  * `install.js tarball|git` installs the package into an empty project outside the checkout, where none of the
- * checkout's dependencies resolves, and uses it there. The git URL names the commit, without uncommitted changes.
+ * checkout's dependencies resolves, and uses it there. The git URL names the commit, without uncommitted
+ * changes.
  * @module
  */
 import assert from "node:assert/strict";

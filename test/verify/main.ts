@@ -1,4 +1,4 @@
-/** `npm run verify` runs the checks that are too slow for continuous integration, or need more programs. @module */
+/** `npm run verify` runs the checks that continuous integration leaves out. @module */
 import { setMaxListeners } from "node:events";
 import process from "node:process";
 import { UsageError } from "./host.ts";

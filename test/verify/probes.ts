@@ -1,4 +1,4 @@
-/** The capabilities that the parts need and that cannot be installed. A probe leaves nothing behind. @module */
+/** Probes for the capabilities that the parts need. A probe leaves nothing behind. @module */
 import process from "node:process";
 import type { Probe } from "./needs.ts";
 

@@ -9,7 +9,7 @@ import { runContained } from "./processes.ts";
 const scope = testScope();
 const isLinux = process.platform === "linux";
 
-/** Starts a process in a session of its own, as the launcher does, and prints its id and the temporary folder. */
+/** Starts a detached process, as the launcher does, and prints its id and the temporary folder. */
 const server = `setsid sh -c 'echo $$ $TMPDIR; touch $TMPDIR/up; exec sleep 600' & until [ -e $TMPDIR/up ]; do :; done`;
 
 function start(argv: readonly string[], limitMs = 60_000) {

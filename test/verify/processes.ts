@@ -1,7 +1,7 @@
 /**
- * Runs a command so that nothing of it remains. The launcher puts every server in a process group of its own, so a
- * signal to the command's group does not reach them. Each command therefore gets its own `TMPDIR`, which its
- * descendants inherit and by which they are found. Outside Linux only the group is stopped.
+ * Runs a command so that nothing of it remains. The launcher puts every server in a process group of its own,
+ * so a signal to the command's group does not reach them. Each command therefore gets its own `TMPDIR`, which
+ * its descendants inherit and by which they are found. Outside Linux only the group is stopped.
  * @module
  */
 import { spawn, spawnSync } from "node:child_process";

@@ -1,4 +1,4 @@
-/** Runs consecutive simulator seeds in batches: one process for each batch, and one batch for each core. @module */
+/** Runs consecutive simulator seeds in batches, each in its own process, on all cores. @module */
 import process from "node:process";
 import { minutesMs } from "./host.ts";
 import { full, type Options } from "./options.ts";

@@ -5,7 +5,7 @@ import type { CreateEnvironment } from "./environment.ts";
 import { makePreloads, type Preload } from "./preload.ts";
 import { makeVolumes } from "./volume.ts";
 
-/** Only the first node's disk is filled. The others are reserved so that theirs stay free and writes must continue. */
+/** Only the first node's disk is filled. The others are reserved and stay free, so writes must continue. */
 const oneBeforeAll = (random: Random, { members }: Cluster): readonly Member[] =>
   pick(random, members, members.length);
 

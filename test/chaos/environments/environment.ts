@@ -14,7 +14,7 @@ export interface EnvironmentOptions {
   /** The node names. */
   readonly names: readonly string[];
   readonly defer: (end: () => void | Promise<void>) => void;
-  /** Makes the disks acknowledge syncs that they have not performed. The checker must detect the lost writes. */
+  /** Makes the disks acknowledge syncs without performing them. The checker must detect the lost writes. */
   readonly disksLie: boolean;
 }
 

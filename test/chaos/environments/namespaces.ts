@@ -6,8 +6,8 @@ const outer = (i: number, end: 1 | 2): string => `10.213.${i}.${end}`;
 const inner = (i: number, j: number): string => (i < j ? `10.214.${i * 16 + j}.1` : `10.214.${j * 16 + i}.2`);
 
 /**
- * One network namespace per machine, with a link between every pair and one from this process to each. Any two
- * machines can thus be partitioned while the others still reach both. Needs root.
+ * One network namespace per machine, with a link between every pair and one from this process to each. Any
+ * two machines can thus be partitioned while the others still reach both. Needs root.
  */
 export class Namespaces {
   readonly #count: number;

@@ -51,7 +51,8 @@ export class Volume {
   /** Fills the disk until `share` of it is free. */
   async fill(share: number): Promise<void> {
     let offset = 0;
-    // The node keeps writing, so an allocation may fail. A failed one keeps its blocks, and the next starts after it.
+    // The node keeps writing, so an allocation may fail. A failed one keeps its blocks, and the next starts
+    // after it.
     await until(`${this.directory} is filled`, async () => {
       const { bavail, bsize, blocks } = statfsSync(this.directory);
       const bytes = Math.floor((bavail - blocks * share) * bsize);
