@@ -9,7 +9,7 @@ import type { Epoch, ShardDescriptor } from "./shards.ts";
  */
 
 /** Encoded keys. An empty `end` is unbounded. */
-type KeyRange = Pick<ShardDescriptor, "start" | "end">;
+export type KeyRange = Pick<ShardDescriptor, "start" | "end">;
 
 export function isSameEpoch(a: Epoch, b: Epoch): boolean {
   return a.version === b.version && a.confVersion === b.confVersion;
@@ -17,6 +17,11 @@ export function isSameEpoch(a: Epoch, b: Epoch): boolean {
 
 export function isSameRange(a: KeyRange, b: KeyRange): boolean {
   return equalBytes(a.start, b.start) && equalBytes(a.end, b.end);
+}
+
+export function containsRange(whole: KeyRange, part: KeyRange): boolean {
+  if (compareBytes(part.start, whole.start) < 0) return false;
+  return whole.end.length === 0 || (part.end.length > 0 && compareBytes(part.end, whole.end) <= 0);
 }
 
 /** The slots [first, end) of a shard in a hash keyspace with `slots` slots. */

@@ -70,3 +70,15 @@ it("R40: a malformed message is rejected with its name in the error", () => {
   expect(() => decodeChangesRequest(Uint8Array.of(0x90))).toThrow(ProtocolError);
   expect(() => decodeChangesResult(Uint8Array.of(0x91, 1))).toThrow(ProtocolError);
 });
+
+it.each<ChangesResult>([
+  {
+    kind: "changes",
+    changes: [6, 5].map((revision) => ({ kind: "put", key, revision })),
+    upTo: 6,
+    more: false,
+  },
+  { kind: "merged", group: 3, at: 9, start: Uint8Array.of(2), end: Uint8Array.of(1) },
+])("R27: a response that would break a cursor's order is rejected: $kind", (result) => {
+  expect(() => decodeChangesResult(encodeChangesResult(result))).toThrow(ProtocolError);
+});

@@ -1,4 +1,5 @@
-import { decode, encode, FieldReader } from "../codec/msgpack.ts";
+import { compareBytes } from "../codec/bytes.ts";
+import { decode, encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 import type { GroupId, NodeId } from "../ids.ts";
 import { descriptorFields, readDescriptor, type ShardDescriptor } from "../keys/shards.ts";
 
@@ -9,13 +10,13 @@ import { descriptorFields, readDescriptor, type ShardDescriptor } from "../keys/
 export const changesMethod = 20;
 
 /**
- * The revision up to which all changes of a range have been delivered. `of` is the shard whose history they came from;
- * if the request goes to a different shard, that shard has since split off from it. Without `of`, the position holds
- * for every shard.
+ * The revision up to which all changes of a range have been delivered. `of` is the shard whose history they
+ * came from; if the request goes to a different shard, that shard has since split off from it. Without `of`,
+ * the position holds for every shard.
  */
 export interface Position {
   readonly revision: number;
-  readonly of?: GroupId;
+  readonly of?: GroupId | undefined;
 }
 
 export interface ChangesRequest {
@@ -27,17 +28,18 @@ export interface ChangesRequest {
   readonly start: Uint8Array;
   readonly end: Uint8Array;
   /**
-   * If absent, the watch starts after every write that was acknowledged before this request. The response is then
-   * immediate, and has that position and no changes.
+   * If absent, the watch starts after every write that was acknowledged before this request. The response is
+   * then immediate, and has that position and no changes.
    */
-  readonly after?: Position;
+  readonly after?: Position | undefined;
   /** The last revision to return. Used to read a parent's history up to the split of a child. */
-  readonly until?: number;
+  readonly until?: number | undefined;
   /** Whether puts include their values. */
   readonly values: boolean;
   /**
-   * An idle shard's revision does not advance, so neither does `upTo`. This flag makes the leader first advance it to
-   * the current time with a no-op entry (R27). Only the leader serves such a request, and it does not wait for changes.
+   * An idle shard's revision does not advance, so neither does `upTo`. This flag makes the leader first
+   * advance it to the current time with a no-op entry (R27). Only the leader serves such a request, and it
+   * does not wait for changes.
    */
   readonly floor: boolean;
   /** How long the request may wait for a change. */
@@ -45,10 +47,10 @@ export interface ChangesRequest {
   /** Size limit of the response. The first change is returned even if it is larger. */
   readonly maxBytes: number;
   /**
-   * The shard whose change log is read: `shard` itself, or one that was merged into it. Builds of cluster version 4
-   * neither send nor read this field, and a request without it never gets `merged` or `no_log`.
+   * The shard whose change log is read: `shard` itself, or one that was merged into it. Builds of cluster
+   * version 4 neither send nor read this field, and a request without it never gets `merged` or `no_log`.
    */
-  readonly log?: GroupId;
+  readonly log?: GroupId | undefined;
 }
 
 export interface Change {
@@ -71,7 +73,7 @@ export type ChangesResult =
       readonly kind: "changes";
       /** In revision order. */
       readonly changes: readonly Change[];
-      /** With this response, all changes of the range up to and including this revision have been delivered. */
+      /** With this response, every change of the range up to this revision has been delivered. */
       readonly upTo: number;
       /** True if further changes are already available. */
       readonly more: boolean;
@@ -79,14 +81,15 @@ export type ChangesResult =
       readonly shard?: ShardDescriptor;
     }
   /**
-   * The requested changes are in the history of `group`, from which this shard split off after revision `at`. Request
-   * them there with the same position and range and `until: at`, then resume here. If `group` has no route any more, it
-   * was merged, and another shard has its log.
+   * The requested changes are in the history of `group`, from which this shard split off after revision `at`.
+   * Request them there with the same position and range and `until: at`, then resume here. If `group` has no
+   * route any more, it was merged, and another shard has its log.
    */
   | { readonly kind: "before"; readonly group: GroupId; readonly at: number }
   /**
-   * Up to revision `at`, the keys from `start` to `end` belonged to `group`, which was then merged into the requested
-   * log's shard. Request their changes from that log with `until: at`, and the other keys separately.
+   * Up to revision `at`, the keys from `start` to `end` belonged to `group`, which was then merged into the
+   * requested log's shard. Request their changes from that log with `until: at`, and the other keys
+   * separately.
    */
   | {
       readonly kind: "merged";
@@ -98,8 +101,8 @@ export type ChangesResult =
   /** The shard does not have the requested log, as of its current epoch `version`. */
   | { readonly kind: "no_log"; readonly version: number }
   /**
-   * After the position, this shard does not own the whole range, so it returns no changes. Request each part from its
-   * owner with the same position. `current` lists the owners that this node knows, this shard first.
+   * After the position, this shard does not own the whole range, so it returns no changes. Request each part
+   * from its owner with the same position. `current` lists the owners that this node knows, this shard first.
    */
   | { readonly kind: "epoch_mismatch"; readonly current: readonly ShardDescriptor[] }
   /** The history no longer reaches back to the position. */
@@ -125,30 +128,29 @@ export function encodeChangesRequest(r: ChangesRequest): Uint8Array {
   ]);
 }
 
-/** @throws ProtocolError; keys are views */
+/** Copies the keys, because a waiting poll would otherwise retain the message. @throws ProtocolError */
 export function decodeChangesRequest(bytes: Uint8Array): ChangesRequest {
   const f = FieldReader.of(bytes, "changes request");
-  const [shard, version, keyspace] = [f.integer(1), f.integer(), f.integer(1)];
-  const [start, end] = [f.bytes(), f.bytes()];
-  const after = f.optional((r) => readPosition(r.any()));
-  const until = f.optional((r) => r.integer());
-  const request = {
-    ...{ shard, version, keyspace, start, end },
-    ...(after === undefined ? {} : { after }),
-    ...(until === undefined ? {} : { until }),
+  return {
+    shard: f.integer(1),
+    version: f.integer(),
+    keyspace: f.integer(1),
+    start: f.bytes().slice(),
+    end: f.bytes().slice(),
+    after: f.optional((r) => readPosition(r.any())),
+    until: f.optional((r) => r.integer()),
     values: f.boolean(),
     floor: f.boolean(),
     waitMs: f.integer(),
     maxBytes: f.integer(1),
+    log: f.optional((r) => r.integer(1)),
   };
-  const log = f.optional((r) => r.integer(1));
-  return log === undefined ? request : { ...request, log };
 }
 
 const changeTags = { put: 1, delete: 2, expire: 3 } as const;
 const changeKinds = ["put", "delete", "expire"] as const;
 
-export function changeFields(change: Change): readonly unknown[] {
+function changeFields(change: Change): readonly unknown[] {
   const { kind, key, revision, value = null, contentType, expiresMs, lease } = change;
   const fields = [changeTags[kind], key, revision, value];
   return contentType === undefined
@@ -157,7 +159,7 @@ export function changeFields(change: Change): readonly unknown[] {
 }
 
 /** @throws ProtocolError; key and value are views */
-export function readChange(fields: unknown): Change {
+function readChange(fields: unknown): Change {
   const f = new FieldReader(fields, "change");
   const kind = changeKinds[f.choice([1, 2, 3]) - 1] ?? "put";
   const change = { kind, key: f.bytes(), revision: f.integer() };
@@ -221,13 +223,18 @@ export function decodeChangesResult(bytes: Uint8Array): ChangesResult {
   switch (kind) {
     case "changes": {
       const [changes, upTo, more] = [f.list(readChange), f.integer(), f.boolean()];
+      if (changes.some(({ revision }, i) => revision < (changes[i - 1]?.revision ?? 0)))
+        throw new ProtocolError("changes: not in revision order");
       const shard = f.optional((r) => readDescriptor(r.any()));
       return shard === undefined ? { kind, changes, upTo, more } : { kind, changes, upTo, more, shard };
     }
     case "before":
       return { kind, group: f.integer(1), at: f.integer() };
-    case "merged":
-      return { kind, group: f.integer(1), at: f.integer(), start: f.bytes().slice(), end: f.bytes().slice() };
+    case "merged": {
+      const [group, at, start, end] = [f.integer(1), f.integer(), f.bytes().slice(), f.bytes().slice()];
+      if (end.length > 0 && compareBytes(start, end) > 0) throw new ProtocolError("changes: inverted range");
+      return { kind, group, at, start, end };
+    }
     case "no_log":
       return { kind, version: f.integer() };
     case "epoch_mismatch":

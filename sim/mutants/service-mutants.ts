@@ -21,17 +21,17 @@ function skipsShards({ router }: NodeProcess): void {
     watch(intent, {
       started: (begun) => listener.started(begun),
       ended: (code, detail) => listener.ended(code, detail),
-      event: (event, token) => listener.event(event, withoutMarks(token)),
+      event: (event, token) => listener.event(event, withoutShardPositions(token)),
     });
 }
 
-function withoutMarks(token: string): string {
+function withoutShardPositions(token: string): string {
   const content = decodeToken(token);
   if (content === undefined || content.iterator !== undefined) return token;
-  const { floor, marks } = content.position;
+  const { floor, shardPositions } = content.position;
   return encodeToken(content.selection, {
     ...content,
-    position: { floor: Math.max(floor, ...marks.values()), marks: new Map() },
+    position: { floor: Math.max(floor, ...shardPositions.values()), shardPositions: new Map() },
   });
 }
 

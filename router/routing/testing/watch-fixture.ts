@@ -7,6 +7,7 @@ import {
   type ChangesResult,
   changesMethod,
   compareBytes,
+  containsRange,
   decodeChangesRequest,
   decodeScanRequest,
   encodeChangesResult,
@@ -27,7 +28,7 @@ import { type Random, silentLogger } from "#runtime";
 import { Router } from "../router.ts";
 import { RouteCache } from "../routes/route-cache.ts";
 import type { KeyRange } from "../routes/route-map.ts";
-import { commonRange, hullOf, isInside } from "../watch/selection.ts";
+import { commonRange, hullOf } from "../watch/selection.ts";
 import type { WatchEvent } from "../watch/watch.ts";
 import { Fixture, type SentCall, table } from "./fixture.ts";
 
@@ -271,7 +272,7 @@ export class WatchFixture extends Fixture {
 
   /** Names the shards that now own the keys of a merged shard. */
   #holder(request: ChangesRequest): ChangesResult {
-    const current = [...this.shards.values()].filter(({ descriptor }) => isInside(request, descriptor));
+    const current = [...this.shards.values()].filter(({ descriptor }) => containsRange(descriptor, request));
     return { kind: "epoch_mismatch", current: current.map(({ descriptor }) => descriptor) };
   }
 
@@ -305,11 +306,11 @@ export class WatchFixture extends Fixture {
     if (origin !== undefined && after < origin.at) return { kind: "before", ...origin };
     // A shard still serves the earlier history of a range that it has split off.
     const held = shard.spans.findLast(({ from }) => from <= after);
-    if (held === undefined || !isInside(request, held)) {
-      if (isInside(request, descriptor)) return { kind: "compacted", since: clock };
+    if (held === undefined || !containsRange(held, request)) {
+      if (containsRange(descriptor, request)) return { kind: "compacted", since: clock };
       return { kind: "epoch_mismatch", current: [descriptor] };
     }
-    const given = shard.spans.find((span) => span.from > after && !isInside(request, span))?.from;
+    const given = shard.spans.find((span) => span.from > after && !containsRange(span, request))?.from;
     const until = Math.min(request.until ?? clock, given ?? clock, clock);
     const found = shard.changes.filter(
       ({ key, revision }) =>

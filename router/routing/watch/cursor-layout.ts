@@ -1,11 +1,17 @@
-import { compareBytes, type GroupId, isSameRange, type ShardDescriptor } from "#proto";
-import type { KeyRange } from "../routes/route-map.ts";
+import {
+  compareBytes,
+  type GroupId,
+  isSameRange,
+  type KeyRange,
+  noBytes,
+  type ShardDescriptor,
+} from "#proto";
 import { commonRange, hullOf, type Selection } from "./selection.ts";
-import { type CursorOwner, ShardCursor } from "./shard-cursor.ts";
+import { type CursorOwner, type CursorStart, ShardCursor } from "./shard-cursor.ts";
 
 /**
- * Divides and joins a watch's cursors. Each function returns cursors in key order. A key's revisions increase across
- * splits and merges (R25), so a position stays valid for any part of its cursor's range.
+ * Divides and joins a watch's cursors. Each function returns cursors in key order. A key's revisions increase
+ * across splits and merges (R25), so a position stays valid for any part of its cursor's range.
  * @module
  */
 
@@ -20,26 +26,25 @@ export function continuedIn(
     const range = common && owner.selection.within(common);
     if (range === undefined) return [];
     if (cursor.shard === shard.id && isSameRange(cursor.range, range)) return [cursor];
-    const isMerged = owner.context.cache.shard(cursor.shard) === undefined;
-    return [new ShardCursor(owner, shard.id, shard.epoch.version, range, cursor.restIn(shard.id, isMerged))];
+    return [new ShardCursor(owner, shard.id, shard.epoch.version, range, cursor.restIn(shard.id))];
   });
 }
 
 /** Divides a cursor at the bounds of `source`, a merged shard that owned only some of its keys. */
-export function divided(owner: CursorOwner, cursor: ShardCursor, source: KeyRange): ShardCursor[] {
+export function divided(
+  owner: CursorOwner,
+  cursor: ShardCursor,
+  source: KeyRange,
+  start: CursorStart,
+): ShardCursor[] {
   const { shard, version, range } = cursor;
-  return partsOf(range, source, owner.selection).map(
-    (part) => new ShardCursor(owner, shard, version, part, cursor.restIn(undefined, false)),
-  );
-}
-
-function partsOf(range: KeyRange, source: KeyRange, selection: Selection): KeyRange[] {
   const before = compareBytes(range.start, source.start) < 0 ? { ...range, end: source.start } : undefined;
   const after = source.end.length > 0 ? { ...range, start: source.end } : undefined;
   return [before, source, after].flatMap((part) => {
     const isEmpty = part === undefined || (part.end.length > 0 && compareBytes(part.start, part.end) >= 0);
     const common = isEmpty ? undefined : commonRange(part, range);
-    return (common && selection.within(common)) ?? [];
+    const selected = common && owner.selection.within(common);
+    return selected === undefined ? [] : [new ShardCursor(owner, shard, version, selected, start)];
   });
 }
 
@@ -53,6 +58,18 @@ export function joined(owner: CursorOwner, cursors: readonly ShardCursor[]): Sha
     if (first === undefined || parts.length === 1 || !parts.every((part) => part.canRewindTo(revision)))
       return parts;
     const range = parts.map((part) => part.range).reduce(hullOf);
-    return [new ShardCursor(owner, shard, first.version, range, { after: { revision }, canMark: true })];
+    return [new ShardCursor(owner, shard, first.version, range, { revision, mayReadMerged: false })];
   });
+}
+
+/** Whether the cursors are in key order, and exactly one of them holds each selected key. */
+export function isTiling(cursors: readonly ShardCursor[], selection: Selection): boolean {
+  let start: Uint8Array = noBytes;
+  for (const [i, { range }] of cursors.entries()) {
+    const order = compareBytes(start, range.start);
+    if (order > 0 || (order < 0 && selection.within({ start, end: range.start }))) return false;
+    if (range.end.length === 0) return i === cursors.length - 1;
+    start = range.end;
+  }
+  return selection.within({ start, end: noBytes }) === undefined;
 }

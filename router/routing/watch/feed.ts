@@ -1,55 +1,50 @@
-import type { Change, GroupId } from "#proto";
+import { type Change, containsRange, type GroupId, type KeyRange } from "#proto";
+import { invariant } from "#runtime";
 import type { Context } from "../calls/call.ts";
 import { WheelTimer } from "../calls/timer-wheel.ts";
-import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
-import { ChangesPoll, type PollResult } from "./changes-poll.ts";
-import { hullOf, isInside } from "./selection.ts";
+import type { KeyspaceRoutes } from "../routes/route-map.ts";
+import { ChangesPoll, type Poll, type PollParams, type PollResult, type PollScope } from "./changes-poll.ts";
+import { hullOf } from "./selection.ts";
 
-/** How long a replica may hold a poll. Short enough to notice soon if the replica has stopped receiving changes. */
+/** How long a replica may hold a poll. Short, so that a replica that receives no changes is noticed soon. */
 const waitMs = 3_000;
 const responseBytesMax = 1024 * 1024;
 /** Minimum interval between polls. */
 const pollIntervalMs = 10;
 /** Minimum interval between clock bumps. Each one appends a no-op entry to the shard's log. */
-const floorEveryMs = 250;
+const bumpEveryMs = 250;
 
 /** A watch's cursor that has caught up with the shard's history. */
 export interface Subscriber {
   readonly range: KeyRange;
   readonly values: boolean;
-  /**
-   * Receives all changes in the feed's range that follow the feed's previous revision.
-   * @param upTo - the feed's new revision
-   */
+  /** Receives all changes in the feed's range after its previous revision. `upTo` is the new one. */
   take(changes: readonly Change[], upTo: number): void;
   /** The feed has ended. The subscriber must continue by polling on its own. */
   dropped(): void;
 }
 
-/**
- * Tails a shard's history on behalf of all caught-up watches in this process, with one poll at a time, however many
- * subscribe.
- */
+/** A feed alternates between `polling` and `pausing` from its first subscriber until it has none. */
+type FeedState =
+  | { readonly kind: "new" | "ended" }
+  | { readonly kind: "polling"; readonly params: PollParams; readonly poll: Poll }
+  | { readonly kind: "pausing"; readonly params: PollParams };
+
+/** Tails a shard's history for all caught-up watches in this process, with one poll at a time. */
 export class Feed extends WheelTimer {
-  readonly #context: Context;
-  readonly #routes: KeyspaceRoutes;
+  readonly #scope: PollScope;
   readonly #shard: GroupId;
   readonly #ended: () => void;
   readonly #subscribers = new Set<Subscriber>();
+  #state: FeedState = { kind: "new" };
   #upTo: number;
-  #poll: ChangesPoll | undefined;
-  /** The range of the current poll. */
-  #range: KeyRange | undefined;
-  #values = false;
-  #sentAtMs = Number.NEGATIVE_INFINITY;
   /** When to request a no-op entry. Undefined if none is needed. */
-  #floorAtMs: number | undefined;
-  #lastFloorMs = Number.NEGATIVE_INFINITY;
+  #bumpAtMs: number | undefined;
+  #lastBumpMs = Number.NEGATIVE_INFINITY;
 
-  constructor(context: Context, routes: KeyspaceRoutes, shard: GroupId, upTo: number, ended: () => void) {
+  constructor(scope: PollScope, shard: GroupId, upTo: number, ended: () => void) {
     super();
-    this.#context = context;
-    this.#routes = routes;
+    this.#scope = scope;
     this.#shard = shard;
     this.#upTo = upTo;
     this.#ended = ended;
@@ -63,8 +58,9 @@ export class Feed extends WheelTimer {
   /** @param subscriber - must already have every change up to `upTo` */
   join(subscriber: Subscriber): void {
     this.#subscribers.add(subscriber);
-    const isCovered = this.#range !== undefined && isInside(subscriber.range, this.#range);
-    if (!isCovered || (subscriber.values && !this.#values)) this.#send();
+    const last = "params" in this.#state ? this.#state.params : undefined;
+    const isCovered = last !== undefined && containsRange(last.range, subscriber.range);
+    if (!isCovered || (subscriber.values && !last.values)) this.run();
   }
 
   leave(subscriber: Subscriber): void {
@@ -74,46 +70,42 @@ export class Feed extends WheelTimer {
 
   /** Advances an idle shard's clock to the present, by requesting a no-op entry. */
   bumpClock(): void {
-    if (this.#floorAtMs !== undefined) return;
-    const { clock, wheel } = this.#context;
-    this.#floorAtMs = Math.max(clock.nowMs(), this.#lastFloorMs + floorEveryMs);
+    if (this.#bumpAtMs !== undefined) return;
+    const { clock, wheel } = this.#scope.context;
+    this.#bumpAtMs = Math.max(clock.nowMs(), this.#lastBumpMs + bumpEveryMs);
     // If no poll is in flight, the next one is due soon and will make the request.
-    if (this.#poll !== undefined) wheel.set(this, this.#floorAtMs);
-  }
-
-  override run(): void {
-    this.#send();
+    if (this.#state.kind === "polling") wheel.set(this, this.#bumpAtMs);
   }
 
   /** Starts a new poll. Cancelling the current one is safe, because polls do not change any key. */
-  #send(): void {
-    this.#poll?.cancel();
-    const { clock, wheel } = this.#context;
+  override run(): void {
+    invariant(this.#state.kind !== "ended", "a feed that has ended polls no more");
+    if (this.#state.kind === "polling") this.#state.poll.cancel();
+    const { clock, wheel } = this.#scope.context;
     const nowMs = clock.nowMs();
-    const floor = this.#floorAtMs !== undefined && this.#floorAtMs <= nowMs;
-    if (floor) this.#lastFloorMs = nowMs;
-    else if (this.#floorAtMs !== undefined) wheel.set(this, this.#floorAtMs);
+    const floor = this.#bumpAtMs !== undefined && this.#bumpAtMs <= nowMs;
+    if (floor) this.#lastBumpMs = nowMs;
+    else if (this.#bumpAtMs !== undefined) wheel.set(this, this.#bumpAtMs);
     const subscribers = [...this.#subscribers];
-    this.#range = subscribers.map((subscriber) => subscriber.range).reduce(hullOf);
-    this.#values = subscribers.some((subscriber) => subscriber.values);
-    this.#sentAtMs = nowMs;
     const params = {
-      range: this.#range,
+      range: subscribers.map((subscriber) => subscriber.range).reduce(hullOf),
       log: this.#shard,
       after: { revision: this.#upTo, of: this.#shard },
-      values: this.#values,
+      values: subscribers.some((subscriber) => subscriber.values),
       floor,
       waitMs: floor ? 0 : waitMs,
       maxBytes: responseBytesMax,
     };
-    this.#poll = new ChangesPoll(this.#context, this.#routes, this.#shard, params, (result) => {
-      if (floor) this.#floorAtMs = undefined;
-      this.#take(result);
+    const poll = new ChangesPoll(this.#scope, this.#shard, params, (result) => {
+      if (floor) this.#bumpAtMs = undefined;
+      this.#state = { kind: "pausing", params };
+      this.#take(result, nowMs + pollIntervalMs);
     });
+    this.#state = { kind: "polling", params, poll };
   }
 
-  #take(result: PollResult): void {
-    this.#poll = undefined;
+  /** @param nextAtMs - the earliest time of the next poll, so that a busy shard returns larger responses */
+  #take(result: PollResult, nextAtMs: number): void {
     if (result.kind !== "changes") {
       const subscribers = [...this.#subscribers];
       this.#subscribers.clear();
@@ -124,21 +116,16 @@ export class Feed extends WheelTimer {
     this.#upTo = Math.max(this.#upTo, result.upTo);
     for (const subscriber of [...this.#subscribers])
       if (this.#subscribers.has(subscriber)) subscriber.take(result.changes, this.#upTo);
-    if (this.#poll === undefined && this.#subscribers.size > 0) this.#sendSoon();
-  }
-
-  /** Pacing lets a busy shard return more changes per response. */
-  #sendSoon(): void {
-    const { clock, wheel } = this.#context;
-    const atMs = this.#sentAtMs + pollIntervalMs;
-    if (clock.nowMs() < atMs) wheel.set(this, atMs);
-    else this.#send();
+    if (this.#state.kind !== "pausing") return;
+    const { clock, wheel } = this.#scope.context;
+    if (clock.nowMs() < nextAtMs) wheel.set(this, nextAtMs);
+    else this.run();
   }
 
   #end(): void {
-    this.#poll?.cancel();
-    this.#poll = undefined;
-    this.#context.wheel.clear(this);
+    if (this.#state.kind === "polling") this.#state.poll.cancel();
+    this.#state = { kind: "ended" };
+    this.#scope.context.wheel.clear(this);
     this.#ended();
   }
 }
@@ -155,15 +142,12 @@ export class Feeds {
     this.#context = context;
   }
 
-  /**
-   * Subscribes to all changes after `upTo`.
-   * @returns undefined if the shard's feed is already past that revision
-   */
+  /** Subscribes to all changes after `upTo`. Returns undefined if the shard's feed is past that revision. */
   join(routes: KeyspaceRoutes, shard: GroupId, upTo: number, subscriber: Subscriber): Feed | undefined {
     let feed = this.#feeds.get(shard);
-    // A token can name any revision. A feed that started from a future revision must not block other watches.
+    // A token can name any revision. A feed that started in the future must not block other watches.
     if (feed === undefined || feed.upTo > upTo + aheadMax) {
-      const created = new Feed(this.#context, routes, shard, upTo, () => {
+      const created = new Feed({ context: this.#context, routes }, shard, upTo, () => {
         if (this.#feeds.get(shard) === created) this.#feeds.delete(shard);
       });
       this.#feeds.set(shard, created);

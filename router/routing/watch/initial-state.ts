@@ -1,42 +1,41 @@
-import { type Code, inRange, keyAfter, type ScannedRow } from "#proto";
-import type { Context } from "../calls/call.ts";
+import { inRange, keyAfter, type ScannedRow } from "#proto";
+import { invariant } from "#runtime";
 import type { Failure, PageOutcome } from "../outcome.ts";
-import type { KeyspaceRoutes } from "../routes/route-map.ts";
 import { PageCall } from "../scan/page-call.ts";
 import type { PageParams } from "../scan/scan-merge.ts";
 import type { KeyIterator, KeyPage } from "./key-iterator.ts";
-import type { ShardCursor } from "./shard-cursor.ts";
+import type { CursorOwner, ShardCursor } from "./shard-cursor.ts";
 
 const pageTimeoutMs = 10_000;
 
 /** What the initial state needs from its watch. */
-export interface InitialStateOwner {
-  readonly context: Context;
-  readonly routes: KeyspaceRoutes;
-  readonly values: boolean;
+interface InitialStateOwner extends Pick<CursorOwner, "context" | "routes" | "values" | "advance" | "fail"> {
   readonly cursors: readonly ShardCursor[];
-  advance(): void;
-  fail(code: Code, detail: string): void;
 }
 
-interface Page extends KeyPage {
-  /** The page is the shard's state at this revision. */
-  readonly revision: number;
-}
+type PageState =
+  | { readonly kind: "idle" }
+  | { readonly kind: "reading"; readonly call: PageCall }
+  /** The page is the state of the cursor's shard at `revision`. The rows from index `at` are undelivered. */
+  | ({
+      readonly kind: "buffered";
+      readonly cursor: ShardCursor;
+      readonly revision: number;
+      at: number;
+    } & KeyPage);
 
 /**
- * Delivers the current values of the selected keys, page by page, while changes continue. A page is its shard's state
- * at one revision. To avoid gaps and duplicates, the shard's cursor is paused while the page is read. The cursor then
- * delivers the changes up to that revision for keys of earlier pages, and the page's rows follow.
+ * Delivers the current values of the selected keys, page by page, while changes continue. A page is its
+ * shard's state at one revision. To avoid gaps and duplicates, the shard's cursor is paused while the page is
+ * read. The cursor then delivers the changes up to that revision for keys of earlier pages, and the page's
+ * rows follow.
  */
 export class InitialState {
   readonly iterator: KeyIterator;
   readonly #owner: InitialStateOwner;
-  #call: PageCall | undefined;
+  #page: PageState = { kind: "idle" };
   /** The paused cursor. */
   #cursor: ShardCursor | undefined;
-  #page: Page | undefined;
-  #deliveredRows = 0;
 
   constructor(owner: InitialStateOwner, iterator: KeyIterator) {
     this.#owner = owner;
@@ -45,23 +44,22 @@ export class InitialState {
 
   /** The page's cursor and revision, once the page's rows can be delivered. */
   get ready(): { readonly cursor: ShardCursor; readonly revision: number } | undefined {
-    const [cursor, page] = [this.#cursor, this.#page];
-    if (cursor === undefined || page === undefined || !this.#owner.cursors.includes(cursor)) return undefined;
-    const { revision } = page;
-    return cursor.next === undefined && cursor.upTo >= revision ? { cursor, revision } : undefined;
+    const page = this.#page;
+    if (page.kind !== "buffered" || !this.#owner.cursors.includes(page.cursor)) return undefined;
+    return page.cursor.next === undefined && page.cursor.upTo >= page.revision ? page : undefined;
   }
 
   /** Takes the next row of the ready page. Returns undefined at the end of the page. */
   shift(): ScannedRow | undefined {
     const page = this.#page;
-    const row = page?.rows[this.#deliveredRows];
-    if (page === undefined || row === undefined) {
-      this.iterator.position = page?.after ?? this.iterator.position;
+    invariant(page.kind === "buffered", "rows are taken only from a ready page");
+    const row = page.rows[page.at++];
+    if (row === undefined) {
+      this.iterator.position = page.after;
       this.discard();
       return undefined;
     }
-    this.#deliveredRows += 1;
-    this.#cursor?.recordDelivered(page.revision);
+    page.cursor.lastDelivered = page.revision;
     this.iterator.position = { ...this.iterator.position, next: keyAfter(row.key) };
     return row;
   }
@@ -76,7 +74,7 @@ export class InitialState {
       this.end();
       this.#cursor = undefined;
     }
-    if (this.#call !== undefined || this.#page !== undefined || this.iterator.isExhausted) return;
+    if (this.#page.kind !== "idle" || this.iterator.isExhausted) return;
     const params = this.iterator.params();
     const cursor = cursors.find(({ range }) => inRange(params.start, range.start, range.end));
     // While the next page has to wait, a paused cursor would keep the others from catching up.
@@ -89,10 +87,8 @@ export class InitialState {
 
   /** Discards undelivered rows. They can be read again. */
   discard(): void {
-    this.#call?.cancel();
-    this.#call = undefined;
-    this.#page = undefined;
-    this.#deliveredRows = 0;
+    if (this.#page.kind === "reading") this.#page.call.cancel();
+    this.#page = { kind: "idle" };
   }
 
   /** Discards the page and unpauses the cursor. */
@@ -105,14 +101,12 @@ export class InitialState {
     const { context, routes, values } = this.#owner;
     const scan = { consistency: "linearizable", reverse: false, keysOnly: !values } as const;
     const call = new PageCall(context, routes, scan, params, pageTimeoutMs, (outcome) => {
-      this.#call = undefined;
-      if (outcome.kind === "failed") this.#owner.fail("unavailable", outcome.detail);
-      else {
-        this.#take(cursor, params, outcome);
-        this.#owner.advance();
-      }
+      this.#page = { kind: "idle" };
+      if (outcome.kind === "failed") return this.#owner.fail("unavailable", outcome.detail);
+      this.#take(cursor, params, outcome);
+      this.#owner.advance();
     });
-    this.#call = call;
+    this.#page = { kind: "reading", call };
     context.inFlight.join();
     call.advance();
   }
@@ -123,6 +117,6 @@ export class InitialState {
     // Read the page again if it came from another shard, or from a replica that lags behind the cursor.
     if (page === undefined || outcome.shard !== cursor.shard || revision < cursor.upTo) return;
     cursor.limitTo(revision);
-    this.#page = { ...page, revision };
+    this.#page = { kind: "buffered", ...page, cursor, revision, at: 0 };
   }
 }

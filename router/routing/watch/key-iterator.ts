@@ -1,5 +1,6 @@
 import {
   compareBytes,
+  type KeyRange,
   type KeyspaceDescriptor,
   noBytes,
   type ScannedRow,
@@ -7,14 +8,14 @@ import {
   slotAt,
   slotBoundary,
 } from "#proto";
-import type { KeyRange } from "../routes/route-map.ts";
+import { invariant } from "#runtime";
 import type { PageParams } from "../scan/scan-merge.ts";
 import { boundaryAfter, inSlot, type Selection } from "./selection.ts";
 
 const pageRows = 1_000;
 const pageBytes = 256 * 1024;
 
-/** Progress through the initial state: all earlier ranges are delivered, and in this range the keys before `next`. */
+/** Progress through the initial state: earlier ranges, and this one before `next`, are delivered. */
 export interface KeyPosition {
   readonly range: number;
   /** Encoded. */
@@ -29,8 +30,8 @@ export interface KeyPage {
 }
 
 /**
- * Iterates over the selected keys range by range, each in encoded-key order. A single key therefore records the
- * progress, however shards split or merge.
+ * Iterates over the selected keys range by range, each in encoded-key order. A single key therefore records
+ * the progress, however shards split or merge.
  */
 export class KeyIterator {
   position: KeyPosition;
@@ -59,12 +60,11 @@ export class KeyIterator {
 
   /** The next page request. */
   params(): PageParams {
-    const { range, next } = this.position;
+    const { next } = this.position;
     const { slots } = this.#keyspace;
-    const keys = this.#selection.ranges[range] ?? everything;
+    const { keys, span, isInAllSlots } = this.#current();
     const size = { limit: pageRows, maxBytes: pageBytes, strict: false };
-    if (!this.#isInAllSlots(range))
-      return { ...size, ...from(next, this.#selection.spans[range] ?? everything) };
+    if (!isInAllSlots) return { ...size, ...from(next, span) };
     const slot = slotAt(next);
     if (next.length > slotBoundary(slot).length || this.#slotsAtOnce === 1)
       return { ...size, ...from(next, inSlot(slot, keys, slots)) };
@@ -82,9 +82,7 @@ export class KeyIterator {
   ): KeyPage | undefined {
     const { slots } = this.#keyspace;
     if (params.keys === undefined) {
-      const end = this.#isInAllSlots(this.position.range)
-        ? boundaryAfter(slotAt(params.start), slots)
-        : params.end;
+      const end = this.#current().isInAllSlots ? boundaryAfter(slotAt(params.start), slots) : params.end;
       return { rows, after: this.#positionAfter(rest ?? upTo ?? end) };
     }
     if (rest !== undefined) {
@@ -96,19 +94,19 @@ export class KeyIterator {
     return { rows: sorted, after: this.#positionAfter(upTo ?? params.end) };
   }
 
-  /** Whether the range's keys are interleaved with unselected keys in every slot. */
-  #isInAllSlots(range: number): boolean {
-    const [keys = everything, span = everything] = [
-      this.#selection.ranges[range],
-      this.#selection.spans[range],
-    ];
-    return this.#keyspace.partition === "hash" && isEverything(span) && !isEverything(keys);
+  /** The range being read. `isInAllSlots`: its keys are interleaved with unselected keys in every slot. */
+  #current(): { readonly keys: KeyRange; readonly span: KeyRange; readonly isInAllSlots: boolean } {
+    const { range } = this.position;
+    const [keys, span] = [this.#selection.ranges[range], this.#selection.spans[range]];
+    invariant(keys !== undefined && span !== undefined, "an exhausted iterator reads no page");
+    const isInAllSlots = this.#keyspace.partition === "hash" && isEverything(span) && !isEverything(keys);
+    return { keys, span, isInAllSlots };
   }
 
   /** @param end - encoded; empty if the range is exhausted */
   #positionAfter(end: Uint8Array): KeyPosition {
     const { range } = this.position;
-    const last = this.#selection.spans[range]?.end ?? noBytes;
+    const last = this.#current().span.end;
     const isDone = end.length === 0 || (last.length > 0 && compareBytes(end, last) >= 0);
     return isDone ? this.#startOf(range + 1) : { range, next: end };
   }
@@ -117,8 +115,6 @@ export class KeyIterator {
     return { range, next: this.#selection.spans[range]?.start ?? noBytes };
   }
 }
-
-const everything: KeyRange = { start: noBytes, end: noBytes };
 
 function isEverything({ start, end }: KeyRange): boolean {
   return start.length === 0 && end.length === 0;

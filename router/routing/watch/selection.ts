@@ -7,6 +7,7 @@ import {
   encodeKey,
   equalBytes,
   inRange,
+  type KeyRange,
   type KeyspaceDescriptor,
   keyAfter,
   noBytes,
@@ -15,7 +16,6 @@ import {
   slotAt,
   slotBoundary,
 } from "#proto";
-import type { KeyRange } from "../routes/route-map.ts";
 
 export const fingerprintBytes = 8;
 
@@ -45,8 +45,8 @@ export class Selection {
 
   /** The smallest subrange of `range` that contains all its selected keys. Undefined if it has none. */
   within(range: KeyRange): KeyRange | undefined {
-    const cursors = this.spans.flatMap((span) => commonRange(range, span) ?? []);
-    return cursors.length === 0 ? undefined : cursors.reduce(hullOf);
+    const parts = this.spans.flatMap((span) => commonRange(range, span) ?? []);
+    return parts.length === 0 ? undefined : parts.reduce(hullOf);
   }
 }
 
@@ -65,10 +65,6 @@ export function commonRange(a: KeyRange, b: KeyRange): KeyRange | undefined {
     start: compareBytes(a.start, b.start) > 0 ? a.start : b.start,
     end: compareEnds(a.end, b.end) < 0 ? a.end : b.end,
   };
-}
-
-export function isInside(cursor: KeyRange, whole: KeyRange): boolean {
-  return compareBytes(cursor.start, whole.start) >= 0 && compareEnds(cursor.end, whole.end) <= 0;
 }
 
 /** An empty end sorts after all others. */

@@ -1,11 +1,10 @@
-import { type Change, type Code, type GroupId, inRange, type Position } from "#proto";
-import type { Context } from "../calls/call.ts";
-import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
-import { ChangesPoll, type PollResult } from "./changes-poll.ts";
+import { type Change, type Code, containsRange, type GroupId, inRange, type KeyRange } from "#proto";
+import { invariant } from "#runtime";
+import { ChangesPoll, type Poll, type PollResult, type PollScope } from "./changes-poll.ts";
 import type { Feed, Feeds, Subscriber } from "./feed.ts";
-import { LogPoll } from "./log-poll.ts";
-import type { ShardPosition, WatchPosition } from "./position.ts";
-import { isInside, type Selection } from "./selection.ts";
+import { pollEarlierLog } from "./log-poll.ts";
+import type { CursorPosition, WatchPosition } from "./position.ts";
+import type { Selection } from "./selection.ts";
 
 /** Size limit of a response to a cursor's own poll. */
 const responseBytesMax = 64 * 1024;
@@ -13,10 +12,8 @@ const responseBytesMax = 64 * 1024;
 const waitMs = 100;
 
 /** What a cursor needs from its watch. */
-export interface CursorOwner {
-  readonly context: Context;
+export interface CursorOwner extends PollScope {
   readonly feeds: Feeds;
-  readonly routes: KeyspaceRoutes;
   readonly selection: Selection;
   readonly values: boolean;
   /** Backpressure: the client accepts no events at present. */
@@ -25,155 +22,129 @@ export interface CursorOwner {
   readonly isBlocked: boolean;
   /** Whether a change from the log of shard `log` is to be delivered. */
   wants(change: Change, log: GroupId): boolean;
-  /** Called before a cursor loses `canMark`. */
+  /** Called before a cursor's `mayReadMerged` becomes true. */
   savePosition(): void;
-  /** Replaces a cursor, because only its keys in `source` were in a merged shard. */
-  divide(cursor: ShardCursor, source: KeyRange): void;
+  /** Replaces a cursor by parts that begin at `start`, because only its keys in `source` were merged. */
+  divide(cursor: ShardCursor, source: KeyRange, start: CursorStart): void;
   /** Called when there may be something to deliver or to request. */
   advance(): void;
   fail(code: Code, detail: string): void;
 }
 
-/** Where a cursor starts: after a position of its own, or where a token's marks put its keys. */
+/** Where a cursor starts: where a token puts its keys, or after the revision of the cursor it replaces. */
 export type CursorStart =
-  | { readonly after: Position; readonly canMark: boolean }
-  | { readonly token: WatchPosition };
+  | { readonly token: WatchPosition }
+  | { readonly revision: number; readonly of?: GroupId | undefined; readonly mayReadMerged: boolean };
+
+/** The search for the log that has a cursor's next changes, back through splits and merges (ADR 10). */
+interface LogSearch {
+  /** The log of an earlier owner of the keys, up to revision `at`. If absent, the own shard is polled. */
+  readonly earlier?: { readonly group: GroupId; readonly at: number } | undefined;
+  readonly mayReadMerged: boolean;
+}
 
 /**
- * A watch's position in one shard's history. The cursor polls on its own until it has caught up, then subscribes to the
- * shard's shared feed. If it cannot keep up, it unsubscribes and polls again from where it stopped.
+ * A cursor begins in one of the first three states and never returns to them. A *referral* is a response
+ * that names an earlier owner of the keys.
+ *
+ * | from                   | event                                   | to                       |
+ * | ---------------------- | --------------------------------------- | ------------------------ |
+ * | starting               | the shard reports its revision          | caught-up                |
+ * | locating               | a referral settles the token's revision | resuming                 |
+ * | any that polls         | changes from an earlier owner's log     | inheriting               |
+ * | any that polls         | changes from the own shard's log        | catching-up or caught-up |
+ * | catching-up, caught-up | a referral                              | inheriting               |
+ * | caught-up              | the feed accepts the cursor, or not     | following or catching-up |
+ * | following              | the cursor is limited                   | caught-up                |
+ * | caught-up, following   | it stops or lags, or its feed ends      | catching-up              |
  */
-export class ShardCursor implements ShardPosition, Subscriber {
+type CursorState =
+  /** Asks for the shard's present revision. */
+  | { readonly kind: "starting" }
+  /** Looks for the token's revision for its keys. `isListed`: the token has one for the polled log. */
+  | ({ readonly kind: "locating"; readonly token: WatchPosition; readonly isListed: boolean } & LogSearch)
+  /** Has a revision that no shard has confirmed yet. `of` is the merged shard that it refers to, if any. */
+  | ({ readonly kind: "resuming"; readonly of?: GroupId | undefined } & LogSearch)
+  /** Reads the changes that its keys had in other shards. */
+  | ({ readonly kind: "inheriting" } & LogSearch)
+  /** Has read its own shard's log since `ownFrom`. It is caught up if the last poll reached the head. */
+  | { readonly kind: "catching-up" | "caught-up"; readonly ownFrom: number }
+  /** Receives changes from the shard's feed. This is the only state that does not poll. */
+  | { readonly kind: "following"; readonly ownFrom: number; readonly feed: Feed };
+
+/** Changes from one log. Those from index `at` on are undelivered; after them, the cursor is at `end`. */
+interface Received {
+  readonly changes: readonly Change[];
+  readonly log: GroupId;
+  at: number;
+  end: number;
+}
+
+/**
+ * A watch's position in one shard's history. The cursor polls on its own until it has caught up, then
+ * follows the shard's shared feed. If it cannot keep up, it polls again from where it stopped.
+ */
+export class ShardCursor implements CursorPosition, Subscriber {
   readonly shard: GroupId;
   /** The shard's epoch version when the watch last matched its cursors to the routes. */
   version: number;
   readonly range: KeyRange;
-  canMark = true;
+  readonly values: boolean;
+  lastDelivered = 0;
   readonly #owner: CursorOwner;
+  #state: CursorState = { kind: "starting" };
   #upTo = 0;
-  /** The shard that `#upTo` refers to, if that shard was merged into this one. */
-  #of: GroupId | undefined;
-  /** Set until the cursor has found the mark that applies to its keys, or that none does. */
-  #token: WatchPosition | undefined;
-  /** `#upTo` is the token's mark for the log that is being polled. */
-  #isAtMark = false;
-  #lastDelivered = 0;
-  /** Changes up to this revision are not delivered. */
-  #skipped = 0;
-  /** The shard has confirmed that its history reaches back to the cursor's start. */
-  #hasStarted = false;
-  /** The revision from which the cursor has been reading its own shard's log, not that of an earlier owner. */
-  #ownFrom: number | undefined;
-  /** The cursor starts at the present, and has not yet learned that revision. */
-  #isFromNow: boolean;
-  /** Buffered changes. Those from `#at` on are undelivered; after them, the cursor is at `#bufferEnd`. */
-  #changes: readonly Change[] = [];
-  #log: GroupId;
-  #at = 0;
-  #bufferEnd = 0;
-  #feed: Feed | undefined;
-  #poll: ChangesPoll | LogPoll | undefined;
-  /** The last poll reached the head of the history. */
-  #mayFollow = false;
+  #received: Received;
+  #poll: Poll | undefined;
   #waitMs = 0;
-  /** No change after this revision is delivered. */
+  /** Only changes after `#skipped` are delivered, and only those up to `#limit` are requested. */
+  #skipped = 0;
   #limit = Number.POSITIVE_INFINITY;
-  /** Set while the next changes are in the log of an earlier owner of the keys, up to revision `at`. */
-  #before: { readonly group: GroupId; readonly at: number } | undefined;
 
   /** @param start - absent to start at the present */
   constructor(owner: CursorOwner, shard: GroupId, version: number, range: KeyRange, start?: CursorStart) {
     this.shard = shard;
     this.version = version;
     this.range = range;
+    this.values = owner.values;
     this.#owner = owner;
-    this.#log = shard;
-    this.#isFromNow = start === undefined;
-    if (start !== undefined && "token" in start) {
-      this.#token = start.token;
-      this.#seekMark(shard, Number.POSITIVE_INFINITY);
-    } else if (start !== undefined) {
-      this.#upTo = start.after.revision;
-      this.#of = start.after.of;
-      this.canMark = start.canMark;
+    this.#received = { changes: [], log: shard, at: 0, end: 0 };
+    if (start === undefined) return;
+    if ("token" in start) this.#locate(start.token, { mayReadMerged: false });
+    else {
+      this.#upTo = start.revision;
+      this.#state = { kind: "resuming", of: start.of, mayReadMerged: start.mayReadMerged };
     }
   }
 
-  get values(): boolean {
-    return this.#owner.values;
+  get state(): CursorState["kind"] {
+    return this.#state.kind;
   }
 
+  /** A shard has confirmed that its history reaches back to the cursor's start. */
   get hasStarted(): boolean {
-    return this.#hasStarted;
+    return this.state === "inheriting" || "ownFrom" in this.#state;
   }
 
   get upTo(): number {
     return this.#upTo;
   }
 
-  get lastDelivered(): number {
-    return this.#lastDelivered;
+  get mayReadParent(): boolean {
+    return !("ownFrom" in this.#state);
   }
 
-  get mayReadParent(): boolean {
-    return this.#ownFrom === undefined;
+  get mayReadMerged(): boolean {
+    return "mayReadMerged" in this.#state && this.#state.mayReadMerged;
+  }
+
+  get next(): Change | undefined {
+    return this.#received.changes[this.#received.at];
   }
 
   /** The shard from whose log `next` came. */
   get log(): GroupId {
-    return this.#log;
-  }
-
-  get isFromNow(): boolean {
-    return this.#isFromNow;
-  }
-
-  /**
-   * Where a replacement cursor would start.
-   * @param shard - the replacement's shard, unless it is a part of a divided cursor
-   * @param isMerged - this cursor's shard is gone. A build of cluster version 4 then needs its id to continue.
-   */
-  restIn(shard: GroupId | undefined, isMerged: boolean): CursorStart {
-    if (this.#token !== undefined) return { token: this.#token };
-    const after = isMerged ? { of: this.shard, ...this.#position } : this.#position;
-    return { after, canMark: this.canMark && shard === this.shard };
-  }
-
-  /** Whether reading the shard's own log again from `revision` would deliver nothing twice. */
-  canRewindTo(revision: number): boolean {
-    return this.#ownFrom !== undefined && revision >= Math.max(this.#ownFrom, this.#lastDelivered);
-  }
-
-  get #position(): Position {
-    const revision = this.#upTo;
-    return this.#of === undefined ? { revision } : { revision, of: this.#of };
-  }
-
-  /** Skips changes up to `revision`, which precede the start of the watch. */
-  skip(revision: number): void {
-    this.#skipped = revision;
-    while (this.next !== undefined && this.next.revision <= revision) this.#at += 1;
-    this.#updateUpTo();
-  }
-
-  /** The next change to deliver. */
-  get next(): Change | undefined {
-    return this.#changes[this.#at];
-  }
-
-  /** Marks `next` as delivered. */
-  shift(): void {
-    const change = this.next;
-    if (change === undefined) return;
-    this.#at += 1;
-    this.#lastDelivered = change.revision;
-    this.#updateUpTo();
-  }
-
-  /** The cursor is below its limit, but has no subscription, no poll and no buffered change. */
-  get isIdle(): boolean {
-    const isBusy = this.#feed !== undefined || this.#poll !== undefined || this.next !== undefined;
-    return !isBusy && this.#upTo < this.#limit;
+    return this.#received.log;
   }
 
   get isPolling(): boolean {
@@ -182,199 +153,225 @@ export class ShardCursor implements ShardPosition, Subscriber {
 
   /** The cursor holds a response of its own in memory, or is waiting for one. */
   get isReading(): boolean {
-    return this.#poll !== undefined || (this.#feed === undefined && this.next !== undefined);
+    return this.isPolling || (this.state !== "following" && this.next !== undefined);
   }
 
-  /** Delivers nothing after `revision`, which must not be below `upTo`. */
-  limitTo(revision: number): void {
-    const mayFollow = this.#mayFollow;
-    this.close();
-    this.#limit = revision;
-    this.#waitMs = 0;
-    this.#mayFollow = mayFollow;
+  /** The cursor is below its limit, but has no subscription, no poll and no buffered change. */
+  get isIdle(): boolean {
+    return this.state !== "following" && !this.isReading && this.#upTo < this.#limit;
   }
 
-  /** Records that initial-state rows were delivered as of `revision`, the cursor's limit. */
-  recordDelivered(revision: number): void {
-    this.#lastDelivered = revision;
+  /** Where a cursor of `shard` starts that replaces this one. */
+  restIn(shard: GroupId): CursorStart {
+    invariant(this.state !== "starting" && this.state !== "locating", "an open watch has its revisions");
+    // A build of cluster version 4 needs the id of a merged shard to continue.
+    const of = this.#of ?? (this.#owner.context.cache.shard(this.shard) ? undefined : this.shard);
+    return { revision: this.#upTo, of, mayReadMerged: this.mayReadMerged || shard !== this.shard };
   }
 
-  /** Subscribes to the feed if the cursor has caught up with it. */
-  follow(): void {
-    if (!this.#mayFollow || this.#limit < Number.POSITIVE_INFINITY) return;
-    const { feeds, routes } = this.#owner;
-    this.#feed = feeds.join(routes, this.shard, this.#upTo, this);
-    this.#mayFollow = this.#feed !== undefined;
+  /** Whether reading the shard's own log again from `revision` would deliver nothing twice. */
+  canRewindTo(revision: number): boolean {
+    return "ownFrom" in this.#state && revision >= Math.max(this.#state.ownFrom, this.lastDelivered);
   }
 
-  /** Starts a poll of its own. */
-  read(): void {
-    const { context, routes, values } = this.#owner;
-    const before = this.#before;
-    const until = before?.at ?? this.#limit;
-    const params = {
-      range: this.range,
-      log: before?.group ?? this.shard,
-      ...(this.#isFromNow ? {} : { after: this.#position }),
-      ...(until === Number.POSITIVE_INFINITY ? {} : { until }),
-      values,
-      floor: false,
-      waitMs: this.#waitMs,
-      maxBytes: responseBytesMax,
-    };
-    const done = (result: PollResult): void => {
-      this.#poll = undefined;
-      this.#onResponse(result);
-      this.#owner.advance();
-    };
-    this.#poll =
-      before === undefined
-        ? new ChangesPoll(context, routes, this.shard, params, done)
-        : new LogPoll(context, routes, params, done);
+  get #of(): GroupId | undefined {
+    return this.#state.kind === "resuming" ? this.#state.of : undefined;
   }
 
-  /** Advances the clock of an idle shard. */
-  bumpClock(): void {
-    this.#feed?.bumpClock();
+  get #earlier(): LogSearch["earlier"] {
+    return "earlier" in this.#state ? this.#state.earlier : undefined;
+  }
+
+  // Buffered changes
+
+  /** Skips changes up to `revision`, which precede the start of the watch. */
+  skip(revision: number): void {
+    this.#skipped = revision;
+    while (this.next !== undefined && this.next.revision <= revision) this.#received.at += 1;
+    this.#updateUpTo();
+  }
+
+  /** Records that `next` is delivered. */
+  shift(): void {
+    const revision = this.next?.revision ?? 0;
+    invariant(revision > this.#upTo, "a cursor delivers each change once, in revision order (R27)");
+    this.#received.at += 1;
+    this.lastDelivered = revision;
+    this.#updateUpTo();
   }
 
   /** Discards undelivered changes. They can be read again. */
   discard(): void {
-    this.#poll?.cancel();
-    this.#poll = undefined;
+    this.#cancelPoll();
     if (this.next === undefined) return;
-    this.#changes = noChanges;
-    this.#at = 0;
-    this.#leave();
-  }
-
-  close(): void {
-    this.#poll?.cancel();
-    this.#poll = undefined;
-    this.#leave();
+    this.#buffer([], this.shard, this.#upTo);
+    this.#leaveFeed("catching-up");
   }
 
   take(changes: readonly Change[], upTo: number): void {
+    invariant(this.state === "following", "a feed serves only the cursors that follow it");
     const { next } = this;
-    const undelivered = changes.filter((change) => this.#isUndelivered(change, this.shard));
-    if (undelivered.length > 0 && (next !== undefined || this.#owner.isFull)) this.#leave();
+    const undelivered = this.#undelivered(changes, this.shard);
+    if (undelivered.length > 0 && (next !== undefined || this.#owner.isFull)) this.#leaveFeed("catching-up");
     else if (next === undefined) this.#buffer(undelivered, this.shard, upTo);
-    else this.#bufferEnd = upTo;
+    else this.#received.end = upTo;
     if (undelivered.length > 0 || this.#owner.isBlocked) this.#owner.advance();
   }
 
-  dropped(): void {
-    this.#feed = undefined;
-    this.#mayFollow = false;
-    this.#owner.advance();
+  #undelivered(changes: readonly Change[], log: GroupId): readonly Change[] {
+    const after = Math.max(this.#upTo, this.#skipped);
+    const { start, end } = this.range;
+    return changes.filter(
+      (change) =>
+        change.revision > after && inRange(change.key, start, end) && this.#owner.wants(change, log),
+    );
   }
 
-  #leave(): void {
-    this.#feed?.leave(this);
-    this.#feed = undefined;
-    this.#mayFollow = false;
-  }
-
-  #onResponse(result: PollResult): void {
-    switch (result.kind) {
-      case "changes":
-        this.#onChanges(result);
-        return;
-      case "before":
-        this.#onSplit(result);
-        return;
-      case "merged":
-        this.#onMerge(result);
-        return;
-      case "compacted":
-        this.#owner.fail("compacted", `shard ${this.shard} no longer retains the requested changes`);
-        return;
-      case "unavailable":
-        this.#owner.fail("unavailable", `shard ${this.shard}: ${result.detail}`);
-        return;
-      default:
-      // The routes have changed. The watch has replaced this cursor or soon will; until then the poll is repeated.
-    }
-  }
-
-  #onChanges({ changes, upTo, more }: Extract<PollResult, { kind: "changes" }>): void {
-    const before = this.#before;
-    this.#hasStarted = true;
-    this.#token = undefined;
-    this.#of = undefined;
-    if (before === undefined) {
-      this.#ownFrom ??= Math.max(this.#upTo, upTo);
-      this.canMark = true;
-    }
-    if (this.#isFromNow) {
-      this.#isFromNow = false;
-      this.#mayFollow = true;
-      this.#upTo = upTo;
-      return;
-    }
-    const isDone = before !== undefined && upTo >= before.at;
-    const reached = Math.max(this.#upTo, Math.min(upTo, before?.at ?? this.#limit));
-    this.#waitMs = more || isDone || reached > this.#upTo ? 0 : waitMs;
-    this.#mayFollow = before === undefined && !more;
-    if (isDone) this.#before = undefined;
-    const log = before?.group ?? this.shard;
-    const undelivered = changes.filter((change) => this.#isUndelivered(change, log));
-    this.#buffer(undelivered, log, reached);
-  }
-
-  /** The polled shard split off from `group` after the position. Its mark, if it has one, applies to all its keys. */
-  #onSplit({ group, at }: Extract<PollResult, { kind: "before" }>): void {
-    if (this.#before === undefined) this.canMark = true;
-    if (this.#isAtMark) this.#token = undefined;
-    if (this.#of === this.#before?.group) this.#of = undefined;
-    this.#readEarlier(group, at);
-  }
-
-  /** A merge after the position brought keys to the polled shard. That shard's mark does not apply to them. */
-  #onMerge(source: Extract<PollResult, { kind: "merged" }>): void {
-    this.#of = undefined;
-    if (!isInside(this.range, source)) return this.#owner.divide(this, source);
-    if (this.#before === undefined) {
-      this.#owner.savePosition();
-      this.canMark = false;
-    }
-    this.#readEarlier(source.group, source.at);
-  }
-
-  #readEarlier(group: GroupId, at: number): void {
-    this.#ownFrom = undefined;
-    this.#seekMark(group, at);
-    this.#before = this.#upTo < at ? { group, at } : undefined;
-    if (this.#before !== undefined) return;
-    this.#token = undefined;
-    this.#of = undefined;
-  }
-
-  /** Moves to the token's mark for `group`, if that shard still owned the keys then, and else to the low watermark. */
-  #seekMark(group: GroupId, ownedUntil: number): void {
-    if (this.#token === undefined) return;
-    const mark = this.#token.marks.get(group) ?? Number.NaN;
-    this.#isAtMark = mark <= ownedUntil;
-    this.#upTo = this.#isAtMark ? mark : this.#token.floor;
-  }
-
-  #buffer(changes: readonly Change[], log: GroupId, afterwards: number): void {
-    this.#changes = changes;
-    this.#log = log;
-    this.#at = 0;
-    this.#bufferEnd = afterwards;
+  #buffer(changes: readonly Change[], log: GroupId, end: number): void {
+    this.#received = { changes, log, at: 0, end };
     this.#updateUpTo();
   }
 
   /** Moves `#upTo` to just before the next undelivered change. */
   #updateUpTo(): void {
-    this.#upTo = Math.max(this.#upTo, this.next === undefined ? this.#bufferEnd : this.next.revision - 1);
+    this.#upTo = Math.max(this.#upTo, this.next === undefined ? this.#received.end : this.next.revision - 1);
   }
 
-  #isUndelivered(change: Change, log: GroupId): boolean {
-    if (change.revision <= Math.max(this.#upTo, this.#skipped)) return false;
-    return inRange(change.key, this.range.start, this.range.end) && this.#owner.wants(change, log);
+  // Requests
+
+  /** Starts a poll of its own. */
+  read(): void {
+    invariant(this.isIdle, "a cursor has one source of changes at a time");
+    const earlier = this.#earlier;
+    const until = earlier?.at ?? this.#limit;
+    const params = {
+      range: this.range,
+      log: earlier?.group ?? this.shard,
+      after: this.state === "starting" ? undefined : { revision: this.#upTo, of: this.#of },
+      until: Number.isFinite(until) ? until : undefined,
+      values: this.values,
+      floor: false,
+      waitMs: this.#waitMs,
+      maxBytes: responseBytesMax,
+    };
+    const done = (result: PollResult): void => this.#onResponse(result);
+    this.#poll =
+      earlier === undefined
+        ? new ChangesPoll(this.#owner, this.shard, params, done)
+        : pollEarlierLog(this.#owner, params, done);
+  }
+
+  #cancelPoll(): void {
+    this.#poll?.cancel();
+    this.#poll = undefined;
+  }
+
+  /** Advances the clock of an idle shard. */
+  bumpClock(): void {
+    if (this.#state.kind === "following") this.#state.feed.bumpClock();
+  }
+
+  // Transitions
+
+  /** Subscribes to the feed if the cursor has caught up with it. */
+  follow(): void {
+    if (this.#state.kind !== "caught-up" || Number.isFinite(this.#limit)) return;
+    const { ownFrom } = this.#state;
+    const feed = this.#owner.feeds.join(this.#owner.routes, this.shard, this.#upTo, this);
+    this.#state = feed ? { kind: "following", ownFrom, feed } : { kind: "catching-up", ownFrom };
+  }
+
+  /** Requests nothing after `revision`, which must not be below `upTo`. */
+  limitTo(revision: number): void {
+    this.#cancelPoll();
+    this.#leaveFeed("caught-up");
+    this.#limit = revision;
+    this.#waitMs = 0;
+  }
+
+  /** Cancels the poll or subscription. The cursor keeps its position, and may be read again. */
+  stop(): void {
+    this.#cancelPoll();
+    this.#leaveFeed("catching-up");
+  }
+
+  dropped(): void {
+    this.#leaveFeed("catching-up");
+    this.#owner.advance();
+  }
+
+  #leaveFeed(kind: "catching-up" | "caught-up"): void {
+    const state = this.#state;
+    if (state.kind === "following") state.feed.leave(this);
+    if (state.kind === "following" || state.kind === "caught-up")
+      this.#state = { kind, ownFrom: state.ownFrom };
+  }
+
+  /** After `moved`, the watch has replaced this cursor or soon will. Until then, the poll is repeated. */
+  #onResponse(result: PollResult): void {
+    this.#poll = undefined;
+    if (result.kind === "changes") this.#onChanges(result);
+    else if (result.kind === "before" || result.kind === "merged") this.#onReferral(result);
+    else if (result.kind === "compacted")
+      this.#owner.fail("compacted", `shard ${this.shard} no longer retains the requested changes`);
+    else if (result.kind === "unavailable")
+      this.#owner.fail("unavailable", `shard ${this.shard}: ${result.detail}`);
+    this.#owner.advance();
+  }
+
+  #onChanges({ changes, upTo, more }: Extract<PollResult, { kind: "changes" }>): void {
+    const [state, earlier] = [this.#state, this.#earlier];
+    if (state.kind === "starting") {
+      this.#state = { kind: "caught-up", ownFrom: upTo };
+      this.#upTo = upTo;
+      return;
+    }
+    const isDone = earlier !== undefined && upTo >= earlier.at;
+    if (earlier === undefined) {
+      const ownFrom = "ownFrom" in state ? state.ownFrom : Math.max(this.#upTo, upTo);
+      this.#state = { kind: more ? "catching-up" : "caught-up", ownFrom };
+    } else {
+      const { mayReadMerged } = this;
+      this.#state = { kind: "inheriting", earlier: isDone ? undefined : earlier, mayReadMerged };
+    }
+    const reached = Math.min(upTo, earlier?.at ?? this.#limit);
+    this.#waitMs = more || isDone || reached > this.#upTo ? 0 : waitMs;
+    const log = earlier?.group ?? this.shard;
+    this.#buffer(this.#undelivered(changes, log), log, reached);
+  }
+
+  /** After the cursor's revision, the polled shard split off from `group`, or took over its keys. */
+  #onReferral(referral: Extract<PollResult, { kind: "before" | "merged" }>): void {
+    const [state, polled] = [this.#state, this.#earlier];
+    // No split or merge follows the present, so such a response is malformed and the poll is repeated.
+    if (state.kind === "starting") return;
+    const isMerge = referral.kind === "merged";
+    // The token's revision for a shard applies to the keys that it got by its split, but not by a later
+    // merge.
+    const token = state.kind === "locating" && (isMerge || !state.isListed) ? state.token : undefined;
+    if (isMerge && !containsRange(referral, this.range))
+      return this.#owner.divide(
+        this,
+        referral,
+        token ? { token } : { revision: this.#upTo, mayReadMerged: true },
+      );
+    if (isMerge && polled === undefined) this.#owner.savePosition();
+    const mayReadMerged = polled === undefined ? isMerge : this.mayReadMerged;
+    const search = { earlier: { group: referral.group, at: referral.at }, mayReadMerged };
+    const kind = this.hasStarted ? "inheriting" : "resuming";
+    const of = isMerge || this.#of === polled?.group ? undefined : this.#of;
+    if (token !== undefined) this.#locate(token, search);
+    else this.#state = kind === "resuming" ? { kind, of, ...search } : { kind, ...search };
+    // If the earlier log has nothing after the cursor's revision, the search starts again at the own shard.
+    if (this.#upTo >= referral.at) this.#state = { kind, mayReadMerged };
+  }
+
+  /** Moves to the polled shard's position in the token if it owned the keys then, else to the floor. */
+  #locate(token: WatchPosition, search: LogSearch): void {
+    const { group, at } = search.earlier ?? { group: this.shard, at: Number.POSITIVE_INFINITY };
+    const listed = token.shardPositions.get(group);
+    const isListed = listed !== undefined && listed <= at;
+    this.#state = { kind: "locating", token, isListed, ...search };
+    this.#upTo = isListed ? listed : token.floor;
   }
 }
-
-const noChanges: readonly Change[] = [];

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { originMin } from "../routes/origin.ts";
-import { marksMax } from "./position.ts";
+import { listedShardsMax } from "./position.ts";
 import { fingerprintBytes } from "./selection.ts";
 import { decodeToken, encodeToken, tokenCharsMax } from "./token.ts";
 
@@ -12,18 +12,18 @@ const content = floor.chain((from) =>
     {
       position: fc.record({
         floor: fc.constant(from),
-        marks: fc
+        shardPositions: fc
           .array(
             fc.tuple(
               fc.integer({ min: 1, max: 2 ** 48 }),
               fc.integer({ min: from, max: Number.MAX_SAFE_INTEGER }),
             ),
             {
-              maxLength: marksMax,
+              maxLength: listedShardsMax,
               size: "max",
             },
           )
-          .map((marks) => new Map(marks)),
+          .map((shardPositions) => new Map(shardPositions)),
       }),
       origin: fc.integer({ min: originMin, max: originMin + 2 ** 48 }),
       iterator: fc.record({ range: fc.nat(40), next: fc.uint8Array({ maxLength: 4_098, size: "max" }) }),
@@ -51,23 +51,23 @@ it("a token is at most 2 KiB and round-trips, except for the tail of a very long
   );
 });
 
-it("the format is that of cluster version 4, which reads the origin as the mark of an unknown shard", () => {
+it("the format is that of cluster version 4, which reads the origin as the position of an unknown shard", () => {
   const floor = 1_700_000_000_000_000;
-  const marks = new Map([
+  const shardPositions = new Map([
     [1, floor],
     [2, floor + 300],
   ]);
   const recorded = "AQcHBwcHBwcHAEAeGCQKBgACAQACrAI";
-  expect(decodeToken(recorded)?.position).toEqual({ floor, marks });
-  expect(encodeToken(selection, { position: { floor, marks } })).toBe(recorded);
-  const asMark = { floor, marks: new Map([[originMin, floor], ...marks]) };
-  expect(encodeToken(selection, { position: { floor, marks }, origin: originMin })).toBe(
-    encodeToken(selection, { position: asMark }),
+  expect(decodeToken(recorded)?.position).toEqual({ floor, shardPositions });
+  expect(encodeToken(selection, { position: { floor, shardPositions } })).toBe(recorded);
+  const asShard = { floor, shardPositions: new Map([[originMin, floor], ...shardPositions]) };
+  expect(encodeToken(selection, { position: { floor, shardPositions }, origin: originMin })).toBe(
+    encodeToken(selection, { position: asShard }),
   );
 });
 
 it("a malformed token is rejected, whatever it contains (R40)", () => {
-  const good = encodeToken(selection, { position: { floor: 5, marks: new Map([[1, 9]]) } });
+  const good = encodeToken(selection, { position: { floor: 5, shardPositions: new Map([[1, 9]]) } });
   expect([...(decodeToken(good)?.selection ?? [])]).toEqual([...selection]);
   for (const bad of ["", "x", "ü", `${good}=`, good.slice(0, -2), `${good}AA`, "A".repeat(tokenCharsMax + 1)])
     expect(decodeToken(bad), bad.slice(0, 40)).toBeUndefined();
@@ -77,7 +77,7 @@ it("a malformed token is rejected, whatever it contains (R40)", () => {
         "base64url",
       );
       const read = decodeToken(token);
-      for (const [shard, revision] of read?.position.marks ?? []) {
+      for (const [shard, revision] of read?.position.shardPositions ?? []) {
         expect(shard).toBeGreaterThan(0);
         expect(Number.isSafeInteger(revision)).toBe(true);
       }

@@ -13,9 +13,9 @@ const pairsMax = 64;
 export interface TokenContent {
   readonly position: WatchPosition;
   /** See `originOf`. Absent in tokens issued by builds of cluster version 4. */
-  readonly origin?: number;
+  readonly origin?: number | undefined;
   /** Progress through the initial state, while that is being delivered. */
-  readonly iterator?: KeyPosition;
+  readonly iterator?: KeyPosition | undefined;
 }
 
 const formats = { changes: 1, initial: 2 } as const;
@@ -23,27 +23,27 @@ const formats = { changes: 1, initial: 2 } as const;
 const withLastLog = 2;
 
 /**
- * Encodes a token: the format byte, the selection's fingerprint, the low watermark, and the marks and `lastLog` as varints. The
- * initial format adds the range index and the next key. A very long key is truncated to fit, so a few rows may be
- * delivered again.
+ * Encodes a token: the format byte, the selection's fingerprint, the low watermark, and the shard positions
+ * and `lastLog` as varints. The initial format adds the range index and the next key. A very long key is
+ * truncated to fit, so a few rows may be delivered again.
  *
- * The origin is written as the mark of a shard that does not exist. Builds of cluster version 4 skip such a mark, so
- * they can resume from the token. A watch resumed from one of their tokens may briefly need all pairs, and then omits
- * the origin.
+ * The origin is written as the position of a shard that does not exist. Builds of cluster version 4 skip it,
+ * so they can resume from the token. A watch resumed from one of their tokens may briefly need all pairs, and
+ * then omits the origin.
  */
 export function encodeToken(selection: Uint8Array, { position, origin, iterator }: TokenContent): string {
-  const { floor, marks, lastLog } = position;
-  const hasOrigin = origin !== undefined && marks.size < pairsMax;
+  const { floor, shardPositions, lastLog } = position;
+  const hasOrigin = origin !== undefined && shardPositions.size < pairsMax;
   const format = iterator === undefined ? formats.changes : formats.initial;
   writer.u8(lastLog === undefined ? format : format + withLastLog);
   writer.bytes(selection);
   writer.u64(floor);
-  writer.u8(marks.size + (hasOrigin ? 1 : 0));
+  writer.u8(shardPositions.size + (hasOrigin ? 1 : 0));
   if (hasOrigin) {
     writeNumber(origin);
     writeNumber(0);
   }
-  for (const [shard, revision] of marks) {
+  for (const [shard, revision] of shardPositions) {
     writeNumber(shard);
     writeNumber(revision - floor);
   }
@@ -80,14 +80,14 @@ function read(bytes: ByteReader): DecodedToken | undefined {
   const floor = bytes.u64();
   const count = bytes.u8();
   if (count > pairsMax) return undefined;
-  const marks = new Map<GroupId, number>();
-  for (let i = 0; i < count; i++) marks.set(readNumber(bytes), floor + readNumber(bytes));
-  const isExact = [...marks].every(([shard, revision]) => shard > 0 && Number.isSafeInteger(revision));
-  if (!isExact || marks.size < count) return undefined;
-  const origin = [...marks.keys()].find((shard) => shard >= originMin);
-  if (origin !== undefined) marks.delete(origin);
-  const position = format === first ? { floor, marks } : { floor, marks, lastLog: readNumber(bytes) };
-  const content = { selection, position, ...(origin === undefined ? {} : { origin }) };
+  const shardPositions = new Map<GroupId, number>();
+  for (let i = 0; i < count; i++) shardPositions.set(readNumber(bytes), floor + readNumber(bytes));
+  const isExact = [...shardPositions].every(([shard, at]) => shard > 0 && Number.isSafeInteger(at));
+  if (!isExact || shardPositions.size < count) return undefined;
+  const origin = [...shardPositions.keys()].find((shard) => shard >= originMin);
+  if (origin !== undefined) shardPositions.delete(origin);
+  const position = { floor, shardPositions, ...(format === first ? {} : { lastLog: readNumber(bytes) }) };
+  const content = { selection, position, origin };
   if (format === formats.changes) return bytes.remaining === 0 ? content : undefined;
   return { ...content, iterator: { range: bytes.u8(), next: bytes.bytes(bytes.remaining) } };
 }

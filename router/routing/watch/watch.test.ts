@@ -169,8 +169,10 @@ describe("a token of another history (R27, R43)", () => {
     const b = new WatchFixture(seededRandom(1), many.slice(0, 63));
     const { selection } = decodeToken(issue(b)) ?? expect.unreachable();
     for (const key of many) b.put(key);
-    const marks = new Map([...b.shards].map(([id, { clock }]) => [id, clock]));
-    const token = encodeToken(selection, { position: { floor: Math.min(...marks.values()), marks } });
+    const shardPositions = new Map([...b.shards].map(([id, { clock }]) => [id, clock]));
+    const token = encodeToken(selection, {
+      position: { floor: Math.min(...shardPositions.values()), shardPositions },
+    });
     for (const key of many) b.put(key);
     const client = new TestWatcher(b, everything, token);
     b.clock.advance(10_000);

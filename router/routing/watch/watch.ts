@@ -1,29 +1,37 @@
-import { type Change, type Code, decodeKey, type GroupId, type ShardDescriptor } from "#proto";
+import {
+  type Change,
+  type Code,
+  decodeKey,
+  type GroupId,
+  isSameRange,
+  type KeyRange,
+  type ShardDescriptor,
+} from "#proto";
+import { invariant } from "#runtime";
 import type { Context } from "../calls/call.ts";
 import { WheelTimer } from "../calls/timer-wheel.ts";
 import { isWhole } from "../routes/route-cache.ts";
-import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
-import { continuedIn, divided, joined } from "./cursor-layout.ts";
+import type { KeyspaceRoutes } from "../routes/route-map.ts";
+import { continuedIn, divided, isTiling, joined } from "./cursor-layout.ts";
 import type { Feeds } from "./feed.ts";
 import { InitialState } from "./initial-state.ts";
 import { KeyIterator } from "./key-iterator.ts";
-import { marksMax, sharesShard } from "./position.ts";
-import { PositionTracker } from "./position-tracker.ts";
-import type { Selection } from "./selection.ts";
-import { type CursorOwner, ShardCursor } from "./shard-cursor.ts";
+import { listedShardsMax, PositionTracker, sharesShard } from "./position.ts";
+import { hullOf, type Selection } from "./selection.ts";
+import { type CursorOwner, type CursorStart, ShardCursor } from "./shard-cursor.ts";
 import { encodeToken, type TokenContent } from "./token.ts";
 
 /** Maximum interval between progress events. The API promises 5 s. */
 const progressEveryMs = 4_000;
-/** Maximum number of cursors that poll on their own at once, because their responses are buffered in memory. */
+/** Limits the cursors that poll on their own at once, because their responses are buffered in memory. */
 const readsMax = 4;
-/** If a token cannot name all shards, idle shards' clocks are bumped before its low watermark is this old, in µs. */
+/** If a token cannot list all shards, clocks are bumped before its low watermark is this old, in µs. */
 const floorAgeMax = 30_000_000;
 
 export type WatchEvent =
   /** `key` is the user key, not encoded. */
   | { readonly kind: "change"; readonly change: Change; readonly key: Uint8Array }
-  /** `ready` marks the end of the initial state. */
+  /** `ready` signals the end of the initial state. */
   | { readonly kind: "progress"; readonly ready: boolean };
 
 /** Receives a watch's events. The first event is a `progress`. `ended` is called at most once, and last. */
@@ -44,16 +52,31 @@ export interface WatchSpec {
   readonly origin: number;
   readonly values: boolean;
   /** Where to resume. If absent, the watch starts at the present. */
-  readonly from?: TokenContent;
+  readonly from: TokenContent | undefined;
   /** Deliver the current values first. Ignored when resuming. */
   readonly initial: boolean;
   /** Timeout for the first event. */
   readonly timeoutMs: number;
 }
 
+/** A watch passes through these states in order, and may skip any but the last. */
+type WatchState =
+  /**
+   * The token lists a shard that has no selected keys by the routes, so a split or merge lies between the
+   * two. Cursors only ask for the present revision, until every shard has thereby confirmed its route.
+   */
+  | { readonly kind: "checking-routes" }
+  /** Waits until every shard has confirmed its history and, if there is a common `start`, reached it. */
+  | { readonly kind: "opening"; start?: number }
+  | OpenState
+  | { readonly kind: "closed" };
+
+/** Delivers events. `floor` is the low watermark of the last token. */
+type OpenState = { readonly kind: "open"; floor: number; isProgressDue: boolean };
+
 /**
- * One client's watch, with a cursor for each shard that holds selected keys. Every event ends in `advance`, which
- * delivers what it can and restarts idle cursors.
+ * One client's watch, with a cursor for each shard that holds selected keys. Every event ends in `advance`,
+ * which delivers what it can and restarts idle cursors.
  */
 export class Watch extends WheelTimer implements CursorOwner {
   readonly context: Context;
@@ -65,45 +88,32 @@ export class Watch extends WheelTimer implements CursorOwner {
   readonly selection: Selection;
   readonly #spec: WatchSpec;
   readonly #listener: WatchListener;
-  readonly #closed: (watch: Watch) => void;
+  readonly #closed: () => void;
   cursors: readonly ShardCursor[] = [];
   readonly #tracker: PositionTracker;
-  /** Changes up to this revision precede the start of the watch. */
-  #start = 0;
-  #isOpen = false;
-  #isClosed = false;
-  #isProgressDue = true;
-  /**
-   * The token names a shard that has no selected keys by the routes, so a split or merge lies between the two. Cursors only
-   * ask for the current revision until every shard has confirmed its range, which proves that the routes are complete.
-   */
-  #areRoutesStale: boolean;
+  #state: WatchState;
   /** Undefined if the initial state was not requested or has been delivered. */
   #initial: InitialState | undefined;
 
   constructor(
-    context: Context,
-    feeds: Feeds,
-    routes: KeyspaceRoutes,
+    { context, feeds, routes }: Pick<CursorOwner, "context" | "feeds" | "routes">,
     spec: WatchSpec,
     listener: WatchListener,
-    closed: (watch: Watch) => void,
+    closed: () => void,
   ) {
     super();
+    const { selection, from, initial } = spec;
     this.context = context;
     this.feeds = feeds;
     this.values = spec.values;
     this.routes = routes;
+    this.selection = selection;
     this.#spec = spec;
     this.#listener = listener;
     this.#closed = closed;
-    const { selection, from, initial } = spec;
-    this.selection = selection;
     this.#tracker = new PositionTracker(from?.position);
-    this.#areRoutesStale = [...(from?.position.marks.keys() ?? [])].some((id) => {
-      const route = context.cache.shard(id);
-      return route === undefined || selection.within(route.shard) === undefined;
-    });
+    const isStale = this.#listedShards().some((shard) => !(shard && selection.within(shard)));
+    this.#state = { kind: isStale ? "checking-routes" : "opening" };
     if (from === undefined ? initial : from.iterator !== undefined)
       this.#initial = new InitialState(this, new KeyIterator(selection, routes.descriptor, from?.iterator));
     this.#setTimer(spec.timeoutMs);
@@ -114,6 +124,16 @@ export class Watch extends WheelTimer implements CursorOwner {
     return this.cursors.map((cursor) => cursor.shard);
   }
 
+  get #isActive(): boolean {
+    return this.#state.kind !== "closed" && !this.isFull;
+  }
+
+  /** The shards that the resume token lists, each undefined if it has no route. */
+  #listedShards(): readonly (ShardDescriptor | undefined)[] {
+    const ids = this.#spec.from?.position.shardPositions.keys() ?? [];
+    return [...ids].map((id) => this.context.cache.shard(id)?.shard);
+  }
+
   wants({ key, revision }: Change, log: GroupId): boolean {
     if (this.#tracker.wasDelivered(revision, log)) return false;
     if (this.#initial !== undefined) return this.#initial.iterator.hasPassed(key);
@@ -121,27 +141,24 @@ export class Watch extends WheelTimer implements CursorOwner {
   }
 
   savePosition(): void {
-    if (this.#isOpen) this.#tracker.save(this.cursors);
+    if (this.#state.kind === "open") this.#tracker.save(this.cursors);
   }
 
-  divide(cursor: ShardCursor, source: KeyRange): void {
-    this.#replaceCursors(
-      this.cursors.flatMap((other) => (other === cursor ? divided(this, cursor, source) : other)),
-    );
+  divide(cursor: ShardCursor, source: KeyRange, start: CursorStart): void {
+    const parts = divided(this, cursor, source, start);
+    this.#replaceCursors(this.cursors.flatMap((other) => (other === cursor ? parts : other)));
   }
 
   /** Rebuilds the cursors to match the current shards. */
   followRoutes(): void {
-    if (this.#isClosed) return;
+    if (this.#state.kind === "closed") return;
     const { cache } = this.context;
-    if (cache.keyspace(this.routes.descriptor.name) !== this.routes) {
-      this.fail("unavailable", "the keyspace was deleted");
-      return;
-    }
+    if (cache.keyspace(this.routes.descriptor.name) !== this.routes)
+      return this.fail("unavailable", "the keyspace was deleted");
     if (!isWhole(this.routes)) {
       for (const cursor of this.cursors.filter((cursor) => this.#isOutdated(cursor))) {
         cursor.discard();
-        cursor.close();
+        cursor.stop();
       }
       cache.refresh();
       return;
@@ -150,7 +167,7 @@ export class Watch extends WheelTimer implements CursorOwner {
     this.advance();
   }
 
-  /** The cursor's shard may have keys that belong to other cursors. Its mark must not move until that is known. */
+  /** The cursor's shard may hold keys of other cursors, so its position must not move until that is known. */
   #isOutdated({ shard, version }: ShardCursor): boolean {
     return (this.context.cache.shard(shard)?.shard.epoch.version ?? version) !== version;
   }
@@ -159,52 +176,51 @@ export class Watch extends WheelTimer implements CursorOwner {
     const range = this.selection.within(shard);
     if (range === undefined) return [];
     const { version } = shard.epoch;
-    if (this.#isOpen) {
+    if (this.#state.kind === "open") {
       const continued = continuedIn(this, shard, this.cursors);
       for (const cursor of continued) cursor.version = version;
       return continued;
     }
     const kept = this.cursors.filter((cursor) => cursor.shard === shard.id && cursor.version === version);
-    if (kept.length > 0) return kept;
+    if (kept.length > 0 && isSameRange(kept.map((cursor) => cursor.range).reduce(hullOf), range)) return kept;
     // Nothing has been delivered, so the watch can start again.
-    const token = this.#areRoutesStale ? undefined : this.#spec.from?.position;
-    this.#start = 0;
+    if (this.#state.kind === "opening") this.#state = { kind: "opening" };
+    const token = this.#state.kind === "opening" ? this.#spec.from?.position : undefined;
     return [new ShardCursor(this, shard.id, version, range, token && { token })];
   }
 
   #replaceCursors(cursors: readonly ShardCursor[]): void {
     const before = this.cursors;
     if (cursors.length === before.length && cursors.every((cursor, i) => cursor === before[i])) return;
+    invariant(isTiling(cursors, this.selection), "each selected key has exactly one cursor (R27)");
     this.savePosition();
     this.cursors = cursors;
-    for (const cursor of before) if (!cursors.includes(cursor)) cursor.close();
+    for (const cursor of before) if (!cursors.includes(cursor)) cursor.stop();
   }
 
   advance(): void {
-    if (this.#isClosed || this.isFull) return;
-    if (this.#areRoutesStale && this.#haveAllStarted()) {
-      this.#restartFromToken();
-      return;
+    if (!this.#isActive) return;
+    if (this.#state.kind === "checking-routes" && this.#haveAllStarted()) return this.#restartFromToken();
+    if (this.#state.kind === "opening" && this.#haveAllStarted() && this.#haveCommonStart(this.#state)) {
+      this.#state = { kind: "open", floor: 0, isProgressDue: true };
+      this.#setTimer(progressEveryMs);
     }
-    if (this.#isOpen || this.#mayOpen()) {
-      this.isBlocked = !this.#deliver();
+    if (this.#state.kind === "open") {
+      this.isBlocked = !this.#deliver(this.#state);
       if (this.isBlocked) this.#bumpClocks();
       if (sharesShard(this.cursors)) this.#replaceCursors(joined(this, this.cursors));
     }
     this.#readNext();
   }
 
-  /** The routes are now at least as new as the token, so its marks can position the cursors. */
+  /** The routes are at least as new as the token, so its shard positions can place the cursors. */
   #restartFromToken(): void {
-    const { origin, position } = this.#spec.from ?? {};
-    const namesMergedShard = [...(position?.marks.keys() ?? [])].some(
-      (id) => this.context.cache.shard(id) === undefined,
-    );
-    // In a token of cluster version 4, the target's mark may be past the merge while the source's is not.
-    if (origin === undefined && namesMergedShard)
+    // In a token of cluster version 4, the target's position may be past the merge while the source's is not.
+    if (this.#spec.from?.origin === undefined && this.#listedShards().includes(undefined))
       return this.fail("compacted", "a shard of the token was merged");
-    this.#areRoutesStale = false;
-    this.#replaceCursors([]);
+    this.#state = { kind: "opening" };
+    for (const cursor of this.cursors) cursor.stop();
+    this.cursors = [];
     this.followRoutes();
   }
 
@@ -214,40 +230,37 @@ export class Watch extends WheelTimer implements CursorOwner {
     );
   }
 
-  /** Whether every shard has confirmed that its history reaches back to the watch's start. */
-  #mayOpen(): boolean {
-    if (this.#areRoutesStale || !this.#haveAllStarted()) return false;
-    if (this.#spec.from !== undefined || this.cursors.length <= marksMax) return true;
-    // Each shard is at a different revision, and a token cannot hold them all. The watch starts at the highest.
-    if (this.#start === 0) {
-      this.#start = newest(this.cursors);
-      for (const cursor of this.cursors) cursor.skip(this.#start);
-    }
-    this.isBlocked = this.cursors.some((cursor) => cursor.upTo < this.#start);
+  /** If a token cannot list the revisions of all shards, a new watch starts at the highest of them. */
+  #haveCommonStart(opening: { start?: number }): boolean {
+    if (this.#spec.from !== undefined || this.cursors.length <= listedShardsMax) return true;
+    const start = opening.start ?? newest(this.cursors);
+    if (opening.start === undefined) for (const cursor of this.cursors) cursor.skip(start);
+    opening.start = start;
+    this.isBlocked = this.cursors.some((cursor) => cursor.upTo < start);
     if (this.isBlocked) this.#bumpClocks();
     return !this.isBlocked;
   }
 
-  /** Bumps the clocks of the shards that are behind the newest one. */
-  #bumpClocks(): void {
-    const wanted = newest(this.cursors);
+  /** Bumps the clocks of the shards that are more than `lagMicros` behind the newest one. */
+  #bumpClocks(lagMicros = 0): void {
+    const wanted = newest(this.cursors) - lagMicros;
     for (const cursor of this.cursors) if (cursor.upTo < wanted) cursor.bumpClock();
   }
 
   /** @returns false if the next event must wait for other shards to advance */
-  #deliver(): boolean {
-    while (!this.#isClosed && !this.isFull) {
-      if (this.#isProgressDue) {
-        this.#isProgressDue = false;
+  #deliver(open: OpenState): boolean {
+    while (this.#isActive) {
+      if (open.isProgressDue) {
+        open.isProgressDue = false;
         this.#send({ kind: "progress", ready: false });
         continue;
       }
       const cursor = this.cursors.reduce(earlier, undefined);
       const change = cursor?.next;
       const page = this.#initial?.ready;
-      if (page !== undefined && (change === undefined || page.revision < change.revision)) {
+      if (this.#initial && page && (change === undefined || page.revision < change.revision)) {
         if (!this.#tracker.canDeliver(this.cursors, page.cursor, page.revision)) return false;
-        this.#deliverFromPage();
+        this.#deliverFromPage(this.#initial);
       } else if (cursor !== undefined && change !== undefined) {
         if (!this.#tracker.canDeliver(this.cursors, cursor, change.revision)) return false;
         this.#tracker.recordDelivered(change.revision, cursor.log);
@@ -258,18 +271,17 @@ export class Watch extends WheelTimer implements CursorOwner {
     return true;
   }
 
-  /** Delivers one row of the initial state, or the event that marks its end. */
-  #deliverFromPage(): void {
-    const initial = this.#initial;
-    const row = initial?.shift();
+  /** Delivers one row of the initial state, or the event that ends it. */
+  #deliverFromPage(initial: InitialState): void {
+    const row = initial.shift();
     if (row !== undefined) {
       const { value, ...head } = row.stored;
       this.#sendChange({ kind: "put", key: row.key, ...head, ...(this.values ? { value } : {}) });
-    } else if (initial?.iterator.isExhausted) {
+    } else if (initial.iterator.isExhausted) {
       initial.end();
       this.#initial = undefined;
       this.#send({ kind: "progress", ready: true });
-    } else initial?.readNext();
+    } else initial.readNext();
   }
 
   #sendChange(change: Change): void {
@@ -277,27 +289,25 @@ export class Watch extends WheelTimer implements CursorOwner {
   }
 
   #send(event: WatchEvent): void {
-    if (!this.#isOpen) this.#open();
+    const state = this.#state;
+    invariant(state.kind === "open", "a watch delivers no event before it opens or after it ends");
     const position = this.#tracker.positionOf(this.cursors);
-    const iterator = this.#initial === undefined ? {} : { iterator: this.#initial.iterator.position };
+    invariant(position.floor >= state.floor, "the low watermark of a watch never moves back (R27)");
+    state.floor = position.floor;
     const { selection, origin } = this.#spec;
-    if (this.#listener.event(event, encodeToken(selection.fingerprint, { position, origin, ...iterator })))
+    const iterator = this.#initial?.iterator.position;
+    if (this.#listener.event(event, encodeToken(selection.fingerprint, { position, origin, iterator })))
       return;
     this.isFull = true;
     this.#initial?.discard();
     for (const cursor of this.cursors) cursor.discard();
   }
 
-  #open(): void {
-    this.#isOpen = true;
-    this.#setTimer(progressEveryMs);
-  }
-
   /** Subscribes idle cursors to their feeds, or starts their polls, beginning with those furthest behind. */
   #readNext(): void {
-    if (this.#isClosed || this.isFull) return;
+    if (!this.#isActive) return;
     // Called first, because it may unpause a cursor.
-    if (this.#isOpen) this.#initial?.readNext();
+    if (this.#state.kind === "open") this.#initial?.readNext();
     const mayRead = (cursor: ShardCursor): boolean => cursor.isIdle && !this.#isOutdated(cursor);
     for (const cursor of this.cursors) if (mayRead(cursor)) cursor.follow();
     let busy = this.cursors.filter((cursor) => cursor.isReading).length;
@@ -305,7 +315,7 @@ export class Watch extends WheelTimer implements CursorOwner {
     const idle = this.cursors.filter(mayRead);
     for (const cursor of idle.sort((a, b) => a.upTo - b.upTo)) {
       // Always allow one poll: buffered cursors may be waiting for this one, and would otherwise deadlock.
-      if (!cursor.isFromNow && busy >= readsMax && polling > 0) continue;
+      if (cursor.state !== "starting" && busy >= readsMax && polling > 0) continue;
       cursor.read();
       busy += 1;
       polling += 1;
@@ -319,20 +329,12 @@ export class Watch extends WheelTimer implements CursorOwner {
   }
 
   override run(): void {
-    if (!this.#isOpen) {
-      this.fail("timeout", "some shards did not respond before the deadline");
-      return;
-    }
-    this.#isProgressDue = true;
-    this.#bumpIdleClocks();
+    if (this.#state.kind !== "open")
+      return this.fail("timeout", "some shards did not respond before the deadline");
+    this.#state.isProgressDue = true;
+    if (this.cursors.length > listedShardsMax) this.#bumpClocks(floorAgeMax);
     this.#setTimer(progressEveryMs);
     this.advance();
-  }
-
-  #bumpIdleClocks(): void {
-    if (this.cursors.length <= marksMax) return;
-    const oldest = newest(this.cursors) - floorAgeMax;
-    for (const cursor of this.cursors) if (cursor.upTo < oldest) cursor.bumpClock();
   }
 
   #setTimer(ms: number): void {
@@ -341,18 +343,18 @@ export class Watch extends WheelTimer implements CursorOwner {
   }
 
   fail(code: Code, detail: string): void {
-    if (this.#isClosed) return;
+    if (this.#state.kind === "closed") return;
     this.close();
     this.#listener.ended(code, detail);
   }
 
   /** Ends the watch without notifying the listener. */
   close(): void {
-    this.#isClosed = true;
+    this.#state = { kind: "closed" };
     this.context.wheel.clear(this);
-    for (const cursor of this.cursors) cursor.close();
+    for (const cursor of this.cursors) cursor.stop();
     this.#initial?.discard();
-    this.#closed(this);
+    this.#closed();
   }
 }
 

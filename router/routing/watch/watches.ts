@@ -55,24 +55,20 @@ export class Watches {
     const selection = new Selection(routes.descriptor, intent.ranges);
     const from =
       intent.from === undefined ? positionAfter(intent.after) : this.#read(intent.from, routes, selection);
-    if (from !== undefined && "code" in from) {
-      listener.ended(from.code, from.detail);
-      return;
-    }
+    if (from !== undefined && "code" in from) return listener.ended(from.code, from.detail);
     const origin = originOf(this.#context.cache.clusterId, routes.descriptor);
     const { values, initial, timeoutMs } = intent;
-    const spec = { selection, origin, values, initial, timeoutMs, ...(from === undefined ? {} : { from }) };
-    const watch = new Watch(this.#context, this.#feeds, routes, spec, listener, (closed) => {
-      this.#watches.delete(closed);
-    });
+    const scope = { context: this.#context, feeds: this.#feeds, routes };
+    const spec = { selection, origin, values, initial, timeoutMs, from };
+    const watch: Watch = new Watch(scope, spec, listener, () => this.#watches.delete(watch));
     this.#watches.add(watch);
     listener.started(watch);
     watch.followRoutes();
   }
 
   /**
-   * A token from another history is `compacted`, not a bad parameter: the client did nothing wrong, and clients react
-   * to that code by reading the current state (R27, R43).
+   * A token from another history is `compacted`, not a bad parameter: the client did nothing wrong, and
+   * clients react to that code by reading the current state (R27, R43).
    */
   #read(text: string, { descriptor }: KeyspaceRoutes, selection: Selection): TokenContent | Rejection {
     const token = decodeToken(text);
@@ -94,5 +90,5 @@ export class Watches {
 }
 
 function positionAfter(revision: number | undefined): TokenContent | undefined {
-  return revision === undefined ? undefined : { position: { floor: revision, marks: new Map() } };
+  return revision === undefined ? undefined : { position: { floor: revision, shardPositions: new Map() } };
 }
