@@ -1,5 +1,5 @@
 import type { GroupId } from "#proto";
-import type { Cancel, Clock } from "#runtime";
+import { type Cancel, type Clock, invariant } from "#runtime";
 
 /** A long poll that waits for a shard to change. */
 export interface Waiter {
@@ -36,9 +36,9 @@ export class LongPolls<W extends Waiter> {
   }
 
   add(waiter: W): void {
-    const known = this.#groups.get(waiter.group);
-    if (known === undefined) this.#groups.set(waiter.group, new Set([waiter]));
-    else known.add(waiter);
+    const waiters = this.#groups.get(waiter.group) ?? new Set();
+    invariant(!waiters.has(waiter), "a poll waits once, so that it gets one response");
+    this.#groups.set(waiter.group, waiters.add(waiter));
     this.#bytes += waiter.bytes;
     this.#wakeAt(waiter.deadlineMs);
   }

@@ -200,8 +200,9 @@ class World {
     const kept = { shard, descriptor, retention: terms };
     const place = resolvePosition(kept, request, request.after ?? { revision: shard.clockMicros });
     if (typeof place !== "number") return place;
-    const reading = readChanges(kept, request, place, this.nowMicros);
-    if ("kind" in reading) return reading;
+    const log = { retention: terms, chunks: shard.history.chunks, clockMicros: shard.clockMicros };
+    const reading = readChanges(log, request, place, this.nowMicros);
+    if (reading.kind !== "changes") return reading;
     const { changes, upTo, more } = reading;
     const news = descriptor.epoch.version === request.version ? {} : { shard: descriptor };
     return { kind: "changes", changes, upTo, more, ...news };

@@ -2,30 +2,36 @@ import {
   type Change,
   type ChangesRequest,
   type ChangesResult,
+  containsRange,
   type GroupId,
   inRange,
   type Position,
   type ShardDescriptor,
 } from "#proto";
+import { invariant } from "#runtime";
 import type { ShardState } from "../apply/shard-state.ts";
 import type { AdoptedLog } from "../history/adopted-logs.ts";
 import type { Chunks } from "../history/chunks.ts";
-import { covers, type Retention, revisionAt } from "../history/retention.ts";
+import { type Retention, revisionAt } from "../history/retention.ts";
 import { changesOfChunk } from "../store/change-log.ts";
 
 /** Limits the bytes read for one response, including changes that are filtered out (R13). */
 const readBytesMax = 2 ** 20;
+/** Caps the size of a response, whatever the request allows. */
+const responseBytesMax = 2 ** 20;
 /** Size of a change in a response, without its key, value and content type. */
 const changeBytes = 16;
 
 /** The applied state of a shard that retains its changes. */
-export interface RetainedShard<State extends ShardState = ShardState> {
-  readonly shard: State;
+export interface RetainedShard {
+  readonly shard: ShardState;
   readonly descriptor: ShardDescriptor;
   readonly retention: Retention;
 }
 
-export type ChangesRejection = Exclude<ChangesResult, { kind: "changes" }>;
+type ChangesRejection = Exclude<ChangesResult, { kind: "changes" }>;
+/** The changes for one response. `isLast`: this shard will have no further changes for the request. */
+type ChangeBatch = Extract<ChangesResult, { kind: "changes" }> & { readonly isLast: boolean };
 
 export const lagging: ChangesRejection = {
   kind: "not_now",
@@ -33,8 +39,9 @@ export const lagging: ChangesRejection = {
 };
 
 /**
- * Returns the revision of this shard after which a request continues, or a rejection. The shard's range is taken as of
- * that position, so a parent still serves the changes from before a split for the keys that it gave away.
+ * Returns the revision of this shard after which a request continues, or a rejection. The shard's range is
+ * taken as of that position, so a parent still serves the changes from before a split for the keys that it
+ * gave away.
  */
 export function resolvePosition(
   { shard, descriptor, retention }: RetainedShard,
@@ -45,12 +52,12 @@ export function resolvePosition(
   if (request.log !== undefined && request.version > descriptor.epoch.version) return lagging;
   const place = placeIn(shard, shard.group, retention, request, after);
   if (typeof place === "number" || place.kind !== "compacted") return place;
-  const isHeld = descriptor.keyspace === request.keyspace && covers(descriptor, request);
+  const isHeld = descriptor.keyspace === request.keyspace && containsRange(descriptor, request);
   // No other shard has the changes from before a split.
   return isHeld || request.until !== undefined ? place : redirectToHolder(shard, descriptor, request);
 }
 
-/** Reads from the log of a shard that was merged into `shard`. Such a log is complete, so nothing waits for it. */
+/** Reads the log of a shard that was merged into `shard`. It is complete, so nothing waits for it. */
 export function readAdopted(
   shard: ShardState,
   { group, at, retention, chunks }: AdoptedLog,
@@ -60,9 +67,7 @@ export function readAdopted(
   if (retention === undefined || request.after === undefined) return { kind: "compacted", since: at };
   const place = placeIn(shard, group, retention, request, request.after);
   if (typeof place !== "number") return place;
-  const batch = readLog({ retention, chunks, clockMicros: at }, request, place, nowMicros);
-  if ("kind" in batch) return batch;
-  return { kind: "changes", changes: batch.changes, upTo: batch.upTo, more: batch.more };
+  return readChanges({ retention, chunks, clockMicros: at }, request, place, nowMicros);
 }
 
 /** Finds a position in the log of `group`, or names the log that has the changes after it. */
@@ -74,7 +79,7 @@ function placeIn(
   after: Position,
 ): number | ChangesRejection {
   const { until = Number.POSITIVE_INFINITY, log } = request;
-  // Checked first: if keys were split off and merged back, a token's mark for the merged shard overrides this shard's.
+  // Checked first: if keys were split off and merged back, the merged shard's position overrides this one's.
   const merge =
     log === undefined ? undefined : history.adopted.lastMerge(group, request, after.revision, until);
   if (merge !== undefined)
@@ -82,9 +87,10 @@ function placeIn(
   const { origin, spans } = retention;
   const place = revisionAt(retention, group, after);
   const span = spans.findLast(({ from }) => place !== undefined && from <= place);
-  if (place !== undefined && (place >= until || (span !== undefined && covers(span, request)))) return place;
+  if (place !== undefined && (place >= until || (span !== undefined && containsRange(span, request))))
+    return place;
   const [first] = spans;
-  if (span === undefined && origin !== undefined && first !== undefined && covers(first, request))
+  if (span === undefined && origin !== undefined && first !== undefined && containsRange(first, request))
     return { kind: "before", ...origin };
   return { kind: "compacted", since: (span === undefined ? first : spans.at(-1))?.from ?? clockMicros };
 }
@@ -101,30 +107,6 @@ function redirectToHolder(
   return { kind: "epoch_mismatch", current: shard.mismatch(version, keyspace, missing) ?? [own] };
 }
 
-/** The changes for one response. */
-export interface ChangeBatch {
-  readonly changes: readonly Change[];
-  /** Every change in the range up to this revision has been returned. */
-  readonly upTo: number;
-  readonly more: boolean;
-  /** This shard will have no further changes for the request. */
-  readonly isLast: boolean;
-}
-
-/**
- * Reads the range's changes after revision `after`.
- * @param nowMicros - enforces the retention time, because older chunks may not be deleted yet
- */
-export function readChanges(
-  { shard, retention }: RetainedShard,
-  request: ChangesRequest,
-  place: number,
-  nowMicros: number,
-): ChangeBatch | ChangesRejection {
-  const log = { retention, chunks: shard.history.chunks, clockMicros: shard.clockMicros };
-  return readLog(log, request, place, nowMicros);
-}
-
 /** A change log that is complete up to revision `clockMicros`. */
 interface ChangeLog {
   readonly retention: Retention;
@@ -132,7 +114,11 @@ interface ChangeLog {
   readonly clockMicros: number;
 }
 
-function readLog(
+/**
+ * Reads the range's changes after revision `place`. The first change is returned whatever its size.
+ * @param nowMicros - enforces the retention time, because older chunks may not be deleted yet
+ */
+export function readChanges(
   { retention, chunks, clockMicros }: ChangeLog,
   request: ChangesRequest,
   place: number,
@@ -140,60 +126,44 @@ function readLog(
 ): ChangeBatch | ChangesRejection {
   const bound = boundOf(retention, request, place);
   const end = Math.min(bound, clockMicros);
-  const batch = new BatchBuilder(request, bound);
-  let upTo = place;
-  let bytesRead = 0;
   const oldest = nowMicros - retention.keepMicros;
-  if (place < end) {
-    for (const { from, chunk } of chunks.after(place)) {
-      if (from > upTo) return { kind: "compacted", since: from };
-      for (const change of changesOfChunk(chunk)) {
-        const { revision } = change;
-        if (revision <= place) continue;
-        if (upTo === place && revision < oldest) return { kind: "compacted", since: oldest };
-        if (revision > end) return batch.build(end, false);
-        if (!batch.add(change)) return batch.build(upTo, true);
-        upTo = revision;
+  const maxBytes = Math.min(request.maxBytes, responseBytesMax);
+  const changes: Change[] = [];
+  const batch = (upTo: number, more: boolean): ChangeBatch => {
+    invariant(
+      upTo >= place && upTo <= Math.max(place, end),
+      "a position moves forward, within the applied log (R27)",
+    );
+    return { kind: "changes", changes, upTo, more, isLast: upTo >= bound };
+  };
+  let [upTo, bytesRead, bytesReturned] = [place, 0, 0];
+  for (const { from, chunk } of place < end ? chunks.after(place) : []) {
+    if (from > upTo) return { kind: "compacted", since: from };
+    for (const change of changesOfChunk(chunk)) {
+      const { kind, key, revision, value } = change;
+      if (revision <= place) continue;
+      if (upTo === place && revision < oldest) return { kind: "compacted", since: oldest };
+      if (revision > end) return batch(end, false);
+      if (inRange(key, request.start, request.end)) {
+        const returned: Change = request.values || value === undefined ? change : { kind, key, revision };
+        bytesReturned += sizeOf(returned);
+        if (changes.length > 0 && bytesReturned > maxBytes) return batch(upTo, true);
+        changes.push(returned);
       }
-      bytesRead += chunk.length;
-      if (bytesRead >= readBytesMax) return batch.build(upTo, true);
+      upTo = revision;
     }
+    bytesRead += chunk.length;
+    if (bytesRead >= readBytesMax) return batch(upTo, true);
   }
-  return batch.build(Math.max(place, end), false);
+  return batch(Math.max(place, end), false);
 }
 
 /** The last revision to read: where the shard gave away part of the range, or the request's `until`. */
 function boundOf({ spans }: Retention, request: ChangesRequest, place: number): number {
-  const given = spans.find((span) => span.from > place && !covers(span, request));
+  const given = spans.find((span) => span.from > place && !containsRange(span, request));
   return Math.min(given?.from ?? Number.POSITIVE_INFINITY, request.until ?? Number.POSITIVE_INFINITY);
 }
 
-/** Collects the changes for one response. */
-class BatchBuilder {
-  readonly #request: ChangesRequest;
-  readonly #bound: number;
-  readonly #changes: Change[] = [];
-  #bytes = 0;
-
-  constructor(request: ChangesRequest, bound: number) {
-    this.#request = request;
-    this.#bound = bound;
-  }
-
-  /** @returns false if the response is full. The first change always fits. */
-  add(change: Change): boolean {
-    const { start, end, values, maxBytes } = this.#request;
-    if (!inRange(change.key, start, end)) return true;
-    const { kind, key, revision, value } = change;
-    const delivered = values || value === undefined ? change : { kind, key, revision };
-    this.#bytes +=
-      changeBytes + key.length + (delivered.value?.length ?? 0) + (delivered.contentType?.length ?? 0);
-    if (this.#changes.length > 0 && this.#bytes > maxBytes) return false;
-    this.#changes.push(delivered);
-    return true;
-  }
-
-  build(upTo: number, more: boolean): ChangeBatch {
-    return { changes: this.#changes, upTo, more, isLast: upTo >= this.#bound };
-  }
+function sizeOf({ key, value, contentType }: Change): number {
+  return changeBytes + key.length + (value?.length ?? 0) + (contentType?.length ?? 0);
 }

@@ -1,8 +1,8 @@
-import { encode, FieldReader, type GroupId, keyAfter, rangesOverlap } from "#proto";
+import { encode, FieldReader, type GroupId, type KeyRange, keyAfter, rangesOverlap } from "#proto";
 import type { Engine, OverlayBatch, Range } from "#storage";
 import { adoptedLogsRow, historyRange } from "../store/change-log.ts";
 import { Chunks } from "./chunks.ts";
-import { type KeyRange, type Retention, readRetention, retentionFields } from "./retention.ts";
+import { type Retention, readRetention, retentionFields } from "./retention.ts";
 
 /** The change log of a shard that was merged away. `start` and `end` are that shard's last range. */
 export interface AdoptedLog extends KeyRange {
@@ -23,9 +23,9 @@ const logsMax = 256;
 const format = 1;
 
 /**
- * The change logs that a shard took over by merges, oldest first (ADR 10). Their chunks stay in place under the ids of
- * the merged shards, and this shard owns them. Replicas delete them at different times, so the list is stored in the
- * `history` family, which the state hash omits (R38).
+ * The change logs that a shard took over by merges, oldest first (ADR 10). Their chunks stay in place under
+ * the ids of the merged shards, and this shard owns them. Replicas delete them at different times, so the
+ * list is stored in the `history` family, which the state hash omits (R38).
  */
 export class AdoptedLogs {
   readonly #group: GroupId;
@@ -49,7 +49,7 @@ export class AdoptedLogs {
     return this.#logs.find((log) => log.group === group);
   }
 
-  /** The last merge into `group`, after revision `after` and up to `until`, that brought it any key of `range`. */
+  /** The last merge into `group` after revision `after` and up to `until` that brought a key of `range`. */
   lastMerge(group: GroupId, range: KeyRange, after: number, until: number): AdoptedLog | undefined {
     return this.#logs.findLast(
       ({ into, at, start, end }) =>
@@ -62,10 +62,8 @@ export class AdoptedLogs {
     const added = own === undefined ? source.#logs : [...source.#logs, own];
     if (added.length === 0) return;
     tx.delete("history", adoptedLogsRow(source.#group));
-    this.#store(
-      [...this.#logs, ...added].sort((a, b) => a.at - b.at),
-      tx,
-    );
+    const logs = [...this.#logs, ...added].sort((a, b) => a.at - b.at);
+    this.#store(logs, tx);
   }
 
   /** The next log to delete. */
@@ -79,11 +77,8 @@ export class AdoptedLogs {
     const expired = this.#logs.length === 0 ? undefined : this.expired(clockMicros);
     if (expired === undefined) return;
     expired.chunks.clear(tx);
-    if (!expired.chunks.isEmpty) return;
-    this.#store(
-      this.#logs.filter((log) => log !== expired),
-      tx,
-    );
+    const others = this.#logs.filter((log) => log !== expired);
+    if (expired.chunks.isEmpty) this.#store(others, tx);
   }
 
   #store(logs: readonly AdoptedLog[], tx: OverlayBatch): void {
@@ -105,15 +100,8 @@ export class AdoptedLogs {
 }
 
 function logFields({ group, into, at, untilMicros, start, end, retention }: AdoptedLog): readonly unknown[] {
-  return [
-    group,
-    into,
-    at,
-    untilMicros,
-    start,
-    end,
-    retention === undefined ? null : retentionFields(retention),
-  ];
+  const retained = retention === undefined ? null : retentionFields(retention);
+  return [group, into, at, untilMicros, start, end, retained];
 }
 
 function readLog(f: FieldReader, engine: Engine): AdoptedLog {

@@ -1,4 +1,5 @@
 import type { GroupId } from "#proto";
+import { invariant } from "#runtime";
 import type { Engine, OverlayBatch } from "#storage";
 import {
   bytesBeforeChunk,
@@ -14,15 +15,15 @@ import {
 import { allRows } from "../store/ranges.ts";
 
 /**
- * A smaller chunk is rewritten with the next changes appended. A row that is soon overwritten costs some journal bytes,
- * but never reaches RocksDB.
+ * A smaller chunk is rewritten with the next changes appended. A row that is soon overwritten costs some
+ * journal bytes, but never reaches RocksDB.
  */
 const openBytes = 1_024;
 /** A chunk ends with the change that reaches this size. */
 const chunkBytes = 2 ** 20;
-/** The newest chunks are read by key. Most requests are for them, and a scan costs a hundred times as much. */
+/** The newest chunks are read by key: most requests are for them, and a scan costs 100 times as much. */
 const recentMax = 1_024;
-/** Limits of one scan for old chunks (R13). The byte limit grows by twice the bytes written since the last scan. */
+/** Limits of a scan for old chunks (R13). The byte limit grows by twice the bytes written since the last. */
 const sliceRows = 256;
 const sliceBytes = 2 ** 20;
 
@@ -78,14 +79,15 @@ export class Chunks {
 
   /** @param since - the start of the history; no change is missing between it and `changes` */
   add(changes: readonly LoggedChange[], since: number, tx: OverlayBatch): void {
-    let [from, bytes] = [0, 0];
-    for (let at = 0; at < changes.length; at++) {
-      const change = changes[at] as LoggedChange;
+    let [from, bytes, previous] = [0, 0, 0];
+    for (const [at, change] of changes.entries()) {
+      const revision = revisionOf(change);
+      invariant(revision >= previous, "the change log is written in revision order (R25)");
+      previous = revision;
       if (change.kind === "put") bytes += change.value.length;
       if (bytes < chunkBytes && at < changes.length - 1) continue;
-      const isAll = from === 0 && at === changes.length - 1;
-      this.#write(isAll ? changes : changes.slice(from, at + 1), since, tx);
-      this.#last = revisionOf(change);
+      this.#write(changes.slice(from, at + 1), since, tx);
+      this.#last = revision;
       [from, bytes] = [at + 1, 0];
     }
   }
@@ -107,8 +109,8 @@ export class Chunks {
   }
 
   /**
-   * Deletes chunks that end before `oldest` or exceed `keepBytes`. The newest chunk is kept, because it records how far
-   * the history is complete.
+   * Deletes chunks that end before `oldest` or exceed `keepBytes`. The newest chunk is kept, because it
+   * records how far the history is complete.
    */
   trim(oldest: number, keepBytes: number, tx: OverlayBatch): void {
     this.#clear(

@@ -1,4 +1,5 @@
-import type { GroupId, KeepHistory, ShardDescriptor } from "#proto";
+import type { GroupId, KeepHistory, KeyRange, ShardDescriptor } from "#proto";
+import { invariant } from "#runtime";
 import type { Engine, OverlayBatch } from "#storage";
 import type { LoggedChange } from "../store/change-log.ts";
 import type { RowWriter } from "../store/state-rows.ts";
@@ -7,7 +8,6 @@ import { Chunks } from "./chunks.ts";
 import {
   childRetention,
   extended,
-  type KeyRange,
   loadRetention,
   mergedRetention,
   putRetention,
@@ -16,8 +16,8 @@ import {
 } from "./retention.ts";
 
 /**
- * A shard's change log, for watchers. It is written only while the shard is watched (ADR 10); otherwise recording a
- * change costs one flag test.
+ * A shard's change log, for watchers. It is written only while the shard is watched (ADR 10); otherwise
+ * recording a change costs one flag test.
  */
 export class History {
   readonly #group: GroupId;
@@ -44,9 +44,7 @@ export class History {
   /** Whether retention has lapsed while chunks remain, in this shard's log or an adopted one. */
   hasLapsedChunks(nowMicros: number): boolean {
     if (this.adopted.expired(nowMicros) !== undefined) return true;
-    return (
-      this.#retention !== undefined && this.#retentionAt(nowMicros) === undefined && !this.chunks.isEmpty
-    );
+    return this.#retention !== undefined && nowMicros > this.#retention.untilMicros && !this.chunks.isEmpty;
   }
 
   /** Records a put. `row` and `value` are the key and value of the stored row. */
@@ -89,6 +87,7 @@ export class History {
     clockMicros: number,
     tx: OverlayBatch,
   ): void {
+    invariant(last <= clockMicros, "a merge follows every change of its source (R25)");
     source.checkpoint(last, tx);
     const before = this.#retentionAt(clockMicros);
     const other = { group: source.#group, retention: source.#retentionAt(last), last };
@@ -96,8 +95,11 @@ export class History {
     if (before === undefined) this.#pending = [];
     if (retention !== undefined) this.#setRetention(retention, tx);
     const log = retention && {
-      ...{ group: source.#group, into: this.#group, at: clockMicros },
-      ...{ start: ranges.source.start, end: ranges.source.end },
+      group: source.#group,
+      into: this.#group,
+      at: clockMicros,
+      start: ranges.source.start,
+      end: ranges.source.end,
       untilMicros: clockMicros + retention.keepMicros,
       retention: other.retention,
       chunks: source.chunks,
@@ -106,9 +108,7 @@ export class History {
   }
 
   #retentionAt(clockMicros: number): Retention | undefined {
-    return this.#retention !== undefined && clockMicros <= this.#retention.untilMicros
-      ? this.#retention
-      : undefined;
+    return this.#retention && clockMicros <= this.#retention.untilMicros ? this.#retention : undefined;
   }
 
   #setRetention(retention: Retention, tx: RowWriter): void {
@@ -131,7 +131,9 @@ export class History {
       return;
     }
     if (this.#pending.length > 0) {
-      this.chunks.add(this.#pending, retention.spans[0]?.from ?? 0, tx);
+      const [first] = retention.spans;
+      invariant(first !== undefined, "a retained history has a starting revision");
+      this.chunks.add(this.#pending, first.from, tx);
       this.#pending = [];
       this.#hasUpdates = true;
     }

@@ -1,19 +1,13 @@
-import { compareBytes, encode, FieldReader, type GroupId, type KeepHistory, type Position } from "#proto";
+import { encode, FieldReader, type GroupId, type KeepHistory, type KeyRange, type Position } from "#proto";
 import type { Engine } from "#storage";
 import { loadPart, type RowWriter, stateParts, stateRow } from "../store/state-rows.ts";
-
-/** A range of encoded keys. An empty `end` means no upper bound. */
-export interface KeyRange {
-  readonly start: Uint8Array;
-  readonly end: Uint8Array;
-}
 
 /** The shard's range after revision `from`, until the next span. */
 export interface Span extends KeyRange {
   readonly from: number;
 }
 
-/** A shard that was merged into this one. A watcher that has received its changes up to `last` continues after `at`. */
+/** A shard merged into this one. A watcher that has its changes up to `last` continues after `at`. */
 export interface MergedSource {
   readonly group: GroupId;
   readonly last: number;
@@ -41,8 +35,8 @@ const spansMax = 256;
 const joinedMax = 64;
 
 /**
- * Whether retention must be started or extended. A position that is returned now, or after a long poll, must stay valid
- * for the whole retention time.
+ * Whether retention must be started or extended. A position that is returned now, or after a long poll, must
+ * stay valid for the whole retention time.
  */
 export function isExtensionDue(
   retention: Retention | undefined,
@@ -121,8 +115,8 @@ function pruned(retention: Retention, clockMicros: number): Retention {
 }
 
 /**
- * Translates a watcher's position into the revision of this shard after which it continues. Returns undefined if the
- * watcher lacks changes that this shard does not have.
+ * Translates a watcher's position into the revision of this shard after which it continues. Returns undefined
+ * if the watcher lacks changes that this shard does not have.
  */
 export function revisionAt(
   { joined, origin }: Retention,
@@ -130,18 +124,13 @@ export function revisionAt(
   { revision, of }: Position,
 ): number | undefined {
   if (of === undefined || of === group) return revision;
-  // Check this before `joined`: the parent may have been merged back, but held none of this shard's keys after the split.
+  // Check this before `joined`: the parent may have been merged back, but held none of this shard's keys
+  // after the split.
   if (origin?.group === of && revision <= origin.at) return revision;
   const other = joined.findLast((known) => known.group === of);
   if (other !== undefined) return revision >= other.last ? other.at : undefined;
   // The parent has the changes up to the split.
   return origin?.group === of ? Math.min(revision, origin.at) : undefined;
-}
-
-/** Whether `range` contains all of `part`. */
-export function covers(range: KeyRange, part: KeyRange): boolean {
-  if (compareBytes(part.start, range.start) < 0) return false;
-  return range.end.length === 0 || (part.end.length > 0 && compareBytes(part.end, range.end) <= 0);
 }
 
 const format = 1;

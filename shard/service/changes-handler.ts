@@ -12,16 +12,8 @@ import {
 import type { GroupHost, ReadOutcome } from "#raft/host";
 import type { Clock } from "#runtime";
 import type { Responder } from "#transport";
-import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { LongPolls, type Waiter } from "../changes/long-polls.ts";
-import {
-  type ChangeBatch,
-  lagging,
-  type RetainedShard,
-  readAdopted,
-  readChanges,
-  resolvePosition,
-} from "../changes/reader.ts";
+import { lagging, readAdopted, readChanges, resolvePosition } from "../changes/reader.ts";
 import { isExtensionDue, waitMsMax } from "../history/retention.ts";
 import { HistoryCleaner } from "./history-cleaner.ts";
 import type { LocalShards, ReadyShard } from "./local-shards.ts";
@@ -29,8 +21,6 @@ import { noopProposal, type Proposer, retentionProposal } from "./proposer.ts";
 
 /** The timeout of ReadIndex. The caller has its own deadline. */
 const readTimeoutMs = 2_000;
-/** Caps the size of a response, whatever the request allows. */
-const responseBytesMax = 2 ** 20;
 /** Limits the memory of all long polls on this node. Each counts `waiterBytes` plus its keys. */
 const waitingBytesMax = 32 * 2 ** 20;
 const waiterBytes = 500;
@@ -53,8 +43,8 @@ interface Poll extends Waiter {
 }
 
 /**
- * Serves the long polls of watchers from the applied state of any replica. Only starting or extending retention needs
- * the leader, because that takes a log entry (ADR 10).
+ * Serves the long polls of watchers from the applied state of any replica. Only starting or extending
+ * retention needs the leader, because that takes a log entry (ADR 10).
  */
 export class ChangesHandler {
   readonly #host: GroupHost;
@@ -86,15 +76,19 @@ export class ChangesHandler {
 
   /** @throws ProtocolError if the request does not decode; no response is sent */
   handle(responder: Responder, number: number, message: Uint8Array, start: number, end: number): void {
-    const request = withCopiedKeys(decodeChangesRequest(message.subarray(start, end)));
+    const request = decodeChangesRequest(message.subarray(start, end));
     const waitMs = Math.min(request.waitMs, waitMsMax);
     const poll = {
-      ...{ request, responder, number, after: request.after },
+      request,
+      responder,
+      number,
+      after: request.after,
       group: request.shard,
       deadlineMs: this.#gate.clock.nowMs() + waitMs,
       bytes: waiterBytes + request.start.length + request.end.length,
     };
-    const serve = (): void => (isForAdoptedLog(request) ? this.#serveAdopted(poll) : this.#prepare(poll));
+    const { log = request.shard } = request;
+    const serve = (): void => (log === request.shard ? this.#prepare(poll) : this.#serveAdopted(poll, log));
     if (!this.#needsReadIndex(request)) return serve();
     this.#host.read(request.shard, { lease: false, timeoutMs: readTimeoutMs }, (outcome) => {
       if (outcome.kind === "ready") serve();
@@ -103,25 +97,25 @@ export class ChangesHandler {
   }
 
   /**
-   * A lagging replica does not know the present revision, the shard's range at a later revision than its own, or whether
-   * the shard has adopted a log.
+   * A lagging replica does not know the present revision, the shard's range at a later revision than its own,
+   * or whether the shard has adopted a log.
    */
   #needsReadIndex(request: ChangesRequest): boolean {
     const machine = this.#shards.get(request.shard)?.machine;
     if (request.after === undefined) return true;
     if (machine === undefined || request.log === undefined) return false;
-    if (isForAdoptedLog(request)) return machine.history.adopted.find(request.log) === undefined;
+    if (request.log !== request.shard) return machine.history.adopted.find(request.log) === undefined;
     return request.after.revision > machine.clockMicros;
   }
 
-  #serveAdopted(poll: Poll): void {
+  #serveAdopted(poll: Poll, source: GroupId): void {
     const { request, group } = poll;
     const shard = this.#shards.get(group);
     if (shard === undefined) return respond(poll, this.#redirect(poll));
     if (this.#isInstalling(group)) return respond(poll, installing);
     if (this.#gate.clockBad()) return respond(poll, skewed);
     const { machine, descriptor } = shard;
-    const log = machine.history.adopted.find(request.log ?? group);
+    const log = machine.history.adopted.find(source);
     const { version } = descriptor.epoch;
     if (log !== undefined) respond(poll, readAdopted(machine, log, request, this.#gate.clock.wallMicros()));
     else if (version < request.version) respond(poll, lagging);
@@ -169,42 +163,37 @@ export class ChangesHandler {
   /** Responds to the poll or leaves it waiting. */
   #check(poll: Poll): void {
     const { request, deadlineMs } = poll;
-    const retained = this.#retained(poll);
-    if ("kind" in retained) return respond(poll, retained);
-    const { shard } = retained;
-    // Checked each time: the poll may have waited for a split whose revision another replica had already returned.
-    const place = resolvePosition(retained, request, poll.after ?? { revision: shard.clockMicros });
+    const local = this.#shards.get(poll.group);
+    if (local === undefined) return respond(poll, this.#redirect(poll));
+    if (this.#isInstalling(poll.group)) return respond(poll, installing);
+    const { machine: shard, descriptor } = local;
+    const { retention, chunks } = shard.history;
+    const { clockMicros } = shard;
+    if (retention === undefined || retention.untilMicros < clockMicros)
+      return respond(poll, redirectToLeader(local));
+    const after = poll.after ?? { revision: clockMicros };
+    // Checked each time: the poll may have waited for a split that another replica had already passed.
+    const place = resolvePosition({ shard, descriptor, retention }, request, after);
     if (typeof place !== "number") return respond(poll, place);
     const { clock } = this.#gate;
-    const batch = readChanges(retained, request, place, clock.wallMicros());
-    if ("kind" in batch) return respond(poll, batch);
+    const batch = readChanges({ retention, chunks, clockMicros }, request, place, clock.wallMicros());
+    if (batch.kind !== "changes") return respond(poll, batch);
     const { changes, upTo, more, isLast } = batch;
     poll.after = { revision: upTo };
     // A merge target continues from the end of the source's history, so a frozen shard reports that position.
     const isEnd = isLast || (shard.frozen !== undefined && upTo > place);
     const isAtOnce = request.after === undefined || request.floor;
-    if (changes.length > 0 || more || isEnd || isAtOnce) return respondWithChanges(poll, retained, batch);
+    const result = descriptor.epoch.version === request.version ? batch : { ...batch, shard: descriptor };
+    if (changes.length > 0 || more || isEnd || isAtOnce) return respond(poll, result);
     if (clock.nowMs() < deadlineMs) return this.#wait(poll);
     const { isLeader, leaderNode } = shard.leadership;
-    if (isLeader || leaderNode !== undefined) respondWithChanges(poll, retained, batch);
+    if (isLeader || leaderNode !== undefined) respond(poll, result);
     else respond(poll, notNow("this replica has no leader and may be stale"));
   }
 
   #wait(poll: Poll): void {
     if (this.#polls.bytes + poll.bytes <= waitingBytesMax) this.#polls.add(poll);
     else respond(poll, notNow("too many watchers on this node"));
-  }
-
-  /** Returns the shard's applied state, or a rejection if it cannot serve changes. */
-  #retained(poll: Poll): RetainedShard<ShardStateMachine> | ChangesResult {
-    const shard = this.#shards.get(poll.group);
-    if (shard === undefined) return this.#redirect(poll);
-    const { machine, descriptor } = shard;
-    const retention = machine.history.retention;
-    if (this.#isInstalling(poll.group)) return installing;
-    if (retention === undefined || retention.untilMicros < machine.clockMicros)
-      return redirectToLeader(shard);
-    return { shard: machine, descriptor, retention };
   }
 
   /** Names the shard that now holds the keys. A merge target is on the same nodes as its source. */
@@ -223,36 +212,12 @@ export class ChangesHandler {
 const installing = notNow("this replica is installing a snapshot");
 const skewed = notNow("this node's clock is skewed");
 
-function isForAdoptedLog({ log, shard }: ChangesRequest): boolean {
-  return log !== undefined && log !== shard;
-}
-
 function notNow(detail: string, leader?: NodeId): ChangesResult {
   return leader === undefined ? { kind: "not_now", detail } : { kind: "not_now", detail, leader };
 }
 
 function redirectToLeader({ machine }: ReadyShard): ChangesResult {
   return notNow("only the shard's leader can start or extend its change log", machine.leadership.leaderNode);
-}
-
-/** Copies the keys, because views would retain the whole message. */
-function withCopiedKeys(request: ChangesRequest): ChangesRequest {
-  const { start, end, maxBytes } = request;
-  return {
-    ...request,
-    start: start.slice(),
-    end: end.slice(),
-    maxBytes: Math.min(maxBytes, responseBytesMax),
-  };
-}
-
-function respondWithChanges(
-  poll: Poll,
-  { descriptor }: RetainedShard<ShardStateMachine>,
-  { changes, upTo, more }: ChangeBatch,
-): void {
-  const shard = descriptor.epoch.version === poll.request.version ? {} : { shard: descriptor };
-  respond(poll, { kind: "changes", changes, upTo, more, ...shard });
 }
 
 function respond({ responder, number }: Poll, result: ChangesResult): void {

@@ -8,8 +8,8 @@ const pollEveryMs = 60_000;
 const sliceEveryMs = 100;
 
 /**
- * Proposes no-op entries in shards whose retention has lapsed. Chunks are deleted only while entries are applied, so an
- * idle shard would otherwise keep them permanently.
+ * Proposes no-op entries in shards whose retention has lapsed. Chunks are deleted only while entries are
+ * applied, so an idle shard would otherwise keep them permanently.
  */
 export class HistoryCleaner {
   readonly #shards: LocalShards;
