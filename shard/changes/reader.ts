@@ -72,7 +72,7 @@ export function readAdopted(
 
 /** Finds a position in the log of `group`, or names the log that has the changes after it. */
 function placeIn(
-  { history, clockMicros }: ShardState,
+  { history }: ShardState,
   group: GroupId,
   retention: Retention,
   request: ChangesRequest,
@@ -89,10 +89,11 @@ function placeIn(
   const span = spans.findLast(({ from }) => place !== undefined && from <= place);
   if (place !== undefined && (place >= until || (span !== undefined && containsRange(span, request))))
     return place;
-  const [first] = spans;
-  if (span === undefined && origin !== undefined && first !== undefined && containsRange(first, request))
+  const [first, last] = [spans[0], spans.at(-1)];
+  invariant(first !== undefined && last !== undefined, "a retained history has a starting revision");
+  if (span === undefined && origin !== undefined && containsRange(first, request))
     return { kind: "before", ...origin };
-  return { kind: "compacted", since: (span === undefined ? first : spans.at(-1))?.from ?? clockMicros };
+  return { kind: "compacted", since: (span === undefined ? first : last).from };
 }
 
 /** Rejects a range that this shard does not hold completely. */
@@ -103,8 +104,9 @@ function redirectToHolder(
 ): ChangesRejection {
   if (request.version > own.epoch.version) return lagging;
   const { version, keyspace, start } = request;
-  const missing = shard.holds(keyspace, start) ? own.end : start;
-  return { kind: "epoch_mismatch", current: shard.mismatch(version, keyspace, missing) ?? [own] };
+  const current = shard.mismatch(version, keyspace, shard.holds(keyspace, start) ? own.end : start);
+  invariant(current !== undefined, "a range that a shard does not hold has a key outside the shard");
+  return { kind: "epoch_mismatch", current };
 }
 
 /** A change log that is complete up to revision `clockMicros`. */

@@ -15,21 +15,17 @@ export class HistoryCleaner {
   readonly #shards: LocalShards;
   readonly #clock: Clock;
   readonly #proposeNoop: (group: GroupId) => void;
-  #cancel: Cancel = () => {};
+  #cancel: Cancel;
 
   constructor(shards: LocalShards, clock: Clock, proposeNoop: (group: GroupId) => void) {
     this.#shards = shards;
     this.#clock = clock;
     this.#proposeNoop = proposeNoop;
-    this.#schedule(pollEveryMs);
+    this.#cancel = clock.after(pollEveryMs, () => this.#poll());
   }
 
   close(): void {
     this.#cancel();
-  }
-
-  #schedule(ms: number): void {
-    this.#cancel = this.#clock.after(ms, () => this.#poll());
   }
 
   #poll(): void {
@@ -37,7 +33,7 @@ export class HistoryCleaner {
     const lapsed = this.#shards
       .led()
       .filter((group) => this.#shards.find(group)?.machine.history.hasLapsedChunks(nowMicros));
-    this.#schedule(lapsed.length > 0 ? sliceEveryMs : pollEveryMs);
+    this.#cancel = this.#clock.after(lapsed.length > 0 ? sliceEveryMs : pollEveryMs, () => this.#poll());
     for (const group of lapsed) this.#proposeNoop(group);
   }
 }

@@ -22,8 +22,15 @@ let fixture: ClusterFixture;
 function question(part: Partial<ChangesRequest> = {}): ChangesRequest {
   const { epoch, start, end } = fixture.shard(part.shard ?? group);
   return {
-    ...{ shard: group, version: epoch.version, keyspace: 1, start, end },
-    ...{ values: true, floor: false, waitMs: 1_000, maxBytes: 10_000 },
+    shard: group,
+    version: epoch.version,
+    keyspace: 1,
+    start,
+    end,
+    values: true,
+    floor: false,
+    waitMs: 1_000,
+    maxBytes: 10_000,
     ...part,
   };
 }
@@ -55,7 +62,9 @@ function split(at: string, child: GroupId): void {
   const { epoch, replicas } = fixture.shard(group);
   const made = replicas.map((r) => ({ parent: r.replicaId, child: fixture.cluster.newReplica() }));
   const order: SplitCommand = {
-    ...{ expected: epoch, partition: "range", boundaries: [Buffer.from(at)] },
+    expected: epoch,
+    partition: "range",
+    boundaries: [Buffer.from(at)],
     children: [{ id: child, replicas: made }],
   };
   let isDone = false;
@@ -222,6 +231,62 @@ it("removing a replica ends its waiting polls", () => {
   fixture.cluster.node(3).host.destroy(group, () => {});
   fixture.cluster.run(100);
   expect(reply()).toEqual({ kind: "no_replica" });
+});
+
+const notNow = (detail: string): object => ({ kind: "not_now", detail: expect.stringContaining(detail) });
+
+it("R27: a replica serves no poll for a newer epoch, and finds no log that it has not adopted", () => {
+  split("m", 2);
+  const after = now();
+  const { version } = fixture.shard(group).epoch;
+  for (const part of [{ log: group }, { log: 9 }, { end: none }])
+    expect(ask(1, { ...part, after, version: version + 1 })).toMatchObject(notNow("not yet applied"));
+  expect(ask(1, { after, log: 9 })).toEqual({ kind: "no_log", version });
+  expect(ask(1, { after, log: 9, version: version - 1 })).toMatchObject({ kind: "epoch_mismatch" });
+  expect(ask(4, { after, log: 9 })).toEqual({ kind: "no_replica" });
+});
+
+it("R25: a node with a skewed clock serves no poll", () => {
+  const after = now();
+  fixture.cluster.node(2).service.setClockBad(true);
+  for (const log of [group, 9]) expect(ask(2, { after, log })).toMatchObject(notNow("skewed"));
+});
+
+it("R27: a frozen shard neither confirms a route nor starts a history", () => {
+  split("m", 2);
+  fixture.lead(2, 1);
+  const { cluster } = fixture;
+  const freeze = { kind: "freeze", operation: 1, target: group, expected: fixture.shard(2).epoch } as const;
+  cluster.wait("the freeze", (done) => cluster.node(1).service.merge(2, freeze, done));
+  expect(ask(1, { shard: 2, log: 2 })).toMatchObject(notNow("being merged"));
+  expect(ask(1, { shard: 2, after: { revision: 1 } })).toMatchObject(notNow("start or extend"));
+});
+
+it("a poll whose no-op entry is lost with the leadership is rejected", () => {
+  const after = now();
+  const { cluster } = fixture;
+  cluster.network.partition(["n1"], ["n2", "n3", "n4"]);
+  const reply = wait(1, { after, floor: true });
+  cluster.run(5_000);
+  cluster.network.heal();
+  cluster.until("a response", () => reply() !== undefined);
+  expect(reply()).toMatchObject(notNow("leadership was lost"));
+});
+
+it("R4: a replica that installs a snapshot serves no poll", () => {
+  const after = now();
+  const { cluster } = fixture;
+  cluster.network.partition(["n3"], ["n1", "n2", "n4"]);
+  for (let i = 0; i < 20; i++) fixture.put(group, `k${i}`, "x".repeat(4_000));
+  cluster.network.heal();
+  cluster.until("the install", () => cluster.node(3).host.view(group)?.installing === true);
+  expect(ask(3, { after })).toMatchObject(notNow("installing"));
+});
+
+it("R41: the memory of waiting polls is limited", () => {
+  const part = { after: now(), start: Buffer.alloc(17 * 2 ** 20) };
+  expect(wait(1, part)()).toBeUndefined();
+  expect(wait(1, part)()).toMatchObject(notNow("too many watchers"));
 });
 
 describe("with a window of a second", () => {

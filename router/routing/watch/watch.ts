@@ -59,7 +59,7 @@ export interface WatchSpec {
   readonly timeoutMs: number;
 }
 
-/** A watch passes through these states in order, and may skip any but the last. */
+/** A watch starts in one of the first two states, continues in order, and can be closed in any. */
 type WatchState =
   /**
    * The token lists a shard that has no selected keys by the routes, so a split or merge lies between the
