@@ -3,7 +3,7 @@ import { invariant } from "#runtime";
 import { ChangesPoll, type Poll, type PollResult, type PollScope } from "./changes-poll.ts";
 import type { Feed, Feeds, Subscriber } from "./feed.ts";
 import { pollEarlierLog } from "./log-poll.ts";
-import type { CursorPosition, WatchPosition } from "./position.ts";
+import type { CursorPosition, WatchPosition } from "./position-tracker.ts";
 import type { Selection } from "./selection.ts";
 
 /** Size limit of a response to a cursor's own poll. */

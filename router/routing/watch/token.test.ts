@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { originMin } from "../routes/origin.ts";
-import { listedShardsMax } from "./position.ts";
+import { listedShardsMax } from "./position-tracker.ts";
 import { fingerprintBytes } from "./selection.ts";
 import { decodeToken, encodeToken, tokenCharsMax } from "./token.ts";
 

@@ -1,7 +1,7 @@
 import { ByteReader, ByteWriter, type GroupId, ProtocolError } from "#proto";
 import { originMin } from "../routes/origin.ts";
 import type { KeyPosition } from "./key-iterator.ts";
-import type { WatchPosition } from "./position.ts";
+import type { WatchPosition } from "./position-tracker.ts";
 import { fingerprintBytes } from "./selection.ts";
 
 export const tokenCharsMax = 2_048;

@@ -16,7 +16,7 @@ import { continuedIn, divided, isTiling, joined } from "./cursor-layout.ts";
 import type { Feeds } from "./feed.ts";
 import { InitialState } from "./initial-state.ts";
 import { KeyIterator } from "./key-iterator.ts";
-import { listedShardsMax, PositionTracker, sharesShard } from "./position.ts";
+import { listedShardsMax, PositionTracker, sharesShard } from "./position-tracker.ts";
 import { hullOf, type Selection } from "./selection.ts";
 import { type CursorOwner, type CursorStart, ShardCursor } from "./shard-cursor.ts";
 import { encodeToken, type TokenContent } from "./token.ts";
