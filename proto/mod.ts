@@ -158,7 +158,6 @@ export {
 } from "./log/commit-response.ts";
 export {
   addressFields,
-  type BranchFailure,
   type BranchTrial,
   type CommitStep,
   type CountedRange,
@@ -265,27 +264,37 @@ export {
   splitTag,
 } from "./log/split.ts";
 export {
+  type Branch,
   dateMsMax,
   decodeTxn,
+  emptyTxn,
   encodeTxn,
+  hasBasicEncoding,
   type Lifetime,
+  lifetimeOf,
   markKeepMs,
   marksSince,
+  type PutOp,
+  type TouchOp,
   type Txn,
   type TxnCompare,
   type TxnOp,
   ttlMsMax,
+  txnItems,
   txnKeys,
   txnMinClusterVersion,
   txnOpsMax,
+  txnsSince,
 } from "./log/txn.ts";
 export {
+  type BranchFailure,
   decodeTxnResponse,
   encodeTxnResponse,
   type IdempotencyRejection,
   type TxnOpFailure,
   type TxnOpRejection,
   type TxnOpResult,
+  type TxnOpSuccess,
   type TxnResponse,
   type TxnResult,
 } from "./log/txn-result.ts";

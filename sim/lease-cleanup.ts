@@ -1,4 +1,4 @@
-import { type LeaseId, leaseRowKey, noBytes, systemKeyspace } from "#proto";
+import { emptyTxn, type LeaseId, leaseRowKey, noBytes, systemKeyspace } from "#proto";
 import type { Failure, ReadOutcome, Router, TxnOutcome, TxnRequest } from "#router/routing";
 import { invariant } from "#runtime";
 import type { SimCluster } from "./cluster/cluster.ts";
@@ -90,10 +90,10 @@ export class LeaseCleanupCheck {
     const granted = this.#all("leases are granted", Array<typeof grant>(leaseCount).fill(grant));
     const leases = granted.flatMap((outcome) => (outcome.kind === "granted" ? outcome.lease : []));
     const value = { value: noBytes, contentType: "" };
-    const steps = leases.map(
+    const ops = leases.map(
       (lease, at) => ({ kind: "put", keyspace, key: keyAt(at), ...value, lease }) as const,
     );
-    this.#execute("keys are attached", steps);
+    this.#execute("keys are attached", ops);
     return leases;
   }
 
@@ -117,8 +117,8 @@ export class LeaseCleanupCheck {
     );
   }
 
-  #execute(what: string, steps: TxnRequest["steps"]): void {
-    const intent = { keyspace: systemKeyspace, program: { guards: [], steps, otherwise: [] }, timeoutMs };
+  #execute(what: string, ops: TxnRequest["then"]): void {
+    const intent = { keyspace: systemKeyspace, txn: { ...emptyTxn, then: ops }, timeoutMs };
     this.#all<TxnOutcome>(what, [(router, done) => router.execute(intent, done)]);
   }
 

@@ -1,5 +1,5 @@
-import { type ClientWrite, encodeKey } from "#proto";
-import { executeSteps } from "#router/routing";
+import { type ClientWrite, emptyTxn, encodeKey } from "#proto";
+import { executeOps } from "#router/routing";
 import { invariant, type Random } from "#runtime";
 import type { Member, PathCluster } from "./cluster.ts";
 
@@ -133,20 +133,20 @@ export class Clients {
     const target = { keyspace: "default", key: this.#keys[at] as Uint8Array, timeoutMs: this.#timeoutMs };
     if (operation === "txn") {
       const { key, ...rest } = target;
-      const steps = [{ kind: "put", key, value: this.#values[0] as Uint8Array, contentType: "" }] as const;
-      const program = { guards: [{ kind: "exists", key, exists: true }], steps, otherwise: [] } as const;
-      router.execute({ ...rest, program }, ({ kind }) => {
-        invariant(kind === "ran", `a transaction runs; got ${kind}`);
+      const ops = [{ kind: "put", key, value: this.#values[0] as Uint8Array, contentType: "" }] as const;
+      const txn = { ...emptyTxn, if: [{ kind: "exists", key, exists: true }], then: ops } as const;
+      router.execute({ ...rest, txn }, ({ kind }) => {
+        invariant(kind === "applied", `a transaction runs; got ${kind}`);
         done();
       });
       return;
     }
     if (operation !== "get" && operation !== "stale") {
       const value = this.#values[at % this.#values.length] as Uint8Array;
-      const steps = [{ kind: "put", key: target.key, value, contentType: "" }] as const;
+      const ops = [{ kind: "put", key: target.key, value, contentType: "" }] as const;
       const id = operation === "put-keyed" ? this.#random.hex(18) : undefined;
       const client = operation === "put-session" ? this.#nextWrite(member) : undefined;
-      executeSteps(router, { ...target, steps, id, client }, ({ kind }) => {
+      executeOps(router, { ...target, ops, id, client }, ({ kind }) => {
         if (client !== undefined) this.#unanswered.delete(client.sequence);
         invariant(kind === "put", `a put succeeds; got ${kind}`);
         done();

@@ -1,5 +1,5 @@
 import { ProtocolError } from "#proto";
-import type { StepOutcome } from "#router/routing";
+import type { OpOutcome } from "#router/routing";
 import { type Logger, type Random, seededRandom, silentLogger } from "#runtime";
 import type { AssembledNode } from "../mod.ts";
 import { TestCluster } from "../testing/cluster.ts";
@@ -97,7 +97,7 @@ class Writes {
 
   start(key: string, through: AssembledNode): void {
     this.inFlight += 1;
-    const done = ({ kind }: StepOutcome): void => {
+    const done = ({ kind }: OpOutcome): void => {
       this.inFlight -= 1;
       if (kind === "put") this.acknowledged.push(key);
     };

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { encodeConfContext } from "#proto";
-import type { StepOutcome } from "#router/routing";
+import type { OpOutcome } from "#router/routing";
 import { type Random, seededRandom } from "#runtime";
 import { Cluster } from "../testing/recovery.ts";
 import { planRecovery, type Recovery, RecoveryError } from "./plan.ts";
@@ -22,7 +22,7 @@ function load(c: Cluster): { readonly written: Acknowledged[]; end: () => void }
     if (isOver || through === undefined) return;
     sequence += 1;
     const key = `key-${sequence % 400}`;
-    const done = (outcome: StepOutcome): void => {
+    const done = (outcome: OpOutcome): void => {
       if (outcome.kind === "put") written.push({ key, revision: outcome.revision });
       c.clock.after(5, next);
     };

@@ -1,6 +1,6 @@
 import { compareBytes, type ShardDescriptor, tiles } from "#proto";
 import { VirtualCluster } from "#raft/host/testing";
-import { executeSteps, type ReadOutcome, type StepOutcome } from "#router/routing";
+import { executeOps, type OpOutcome, type ReadOutcome } from "#router/routing";
 import { invariant, silentLogger } from "#runtime";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import type { BootstrapSpec } from "../identity/identity.ts";
@@ -144,7 +144,7 @@ export class TestCluster extends VirtualCluster<string> {
     return this.wait(operation, (done) => through.router.admin({ operation, parameters }, 5_000, done));
   }
 
-  put(key: string, value: Uint8Array | string = key, through: AssembledNode = this.any): StepOutcome {
+  put(key: string, value: Uint8Array | string = key, through: AssembledNode = this.any): OpOutcome {
     return this.wait(`put ${key}`, (done) => this.write(key, value, done, through));
   }
 
@@ -152,12 +152,12 @@ export class TestCluster extends VirtualCluster<string> {
   write(
     key: string,
     value: Uint8Array | string,
-    done: (outcome: StepOutcome) => void,
+    done: (outcome: OpOutcome) => void,
     through: AssembledNode = this.any,
   ): void {
     const bytes = typeof value === "string" ? Buffer.from(value) : value;
     const put = { kind: "put", key: Buffer.from(key), value: bytes, contentType: "text/plain" } as const;
-    executeSteps(through.router, { keyspace: "default", steps: [put], timeoutMs: 5_000 }, done);
+    executeOps(through.router, { keyspace: "default", ops: [put], timeoutMs: 5_000 }, done);
   }
 
   get(key: string, through: AssembledNode = this.any): ReadOutcome {

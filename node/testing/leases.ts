@@ -1,4 +1,4 @@
-import { leaseRowKey, systemKeyspace } from "#proto";
+import { emptyTxn, leaseRowKey, systemKeyspace } from "#proto";
 import type { TxnOutcome, TxnRequest } from "#router/routing";
 import type { AssembledNode, AssembleOptions } from "../mod.ts";
 import { TestCluster } from "./cluster.ts";
@@ -7,7 +7,7 @@ type Leases = AssembledNode["router"]["leases"];
 type OutcomeOf<Method extends "grant" | "renew" | "revoke" | "show" | "list"> = Parameters<
   Parameters<Leases[Method]>[1]
 >[0];
-export type Op = TxnRequest["steps"][number];
+export type Op = TxnRequest["then"][number];
 
 export const timeoutMs: number = 5_000;
 export const hourMs = 3_600_000;
@@ -44,28 +44,28 @@ export class LeaseCluster extends TestCluster {
   }
 
   send(
-    program: Partial<TxnRequest>,
+    txn: Partial<TxnRequest>,
     done: (outcome: TxnOutcome) => void,
     id?: string,
     through: AssembledNode = this.any,
   ): void {
-    const whole = { guards: [], steps: [], otherwise: [], ...program };
-    through.router.execute({ keyspace: "default", program: whole, id, timeoutMs }, done);
+    const whole = { ...emptyTxn, ...txn };
+    through.router.execute({ keyspace: "default", txn: whole, id, timeoutMs }, done);
   }
 
-  execute(program: Partial<TxnRequest>, id?: string): TxnOutcome {
-    return this.wait("the transaction", (done) => this.send(program, done, id));
+  execute(txn: Partial<TxnRequest>, id?: string): TxnOutcome {
+    return this.wait("the transaction", (done) => this.send(txn, done, id));
   }
 
   attach(lease: string, keys: readonly string[], id?: string): TxnOutcome {
-    return this.execute({ steps: keys.map((key) => put(key, { lease })) }, id);
+    return this.execute({ then: keys.map((key) => put(key, { lease })) }, id);
   }
 
   /** The keys that exist, read in one transaction. */
   present(keys: readonly string[]): readonly string[] {
-    const outcome = this.execute({ steps: keys.map((key) => ({ kind: "get", key: Buffer.from(key) })) });
-    if (outcome.kind === "failed" || outcome.answer.kind !== "done") throw new Error(JSON.stringify(outcome));
-    const { results } = outcome.answer;
+    const outcome = this.execute({ then: keys.map((key) => ({ kind: "get", key: Buffer.from(key) })) });
+    if (outcome.kind !== "applied") throw new Error(JSON.stringify(outcome));
+    const { results } = outcome;
     return keys.filter((_, i) => results[i]?.kind === "found");
   }
 
@@ -82,5 +82,5 @@ export class LeaseCluster extends TestCluster {
   }
 }
 
-export const applied = { kind: "ran", answer: { kind: "done", succeeded: true } } as const;
+export const applied = { kind: "applied", succeeded: true } as const;
 export const noSuchLease = { kind: "failed", code: "no_such_lease", outcome: "not_applied" } as const;

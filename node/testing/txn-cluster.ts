@@ -1,19 +1,19 @@
 /** A cluster and builders for tests of transactions over several shards. @module */
-import type { CommitStep, TxnOp } from "#proto";
+import { type CommitStep, emptyTxn, type TxnOp } from "#proto";
 import type { TxnIntent, TxnOutcome, TxnRequest } from "#router/routing";
 import { silentLogger } from "#runtime";
 import { type AssembledRouter, assembleRouter } from "../assembly/router.ts";
 import { TestCluster } from "./cluster.ts";
 
 export const bytes = (text: string): Buffer => Buffer.from(text);
-export const add = (key: string, by = 1, keyspace?: string): TxnRequest["steps"][number] => ({
+export const add = (key: string, by = 1, keyspace?: string): TxnRequest["then"][number] => ({
   kind: "increment",
   key: bytes(key),
   by,
   keyspace,
 });
 export const get = (key: string): TxnOp => ({ kind: "get", key: bytes(key) });
-export const of = (...steps: TxnOp[]): TxnRequest => ({ guards: [], steps, otherwise: [] });
+export const of = (...ops: TxnOp[]): TxnRequest => ({ ...emptyTxn, then: ops });
 
 /** Three nodes and a stateless router. The keys `a` and `z` are in different shards. */
 export class TxnCluster extends TestCluster {
@@ -45,12 +45,12 @@ export class TxnCluster extends TestCluster {
     this.until(`${shards} shards`, () => this.model?.shards.size === shards && this.isHealthy);
   }
 
-  begin(program: TxnRequest, more: Partial<TxnIntent>, done: (outcome: TxnOutcome) => void): void {
-    this.front.router.execute({ keyspace: "default", program, timeoutMs: 5_000, ...more }, done);
+  begin(txn: TxnRequest, more: Partial<TxnIntent>, done: (outcome: TxnOutcome) => void): void {
+    this.front.router.execute({ keyspace: "default", txn, timeoutMs: 5_000, ...more }, done);
   }
 
-  execute(program: TxnRequest, more: Partial<TxnIntent> = {}): TxnOutcome {
-    return this.wait("the transaction", (done) => this.begin(program, more, done));
+  execute(txn: TxnRequest, more: Partial<TxnIntent> = {}): TxnOutcome {
+    return this.wait("the transaction", (done) => this.begin(txn, more, done));
   }
 
   values(...keys: string[]): (string | undefined)[] {

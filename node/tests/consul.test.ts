@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished, vi } from "vitest";
-import { leaseRowKey, snapshotsSince, systemKeyspace, type TxnOp } from "#proto";
+import { emptyTxn, leaseRowKey, snapshotsSince, systemKeyspace, type TxnOp } from "#proto";
 import { ConsulService } from "#router/compat";
 import { HttpServer } from "#router/http";
 import type { TxnOutcome } from "#router/routing";
@@ -100,10 +100,10 @@ class Fixture extends TestCluster {
   }
 
   /** Writes through the third node, and not through Consul's API. */
-  async commit(steps: readonly TxnOp[], keyspace = "consul"): Promise<void> {
-    const intent = { keyspace, program: { guards: [], steps, otherwise: [] }, timeoutMs: 5_000 };
+  async commit(ops: readonly TxnOp[], keyspace = "consul"): Promise<void> {
+    const intent = { keyspace, txn: { ...emptyTxn, then: ops }, timeoutMs: 5_000 };
     const outcome = await new Promise<TxnOutcome>((done) => this.node("n3").router.execute(intent, done));
-    expect(outcome).toMatchObject({ answer: { kind: "done" } });
+    expect(outcome).toMatchObject({ kind: "applied" });
   }
 
   /** Runs `work` while each of the writers repeats its write. */
@@ -254,9 +254,9 @@ describe("R73: a transaction over a tree is serializable", () => {
   it("DELETE ?recurse is one transaction if the tree fits one, and deletes a larger tree too", async () => {
     const f = await new Fixture().listen();
     await f.settle(f.commit(numbers(600).map((i) => put(`t/${i}`))));
-    const programs = vi.spyOn(f.node("n1").router, "execute");
+    const txns = vi.spyOn(f.node("n1").router, "execute");
     expect(await f.settle(f.send("DELETE", "kv/t/?recurse"))).toEqual({ status: 200, text: "true" });
-    expect(programs.mock.calls.map(([{ program }]) => program.steps.length)).toEqual([600]);
+    expect(txns.mock.calls.map(([{ txn }]) => txn.then.length)).toEqual([600]);
     expect(await f.keys("t/")).toEqual([]);
     for (const part of ["a", "b"]) await f.settle(f.commit(numbers(600).map((i) => put(`t/${part}${i}`))));
     await f.settle(f.commit([put("other"), put("t".repeat(4_096), Buffer.alloc(1))]));

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import type { TxnOp } from "#proto";
+import { emptyTxn, type TxnOp } from "#proto";
 import type { TxnOutcome } from "#router/routing";
 import { TestCluster } from "../testing/cluster.ts";
 
@@ -8,21 +8,21 @@ const keyOf = (n: number): string => `key-${String(n).padStart(5, "0")}`;
 const latestMs = 1_000;
 
 class Cluster extends TestCluster {
-  execute(...steps: readonly TxnOp[]): TxnOutcome {
-    const intent = { keyspace: "default", program: { guards: [], steps, otherwise: [] }, timeoutMs: 5_000 };
+  execute(...ops: readonly TxnOp[]): TxnOutcome {
+    const intent = { keyspace: "default", txn: { ...emptyTxn, then: ops }, timeoutMs: 5_000 };
     return this.wait("the transaction", (done) => this.any.router.execute(intent, done));
   }
 
   putFor(ttlMs: number, ...keys: readonly string[]): void {
     const value = Buffer.from("v");
-    const steps = keys.map((key) => ({
+    const ops = keys.map((key) => ({
       kind: "put" as const,
       key: Buffer.from(key),
       value,
       contentType: "",
-      ttlMs,
+      lifetime: { kind: "for", ms: ttlMs } as const,
     }));
-    expect(this.execute(...steps)).toMatchObject({ kind: "ran", answer: { kind: "done" } });
+    expect(this.execute(...ops)).toMatchObject({ kind: "applied" });
   }
 
   /** How many of the keys exist. */

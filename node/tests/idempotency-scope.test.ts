@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
-import { batchIdempotencyKey, type ClientWrite, idempotencyKeyOf, slotBytes } from "#proto";
+import { batchIdempotencyKey, type ClientWrite, emptyTxn, idempotencyKeyOf, slotBytes } from "#proto";
 import {
-  executeSteps,
-  leaseGuard,
-  type StepOutcome,
+  executeOps,
+  leaseCondition,
+  type OpOutcome,
   type TxnOutcome,
   type TxnRequest,
 } from "#router/routing";
@@ -24,21 +24,20 @@ const increment = (key: string, keyspace?: string): Op => ({
 
 class Cluster extends LeaseCluster {
   request(
-    program: Partial<TxnRequest>,
+    txn: Partial<TxnRequest>,
     identity: Identity,
     through = this.any,
     keyspace = "default",
   ): TxnOutcome {
-    const whole = { guards: [], steps: [], otherwise: [], ...program };
+    const whole = { ...emptyTxn, ...txn };
     return this.wait("the request", (done) =>
-      through.router.execute({ keyspace, program: whole, ...identity, timeoutMs }, done),
+      through.router.execute({ keyspace, txn: whole, ...identity, timeoutMs }, done),
     );
   }
 
   counter(key: string, keyspace?: string): number | undefined {
-    const outcome = this.execute({ steps: [{ kind: "get", key: Buffer.from(key), keyspace }] });
-    const result =
-      outcome.kind === "ran" && outcome.answer.kind === "done" ? outcome.answer.results[0] : undefined;
+    const outcome = this.execute({ then: [{ kind: "get", key: Buffer.from(key), keyspace }] });
+    const result = outcome.kind === "applied" ? outcome.results[0] : undefined;
     return result?.kind === "found" ? Number(Buffer.from(result.stored.value)) : undefined;
   }
 
@@ -62,9 +61,9 @@ class Cluster extends LeaseCluster {
     const node = this.node(name);
     const { sender } = node.router.transactions;
     const send = sender.send.bind(sender);
-    sender.send = (target, step, timeout, done, identity) => {
-      if (step.kind !== "decide" || !/^(claim|look-up)/.test(step.txnId))
-        return send(target, step, timeout, done, identity);
+    sender.send = (target, op, timeout, done, identity) => {
+      if (op.kind !== "decide" || !/^(claim|look-up)/.test(op.txnId))
+        return send(target, op, timeout, done, identity);
       done({ kind: "responded", response: { kind: "read_limit" }, attempts: 0 });
     };
     return node;
@@ -78,24 +77,24 @@ describe("R70: the scope of an idempotency key is the first data key", () => {
 
   it.each(["default", "left"])("in %s, no two of these requests both apply under one key", (keyspace) => {
     const variants = (paid: Op): Partial<TxnRequest>[] => [
-      { steps: [paid, put("worker", { lease: a })] },
-      { steps: [paid, put("worker", { lease: b })] },
-      { steps: [paid, put("worker")] },
-      { steps: [paid], isSeries: true },
-      { guards: [leaseGuard(a)], steps: [paid] },
-      { steps: [paid, put("worker", { keyspace: "right" })] },
-      { steps: [paid, put("worker", { keyspace: "right", lease: a })] },
-      { steps: [paid, put("worker", { keyspace: "right" }), put("worker", { keyspace: "default" })] },
+      { then: [paid, put("worker", { lease: a })] },
+      { then: [paid, put("worker", { lease: b })] },
+      { then: [paid, put("worker")] },
+      { then: [paid], mode: "independent" },
+      { if: [leaseCondition(a)], then: [paid] },
+      { then: [paid, put("worker", { keyspace: "right" })] },
+      { then: [paid, put("worker", { keyspace: "right", lease: a })] },
+      { then: [paid, put("worker", { keyspace: "right" }), put("worker", { keyspace: "default" })] },
     ];
     for (const first of variants(increment("")).keys()) {
       const [key, identity] = [`paid-${first}`, { id: `order-${keyspace}-${first}` }];
       const all = variants(increment(key));
       const send = (at: number): TxnOutcome =>
         cluster.request(all[at] ?? {}, identity, cluster.node(`n${1 + (at % 3)}`), keyspace);
-      expect(send(first)).toMatchObject({ kind: "ran", replayed: false });
+      expect(send(first)).toMatchObject({ kind: "applied", replayed: false });
       for (const at of all.keys())
         expect(send(at), `${first}, then ${at}`).toMatchObject(
-          at === first ? { kind: "ran", replayed: true } : conflict,
+          at === first ? { kind: "applied", replayed: true } : conflict,
         );
       expect(cluster.counter(key, keyspace)).toBe(1);
     }
@@ -103,8 +102,8 @@ describe("R70: the scope of an idempotency key is the first data key", () => {
 
   it("a single put conflicts with the same put under another lease or none", () => {
     const send = (more: object): TxnOutcome =>
-      cluster.request({ steps: [put("single", more)], isSeries: true }, { id: "single" });
-    expect(send({ lease: a })).toMatchObject({ kind: "ran" });
+      cluster.request({ then: [put("single", more)], mode: "independent" }, { id: "single" });
+    expect(send({ lease: a })).toMatchObject({ kind: "applied" });
     expect([send({ lease: b }), send({})]).toMatchObject([conflict, conflict]);
     expect(cluster.get("single")).toMatchObject({ stored: { lease: a } });
   });
@@ -113,15 +112,15 @@ describe("R70: the scope of an idempotency key is the first data key", () => {
     const startedMs = Math.floor(cluster.clock.wallMicros() / 1000);
     const client = { session: "0123456789abcdef", sequence: 1, lowestUnanswered: 1, startedMs };
     const send = (lease: string): TxnOutcome =>
-      cluster.request({ steps: [increment("by-session"), put("worker", { lease })] }, { client });
+      cluster.request({ then: [increment("by-session"), put("worker", { lease })] }, { client });
     expect([send(a), send(b), send(a)]).toMatchObject([fresh, conflict, replayed]);
     expect(cluster.counter("by-session")).toBe(1);
   });
 
   it.each([
-    ["a lease", (key: Op): Partial<TxnRequest> => ({ steps: [key, put("worker", { lease: a })] })],
-    ["a lease condition", (key: Op): Partial<TxnRequest> => ({ guards: [leaseGuard(a)], steps: [key] })],
-    ["a key of default", (key: Op): Partial<TxnRequest> => ({ steps: [key, put("shared")] })],
+    ["a lease", (key: Op): Partial<TxnRequest> => ({ then: [key, put("worker", { lease: a })] })],
+    ["a lease condition", (key: Op): Partial<TxnRequest> => ({ if: [leaseCondition(a)], then: [key] })],
+    ["a key of default", (key: Op): Partial<TxnRequest> => ({ then: [key, put("shared")] })],
   ])(
     "one key applies once for each of several data keys that share %s, also concurrently",
     (name, programOf) => {
@@ -139,14 +138,14 @@ describe("R70: the scope of an idempotency key is the first data key", () => {
 
   it("R50: a retry is not applied again after the keyspace of its first key was deleted and created again", () => {
     cluster.admin("keyspaces.create", { name: "brief", shards: 1 });
-    const program = { steps: [put("first", { keyspace: "brief", lease: a }), increment("survivor")] };
-    expect(cluster.execute(program, "recreated")).toMatchObject(fresh);
+    const txn = { then: [put("first", { keyspace: "brief", lease: a }), increment("survivor")] };
+    expect(cluster.execute(txn, "recreated")).toMatchObject(fresh);
     cluster.admin("keyspaces.delete", { name: "brief" });
     cluster.until("no routes", () => cluster.any.routes.keyspace("brief") === undefined);
-    expect(cluster.execute(program, "recreated")).toMatchObject({ code: "no_such_keyspace" });
+    expect(cluster.execute(txn, "recreated")).toMatchObject({ code: "no_such_keyspace" });
     cluster.admin("keyspaces.create", { name: "brief", shards: 1 });
     cluster.until("routes", () => cluster.any.routes.keyspace("brief") !== undefined);
-    expect(cluster.execute(program, "recreated")).toMatchObject({ replayed: true, outcome: "unknown" });
+    expect(cluster.execute(txn, "recreated")).toMatchObject({ replayed: true, outcome: "unknown" });
     expect(cluster.counter("survivor")).toBe(1);
   });
 
@@ -154,7 +153,7 @@ describe("R70: the scope of an idempotency key is the first data key", () => {
     cluster.admin("config.set", { changes: { idempotency_keep_ms: 4_000 } });
     cluster.run(1_000);
     const send = (key: string): TxnOutcome =>
-      cluster.execute({ steps: [increment(key), put("worker", { lease: a })] }, "aging");
+      cluster.execute({ then: [increment(key), put("worker", { lease: a })] }, "aging");
     expect(send("early")).toMatchObject(fresh);
     cluster.run(3_000);
     expect(send("late")).toMatchObject(fresh);
@@ -168,7 +167,7 @@ describe("R70: the scope of an idempotency key is the first data key", () => {
     const client = { session: "fedcba9876543210", sequence: 1, lowestUnanswered: 1, startedMs };
     const send = (key: string): TxnOutcome =>
       cluster.request(
-        { steps: [increment(key), put("worker", { lease: a })] },
+        { then: [increment(key), put("worker", { lease: a })] },
         { id: idempotencyKeyOf(client) },
       );
     cluster.admin("config.set", { changes: { idempotency_keep_ms: 4_000 } });
@@ -182,7 +181,7 @@ describe("R70: the scope of an idempotency key is the first data key", () => {
 
   it("an attempt that is delayed until that record is dropped applies once beside its retry", () => {
     const [id, key] = ["delayed", "delayed/late"];
-    const programOf = (first: string) => ({ steps: [increment(first), put(`${id}/worker`, { lease: a })] });
+    const programOf = (first: string) => ({ then: [increment(first), put(`${id}/worker`, { lease: a })] });
     cluster.admin("config.set", { changes: { idempotency_keep_ms: 4_000 } });
     cluster.run(1_000);
     expect(cluster.execute(programOf(`${id}/early`), id)).toMatchObject(fresh);
@@ -202,14 +201,14 @@ describe("R70: the scope of an idempotency key is the first data key", () => {
   });
 
   it("each position of a batch applies once for its data key, whatever the lease", () => {
-    const send = (key: string, lease: string, position: number): StepOutcome => {
-      const request = { keyspace: "default", steps: [put(key, { lease })], timeoutMs };
+    const send = (key: string, lease: string, position: number): OpOutcome => {
+      const request = { keyspace: "default", ops: [put(key, { lease })], timeoutMs };
       const id = batchIdempotencyKey("b".repeat(128), position);
       return cluster.wait("the operation", (done) =>
-        executeSteps(cluster.any.router, { ...request, id }, done),
+        executeOps(cluster.any.router, { ...request, id }, done),
       );
     };
-    const sendAll = (): StepOutcome[] => [send("one", a, 0), send("one", b, 999), send("two", a, 0)];
+    const sendAll = (): OpOutcome[] => [send("one", a, 0), send("one", b, 999), send("two", a, 0)];
     const first = sendAll();
     expect(first).toMatchObject(first.map(() => ({ kind: "put", replayed: false })));
     expect(sendAll()).toMatchObject(first.map(({ kind }) => ({ kind, replayed: true })));
@@ -223,7 +222,7 @@ describe("R70: routers that claim nothing share the records", () => {
     const cluster = new Cluster({ supports: 5 });
     const lease = cluster.grant(hourMs);
     const send = (key: string, through: AssembledNode, id = key): TxnOutcome =>
-      cluster.request({ steps: [increment(key), put("worker", { lease })] }, { id }, through);
+      cluster.request({ then: [increment(key), put("worker", { lease })] }, { id }, through);
     const sendBoth = (keys: readonly [string, string]): void => {
       const [old, current] = [cluster.withoutClaims("n1"), cluster.node("n2")];
       expect([send(keys[0], old), send(keys[1], current)]).toMatchObject([applied, applied]);
@@ -249,14 +248,14 @@ describe("R70: routers that claim nothing share the records", () => {
     const { sender } = cluster.any.router.transactions;
     const send = sender.send.bind(sender);
     const decides: unknown[] = [];
-    sender.send = (target, step, timeout, done, identity) => {
-      if (step.kind === "decide")
-        decides.push([String(Buffer.from(target.key).subarray(slotBytes)), identity, step.fingerprint]);
-      send(target, step, timeout, done, identity);
+    sender.send = (target, op, timeout, done, identity) => {
+      if (op.kind === "decide")
+        decides.push([String(Buffer.from(target.key).subarray(slotBytes)), identity, op.fingerprint]);
+      send(target, op, timeout, done, identity);
     };
     const lease = "01234567-89ab-cdef-0123-456789abcdef";
-    const steps = [increment("paid"), put("gone"), put("worker", { lease })];
-    expect(cluster.execute({ steps }, "order-17")).toMatchObject(noSuchLease);
+    const ops = [increment("paid"), put("gone"), put("worker", { lease })];
+    expect(cluster.execute({ then: ops }, "order-17")).toMatchObject(noSuchLease);
     expect(decides.at(-1)).toEqual([
       "lease/{01234567}-89ab-cdef-0123-456789abcdef",
       { id: "order-17" },

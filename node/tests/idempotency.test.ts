@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import type { Txn, TxnResult } from "#proto";
+import { emptyTxn, type Txn, type TxnOpResult } from "#proto";
 import type { TxnOutcome } from "#router/routing";
 import { type Random, seededRandom } from "#runtime";
 import { TestCluster } from "../testing/cluster.ts";
@@ -12,45 +12,45 @@ const countsEach = 5;
 class Client {
   readonly #cluster: TestCluster;
   readonly #random: Random;
-  readonly #program: Txn;
-  readonly #answers = new Map<string, TxnResult>();
+  readonly #txn: Txn;
+  readonly #results = new Map<string, readonly TxnOpResult[]>();
   replayed = 0;
 
   constructor(cluster: TestCluster, random: Random, counter: string) {
     this.#cluster = cluster;
     this.#random = random;
-    const steps = [{ kind: "increment", key: Buffer.from(counter), by: 1 }] as const;
-    this.#program = { guards: [], steps, otherwise: [] };
+    const ops = [{ kind: "increment", key: Buffer.from(counter), by: 1 }] as const;
+    this.#txn = { ...emptyTxn, then: ops };
     this.#next();
   }
 
   get done(): number {
-    return this.#answers.size;
+    return this.#results.size;
   }
 
   #next(): void {
-    if (this.done < countsEach) this.#ask(this.#random.hex(16));
+    if (this.done < countsEach) this.#send(this.#random.hex(16));
   }
 
-  #ask(id: string): void {
+  #send(id: string): void {
     const { clock, nodes } = this.#cluster;
     const through = [...nodes.values()][this.#random.below(nodes.size)];
-    const request = { keyspace: "default", program: this.#program, id, timeoutMs: 1_000 };
-    through?.router.execute(request, (outcome) => this.#hear(id, outcome));
+    const request = { keyspace: "default", txn: this.#txn, id, timeoutMs: 1_000 };
+    through?.router.execute(request, (outcome) => this.#receive(id, outcome));
     // Some requests have short timeouts, and the node may be dead.
     clock.after(20 + this.#random.below(1_500), () => {
-      if (!this.#answers.has(id)) this.#ask(id);
+      if (!this.#results.has(id)) this.#send(id);
     });
   }
 
-  #hear(id: string, outcome: TxnOutcome): void {
-    if (outcome.kind !== "ran") return;
+  #receive(id: string, outcome: TxnOutcome): void {
+    if (outcome.kind !== "applied") return;
     if (outcome.replayed) this.replayed += 1;
-    const answer = structuredClone(outcome.answer);
-    expect(this.#answers.get(id) ?? answer).toEqual(answer);
-    const isNew = !this.#answers.has(id);
-    this.#answers.set(id, answer);
-    if (this.#random.chance(0.3)) this.#ask(id);
+    const results = structuredClone(outcome.results);
+    expect(this.#results.get(id) ?? results).toEqual(results);
+    const isNew = !this.#results.has(id);
+    this.#results.set(id, results);
+    if (this.#random.chance(0.3)) this.#send(id);
     if (isNew) this.#cluster.clock.after(this.#random.below(200), () => this.#next());
   }
 }

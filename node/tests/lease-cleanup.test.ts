@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from "vitest";
-import { encodeCommitStep, leaseKeysMax, leaseRowKey, systemKeyspace } from "#proto";
+import { emptyTxn, encodeCommitStep, leaseKeysMax, leaseRowKey, systemKeyspace } from "#proto";
 import { encodedIn, lockDelayKey, type TxnOutcome } from "#router/routing";
 import { applied, hourMs, keysOf, LeaseCluster, type Op, put, timeoutMs } from "../testing/leases.ts";
 
@@ -31,10 +31,10 @@ class Cluster extends LeaseCluster {
       ),
     );
     for (let from = 0; from < keys.length; from += 200) {
-      const steps = keys
+      const ops = keys
         .slice(from, from + 200)
         .map((key, at) => put(key, { keyspace, lease: leases[from + at] }));
-      expect(this.execute({ steps })).toMatchObject(applied);
+      expect(this.execute({ then: ops })).toMatchObject(applied);
     }
     return leases;
   }
@@ -45,9 +45,9 @@ class Cluster extends LeaseCluster {
       kind: "touch",
       keyspace: systemKeyspace,
       key: leaseRowKey("lease", lease),
-      ttlMs: 1,
+      lifetime: { kind: "for", ms: 1 },
     });
-    this.each<string, TxnOutcome>(leases, (lease, done) => this.send({ steps: [touch(lease)] }, done));
+    this.each<string, TxnOutcome>(leases, (lease, done) => this.send({ then: [touch(lease)] }, done));
   }
 
   /** The number of log entries of all groups. */
@@ -157,8 +157,8 @@ describe("R62: leases that end together share their transactions", () => {
         key: lockDelayKey({ keyspace: "default", key: Buffer.from(key) }),
       }),
     );
-    expect(cluster.execute({ steps: delays })).toMatchObject({
-      answer: { results: keys.map(() => ({ kind: "found" })) },
+    expect(cluster.execute({ then: delays })).toMatchObject({
+      results: keys.map(() => ({ kind: "found" })),
     });
   });
 });
@@ -201,17 +201,16 @@ describe("R62: an unavailable shard delays only the leases with a key in it", ()
     };
     const [locked, home] = [target("default"), target("frail")];
     const part = {
-      txn: { guards: [], steps: [{ kind: "get", key: locked.key }], otherwise: [] },
+      txn: { ...emptyTxn, then: [{ kind: "get", key: locked.key }] },
       ranges: [],
-      stepsAt: [0],
-      otherwiseAt: [],
+      positions: { then: [0], else: [] },
     } as const;
     const prepare = {
       kind: "prepare",
       txnId: "stuck",
       ticket: 1,
       priority: 0,
-      hasOtherwise: false,
+      hasElse: false,
       part,
       isSole: true,
       home: { keyspace: home.keyspace.descriptor.id, key: home.key },
@@ -238,13 +237,18 @@ describe("a key that has left a lease", () => {
       put("overwritten", { keyspace }),
       remove("deleted", keyspace),
       put("moved", { keyspace, lease: other }),
-      { kind: "touch", keyspace, key: Buffer.from("touched"), ttlMs: hourMs } as const,
+      {
+        kind: "touch",
+        keyspace,
+        key: Buffer.from("touched"),
+        lifetime: { kind: "for", ms: hourMs },
+      } as const,
     ];
     const keys = exits.map(({ key }) => String(Buffer.from(key)));
     const leases = cluster.leasesFor(keys);
     for (const [at, key] of keys.entries())
-      cluster.execute({ steps: [put(key, { keyspace, lease: leases[at] })] });
-    for (const exit of exits) expect(cluster.execute({ steps: [exit] })).toMatchObject(applied);
+      cluster.execute({ then: [put(key, { keyspace, lease: leases[at] })] });
+    for (const exit of exits) expect(cluster.execute({ then: [exit] })).toMatchObject(applied);
     cluster.run(100);
     cluster.crashAndElect(holder);
     for (const lease of leases)
@@ -264,15 +268,15 @@ describe("a key that has left a lease", () => {
 
     it("when all keys are replaced", () => {
       const lease = fill("all");
-      cluster.execute({ steps: keysOf(leaseKeysMax, "all").map((key) => remove(key)) });
+      cluster.execute({ then: keysOf(leaseKeysMax, "all").map((key) => remove(key)) });
       expect(cluster.attach(lease, keysOf(leaseKeysMax, "new"))).toMatchObject(applied);
     });
 
     it("R61: when the attaching transaction itself detaches it, which a retry replays", () => {
       const lease = fill("swap");
-      const steps = [remove("swap-0"), remove("swap-1"), put("swap-1", { lease }), put("swapped", { lease })];
-      expect(cluster.execute({ steps }, "swap")).toMatchObject({ ...applied, replayed: false });
-      expect(cluster.execute({ steps }, "swap")).toMatchObject({ ...applied, replayed: true });
+      const ops = [remove("swap-0"), remove("swap-1"), put("swap-1", { lease }), put("swapped", { lease })];
+      expect(cluster.execute({ then: ops }, "swap")).toMatchObject({ ...applied, replayed: false });
+      expect(cluster.execute({ then: ops }, "swap")).toMatchObject({ ...applied, replayed: true });
       expect(cluster.attach(lease, ["excess"], "excess")).toMatchObject({ code: "conflict" });
       cluster.call("revoke", lease);
       expect(cluster.present(["swap-1", "swap-2", "swapped", "excess"])).toEqual([]);
@@ -280,11 +284,11 @@ describe("a key that has left a lease", () => {
 
     it("but a transaction with many leases does not send its other keys once for each of them", () => {
       const leases = [...cluster.leasesFor(keysOf(49, "many")), fill("large")];
-      const steps = leases.map((lease, at) => put(`${at}`.padEnd(1_000), { lease }));
+      const ops = leases.map((lease, at) => put(`${at}`.padEnd(1_000), { lease }));
       const { sender } = cluster.any.router.transactions;
       const send = vi.spyOn(sender, "send");
-      expect(cluster.execute({ steps })).toMatchObject({ code: "conflict" });
-      const sizes = send.mock.calls.map(([, step]) => encodeCommitStep(step).length);
+      expect(cluster.execute({ then: ops })).toMatchObject({ code: "conflict" });
+      const sizes = send.mock.calls.map(([, op]) => encodeCommitStep(op).length);
       send.mockRestore();
       expect(Math.max(...sizes)).toBeLessThan(100_000);
     });
@@ -292,16 +296,16 @@ describe("a key that has left a lease", () => {
     it("when concurrent attaches each find space", () => {
       const lease = fill("busy", 249);
       cluster.attach(lease, ["busy-249"]);
-      cluster.execute({ steps: keysOf(250, "busy").map((key) => remove(key)) });
+      cluster.execute({ then: keysOf(250, "busy").map((key) => remove(key)) });
       const outcomes = cluster.each<string, TxnOutcome>(keysOf(20, "more"), (key, done) =>
-        cluster.send({ steps: [put(key, { lease })] }, done, key),
+        cluster.send({ then: [put(key, { lease })] }, done, key),
       );
       expect(outcomes).toMatchObject(outcomes.map(() => applied));
     });
 
     it("when the shard of another key is down", () => {
       const lease = fill("down", leaseKeysMax - 1);
-      cluster.execute({ steps: [put("unreadable", { keyspace: "frail", lease })] });
+      cluster.execute({ then: [put("unreadable", { keyspace: "frail", lease })] });
       cluster.put("down-0");
       cluster.crashAndElect(holder);
       expect(cluster.attach(lease, ["instead"])).toMatchObject(applied);

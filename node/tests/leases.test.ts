@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { leaseKeysMax } from "#proto";
-import { leaseGuard, type TxnOutcome } from "#router/routing";
+import { leaseCondition, type TxnOutcome } from "#router/routing";
 import {
   applied,
   hourMs,
@@ -13,19 +13,19 @@ import {
 } from "../testing/leases.ts";
 
 describe("R61: a key is attached only to a live lease that lists it", () => {
-  it("an ended lease takes no key, selects no other branch, passes no guard and is not renewed", () => {
+  it("an ended lease takes no key, selects no other branch, meets no condition and is not renewed", () => {
     const cluster = new LeaseCluster();
     const [expired, revoked] = [cluster.grant(1_000), cluster.grant(hourMs)];
-    const guarded = (lease: string): TxnOutcome =>
-      cluster.execute({ guards: [leaseGuard(lease)], steps: [put("guarded")] });
-    expect(guarded(revoked)).toMatchObject(applied);
+    const conditional = (lease: string): TxnOutcome =>
+      cluster.execute({ if: [leaseCondition(lease)], then: [put("conditional")] });
+    expect(conditional(revoked)).toMatchObject(applied);
     expect(cluster.call("revoke", revoked)).toEqual({ kind: "revoked", existed: true });
     cluster.clock.advance(2_000);
     for (const lease of [expired, revoked]) {
-      expect(
-        cluster.execute({ steps: [put("a"), put("b", { lease })], otherwise: [put("c")] }),
-      ).toMatchObject(noSuchLease);
-      expect(guarded(lease)).toMatchObject({ answer: { succeeded: false } });
+      expect(cluster.execute({ then: [put("a"), put("b", { lease })], else: [put("c")] })).toMatchObject(
+        noSuchLease,
+      );
+      expect(conditional(lease)).toMatchObject({ succeeded: false });
       expect(cluster.call("renew", lease)).toMatchObject(noSuchLease);
       expect(cluster.call("revoke", lease)).toEqual({ kind: "revoked", existed: false });
     }
@@ -43,12 +43,12 @@ describe("R61: a key is attached only to a live lease that lists it", () => {
         open--;
         outcomes.add(outcome.kind === "failed" ? outcome.code : outcome.kind);
       };
-      cluster.send({ steps: [put(key, { lease })] }, note, undefined, cluster.node(`n${1 + (i % 3)}`));
+      cluster.send({ then: [put(key, { lease })] }, note, undefined, cluster.node(`n${1 + (i % 3)}`));
       if (i === 20) cluster.node("n2").router.leases.revoke({ lease, timeoutMs }, () => {});
       cluster.clock.advance(1);
     }
     cluster.until("all have ended", () => open === 0 && !cluster.hasMembers(lease));
-    expect([...outcomes].sort()).toEqual(["no_such_lease", "ran"]);
+    expect([...outcomes].sort()).toEqual(["applied", "no_such_lease"]);
     expect(cluster.present(keysOf(40))).toEqual([]);
   });
 
@@ -60,7 +60,8 @@ describe("R61: a key is attached only to a live lease that lists it", () => {
     expect(cluster.grant(hourMs, "grant-1")).toBe(lease);
     expect(cluster.attach(lease, ["a"], "attach-1")).toMatchObject({
       replayed: true,
-      answer: first.kind === "ran" && first.answer,
+      kind: "applied",
+      results: first.kind === "applied" && first.results,
     });
     expect(cluster.call("show", lease)).toMatchObject(noSuchLease);
     expect(cluster.present(["a"])).toEqual([]);
@@ -101,10 +102,10 @@ describe("R61: a key is attached only to a live lease that lists it", () => {
       const keys = keysOf(50, `round-${round}`);
       const outcomes: TxnOutcome[] = [];
       for (const key of keys)
-        cluster.send({ steps: [put(key, { lease })] }, (outcome) => outcomes.push(outcome), key);
+        cluster.send({ then: [put(key, { lease })] }, (outcome) => outcomes.push(outcome), key);
       cluster.until("all have ended", () => outcomes.length === keys.length);
       expect(outcomes.filter(({ kind }) => kind === "failed")).toEqual([]);
-      cluster.execute({ steps: keys.map((key) => ({ kind: "delete", key: Buffer.from(key) })) });
+      cluster.execute({ then: keys.map((key) => ({ kind: "delete", key: Buffer.from(key) })) });
     }
   });
 });
@@ -144,16 +145,16 @@ describe("R62: the keys of an ended lease are deleted together", () => {
     const cluster = new LeaseCluster();
     for (const name of ["kept", "dropped"]) cluster.admin("keyspaces.create", { name, shards: 1 });
     const lease = cluster.grant(hourMs);
-    const steps = ["default", "kept", "dropped"].map((keyspace) => put("a", { keyspace, lease }));
-    expect(cluster.execute({ steps })).toMatchObject(applied);
+    const ops = ["default", "kept", "dropped"].map((keyspace) => put("a", { keyspace, lease }));
+    expect(cluster.execute({ then: ops })).toMatchObject(applied);
     cluster.admin("keyspaces.delete", { name: "dropped" });
     cluster.until("no routes", () => cluster.any.routes.keyspace("dropped") === undefined);
     expect(cluster.call("revoke", lease)).toEqual({ kind: "revoked", existed: true });
     const gets = ["default", "kept"].map(
       (keyspace) => ({ kind: "get", keyspace, key: Buffer.from("a") }) as const,
     );
-    expect(cluster.execute({ steps: gets })).toMatchObject({
-      answer: { results: [{ kind: "absent" }, { kind: "absent" }] },
+    expect(cluster.execute({ then: gets })).toMatchObject({
+      results: [{ kind: "absent" }, { kind: "absent" }],
     });
   });
 
@@ -179,14 +180,14 @@ it("R63: the end of a lease deletes only the keys that still name it", () => {
   cluster.attach(lease, keys);
   const changes: Op[] = [
     put("put"),
-    { kind: "touch", key: Buffer.from("touched"), ttlMs: hourMs },
+    { kind: "touch", key: Buffer.from("touched"), lifetime: { kind: "for", ms: hourMs } },
     put("moved", { lease: other }),
     { kind: "delete", key: Buffer.from("recreated") },
     { kind: "increment", key: Buffer.from("recreated"), by: 1 },
     { kind: "increment", key: Buffer.from("incremented"), by: 1 },
-    put("replaced", { kind: "replace", lifetime: { kind: "kept" } }),
+    put("replaced", { lifetime: { kind: "kept" } }),
   ];
-  for (const change of changes) expect(cluster.execute({ steps: [change] })).toMatchObject(applied);
+  for (const change of changes) expect(cluster.execute({ then: [change] })).toMatchObject(applied);
   expect(cluster.call("show", lease)).toMatchObject({ keys: { length: 3 } });
   cluster.call("revoke", lease);
   expect(cluster.present(keys)).toEqual(["put", "touched", "moved", "recreated"]);

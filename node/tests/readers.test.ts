@@ -41,9 +41,9 @@ const initialState: Reader = (router, done) => {
 
 /** The transfers keep the total at 0. */
 const transaction: Reader = (router, done) => {
-  const program = { ...of(get("a"), ...keys.map(get)), counts: [{ ...all, count: keys.length }] };
-  router.execute({ ...common, program }, (outcome) => {
-    const results = outcome.kind === "ran" && outcome.answer.kind === "done" ? outcome.answer.results : [];
+  const txn = { ...of(get("a"), ...keys.map(get)), counts: [{ ...all, count: keys.length }] };
+  router.execute({ ...common, txn }, (outcome) => {
+    const results = outcome.kind === "applied" ? outcome.results : [];
     const values = results.map((one) =>
       one.kind === "found" ? Number(Buffer.from(one.stored.value)) : Number.NaN,
     );
@@ -68,7 +68,7 @@ it("R68: every kind of reader finishes while transactions keep some of its keys 
   const cluster = new TxnCluster();
   cluster.execute(of(...["a", ...keys].map((key) => add(key, 0))));
   const idle = Array.from({ length: 24 }, (_, batch) => keys.filter((_, i) => i % 24 === batch));
-  const writes = { ran: 0, failed: 0 };
+  const writes = { applied: 0, aborted: 0, failed: 0 };
   /** Closed-loop writers would release their locks together, so each step of the clock starts a transfer. */
   const step = (): void => {
     const batch = idle.shift();
@@ -82,13 +82,17 @@ it("R68: every kind of reader finishes while transactions keep some of its keys 
   /** Runs the readers at once, and returns the results that arrive within 80 later transactions. */
   const run = (routers: readonly Router[], ...readers: Reader[]): unknown[] => {
     const results: unknown[] = [];
-    const { ran } = writes;
+    const { applied } = writes;
     for (const router of routers) for (const read of readers) read(router, (result) => results.push(result));
-    while (results.length < routers.length * readers.length && writes.ran < ran + 80 && writes.failed === 0)
+    while (
+      results.length < routers.length * readers.length &&
+      writes.applied < applied + 80 &&
+      writes.failed === 0
+    )
       step();
     return results;
   };
-  while (writes.ran + writes.failed < 5) step();
+  while (writes.applied + writes.failed < 5) step();
   const front = [cluster.front.router];
   const routers = [...front, ...[...cluster.nodes.values()].map(({ router }) => router)];
   expect(run(routers, scan("linearizable", false), scan("stale", true), initialState)).toEqual(

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { executeSteps, type RangeDeleteOutcome, type ScanIntent, type ScanOutcome } from "#router/routing";
+import { executeOps, type RangeDeleteOutcome, type ScanIntent, type ScanOutcome } from "#router/routing";
 import { TestCluster } from "../testing/cluster.ts";
 
 const none: Uint8Array = new Uint8Array(0);
@@ -31,8 +31,8 @@ class Cluster extends TestCluster {
     for (const key of keys) {
       const operation =
         kind === "put" ? { kind, value: Buffer.from(`of ${key}`), contentType: "text/plain" } : { kind };
-      const steps = [{ ...operation, key: Buffer.from(key) }];
-      executeSteps(this.any.router, { keyspace, steps, timeoutMs: 10_000 }, (outcome) => {
+      const ops = [{ ...operation, key: Buffer.from(key) }];
+      executeOps(this.any.router, { keyspace, ops, timeoutMs: 10_000 }, (outcome) => {
         if (outcome.kind === "failed") throw new Error(outcome.detail);
         open -= 1;
       });

@@ -2,6 +2,7 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { Kvorum } from "#client";
+import { emptyTxn } from "#proto";
 import { ConsulService, RedisServer } from "#router/compat";
 import { HttpServer, nodeNames, SlowLog } from "#router/http";
 import { seededRandom, silentLogger } from "#runtime";
@@ -186,11 +187,8 @@ describe("the log of slow requests", () => {
       isLocked = true;
       f.clock.after(600, () => send(...request));
     };
-    const steps = ["a", "z"].map((key) => ({ kind: "increment", key: Buffer.from(key), by: 1 }) as const);
-    router.execute(
-      { keyspace: "default", program: { guards: [], steps, otherwise: [] }, timeoutMs: 5_000 },
-      () => {},
-    );
+    const ops = ["a", "z"].map((key) => ({ kind: "increment", key: Buffer.from(key), by: 1 }) as const);
+    router.execute({ keyspace: "default", txn: { ...emptyTxn, then: ops }, timeoutMs: 5_000 }, () => {});
     f.until("a part is prepared", () => isLocked);
     await Promise.all(["a", "z"].map((key) => f.send("http", `/v1/kv/${key}`, put)));
     expect(longest(f.takeLine())).toBe("lock_wait");

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { addressOf, decodeJoinReply, encode, placementMethods, systemKeyspace } from "#proto";
-import { executeSteps, type StepOutcome } from "#router/routing";
+import { executeOps, type OpOutcome } from "#router/routing";
 import { silentLogger } from "#runtime";
 import { JoinExchange, Mesh, Rpc } from "#transport";
 import { TestCluster } from "../testing/cluster.ts";
@@ -8,10 +8,10 @@ import { TestCluster } from "../testing/cluster.ts";
 const names = ["n1", "n2", "n3"];
 const spec = { shards: 2, replicas: 3, partition: "hash" } as const;
 
-function putInternal(cluster: TestCluster): StepOutcome {
-  const steps = [{ kind: "put", key: Buffer.from("k"), value: Buffer.from("v"), contentType: "" }] as const;
-  const request = { keyspace: systemKeyspace, steps, timeoutMs: 5_000 };
-  return cluster.wait("the put", (done) => executeSteps(cluster.any.router, request, done));
+function putInternal(cluster: TestCluster): OpOutcome {
+  const ops = [{ kind: "put", key: Buffer.from("k"), value: Buffer.from("v"), contentType: "" }] as const;
+  const request = { keyspace: systemKeyspace, ops, timeoutMs: 5_000 };
+  return cluster.wait("the put", (done) => executeOps(cluster.any.router, request, done));
 }
 
 describe("the internal keyspace", () => {

@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
-import type { TxnOp } from "#proto";
+import { emptyTxn, type TxnOp } from "#proto";
 import type { TxnOutcome } from "#router/routing";
 import { add, bytes, get, of, TxnCluster } from "../testing/txn-cluster.ts";
 
 const counted = (...values: number[]) => ({
-  kind: "done",
+  kind: "applied",
   succeeded: true,
   results: values.map((value) => ({ value })),
 });
@@ -15,20 +15,28 @@ describe("a transaction over two shards", () => {
   it("returns results in order, runs the second branch, and applies nothing if an operation fails", () => {
     const cluster = new TxnCluster();
     expect(cluster.execute(of(add("a"), add("z", 2), add("a", 3)))).toMatchObject({
-      answer: counted(1, 2, 4),
+      ...counted(1, 2, 4),
     });
-    const guards = [
+    const conditions = [
       { kind: "exists", key: bytes("a"), exists: true },
       { kind: "exists", key: bytes("z"), exists: false },
     ] as const;
-    expect(cluster.execute({ ...transfer, guards })).toMatchObject({
-      answer: { succeeded: false, results: [] },
+    expect(cluster.execute({ ...transfer, if: conditions })).toMatchObject({
+      succeeded: false,
+      results: [],
     });
-    expect(cluster.execute({ ...transfer, guards, otherwise: [add("z"), add("b")] })).toMatchObject({
-      answer: { ...counted(3, 1), succeeded: false },
+    expect(
+      cluster.execute({ ...emptyTxn, ...transfer, if: conditions, else: [add("z"), add("b")] }),
+    ).toMatchObject({
+      ...counted(3, 1),
+      succeeded: false,
     });
-    expect(cluster.execute(of(add("a"), { kind: "touch", key: bytes("y"), ttlMs: 1 }))).toMatchObject({
-      answer: { kind: "failed", step: 1, reason: "not_found" },
+    expect(
+      cluster.execute(of(add("a"), { kind: "touch", key: bytes("y"), lifetime: { kind: "for", ms: 1 } })),
+    ).toMatchObject({
+      kind: "aborted",
+      index: 1,
+      rejection: { reason: "not_found" },
     });
     expect(cluster.values("a", "z")).toEqual(["4", "3"]);
     cluster.settle();
@@ -53,7 +61,7 @@ describe("a transaction over two shards", () => {
       cluster.front = cluster.startRouter();
       const replayed = value !== undefined;
       expect(cluster.execute(of(add("a"), add("z")), { id: "once" })).toMatchObject({
-        answer: counted(1, 1),
+        ...counted(1, 1),
         replayed,
       });
       expect(cluster.execute(transfer, { id: "once" })).toMatchObject({ code: "idempotency_conflict" });
@@ -65,7 +73,7 @@ describe("a transaction over two shards", () => {
     const cluster = new TxnCluster();
     let decides = 0;
     cluster.onStep("decide", (send) => cluster.clock.after(decides++ === 0 ? 3_000 : 0, send));
-    expect(cluster.execute(transfer, { timeoutMs: 10_000 })).toMatchObject({ answer: counted(-1, 1) });
+    expect(cluster.execute(transfer, { timeoutMs: 10_000 })).toMatchObject({ ...counted(-1, 1) });
     expect(decides).toBe(2);
   });
 
@@ -82,8 +90,8 @@ describe("a transaction over two shards", () => {
       cluster.onStep("decide", () => locked());
       cluster.begin(transfer, {}, () => {});
     });
-    for (const program of [of(add("z")), of(add("b"), add("z"))])
-      expect(cluster.execute(program, { timeoutMs: 300 })).toMatchObject({
+    for (const txn of [of(add("z")), of(add("b"), add("z"))])
+      expect(cluster.execute(txn, { timeoutMs: 300 })).toMatchObject({
         code: "contention",
         outcome: "not_applied",
       });
@@ -93,17 +101,17 @@ describe("a transaction over two shards", () => {
 
   it("R22: a retry replays the result after a merge or split, although its condition has become false", () => {
     const cluster = new TxnCluster();
-    const guards = [
+    const conditions = [
       { kind: "exists", key: bytes("a"), exists: false },
       { kind: "exists", key: bytes("z"), exists: false },
     ] as const;
-    const spanning = { ...transfer, guards };
-    const replayOf = (...values: number[]) => ({ answer: counted(...values), replayed: true });
-    expect(cluster.execute(spanning, { id: "spanning" })).toMatchObject({ answer: counted(-1, 1) });
+    const spanning = { ...transfer, if: conditions };
+    const replayOf = (...values: number[]) => ({ ...counted(...values), replayed: true });
+    expect(cluster.execute(spanning, { id: "spanning" })).toMatchObject({ ...counted(-1, 1) });
     expect(cluster.execute(spanning, { id: "spanning" })).toMatchObject(replayOf(-1, 1));
     cluster.reshape("shards.merge", { id: 1, with: 2 }, 1);
     expect(cluster.execute(spanning, { id: "spanning" })).toMatchObject(replayOf(-1, 1));
-    expect(cluster.execute(transfer, { id: "local" })).toMatchObject({ answer: counted(-2, 2) });
+    expect(cluster.execute(transfer, { id: "local" })).toMatchObject({ ...counted(-2, 2) });
     cluster.reshape("shards.split", { id: 1, at: "n" }, 2);
     expect(cluster.execute(transfer, { id: "local" })).toMatchObject(replayOf(-2, 2));
     expect(cluster.values("a", "z")).toEqual(["-2", "2"]);
@@ -122,7 +130,7 @@ describe("a transaction over two shards", () => {
     cluster.reshape("shards.split", { id: 2, at: "t" }, 3);
     held[0]?.();
     cluster.until("it has ended", () => outcome !== undefined);
-    expect(outcome).toMatchObject({ answer: counted(1) });
+    expect(outcome).toMatchObject({ ...counted(1) });
   });
 });
 
@@ -165,20 +173,20 @@ it("a home that is down is named as the cause of its locks, and gets no new ones
       code: "timeout",
       detail,
     });
-    const execute = (...steps: TxnOp[]) =>
+    const execute = (...ops: TxnOp[]) =>
       cluster.wait("a write", (done) =>
-        router.execute({ keyspace: "default", program: of(...steps), timeoutMs: 2_000 }, done),
+        router.execute({ keyspace: "default", txn: of(...ops), timeoutMs: 2_000 }, done),
       );
     expect(execute(add("z"))).toMatchObject({ code: "contention", outcome: "not_applied", detail });
     expect(execute(add("b"), add("y"))).toMatchObject({
       ...{ code: "unavailable", outcome: "not_applied" },
       detail: expect.stringContaining("the transaction's home, shard 1"),
     });
-    expect(execute(add("y"))).toMatchObject({ kind: "ran" });
+    expect(execute(add("y"))).toMatchObject({ kind: "applied" });
   }
   cluster.start(homeName);
   cluster.until("the lock is released", () => cluster.get("z").kind !== "failed");
-  expect(cluster.execute(of(add("b"), add("y")))).toMatchObject({ answer: counted(1, 4) });
+  expect(cluster.execute(of(add("b"), add("y")))).toMatchObject({ ...counted(1, 4) });
 });
 
 describe("R69: a retry is replayed", () => {
@@ -190,21 +198,19 @@ describe("R69: a retry is replayed", () => {
     expect(cluster.admin("config.set", { changes }).kind).toBe("ok");
     cluster.clock.advance(2_000);
     for (const key of ["b", "y"]) cluster.put(key, Buffer.alloc(200_000));
-    for (const program of once) cluster.execute(program, { id: "once" });
+    for (const txn of once) cluster.execute(txn, { id: "once" });
     load(cluster);
-    for (const program of once)
-      expect(cluster.execute(program, { id: "once" })).toMatchObject({ replayed: true });
+    for (const txn of once) expect(cluster.execute(txn, { id: "once" })).toMatchObject({ replayed: true });
     expect(cluster.values("c", "x", "d", "w")).toEqual(["1", "1", "1", "1"]);
   }
 
   it("after transactions with large results, whose own retries are not applied again", () => {
     expectReplaysAfter(1_000, (cluster) => {
-      const programs = [of(add("a"), get("b")), of(add("e"), get("y"))];
-      for (let i = 0; i < 7; i++)
-        for (const program of programs) cluster.execute(program, { id: `large-${i}` });
-      for (const program of programs) {
-        expect(cluster.execute(program, { id: "large-6" })).toMatchObject({ replayed: true });
-        expect(cluster.execute(program, { id: "large-0" })).toMatchObject({
+      const txns = [of(add("a"), get("b")), of(add("e"), get("y"))];
+      for (let i = 0; i < 7; i++) for (const txn of txns) cluster.execute(txn, { id: `large-${i}` });
+      for (const txn of txns) {
+        expect(cluster.execute(txn, { id: "large-6" })).toMatchObject({ replayed: true });
+        expect(cluster.execute(txn, { id: "large-0" })).toMatchObject({
           code: "idempotency_expired",
           outcome: "unknown",
         });
@@ -216,9 +222,9 @@ describe("R69: a retry is replayed", () => {
   it("after any number of reads, and of transactions without an idempotency key", () => {
     expectReplaysAfter(5, (cluster) => {
       for (let i = 0; i < 7; i++) {
-        for (const program of [of(get("b")), of(get("b"), get("y"))])
-          expect(cluster.execute(program, { id: `read-${i}` })).toMatchObject({
-            answer: { succeeded: true },
+        for (const txn of [of(get("b")), of(get("b"), get("y"))])
+          expect(cluster.execute(txn, { id: `read-${i}` })).toMatchObject({
+            succeeded: true,
           });
         cluster.execute(transfer);
       }
@@ -232,7 +238,7 @@ describe("in a hash keyspace", () => {
     cluster.execute(of(..."abcdefgh".split("").flatMap((key) => [add(`p/${key}`), add(`{t}${key}`)])));
     const holds = (start: string, end: string, count: number): unknown => {
       const outcome = cluster.execute({ ...of(), counts: [{ start: bytes(start), end: bytes(end), count }] });
-      return outcome.kind === "ran" && outcome.answer.kind === "done" ? outcome.answer.succeeded : outcome;
+      return outcome.kind === "applied" ? outcome.succeeded : outcome;
     };
     expect([0, 7, 8, 9].map((count) => holds("p/", "p0", count))).toEqual([false, false, true, false]);
     expect([2, 3].map((count) => holds("{t}b", "{t}d", count))).toEqual([true, false]);
@@ -247,7 +253,7 @@ describe("in a hash keyspace", () => {
       cluster.execute(of(...Array.from({ length: 1_000 }, (_, i) => add(`other/${from + i}`))), inWide);
     const counts = [{ start: bytes("p/"), end: bytes("p0"), count: 0 }];
     for (const succeeded of [true, false])
-      expect(cluster.execute({ ...of(add("p/1")), counts }, inWide)).toMatchObject({ answer: { succeeded } });
+      expect(cluster.execute({ ...of(add("p/1")), counts }, inWide)).toMatchObject({ succeeded });
   });
 
   it("conflicting transactions all commit, each once", () => {
@@ -255,11 +261,11 @@ describe("in a hash keyspace", () => {
     const keys = "abcdef".split("");
     const outcomes: TxnOutcome[] = [];
     for (let i = 0; i < 30; i++) {
-      const steps = [0, 1, 3].map((n) => add(keys[(i + n) % keys.length] ?? ""));
-      cluster.begin(of(...steps), {}, (outcome) => outcomes.push(outcome));
+      const ops = [0, 1, 3].map((n) => add(keys[(i + n) % keys.length] ?? ""));
+      cluster.begin(of(...ops), {}, (outcome) => outcomes.push(outcome));
     }
     cluster.until("all have ended", () => outcomes.length === 30);
-    expect(outcomes.filter(({ kind }) => kind !== "ran")).toEqual([]);
+    expect(outcomes.filter(({ kind }) => kind !== "applied")).toEqual([]);
     expect(cluster.values(...keys)).toEqual(keys.map(() => "15"));
     expect(cluster.front.router.stats.txnConflicts).toBeGreaterThan(0);
   });
@@ -269,7 +275,7 @@ describe("in a hash keyspace", () => {
     for (const name of ["x", "y"]) cluster.admin("keyspaces.create", { name, shards: 1 });
     const both = of(add("k", 1, "x"), add("k", 2, "y"));
     for (const replayed of [false, true])
-      expect(cluster.execute(both, { id: "i" })).toMatchObject({ answer: counted(1, 2), replayed });
+      expect(cluster.execute(both, { id: "i" })).toMatchObject({ ...counted(1, 2), replayed });
     expect(cluster.execute(of(add("k"), add("k", 1, "none")))).toMatchObject({
       code: "no_such_keyspace",
       outcome: "not_applied",
@@ -281,6 +287,6 @@ describe("in a hash keyspace", () => {
     cluster.admin("keyspaces.delete", { name: "y" });
     cluster.clock.advance(3_000);
     cluster.settle();
-    expect(cluster.execute(of(add("k", 0, "x")))).toMatchObject({ answer: counted(2) });
+    expect(cluster.execute(of(add("k", 0, "x")))).toMatchObject({ ...counted(2) });
   });
 });

@@ -34,9 +34,9 @@ export type PlainOperation =
       readonly kind: "put";
       readonly value: Uint8Array;
       readonly contentType: string;
-      readonly condition?: Condition;
+      readonly condition?: Condition | undefined;
     }
-  | { readonly kind: "delete"; readonly condition?: Condition };
+  | { readonly kind: "delete"; readonly condition?: Condition | undefined };
 
 /**
  * How a client identifies a write, beyond a transaction's `id`. A command has at most one of the three. Both of these
@@ -54,12 +54,12 @@ export type KvOperation = ClientIdentity & Operation;
 type Operation =
   | PlainOperation
   /**
-   * `program` is a transaction from `encodeTxn`. It is applied at most once per idempotency key `id`
+   * `body` is a transaction from `encodeTxn`. It is applied at most once per idempotency key `id`
    * (`idempotency.ts`).
    */
-  | { readonly kind: "program"; readonly program: Uint8Array; readonly id?: string }
-  /** `program` is a step of a two-phase commit, from `encodeCommitStep`. Only a decide may have an `id`. */
-  | { readonly kind: "step"; readonly program: Uint8Array; readonly id?: string };
+  | { readonly kind: "txn"; readonly body: Uint8Array; readonly id?: string }
+  /** `body` is a step of a two-phase commit, from `encodeCommitStep`. Only a decide may have an `id`. */
+  | { readonly kind: "step"; readonly body: Uint8Array; readonly id?: string };
 
 /** One write in a shard's log. It is opaque to Raft; the leader's write handler and apply read it. */
 export interface KvCommand {
@@ -77,7 +77,7 @@ export const sequenceMax: number = 2 ** 48 - 1;
 export const keyspaceMax: number = 2 ** 32 - 1;
 
 /** Tags never change. A new operation takes a new tag below 64; higher tags are for the shard's internal commands. */
-export const operationTags = { put: 1, delete: 2, program: 3, step: 4 } as const;
+export const operationTags = { put: 1, delete: 2, txn: 3, step: 4 } as const;
 
 /**
  * The layout of a command, little-endian. The router's bytes go unchanged into the log entry and to the followers, and
@@ -120,7 +120,7 @@ const sideAbsent = 0xfffe;
  */
 export function appendCommand(to: ByteWriter, command: KvCommand): void {
   const { attempt, key, operation } = command;
-  const condition = "program" in operation ? undefined : operation.condition;
+  const condition = "body" in operation ? undefined : operation.condition;
   to.u8(operationTags[operation.kind]);
   const { client, keyed } = operation;
   to.u8((condition ? flagCondition : 0) | (keyed ? flagKeyed : 0) | (client ? flagClient : 0));
@@ -140,9 +140,9 @@ export function appendCommand(to: ByteWriter, command: KvCommand): void {
   }
   if (client !== undefined) appendClientWrite(to, client);
   if (condition !== undefined) appendCondition(to, condition);
-  if ("program" in operation) {
+  if ("body" in operation) {
     appendShortText(to, operation.id ?? "");
-    to.bytes(operation.program);
+    to.bytes(operation.body);
   } else if (operation.kind === "put") {
     appendShortText(to, operation.contentType);
     to.bytes(operation.value);
@@ -197,7 +197,7 @@ export const commandWindow = (bytes: Uint8Array): number =>
   readU48(bytes, sequenceAt) - readU48(bytes, lowestAt);
 export const isPut = (bytes: Uint8Array): boolean => bytes[0] === operationTags.put;
 /** Whether the command is a compact put or delete. */
-export const isCompact = (bytes: Uint8Array): boolean => (bytes[0] ?? 0) < operationTags.program;
+export const isCompact = (bytes: Uint8Array): boolean => (bytes[0] ?? 0) < operationTags.txn;
 export const commandAttempt = (bytes: Uint8Array): Attempt => ({
   session: sessionName(bytes, sessionAt),
   sequence: readU48(bytes, sequenceAt),
@@ -239,11 +239,11 @@ export const commandFingerprint = (bytes: Uint8Array): Fingerprint => {
 /** The size of the largest value that the command writes. */
 export const commandValueBytes = (bytes: Uint8Array): number => {
   if (isPut(bytes)) return bytes.length - textEnd(bytes, bodyAt(bytes));
-  return Math.max(0, ...txnOps(bytes).map((step) => ("value" in step ? step.value.length : 0)));
+  return Math.max(0, ...txnOps(bytes).map((op) => ("value" in op ? op.value.length : 0)));
 };
 /** Whether the command may increase the disk usage. */
 export const commandGrows = (bytes: Uint8Array): boolean =>
-  isPut(bytes) || txnOps(bytes).some((step) => "value" in step || step.kind === "increment");
+  isPut(bytes) || txnOps(bytes).some((op) => "value" in op || op.kind === "increment");
 
 let lastStep: { readonly command: Uint8Array; readonly step: CommitStep } | undefined;
 
@@ -257,8 +257,8 @@ function txnOps(bytes: Uint8Array): readonly TxnOp[] {
   if (isCompact(bytes)) return [];
   const step = bytes[0] === operationTags.step ? commandStep(bytes) : undefined;
   if (step !== undefined && !("part" in step)) return [];
-  const { steps, otherwise } = step?.part.txn ?? decodeTxn(commandTxn(bytes));
-  return [...steps, ...otherwise];
+  const txn = step?.part.txn ?? decodeTxn(commandTxn(bytes));
+  return [...txn.then, ...txn.else];
 }
 
 /**
@@ -340,17 +340,17 @@ function checkTxn(bytes: Uint8Array): void {
     if (commandStep(bytes).kind !== "decide" && id.length > 0) fail("only a decide has an idempotency key");
     return;
   }
-  const { guards, steps, otherwise } = decodeTxn(commandTxn(bytes));
-  const first = guards[0] ?? steps[0] ?? otherwise[0];
+  const txn = decodeTxn(commandTxn(bytes));
+  const first = txn.if[0] ?? txn.then[0] ?? txn.else[0];
   if (first === undefined || !equalBytes(first.key, commandKey(bytes)))
     fail("the routing key is not the transaction's first key");
 }
 
 function readOperation(bytes: Uint8Array): KvOperation {
   if (!isCompact(bytes)) {
-    const kind = bytes[0] === operationTags.step ? "step" : "program";
-    const [program, id] = [commandTxn(bytes), latin1Of(commandId(bytes))];
-    return id === "" ? { kind, program } : { kind, program, id };
+    const kind = bytes[0] === operationTags.step ? "step" : "txn";
+    const [body, id] = [commandTxn(bytes), latin1Of(commandId(bytes))];
+    return id === "" ? { kind, body } : { kind, body, id };
   }
   const at = bodyAt(bytes);
   const condition = commandCondition(bytes);

@@ -1,9 +1,8 @@
 import { encode, FieldReader } from "../codec/msgpack.ts";
 import {
   addressFields,
-  type BranchFailure,
-  failureFields,
   optionalFailure,
+  optionalFailureFields,
   type PartAddress,
   readAddress,
   readIntegers,
@@ -16,11 +15,11 @@ import {
   voteFields,
 } from "./commit-step.ts";
 import {
+  type BranchFailure,
   decodeTxnResponse,
   encodeTxnResponse,
-  readResultOrRejection,
+  readResult,
   resultFields,
-  type TxnOpRejection,
   type TxnOpResult,
   type TxnResponse,
 } from "./txn-result.ts";
@@ -29,7 +28,7 @@ import {
 export interface Receipt {
   readonly at: readonly number[];
   /** Only a best-effort transaction has rejections. */
-  readonly results: readonly (TxnOpResult | TxnOpRejection)[];
+  readonly results: readonly TxnOpResult[];
 }
 
 /** The response to a prepare. */
@@ -94,7 +93,7 @@ export function encodeCommitResponse(response: CommitResponse): Uint8Array {
         response.txnId,
         response.succeeded,
         verdicts.indexOf(response.verdict),
-        failureFields(response.failure),
+        optionalFailureFields(response.failure),
         response.parts.map(addressFields),
         receiptFields(response.receipt),
       ]);
@@ -151,5 +150,5 @@ function receiptFields({ at, results }: Receipt): readonly unknown[] {
 
 function readReceipt(outer: FieldReader): Receipt {
   const f = new FieldReader(outer.any(), "receipt");
-  return { at: readIntegers(f), results: f.list(readResultOrRejection) };
+  return { at: readIntegers(f), results: f.list(readResult) };
 }

@@ -6,8 +6,8 @@
 import { encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 import { encodedKeyBytesMax } from "../keys/keys.ts";
 import type { Fingerprint } from "./idempotency.ts";
-import { decodeTxn, encodeTxn, type Txn, txnKeys, txnOpsMax } from "./txn.ts";
-import { type TxnOpFailure, txnOpFailures } from "./txn-result.ts";
+import { type Branch, decodeTxn, emptyTxn, encodeTxn, type Txn, txnKeys, txnOpsMax } from "./txn.ts";
+import { type BranchFailure, failureFields, readFailure } from "./txn-result.ts";
 
 /** The cluster version that introduced the steps. */
 export const commitStepsSince = 5;
@@ -49,29 +49,21 @@ export interface TxnPart {
   readonly txn: Txn;
   readonly ranges: readonly CountedRange[];
   /** The position of each op in the whole transaction's branch. Results and failures name these positions. */
-  readonly stepsAt: readonly number[];
-  readonly otherwiseAt: readonly number[];
-}
-
-/** The first op of a branch that fails. `step` is its position in the whole transaction's branch. */
-export interface BranchFailure {
-  readonly step: number;
-  readonly reason: TxnOpFailure;
-  readonly revision: number;
+  readonly positions: Readonly<Record<Branch, readonly number[]>>;
 }
 
 /** What a branch would do. `readBytes` includes the counted ranges. */
 export interface BranchTrial {
   readonly readBytes: number;
-  readonly failure?: BranchFailure;
+  readonly failure?: BranchFailure | undefined;
 }
 
 /** The vote of one part, or of several combined. */
 export interface Vote {
   /** Whether all conditions hold. */
   readonly holds: boolean;
-  readonly steps: BranchTrial;
-  readonly otherwise: BranchTrial;
+  readonly then: BranchTrial;
+  readonly else: BranchTrial;
 }
 
 /** What the prepares and the decide of one try have in common. */
@@ -82,8 +74,8 @@ export interface TxnTry {
   readonly ticket: number;
   /** When the first try started, in µs since 1970. The older transaction waits for a lock, and the younger gives up. */
   readonly priority: number;
-  /** Whether the whole transaction has ops in `otherwise`. If not, a failed condition ends it and needs no lock. */
-  readonly hasOtherwise: boolean;
+  /** Whether the whole transaction has operations in `else`. If not, a failed condition ends it and needs no lock. */
+  readonly hasElse: boolean;
   readonly part: TxnPart;
 }
 
@@ -108,7 +100,7 @@ export interface Decide extends TxnTry {
 
 /** The branch that every part executes, or `abort`. */
 export type Verdict = (typeof verdicts)[number];
-export const verdicts = ["abort", "steps", "otherwise"] as const;
+export const verdicts = ["abort", "then", "else"] as const;
 
 /** Executes and unlocks the part at the command's key. If the part is gone, it returns the receipt. */
 export interface Finish {
@@ -192,7 +184,7 @@ export function decodeCommitStep(bytes: Uint8Array): CommitStep {
   }
 }
 
-function tryFields({ txnId, ticket, priority, hasOtherwise, part }: TxnTry): readonly unknown[] {
+function tryFields({ txnId, ticket, priority, hasElse, part }: TxnTry): readonly unknown[] {
   const ranges = part.ranges.map(({ start, end, keys, count, countsSlots }) => [
     start,
     end,
@@ -201,20 +193,22 @@ function tryFields({ txnId, ticket, priority, hasOtherwise, part }: TxnTry): rea
     ...optionFields(countsSlots),
   ]);
   const txn = txnKeys(part.txn).length === 0 ? null : encodeTxn(part.txn, (key) => key);
-  return [txnId, ticket, priority, hasOtherwise, txn, ranges, part.stepsAt, part.otherwiseAt];
+  return [txnId, ticket, priority, hasElse, txn, ranges, part.positions.then, part.positions.else];
 }
 
 function readTry(f: FieldReader): TxnTry {
   const txnId = readTxnId(f.any());
-  const [ticket, priority, hasOtherwise] = [f.integer(1), f.integer(), f.boolean()];
-  const txn = f.optional((r) => decodeTxn(r.bytes())) ?? { guards: [], steps: [], otherwise: [] };
-  const part = { txn, ranges: f.list(readRange), stepsAt: readIntegers(f), otherwiseAt: readIntegers(f) };
+  const [ticket, priority, hasElse] = [f.integer(1), f.integer(), f.boolean()];
+  const txn = f.optional((r) => decodeTxn(r.bytes())) ?? emptyTxn;
+  const ranges = f.list(readRange);
+  const positions = { then: readIntegers(f), else: readIntegers(f) };
+  const part = { txn, ranges, positions };
   if (txnKeys(txn).length + part.ranges.length > txnOpsMax) fail(`more than ${txnOpsMax} operations`);
-  if (txn.isSeries === true) fail("a part cannot be in independent mode");
-  if (part.stepsAt.length !== txn.steps.length || part.otherwiseAt.length !== txn.otherwise.length)
+  if (txn.mode === "independent") fail("a part cannot be in independent mode");
+  if (positions.then.length !== txn.then.length || positions.else.length !== txn.else.length)
     fail("expected one position per operation");
-  if (!hasOtherwise && txn.otherwise.length > 0) fail("unexpected operations in the second branch");
-  return { txnId, ticket, priority, hasOtherwise, part };
+  if (!hasElse && txn.else.length > 0) fail("unexpected operations in the second branch");
+  return { txnId, ticket, priority, hasElse, part };
 }
 
 function readRange(value: unknown): CountedRange {
@@ -260,31 +254,31 @@ export function readAddress(value: unknown): PartAddress {
   return address;
 }
 
-export function voteFields({ holds, steps, otherwise }: Vote): readonly unknown[] {
-  return [holds, ...[steps, otherwise].flatMap((trial) => [trial.readBytes, failureFields(trial.failure)])];
+export function voteFields(vote: Vote): readonly unknown[] {
+  const trialFields = ({ readBytes, failure }: BranchTrial) => [readBytes, optionalFailureFields(failure)];
+  return [vote.holds, ...trialFields(vote.then), ...trialFields(vote.else)];
 }
 
 /** @throws ProtocolError */
 export function readVote(value: unknown): Vote {
   const f = new FieldReader(value, "vote");
   const readTrial = (): BranchTrial => ({ readBytes: f.integer(), ...optionalFailure(f) });
-  return { holds: f.boolean(), steps: readTrial(), otherwise: readTrial() };
+  return { holds: f.boolean(), then: readTrial(), else: readTrial() };
 }
 
-export function failureFields(failure: BranchFailure | undefined): unknown {
-  return failure === undefined ? null : [failure.step, failure.reason, failure.revision];
+export function optionalFailureFields(failure: BranchFailure | undefined): unknown {
+  return failure === undefined ? null : failureFields(failure);
 }
 
 /** @throws ProtocolError */
 export function optionalFailure(f: FieldReader): { failure?: BranchFailure } {
   const r = f.optional((outer) => new FieldReader(outer.any(), "failure"));
-  if (r === undefined) return {};
-  return { failure: { step: r.integer(), reason: r.choice(txnOpFailures), revision: r.integer() } };
+  return r === undefined ? {} : { failure: readFailure(r) };
 }
 
 /** The failure that comes first in the branch. */
 export function firstFailure(a?: BranchFailure, b?: BranchFailure): BranchFailure | undefined {
-  return a === undefined || (b !== undefined && b.step < a.step) ? b : a;
+  return a === undefined || (b !== undefined && b.index < a.index) ? b : a;
 }
 
 /** @throws ProtocolError */

@@ -2,7 +2,16 @@
 import { expect, it } from "vitest";
 import { type CommitResponse, decodeCommitResponse, encodeCommitResponse } from "./commit-response.ts";
 import { type CommitStep, decodeCommitStep, encodeCommitStep } from "./commit-step.ts";
-import { decodeTxn, encodeTxn, type Txn, type TxnCompare, type TxnOp, ttlMsMax } from "./txn.ts";
+import {
+  decodeTxn,
+  emptyTxn,
+  encodeTxn,
+  type Txn,
+  type TxnCompare,
+  type TxnMode,
+  type TxnOp,
+  ttlMsMax,
+} from "./txn.ts";
 import { decodeTxnResponse, encodeTxnResponse, type TxnResponse } from "./txn-result.ts";
 
 const hexOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString("hex");
@@ -23,15 +32,19 @@ function expectBytes(txn: Txn, hex: string): void {
 
 it.each<[string, TxnOp, string]>([
   ["a put", put, "9390919601c4016bc40176a3612f62c0c090"],
-  ["a put with a TTL", { ...put, ttlMs: 9, condition }, "9390919601c4016bc40176a3612f6209929104a3616e7990"],
+  [
+    "a put with a TTL",
+    { ...put, lifetime: { kind: "for", ms: 9 }, condition },
+    "9390919601c4016bc40176a3612f6209929104a3616e7990",
+  ],
   [
     "a put with the longest TTL",
-    { ...put, ttlMs: ttlMsMax },
+    { ...put, lifetime: { kind: "for", ms: ttlMsMax } },
     "9390919601c4016bc40176a3612f62cf000000496cebb800c090",
   ],
   [
     "a put with a longer one",
-    { ...put, kind: "replace", lifetime: { kind: "for", ms: ttlMsMax + 1 } },
+    { ...put, lifetime: { kind: "for", ms: ttlMsMax + 1 } },
     "9390919706c4016bc40176a3612f629203cf000000496cebb801c0c090",
   ],
   [
@@ -46,38 +59,42 @@ it.each<[string, TxnOp, string]>([
   ],
   [
     "a put that keeps the TTL",
-    { ...put, kind: "replace", lifetime: { kind: "kept" }, condition },
+    { ...put, lifetime: { kind: "kept" }, condition },
     "9390919706c4016bc40176a3612f629102929104a3616e79c090",
   ],
   [
     "a put until a time",
-    { ...put, kind: "replace", lifetime: { kind: "until", ms: 9 } },
+    { ...put, lifetime: { kind: "until", ms: 9 } },
     "9390919706c4016bc40176a3612f62920409c0c090",
   ],
   [
     "a put that compares",
-    { ...put, kind: "replace", lifetime: { kind: "endless" }, compare: { value, equal: false } },
+    { ...put, lifetime: { kind: "endless" }, compare: { value, equal: false } },
     "9390919706c4016bc40176a3612f629101c092c40176c290",
   ],
   [
     "an extended put",
-    { ...put, kind: "replace", lifetime: { kind: "for", ms: 9 } },
+    { ...put, lifetime: { kind: "for", ms: 9 }, isExtended: true },
     "9390919706c4016bc40176a3612f62920309c0c090",
   ],
-  ["a touch", { kind: "touch", key, ttlMs: 9, condition }, "9390919405c4016b09929104a3616e7990"],
+  [
+    "a touch",
+    { kind: "touch", key, lifetime: { kind: "for", ms: 9 }, condition },
+    "9390919405c4016b09929104a3616e7990",
+  ],
   [
     "an extended touch",
-    { kind: "expire", key, lifetime: { kind: "for", ms: 9 } },
+    { kind: "touch", key, lifetime: { kind: "for", ms: 9 }, isExtended: true },
     "9390919508c4016b920309c0c090",
   ],
   [
     "a touch that removes the TTL",
-    { kind: "expire", key, lifetime: { kind: "endless" }, ifEnding: true },
+    { kind: "touch", key, lifetime: { kind: "endless" }, ifEnding: true },
     "9390919508c4016b9101c3c090",
   ],
   [
     "a touch that extends the TTL",
-    { kind: "expire", key, lifetime: { kind: "for", ms: 9 }, ifMoved: "later" },
+    { kind: "touch", key, lifetime: { kind: "for", ms: 9 }, ifMoved: "later" },
     "9390919508c4016b920309c0a56c6174657290",
   ],
   ["a get", get, "9390919202c4016b90"],
@@ -87,7 +104,7 @@ it.each<[string, TxnOp, string]>([
   ["a mark", { kind: "mark", key }, "9390919209c4016b90"],
   ["a change of members", { kind: "members", key, add: [], remove: [] }, "939091940ac4016b909090"],
   ["an eviction", { kind: "evict", key, lease }, "939091930bc4016bc4100123456789abcdef0123456789abcdef90"],
-])("R11: the bytes of %s", (_, op, hex) => expectBytes({ guards: [], steps: [op], otherwise: [] }, hex));
+])("R11: the bytes of %s", (_, op, hex) => expectBytes({ ...emptyTxn, then: [op] }, hex));
 
 it.each<[TxnCompare, string]>([
   [{ kind: "revision", key, revision: 4 }, "93919301c4016b0490919202c4016b"],
@@ -96,21 +113,21 @@ it.each<[TxnCompare, string]>([
   [{ kind: "unmodified", key, revision: 4 }, "93919304c4016b0490919202c4016b"],
   [{ kind: "detached", key, lease }, "93919309c4016bc4100123456789abcdef0123456789abcdef90919202c4016b"],
 ])("R11: the bytes of the condition $0.kind", (compare, hex) =>
-  expectBytes({ guards: [compare], steps: [], otherwise: [get] }, hex),
+  expectBytes({ ...emptyTxn, if: [compare], else: [get] }, hex),
 );
 
 it.each<[Txn, string]>([
-  [{ guards: [], steps: [get], otherwise: [], isSeries: true }, "9490919202c4016b90c3"],
-  [{ guards: [], steps: [get], otherwise: [], isLenient: true }, "9490919202c4016b9002"],
+  [{ ...emptyTxn, then: [get], mode: "independent" }, "9490919202c4016b90c3"],
+  [{ ...emptyTxn, then: [get], mode: "best_effort" }, "9490919202c4016b9002"],
 ])("R11: the bytes of mode %#", (txn, hex) => expectBytes(txn, hex));
 
-const rejection = { kind: "refused", reason: "precondition_failed", revision: 4 } as const;
-const failure = { step: 3, reason: "precondition_failed", revision: 4 } as const;
+const rejection = { kind: "rejected", reason: "precondition_failed", revision: 4 } as const;
+const failure = { index: 3, rejection };
 
-it.each<[TxnResponse, string]>([
+it.each<[TxnResponse, string, TxnMode?]>([
   [
     {
-      kind: "done",
+      kind: "applied",
       succeeded: false,
       results: [
         { kind: "put", revision: 1 },
@@ -124,23 +141,28 @@ it.each<[TxnResponse, string]>([
     "9301c2969201019202c40e01400000000000000003612f627691039304c3039405fc0409930605c0",
   ],
   [
-    { kind: "series", results: [rejection, { kind: "absent" }] },
+    { kind: "applied", succeeded: true, results: [rejection, { kind: "absent" }] },
     "9205929307b3707265636f6e646974696f6e5f6661696c6564049103",
+    "best_effort",
   ],
-  [{ kind: "series", results: [{ kind: "put", revision: 2 ** 50 }] }, "9205919201cf0004000000000000"],
-  [{ kind: "failed", succeeded: true, ...failure }, "9502c303b3707265636f6e646974696f6e5f6661696c656404"],
+  [
+    { kind: "applied", succeeded: true, results: [{ kind: "put", revision: 2 ** 50 }] },
+    "9205919201cf0004000000000000",
+    "independent",
+  ],
+  [{ kind: "aborted", succeeded: true, ...failure }, "9502c303b3707265636f6e646974696f6e5f6661696c656404"],
   [{ kind: "cross_shard" }, "9103"],
-  [{ kind: "id_refused", reason: "expired" }, "9204a765787069726564"],
-])("R38: the bytes of the response $0.kind", (response, hex) => {
-  expect(hexOf(encodeTxnResponse(response))).toBe(hex);
+  [{ kind: "id_rejected", reason: "expired" }, "9204a765787069726564"],
+])("R38: the bytes of the response $0.kind", (response, hex, mode = "atomic") => {
+  expect(hexOf(encodeTxnResponse(response, mode))).toBe(hex);
   expect(decodeTxnResponse(bytesOf(hex))).toEqual(response);
 });
 
-const votes = { holds: true, steps: { readBytes: 1, failure }, otherwise: { readBytes: 2 } };
+const votes = { holds: true, then: { readBytes: 1, failure }, else: { readBytes: 2 } };
 const address = { keyspace: 1, key };
-const txn = { guards: [exists], steps: [put], otherwise: [get] } as const;
-const part = { txn, ranges: [], stepsAt: [5], otherwiseAt: [6] };
-const attempt = { txnId: "t", ticket: 7, priority: 8, hasOtherwise: true, part };
+const txn = { ...emptyTxn, if: [exists], then: [put], else: [get] } as const;
+const part = { txn, ranges: [], positions: { then: [5], else: [6] } };
+const attempt = { txnId: "t", ticket: 7, priority: 8, hasElse: true, part };
 
 it.each<[CommitStep, string]>([
   [
@@ -152,8 +174,8 @@ it.each<[CommitStep, string]>([
     "9d02a1740708c3c41d93919303c4016bc3919601c4016bc40176a3612f62c0c0919202c4016b909105910695c3019303" +
       "b3707265636f6e646974696f6e5f6661696c65640402c0919201c4016b0102",
   ],
-  [{ kind: "finish", txnId: "t", verdict: "steps" }, "9303a17401"],
-  [{ kind: "finish", txnId: "t", verdict: "otherwise" }, "9303a17402"],
+  [{ kind: "finish", txnId: "t", verdict: "then" }, "9303a17401"],
+  [{ kind: "finish", txnId: "t", verdict: "else" }, "9303a17402"],
 ])("R11: the bytes of the commit step $0.kind", (commitStep, hex) => {
   expect(hexOf(encodeCommitStep(commitStep))).toBe(hex);
   expect(decodeCommitStep(bytesOf(hex))).toEqual(commitStep);
@@ -172,7 +194,7 @@ it.each<[CommitResponse, string]>([
       "6e5f6661696c656404",
   ],
   [{ kind: "finished", receipt }, "9214929105919307b3707265636f6e646974696f6e5f6661696c656404"],
-  [{ kind: "resolved", verdict: "otherwise" }, "921502"],
+  [{ kind: "resolved", verdict: "else" }, "921502"],
 ])("R38: the bytes of the commit response $0.kind", (response, hex) => {
   expect(hexOf(encodeCommitResponse(response))).toBe(hex);
   expect(decodeCommitResponse(bytesOf(hex))).toEqual(response);

@@ -1,9 +1,13 @@
-import { decode, encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
+import { decode, encode, FieldReader } from "../codec/msgpack.ts";
 import { writeSorted } from "../codec/numbers.ts";
 import { decodeValueRow, encodeValueRow, type StoredValue } from "../keys/value-row.ts";
+import type { TxnMode } from "./txn.ts";
 
-/** The result of one operation. Times are wall-clock ms since 1970. */
-export type TxnOpResult =
+/** The result of one operation. It has this shape from the evaluator to the handler of every API. */
+export type TxnOpResult = TxnOpSuccess | TxnOpRejection;
+
+/** Times are wall-clock ms since 1970. */
+export type TxnOpSuccess =
   | { readonly kind: "put"; readonly revision: number }
   | { readonly kind: "found"; readonly stored: StoredValue }
   | { readonly kind: "absent" }
@@ -20,7 +24,7 @@ export type TxnOpResult =
   | { readonly kind: "touched"; readonly revision: number; readonly expiresMs?: number };
 
 /** The reasons why an operation can fail. */
-export const txnOpFailures = [
+const txnOpFailures = [
   "precondition_failed",
   "not_found",
   "not_a_number",
@@ -30,28 +34,25 @@ export const txnOpFailures = [
 ] as const;
 export type TxnOpFailure = (typeof txnOpFailures)[number];
 
-/** The result of the branch that the transaction's comparisons selected. */
-export type TxnResult =
-  /** `succeeded` is true if the comparisons held and `steps` ran; otherwise `otherwise` ran. */
-  | { readonly kind: "done"; readonly succeeded: boolean; readonly results: readonly TxnOpResult[] }
-  /** Nothing was applied, because the operation at index `step` of the selected branch failed. */
-  | {
-      readonly kind: "failed";
-      readonly succeeded: boolean;
-      readonly step: number;
-      readonly reason: TxnOpFailure;
-      /** The key's current revision, or 0 if it is absent. */
-      readonly revision: number;
-    }
-  /** One result per operation, for a transaction in which operations can fail independently. */
-  | { readonly kind: "series"; readonly results: readonly (TxnOpResult | TxnOpRejection)[] };
-
-/** An operation that failed independently. `revision` is the key's revision at that point, or 0 if it was absent. */
-export interface TxnOpRejection {
-  readonly kind: "refused";
-  readonly reason: TxnOpFailure;
+/** An operation that changed nothing. `revision` is the key's at that point, or 0 if it was absent. */
+export interface TxnOpRejection<Reason extends TxnOpFailure = TxnOpFailure> {
+  readonly kind: "rejected";
+  readonly reason: Reason;
   readonly revision: number;
 }
+
+/** The operation that aborts a transaction. `index` is its position in the whole transaction's branch. */
+export interface BranchFailure {
+  readonly index: number;
+  readonly rejection: TxnOpRejection;
+}
+
+/** The result of a transaction. `succeeded` is true if its conditions selected `then`, and false for `else`. */
+export type TxnResult =
+  /** One result per operation of the branch. In atomic mode, none is a rejection. */
+  | { readonly kind: "applied"; readonly succeeded: boolean; readonly results: readonly TxnOpResult[] }
+  /** Nothing was applied. */
+  | ({ readonly kind: "aborted"; readonly succeeded: boolean } & BranchFailure);
 
 /** The response to a transaction. The shard retains it, whatever its kind, to return it to retries (R22). */
 export type TxnResponse =
@@ -59,7 +60,7 @@ export type TxnResponse =
   /** Nothing was applied, because some keys are not in the shard of the first key. */
   | { readonly kind: "cross_shard" }
   /** Nothing was applied, because the idempotency key was rejected. */
-  | { readonly kind: "id_refused"; readonly reason: IdempotencyRejection };
+  | { readonly kind: "id_rejected"; readonly reason: IdempotencyRejection };
 
 /**
  * - `conflict`: the idempotency key belongs to a different request.
@@ -69,53 +70,63 @@ export type TxnResponse =
 export type IdempotencyRejection = (typeof idempotencyRejections)[number];
 const idempotencyRejections = ["conflict", "expired", "ahead"] as const;
 
-const responseTags = { done: 1, failed: 2, cross_shard: 3, id_refused: 4, series: 5 } as const;
-const resultTags = { put: 1, found: 2, absent: 3, deleted: 4, counted: 5, touched: 6, refused: 7 } as const;
+/** `nonAtomic` is an applied `then` in either of the other modes. It has no field for `succeeded`. */
+const responseTags = { applied: 1, aborted: 2, cross_shard: 3, id_rejected: 4, nonAtomic: 5 } as const;
+const resultTags = { put: 1, found: 2, absent: 3, deleted: 4, counted: 5, touched: 6, rejected: 7 } as const;
 
-/** The MessagePack of `[series, [[put, revision]]]` up to a 64-bit revision. */
-const onePutHead = Uint8Array.of(0x92, responseTags.series, 0x91, 0x92, resultTags.put, 0xcf);
+/** The MessagePack of `[nonAtomic, [[put, revision]]]` up to a 64-bit revision. */
+const onePutHead = Uint8Array.of(0x92, responseTags.nonAtomic, 0x91, 0x92, resultTags.put, 0xcf);
 
-export function encodeTxnResponse(response: TxnResponse): Uint8Array {
+/** @param mode - the transaction's. Responses are stored, so each mode must keep its encoding (R38). */
+export function encodeTxnResponse(response: TxnResponse, mode: TxnMode = "atomic"): Uint8Array {
   const tag = responseTags[response.kind];
-  const only = response.kind === "series" && response.results.length === 1 ? response.results[0] : undefined;
-  if (only?.kind === "put" && only.revision >= 2 ** 32) {
-    // Every replica encodes this for each put with an idempotency key. The bytes are those that `encode` would return.
-    const bytes = new Uint8Array(onePutHead.length + 8);
-    bytes.set(onePutHead);
-    writeSorted(bytes, onePutHead.length, only.revision);
-    return bytes;
-  }
-  if (response.kind === "done") return encode([tag, response.succeeded, response.results.map(resultFields)]);
-  if (response.kind === "series") return encode([tag, response.results.map(resultFields)]);
   if (response.kind === "cross_shard") return encode([tag]);
-  if (response.kind === "id_refused") return encode([tag, response.reason]);
-  return encode([tag, response.succeeded, response.step, response.reason, response.revision]);
+  if (response.kind === "id_rejected") return encode([tag, response.reason]);
+  const { succeeded } = response;
+  if (response.kind === "aborted") return encode([tag, succeeded, ...failureFields(response)]);
+  const { results } = response;
+  if (mode === "atomic" || !succeeded) return encode([tag, succeeded, results.map(resultFields)]);
+  const only = results.length === 1 ? results[0] : undefined;
+  if (only?.kind !== "put" || only.revision < 2 ** 32)
+    return encode([responseTags.nonAtomic, results.map(resultFields)]);
+  // Every replica encodes this for each put with an idempotency key. `encode` would return the same bytes.
+  const bytes = new Uint8Array(onePutHead.length + 8);
+  bytes.set(onePutHead);
+  writeSorted(bytes, onePutHead.length, only.revision);
+  return bytes;
 }
 
 /** @throws ProtocolError; values are views */
 export function decodeTxnResponse(bytes: Uint8Array): TxnResponse {
   const f = new FieldReader(decode(bytes), "transaction response");
   switch (f.choice(Object.values(responseTags))) {
-    case responseTags.done:
-      return { kind: "done", succeeded: f.boolean(), results: f.list(readResult) };
-    case responseTags.series:
-      return { kind: "series", results: f.list(readResultOrRejection) };
-    case responseTags.failed:
-      return {
-        kind: "failed",
-        succeeded: f.boolean(),
-        step: f.integer(),
-        reason: f.choice(txnOpFailures),
-        revision: f.integer(),
-      };
+    case responseTags.applied:
+      return { kind: "applied", succeeded: f.boolean(), results: f.list(readResult) };
+    case responseTags.nonAtomic:
+      return { kind: "applied", succeeded: true, results: f.list(readResult) };
+    case responseTags.aborted:
+      return { kind: "aborted", succeeded: f.boolean(), ...readFailure(f) };
     case responseTags.cross_shard:
       return { kind: "cross_shard" };
     default:
-      return { kind: "id_refused", reason: f.choice(idempotencyRejections) };
+      return { kind: "id_rejected", reason: f.choice(idempotencyRejections) };
   }
 }
 
-export function resultFields(result: TxnOpResult | TxnOpRejection): readonly unknown[] {
+export function failureFields({ index, rejection }: BranchFailure): readonly unknown[] {
+  return [index, rejection.reason, rejection.revision];
+}
+
+/** @throws ProtocolError */
+export function readFailure(f: FieldReader): BranchFailure {
+  return { index: f.integer(), rejection: readRejection(f) };
+}
+
+function readRejection(f: FieldReader): TxnOpRejection {
+  return { kind: "rejected", reason: f.choice(txnOpFailures), revision: f.integer() };
+}
+
+export function resultFields(result: TxnOpResult): readonly unknown[] {
   const tag = resultTags[result.kind];
   switch (result.kind) {
     case "put":
@@ -128,7 +139,7 @@ export function resultFields(result: TxnOpResult | TxnOpRejection): readonly unk
       return [tag, result.deleted, result.revision];
     case "counted":
       return [tag, result.value, result.revision, result.expiresMs ?? null];
-    case "refused":
+    case "rejected":
       return [tag, result.reason, result.revision];
     default:
       return [tag, result.revision, result.expiresMs ?? null];
@@ -136,13 +147,7 @@ export function resultFields(result: TxnOpResult | TxnOpRejection): readonly unk
 }
 
 /** @throws ProtocolError */
-export function readResultOrRejection(value: unknown): TxnOpResult | TxnOpRejection {
-  const f = new FieldReader(value, "operation result");
-  if (f.any() !== resultTags.refused) return readResult(value);
-  return { kind: "refused", reason: f.choice(txnOpFailures), revision: f.integer() };
-}
-
-function readResult(value: unknown): TxnOpResult {
+export function readResult(value: unknown): TxnOpResult {
   const f = new FieldReader(value, "operation result");
   switch (f.choice(Object.values(resultTags))) {
     case resultTags.put:
@@ -155,8 +160,8 @@ function readResult(value: unknown): TxnOpResult {
       return { kind: "deleted", deleted: f.boolean(), revision: f.integer() };
     case resultTags.counted:
       return readCounted(f);
-    case resultTags.refused:
-      throw new ProtocolError("operation result: unexpected rejection");
+    case resultTags.rejected:
+      return readRejection(f);
     default:
       return { kind: "touched", revision: f.integer(), ...expiryField(f) };
   }

@@ -14,6 +14,7 @@ import { batchIdempotencyKey, isIdempotencyKey } from "./idempotency.ts";
 import { decodeCommand } from "./shard-command.ts";
 import {
   decodeTxn,
+  emptyTxn,
   encodeTxn,
   type Lifetime,
   type Txn,
@@ -32,18 +33,27 @@ const side = fc.oneof(fc.constant("any" as const), fc.array(natural, { maxLength
 const condition = fc.record({ match: side, noneMatch: side }, { requiredKeys: [] });
 const requiredKeys = ["kind", "key"] as const;
 
-const guard: fc.Arbitrary<TxnCompare> = fc.oneof(
+const compare: fc.Arbitrary<TxnCompare> = fc.oneof(
   fc.record({ kind: fc.constantFrom("revision" as const, "unmodified" as const), key, revision: natural }),
   fc.record({ kind: fc.constant("value" as const), key, value: bytes }),
   fc.record({ kind: fc.constant("exists" as const), key, exists: fc.boolean() }),
 );
+const ttl: fc.Arbitrary<Lifetime> = fc.record({ kind: fc.constant("for" as const), ms: ttlMs });
 const lifetime: fc.Arbitrary<Lifetime> = fc.oneof(
+  ttl,
   fc.record({ kind: fc.constantFrom("endless" as const, "kept" as const) }),
-  fc.record({ kind: fc.constantFrom("for" as const, "until" as const), ms: ttlMs }),
+  fc.record({ kind: fc.constant("until" as const), ms: ttlMs }),
 );
-const step: fc.Arbitrary<TxnOp> = fc.oneof(
+const op: fc.Arbitrary<TxnOp> = fc.oneof(
   fc.record(
-    { kind: fc.constant("put" as const), key, value: bytes, contentType: fc.string(), ttlMs, condition },
+    {
+      kind: fc.constant("put" as const),
+      key,
+      value: bytes,
+      contentType: fc.string(),
+      lifetime: ttl,
+      condition,
+    },
     { requiredKeys: ["kind", "key", "value", "contentType"] },
   ),
   fc.record({ kind: fc.constant("get" as const), key }),
@@ -54,12 +64,12 @@ const step: fc.Arbitrary<TxnOp> = fc.oneof(
     { requiredKeys: [...requiredKeys, "by"] },
   ),
   fc.record(
-    { kind: fc.constant("touch" as const), key, ttlMs, condition },
-    { requiredKeys: [...requiredKeys, "ttlMs"] },
+    { kind: fc.constant("touch" as const), key, lifetime: ttl, condition },
+    { requiredKeys: [...requiredKeys, "lifetime"] },
   ),
   fc.record(
     {
-      kind: fc.constant("replace" as const),
+      kind: fc.constant("put" as const),
       key,
       value: bytes,
       contentType: fc.string(),
@@ -67,7 +77,7 @@ const step: fc.Arbitrary<TxnOp> = fc.oneof(
       condition,
       compare: fc.record({ value: bytes, equal: fc.boolean() }),
     },
-    { requiredKeys: [...requiredKeys, "value", "contentType", "lifetime"] },
+    { requiredKeys: [...requiredKeys, "value", "contentType", "lifetime", "compare"] },
   ),
   fc.record({
     kind: fc.constant("append" as const),
@@ -78,7 +88,7 @@ const step: fc.Arbitrary<TxnOp> = fc.oneof(
   }),
   fc.record(
     {
-      kind: fc.constant("expire" as const),
+      kind: fc.constant("touch" as const),
       key,
       lifetime,
       ifEnding: fc.boolean(),
@@ -87,36 +97,29 @@ const step: fc.Arbitrary<TxnOp> = fc.oneof(
     { requiredKeys: [...requiredKeys, "lifetime"] },
   ),
 );
-const program: fc.Arbitrary<Txn> = fc
-  .record(
-    {
-      guards: fc.array(guard),
-      steps: fc.array(step),
-      otherwise: fc.array(step),
-      mark: fc.constantFrom({}, { isSeries: true as const }, { isLenient: true as const }),
-    },
-    { requiredKeys: ["guards", "steps", "otherwise", "mark"] },
-  )
-  .map(({ mark, ...parts }) => ({ ...parts, ...mark }))
+const txn: fc.Arbitrary<Txn> = fc
+  .record({
+    if: fc.array(compare),
+    then: fc.array(op),
+    else: fc.array(op),
+    mode: fc.constantFrom("atomic" as const, "independent" as const, "best_effort" as const),
+  })
   .filter((p) => txnKeys(p).length > 0);
 
 const same = (bytes: Uint8Array): Uint8Array => bytes;
 
-function commandOf(program: Uint8Array, key: Uint8Array, id?: string): KvCommand {
+function commandOf(txn: Uint8Array, key: Uint8Array, id?: string): KvCommand {
   const attempt = { session: "00000000000000a1", sequence: 1, lowestUnanswered: 1, deadlineMicros: 1 };
   return {
     attempt,
     version: 1,
     keyspace: 1,
     key,
-    operation: { kind: "program", program, ...(id === undefined ? {} : { id }) },
+    operation: { kind: "txn", body: txn, ...(id === undefined ? {} : { id }) },
   };
 }
 
-const getOfA = encodeTxn(
-  { guards: [], steps: [{ kind: "get", key: Buffer.from("a") }], otherwise: [] },
-  same,
-);
+const getOfA = encodeTxn({ ...emptyTxn, then: [{ kind: "get", key: Buffer.from("a") }] }, same);
 
 it("the bytes of a transaction command never change (R11)", () => {
   const command = commandOf(getOfA, Uint8Array.of(0x61), batchIdempotencyKey("x-1", 12));
@@ -151,7 +154,7 @@ it.each([
 
 it("a transaction round-trips, with encoded keys", () => {
   fc.assert(
-    fc.property(program, (made) => {
+    fc.property(txn, (made) => {
       expect(decodeTxn(encodeTxn(made, same))).toEqual(made);
       const slotted = decodeTxn(encodeTxn(made, (k) => Uint8Array.of(0, 7, ...k)));
       expect(txnKeys(slotted)).toEqual(txnKeys(made).map((k) => Uint8Array.of(0, 7, ...k)));
@@ -161,7 +164,7 @@ it("a transaction round-trips, with encoded keys", () => {
 
 it("R12: a command that passes validation can be decoded; any other throws only ProtocolError", () => {
   fc.assert(
-    fc.property(program, fc.nat(), fc.nat({ max: 255 }), (made, place, byte) => {
+    fc.property(txn, fc.nat(), fc.nat({ max: 255 }), (made, place, byte) => {
       const broken = encodeCommand(commandOf(encodeTxn(made, same), txnKeys(made)[0]!)).slice();
       expect(() => checkCommand(broken)).not.toThrow();
       broken[place % broken.length] = byte;
@@ -179,7 +182,7 @@ it("R12: a command that passes validation can be decoded; any other throws only 
 it.each([
   ["nothing to do", [[], [], []]],
   ["an empty key", [[], [[2, new Uint8Array(0)]], []]],
-  ["an unknown step", [[], [[99, Uint8Array.of(1)]], []]],
+  ["an unknown operation", [[], [[99, Uint8Array.of(1)]], []]],
   ["no TTL", [[], [[5, Uint8Array.of(1), 0, null]], []]],
   ["half a number", [[], [[4, Uint8Array.of(1), 0.5, null]], []]],
 ])("%s is not a valid transaction", (_, fields) => {
@@ -187,10 +190,7 @@ it.each([
 });
 
 it("a transaction must be routed by its first key", () => {
-  const made = encodeTxn(
-    { guards: [], steps: [{ kind: "get", key: Uint8Array.of(1) }], otherwise: [] },
-    same,
-  );
+  const made = encodeTxn({ ...emptyTxn, then: [{ kind: "get", key: Uint8Array.of(1) }] }, same);
   expect(() => checkCommand(encodeCommand(commandOf(made, Uint8Array.of(2))))).toThrow(
     /not the transaction's first key/,
   );
@@ -198,14 +198,20 @@ it("a transaction must be routed by its first key", () => {
 
 it.each<TxnResponse>([
   { kind: "cross_shard" },
-  { kind: "id_refused", reason: "expired" },
+  { kind: "id_rejected", reason: "expired" },
   {
-    kind: "series",
-    results: [{ kind: "refused", reason: "precondition_failed", revision: 7 }, { kind: "absent" }],
+    kind: "applied",
+    succeeded: true,
+    results: [{ kind: "rejected", reason: "precondition_failed", revision: 7 }, { kind: "absent" }],
   },
-  { kind: "failed", succeeded: false, step: 3, reason: "not_a_number", revision: 7 },
   {
-    kind: "done",
+    kind: "aborted",
+    succeeded: false,
+    index: 3,
+    rejection: { kind: "rejected", reason: "not_a_number", revision: 7 },
+  },
+  {
+    kind: "applied",
     succeeded: true,
     results: [
       { kind: "put", revision: 1 },
@@ -227,9 +233,11 @@ it.each<TxnResponse>([
 it("R11: a transaction that earlier builds cannot read needs a later cluster version", () => {
   const key = Buffer.from("a");
   const since = (part: Partial<Txn>): number =>
-    txnMinClusterVersion({ guards: [], steps: [{ kind: "get", key }], otherwise: [], ...part });
-  expect(since({})).toBe(2);
-  expect(since({ isSeries: true })).toBe(2);
-  expect(since({ isLenient: true })).toBe(3);
-  expect(since({ otherwise: [{ kind: "expire", key, lifetime: { kind: "endless" } }] })).toBe(3);
+    txnMinClusterVersion({ ...emptyTxn, then: [{ kind: "get", key }], ...part });
+  expect(since({})).toBe(4);
+  expect(since({ mode: "best_effort" })).toBe(4);
+  expect(since({ else: [{ kind: "mark", key }] })).toBe(5);
+  const put = { kind: "put", key, value: key, contentType: "" } as const;
+  expect(since({ else: [{ ...put, lease: undefined }] })).toBe(4);
+  expect(since({ else: [{ ...put, lease: "a" }] })).toBe(5);
 });

@@ -1,3 +1,4 @@
+import { invariant } from "#runtime";
 import { decode, encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 import { encodedKeyBytesMax } from "../keys/keys.ts";
 import { contentTypeBytesMax } from "../keys/value-row.ts";
@@ -6,74 +7,54 @@ import { readMembers } from "../leases/members.ts";
 import { type Condition, conditionField, optionalCondition } from "./condition.ts";
 
 /**
- * A transaction: comparisons and operations that one shard evaluates at apply, in log order. It also encodes every
- * single write that a plain put cannot express, such as one with a TTL or an increment. Below cluster
- * version 5, that includes every write with an idempotency key.
+ * A transaction: conditions and operations that one shard evaluates at apply, in log order. It also encodes
+ * every single write that a compact command cannot express, such as one with a TTL or an increment.
+ *
+ * `then` must never be a function: a promise would take the transaction for a thenable and call it.
  */
 export interface Txn {
-  /** If all comparisons hold, `steps` runs; otherwise `otherwise` runs. */
-  readonly guards: readonly TxnCompare[];
-  readonly steps: readonly TxnOp[];
-  readonly otherwise: readonly TxnOp[];
-  /**
-   * Independent mode: the operations run one after another, each succeeds or fails on its own, and each is a separate
-   * change for watchers. `guards` and `otherwise` must be empty.
-   */
-  readonly isSeries?: true;
-  /**
-   * Best-effort mode: the operations are applied together, but one that fails does not prevent the others. The
-   * exception is a response that would be too large: then nothing is applied, so that no value is deleted without being
-   * returned.
-   */
-  readonly isLenient?: true;
+  /** If all of these conditions hold, `then` is applied; otherwise `else` is. */
+  readonly if: readonly TxnCompare[];
+  readonly then: readonly TxnOp[];
+  readonly else: readonly TxnOp[];
+  readonly mode: TxnMode;
 }
 
-/** A comparison. In a shard's log its key is an encoded key. `revision: 0` means that the key is absent. */
+/**
+ * What a rejected operation of `then` does to the others.
+ * - `atomic`: it aborts the transaction.
+ * - `best_effort`: the others are applied together. Only a response that would be too large aborts the
+ *   transaction, so that no value is deleted without being returned.
+ * - `independent`: the operations are applied one after another, and each is a separate change for watchers.
+ *   `if` and `else` must be empty.
+ */
+export type TxnMode = "atomic" | "best_effort" | "independent";
+export type Branch = "then" | "else";
+
+/** The defaults of a transaction's fields. */
+export const emptyTxn: Txn = { if: [], then: [], else: [], mode: "atomic" };
+
+/** A condition. In a shard's log its key is an encoded key. `revision: 0` means that the key is absent. */
 export type TxnCompare =
   | { readonly kind: "revision"; readonly key: Uint8Array; readonly revision: number }
   | { readonly kind: "value"; readonly key: Uint8Array; readonly value: Uint8Array }
   | { readonly kind: "exists"; readonly key: Uint8Array; readonly exists: boolean }
-  /** The key was not written, deleted or expired, nor its TTL changed, since a `mark` step returned `revision`. */
+  /** The key was not written, deleted or expired, nor its TTL changed, since a `mark` operation returned `revision`. */
   | { readonly kind: "unmodified"; readonly key: Uint8Array; readonly revision: number }
   /** The key is absent, or does not name this lease. */
   | { readonly kind: "detached"; readonly key: Uint8Array; readonly lease: LeaseId };
 
 export type TxnOp =
-  | {
-      readonly kind: "put";
-      readonly key: Uint8Array;
-      readonly value: Uint8Array;
-      readonly contentType: string;
-      /** If absent, the put removes any existing TTL. */
-      readonly ttlMs?: number;
-      readonly condition?: Condition;
-      /** Attaches the key to a lease, in place of a TTL. If absent, the put detaches the key from any lease. */
-      readonly lease?: LeaseId;
-      readonly outlivesLease?: true;
-    }
+  | PutOp
+  | TouchOp
   | { readonly kind: "get"; readonly key: Uint8Array }
-  | { readonly kind: "delete"; readonly key: Uint8Array; readonly condition?: Condition }
+  | { readonly kind: "delete"; readonly key: Uint8Array; readonly condition?: Condition | undefined }
   /** `ttlMs` applies only if the increment creates the key. */
-  | { readonly kind: "increment"; readonly key: Uint8Array; readonly by: number; readonly ttlMs?: number }
   | {
-      readonly kind: "touch";
+      readonly kind: "increment";
       readonly key: Uint8Array;
-      readonly ttlMs: number;
-      readonly condition?: Condition;
-    }
-  /** A put that can keep the key's TTL or lease, and compare the value that it replaces. */
-  | {
-      readonly kind: "replace";
-      readonly key: Uint8Array;
-      readonly value: Uint8Array;
-      readonly contentType: string;
-      readonly lifetime: Lifetime;
-      readonly condition?: Condition;
-      /**
-       * Requires that the current value equals this one or, with `equal: false`, differs. An absent key equals no
-       * value.
-       */
-      readonly compare?: { readonly value: Uint8Array; readonly equal: boolean };
+      readonly by: number;
+      readonly ttlMs?: number | undefined;
     }
   /** Appends `value` to the current value. If the key is absent, creates it with this content type. */
   | {
@@ -86,19 +67,9 @@ export type TxnOp =
     }
   /**
    * Makes the shard track modifications of the key, present or not, for `markKeepMs` (ADR 22). It changes nothing that
-   * a reader sees. The result is `touched`, with the revision for an `unmodified` comparison.
+   * a reader sees. The result is `touched`, with the revision for an `unmodified` condition.
    */
   | { readonly kind: "mark"; readonly key: Uint8Array }
-  /** A touch with conditions on the key's current expiry. */
-  | {
-      readonly kind: "expire";
-      readonly key: Uint8Array;
-      readonly lifetime: Lifetime;
-      /** If true, requires that the key has an expiry; if false, that it has none. */
-      readonly ifEnding?: boolean;
-      /** Requires that the new expiry is later, or sooner, than the current one. No expiry counts as infinitely late. */
-      readonly ifMoved?: "later" | "sooner";
-    }
   /**
    * Changes a lease's list of members. Fails with `not_found` without the list, and with `value_too_large` beyond
    * `leaseKeysMax`.
@@ -112,6 +83,34 @@ export type TxnOp =
   /** Removes a key of a lease that has ended, if it still names that lease (R63). The result is `deleted`. */
   | { readonly kind: "evict"; readonly key: Uint8Array; readonly lease: LeaseId };
 
+/** Writes a value. A lease needs the basic encoding (`hasBasicEncoding`). */
+export interface PutOp {
+  readonly kind: "put";
+  readonly key: Uint8Array;
+  readonly value: Uint8Array;
+  readonly contentType: string;
+  /** Default: `endless`. With `kept`, the key also keeps its lease. */
+  readonly lifetime?: Lifetime | undefined;
+  readonly condition?: Condition | undefined;
+  /** The current value must equal this one or, with `equal: false`, differ. An absent key equals no value. */
+  readonly compare?: { readonly value: Uint8Array; readonly equal: boolean } | undefined;
+  /** Attaches the key to a lease, in place of a TTL. If absent, the put detaches the key from any lease. */
+  readonly lease?: LeaseId | undefined;
+  readonly outlivesLease?: true;
+  /** Selects the extended encoding where the basic one would do. It does not change the result. */
+  readonly isExtended?: true;
+}
+
+/** Changes the lifetime of a key that exists. `condition` needs the basic encoding (`hasBasicEncoding`). */
+export interface TouchOp extends Pick<PutOp, "key" | "condition" | "isExtended"> {
+  readonly kind: "touch";
+  readonly lifetime: Lifetime;
+  /** If true, requires that the key has an expiry; if false, that it has none. */
+  readonly ifEnding?: boolean | undefined;
+  /** The new expiry must be later, or sooner, than the current one. No expiry counts as infinitely late. */
+  readonly ifMoved?: "later" | "sooner" | undefined;
+}
+
 /**
  * When a key expires: never (`endless`), at its current expiry (`kept`), `ms` from now (`for`), or at a wall-clock time
  * in ms since 1970 (`until`). An expiry that has already passed deletes the key.
@@ -120,12 +119,19 @@ export type Lifetime =
   | { readonly kind: "endless" | "kept" }
   | { readonly kind: "for" | "until"; readonly ms: number };
 
-/** Limit of comparisons and operations in one transaction, combined. */
+/** The lifetime of a key with this TTL, if it has one. */
+export function lifetimeOf(ttlMs: number | undefined): Lifetime | undefined {
+  return ttlMs === undefined ? undefined : { kind: "for", ms: ttlMs };
+}
+
+/** Limit of conditions and operations in one transaction, combined. */
 export const txnOpsMax = 1_000;
 /** Ten years, so that the current time plus a TTL is a safe integer and a valid date. */
 export const ttlMsMax = 315_360_000_000;
 /** A mark lasts this long, or until its key expires. Part of the log's meaning: never change it. */
 export const markKeepMs = 600_000;
+/** The cluster version that introduced transactions, TTLs and watches. */
+export const txnsSince = 4;
 /** The cluster version that introduced `mark` and `unmodified`. */
 export const marksSince = 5;
 /** The latest time that a `Date` can represent, in ms since 1970. */
@@ -137,39 +143,50 @@ const tags = {
   delete: 3,
   increment: 4,
   touch: 5,
-  replace: 6,
+  extendedPut: 6,
   append: 7,
-  expire: 8,
+  extendedTouch: 8,
   mark: 9,
   members: 10,
   evict: 11,
 } as const;
 const lifetimeTags = { endless: 1, kept: 2, for: 3, until: 4 } as const;
 const moves = ["later", "sooner"] as const;
-/** The encoding of best-effort mode. Independent mode is encoded as `true`, which earlier builds know. */
-const bestEffortMode = 2;
+/** The trailing field of each mode. */
+const modeFields = { atomic: [], independent: [true], best_effort: [2] } as const;
 const compareTags = { revision: 1, value: 2, exists: 3, unmodified: 4, detached: 9 } as const;
 
 /** @param keyOf - converts a user key to an encoded key */
 export function encodeTxn(txn: Txn, keyOf: (key: Uint8Array) => Uint8Array): Uint8Array {
-  const fieldsOf = (op: TxnOp): readonly unknown[] => [tags[op.kind], keyOf(op.key), ...opFields(op)];
+  const fieldsOf = (op: TxnOp): readonly unknown[] => opFields(op, keyOf(op.key));
   return encode([
-    txn.guards.map((guard) => [compareTags[guard.kind], keyOf(guard.key), compareOperand(guard)]),
-    txn.steps.map(fieldsOf),
-    txn.otherwise.map(fieldsOf),
-    ...(txn.isSeries === true ? [true] : []),
-    ...(txn.isLenient === true ? [bestEffortMode] : []),
+    txn.if.map((compare) => [compareTags[compare.kind], keyOf(compare.key), compareOperand(compare)]),
+    txn.then.map(fieldsOf),
+    txn.else.map(fieldsOf),
+    ...modeFields[txn.mode],
   ]);
 }
 
-/** The lowest cluster version at which the transaction may be proposed. Older builds cannot read all of it (R11). */
-export function txnMinClusterVersion({ guards, steps, otherwise, isLenient }: Txn): number {
-  if ([...guards, ...steps, ...otherwise].some(({ kind }) => kind === "mark" || kind === "unmodified"))
-    return marksSince;
-  if ([...guards, ...steps, ...otherwise].some((part) => "lease" in part || part.kind === "members"))
-    return leasesSince;
-  const isNew = [...steps, ...otherwise].some(({ kind }) => tags[kind] >= tags.replace);
-  return isNew || isLenient === true ? 3 : 2;
+/**
+ * A put and a touch each have two encodings. The basic one holds a TTL up to `ttlMsMax`, and is used wherever
+ * it suffices. Fingerprints cover the choice, so it must never change (R22).
+ */
+export function hasBasicEncoding(op: PutOp | TouchOp): boolean {
+  const { lifetime } = op;
+  if (op.isExtended === true) return false;
+  const isTtl = lifetime?.kind === "for" && lifetime.ms <= ttlMsMax;
+  if (op.kind === "touch") return isTtl && op.ifEnding === undefined && op.ifMoved === undefined;
+  return op.compare === undefined && (isTtl || lifetime === undefined || lifetime.kind === "endless");
+}
+
+/** The lowest cluster version at which a transaction may be proposed. Older builds cannot read it (R11). */
+export function txnMinClusterVersion(txn: Txn): number {
+  const items = txnItems(txn);
+  if (items.some(({ kind }) => kind === "mark" || kind === "unmodified")) return marksSince;
+  const usesLease = items.some(
+    (item) => item.kind === "members" || ("lease" in item && item.lease !== undefined),
+  );
+  return usesLease ? leasesSince : txnsSince;
 }
 
 /**
@@ -179,8 +196,12 @@ export function txnMinClusterVersion({ guards, steps, otherwise, isLenient }: Tx
  */
 export function decodeTxn(bytes: Uint8Array): Txn {
   const f = new FieldReader(decode(bytes), "transaction");
-  const parts = { guards: f.list(readCompare), steps: f.list(readOp), otherwise: f.list(readOp) };
-  const txn: Txn = { ...parts, ...readMode(f.any()) };
+  const txn = {
+    if: f.list(readCompare),
+    then: f.list(readOp),
+    else: f.list(readOp),
+    mode: readMode(f.any()),
+  };
   const { length } = txnKeys(txn);
   if (length === 0 || length > txnOpsMax)
     throw new ProtocolError(`transaction: invalid number of operations: ${length}`);
@@ -188,55 +209,72 @@ export function decodeTxn(bytes: Uint8Array): Txn {
 }
 
 /** @throws ProtocolError */
-function readMode(mode: unknown): Pick<Txn, "isSeries" | "isLenient"> {
-  if (mode == null || mode === false) return {};
-  if (mode === true) return { isSeries: true };
-  if (mode === bestEffortMode) return { isLenient: true };
+function readMode(field: unknown): TxnMode {
+  if (field == null || field === false) return "atomic";
+  if (field === modeFields.independent[0]) return "independent";
+  if (field === modeFields.best_effort[0]) return "best_effort";
   throw new ProtocolError("transaction: unknown mode");
 }
 
-/** All keys of the comparisons and of both branches, in that order. */
-export function txnKeys({ guards, steps, otherwise }: Txn): readonly Uint8Array[] {
-  return [...guards, ...steps, ...otherwise].map(({ key }) => key);
+/** The conditions and the operations of both branches, in that order. */
+export function txnItems<Compare, Op>(
+  txn: { readonly if: readonly Compare[] } & Readonly<Record<Branch, readonly Op[]>>,
+): readonly (Compare | Op)[] {
+  return [...txn.if, ...txn.then, ...txn.else];
 }
 
-function opFields(op: TxnOp): readonly unknown[] {
+/** The keys of `txnItems`. */
+export function txnKeys(txn: Txn): readonly Uint8Array[] {
+  return txnItems(txn).map(({ key }) => key);
+}
+
+function opFields(op: TxnOp, key: Uint8Array): readonly unknown[] {
   switch (op.kind) {
     case "put":
-      return [
-        op.value,
-        op.contentType,
-        op.ttlMs ?? null,
-        conditionField(op.condition),
-        ...attachmentFields(op),
-      ];
-    case "delete":
-      return [conditionField(op.condition)];
-    case "increment":
-      return [op.by, op.ttlMs ?? null];
+      return putFields(op, key);
     case "touch":
-      return [op.ttlMs, conditionField(op.condition)];
-    case "replace": {
-      const { value, contentType, compare } = op;
-      const compared = compare === undefined ? null : [compare.value, compare.equal];
-      return [value, contentType, lifetimeFields(op.lifetime), conditionField(op.condition), compared];
-    }
+      return touchFields(op, key);
+    case "delete":
+      return [tags.delete, key, conditionField(op.condition)];
+    case "increment":
+      return [tags.increment, key, op.by, op.ttlMs ?? null];
     case "append":
-      return [op.value, op.contentType, op.valueBytesMax];
-    case "expire":
-      return [lifetimeFields(op.lifetime), op.ifEnding ?? null, op.ifMoved ?? null];
+      return [tags.append, key, op.value, op.contentType, op.valueBytesMax];
     case "members":
-      return [op.add, op.remove];
+      return [tags.members, key, op.add, op.remove];
     case "evict":
-      return [bytesOfLeaseId(op.lease)];
+      return [tags.evict, key, bytesOfLeaseId(op.lease)];
     default:
-      return [];
+      return [tags[op.kind], key];
   }
 }
 
-/** A put without a lease has no further fields, so its bytes are the same at every cluster version. */
-function attachmentFields({ lease, outlivesLease }: Extract<TxnOp, { kind: "put" }>): readonly unknown[] {
-  return lease === undefined ? [] : [bytesOfLeaseId(lease), outlivesLease === true];
+function putFields(op: PutOp, key: Uint8Array): readonly unknown[] {
+  const { value, contentType, lifetime, compare, lease } = op;
+  const condition = conditionField(op.condition);
+  if (hasBasicEncoding(op)) {
+    const fields = [
+      tags.put,
+      key,
+      value,
+      contentType,
+      lifetime?.kind === "for" ? lifetime.ms : null,
+      condition,
+    ];
+    // A put without a lease has no further fields, so its bytes are the same at every cluster version.
+    return lease === undefined ? fields : [...fields, bytesOfLeaseId(lease), op.outlivesLease === true];
+  }
+  invariant(lease === undefined, "no API combines a lease with a lifetime or a compared value");
+  const compared = compare === undefined ? null : [compare.value, compare.equal];
+  return [tags.extendedPut, key, value, contentType, lifetimeFields(lifetime), condition, compared];
+}
+
+function touchFields(op: TouchOp, key: Uint8Array): readonly unknown[] {
+  const { lifetime, condition } = op;
+  if (lifetime.kind === "for" && hasBasicEncoding(op))
+    return [tags.touch, key, lifetime.ms, conditionField(condition)];
+  invariant(condition === undefined, "only HTTP has a touch with a condition, and it limits the TTL");
+  return [tags.extendedTouch, key, lifetimeFields(lifetime), op.ifEnding ?? null, op.ifMoved ?? null];
 }
 
 function readAttachment(f: FieldReader): { lease?: LeaseId; outlivesLease?: true } {
@@ -251,10 +289,10 @@ function readLease(f: FieldReader): LeaseId {
   throw new ProtocolError(`transaction: invalid lease id of ${bytes.length} bytes`);
 }
 
-function compareOperand(guard: TxnCompare): unknown {
-  if (guard.kind === "detached") return bytesOfLeaseId(guard.lease);
-  if (guard.kind === "revision" || guard.kind === "unmodified") return guard.revision;
-  return guard.kind === "value" ? guard.value : guard.exists;
+function compareOperand(condition: TxnCompare): unknown {
+  if (condition.kind === "detached") return bytesOfLeaseId(condition.lease);
+  if (condition.kind === "revision" || condition.kind === "unmodified") return condition.revision;
+  return condition.kind === "value" ? condition.value : condition.exists;
 }
 
 function readCompare(value: unknown): TxnCompare {
@@ -279,7 +317,7 @@ function readOp(value: unknown): TxnOp {
         key,
         value: f.bytes(),
         contentType: readType(f),
-        ...ttlField(f),
+        lifetime: lifetimeOf(f.optional(readTtl)),
         ...optionalCondition(f),
         ...readAttachment(f),
       };
@@ -294,9 +332,9 @@ function readOp(value: unknown): TxnOp {
     case tags.delete:
       return { kind: "delete", key, ...optionalCondition(f) };
     case tags.increment:
-      return { kind: "increment", key, by: f.integer(Number.MIN_SAFE_INTEGER), ...ttlField(f) };
+      return { kind: "increment", key, by: f.integer(Number.MIN_SAFE_INTEGER), ttlMs: f.optional(readTtl) };
     case tags.touch:
-      return { kind: "touch", key, ttlMs: readTtl(f), ...optionalCondition(f) };
+      return { kind: "touch", key, lifetime: { kind: "for", ms: readTtl(f) }, ...optionalCondition(f) };
     case tags.append:
       return {
         kind: "append",
@@ -305,19 +343,30 @@ function readOp(value: unknown): TxnOp {
         contentType: readType(f),
         valueBytesMax: f.integer(),
       };
-    case tags.replace:
-      return {
-        kind: "replace",
+    case tags.extendedPut:
+      return extended({
+        kind: "put",
         key,
         value: f.bytes(),
         contentType: readType(f),
         lifetime: readLifetime(f),
         ...optionalCondition(f),
-        ...compareField(f),
-      };
+        compare: f.optional(readComparedValue),
+      });
     default:
-      return { kind: "expire", key, lifetime: readLifetime(f), ...expireConditions(f) };
+      return extended({
+        kind: "touch",
+        key,
+        lifetime: readLifetime(f),
+        ifEnding: f.optional((r) => r.boolean()),
+        ifMoved: f.optional((r) => r.choice(moves)),
+      });
   }
+}
+
+/** Makes an operation that was read in the extended encoding encode to the same bytes again. */
+function extended(op: PutOp | TouchOp): TxnOp {
+  return hasBasicEncoding(op) ? { ...op, isExtended: true } : op;
 }
 
 function readKey(f: FieldReader): Uint8Array {
@@ -338,12 +387,7 @@ function readTtl(f: FieldReader): number {
   throw new ProtocolError("transaction: the TTL is out of range");
 }
 
-function ttlField(f: FieldReader): { ttlMs?: number } {
-  const ttlMs = f.optional(readTtl);
-  return ttlMs === undefined ? {} : { ttlMs };
-}
-
-function lifetimeFields(lifetime: Lifetime): readonly unknown[] {
+function lifetimeFields(lifetime: Lifetime = { kind: "endless" }): readonly unknown[] {
   const tag = lifetimeTags[lifetime.kind];
   return "ms" in lifetime ? [tag, lifetime.ms] : [tag];
 }
@@ -359,15 +403,7 @@ function readLifetime(f: FieldReader): Lifetime {
   return { kind: isSpan ? "for" : "until", ms };
 }
 
-function compareField(f: FieldReader): { compare?: { value: Uint8Array; equal: boolean } } {
-  const field = f.any();
-  if (field == null) return {};
-  const fields = new FieldReader(field, "comparison");
-  return { compare: { value: fields.bytes(), equal: fields.boolean() } };
-}
-
-function expireConditions(f: FieldReader): { ifEnding?: boolean; ifMoved?: "later" | "sooner" } {
-  const ifEnding = f.optional((r) => r.boolean());
-  const ifMoved = f.optional((r) => r.choice(moves));
-  return { ...(ifEnding === undefined ? {} : { ifEnding }), ...(ifMoved === undefined ? {} : { ifMoved }) };
+function readComparedValue(f: FieldReader): PutOp["compare"] {
+  const fields = new FieldReader(f.any(), "comparison");
+  return { value: fields.bytes(), equal: fields.boolean() };
 }

@@ -8,6 +8,7 @@ import { decodeValueRow, type StoredValue } from "../keys/value-row.ts";
 import { appendCommand, type KvCommand } from "../log/command.ts";
 import { addressFields, type PartAddress, readAddress } from "../log/commit-step.ts";
 import { cutNameLength } from "../log/cut.ts";
+import type { TxnOpRejection } from "../log/txn-result.ts";
 
 /**
  * The RPC methods between routers and shards. Common requests and results have a fixed little-endian layout that is
@@ -32,8 +33,8 @@ const writeKinds = {
   put: 1,
   deleted: 2,
   nothing_deleted: 3,
-  precondition_failed: 4,
-  ran: 5,
+  rejected: 4,
+  evaluated: 5,
   replayed: 6,
   locked: 7,
   timed: 8,
@@ -56,7 +57,7 @@ export interface LockHolder {
 
 /**
  * The result of one write attempt.
- * - `put`, `deleted`, `precondition_failed` and `ran` are final results from apply.
+ * - `put`, `deleted` and `rejected` are the final result of a compact command, and `evaluated` of any other.
  * - `locked`: a transaction's lock is in the way. No attempt with this sequence number was or will be applied, so the
  *   write may be sent again under a new one (R51). A prepare has no such promise: its try must be given up.
  * - `deadline`: rejected at apply.
@@ -67,16 +68,15 @@ export interface LockHolder {
 export type WriteResult =
   | { readonly kind: "put"; readonly revision: number }
   | { readonly kind: "deleted"; readonly deleted: boolean; readonly revision: number }
-  /** `revision` is the key's current revision, or 0 if it is absent. */
-  | { readonly kind: "precondition_failed"; readonly revision: number }
+  | TxnOpRejection<"precondition_failed">
   /**
-   * A transaction. `answer` comes from `encodeTxnResponse`, and `revision` is the shard's clock after it. `replayed` is
+   * `response` comes from `encodeCommitResponse`, and `revision` is the shard's clock after it. `replayed` is
    * true if this is the stored response of an earlier request with the same idempotency key.
    */
   | {
-      readonly kind: "ran";
+      readonly kind: "evaluated";
       readonly revision: number;
-      readonly answer: Uint8Array;
+      readonly response: Uint8Array;
       readonly replayed: boolean;
     }
   /** `revision` is the shard's clock. */
@@ -131,7 +131,7 @@ export function appendWriteResponse(to: ByteWriter, { clockMicros, result, timin
   }
   switch (result.kind) {
     case "put":
-    case "precondition_failed":
+    case "rejected":
       return appendRevision(to, writeKinds[result.kind], clockMicros, result.revision);
     case "locked":
       appendRevision(to, writeKinds.locked, clockMicros, result.revision);
@@ -144,14 +144,14 @@ export function appendWriteResponse(to: ByteWriter, { clockMicros, result, timin
         clockMicros,
         result.revision,
       );
-    case "ran":
+    case "evaluated":
       appendRevision(
         to,
-        result.replayed ? writeKinds.replayed : writeKinds.ran,
+        result.replayed ? writeKinds.replayed : writeKinds.evaluated,
         clockMicros,
         result.revision,
       );
-      return to.bytes(result.answer);
+      return to.bytes(result.response);
     default:
       to.u8(rare);
       to.bytes(encode([clockMicros, result.kind, ...rareFields(result)]));
@@ -178,19 +178,19 @@ export function readWriteResponse(message: Uint8Array, start: number, end: numbe
     case writeKinds.deleted:
     case writeKinds.nothing_deleted:
       return { clockMicros, result: { kind: "deleted", deleted: kind === writeKinds.deleted, revision } };
-    case writeKinds.precondition_failed:
-      return { clockMicros, result: { kind: "precondition_failed", revision } };
+    case writeKinds.rejected:
+      return { clockMicros, result: { kind: "rejected", reason: "precondition_failed", revision } };
     case writeKinds.locked: {
       const rest = message.subarray(start + 17, end);
       const holder = rest.length === 0 ? {} : readHolder(FieldReader.of(rest, "lock holder"));
       return { clockMicros, result: { kind: "locked", revision, ...holder } };
     }
-    case writeKinds.ran:
+    case writeKinds.evaluated:
     case writeKinds.replayed: {
-      const answer = message.subarray(start + 17, end);
+      const response = message.subarray(start + 17, end);
       return {
         clockMicros,
-        result: { kind: "ran", revision, answer, replayed: kind === writeKinds.replayed },
+        result: { kind: "evaluated", revision, response, replayed: kind === writeKinds.replayed },
       };
     }
     default:
@@ -342,7 +342,7 @@ export function readReadResponse(message: Uint8Array, start: number, end: number
 
 type RareResult = Exclude<
   WriteResult | ReadResult,
-  { kind: "put" | "deleted" | "precondition_failed" | "ran" | "locked" | "found" | "absent" }
+  { kind: "put" | "deleted" | "rejected" | "evaluated" | "locked" | "found" | "absent" }
 >;
 
 function rareFields(r: RareResult): readonly unknown[] {

@@ -3,7 +3,7 @@
  * match the record (R22), so never change an expected value.
  */
 import { expect, it, onTestFinished } from "vitest";
-import { encodeTxn, type Txn } from "#proto";
+import { emptyTxn, encodeTxn, type Txn } from "#proto";
 import { httpFixtures } from "#router/http/fixture";
 import { TxnBuilder } from "./consul/txn-builder.ts";
 import { keyCommands } from "./redis/key-commands.ts";
@@ -52,7 +52,7 @@ it.each<[request: string, hex: string, body?: object]>([
   const headers = { host: "localhost", "idempotency-key": "x" };
   const payload = method === "PUT" ? "v" : body;
   await fixture.server.inject({ method, url, headers, ...(payload && { payload }) });
-  expect(hexOf(fixture.programs[0]!.program)).toBe(hex);
+  expect(hexOf(fixture.txns[0]!.txn)).toBe(hex);
 });
 
 it.each([
@@ -91,7 +91,7 @@ it.each([
   const args = line.split(" ").map((word) => Buffer.from(word));
   const name = String(args[0]);
   const work = keyCommands[name]!.work(args, { name, valueBytesMax: 9, wallMs: () => 0 });
-  expect(hexOf({ guards: [], steps: work.steps, otherwise: [] })).toBe(hex);
+  expect(hexOf({ ...emptyTxn, then: work.ops })).toBe(hex);
 });
 
 it.each([
@@ -107,5 +107,5 @@ it.each([
   const behaviors = new Map([[lease, "release" as const]]);
   const builder = new TxnBuilder([], { live: new Set([lease]), behaviors, delayed: new Set() }, hasLeases);
   builder.add({ verb, key: Buffer.from("k"), value: Buffer.from("v"), flags: 0n, session: lease }, 0);
-  expect(hexOf({ ...builder.build(true), guards: [] })).toBe(hex);
+  expect(hexOf({ ...builder.build(true), if: [] })).toBe(hex);
 });

@@ -1,16 +1,16 @@
-import type { TxnOp, TxnResponse } from "#proto";
+import type { TxnOp, TxnResult } from "#proto";
 import { type Backend, type NodeName, nodeNames, Problem, problemOf, servedHead } from "#router/http";
 import {
-  executeSteps,
+  executeOps,
   type Failure,
   type LeaseApi,
+  type OpOutcome,
   type RangeDeleteIntent,
   type RangeDeleteOutcome,
   type ReadIntent,
   type ReadOutcome,
   type ScanIntent,
   type ScanOutcome,
-  type StepOutcome,
   type TxnIntent,
   type TxnOutcome,
 } from "#router/routing";
@@ -64,20 +64,20 @@ export class RouterCalls {
     return this.#call<ReadOutcome>((done) => this.#router.read({ ...intent, timeoutMs: this.leftMs }, done));
   }
 
-  /** Executes a single write. @throws Problem */
-  write(keyspace: string, step: TxnOp): Promise<Succeeded<StepOutcome>> {
-    const request = { keyspace, steps: [step], timeoutMs: this.leftMs };
-    return this.#call<StepOutcome>((done) => executeSteps(this.#router, request, done));
+  /** Executes a single put or delete. @throws Problem */
+  write(keyspace: string, op: TxnOp): Promise<Succeeded<OpOutcome>> {
+    const request = { keyspace, ops: [op], timeoutMs: this.leftMs };
+    return this.#call<OpOutcome>((done) => executeOps(this.#router, request, done));
   }
 
-  /** Executes a transaction atomically. It has not succeeded if the condition of a step fails. @throws Problem */
-  async run(intent: WithoutTimeout<TxnIntent>): Promise<Extract<TxnResponse, { kind: "done" }>> {
-    const { answer } = await this.#call<TxnOutcome>((done) =>
+  /** Executes a transaction atomically. It has not succeeded if the condition of an operation fails. @throws Problem */
+  async run(intent: WithoutTimeout<TxnIntent>): Promise<TxnResult & { kind: "applied" }> {
+    const outcome = await this.#call<TxnOutcome>((done) =>
       this.#router.execute({ ...intent, timeoutMs: this.leftMs }, done),
     );
-    if (answer.kind === "done") return answer;
-    if (answer.kind === "failed" && answer.reason === "precondition_failed")
-      return { kind: "done", succeeded: false, results: [] };
+    if (outcome.kind === "applied") return outcome;
+    if (outcome.rejection.reason === "precondition_failed")
+      return { kind: "applied", succeeded: false, results: [] };
     throw new Problem("internal", "the shard did not apply the transaction atomically", {
       outcome: "unknown",
     });

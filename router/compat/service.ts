@@ -5,7 +5,7 @@ import {
   authorise,
   type Backend,
   checkKey,
-  checkStep,
+  checkOp,
   decodeBytes,
   type Grant,
   grantWithin,
@@ -13,7 +13,7 @@ import {
   type ServerExchange,
   type Service,
 } from "#router/http";
-import type { ReadOutcome, StepOutcome } from "#router/routing";
+import type { OpOutcome, ReadOutcome } from "#router/routing";
 import { Parameters } from "./parameters.ts";
 import { RouterCalls, type Succeeded } from "./router-calls.ts";
 
@@ -57,16 +57,16 @@ export class CompatRequest {
     return grantWithin(this.exchange.grant, keyspace);
   }
 
-  /** Validates and authorises the steps. @throws Problem */
-  check(keyspace: string, ...steps: readonly TxnOp[]): void {
+  /** Validates and authorises the operations. @throws Problem */
+  check(keyspace: string, ...ops: readonly TxnOp[]): void {
     const rules = { grant: this.grantIn(keyspace), valueBytesMax: this.backend.limits().maxValueBytes };
-    for (const step of steps) checkStep(step, rules);
+    for (const op of ops) checkOp(op, rules);
   }
 
   /** Validates, authorises and executes a single write. @throws Problem */
-  async write(keyspace: string, step: TxnOp): Promise<Succeeded<StepOutcome>> {
-    this.check(keyspace, step);
-    return await this.calls.write(keyspace, step);
+  async write(keyspace: string, op: TxnOp): Promise<Succeeded<OpOutcome>> {
+    this.check(keyspace, op);
+    return await this.calls.write(keyspace, op);
   }
 
   /** Authorises and reads a key. @returns undefined if the key is absent @throws Problem */

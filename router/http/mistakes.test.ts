@@ -88,7 +88,7 @@ function sender(method: Method, path: string): (request: Request) => Promise<boo
     },
   });
   const calls = (): number =>
-    [fixture.writes, fixture.programs, fixture.rangeDeletes, fixture.adminRequests, reached.mock.calls].flat()
+    [fixture.writes, fixture.txns, fixture.rangeDeletes, fixture.adminRequests, reached.mock.calls].flat()
       .length;
   return async ({ query = "", headers, body }) => {
     const before = calls();

@@ -27,7 +27,7 @@ export { base64OfBytes, bufferOf, bytesIn, jsonOfBytes, textIn } from "./request
 export { checkKey, defaultContentType, readContentType } from "./request/data-request.ts";
 export { decodeBytes, decodeText } from "./request/escapes.ts";
 export { parseJson } from "./request/json-body.ts";
-export { checkStep } from "./request/operations.ts";
+export { checkOp } from "./request/operations.ts";
 export { badParameter, Query } from "./request/query.ts";
 export { splitUrl } from "./request/target.ts";
 export { addRoute } from "./server/add-route.ts";

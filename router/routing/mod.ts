@@ -8,7 +8,13 @@ export type { RouterLimits } from "./calls/in-flight.ts";
 export type { ReadSpec } from "./calls/replica-read-call.ts";
 export type { CallTiming } from "./calls/timing.ts";
 export type { GrantIntent, LeaseApi } from "./leases/leases.ts";
-export { type Lease, leaseGuard, leaseRange, lockDelayKey } from "./leases/rows.ts";
+export { type Lease, leaseCondition, leaseRange, lockDelayKey } from "./leases/rows.ts";
+export {
+  executeOps,
+  type OpOutcome,
+  type OpsRequest,
+  opFailureTexts,
+} from "./ops.ts";
 export type {
   Contributors,
   Failure,
@@ -47,13 +53,6 @@ export type {
   OpenIntent,
   RenewOutcome,
 } from "./snapshots/snapshots.ts";
-export {
-  executeSteps,
-  outcomeOfStep,
-  type StepOutcome,
-  type StepsRequest,
-  stepFailureTexts,
-} from "./steps.ts";
 export type { InKeyspace, RangeCount, TxnRequest } from "./transactions/request.ts";
 export { type PlainWrite, plainWriteOf, type TxnIntent } from "./txn.ts";
 export { decodeToken, encodeToken } from "./watch/token.ts";

@@ -22,9 +22,7 @@ export interface Failure extends Served {
 }
 
 /** The outcome of `Router.execute`, whichever log encoding was used. Values are views into the response message. */
-export type TxnOutcome =
-  | (Served & { readonly kind: "ran"; readonly answer: TxnResult; readonly replayed: boolean })
-  | Failure;
+export type TxnOutcome = (Served & TxnResult & { readonly replayed: boolean }) | Failure;
 
 export type ReadOutcome =
   /** `stalenessMs` is set for stale reads. It is an upper bound, and 0 if the read fell back to linearizable. */
@@ -134,6 +132,11 @@ export function emptyRouterStats(): RouterStats {
 
 export const snapshotGoneText =
   "the snapshot was deleted, has expired, exceeded snapshot_keep_bytes, or was ended by a merge or a recovery";
+
+/** The failure for a response that the request cannot have. */
+export function unexpectedResponse(stats: RouterStats, kind: string, served: Served): Failure {
+  return { ...failureOf(stats, "internal", `a shard responded with ${kind}`, served), outcome: "unknown" };
+}
 
 /** Creates a failure and counts it in `stats`. */
 export function failureOf(stats: RouterStats, code: Code, detail: string, served: Served): Failure {

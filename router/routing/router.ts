@@ -196,7 +196,7 @@ export class Router {
    * encoding, a transaction of one shard as one entry, and any other runs by two-phase commit.
    */
   execute(intent: TxnIntent, done: (outcome: TxnOutcome) => void): void {
-    if (attachesKeys(intent.program)) this.leases.attach(intent, done);
+    if (attachesKeys(intent.txn)) this.leases.attach(intent, done);
     else this.#execute(intent, true, done);
   }
 
@@ -225,8 +225,8 @@ export class Router {
       });
       return;
     }
-    const bytes = overheadBytes + txnBytes(intent.program);
-    const names = keyspacesOf(intent.program, intent.keyspace);
+    const bytes = overheadBytes + txnBytes(intent.txn);
+    const names = keyspacesOf(intent.txn, intent.keyspace);
     const first = { keyspace: names[0] ?? intent.keyspace, timeoutMs: intent.timeoutMs };
     this.#admit(first, bytes, reject, (keyspace, timeoutMs) => {
       this.transactions.run({ intent, names, keyspace, timeoutMs, bytes, maySpan, done });
@@ -280,8 +280,7 @@ export class Router {
     const { keyspace } = intent;
     const access: KeyspaceAccess = {
       scan: (params, timeoutMs, found) => this.scan({ ...params, keyspace, timeoutMs }, found),
-      execute: (program, timeoutMs, executed) =>
-        this.#execute({ keyspace, program, timeoutMs }, false, executed),
+      execute: (txn, timeoutMs, executed) => this.#execute({ keyspace, txn, timeoutMs }, false, executed),
     };
     new RangeDelete(access, this.#context, intent, done).advance();
   }

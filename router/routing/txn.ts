@@ -2,9 +2,11 @@ import {
   type ClientWrite,
   clientSessionsSince,
   commitStepsSince,
+  hasBasicEncoding,
   type IdempotencyRejection,
   type PlainOperation,
   type Txn,
+  txnItems,
   txnKeys,
 } from "#proto";
 import type { Failure } from "./outcome.ts";
@@ -16,7 +18,7 @@ import type { TxnRequest } from "./transactions/request.ts";
 export interface TxnIntent {
   /** The keyspace of the conditions and operations that name none. */
   readonly keyspace: string;
-  readonly program: TxnRequest;
+  readonly txn: TxnRequest;
   /**
    * Idempotency key: the transaction is applied at most once, however often and through whichever routers it is sent. The
    * record is stored with the transaction's first key.
@@ -33,21 +35,20 @@ export type PlainWrite = PlainOperation & { readonly key: Uint8Array };
  * Returns the transaction's only operation if the compact log encoding can express it: an independent put without a TTL,
  * or a delete. With an idempotency key, that depends on the cluster version.
  */
-export function plainWriteOf({ program, id }: TxnIntent, clusterVersion = 1): PlainWrite | undefined {
-  const { steps, isSeries } = program;
-  const step = steps[0];
-  if (step === undefined || steps.length > 1 || isSeries !== true) return undefined;
-  if (id !== undefined && clusterVersion < clientSessionsSince) return undefined;
-  if (step.keyspace !== undefined) return undefined;
-  return step.kind === "delete" || (step.kind === "put" && step.ttlMs === undefined) ? step : undefined;
+export function plainWriteOf({ txn, id }: TxnIntent, clusterVersion = 1): PlainWrite | undefined {
+  const op = txn.then[0];
+  if (op === undefined || txn.then.length > 1 || txn.mode !== "independent") return undefined;
+  if (op.keyspace !== undefined || (id !== undefined && clusterVersion < clientSessionsSince))
+    return undefined;
+  const isPlainPut = op.kind === "put" && op.lifetime === undefined && hasBasicEncoding(op);
+  return isPlainPut || op.kind === "delete" ? op : undefined;
 }
 
 /** Estimates the encoded size of a transaction. */
-export function txnBytes({ guards, steps, otherwise, counts = [] }: TxnRequest): number {
+export function txnBytes(txn: TxnRequest): number {
   let bytes = 0;
-  for (const { start, end } of counts) bytes += start.length + end.length + 16;
-  for (const part of [...guards, ...steps, ...otherwise])
-    bytes += part.key.length + 16 + ("value" in part ? part.value.length : 0);
+  for (const { start, end } of txn.counts ?? []) bytes += start.length + end.length + 16;
+  for (const item of txnItems(txn)) bytes += item.key.length + 16 + ("value" in item ? item.value.length : 0);
   return bytes;
 }
 

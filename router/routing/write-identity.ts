@@ -13,7 +13,7 @@ import {
 import { encodedIn, type KeyspaceRoutes } from "./routes/route-map.ts";
 import type { TxnIntent } from "./txn.ts";
 
-export type WriteIdentity = Omit<Extract<KvOperation, { readonly program: Uint8Array }>, "kind" | "program">;
+export type WriteIdentity = Omit<Extract<KvOperation, { readonly body: Uint8Array }>, "kind" | "body">;
 
 /** The identity of a transaction that may span shards. Only an idempotency key can follow it through splits and merges. */
 export function identityOf({ id, client }: TxnIntent): WriteIdentity | undefined {
@@ -38,8 +38,8 @@ export function derivedIdempotencyKey(id: string, purpose: Uint8Array): string {
  * keys. The choice must not depend on the current shards, or a retry would look for the record in the wrong place (R59).
  */
 export function entryIdentityOf(intent: TxnIntent, keyspace: KeyspaceRoutes): WriteIdentity | undefined {
-  const { client, program } = intent;
-  return client !== undefined && areInseparable(txnKeys(program), keyspace) ? { client } : identityOf(intent);
+  const { client, txn } = intent;
+  return client !== undefined && areInseparable(txnKeys(txn), keyspace) ? { client } : identityOf(intent);
 }
 
 function areInseparable(keys: readonly Uint8Array[], keyspace: KeyspaceRoutes): boolean {
@@ -55,16 +55,15 @@ export function compactOperation(
   intent: TxnIntent,
   keyspace: KeyspaceRoutes,
 ): KvOperation {
-  const { program, id, client } = intent;
+  const { txn, id, client } = intent;
   if (id === undefined && client === undefined) return plain;
   // A record has the fingerprint of the general encoding, in which an earlier attempt may have been applied.
   const keyed =
     id === undefined
       ? undefined
-      : { id, fingerprint: fingerprintOf(encodeTxn(program, (key) => encodedIn(keyspace, key))) };
-  const operation =
-    plain.kind === "put"
-      ? { kind: plain.kind, value: plain.value, contentType: plain.contentType, keyed, client }
-      : { kind: plain.kind, keyed, client };
-  return plain.condition === undefined ? operation : { ...operation, condition: plain.condition };
+      : { id, fingerprint: fingerprintOf(encodeTxn(txn, (key) => encodedIn(keyspace, key))) };
+  const { condition } = plain;
+  return plain.kind === "put"
+    ? { kind: "put", value: plain.value, contentType: plain.contentType, condition, keyed, client }
+    : { kind: "delete", condition, keyed, client };
 }

@@ -30,6 +30,7 @@ import {
   splitTag,
   stepMinClusterVersion,
   txnMinClusterVersion,
+  txnsSince,
   watermarkTag,
 } from "#proto";
 import type { ClockResult, LogCommand } from "./command.ts";
@@ -70,9 +71,9 @@ export const logCommands: readonly LogCommand[] = [
   { tag: operationTags.put, name: "put", ...compactWrite },
   { tag: operationTags.delete, name: "delete", ...compactWrite },
   {
-    tag: operationTags.program,
-    name: "program",
-    since: 2,
+    tag: operationTags.txn,
+    name: "transaction",
+    since: txnsSince,
     sinceOf: (bytes) => Math.max(identitySince(bytes), txnMinClusterVersion(decodeTxn(commandTxn(bytes)))),
     read: checkedCommand,
     apply: applyWrite,
@@ -86,7 +87,7 @@ export const logCommands: readonly LogCommand[] = [
     apply: applyWrite,
   },
   { tag: settleTag, name: "settle", since: commitStepsSince, read: decodeSettle, apply: applySettle },
-  { tag: expireTag, name: "expire", since: 2, read: decodeExpire, apply: applyExpire },
+  { tag: expireTag, name: "expire", since: txnsSince, read: decodeExpire, apply: applyExpire },
   {
     tag: watermarkTag,
     name: "expiry watermark",
@@ -97,8 +98,9 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: idempotencyLimitsTag,
     name: "idempotency limits",
-    since: 2,
-    sinceOf: (bytes) => (decodeIdempotencyLimits(bytes).separatesResults === true ? separateResultsSince : 2),
+    since: txnsSince,
+    sinceOf: (bytes) =>
+      decodeIdempotencyLimits(bytes).separatesResults === true ? separateResultsSince : txnsSince,
     read: decodeIdempotencyLimits,
     apply: applyIdempotencyLimits,
   },
@@ -112,7 +114,7 @@ export const logCommands: readonly LogCommand[] = [
   {
     tag: keepHistoryTag,
     name: "keep history",
-    since: 2,
+    since: txnsSince,
     read: decodeKeepHistory,
     apply: (shard, retention: KeepHistory, { tx }) => {
       shard.keepHistory(retention, tx);

@@ -3,6 +3,7 @@ import {
   type CommitStep,
   decodeCommitStep,
   decodeValueRow,
+  emptyTxn,
   encodeCommitStep,
   encodeExpire,
   encodeMergeStep,
@@ -57,7 +58,7 @@ class Shard {
     return this.send(key, stepOperation(step, id));
   }
 
-  finish(txnId: string, verdict: Verdict = "steps"): ReturnType<typeof responseOf> {
+  finish(txnId: string, verdict: Verdict = "then"): ReturnType<typeof responseOf> {
     return this.step({ kind: "finish", txnId, verdict });
   }
 
@@ -66,10 +67,10 @@ class Shard {
   }
 
   run(spec: Partial<Txn>, id?: string): ReturnType<typeof responseOf> {
-    const txn = { guards: [], steps: [], otherwise: [], ...spec };
-    const key = latin1Of((txn.guards[0] ?? txn.steps[0])?.key ?? noBytes);
-    const program = encodeTxn(txn, (encoded) => encoded);
-    return this.send(key, { kind: "program", program, ...(id === undefined ? {} : { id }) });
+    const txn = { ...emptyTxn, ...spec };
+    const key = latin1Of((txn.if[0] ?? txn.then[0])?.key ?? noBytes);
+    const body = encodeTxn(txn, (encoded) => encoded);
+    return this.send(key, { kind: "txn", body, ...(id === undefined ? {} : { id }) });
   }
 
   internal(command: Uint8Array): unknown {
@@ -101,8 +102,8 @@ const splitAtM = encodeSplit({
 describe("a part", () => {
   it("R52: changes nothing until its finish, which draws the revisions and keeps the prepare's wall time", () => {
     const shard = new Shard();
-    const vote = shard.step(prepareStep("t", { steps: [putOp("k", "new", 500), getOp("k")] }));
-    expect(vote).toMatchObject({ kind: "voted", holds: true, isLocked: true, steps: { readBytes: 3 } });
+    const vote = shard.step(prepareStep("t", { then: [putOp("k", "new", 500), getOp("k")] }));
+    expect(vote).toMatchObject({ kind: "voted", holds: true, isLocked: true, then: { readBytes: 3 } });
     expect(shard.stored("k")).toBeUndefined();
     shard.nowMs += 100;
     shard.put("l", "between");
@@ -118,13 +119,13 @@ describe("a part", () => {
 
   it("R44: locks what either branch writes exclusively, and what it reads or counts shared", () => {
     const shard = new Shard();
-    const part = { guards: [exists("g", false)], steps: [putOp("k", "1")], otherwise: [putOp("e", "1")] };
+    const part = { ...emptyTxn, if: [exists("g", false)], then: [putOp("k", "1")], else: [putOp("e", "1")] };
     shard.step(prepareStep("t", { ...part, ranges: [between("p", "r")] }));
     for (const key of ["g", "k", "e", "q"]) expect(shard.put(key, "x"), key).toMatchObject(locked);
-    for (const key of ["k", "e"]) expect(shard.run({ steps: [getOp(key)] })).toMatchObject(locked);
-    expect(shard.run({ steps: [getOp("g"), getOp("q"), putOp("r", "x")] })).toMatchObject({ kind: "done" });
+    for (const key of ["k", "e"]) expect(shard.run({ then: [getOp(key)] })).toMatchObject(locked);
+    expect(shard.run({ then: [getOp("g"), getOp("q"), putOp("r", "x")] })).toMatchObject({ kind: "applied" });
     expect(shard.step(prepareStep("u", { ranges: [between("j", "l")] }))).toMatchObject(locked);
-    expect(shard.step(decideStep("u", { steps: [putOp("g", "x")] }))).toMatchObject(locked);
+    expect(shard.step(decideStep("u", { then: [putOp("g", "x")] }))).toMatchObject(locked);
     expect(shard.finish("t", "abort")).toEqual({ kind: "finished" });
     expect(shard.stored("k")).toBeUndefined();
     for (const key of ["g", "k", "e", "q"]) expect(shard.put(key, "x")).toMatchObject({ kind: "put" });
@@ -133,12 +134,12 @@ describe("a part", () => {
   it("reports the first failing op of each branch by its position in the whole transaction", () => {
     const shard = new Shard();
     shard.put("k", "text");
-    const steps = [putOp("l", "1"), { kind: "increment", key: bytes("k"), by: 1 } as const];
-    expect(shard.step(prepareStep("t", { steps, otherwise: [getOp("k")] }))).toMatchObject({
-      steps: { failure: { step: 2, reason: "not_a_number" } },
-      otherwise: { readBytes: 4 },
+    const ops = [putOp("l", "1"), { kind: "increment", key: bytes("k"), by: 1 } as const];
+    expect(shard.step(prepareStep("t", { then: ops, else: [getOp("k")] }))).toMatchObject({
+      then: { failure: { index: 2, rejection: { reason: "not_a_number" } } },
+      else: { readBytes: 4 },
     });
-    expect(shard.finish("t", "otherwise")).toMatchObject({ receipt: { results: [{ kind: "found" }] } });
+    expect(shard.finish("t", "else")).toMatchObject({ receipt: { results: [{ kind: "found" }] } });
     expect(shard.stored("l")).toBeUndefined();
   });
 
@@ -147,23 +148,23 @@ describe("a part", () => {
     shard.put("k", "1");
     const revision = shard.stored("k")?.revision ?? 0;
     const swap = {
-      guards: [{ kind: "revision", key: bytes("k"), revision } as const],
-      steps: [putOp("k", "x")],
+      if: [{ kind: "revision", key: bytes("k"), revision } as const],
+      then: [putOp("k", "x")],
     };
     shard.step(prepareStep("t", swap));
     expect(shard.step(prepareStep("u", swap))).toMatchObject(locked);
     shard.finish("t");
     expect(shard.step(prepareStep("u", swap))).toMatchObject({ holds: false, isLocked: false });
-    shard.step(prepareStep("v", { steps: [putOp("k", "y")] }));
+    shard.step(prepareStep("v", { then: [putOp("k", "y")] }));
     expect(shard.step(prepareStep("w", swap))).toMatchObject({ holds: false, isLocked: false });
-    expect(shard.run(swap)).toEqual({ kind: "done", succeeded: false, results: [] });
-    expect(shard.step(prepareStep("x", swap, { hasOtherwise: true }))).toMatchObject(locked);
+    expect(shard.run(swap)).toEqual({ kind: "applied", succeeded: false, results: [] });
+    expect(shard.step(prepareStep("x", swap, { hasElse: true }))).toMatchObject(locked);
   });
 
   it("R46: is rejected whole if a key or a range reaches beyond the shard", () => {
     const shard = new Shard();
     for (const spec of [
-      { steps: [putOp("k", "1"), putOp("z", "1")] },
+      { then: [putOp("k", "1"), putOp("z", "1")] },
       { ranges: [between("k", "u")] },
       { ranges: [between("k", "")] },
     ])
@@ -173,7 +174,7 @@ describe("a part", () => {
 
   it("R49: is not prepared again by a duplicate that arrives after its finish", () => {
     const shard = new Shard();
-    const step = prepareStep("t", { steps: [putOp("k", "1")] });
+    const step = prepareStep("t", { then: [putOp("k", "1")] });
     const vote = shard.step(step);
     shard.finish("t");
     expect(shard.send("k", stepOperation(step), 1)).toEqual(vote);
@@ -182,14 +183,14 @@ describe("a part", () => {
 
   it("R51: `locked` is final for its sequence number, and not for its idempotency key", () => {
     const shard = new Shard();
-    shard.step(prepareStep("t", { steps: [putOp("k", "1")] }));
+    shard.step(prepareStep("t", { then: [putOp("k", "1")] }));
     expect(shard.put("k", "late")).toMatchObject(locked);
     const { sequence } = shard;
-    expect(shard.run({ steps: [putOp("k", "keyed")] }, "id")).toMatchObject(locked);
+    expect(shard.run({ then: [putOp("k", "keyed")] }, "id")).toMatchObject(locked);
     shard.finish("t");
     expect(shard.put("k", "late", sequence)).toMatchObject(locked);
     expect(shard.text("k")).toBe("1");
-    expect(shard.run({ steps: [putOp("k", "keyed")] }, "id")).toMatchObject({ kind: "done" });
+    expect(shard.run({ then: [putOp("k", "keyed")] }, "id")).toMatchObject({ kind: "applied" });
   });
 
   it("R53: voids a split and a freeze", () => {
@@ -200,7 +201,7 @@ describe("a part", () => {
       target: 8,
       expected: testDescriptor.epoch,
     });
-    shard.step(prepareStep("t", { guards: [exists("k", false)] }));
+    shard.step(prepareStep("t", { if: [exists("k", false)] }));
     expect(shard.internal(splitAtM)).toMatchObject({ split: { kind: "void" } });
     expect(shard.internal(freeze)).toMatchObject({ merge: { kind: "void" } });
     shard.finish("t");
@@ -209,23 +210,23 @@ describe("a part", () => {
 
   it("R44: keeps its keys from expiring, by deletion and by the watermark", () => {
     const shard = new Shard();
-    shard.run({ steps: [putOp("k", "lease", 100)] });
-    shard.step(prepareStep("t", { guards: [exists("k")], steps: [getOp("k")] }));
+    shard.run({ then: [putOp("k", "lease", 100)] });
+    shard.step(prepareStep("t", { if: [exists("k")], then: [getOp("k")] }));
     shard.nowMs += 200;
     const expire = encodeExpire({ keyspace: 1, keys: [{ key: bytes("k"), expiresMs: 1_100 }] });
     expect(shard.internal(expire)).toMatchObject({ expired: 0 });
     shard.internal(encodeWatermark({ kind: "raise", ms: shard.nowMs }));
-    expect(shard.run({ steps: [getOp("k")] })).toMatchObject(locked);
+    expect(shard.run({ then: [getOp("k")] })).toMatchObject(locked);
     expect(shard.finish("t")).toMatchObject({ receipt: { results: [{ kind: "found" }] } });
-    expect(shard.run({ steps: [getOp("k")] })).toMatchObject({ results: [{ kind: "absent" }] });
+    expect(shard.run({ then: [getOp("k")] })).toMatchObject({ results: [{ kind: "absent" }] });
   });
 
   it("R57: is finished by its leader after a recovery has shrunk the shard, without the keys that have left", () => {
     const shard = new Shard();
-    shard.step(prepareStep("t", { steps: [putOp("p", "1"), putOp("b", "1")] }), "p");
+    shard.step(prepareStep("t", { then: [putOp("p", "1"), putOp("b", "1")] }), "p");
     writeRows(shard.replica.engine, (tx) => putDescriptor(tx, { ...testDescriptor, end: bytes("m") }));
     shard.replica.reload();
-    shard.internal(encodeSettle({ kind: "finish", txnId: "t", key: bytes("p"), verdict: "steps" }));
+    shard.internal(encodeSettle({ kind: "finish", txnId: "t", key: bytes("p"), verdict: "then" }));
     expect([shard.text("b"), shard.text("p")]).toEqual(["1", undefined]);
     expect(shard.replica.reload().transactions.isSettled).toBe(true);
   });
@@ -251,7 +252,7 @@ describe("a counted range", () => {
     const shard = new Shard();
     const step = decideStep(
       "t",
-      { ranges: [{ ...between("k", "l"), count: 0 }], steps: [putOp("b", "1")] },
+      { ranges: [{ ...between("k", "l"), count: 0 }], then: [putOp("b", "1")] },
       { parts: [] },
     );
     const commands = [
@@ -266,25 +267,25 @@ describe("a counted range", () => {
     const shard = new Shard();
     for (const key of ["k1", "k2"]) shard.put(key, "v".repeat(txnReadBytesMax / 2));
     expect(shard.step(prepareStep("t", { ranges: [between("k", "l")] }))).toEqual({ kind: "read_limit" });
-    const votes = { holds: true, steps: { readBytes: txnReadBytesMax / 2 + 1 }, otherwise: { readBytes: 0 } };
-    expect(shard.step(decideStep("t", { steps: [getOp("k1")] }, { votes }))).toMatchObject({
-      failure: { reason: "request_too_large" },
+    const votes = { holds: true, then: { readBytes: txnReadBytesMax / 2 + 1 }, else: { readBytes: 0 } };
+    expect(shard.step(decideStep("t", { then: [getOp("k1")] }, { votes }))).toMatchObject({
+      failure: { rejection: { reason: "request_too_large" } },
     });
     expect(shard.replica.machine.transactions.isSettled).toBe(true);
   });
 });
 
 describe("a home", () => {
-  const write = { steps: [putOp("k", "1")] };
+  const write = { then: [putOp("k", "1")] };
 
   it("R50: executes its part, and keeps the commit record until it is told to forget it", () => {
     const shard = new Shard();
-    expect(shard.step(decideStep("t", write))).toMatchObject({ verdict: "steps", parts: [elsewhere] });
+    expect(shard.step(decideStep("t", write))).toMatchObject({ verdict: "then", parts: [elsewhere] });
     expect(shard.text("k")).toBe("1");
     shard.nowMs += 3_600;
     expect(shard.step({ kind: "resolve", txnId: "t", ticket: 1 })).toEqual({
       kind: "resolved",
-      verdict: "steps",
+      verdict: "then",
     });
     expect(shard.replica.machine.transactions.fence).toBe(0);
     shard.step({ kind: "forget", txnIds: ["t", "unknown"] });
@@ -293,8 +294,8 @@ describe("a home", () => {
 
   it("applies nothing if an op fails on another shard, and takes the second branch if a condition does", () => {
     const shard = new Shard();
-    const failure = { step: 1, reason: "not_found", revision: 0 } as const;
-    const votes = { holds: true, steps: { readBytes: 0, failure }, otherwise: { readBytes: 0 } };
+    const failure = { index: 1, rejection: { kind: "rejected", reason: "not_found", revision: 0 } } as const;
+    const votes = { holds: true, then: { readBytes: 0, failure }, else: { readBytes: 0 } };
     expect(shard.step(decideStep("t", write, { votes }))).toMatchObject({
       verdict: "abort",
       failure,
@@ -303,10 +304,10 @@ describe("a home", () => {
     expect(shard.stored("k")).toBeUndefined();
     const either = decideStep(
       "u",
-      { ...write, otherwise: [putOp("k", "else")] },
+      { ...write, else: [putOp("k", "else")] },
       { votes: { ...votes, holds: false } },
     );
-    expect(shard.step(either)).toMatchObject({ verdict: "otherwise", succeeded: false });
+    expect(shard.step(either)).toMatchObject({ verdict: "else", succeeded: false });
     expect(shard.text("k")).toBe("else");
   });
 
@@ -318,7 +319,7 @@ describe("a home", () => {
       fence: 50,
     });
     expect(shard.stored("k")).toBeUndefined();
-    expect(shard.step(decideStep("u", write, { ticket: 51 }), "k", "id")).toMatchObject({ verdict: "steps" });
+    expect(shard.step(decideStep("u", write, { ticket: 51 }), "k", "id")).toMatchObject({ verdict: "then" });
   });
 
   it("R47: a split copies the fence and divides the commit records, and a merge joins them", () => {
@@ -344,27 +345,30 @@ describe("a home", () => {
 
   it("R22: replays the first decision under an idempotency key, also after the request met `cross_shard`", () => {
     const shard = new Shard();
-    const whole = { guards: [], steps: [putOp("k", "1"), putOp("z", "1")], otherwise: [] };
+    const whole = { ...emptyTxn, then: [putOp("k", "1"), putOp("z", "1")] };
     const fingerprint = fingerprintOf(encodeTxn(whole, (key) => key));
     expect(shard.run(whole, "id")).toEqual({ kind: "cross_shard" });
     const first = shard.step(decideStep("t", write, { fingerprint }), "k", "id");
-    expect(first).toMatchObject({ txnId: "t", verdict: "steps" });
+    expect(first).toMatchObject({ txnId: "t", verdict: "then" });
     expect(shard.step(decideStep("u", write, { fingerprint }), "k", "id")).toEqual(first);
     expect(shard.run(whole, "id")).toEqual(first);
-    expect(shard.step(decideStep("v", write), "k", "id")).toEqual({ kind: "id_refused", reason: "conflict" });
+    expect(shard.step(decideStep("v", write), "k", "id")).toEqual({
+      kind: "id_rejected",
+      reason: "conflict",
+    });
     expect([...shard.replica.machine.transactions.commits.keys()]).toEqual(["t"]);
   });
 });
 
 it("R12: a malformed step does not decode", () => {
-  const step = prepareStep("t", { steps: [putOp("k", "1")], ranges: [{ ...between("a", "b"), count: 2 }] });
+  const step = prepareStep("t", { then: [putOp("k", "1")], ranges: [{ ...between("a", "b"), count: 2 }] });
   expect(decodeCommitStep(encodeCommitStep(step))).toEqual(step);
   const { part } = step;
   const broken: Partial<typeof step>[] = [
     { txnId: "a b" },
     { ticket: 0 },
-    { part: { ...part, stepsAt: [] } },
-    { part: { ...part, txn: { ...part.txn, isSeries: true } } },
+    { part: { ...part, positions: { then: [], else: [] } } },
+    { part: { ...part, txn: { ...part.txn, mode: "independent" } } },
     { part: { ...part, ranges: [{ ...between("a", "b"), keys: between("", "") }] } },
     { part: { ...part, ranges: Array.from({ length: 1_000 }, () => between("a", "b")) } },
   ];

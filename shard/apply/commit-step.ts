@@ -65,7 +65,7 @@ function decideOnce(
     id.length === 0 ? undefined : { row: idempotencyRowOf(command, id), id, fingerprint: step.fingerprint };
   const known =
     request && shard.idempotency.find(tx, request, { clockMicros: shard.clockMicros, wallMicros });
-  if (known?.kind === "rejected") return effectOf(shard, { kind: "id_refused", reason: known.reason });
+  if (known?.kind === "rejected") return effectOf(shard, { kind: "id_rejected", reason: known.reason });
   // A record of `cross_shard` says that the request was sent to one shard first, and has not run.
   if (known !== undefined && !equalBytes(known.response, crossShard))
     return txnEffect(shard, known.response, true);

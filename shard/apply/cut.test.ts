@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import {
   type CutCommand,
   decodeValueRow,
+  emptyTxn,
   encodeCutCommand,
   encodeExpire,
   encodeMergeStep,
@@ -54,12 +55,9 @@ class Replica extends ReplicaFixture {
 
   write(op: TxnOp): void {
     this.#sequence += 1;
-    const program = encodeTxn({ guards: [], steps: [op], otherwise: [] }, (key) => key);
+    const txn = encodeTxn({ ...emptyTxn, then: [op] }, (key) => key);
     const attempt = { sequence: this.#sequence, lowestUnanswered: this.#sequence };
-    this.one(
-      this.nowMs * 1000,
-      testCommand({ key: op.key, attempt, operation: { kind: "program", program } }),
-    );
+    this.one(this.nowMs * 1000, testCommand({ key: op.key, attempt, operation: { kind: "txn", body: txn } }));
   }
 
   put(key: string, value: string, ttl: { ttlMs?: number } = {}): void {
@@ -109,7 +107,7 @@ class Replica extends ReplicaFixture {
 describe("R54: a release opens a cut only if nothing has changed since the hold", () => {
   it.each<[string, (r: Replica) => unknown]>([
     ["a put", (r) => r.put("k", "2")],
-    ["a new TTL", (r) => r.write({ kind: "touch", key: bytes("k"), ttlMs: 9 })],
+    ["a new TTL", (r) => r.write({ kind: "touch", key: bytes("k"), lifetime: { kind: "for", ms: 9 } })],
     ["an expiry", (r) => r.run(encodeExpire({ keyspace: 1, keys: [{ key: bytes("k"), expiresMs: 1_005 }] }))],
     ["a raised watermark", (r) => r.run(encodeWatermark({ kind: "raise", ms: 2_000 }))],
   ])("%s voids it, also after a restart and a repeated hold", (_, change) => {
@@ -155,7 +153,8 @@ describe("R55: every change saves its undo row", () => {
       } else if (choice < 12) {
         r.write({ kind: "delete", key: bytes(key) });
         live.delete(key);
-      } else if (choice < 13) r.write({ kind: "touch", key: bytes(key), ttlMs: 9_000 });
+      } else if (choice < 13)
+        r.write({ kind: "touch", key: bytes(key), lifetime: { kind: "for", ms: 9_000 } });
       else if (choice < 17) {
         if (r.release(n) === "done") open.set(n, new Map(live));
       } else if (choice < 19 && some !== undefined) {

@@ -110,7 +110,7 @@ class Model {
       (match === "any" && revision === 0) ||
       (Array.isArray(match) && !match.includes(revision)) ||
       (noneMatch === "any" && revision !== 0);
-    if (fails) return { kind: "precondition_failed", revision };
+    if (fails) return { kind: "rejected", reason: "precondition_failed", revision };
     if (operation.kind === "put") {
       this.present.set(key, this.clock);
       return { kind: "put", revision: this.clock };

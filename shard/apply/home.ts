@@ -27,7 +27,7 @@ export function decide(
   tx: OverlayBatch,
   wallMicros: number,
 ): CommitResponse | "locked" {
-  const { txnId, votes, parts, hasOtherwise } = step;
+  const { txnId, votes, parts, hasElse } = step;
   const { transactions } = shard;
   const aborted: Decided = {
     kind: "decided",
@@ -37,7 +37,7 @@ export function decide(
     parts: [],
     receipt: { at: [], results: [] },
   };
-  if (!votes.holds && !hasOtherwise) return aborted;
+  if (!votes.holds && !hasElse) return aborted;
   // A participant may have aborted already (R47).
   if (parts.length > 0 && step.ticket <= transactions.fence)
     return { kind: "fenced", fence: transactions.fence };
@@ -49,8 +49,8 @@ export function decide(
   const checked = part.check();
   if (checked === undefined) return { kind: "read_limit" };
   const succeeded = votes.holds && checked.holds;
-  if (!succeeded && !hasOtherwise) return aborted;
-  const verdict = succeeded ? "steps" : "otherwise";
+  if (!succeeded && !hasElse) return aborted;
+  const verdict = succeeded ? "then" : "else";
   const readBytes = checked.readBytes + votes[verdict].readBytes;
   if (readBytes > txnReadBytesMax && votes[verdict].failure === undefined) return { kind: "read_limit" };
   const staged = part.stage(verdict, readBytes);

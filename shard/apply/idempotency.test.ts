@@ -5,6 +5,7 @@ import {
   dataKey,
   decodeTxnResponse,
   decodeValueRow,
+  emptyTxn,
   encodeIdempotencyLimits,
   encodeSplit,
   encodeTxn,
@@ -26,13 +27,13 @@ let sequence = 0;
 const increment = (key: Uint8Array, by = 1): TxnOp => ({ kind: "increment", key, by });
 
 /** Sends it from a new router session. */
-function request(id: string, ...steps: readonly TxnOp[]): KvCommand {
-  const program = { guards: [], steps, otherwise: [] };
+function request(id: string, ...ops: readonly TxnOp[]): KvCommand {
+  const txn = { ...emptyTxn, then: ops };
   sequence += 1;
   return testCommand({
-    key: txnKeys(program)[0]!,
+    key: txnKeys(txn)[0]!,
     attempt: { sequence, lowestUnanswered: 0, deadlineMicros: 2 ** 52 },
-    operation: { kind: "program", program: encodeTxn(program, (key) => key), id },
+    operation: { kind: "txn", body: encodeTxn(txn, (key) => key), id },
   });
 }
 
@@ -43,14 +44,14 @@ function uuid7(ms: number, salt = 0): string {
 }
 
 interface Reply {
-  readonly answer: TxnResponse;
+  readonly response: TxnResponse;
   readonly replayed: boolean;
 }
 
 function ask(replica: ReplicaFixture, stampMicros: number, command: KvCommand): Reply {
   const result = replica.one(stampMicros, command);
-  if (result?.kind !== "ran") throw new Error(`it was not run: ${result?.kind}`);
-  return { answer: decodeTxnResponse(result.answer), replayed: result.replayed };
+  if (result?.kind !== "evaluated") throw new Error(`it was not run: ${result?.kind}`);
+  return { response: decodeTxnResponse(result.response), replayed: result.replayed };
 }
 
 function countAt(replica: ReplicaFixture, key: Uint8Array): number {
@@ -62,9 +63,9 @@ function recordsIn(replica: ReplicaFixture): number {
   return [...allRows(replica.engine, idempotencyRange(testDescriptor))].length;
 }
 
-const fresh = { answer: { kind: "done" }, replayed: false };
-const refused = (reason: string): Reply =>
-  ({ answer: { kind: "id_refused", reason }, replayed: false }) as Reply;
+const fresh = { response: { kind: "applied" }, replayed: false };
+const rejected = (reason: string): Reply =>
+  ({ response: { kind: "id_rejected", reason }, replayed: false }) as Reply;
 
 describe("large results", () => {
   const large = Buffer.alloc(200_000);
@@ -94,7 +95,7 @@ describe("large results", () => {
     const m = Buffer.from("m");
     expect(ask(replica, 1_000, request("x", increment(k)))).toMatchObject({ replayed: true });
     expect(ask(replica, 1_010, request("large-19", increment(m), getLarge)).replayed).toBe(true);
-    expect(ask(replica, 1_020, request("large-0", increment(m), getLarge))).toEqual(refused("expired"));
+    expect(ask(replica, 1_020, request("large-0", increment(m), getLarge))).toEqual(rejected("expired"));
     expect([countAt(replica, k), countAt(replica, m), recordsIn(replica)]).toEqual([1, 20, 22]);
     const rows = [...allRows(replica.engine, idempotencyRange(testDescriptor))];
     expect(rows.filter(([, value]) => value.length > large.length).length).toBeLessThanOrEqual(8);
@@ -113,7 +114,7 @@ describe("a request with an idempotency key", () => {
   it("is applied once, and every retry gets the first response, also after a restart", () => {
     const replica = new ReplicaFixture();
     const first = ask(replica, 10, request("x", increment(k, 5)));
-    expect(first).toMatchObject({ answer: { kind: "done", results: [{ value: 5 }] }, replayed: false });
+    expect(first).toMatchObject({ response: { kind: "applied", results: [{ value: 5 }] }, replayed: false });
     replica.reload();
     expect(ask(replica, 20, request("x", increment(k, 5)))).toEqual({ ...first, replayed: true });
     expect(countAt(replica, k)).toBe(5);
@@ -142,9 +143,9 @@ describe("a request with an idempotency key", () => {
     const again = { ...ifAbsent, attempt: { ...ifAbsent.attempt, sequence: ++sequence } };
     const first = ask(replica, 10, ifAbsent);
     expect(ask(replica, 20, again)).toEqual({ ...first, replayed: true });
-    const touch: TxnOp = { kind: "touch", key: l, ttlMs: 10 };
+    const touch: TxnOp = { kind: "touch", key: l, lifetime: { kind: "for", ms: 10 } };
     const absent = ask(replica, 30, request("y", touch));
-    expect(absent).toMatchObject({ answer: { kind: "failed", reason: "not_found" } });
+    expect(absent).toMatchObject({ response: { kind: "aborted", rejection: { reason: "not_found" } } });
     replica.one(40, request("z", increment(l)));
     expect(ask(replica, 50, request("y", touch))).toEqual({ ...absent, replayed: true });
   });
@@ -152,8 +153,8 @@ describe("a request with an idempotency key", () => {
   it("is bound to its first user key and to the first transaction that used it", () => {
     const replica = new ReplicaFixture();
     ask(replica, 10, request("x", increment(k)));
-    expect(ask(replica, 20, request("x", increment(k, 2)))).toEqual(refused("conflict"));
-    expect(ask(replica, 30, request("x", increment(k), increment(l)))).toEqual(refused("conflict"));
+    expect(ask(replica, 20, request("x", increment(k, 2)))).toEqual(rejected("conflict"));
+    expect(ask(replica, 30, request("x", increment(k), increment(l)))).toEqual(rejected("conflict"));
     expect(ask(replica, 40, request("x", increment(l)))).toMatchObject(fresh);
     expect(ask(replica, 50, request(batchIdempotencyKey("x", 0), increment(k)))).toMatchObject(fresh);
     expect([countAt(replica, k), countAt(replica, l)]).toEqual([2, 1]);
@@ -162,9 +163,9 @@ describe("a request with an idempotency key", () => {
   it("stays rejected on its first key's shard if it spanned shards", () => {
     const replica = new ReplicaFixture();
     const far = request("x", increment(k), increment(Buffer.from("z")));
-    expect(ask(replica, 10, far)).toEqual({ answer: { kind: "cross_shard" }, replayed: false });
+    expect(ask(replica, 10, far)).toEqual({ response: { kind: "cross_shard" }, replayed: false });
     const again = { ...far, attempt: { ...far.attempt, sequence: ++sequence } };
-    expect(ask(replica, 20, again)).toEqual({ answer: { kind: "cross_shard" }, replayed: true });
+    expect(ask(replica, 20, again)).toEqual({ response: { kind: "cross_shard" }, replayed: true });
   });
 });
 
@@ -191,16 +192,16 @@ describe("idempotency records expire", () => {
     const ids = [uuid7(ms - 1), "x"];
     for (const [i, id] of ids.entries()) ask(replica, now + i, request(id, increment(k)));
     ask(replica, later - 1, request("another", increment(l)));
-    expect(ask(replica, later, request(ids[0]!, increment(k)))).toEqual(refused("expired"));
+    expect(ask(replica, later, request(ids[0]!, increment(k)))).toEqual(rejected("expired"));
     expect(ask(replica, later, request("x", increment(k)))).toMatchObject(fresh);
     expect(countAt(replica, k)).toBe(3);
   });
 
   it.each([
-    [-86_400_000, refused("expired")],
+    [-86_400_000, rejected("expired")],
     [-86_399_999, fresh],
     [60_000, fresh],
-    [60_001, refused("ahead")],
+    [60_001, rejected("ahead")],
   ])("a UUIDv7 without a record, created %d ms from now", (offsetMs, expected) => {
     const replica = new ReplicaFixture();
     expect(ask(replica, now, request(uuid7(ms + offsetMs), increment(k)))).toMatchObject(expected);
@@ -214,7 +215,7 @@ describe("idempotency records expire", () => {
     ask(replica, now, request(uuid7(ms), increment(k)));
     ask(replica, now + 10 * 86_400 * second, request("x", increment(k)));
     expect(ask(replica, now + 5_000, request(uuid7(ms + 5), increment(k)))).toMatchObject(fresh);
-    expect(ask(replica, now + 5_000, request(uuid7(ms), increment(k)))).toEqual(refused("expired"));
+    expect(ask(replica, now + 5_000, request(uuid7(ms), increment(k)))).toEqual(rejected("expired"));
   });
 
   it("deleting ids from the future does not invalidate other ids", () => {
@@ -240,7 +241,7 @@ describe("idempotency records expire", () => {
     }
     expect(other.machine.stateHash()).toBe(replica.machine.stateHash());
     for (const i of [0, 6, 12]) {
-      expect(ask(replica, now + 2_000, request(uuid7(ms, i), increment(k)))).toEqual(refused("expired"));
+      expect(ask(replica, now + 2_000, request(uuid7(ms, i), increment(k)))).toEqual(rejected("expired"));
     }
   });
 
@@ -264,7 +265,7 @@ describe("idempotency records expire", () => {
       [neighbour, 3],
     ] as const)
       expect(ask(heir, now + 400, { ...request(uuid7(ms, 0), increment(k)), version })).toEqual(
-        refused("expired"),
+        rejected("expired"),
       );
   });
 
@@ -374,16 +375,16 @@ class Users {
     if (
       isKept ||
       reply.replayed ||
-      (reply.answer.kind === "id_refused" && reply.answer.reason === "conflict")
+      (reply.response.kind === "id_rejected" && reply.response.reason === "conflict")
     ) {
-      const same = { answer: state.first, replayed: true };
-      expect(reply).toEqual(by === state.by ? same : refused("conflict"));
+      const same = { response: state.first, replayed: true };
+      expect(reply).toEqual(by === state.by ? same : rejected("conflict"));
       return;
     }
-    if (reply.answer.kind === "id_refused") {
+    if (reply.response.kind === "id_rejected") {
       expect(state.madeMs).toBeDefined();
       const isAhead = state.madeMs! * 1_000 > clockMicros + 60 * second;
-      expect(reply.answer.reason).toBe(isAhead ? "ahead" : "expired");
+      expect(reply.response.reason).toBe(isAhead ? "ahead" : "expired");
       // An id that is newer than every applied request cannot have expired.
       const isFresh = state.madeMs! * 1_000 > Math.max(this.lastDoneMicros, clockMicros - 500_000);
       expect(isAhead || state.runs > 0 || !isFresh).toBe(true);
@@ -391,12 +392,12 @@ class Users {
     }
     // A UUIDv7 must never be applied twice.
     if (state.madeMs !== undefined) expect(state.runs).toBe(0);
-    this.#done(state, by, reply.answer, clockMicros);
+    this.#done(state, by, reply.response, clockMicros);
   }
 
-  #done(state: KeyState, by: number, answer: TxnResponse, clockMicros: number): void {
+  #done(state: KeyState, by: number, response: TxnResponse, clockMicros: number): void {
     for (const other of this.stories) other.later += 1;
-    Object.assign(state, { ...this.limits, by, first: answer, atMicros: clockMicros, later: 0 });
+    Object.assign(state, { ...this.limits, by, first: response, atMicros: clockMicros, later: 0 });
     state.runs += 1;
     this.lastDoneMicros = clockMicros;
   }

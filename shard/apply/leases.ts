@@ -6,6 +6,7 @@ import {
   latin1Of,
   leaseKeysMax,
   ProtocolError,
+  type PutOp,
   type StoredValue,
   type TxnOp,
   type TxnOpFailure,
@@ -19,7 +20,7 @@ type OpOf<Kind extends TxnOp["kind"]> = Extract<TxnOp, { kind: Kind }>;
 
 /** The fields that attach a value to a lease; none if it has no lease. */
 export function leaseFields(
-  from: Pick<StoredValue, "lease" | "outlivesLease"> | undefined,
+  from: StoredValue | PutOp | undefined,
 ): Pick<StoredValue, "lease" | "outlivesLease"> {
   if (from?.lease === undefined) return {};
   return from.outlivesLease === true ? { lease: from.lease, outlivesLease: true } : { lease: from.lease };

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import {
   decodeTxnResponse,
+  emptyTxn,
   encodeCommand,
   encodeExpire,
   encodeTxn,
@@ -18,10 +19,10 @@ import { ReplicaFixture, testCommand, testDescriptor } from "../testing/replica-
 
 const key = Buffer.from("k");
 const put = { kind: "put", key, value: Buffer.from("v"), contentType: "text/plain" } as const;
-const putWithTtl = { ...put, ttlMs: 5_000 };
+const putWithTtl = { ...put, lifetime: { kind: "for", ms: 5_000 } } as const;
 const remove = { kind: "delete", key } as const;
-const touch = { kind: "touch", key, ttlMs: 5_000 } as const;
-const persist = { kind: "expire", key, lifetime: { kind: "endless" }, ifEnding: true } as const;
+const touch = { kind: "touch", key, lifetime: { kind: "for", ms: 5_000 } } as const;
+const persist = { kind: "touch", key, lifetime: { kind: "endless" }, ifEnding: true } as const;
 
 /** One replica, with a wall clock that the test moves. */
 class Fixture {
@@ -34,9 +35,9 @@ class Fixture {
     return testCommand({ key: first, operation, attempt: { sequence: this.#sequence } });
   }
 
-  program(parts: Partial<Txn>): KvCommand {
-    const program = encodeTxn({ guards: [], steps: [], otherwise: [], ...parts }, (same) => same);
-    return this.command({ kind: "program", program }, parts.steps?.[0]?.key);
+  txn(parts: Partial<Txn>): KvCommand {
+    const txn = encodeTxn({ ...emptyTxn, ...parts }, (same) => same);
+    return this.command({ kind: "txn", body: txn }, parts.then?.[0]?.key);
   }
 
   apply(...commands: readonly (KvCommand | Uint8Array)[]): void {
@@ -44,25 +45,25 @@ class Fixture {
   }
 
   run(parts: Partial<Txn>): TxnResponse {
-    const result = this.replica.one(this.nowMs * 1_000, this.program(parts));
-    if (result?.kind !== "ran") throw new Error(`the program was not run: ${result?.kind}`);
-    return decodeTxnResponse(result.answer);
+    const result = this.replica.one(this.nowMs * 1_000, this.txn(parts));
+    if (result?.kind !== "evaluated") throw new Error(`the transaction was not evaluated: ${result?.kind}`);
+    return decodeTxnResponse(result.response);
   }
 
   /** Runs each op in its own transaction. */
-  steps(...steps: readonly TxnOp[]): void {
-    for (const step of steps) this.run({ steps: [step] });
+  runOps(...ops: readonly TxnOp[]): void {
+    for (const op of ops) this.run({ then: [op] });
   }
 
   /** @returns a function that evaluates the compare on a restarted replica */
   mark(): () => boolean {
-    const answer = this.run({ steps: [{ kind: "mark", key }] });
-    const [result] = answer.kind === "done" ? answer.results : [];
+    const response = this.run({ then: [{ kind: "mark", key }] });
+    const [result] = response.kind === "applied" ? response.results : [];
     if (result?.kind !== "touched") throw new Error("the key was not marked");
     return () => {
       this.replica.reload();
-      const guarded = this.run({ guards: [{ kind: "unmodified", key, revision: result.revision }] });
-      return guarded.kind === "done" && guarded.succeeded;
+      const checked = this.run({ if: [{ kind: "unmodified", key, revision: result.revision }] });
+      return checked.kind === "applied" && checked.succeeded;
     };
   }
 
@@ -84,21 +85,21 @@ describe("the `unmodified` compare", () => {
   it.each<Case>([
     ["a plain put", [put], (f) => f.apply(f.command(put))],
     ["a plain put and delete", [], (f) => f.apply(f.command(put), f.command(remove))],
-    ["a put and a delete in one transaction", [], (f) => f.run({ steps: [put, remove] })],
-    ["a delete", [put], (f) => f.steps(remove)],
-    ["a new TTL", [put], (f) => f.steps(touch)],
-    ["the same TTL again", [putWithTtl], (f) => f.steps(touch)],
-    ["a TTL that is set and removed in one transaction", [put], (f) => f.run({ steps: [touch, persist] })],
-    ["the removal of the TTL", [putWithTtl], (f) => f.steps(persist)],
+    ["a put and a delete in one transaction", [], (f) => f.run({ then: [put, remove] })],
+    ["a delete", [put], (f) => f.runOps(remove)],
+    ["a new TTL", [put], (f) => f.runOps(touch)],
+    ["the same TTL again", [putWithTtl], (f) => f.runOps(touch)],
+    ["a TTL that is set and removed in one transaction", [put], (f) => f.run({ then: [touch, persist] })],
+    ["the removal of the TTL", [putWithTtl], (f) => f.runOps(persist)],
     ["expiry", [putWithTtl], (f) => f.sweep()],
-    ["creation and expiry", [], (f) => [f.steps(putWithTtl), f.sweep()]],
+    ["creation and expiry", [], (f) => [f.runOps(putWithTtl), f.sweep()]],
     ["expiry by the watermark", [putWithTtl], (f) => f.apply(encodeWatermark({ kind: "raise", ms: 6_000 }))],
     ["the end of the TTL, before any deletion", [putWithTtl], (f) => Object.assign(f, { nowMs: 6_000 })],
-    ["a modification and another client's mark", [], (f) => [f.steps(put, remove), f.mark()]],
+    ["a modification and another client's mark", [], (f) => [f.runOps(put, remove), f.mark()]],
     ["the end of the mark", [], (f) => f.sweep()],
   ])("fails after %s", (_, before, change) => {
     const fixture = new Fixture();
-    fixture.steps(...before);
+    fixture.runOps(...before);
     const isUnmodified = fixture.mark();
     expect(isUnmodified()).toBe(true);
     change(fixture);
@@ -107,16 +108,16 @@ describe("the `unmodified` compare", () => {
 
   it.each<Case>([
     ["another client's mark", [putWithTtl], (f) => f.mark()],
-    ["a delete of the absent key", [], (f) => [f.apply(f.command(remove)), f.steps(remove)]],
-    ["a transaction that fails", [put], (f) => f.run({ steps: [remove, touch] })],
+    ["a delete of the absent key", [], (f) => [f.apply(f.command(remove)), f.runOps(remove)]],
+    ["a transaction that fails", [put], (f) => f.run({ then: [remove, touch] })],
     [
       "changes of another key",
       [],
-      (f) => f.steps(...[put, remove].map((step) => ({ ...step, key: Buffer.from("l") }))),
+      (f) => f.runOps(...[put, remove].map((op) => ({ ...op, key: Buffer.from("l") }))),
     ],
   ])("holds after %s", (_, before, change) => {
     const fixture = new Fixture();
-    fixture.steps(...before);
+    fixture.runOps(...before);
     const isUnmodified = fixture.mark();
     change(fixture);
     expect(isUnmodified()).toBe(true);
@@ -126,22 +127,22 @@ describe("the `unmodified` compare", () => {
 it.each([
   { name: "with a TTL expires in time", step: putWithTtl, expiresMs: 6_000, result: "absent" },
   { name: "without a TTL outlives its mark", step: put, expiresMs: 1_000 + markKeepMs, result: "found" },
-])("R26: a marked key $name, and no row is left", ({ step, expiresMs, result }) => {
+])("R26: a marked key $name, and no row is left", ({ step: op, expiresMs, result }) => {
   const fixture = new Fixture();
-  fixture.steps(step);
+  fixture.runOps(op);
   fixture.mark();
   expect(fixture.expiries).toMatchObject([{ expiresMs }]);
   fixture.sweep();
   expect(fixture.expiries).toEqual([]);
-  expect(fixture.run({ steps: [{ kind: "get", key }] })).toMatchObject({ results: [{ kind: result }] });
+  expect(fixture.run({ then: [{ kind: "get", key }] })).toMatchObject({ results: [{ kind: result }] });
 });
 
 it.each<Partial<Txn>>([
-  { steps: [{ kind: "mark", key }] },
-  { guards: [{ kind: "unmodified", key, revision: 1 }] },
+  { then: [{ kind: "mark", key }] },
+  { if: [{ kind: "unmodified", key, revision: 1 }] },
 ])("R11: marks are not proposed before cluster version 5", (parts) => {
   const fixture = new Fixture();
-  const command = encodeCommand(fixture.program(parts));
+  const command = encodeCommand(fixture.txn(parts));
   expect(fixture.replica.machine.checkClusterVersion(command, 4)).toContain("needs cluster version 5");
   expect(fixture.replica.machine.checkClusterVersion(command, 5)).toBeUndefined();
 });

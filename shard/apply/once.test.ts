@@ -6,6 +6,7 @@ import {
   decodeCommand,
   decodeTxnResponse,
   decodeValueRow,
+  emptyTxn,
   encodeCommand,
   encodeSplit,
   encodeTxn,
@@ -26,9 +27,9 @@ const k = Buffer.from("k");
 const nowMs = 1_800_000_000_000;
 const minuteMs = 60_000;
 const value = Buffer.from("v");
-const series = (...steps: readonly TxnOp[]): Txn => ({ guards: [], steps, otherwise: [], isSeries: true });
-const program = (txn: Txn): KvOperation => ({ kind: "program", program: encodeTxn(txn, (key) => key) });
-const increment = program(series({ kind: "increment", key: k, by: 1 }));
+const independent = (...ops: readonly TxnOp[]): Txn => ({ ...emptyTxn, then: ops, mode: "independent" });
+const encoded = (txn: Txn): KvOperation => ({ kind: "txn", body: encodeTxn(txn, (key) => key) });
+const increment = encoded(independent({ kind: "increment", key: k, by: 1 }));
 const putIfAbsent = { kind: "put", value, contentType: "", condition: { noneMatch: "any" } } as const;
 
 const limits = { ...clientLimits };
@@ -54,18 +55,17 @@ function send(
   replica: ReplicaFixture,
   operation: KvOperation,
   atMs = nowMs,
-): { answer: unknown; replayed: boolean } {
+): { response: unknown; replayed: boolean } {
   const { version } = replica.machine.currentDescriptor.epoch;
   const result = replica.one(atMs * 1_000, { ...sent(operation), version });
-  if (result?.kind === "ran") return { answer: decodeTxnResponse(result.answer), replayed: result.replayed };
-  const isRefused = result?.kind === "precondition_failed";
-  const results = [isRefused ? { ...result, kind: "refused", reason: result.kind } : result];
-  return { answer: { kind: "series", results }, replayed: false };
+  if (result?.kind === "evaluated")
+    return { response: decodeTxnResponse(result.response), replayed: result.replayed };
+  return { response: { kind: "applied", succeeded: true, results: [result] }, replayed: false };
 }
 
 const add = (replica: ReplicaFixture, client: ClientWrite, atMs = nowMs) =>
   send(replica, { ...increment, client }, atMs);
-const refused = (reason: string) => ({ answer: { kind: "id_refused", reason }, replayed: false });
+const rejected = (reason: string) => ({ response: { kind: "id_rejected", reason }, replayed: false });
 const rowsOf = ({ engine }: ReplicaFixture) => [...allRows(engine, idempotencyRange(testDescriptor))];
 
 function counter({ engine }: ReplicaFixture): number {
@@ -97,7 +97,7 @@ describe("a write of a client session (R59)", () => {
     expect(replica.machine.clients.size).toEqual({ sessions: 1, records: 10 });
     const pages = [...allRows(replica.engine, stateRange(replica.group))].filter(([row]) => row[9] === 13);
     expect([pages.length, rowsOf(replica).length]).toEqual([1, 0]);
-    expect(add(replica, write(1, 7))).toEqual(refused("expired"));
+    expect(add(replica, write(1, 7))).toEqual(rejected("expired"));
     expect(counter(replica)).toBe(300);
   });
 
@@ -111,7 +111,9 @@ describe("a write of a client session (R59)", () => {
       nowMs * 1_000,
       sent({ kind: "delete", client: write(1, 1) }, Buffer.from("l")),
     );
-    expect(result?.kind === "ran" && decodeTxnResponse(result.answer)).toEqual(refused("conflict").answer);
+    expect(result?.kind === "evaluated" && decodeTxnResponse(result.response)).toEqual(
+      rejected("conflict").response,
+    );
   });
 
   it.each([
@@ -123,20 +125,20 @@ describe("a write of a client session (R59)", () => {
     send(replica, { kind: "delete", condition: { match: [5] } }, nowMs + jumpMs);
     replica.reload();
     expect(replica.machine.clients.size).toEqual({ sessions: 0, records: 0 });
-    expect(add(replica, write(1, 1), laterMs)).toEqual(refused("expired"));
+    expect(add(replica, write(1, 1), laterMs)).toEqual(rejected("expired"));
     // A new write reopens the session, which no longer has the old record.
-    expect(add(replica, write(1, 2, 1, laterMs), laterMs).answer).toMatchObject({ kind: "series" });
-    expect(add(replica, write(1, 1), laterMs)).toEqual(refused("expired"));
+    expect(add(replica, write(1, 2, 1, laterMs), laterMs).response).toMatchObject({ kind: "applied" });
+    expect(add(replica, write(1, 1), laterMs)).toEqual(rejected("expired"));
     expect(counter(replica)).toBe(2);
   });
 
   it("from a client whose clock is ahead cannot make the writes of others expire", () => {
     const replica = new ReplicaFixture();
-    expect(add(replica, write(1, 1, 1, nowMs + 2 * minuteMs))).toEqual(refused("ahead"));
+    expect(add(replica, write(1, 1, 1, nowMs + 2 * minuteMs))).toEqual(rejected("ahead"));
     add(replica, write(1, 2, 2, nowMs + minuteMs));
     const laterMs = nowMs + 13 * minuteMs;
-    expect(add(replica, write(2, 1, 1, laterMs - 5 * minuteMs), laterMs).answer).toMatchObject({
-      kind: "series",
+    expect(add(replica, write(2, 1, 1, laterMs - 5 * minuteMs), laterMs).response).toMatchObject({
+      kind: "applied",
     });
     expect(counter(replica)).toBe(2);
   });
@@ -165,11 +167,11 @@ describe("a write of a client session (R59)", () => {
     replica.reload();
     for (const at of [0, 199, 200, 209])
       expect(add(replica, write(1, at + 2))).toEqual({ ...results[at], replayed: true });
-    const large = series(
+    const large = independent(
       { kind: "put", key: k, value: Buffer.alloc(200), contentType: "" },
       { kind: "get", key: k },
     );
-    const operation = { ...program(large), client: write(1, 212, 212) };
+    const operation = { ...encoded(large), client: write(1, 212, 212) };
     const first = send(replica, operation);
     expect([replica.machine.clients.size.records, rowsOf(replica).length]).toEqual([0, 11]);
     expect(send(replica, operation)).toEqual({ ...first, replayed: true });
@@ -201,7 +203,7 @@ describe("a write of a client session (R59)", () => {
     target.reload();
     for (const heir of [child, target]) {
       expect(add(heir, write(2, 1, 1, laterMs), laterMs)).toEqual({ ...first, replayed: true });
-      expect(add(heir, write(1, 1), laterMs)).toEqual(refused("expired"));
+      expect(add(heir, write(1, 1), laterMs)).toEqual(rejected("expired"));
     }
   });
 
@@ -215,7 +217,7 @@ describe("a write of a client session (R59)", () => {
       const writes: ClientWrite[] = [];
       const results = new Map<ClientWrite, string>();
       let atMs = nowMs;
-      for (let step = 0; step < 400; step++) {
+      for (let op = 0; op < 400; op++) {
         atMs += random.chance(0.01) ? (random.below(20) - 5) * minuteMs : 10;
         const at = random.chance(0.7) ? 0 : random.below(clients.length);
         const client = clients[at]!;
@@ -227,12 +229,12 @@ describe("a write of a client session (R59)", () => {
         const result = replica.one(atMs * 1_000, command);
         if (random.chance(0.05)) restarting.reload();
         expect(restarting.one(atMs * 1_000, command)).toEqual(result);
-        if (result?.kind !== "ran") throw new Error(`not run: ${result?.kind}`);
-        const answer = decodeTxnResponse(result.answer);
-        seen.add(answer.kind === "id_refused" ? answer.reason : `replayed ${result.replayed}`);
-        if (answer.kind === "id_refused") continue;
-        expect(JSON.stringify(answer)).toBe(results.get(one) ?? JSON.stringify(answer));
-        results.set(one, JSON.stringify(answer));
+        if (result?.kind !== "evaluated") throw new Error(`not run: ${result?.kind}`);
+        const response = decodeTxnResponse(result.response);
+        seen.add(response.kind === "id_rejected" ? response.reason : `replayed ${result.replayed}`);
+        if (response.kind === "id_rejected") continue;
+        expect(JSON.stringify(response)).toBe(results.get(one) ?? JSON.stringify(response));
+        results.set(one, JSON.stringify(response));
       }
       if (rowsOf(replica).length > 0) seen.add("rows");
       expect(counter(replica)).toBe(results.size);
@@ -243,9 +245,9 @@ describe("a write of a client session (R59)", () => {
 });
 
 describe("a compact command with an idempotency key", () => {
-  const general = program(series({ ...putIfAbsent, key: k }));
+  const general = encoded(independent({ ...putIfAbsent, key: k }));
   const asTxn = { ...general, id: "x" };
-  const fingerprint = fingerprintOf("program" in general ? general.program : value);
+  const fingerprint = fingerprintOf("body" in general ? general.body : value);
   const compact = { ...putIfAbsent, keyed: { id: "x", fingerprint } };
 
   it("stores the record of the transaction that it stands for, so each replays the other (R22)", () => {
@@ -256,7 +258,7 @@ describe("a compact command with an idempotency key", () => {
     expect(send(one, compact)).toEqual({ ...first, replayed: true });
     expect(send(other, asTxn)).toEqual({ ...first, replayed: true });
     const changed = { ...compact, keyed: { id: "x", fingerprint: fingerprintOf(value) } };
-    expect(send(one, changed)).toEqual(refused("conflict"));
+    expect(send(one, changed)).toEqual(rejected("conflict"));
   });
 
   it.each<[string, KvOperation]>([

@@ -3,6 +3,7 @@
  * any condition is evaluated; otherwise a retry of a successful compare-and-swap would fail against its own write (R22).
  * @module
  */
+
 import {
   type ClientWrite,
   commandClientWrite,
@@ -10,9 +11,12 @@ import {
   commandId,
   commandKey,
   commandKeyspace,
+  commandTxn,
+  decodeTxn,
   encodeTxnResponse,
   type IdempotencyRejection,
   idempotencyKeyOf,
+  isCompact,
 } from "#proto";
 import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
@@ -21,24 +25,17 @@ import type { IdempotentRequest } from "../dedup/idempotency/records.ts";
 import type { Effect } from "../dedup/sessions/effect.ts";
 import { hashOfKey } from "../dedup/sessions/page.ts";
 import type { ShardState } from "./shard-state.ts";
+import { TxnEvaluator } from "./txn.ts";
 
-export type Evaluate = (
-  shard: ShardState,
-  command: Uint8Array,
-  tx: OverlayBatch,
-  wallMicros: number,
-) => Effect;
-
-/** Calls `evaluate` unless the command's idempotency key or client session has a record of it, or excludes it. */
+/** Evaluates a transaction or a compact command, unless its identity has a record or excludes it. */
 export function evaluateOnce(
   shard: ShardState,
   command: Uint8Array,
   tx: OverlayBatch,
   wallMicros: number,
-  evaluate: Evaluate,
 ): Effect {
   const client = commandClientWrite(command);
-  if (client !== undefined) return evaluateInSession(shard, command, tx, wallMicros, evaluate, client);
+  if (client !== undefined) return evaluateInSession(shard, command, tx, wallMicros, client);
   const id = commandId(command);
   if (id.length === 0) return evaluate(shard, command, tx, wallMicros);
   const request = requestOf(command, id);
@@ -55,7 +52,6 @@ function evaluateInSession(
   command: Uint8Array,
   tx: OverlayBatch,
   wallMicros: number,
-  evaluate: Evaluate,
   write: ClientWrite,
 ): Effect {
   const { clients } = shard;
@@ -76,7 +72,14 @@ function evaluateInSession(
   return effect;
 }
 
-/** Whether a retry of the command would be answered from a record, and therefore needs no disk space. */
+function evaluate(shard: ShardState, command: Uint8Array, tx: OverlayBatch, wallMicros: number): Effect {
+  const evaluator = new TxnEvaluator(shard, commandKeyspace(command), tx, wallMicros);
+  if (isCompact(command)) return evaluator.runCompact(command, commandKey(command));
+  const txn = decodeTxn(commandTxn(command));
+  return txnEffect(shard, encodeTxnResponse(evaluator.run(txn), txn.mode), false);
+}
+
+/** Whether a retry of the command would be served from a record, and therefore needs no disk space. */
 export function hasRecord(
   shard: ShardState,
   command: Uint8Array,
@@ -112,18 +115,15 @@ function findRow(
 
 /** A compact command has the response of the transaction that it stands for, so either encoding can replay the other. */
 function responseOf(effect: Effect): Uint8Array {
-  if (effect.kind === "ran") return effect.answer;
+  if (effect.kind === "evaluated") return effect.response;
   invariant(effect.kind !== "locked", "locks are checked before a write is evaluated (R51)");
-  const { kind, revision } = effect;
-  const result =
-    kind === "precondition_failed" ? ({ kind: "refused", reason: kind, revision } as const) : effect;
-  return encodeTxnResponse({ kind: "series", results: [result] });
+  return encodeTxnResponse({ kind: "applied", succeeded: true, results: [effect] }, "independent");
 }
 
 function rejection(shard: ShardState, reason: IdempotencyRejection): Effect {
-  return txnEffect(shard, encodeTxnResponse({ kind: "id_refused", reason }), false);
+  return txnEffect(shard, encodeTxnResponse({ kind: "id_rejected", reason }), false);
 }
 
 export function txnEffect(shard: ShardState, response: Uint8Array, replayed: boolean): Effect {
-  return { kind: "ran", revision: shard.clockMicros, answer: response, replayed };
+  return { kind: "evaluated", revision: shard.clockMicros, response: response, replayed };
 }

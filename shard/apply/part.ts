@@ -1,5 +1,6 @@
 import {
-  type BranchFailure,
+  type Branch,
+  type BranchTrial,
   type CountedRange,
   compareBytes,
   type Receipt,
@@ -14,8 +15,6 @@ import { storedExpiryMs } from "../store/user-rows.ts";
 import type { ShardState } from "./shard-state.ts";
 import { TxnEvaluator } from "./txn.ts";
 
-export type Branch = "steps" | "otherwise";
-
 /** The outcome of a part's conditions. */
 export interface Checked {
   readonly holds: boolean;
@@ -27,10 +26,8 @@ export interface Checked {
 }
 
 /** A branch whose changes are staged. They take effect only through `commit`. */
-export interface StagedBranch {
+export interface StagedBranch extends BranchTrial {
   readonly receipt: Receipt;
-  readonly failure: BranchFailure | undefined;
-  readonly readBytes: number;
   commit(): void;
 }
 
@@ -75,26 +72,17 @@ export class PartEvaluator {
     const counts = ranges.map((range) => counter.count(range));
     if (counter.isOverLimit) return undefined;
     const countsHold = ranges.every(({ count }, i) => count === undefined || count === counts[i]);
-    const holds = countsHold && this.#evaluator().holds(txn.guards);
+    const holds = countsHold && this.#evaluator().holds(txn.if);
     return { holds, counts, readBytes: counter.bytes, expiresMs: counter.expiresMs };
   }
 
-  /** @param readBytes - what the transaction has read already */
-  stage(branch: Branch, readBytes: number): StagedBranch {
-    const { txn } = this.#part;
+  /** @param readBefore - the bytes that the transaction has read already */
+  stage(branch: Branch, readBefore: number): StagedBranch {
+    const [ops, at] = [this.#part.txn[branch], this.#part.positions[branch]];
     const evaluator = this.#evaluator();
-    const at = this.#positions(branch);
-    const { results, rejection } = evaluator.stage(txn[branch], this.#isBestEffort(branch), readBytes);
-    return {
-      receipt: { at, results },
-      failure: rejection && {
-        step: at[results.length] ?? 0,
-        reason: rejection.reason,
-        revision: rejection.revision,
-      },
-      readBytes: evaluator.readBytes,
-      commit: () => evaluator.commit(),
-    };
+    const { results, readBytes, rejection } = evaluator.stage(ops, this.#isBestEffort(branch), readBefore);
+    const failure = rejection && { index: at[results.length] ?? 0, rejection };
+    return { receipt: { at, results }, failure, readBytes, commit: () => evaluator.commit() };
   }
 
   /**
@@ -103,12 +91,11 @@ export class PartEvaluator {
    */
   execute(branch: Branch): Receipt {
     const isBestEffort = this.#isBestEffort(branch);
-    const positions = this.#positions(branch);
     const at: number[] = [];
     const ops: TxnOp[] = [];
     for (const [i, op] of this.#part.txn[branch].entries()) {
       if (!this.#shard.holds(this.#keyspace, op.key)) continue;
-      at.push(positions[i] ?? 0);
+      at.push(this.#part.positions[branch][i] ?? 0);
       // The vote has settled each condition. One on a key that the branch itself writes would now see another revision.
       ops.push("condition" in op && !isBestEffort ? { ...op, condition: {} } : op);
     }
@@ -119,11 +106,7 @@ export class PartEvaluator {
   }
 
   #isBestEffort(branch: Branch): boolean {
-    return branch === "steps" && this.#part.txn.isLenient === true;
-  }
-
-  #positions(branch: Branch): readonly number[] {
-    return branch === "steps" ? this.#part.stepsAt : this.#part.otherwiseAt;
+    return branch === "then" && this.#part.txn.mode === "best_effort";
   }
 
   #holdsRange(range: CountedRange): boolean {

@@ -15,7 +15,7 @@ import {
 import type { OverlayBatch } from "#storage";
 import { receiptRequest } from "../transactions/receipts.ts";
 import { lockStatus } from "./locks.ts";
-import { type Branch, PartEvaluator } from "./part.ts";
+import { PartEvaluator } from "./part.ts";
 import type { ShardState } from "./shard-state.ts";
 
 const untried: BranchTrial = { readBytes: 0 };
@@ -23,8 +23,8 @@ const untried: BranchTrial = { readBytes: 0 };
 const finalVote: Voted = {
   kind: "voted",
   holds: false,
-  steps: untried,
-  otherwise: untried,
+  then: untried,
+  else: untried,
   isLocked: false,
   counts: [],
 };
@@ -48,17 +48,13 @@ export function prepare(
   const checked = part.check();
   if (checked === undefined) return { kind: "read_limit" };
   const { holds, counts } = checked;
-  if (!holds && !step.hasOtherwise) return finalVote;
-  const tryBranch = (branch: Branch): BranchTrial => {
-    const { readBytes, failure } = part.stage(branch, checked.readBytes);
-    return failure === undefined ? { readBytes } : { readBytes, failure };
-  };
-  const steps = holds ? tryBranch("steps") : untried;
-  const otherwise = step.hasOtherwise ? tryBranch("otherwise") : untried;
+  if (!holds && !step.hasElse) return finalVote;
+  const thenTrial = holds ? part.stage("then", checked.readBytes) : untried;
+  const elseTrial = step.hasElse ? part.stage("else", checked.readBytes) : untried;
   const expiresMs = Math.min(checked.expiresMs, part.expiresMs);
   const stored = { key, prepare: step, sinceMicros: shard.clockMicros, wallMicros, expiresMs };
   shard.transactions.addPart(stored, commandTxn(command), tx);
-  return { kind: "voted", holds, steps, otherwise, isLocked: true, counts };
+  return { kind: "voted", holds, then: thenTrial, else: elseTrial, isLocked: true, counts };
 }
 
 /**

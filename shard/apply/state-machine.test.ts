@@ -83,7 +83,8 @@ describe("conditions, evaluated at apply", () => {
       const replica = new ReplicaFixture();
       if (before === present) replica.one(100, testCommand());
       const result = replica.one(200, testCommand({ operation, attempt: { sequence: 2 } }));
-      if (!holds) expect(result).toEqual({ kind: "precondition_failed", revision: before });
+      if (!holds)
+        expect(result).toEqual({ kind: "rejected", reason: "precondition_failed", revision: before });
       else expect(result).toMatchObject({ revision: 200 });
     }
   });
@@ -98,7 +99,7 @@ describe("conditions, evaluated at apply", () => {
     );
     expect(results.map((r) => r.result)).toEqual([
       { kind: "put", revision: 100 },
-      { kind: "precondition_failed", revision: 100 },
+      { kind: "rejected", reason: "precondition_failed", revision: 100 },
       { kind: "put", revision: 102 },
     ]);
   });
@@ -202,7 +203,11 @@ describe("dedup (R22, R23)", () => {
     expect(replica.one(100, wrong)).toEqual({ kind: "deadline" });
     const inTime = { ...wrong, attempt: { ...wrong.attempt, deadlineMicros: 500 } };
     expect(replica.one(101, inTime)).toEqual({ kind: "epoch_mismatch", current: [testDescriptor] });
-    expect(replica.one(102, { ...inTime, version: 3 })).toEqual({ kind: "precondition_failed", revision: 0 });
+    expect(replica.one(102, { ...inTime, version: 3 })).toEqual({
+      kind: "rejected",
+      reason: "precondition_failed",
+      revision: 0,
+    });
   });
 
   it("a command is applied exactly at its deadline, and always rejected after it", () => {

@@ -3,11 +3,15 @@ import {
   dataKey,
   decodeTxnResponse,
   type Expired,
+  emptyTxn,
   encodeExpire,
   encodeTxn,
   encodeValueRow,
   type KvCommand,
   type Lifetime,
+  lifetimeOf,
+  type PutOp,
+  type TouchOp,
   type Txn,
   type TxnCompare,
   type TxnOp,
@@ -23,28 +27,28 @@ const k = Buffer.from("k");
 const l = Buffer.from("l");
 let sequence = 0;
 
-function txnCommand(program: Partial<Txn>, attempt: Partial<KvCommand["attempt"]> = {}): KvCommand {
-  const whole = { guards: [], steps: [], otherwise: [], ...program };
+function txnCommand(txn: Partial<Txn>, attempt: Partial<KvCommand["attempt"]> = {}): KvCommand {
+  const whole = { ...emptyTxn, ...txn };
   sequence += 1;
   return testCommand({
     key: txnKeys(whole)[0]!,
     attempt: { sequence, lowestUnanswered: 0, ...attempt },
-    operation: { kind: "program", program: encodeTxn(whole, (key) => key) },
+    operation: { kind: "txn", body: encodeTxn(whole, (key) => key) },
   });
 }
 
 /** Like `run`, but returns the results of the ops. */
-function run(replica: ReplicaFixture, stampMicros: number, ...steps: readonly TxnOp[]): TxnResponse {
-  return answerOf(replica, stampMicros, txnCommand({ steps }));
+function run(replica: ReplicaFixture, stampMicros: number, ...ops: readonly TxnOp[]): TxnResponse {
+  return responseTo(replica, stampMicros, txnCommand({ then: ops }));
 }
 
-function answerOf(replica: ReplicaFixture, stampMicros: number, command: KvCommand): TxnResponse {
+function responseTo(replica: ReplicaFixture, stampMicros: number, command: KvCommand): TxnResponse {
   const result = replica.one(stampMicros, command);
-  if (result?.kind !== "ran") throw new Error(`it was not run: ${result?.kind}`);
-  return decodeTxnResponse(result.answer);
+  if (result?.kind !== "evaluated") throw new Error(`it was not run: ${result?.kind}`);
+  return decodeTxnResponse(result.response);
 }
 
-const put = (key: Uint8Array, value: string, more: Partial<Extract<TxnOp, { kind: "put" }>> = {}): TxnOp => ({
+const put = (key: Uint8Array, value: string, more: Partial<PutOp> = {}): TxnOp => ({
   kind: "put",
   key,
   value: Buffer.from(value),
@@ -54,8 +58,8 @@ const put = (key: Uint8Array, value: string, more: Partial<Extract<TxnOp, { kind
 const get = (key: Uint8Array): TxnOp => ({ kind: "get", key });
 
 function textAt(replica: ReplicaFixture, key: Uint8Array): string | undefined {
-  const answer = run(replica, 0, get(key));
-  const [result] = answer.kind === "done" ? answer.results : [];
+  const response = run(replica, 0, get(key));
+  const [result] = response.kind === "applied" ? response.results : [];
   return result?.kind === "found" ? Buffer.from(result.stored.value).toString() : undefined;
 }
 
@@ -72,7 +76,7 @@ it("ops see earlier ops, and each change has its own revision", () => {
       get(k),
     ),
   ).toEqual({
-    kind: "done",
+    kind: "applied",
     succeeded: true,
     results: [
       { kind: "put", revision: 1_000 },
@@ -91,8 +95,13 @@ it("ops see earlier ops, and each change has its own revision", () => {
 it("a failing op rolls back the ops before it", () => {
   const replica = new ReplicaFixture();
   run(replica, 1, put(k, "x"));
-  const answer = run(replica, 2, put(l, "new"), { kind: "increment", key: k, by: 1 });
-  expect(answer).toEqual({ kind: "failed", succeeded: true, step: 1, reason: "not_a_number", revision: 1 });
+  const response = run(replica, 2, put(l, "new"), { kind: "increment", key: k, by: 1 });
+  expect(response).toEqual({
+    kind: "aborted",
+    succeeded: true,
+    index: 1,
+    rejection: { kind: "rejected", reason: "not_a_number", revision: 1 },
+  });
   expect(textAt(replica, l)).toBeUndefined();
 });
 
@@ -105,11 +114,11 @@ it.each<[string, TxnCompare, boolean]>([
   ["an empty value for an absent key", { kind: "value", key: l, value: Buffer.from("") }, false],
   ["the key exists", { kind: "exists", key: k, exists: true }, true],
   ["the key does not exist", { kind: "exists", key: k, exists: false }, false],
-])("compares select the branch: %s", (_, guard, succeeded) => {
+])("compares select the branch: %s", (_, condition, succeeded) => {
   const replica = new ReplicaFixture();
   run(replica, 5, put(k, "v"));
-  const command = txnCommand({ guards: [guard], steps: [put(l, "yes")], otherwise: [put(l, "no")] });
-  expect(answerOf(replica, 9, command)).toMatchObject({ kind: "done", succeeded });
+  const command = txnCommand({ ...emptyTxn, if: [condition], then: [put(l, "yes")], else: [put(l, "no")] });
+  expect(responseTo(replica, 9, command)).toMatchObject({ kind: "applied", succeeded });
   expect(textAt(replica, l)).toBe(succeeded ? "yes" : "no");
 });
 
@@ -126,18 +135,18 @@ it.each([
 ])("incrementing %j by %d gives %s", (text, by, what) => {
   const replica = new ReplicaFixture();
   run(replica, 1, put(k, text));
-  const answer = run(replica, 2, { kind: "increment", key: k, by });
-  if (what === "counted") expect(answer).toMatchObject({ results: [{ value: Number(text) + by }] });
-  else expect(answer).toMatchObject({ kind: "failed", reason: what });
+  const response = run(replica, 2, { kind: "increment", key: k, by });
+  if (what === "counted") expect(response).toMatchObject({ results: [{ value: Number(text) + by }] });
+  else expect(response).toMatchObject({ kind: "aborted", rejection: { reason: what } });
 });
 
 it("R22: a duplicate gets the first response and has no effect, also after a restart", () => {
   const replica = new ReplicaFixture();
-  const command = txnCommand({ steps: [{ kind: "increment", key: k, by: 5 }] });
-  const first = answerOf(replica, 1, command);
-  expect(answerOf(replica, 2, command)).toEqual(first);
+  const command = txnCommand({ then: [{ kind: "increment", key: k, by: 5 }] });
+  const first = responseTo(replica, 1, command);
+  expect(responseTo(replica, 2, command)).toEqual(first);
   replica.reload();
-  expect(answerOf(replica, 3, command)).toEqual(first);
+  expect(responseTo(replica, 3, command)).toEqual(first);
   expect(textAt(replica, k)).toBe("5");
 });
 
@@ -145,14 +154,15 @@ it("independent ops succeed or fail one by one, in order", () => {
   const replica = new ReplicaFixture();
   run(replica, 1, put(k, "x"));
   const count: TxnOp = { kind: "increment", key: k, by: 1 };
-  const steps = [count, put(k, "7"), count, put(k, "8", { condition: { match: [1] } }), get(k)];
-  expect(answerOf(replica, 100, txnCommand({ steps, isSeries: true }))).toMatchObject({
-    kind: "series",
+  const ops = [count, put(k, "7"), count, put(k, "8", { condition: { match: [1] } }), get(k)];
+  expect(responseTo(replica, 100, txnCommand({ then: ops, mode: "independent" }))).toMatchObject({
+    kind: "applied",
+    succeeded: true,
     results: [
-      { kind: "refused", reason: "not_a_number", revision: 1 },
+      { kind: "rejected", reason: "not_a_number", revision: 1 },
       { kind: "put", revision: 100 },
       { kind: "counted", value: 8, revision: 101 },
-      { kind: "refused", reason: "precondition_failed", revision: 101 },
+      { kind: "rejected", reason: "precondition_failed", revision: 101 },
       { kind: "found", stored: { revision: 101 } },
     ],
   });
@@ -168,11 +178,11 @@ it("a transaction with keys of another shard has no effect", () => {
 it("the total size of the values that a transaction reads is limited", () => {
   const replica = new ReplicaFixture();
   run(replica, 1, put(k, "x".repeat(txnReadBytesMax / 2 + 1)));
-  expect(run(replica, 2, get(k))).toMatchObject({ kind: "done" });
+  expect(run(replica, 2, get(k))).toMatchObject({ kind: "applied" });
   expect(run(replica, 3, get(k), get(k))).toMatchObject({
-    kind: "failed",
-    step: 1,
-    reason: "request_too_large",
+    kind: "aborted",
+    index: 1,
+    rejection: { reason: "request_too_large" },
   });
 });
 
@@ -193,10 +203,14 @@ it("R25: a TTL counts from the leader's wall clock, not from the revision", () =
   const replica = new ReplicaFixture();
   run(replica, startMicros + 10 ** 9, put(k, "v"));
   const expiresMs = startMs + 30;
-  expect(run(replica, startMicros, put(k, "v", { ttlMs: 30 }), get(k))).toMatchObject({
-    results: [{ revision: startMicros + 10 ** 9 + 1 }, { stored: { expiresMs } }],
-  });
-  expect(run(replica, startMicros, { kind: "touch", key: k, ttlMs: 40 })).toMatchObject({
+  expect(run(replica, startMicros, put(k, "v", { lifetime: { kind: "for", ms: 30 } }), get(k))).toMatchObject(
+    {
+      results: [{ revision: startMicros + 10 ** 9 + 1 }, { stored: { expiresMs } }],
+    },
+  );
+  expect(
+    run(replica, startMicros, { kind: "touch", key: k, lifetime: { kind: "for", ms: 40 } }),
+  ).toMatchObject({
     results: [{ revision: startMicros + 10 ** 9 + 1, expiresMs: expiresMs + 10 }],
   });
 });
@@ -206,11 +220,14 @@ it("a touch of an absent key reports not_found if its condition holds", () => {
   const touch = (match: readonly number[]): TxnOp => ({
     kind: "touch",
     key: k,
-    ttlMs: 1,
+    lifetime: { kind: "for", ms: 1 },
     condition: { match },
   });
-  expect(run(replica, 1, touch([0]))).toMatchObject({ kind: "failed", reason: "not_found" });
-  expect(run(replica, 2, touch([1]))).toMatchObject({ kind: "failed", reason: "precondition_failed" });
+  expect(run(replica, 1, touch([0]))).toMatchObject({ kind: "aborted", rejection: { reason: "not_found" } });
+  expect(run(replica, 2, touch([1]))).toMatchObject({
+    kind: "aborted",
+    rejection: { reason: "precondition_failed" },
+  });
 });
 
 it("an increment sets a TTL only if it creates the key, and returns the expiry", () => {
@@ -223,9 +240,9 @@ it("an increment sets a TTL only if it creates the key, and returns the expiry",
 
 it("R26: expire is void for a key written or touched since, and deletes a stale index entry", () => {
   const replica = new ReplicaFixture();
-  run(replica, startMicros, put(k, "v", { ttlMs: 1 }));
+  run(replica, startMicros, put(k, "v", { lifetime: { kind: "for", ms: 1 } }));
   const first = { key: k, expiresMs: startMs + 1 };
-  run(replica, startMicros, { kind: "touch", key: k, ttlMs: 2 });
+  run(replica, startMicros, { kind: "touch", key: k, lifetime: { kind: "for", ms: 2 } });
   expect(expire(replica, first)).toMatchObject({ expired: 0 });
   expect(notedExpiries(replica)).toBe(1);
   const touched = { ...first, expiresMs: startMs + 2 };
@@ -236,9 +253,18 @@ it("R26: expire is void for a key written or touched since, and deletes a stale 
 
 it("R26: a key and its index entry are deleted when its TTL ends, even if it was incremented since", () => {
   const replica = new ReplicaFixture();
-  run(replica, startMicros, put(k, "v", { ttlMs: 1 }), put(l, "v", { ttlMs: 1 }));
+  run(
+    replica,
+    startMicros,
+    put(k, "v", { lifetime: { kind: "for", ms: 1 } }),
+    put(l, "v", { lifetime: { kind: "for", ms: 1 } }),
+  );
   const expiresMs = startMs + 1;
-  run(replica, startMicros, put(k, "1", { ttlMs: 1 }), { kind: "increment", key: k, by: 1 });
+  run(replica, startMicros, put(k, "1", { lifetime: { kind: "for", ms: 1 } }), {
+    kind: "increment",
+    key: k,
+    by: 1,
+  });
   expect(expire(replica, { key: k, expiresMs }, { key: l, expiresMs })).toMatchObject({ expired: 2 });
   expect([textAt(replica, k), textAt(replica, l), notedExpiries(replica)]).toEqual([undefined, undefined, 0]);
 });
@@ -257,33 +283,32 @@ it("a transaction reads a row that an older build has stored", () => {
 // Ops that depend on the current value or TTL
 
 function expiryAt(replica: ReplicaFixture, key: Uint8Array): number | undefined {
-  const answer = run(replica, 0, get(key));
-  const [result] = answer.kind === "done" ? answer.results : [];
+  const response = run(replica, 0, get(key));
+  const [result] = response.kind === "applied" ? response.results : [];
   return result?.kind === "found" ? result.stored.expiresMs : undefined;
 }
-
-const replace = (value: string, more: Partial<Extract<TxnOp, { kind: "replace" }>> = {}): TxnOp => ({
-  kind: "replace",
-  key: k,
-  value: Buffer.from(value),
-  contentType: "text/plain",
-  lifetime: { kind: "endless" },
-  ...more,
-});
 
 it.each<[string, Lifetime, number | undefined]>([
   ["kept", { kind: "kept" }, startMs + 50],
   ["endless", { kind: "endless" }, undefined],
   ["for 70 ms", { kind: "for", ms: 70 }, startMs + 70],
   ["until a time", { kind: "until", ms: startMs + 90 }, startMs + 90],
-])("the lifetime of a replace or an expire op: %s", (_, lifetime, expiresMs) => {
+])("the lifetime of a put or a touch: %s", (_, lifetime, expiresMs) => {
   const replica = new ReplicaFixture();
-  run(replica, startMicros, put(k, "v", { ttlMs: 50 }), replace("w", { lifetime }));
+  run(replica, startMicros, put(k, "v", { lifetime: { kind: "for", ms: 50 } }), put(k, "w", { lifetime }));
   expect([textAt(replica, k), expiryAt(replica, k)]).toEqual(["w", expiresMs]);
-  const answer = run(replica, startMicros, put(k, "v", { ttlMs: 50 }), { kind: "expire", key: k, lifetime });
+  const response = run(replica, startMicros, put(k, "v", { lifetime: { kind: "for", ms: 50 } }), {
+    kind: "touch",
+    key: k,
+    lifetime,
+  });
   const revision = expect.any(Number);
   const touched = { kind: "touched", revision, ...(expiresMs === undefined ? {} : { expiresMs }) };
-  expect(answer).toEqual({ kind: "done", succeeded: true, results: [{ kind: "put", revision }, touched] });
+  expect(response).toEqual({
+    kind: "applied",
+    succeeded: true,
+    results: [{ kind: "put", revision }, touched],
+  });
   expect([textAt(replica, k), expiryAt(replica, k)]).toEqual(["v", expiresMs]);
 });
 
@@ -291,10 +316,10 @@ it("a lifetime that has already ended deletes the key", () => {
   const replica = new ReplicaFixture();
   const lifetime = { kind: "until", ms: startMs } as const;
   run(replica, startMicros, put(k, "v"));
-  expect(run(replica, startMicros, { kind: "expire", key: k, lifetime })).toMatchObject({
+  expect(run(replica, startMicros, { kind: "touch", key: k, lifetime })).toMatchObject({
     results: [{ kind: "deleted", deleted: true }],
   });
-  expect(run(replica, startMicros, replace("v", { lifetime }))).toMatchObject({
+  expect(run(replica, startMicros, put(k, "v", { lifetime }))).toMatchObject({
     results: [{ kind: "deleted", deleted: false }],
   });
   expect(textAt(replica, k)).toBeUndefined();
@@ -310,7 +335,7 @@ it.each([
 ])("replacing %j if its equality with %j is %j: %j", (present, value, equal, isDone) => {
   const replica = new ReplicaFixture();
   if (present !== undefined) run(replica, 1, put(k, present));
-  run(replica, 2, replace("new", { compare: { value: Buffer.from(value), equal } }));
+  run(replica, 2, put(k, "new", { compare: { value: Buffer.from(value), equal } }));
   expect(textAt(replica, k)).toBe(isDone ? "new" : present);
 });
 
@@ -324,16 +349,19 @@ it("an append keeps the content type and TTL, and enforces the size limit", () =
     valueBytesMax: 3,
   };
   expect(run(replica, startMicros, append)).toMatchObject({ results: [{ kind: "counted", value: 2 }] });
-  run(replica, startMicros, put(k, "a", { ttlMs: 9 }));
+  run(replica, startMicros, put(k, "a", { lifetime: { kind: "for", ms: 9 } }));
   const expiresMs = startMs + 9;
   expect(run(replica, startMicros, append, get(k))).toMatchObject({
     results: [{ value: 3, expiresMs }, { stored: { contentType: "text/plain", expiresMs } }],
   });
   expect(textAt(replica, k)).toBe("abc");
-  expect(run(replica, startMicros, append)).toMatchObject({ kind: "failed", reason: "value_too_large" });
+  expect(run(replica, startMicros, append)).toMatchObject({
+    kind: "aborted",
+    rejection: { reason: "value_too_large" },
+  });
 });
 
-it.each<[number | undefined, Partial<Extract<TxnOp, { kind: "expire" }>>, boolean]>([
+it.each<[number | undefined, Partial<TouchOp>, boolean]>([
   [undefined, { ifEnding: false }, true],
   [50, { ifEnding: false }, false],
   [undefined, { ifEnding: true }, false],
@@ -346,8 +374,8 @@ it.each<[number | undefined, Partial<Extract<TxnOp, { kind: "expire" }>>, boolea
   [70, { ifMoved: "sooner" }, true],
 ])("changing a TTL of %j to 60 ms on condition %j: %j", (ttlMs, condition, isDone) => {
   const replica = new ReplicaFixture();
-  run(replica, startMicros, put(k, "v", ttlMs === undefined ? {} : { ttlMs }));
-  run(replica, startMicros, { kind: "expire", key: k, lifetime: { kind: "for", ms: 60 }, ...condition });
+  run(replica, startMicros, put(k, "v", { lifetime: lifetimeOf(ttlMs) }));
+  run(replica, startMicros, { kind: "touch", key: k, lifetime: { kind: "for", ms: 60 }, ...condition });
   const beforeMs = ttlMs === undefined ? undefined : startMs + ttlMs;
   expect(expiryAt(replica, k)).toBe(isDone ? startMs + 60 : beforeMs);
 });
@@ -355,17 +383,18 @@ it.each<[number | undefined, Partial<Extract<TxnOp, { kind: "expire" }>>, boolea
 it("a best-effort transaction commits its successful ops together, or nothing if a compare fails", () => {
   const replica = new ReplicaFixture();
   run(replica, 1, put(k, "x"));
-  const steps: TxnOp[] = [{ kind: "increment", key: k, by: 1 }, put(l, "y"), get(l)];
-  const lenient = (revision: number): TxnResponse =>
-    answerOf(
+  const ops: TxnOp[] = [{ kind: "increment", key: k, by: 1 }, put(l, "y"), get(l)];
+  const bestEffort = (revision: number): TxnResponse =>
+    responseTo(
       replica,
       2,
-      txnCommand({ guards: [{ kind: "revision", key: k, revision }], steps, isLenient: true }),
+      txnCommand({ if: [{ kind: "revision", key: k, revision }], then: ops, mode: "best_effort" }),
     );
-  expect(lenient(7)).toEqual({ kind: "done", succeeded: false, results: [] });
+  expect(bestEffort(7)).toEqual({ kind: "applied", succeeded: false, results: [] });
   expect(textAt(replica, l)).toBeUndefined();
-  expect(lenient(1)).toMatchObject({
-    kind: "series",
+  expect(bestEffort(1)).toMatchObject({
+    kind: "applied",
+    succeeded: true,
     results: [{ reason: "not_a_number" }, { kind: "put" }, { kind: "found" }],
   });
   expect(textAt(replica, l)).toBe("y");
@@ -374,11 +403,11 @@ it("a best-effort transaction commits its successful ops together, or nothing if
 it("a best-effort transaction that exceeds the read limit changes nothing", () => {
   const replica = new ReplicaFixture();
   run(replica, 1, put(k, "v".repeat(txnReadBytesMax)), put(l, "v"));
-  const steps: TxnOp[] = [get(k), { kind: "delete", key: k }, get(l), { kind: "delete", key: l }];
-  expect(answerOf(replica, 2, txnCommand({ steps, isLenient: true }))).toMatchObject({
-    kind: "failed",
-    step: 2,
-    reason: "request_too_large",
+  const ops: TxnOp[] = [get(k), { kind: "delete", key: k }, get(l), { kind: "delete", key: l }];
+  expect(responseTo(replica, 2, txnCommand({ then: ops, mode: "best_effort" }))).toMatchObject({
+    kind: "aborted",
+    index: 2,
+    rejection: { reason: "request_too_large" },
   });
   expect(textAt(replica, l)).toBe("v");
   expect(textAt(replica, k)).toHaveLength(txnReadBytesMax);

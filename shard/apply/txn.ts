@@ -7,10 +7,14 @@ import {
   dateMsMax,
   type Expired,
   equalBytes,
+  hasBasicEncoding,
   type Lifetime,
   latin1Of,
+  lifetimeOf,
   operationTags,
+  type PutOp,
   type StoredValue,
+  type TouchOp,
   type Txn,
   type TxnCompare,
   type TxnOp,
@@ -34,6 +38,9 @@ type CompactOp = { readonly key: Uint8Array; readonly condition: Condition | und
   | { readonly kind: "delete" }
 );
 type OpOf<Kind extends TxnOp["kind"]> = Extract<TxnOp, { kind: Kind }>;
+
+/** `rejection` aborts the transaction, and `results` are those before it. */
+type Staged = { results: readonly TxnOpResult[]; readBytes: number; rejection?: TxnOpRejection };
 type Outcome = TxnOpResult | TxnOpFailure;
 
 /**
@@ -45,6 +52,7 @@ export class TxnEvaluator {
   readonly #keyspace: number;
   readonly #writes: WriteSet;
   readonly #nowMs: number;
+  /** The value bytes read so far. They are limited, because the response is stored for retries. */
   #readBytes = 0;
 
   /** @param wallMicros - the leader's wall clock. TTLs count from it, because revisions may run ahead of it (R25). */
@@ -58,20 +66,17 @@ export class TxnEvaluator {
   /** Runs a transaction. A failure is a response like any other, and is recorded for retries (R22). */
   run(txn: Txn): TxnResponse {
     if (!txnKeys(txn).every((key) => this.#shard.holds(this.#keyspace, key))) return { kind: "cross_shard" };
-    if (txn.isSeries === true) return this.#runIndependent(txn.steps);
-    const succeeded = this.holds(txn.guards);
-    const isBestEffort = txn.isLenient === true && succeeded;
-    const { results, rejection } = this.stage(succeeded ? txn.steps : txn.otherwise, isBestEffort, 0);
-    if (rejection !== undefined) return { ...rejection, kind: "failed", succeeded, step: results.length };
+    if (txn.mode === "independent") return this.#runIndependent(txn.then);
+    const succeeded = this.holds(txn.if);
+    const isBestEffort = succeeded && txn.mode === "best_effort";
+    const { results, rejection } = this.stage(succeeded ? txn.then : txn.else, isBestEffort, 0);
+    if (rejection !== undefined) return { kind: "aborted", succeeded, index: results.length, rejection };
     this.commit();
-    // In atomic mode, `stage` stops at the first rejection.
-    return isBestEffort
-      ? { kind: "series", results }
-      : { kind: "done", succeeded, results: results as TxnOpResult[] };
+    return { kind: "applied", succeeded, results };
   }
 
-  holds(guards: readonly TxnCompare[]): boolean {
-    return guards.every((compare) => this.#compare(compare));
+  holds(conditions: readonly TxnCompare[]): boolean {
+    return conditions.every((compare) => this.#compare(compare));
   }
 
   /**
@@ -79,29 +84,20 @@ export class TxnEvaluator {
    * exceeding the read limit does, and other failing ops are skipped.
    * @param readBytes - what the transaction has read already
    */
-  stage(
-    ops: readonly TxnOp[],
-    isBestEffort: boolean,
-    readBytes: number,
-  ): { readonly results: readonly (TxnOpResult | TxnOpRejection)[]; readonly rejection?: TxnOpRejection } {
+  stage(ops: readonly TxnOp[], isBestEffort: boolean, readBytes: number): Staged {
     this.#readBytes = readBytes;
-    const results: (TxnOpResult | TxnOpRejection)[] = [];
+    const results: TxnOpResult[] = [];
     for (const op of ops) {
       const result = this.#runOp(op);
-      if (result.kind === "refused" && (!isBestEffort || result.reason === "request_too_large"))
-        return { results, rejection: result };
+      if (result.kind === "rejected" && (!isBestEffort || result.reason === "request_too_large"))
+        return { results, readBytes: this.#readBytes, rejection: result };
       results.push(result);
     }
-    return { results };
+    return { results, readBytes: this.#readBytes };
   }
 
   commit(): void {
     this.#writes.commit();
-  }
-
-  /** The value bytes read so far. They are limited, because the response is stored for retries. */
-  get readBytes(): number {
-    return this.#readBytes;
   }
 
   /** Runs a compact put or delete as a transaction of one op. */
@@ -112,9 +108,8 @@ export class TxnEvaluator {
         ? { kind: "compactPut", key, condition, body: commandStored(command) }
         : { kind: "delete", key, condition },
     );
-    if (result.kind === "refused") return { kind: "precondition_failed", revision: result.revision };
-    invariant(result.kind === "put" || result.kind === "deleted", "a compact command puts or deletes");
-    this.#writes.commit();
+    invariant(isCompactResult(result), "a compact command puts, deletes or fails its condition");
+    if (result.kind !== "rejected") this.#writes.commit();
     return result;
   }
 
@@ -162,10 +157,10 @@ export class TxnEvaluator {
   #runIndependent(ops: readonly TxnOp[]): TxnResponse {
     const results = ops.map((op) => {
       const result = this.#runOp(op);
-      if (result.kind !== "refused") this.#writes.commit();
+      if (result.kind !== "rejected") this.#writes.commit();
       return result;
     });
-    return { kind: "series", results };
+    return { kind: "applied", succeeded: true, results };
   }
 
   #compare(compare: TxnCompare): boolean {
@@ -174,7 +169,7 @@ export class TxnEvaluator {
       case "revision":
         return (current?.revision ?? 0) === compare.revision;
       case "value":
-        return current !== undefined && equalBytes(current.value, compare.value);
+        return hasValue(current, compare.value);
       case "exists":
         return (current !== undefined) === compare.exists;
       case "detached":
@@ -193,14 +188,14 @@ export class TxnEvaluator {
   }
 
   /** A rejected op has staged nothing. An unconditional put is blind: it does not read its key. */
-  #runOp(op: TxnOp | CompactOp): TxnOpResult | TxnOpRejection {
+  #runOp(op: TxnOp | CompactOp): TxnOpResult {
     if (op.kind === "mark") return this.#mark(op.key);
     const condition = "condition" in op ? op.condition : undefined;
-    const isBlind = condition === undefined && (op.kind === "compactPut" || op.kind === "put");
-    const current = isBlind ? undefined : this.#writes.get(op.key);
+    const isPlainPut = op.kind === "compactPut" || (op.kind === "put" && hasBasicEncoding(op));
+    const current = isPlainPut && condition === undefined ? undefined : this.#writes.get(op.key);
     const revision = current?.revision ?? 0;
     const outcome = conditionHolds(condition, revision) ? this.#execute(op, current) : "precondition_failed";
-    return typeof outcome === "string" ? { kind: "refused", reason: outcome, revision } : outcome;
+    return typeof outcome === "string" ? { kind: "rejected", reason: outcome, revision } : outcome;
   }
 
   #execute(op: Exclude<TxnOp, { kind: "mark" }> | CompactOp, current: StoredValue | undefined): Outcome {
@@ -211,7 +206,7 @@ export class TxnEvaluator {
         return { kind: "put", revision };
       }
       case "put":
-        return this.#put(op, this.#expiryAfter(op.ttlMs), op);
+        return this.#put(op, current);
       case "get":
         return this.#get(current);
       case "delete":
@@ -219,19 +214,13 @@ export class TxnEvaluator {
       case "increment":
         return this.#increment(op, current);
       case "touch":
-        return current === undefined
-          ? "not_found"
-          : this.#setTtl(op.key, current, this.#expiryAfter(op.ttlMs));
-      case "replace":
-        return this.#replace(op, current);
+        return this.#touch(op, current);
       case "append":
         return this.#append(op, current);
       case "members":
         return changeMembers(this.#writes, op, current);
-      case "evict":
-        return evict(this.#writes, op, current);
       default:
-        return this.#changeTtl(op, current);
+        return evict(this.#writes, op, current);
     }
   }
 
@@ -247,19 +236,20 @@ export class TxnEvaluator {
     return this.#readBytes > txnReadBytesMax ? "request_too_large" : { kind: "found", stored: current };
   }
 
-  /** @param attached - the source of the new value's lease */
-  #put(
-    { key, value, contentType }: OpOf<"put" | "replace">,
-    expiresMs: number | undefined,
-    attached: StoredValue | OpOf<"put"> | undefined,
-  ): TxnOpResult {
+  #put(op: PutOp, current: StoredValue | undefined): Outcome {
+    const { key, value, contentType, lifetime, compare } = op;
+    if (compare !== undefined && hasValue(current, compare.value) !== compare.equal)
+      return "precondition_failed";
+    if (this.#hasEnded(lifetime)) return this.#delete(key, current);
     const revision = this.#writes.nextRevision();
-    const lifetime = expiresMs === undefined ? leaseFields(attached) : { expiresMs };
-    this.#writes.put(key, { revision, contentType, value, ...lifetime });
+    const expiresMs = this.#expiryOf(lifetime, current);
+    const attached = lifetime?.kind === "kept" ? current : op;
+    const end = expiresMs === undefined ? leaseFields(attached) : { expiresMs };
+    this.#writes.put(key, { revision, contentType, value, ...end });
     return { kind: "put", revision };
   }
 
-  /** Leaves no tombstone. The shard's clock alone gives a later put of the key a higher revision. */
+  /** Leaves no trace of the key. The shard's clock alone gives a later put of the key a higher revision. */
   #delete(key: Uint8Array, current: StoredValue | undefined): TxnOpResult {
     const revision = this.#writes.nextRevision();
     if (current !== undefined) this.#writes.delete(key, revision);
@@ -273,7 +263,7 @@ export class TxnEvaluator {
     const value = before + by;
     if (!Number.isSafeInteger(value)) return "out_of_range";
     const revision = this.#writes.nextRevision();
-    const expiry = expiryField(current === undefined ? this.#expiryAfter(ttlMs) : current.expiresMs);
+    const expiry = expiryField(current === undefined ? this.#expiryOf(lifetimeOf(ttlMs)) : current.expiresMs);
     this.#writes.put(key, {
       revision,
       contentType: "text/plain",
@@ -284,20 +274,8 @@ export class TxnEvaluator {
     return { kind: "counted", value, revision, ...expiry };
   }
 
-  #replace(op: OpOf<"replace">, current: StoredValue | undefined): Outcome {
-    const { key, lifetime, compare } = op;
-    if (compare !== undefined) {
-      const isEqual = current !== undefined && equalBytes(current.value, compare.value);
-      if (isEqual !== compare.equal) return "precondition_failed";
-    }
-    if (this.#hasEnded(lifetime)) return this.#delete(key, current);
-    return this.#put(op, this.#expiryOf(lifetime, current), lifetime.kind === "kept" ? current : undefined);
-  }
-
-  #append(
-    { key, value, contentType, valueBytesMax }: OpOf<"append">,
-    current: StoredValue | undefined,
-  ): Outcome {
+  #append(op: OpOf<"append">, current: StoredValue | undefined): Outcome {
+    const { key, value, contentType, valueBytesMax } = op;
     const joined = current === undefined ? value : concatBytes(current.value, value);
     if (joined.length > valueBytesMax) return "value_too_large";
     const revision = this.#writes.nextRevision();
@@ -305,50 +283,38 @@ export class TxnEvaluator {
     return { kind: "counted", value: joined.length, revision, ...expiryField(current?.expiresMs) };
   }
 
-  #changeTtl(
-    { key, lifetime, ifEnding, ifMoved }: OpOf<"expire">,
-    current: StoredValue | undefined,
-  ): Outcome {
-    if (current === undefined) return "not_found";
-    if (ifEnding !== undefined && ifEnding !== (current.expiresMs !== undefined))
-      return "precondition_failed";
-    const expiresMs = this.#expiryOf(lifetime, current);
-    if (ifMoved !== undefined && ifMoved !== directionOf(current.expiresMs, expiresMs))
-      return "precondition_failed";
-    return this.#hasEnded(lifetime) ? this.#delete(key, current) : this.#setTtl(key, current, expiresMs);
-  }
-
   /** Keeps the value and its revision. The new lifetime replaces a lease. */
-  #setTtl(
-    key: Uint8Array,
-    { revision, contentType, value }: StoredValue,
-    expiresMs: number | undefined,
-  ): TxnOpResult {
+  #touch({ key, lifetime, ifEnding, ifMoved }: TouchOp, current: StoredValue | undefined): Outcome {
+    if (current === undefined) return "not_found";
+    const expiresMs = this.#expiryOf(lifetime, current);
+    const endingHolds = ifEnding === undefined || ifEnding === (current.expiresMs !== undefined);
+    const moveHolds = ifMoved === undefined || ifMoved === directionOf(current.expiresMs, expiresMs);
+    if (!endingHolds || !moveHolds) return "precondition_failed";
+    if (this.#hasEnded(lifetime)) return this.#delete(key, current);
+    const { revision, contentType, value } = current;
     this.#writes.put(key, { revision, contentType, value, ...expiryField(expiresMs) });
     return { kind: "touched", revision, ...expiryField(expiresMs) };
   }
 
-  #expiryAfter(ttlMs: number | undefined): number | undefined {
-    return ttlMs === undefined ? undefined : this.#nowMs + ttlMs;
-  }
-
-  #expiryOf(lifetime: Lifetime, current: StoredValue | undefined): number | undefined {
-    switch (lifetime.kind) {
-      case "endless":
-        return undefined;
-      case "kept":
-        return current?.expiresMs;
-      case "for":
-        return Math.min(this.#nowMs + lifetime.ms, dateMsMax);
-      default:
-        return lifetime.ms;
-    }
+  #expiryOf(lifetime: Lifetime | undefined, current?: StoredValue): number | undefined {
+    if (lifetime?.kind === "for") return Math.min(this.#nowMs + lifetime.ms, dateMsMax);
+    if (lifetime?.kind === "until") return lifetime.ms;
+    return lifetime?.kind === "kept" ? current?.expiresMs : undefined;
   }
 
   /** A `kept` TTL may have ended too, but that key is left to regular expiry (R26). */
-  #hasEnded(lifetime: Lifetime): boolean {
-    return lifetime.kind === "until" && lifetime.ms <= this.#nowMs;
+  #hasEnded(lifetime: Lifetime | undefined): boolean {
+    return lifetime?.kind === "until" && lifetime.ms <= this.#nowMs;
   }
+}
+
+function isCompactResult(result: TxnOpResult): result is TxnOpResult & Effect {
+  if (result.kind === "rejected") return result.reason === "precondition_failed";
+  return result.kind === "put" || result.kind === "deleted";
+}
+
+function hasValue(current: StoredValue | undefined, value: Uint8Array): boolean {
+  return current !== undefined && equalBytes(current.value, value);
 }
 
 /** Evaluates If-Match and If-None-Match (RFC 9110). Revision 0 stands for an absent key, in the lists too. */

@@ -6,9 +6,7 @@ import {
   commandTxn,
   commandVersion,
   decodeTxn,
-  encodeTxnResponse,
   hasClientIdentity,
-  isCompact,
   operationTags,
   txnKeys,
   type WriteResponse,
@@ -21,7 +19,7 @@ import type { KnownWrite } from "../dedup/sessions/sessions.ts";
 import type { ApplyContext } from "./command.ts";
 import { evaluateStep } from "./commit-step.ts";
 import { lockedEffect, lockStatus } from "./locks.ts";
-import { evaluateOnce, txnEffect } from "./once.ts";
+import { evaluateOnce } from "./once.ts";
 import type { ShardState } from "./shard-state.ts";
 import { TxnEvaluator } from "./txn.ts";
 
@@ -77,14 +75,14 @@ function evaluateWrite(
   if (tag === operationTags.step) return evaluateStep(shard, command, tx, wallMicros);
   const status = lockStatus(shard, command, tx);
   if (status === "locked") return lockedEffect(shard);
-  const isTxn = tag === operationTags.program;
+  const isTxn = tag === operationTags.txn;
   const keyspace = commandKeyspace(command);
   if (watermarkMs > 0 && status === "free") {
     const keys = isTxn ? txnKeys(decodeTxn(commandTxn(command))) : [key];
     new TxnEvaluator(shard, keyspace, tx, stampMicros).deleteHidden(keys);
   }
   return isTxn || hasClientIdentity(command)
-    ? evaluateOnce(shard, command, tx, wallMicros, evaluate)
+    ? evaluateOnce(shard, command, tx, wallMicros)
     : new TxnEvaluator(shard, keyspace, tx, wallMicros).runCompact(command, key);
 }
 
@@ -97,10 +95,4 @@ function resultOfDuplicate(known: KnownWrite): WriteResult {
     default:
       return reusedSequence;
   }
-}
-
-function evaluate(shard: ShardState, command: Uint8Array, tx: OverlayBatch, wallMicros: number): Effect {
-  const evaluator = new TxnEvaluator(shard, commandKeyspace(command), tx, wallMicros);
-  if (isCompact(command)) return evaluator.runCompact(command, commandKey(command));
-  return txnEffect(shard, encodeTxnResponse(evaluator.run(decodeTxn(commandTxn(command)))), false);
 }

@@ -6,6 +6,7 @@ import {
   type ChangesResult,
   dataKey,
   decodeValueRow,
+  emptyTxn,
   encodeCommand,
   encodeExpire,
   encodeKeepHistory,
@@ -157,12 +158,12 @@ class World {
     this.#noting("delete", () => this.#entry(shard.id, this.#command(operation, key, shard)));
   }
 
-  program(steps: readonly TxnOp[]): void {
-    const [{ key }] = steps as [TxnOp];
+  txn(ops: readonly TxnOp[]): void {
+    const [{ key }] = ops as [TxnOp];
     const shard = this.#holder(key);
-    const here = steps.filter((step) => inRange(step.key, shard.start, shard.end));
-    const program = encodeTxn({ guards: [], steps: here, otherwise: [] }, (k) => k);
-    this.write(key, { kind: "program", program });
+    const here = ops.filter((step) => inRange(step.key, shard.start, shard.end));
+    const txn = encodeTxn({ ...emptyTxn, then: here }, (k) => k);
+    this.write(key, { kind: "txn", body: txn });
   }
 
   expire(): void {
@@ -212,10 +213,19 @@ class World {
 const key = fc.constantFrom(...keys);
 const step: fc.Arbitrary<TxnOp> = fc.oneof(
   key.map((k) => ({ kind: "put", key: k, value: Buffer.from("p"), contentType: "" }) as const),
-  key.map((k) => ({ kind: "put", key: k, value: Buffer.from("t"), contentType: "", ttlMs: 5 }) as const),
+  key.map(
+    (k) =>
+      ({
+        kind: "put",
+        key: k,
+        value: Buffer.from("t"),
+        contentType: "",
+        lifetime: { kind: "for", ms: 5 },
+      }) as const,
+  ),
   key.map((k) => ({ kind: "delete", key: k }) as const),
   // A touch of an absent key aborts the whole transaction.
-  key.map((k) => ({ kind: "touch", key: k, ttlMs: 5 }) as const),
+  key.map((k) => ({ kind: "touch", key: k, lifetime: { kind: "for", ms: 5 } }) as const),
 );
 const event = fc.oneof(
   { weight: 6, arbitrary: fc.record({ kind: fc.constant("put" as const), key }) },
@@ -223,8 +233,8 @@ const event = fc.oneof(
   {
     weight: 3,
     arbitrary: fc.record({
-      kind: fc.constant("program" as const),
-      steps: fc.array(step, { minLength: 1, maxLength: 6 }),
+      kind: fc.constant("txn" as const),
+      ops: fc.array(step, { minLength: 1, maxLength: 6 }),
     }),
   },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("expire" as const) }) },
@@ -333,7 +343,7 @@ it.each([
             const [one, other] = world.replicas;
             if (now.kind === "put") world.write(now.key, { kind: "put", value: large, contentType: "" });
             else if (now.kind === "delete") world.write(now.key, { kind: "delete" });
-            else if (now.kind === "program") world.program(now.steps);
+            else if (now.kind === "txn") world.txn(now.ops);
             else if (now.kind === "expire") world.expire();
             else if (now.kind === "split") world.split(now.key);
             else if (now.kind === "pass") world.nowMicros += 1_000 * now.ms;

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { type ExpireCommand, encodeExpire, encodeTxn, encodeWatermark, type TxnOp } from "#proto";
+import { type ExpireCommand, emptyTxn, encodeExpire, encodeTxn, encodeWatermark, type TxnOp } from "#proto";
 import type { GroupView } from "#raft/host";
 import { VirtualClock } from "#runtime";
 import type { Engine } from "#storage";
@@ -63,18 +63,24 @@ class Scene extends ReplicaFixture {
     this.sweeper.leadershipChanged(this.machine, leader);
   }
 
-  run(...steps: readonly TxnOp[]): void {
+  run(...ops: readonly TxnOp[]): void {
     this.#sequence += 1;
-    const program = encodeTxn({ guards: [], steps, otherwise: [] }, (key) => key);
+    const txn = encodeTxn({ ...emptyTxn, then: ops }, (key) => key);
     const attempt = { sequence: this.#sequence, lowestUnanswered: this.#sequence, deadlineMicros: 2 ** 52 };
     this.one(
       this.time.wallMicros(),
-      testCommand({ key: steps[0]!.key, attempt, operation: { kind: "program", program } }),
+      testCommand({ key: ops[0]!.key, attempt, operation: { kind: "txn", body: txn } }),
     );
   }
 
   put(key: string, ttlMs: number): void {
-    this.run({ kind: "put", key: Buffer.from(key), value: Buffer.from("v"), contentType: "", ttlMs });
+    this.run({
+      kind: "put",
+      key: Buffer.from(key),
+      value: Buffer.from("v"),
+      contentType: "",
+      lifetime: { kind: "for", ms: ttlMs },
+    });
   }
 
   /** Counts the stored keys and the TTL index entries. */
@@ -111,7 +117,7 @@ it("a touch postpones deletion, and the index entry left by a blind put is delet
   s.put("l", 1_000);
   s.time.step(s.time.nowMs() + 10_000);
   while (s.commands.length === 0) s.time.step();
-  s.run({ kind: "touch", key: Buffer.from("k"), ttlMs: 5_000 });
+  s.run({ kind: "touch", key: Buffer.from("k"), lifetime: { kind: "for", ms: 5_000 } });
   s.one(2, testCommand({ key: Buffer.from("l"), attempt: { sequence: 999, deadlineMicros: 2 ** 52 } }));
   s.time.advance(2_000);
   expect([s.left, s.sweeper.expired]).toEqual([[2, 1], 0]);
@@ -140,7 +146,7 @@ it("R13: 20,000 keys that are due at once are deleted in small commands and slic
         key,
         value: Buffer.from("v"),
         contentType: "",
-        ttlMs: 60_000 - Math.floor(s.time.nowMs()),
+        lifetime: { kind: "for" as const, ms: 60_000 - Math.floor(s.time.nowMs()) },
       })),
     );
   s.time.advance(60_000);

@@ -6,6 +6,7 @@ import {
   type Consistency,
   decodeTxnResponse,
   dumpMethods,
+  emptyTxn,
   encodeDumpPageRequest,
   encodeTxn,
   encodeWatermark,
@@ -38,18 +39,18 @@ const putFor = (key: string, ttlMs: number): TxnOp => ({
   key: bytes(key),
   value: bytes("7"),
   contentType: "",
-  ttlMs,
+  lifetime: { kind: "for", ms: ttlMs },
 });
 
-function programOf(steps: readonly TxnOp[], sequence: number, version: number): KvCommand {
-  const program = encodeTxn({ guards: [], steps, otherwise: [] }, (key) => key);
+function programOf(ops: readonly TxnOp[], sequence: number, version: number): KvCommand {
+  const txn = encodeTxn({ ...emptyTxn, then: ops }, (key) => key);
   const attempt = { sequence, deadlineMicros: 2 ** 52 };
-  return testCommand({ key: steps[0]!.key, version, attempt, operation: { kind: "program", program } });
+  return testCommand({ key: ops[0]!.key, version, attempt, operation: { kind: "txn", body: txn } });
 }
 
 function resultsOf({ result }: Pick<WriteResponse, "result">): unknown {
-  const answer = result.kind === "ran" ? decodeTxnResponse(result.answer) : result;
-  return answer.kind === "done" ? answer.results : answer;
+  const answer = result.kind === "evaluated" ? decodeTxnResponse(result.response) : result;
+  return answer.kind === "applied" ? answer.results : answer;
 }
 
 const ttlMs = 3_000;
@@ -100,9 +101,9 @@ class Backlog extends ClusterFixture {
     return this.cluster.wait("a response", start);
   }
 
-  run(group: GroupId, ...steps: readonly TxnOp[]): unknown {
+  run(group: GroupId, ...ops: readonly TxnOp[]): unknown {
     this.sequence += 1;
-    const command = programOf(steps, this.sequence, this.shard(group).epoch.version);
+    const command = programOf(ops, this.sequence, this.shard(group).epoch.version);
     const leader = this.cluster.leaderOf(group)!;
     return resultsOf(this.await<WriteResponse>((done) => this.cluster.write(leader, group, command, done)));
   }
@@ -207,7 +208,9 @@ describe("R26: while deletion lags", () => {
       { kind: "put" },
       { value: 1 },
     ]);
-    expect(s.run(1, { kind: "touch", key: bytes("k001"), ttlMs })).toMatchObject({ reason: "not_found" });
+    expect(
+      s.run(1, { kind: "touch", key: bytes("k001"), lifetime: { kind: "for", ms: ttlMs } }),
+    ).toMatchObject({ reason: "not_found" });
     expect(s.run(1, { kind: "delete", key: bytes("k002") })).toMatchObject([{ deleted: false }]);
     expect(changes({ revision: upTo })).toMatchObject({ changes: [{ kind: "expire" }, { kind: "put" }] });
   });

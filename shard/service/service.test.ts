@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import {
   commandTag,
+  emptyTxn,
   encodeCommand,
   encodeNoop,
   encodeTxn,
@@ -249,9 +250,9 @@ describe("writes", () => {
   });
 
   const once = (id: string): KvCommand => {
-    const steps = [{ kind: "increment", key: Buffer.from("k"), by: 1 }] as const;
-    const program = encodeTxn({ guards: [], steps, otherwise: [] }, (key) => key);
-    return command({ operation: { kind: "program", program, id } });
+    const ops = [{ kind: "increment", key: Buffer.from("k"), by: 1 }] as const;
+    const txn = encodeTxn({ ...emptyTxn, then: ops }, (key) => key);
+    return command({ operation: { kind: "txn", body: txn, id } });
   };
 
   it("with a known idempotency key are replayed even on a full disk (R36)", () => {
@@ -276,8 +277,8 @@ describe("writes", () => {
     write(once("a"));
     write(once("b"));
     expect(shardLimits()).toEqual({ ...requestLimits, separatesResults: true });
-    const { program } = operationTags;
-    expect(proposed).toEqual([operationTags.put, idempotencyLimitsTag, program, program]);
+    const { txn } = operationTags;
+    expect(proposed).toEqual([operationTags.put, idempotencyLimitsTag, txn, txn]);
     clock.advance(9_000);
     write(command());
     expect(service.idempotencyWindowMs).toBe(5_000);

@@ -259,7 +259,7 @@ export class WriteHandler {
           const holder = this.#locking.writes.holderAgainst(shard.machine, command);
           response = { ...response, result: { ...response.result, holder } };
         }
-        const bytes = response.result.kind === "ran" ? response.result.answer.length : 0;
+        const bytes = response.result.kind === "evaluated" ? response.result.response.length : 0;
         const timed = this.#timing.annotate(response, group, outcome.index, waits);
         responder.respond(number, timed, appendWriteResponse, bytes);
       } else this.#reject(shard, responder, number, resultOf(outcome));
@@ -314,7 +314,7 @@ function releasesLocks(command: Uint8Array): boolean {
 }
 
 function isSessionTxn(command: Uint8Array): boolean {
-  return command[0] === operationTags.program && hasClientIdentity(command);
+  return command[0] === operationTags.txn && hasClientIdentity(command);
 }
 
 /** Returns the reason why the command is malformed, if it is. */

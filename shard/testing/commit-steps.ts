@@ -8,6 +8,7 @@ import {
   type CountedRange,
   type Decide,
   decodeCommitResponse,
+  emptyTxn,
   encodeCommitStep,
   type KvOperation,
   type PartAddress,
@@ -22,7 +23,7 @@ export const bytes = (text: string): Uint8Array => new Uint8Array(Buffer.from(te
 
 export function putOp(key: string, value: string, ttlMs?: number): TxnOp {
   const op = { kind: "put", key: bytes(key), value: bytes(value), contentType: "" } as const;
-  return ttlMs === undefined ? op : { ...op, ttlMs };
+  return ttlMs === undefined ? op : { ...op, lifetime: { kind: "for", ms: ttlMs } };
 }
 
 export const getOp = (key: string): TxnOp => ({ kind: "get", key: bytes(key) });
@@ -31,9 +32,9 @@ export type PartSpec = Partial<Txn> & { readonly ranges?: readonly CountedRange[
 
 /** The ops are at the even positions of their branches. */
 function partOf({ ranges = [], ...spec }: PartSpec): TxnPart {
-  const txn = { guards: [], steps: [], otherwise: [], ...spec };
+  const txn = { ...emptyTxn, ...spec };
   const positions = (ops: readonly TxnOp[]): number[] => ops.map((_, i) => 2 * i);
-  return { txn, ranges, stepsAt: positions(txn.steps), otherwiseAt: positions(txn.otherwise) };
+  return { txn, ranges, positions: { then: positions(txn.then), else: positions(txn.else) } };
 }
 
 /** An address in another keyspace. */
@@ -41,13 +42,13 @@ export const elsewhere: PartAddress = { keyspace: 9, key: bytes("elsewhere") };
 
 export function prepareStep(txnId: string, spec: PartSpec, rest: Partial<Prepare> = {}): Prepare {
   const part = partOf(spec);
-  const hasOtherwise = part.txn.otherwise.length > 0;
+  const hasElse = part.txn.else.length > 0;
   return {
     kind: "prepare",
     txnId,
     ticket: 1,
     priority: 1,
-    hasOtherwise,
+    hasElse,
     part,
     home: elsewhere,
     isSole: false,
@@ -57,15 +58,15 @@ export function prepareStep(txnId: string, spec: PartSpec, rest: Partial<Prepare
 
 /** A decide with one other part, which has voted for it. */
 export function decideStep(txnId: string, spec: PartSpec, rest: Partial<Decide> = {}): Decide {
-  const { ticket, priority, hasOtherwise, part } = prepareStep(txnId, spec);
-  const votes = { holds: true, steps: { readBytes: 0 }, otherwise: { readBytes: 0 } };
+  const { ticket, priority, hasElse, part } = prepareStep(txnId, spec);
+  const votes = { holds: true, then: { readBytes: 0 }, else: { readBytes: 0 } };
   const fingerprint = { length: 1, checksum: 1 };
   return {
     kind: "decide",
     txnId,
     ticket,
     priority,
-    hasOtherwise,
+    hasElse,
     part,
     votes,
     parts: [elsewhere],
@@ -75,10 +76,10 @@ export function decideStep(txnId: string, spec: PartSpec, rest: Partial<Decide> 
 }
 
 export function stepOperation(step: CommitStep, id?: string): KvOperation {
-  return { kind: "step", program: encodeCommitStep(step), ...(id === undefined ? {} : { id }) };
+  return { kind: "step", body: encodeCommitStep(step), ...(id === undefined ? {} : { id }) };
 }
 
 /** Decodes the response of a transaction or a step, and passes other results through. */
 export function responseOf(result: WriteResult | undefined): CommitResponse | WriteResult | undefined {
-  return result?.kind === "ran" ? decodeCommitResponse(result.answer) : result;
+  return result?.kind === "evaluated" ? decodeCommitResponse(result.response) : result;
 }

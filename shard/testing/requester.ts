@@ -1,5 +1,6 @@
 import {
   decodeTxnResponse,
+  emptyTxn,
   encodeTxn,
   type KvCommand,
   type ShardDescriptor,
@@ -104,15 +105,15 @@ export class Requester {
   }
 
   #command({ state, session, deadlineMicros }: Call, shard: ShardDescriptor): KvCommand {
-    const steps = [{ kind: "increment", key: this.key, by: 1 } as const];
+    const ops = [{ kind: "increment", key: this.key, by: 1 } as const];
     return {
       attempt: { session, sequence: 1, lowestUnanswered: 1, deadlineMicros },
       version: shard.epoch.version,
       keyspace: testKeyspace,
       key: this.key,
       operation: {
-        kind: "program",
-        program: encodeTxn({ guards: [], steps, otherwise: [] }, (key) => key),
+        kind: "txn",
+        body: encodeTxn({ ...emptyTxn, then: ops }, (key) => key),
         id: state.id,
       },
     };
@@ -122,22 +123,22 @@ export class Requester {
     this.#clockMicros = Math.max(this.#clockMicros, clockMicros);
     if (result.kind === "epoch_mismatch") this.#routes.learn(result.current);
     if (result.kind === "deadline" && deadlineMicros === call.deadlineMicros) this.#renew(call);
-    if (result.kind !== "ran") return;
+    if (result.kind !== "evaluated") return;
     this.#calls.delete(call);
     if (result.replayed) this.replayed += 1;
-    this.#record(call.state, decodeTxnResponse(result.answer));
+    this.#record(call.state, decodeTxnResponse(result.response));
   }
 
   #record(state: KeyState, response: TxnResponse): void {
     const before = state.lastResponse;
-    if (response.kind === "id_refused") {
+    if (response.kind === "id_rejected") {
       invariant(response.reason === "expired", `id ${state.id}: ${response.reason}`);
       if (before === undefined) this.unsure += 1;
       state.lastResponse ??= response;
       return;
     }
     if (before === undefined) this.done += 1;
-    else if (before.kind === "id_refused") {
+    else if (before.kind === "id_rejected") {
       // After a rejection, a response can only be the replay of an earlier duplicate.
       this.unsure -= 1;
       this.done += 1;

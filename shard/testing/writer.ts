@@ -135,7 +135,7 @@ export class Writer {
         this.mismatches += 1;
         this.#routes.learn(result.current);
         break;
-      case "precondition_failed":
+      case "rejected":
         invariant(
           false,
           `writer ${this.session} ${pending.value} of key ${this.keys[this.#at]?.toString()}: told ${JSON.stringify(this.acknowledged[this.#at])}, there is ${result.revision}`,

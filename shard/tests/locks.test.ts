@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import {
   type CommitStep,
   type Consistency,
+  emptyTxn,
   encodeTxn,
   type KvOperation,
   type NodeId,
@@ -73,10 +74,10 @@ class Fixture {
 
   /** Prepares a write of "k". */
   prepare(txnId: string, priority: number, isSole = false): PendingWrite {
-    return this.step(prepareStep(txnId, { steps: [putOp("k", txnId)] }, { priority, isSole }));
+    return this.step(prepareStep(txnId, { then: [putOp("k", txnId)] }, { priority, isSole }));
   }
 
-  finish(txnId: string, verdict: Verdict = "steps"): void {
+  finish(txnId: string, verdict: Verdict = "then"): void {
     this.await(this.step({ kind: "finish", txnId, verdict }));
   }
 
@@ -123,7 +124,7 @@ const locked = { kind: "locked" };
 
 it("R45: reads wait for the part that they meet, and not for the next one", () => {
   const f = new Fixture();
-  for (const key of ["a", "b"]) f.await(f.step(decideStep(key, { steps: [putOp(key, "1")] }, { parts: [] })));
+  for (const key of ["a", "b"]) f.await(f.step(decideStep(key, { then: [putOp(key, "1")] }, { parts: [] })));
   f.await(f.prepare("first", 1));
   const next = f.prepare("next", 2, true);
   f.cluster.run(50);
@@ -155,11 +156,11 @@ describe("a scan page that meets a later part", () => {
     const [scan, onFollower] = [f.scan(10), f.scan(10, f.follower)];
     f.expectWaiting(scan, onFollower);
     const write = (key: string, priority = f.cluster.clock.wallMicros(), isSole = true) =>
-      f.step(prepareStep(key, { steps: [putOp(key, "1")] }, { priority, isSole }));
+      f.step(prepareStep(key, { then: [putOp(key, "1")] }, { priority, isSole }));
     expect(f.await(write("later"))).toMatchObject(voted);
     f.finish("first");
     f.expectWaiting(scan);
-    const finish = (key: string) => f.await(f.step({ kind: "finish", txnId: key, verdict: "steps" }));
+    const finish = (key: string) => f.await(f.step({ kind: "finish", txnId: key, verdict: "then" }));
     return { f, scan, onFollower, write, finish };
   }
 
@@ -196,12 +197,12 @@ it("wait-die: of the transactions that hold locks, the older waits and the young
   const [older, oldest, sole] = [f.prepare("older", 4), f.prepare("oldest", 3), f.prepare("sole", 9, true)];
   expect(f.await(f.prepare("younger", 6))).toMatchObject(locked);
   const decide = (priority: number) =>
-    f.step(decideStep(`d${priority}`, { steps: [putOp("k", "d")] }, { priority }));
+    f.step(decideStep(`d${priority}`, { then: [putOp("k", "d")] }, { priority }));
   expect(f.await(decide(6))).toMatchObject(locked);
   const olderDecide = decide(4);
   f.expectWaiting(older, oldest, sole, olderDecide);
   f.finish("holder");
-  expect(f.await(olderDecide)).toMatchObject({ verdict: "steps" });
+  expect(f.await(olderDecide)).toMatchObject({ verdict: "then" });
   expect(f.await(oldest)).toMatchObject(voted);
   expect(f.await(older)).toMatchObject(locked);
   f.expectWaiting(sole);
@@ -219,7 +220,7 @@ it("a stream of shared locks does not starve a plain write", () => {
   const f = new Fixture();
   const share = (txnId: string) =>
     f.step(
-      prepareStep(txnId, { steps: [getOp("k")] }, { priority: f.cluster.clock.wallMicros(), isSole: true }),
+      prepareStep(txnId, { then: [getOp("k")] }, { priority: f.cluster.clock.wallMicros(), isSole: true }),
     );
   f.await(share("first"));
   const put = f.put();
@@ -228,7 +229,7 @@ it("a stream of shared locks does not starve a plain write", () => {
   f.expectWaiting(second);
   f.finish("first");
   expect(f.await(put)).toMatchObject({ kind: "put" });
-  expect(f.await(second)).toMatchObject({ ...voted, steps: { readBytes: "plain".length } });
+  expect(f.await(second)).toMatchObject({ ...voted, then: { readBytes: "plain".length } });
 });
 
 it("R51: a write that waits until its deadline learns that it was not applied", () => {
@@ -264,7 +265,7 @@ it("R53: a split waits for the parts, and keeps new ones out", () => {
   f.cluster.node(f.leader).service.split(1, order, (outcome) => {
     split.result = outcome;
   });
-  const late = f.step(prepareStep("late", { steps: [putOp("z", "1")] }, { isSole: true }));
+  const late = f.step(prepareStep("late", { then: [putOp("z", "1")] }, { isSole: true }));
   f.expectWaiting(split, late);
   f.finish("holder");
   expect(f.await(split)).toMatchObject({ kind: "split" });
@@ -273,13 +274,13 @@ it("R53: a split waits for the parts, and keeps new ones out", () => {
 
 it("R44: a key that expires under a lock stays until the finish, and goes after it", () => {
   const f = new Fixture();
-  const program = encodeTxn({ guards: [], steps: [putOp("k", "v", 200)], otherwise: [] }, (key) => key);
-  f.await(f.write({ kind: "program", program }));
-  f.await(f.step(prepareStep("holder", { steps: [getOp("k")] })));
+  const txn = encodeTxn({ ...emptyTxn, then: [putOp("k", "v", 200)] }, (key) => key);
+  f.await(f.write({ kind: "txn", body: txn }));
+  f.await(f.step(prepareStep("holder", { then: [getOp("k")] })));
   f.cluster.run(1_500);
   const read = f.read(f.leader, "linearizable");
   f.expectWaiting(read);
-  const finished = f.await(f.step({ kind: "finish", txnId: "holder", verdict: "steps" }));
+  const finished = f.await(f.step({ kind: "finish", txnId: "holder", verdict: "then" }));
   expect(finished).toMatchObject({ receipt: { results: [{ kind: "found" }] } });
   expect(f.await(read)).toEqual({ kind: "absent" });
   const { service } = f.cluster.node(f.leader);
@@ -291,11 +292,11 @@ it("R50: the leader settles what a coordinator has left, and keeps a commit reco
   const { service } = f.cluster.node(f.leader);
   let areReachable = false;
   service.setResolver({
-    resolve: ({ txnId }, done) => done(areReachable ? (txnId === "won" ? "steps" : "abort") : undefined),
+    resolve: ({ txnId }, done) => done(areReachable ? (txnId === "won" ? "then" : "abort") : undefined),
     finishParts: (_record, done) => done(areReachable),
   });
   f.await(f.prepare("won", 1));
-  f.await(f.step(prepareStep("lost", { steps: [putOp("l", "1")] })));
+  f.await(f.step(prepareStep("lost", { then: [putOp("l", "1")] })));
   f.await(f.step(decideStep("homed", {})));
   f.cluster.run(2_000);
   expect(service.lockStats).toMatchObject({ parts: 2, commitRecords: 1 });
@@ -313,7 +314,7 @@ it("R56: finish, resolve and forget pass admission limits and a full disk", () =
   expect(f.await(f.prepare("other", 0))).toEqual({ kind: "storage_full" });
   service.configure({ maxInflightBytes: 0 });
   expect(f.await(f.write({ kind: "delete" }))).toMatchObject({ kind: "too_busy" });
-  expect(f.await(f.step({ kind: "finish", txnId: "holder", verdict: "steps" }))).toMatchObject({
+  expect(f.await(f.step({ kind: "finish", txnId: "holder", verdict: "then" }))).toMatchObject({
     receipt: { at: [0] },
   });
   expect(f.await(f.step({ kind: "resolve", txnId: "t", ticket: 1 }))).toMatchObject({ kind: "resolved" });

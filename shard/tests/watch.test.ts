@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import {
   type ChangesRequest,
   type ChangesResult,
+  emptyTxn,
   encodeTxn,
   type GroupId,
   type NodeId,
@@ -100,13 +101,13 @@ it("returns the changes after a position, on any replica", () => {
 it("returns every change of independent ops, and one change per key of an atomic transaction", () => {
   const key = Buffer.from("a");
   const put = (value: string): TxnOp => ({ kind: "put", key, value: Buffer.from(value), contentType: "" });
-  const touch: TxnOp = { kind: "touch", key, ttlMs: 60_000 };
+  const touch: TxnOp = { kind: "touch", key, lifetime: { kind: "for", ms: 60_000 } };
   const count: TxnOp = { kind: "increment", key, by: 1 };
   const get: TxnOp = { kind: "get", key };
-  const changesOf = (program: Partial<Txn>): number => {
+  const changesOf = (txn: Partial<Txn>): number => {
     const after: Position = { revision: (ask(1) as { upTo: number }).upTo, of: group };
-    const whole = { guards: [], steps: [put("1"), touch, count, count], otherwise: [], ...program };
-    const operation = { kind: "program", program: encodeTxn(whole, (own) => own) } as const;
+    const whole = { ...emptyTxn, then: [put("1"), touch, count, count], ...txn };
+    const operation = { kind: "txn", body: encodeTxn(whole, (own) => own) } as const;
     fixture.sequence += 1;
     const { attempt, version } = fixture.command(
       "a",
@@ -116,7 +117,7 @@ it("returns every change of independent ops, and one change per key of an atomic
     );
     let isDone = false;
     fixture.cluster.write(1, group, testCommand({ attempt, version, key, operation }), ({ result }) => {
-      isDone = result.kind === "ran";
+      isDone = result.kind === "evaluated";
     });
     fixture.cluster.until("it ran", () => isDone);
     const reply = ask(1, { after });
@@ -125,8 +126,8 @@ it("returns every change of independent ops, and one change per key of an atomic
     return reply.changes.length;
   };
   ask(1);
-  expect(changesOf({ isSeries: true })).toBe(3);
-  expect(changesOf({ isSeries: true, steps: [get, touch, put("2"), count] })).toBe(2);
+  expect(changesOf({ mode: "independent" })).toBe(3);
+  expect(changesOf({ mode: "independent", then: [get, touch, put("2"), count] })).toBe(2);
   expect(changesOf({})).toBe(1);
 });
 

@@ -28,16 +28,16 @@ export function accessOf(command: Uint8Array): Access | undefined {
   const keyspace = commandKeyspace(command);
   if (isCompact(command))
     return { txnId: "", keyspace, footprint: keyFootprint(commandKey(command), "write"), decisive: [] };
-  if (commandTag(command) === operationTags.program) {
+  if (commandTag(command) === operationTags.txn) {
     const txn = decodeTxn(commandTxn(command));
-    const decisive = txn.otherwise.length === 0 && txn.isSeries !== true ? txn.guards : [];
+    const decisive = txn.else.length === 0 && txn.mode !== "independent" ? txn.if : [];
     return { txnId: "", keyspace, footprint: footprintOf(txn, []), decisive };
   }
   const step = commandStep(command);
   if (!("part" in step)) return undefined;
-  const { txnId, hasOtherwise, part } = step;
-  if (step.kind === "decide" && !step.votes.holds && !hasOtherwise) return undefined;
-  const decisive = hasOtherwise ? [] : part.txn.guards;
+  const { txnId, hasElse, part } = step;
+  if (step.kind === "decide" && !step.votes.holds && !hasElse) return undefined;
+  const decisive = hasElse ? [] : part.txn.if;
   return { txnId, keyspace, footprint: footprintOf(part.txn, part.ranges), decisive };
 }
 
@@ -51,10 +51,10 @@ export function isOutdated(
   clockMicros: number,
 ): boolean {
   return decisive.some(
-    (guard) =>
-      guard.kind === "revision" &&
-      guard.revision > 0 &&
-      guard.revision <= clockMicros &&
-      guard.revision !== storedRevision(rows, keyspace, guard.key),
+    (condition) =>
+      condition.kind === "revision" &&
+      condition.revision > 0 &&
+      condition.revision <= clockMicros &&
+      condition.revision !== storedRevision(rows, keyspace, condition.key),
   );
 }

@@ -22,10 +22,10 @@ export interface Footprint {
 const noKeys: ReadonlyMap<string, boolean> = new Map();
 
 /** Covers both branches, because the branch is not known until the decision. */
-export function footprintOf({ guards, steps, otherwise }: Txn, ranges: readonly CountedRange[]): Footprint {
+export function footprintOf(txn: Txn, ranges: readonly CountedRange[]): Footprint {
   const keys = new Map<string, boolean>();
-  for (const { key } of guards) keys.set(latin1Of(key), false);
-  for (const { kind, key } of [...steps, ...otherwise]) {
+  for (const { key } of txn.if) keys.set(latin1Of(key), false);
+  for (const { kind, key } of [...txn.then, ...txn.else]) {
     const name = latin1Of(key);
     keys.set(name, kind !== "get" || keys.get(name) === true);
   }

@@ -43,7 +43,8 @@ export interface TransactionRows {
 }
 
 const format = 1;
-const branches = ["steps", "otherwise"] as const;
+/** The names under which a commit record stores its verdict. They must never change (R38). */
+const storedVerdicts = { then: "steps", else: "otherwise" } as const;
 
 /** A transaction id has no space, so this is unique. A merge can bring two parts of one transaction together. */
 function partRow(group: GroupId, txnId: string, key: Uint8Array): Uint8Array {
@@ -73,7 +74,8 @@ export function deletePart(tx: RowWriter, group: GroupId, { prepare, key }: Stor
 }
 
 export function putCommit(tx: RowWriter, group: GroupId, { txnId, key, verdict, parts }: StoredCommit): void {
-  tx.put("meta", commitRow(group, txnId), encode([format, txnId, key, verdict, parts.map(addressFields)]));
+  const fields = [format, txnId, key, storedVerdicts[verdict], parts.map(addressFields)];
+  tx.put("meta", commitRow(group, txnId), encode(fields));
 }
 
 export function deleteCommit(tx: RowWriter, group: GroupId, txnId: string): void {
@@ -100,7 +102,7 @@ export function loadTransactionRows(engine: Pick<Engine, "scan">, group: GroupId
       found.commits.push({
         txnId: f.text(),
         key: f.bytes(),
-        verdict: f.choice(branches),
+        verdict: f.choice(Object.values(storedVerdicts)) === storedVerdicts.then ? "then" : "else",
         parts: f.list(readAddress),
       });
   }

@@ -29,8 +29,8 @@ export interface Effect {
   /** Undefined if there is no upper bound. */
   readonly to: Instant | undefined;
   readonly parts: readonly Part[];
-  readonly guard: Transaction["guard"];
-  /** Whether the guard held. */
+  readonly condition: Transaction["condition"];
+  /** Whether the condition held. */
   readonly held: boolean;
   /** The first revision that the operation was assigned, if one is known. */
   readonly revision: number | undefined;
@@ -86,7 +86,7 @@ export function effectsOf(operations: readonly Operation[], clockDriftMax: numbe
       continue;
     }
     // Values that were never read are interchangeable, except for numbers, on which later increments depend.
-    const name = JSON.stringify([effect.guard, parts], (field, value) =>
+    const name = JSON.stringify([effect.condition, parts], (field, value) =>
       field === "value" && !isCount(value) ? "" : value,
     );
     const others = classes.get(name);
@@ -214,8 +214,8 @@ function effectOf(operation: Operation, parts: readonly Part[], clockDriftMax: n
     from: fromOf(operation, clockDriftMax),
     to: operation.returned,
     parts,
-    // An aborted transaction is represented by its failed part alone, without the guard.
-    guard: call.kind === "transaction" && !isStopped ? call.guard : undefined,
+    // An aborted transaction is represented by its failed part alone, without the condition.
+    condition: call.kind === "transaction" && !isStopped ? call.condition : undefined,
     held: response?.kind !== "ran" || response.held,
     revision,
     mayWait: response?.kind === "cleared",

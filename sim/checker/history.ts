@@ -12,22 +12,22 @@ export type KeyCall =
   | {
       readonly kind: "put";
       readonly value: string;
-      readonly ttlMs?: number;
+      readonly ttlMs?: number | undefined;
       /** The key keeps its current TTL. */
       readonly keepsTtl?: true;
-      readonly condition?: HistoryCondition;
+      readonly condition?: HistoryCondition | undefined;
     }
-  | { readonly kind: "delete"; readonly condition?: HistoryCondition }
+  | { readonly kind: "delete"; readonly condition?: HistoryCondition | undefined }
   /** `ttlMs` applies only if the increment creates the key. */
-  | { readonly kind: "increment"; readonly by: number; readonly ttlMs?: number }
-  | { readonly kind: "touch"; readonly ttlMs: number }
+  | { readonly kind: "increment"; readonly by: number; readonly ttlMs?: number | undefined }
+  | { readonly kind: "touch"; readonly ttlMs: number; readonly condition?: HistoryCondition | undefined }
   | { readonly kind: "get" };
 
-/** An atomic transaction in which each key occurs once. If the guard fails, the keys are read instead. */
+/** An atomic transaction in which each key occurs once. If the condition fails, the keys are read instead. */
 export interface Transaction {
   readonly kind: "transaction";
   /** Revision 0 requires the key to be absent. */
-  readonly guard?: { readonly key: string; readonly revision: number };
+  readonly condition?: { readonly key: string; readonly revision: number };
   readonly parts: readonly { readonly key: string; readonly call: KeyCall }[];
 }
 
@@ -71,7 +71,7 @@ export type KeyResponse =
  */
 export type CallResponse =
   | KeyResponse
-  /** A transaction ran, with one response per part. `held` is true if its guard held. */
+  /** A transaction ran, with one response per part. `held` is true if its condition held. */
   | { readonly kind: "ran"; readonly held: boolean; readonly responses: readonly KeyResponse[] }
   /** A transaction was aborted without effect because this part failed. */
   | { readonly kind: "stopped"; readonly part: number; readonly cause: KeyResponse }
@@ -200,9 +200,9 @@ export function describeCall(key: string, call: Call): string {
     case "staleGet":
       return `stale get ${key}${call.minRevision === undefined ? "" : ` min revision ${call.minRevision}`}`;
     default: {
-      const { guard, parts } = call;
-      const condition = guard === undefined ? "" : ` if ${guard.key} is at ${guard.revision}`;
-      return `${parts.map((part) => describeCall(part.key, part.call)).join(" and ")}${condition}`;
+      const { condition, parts } = call;
+      const clause = condition === undefined ? "" : ` if ${condition.key} is at ${condition.revision}`;
+      return `${parts.map((part) => describeCall(part.key, part.call)).join(" and ")}${clause}`;
     }
   }
 }

@@ -296,7 +296,7 @@ describe("TTLs, counters and transactions", () => {
         op(
           {
             kind: "transaction",
-            guard: { key: "{t}a", revision: 0 },
+            condition: { key: "{t}a", revision: 0 },
             parts: [{ key: "{t}b", call: { kind: "put", value: "y" } }],
           },
           { kind: "ran", held: true, responses: [{ kind: "put", revision: 5 }] },

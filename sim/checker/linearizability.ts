@@ -20,7 +20,7 @@ import {
   type Unresolved,
 } from "./effects.ts";
 import { assignedRevisions, describeOperation, type Operation } from "./history.ts";
-import { absent, applyCall, type Clocks, earliestExpiryMs, type Value, withGuard } from "./register.ts";
+import { absent, applyCall, type Clocks, earliestExpiryMs, type Value, withCondition } from "./register.ts";
 
 export type Verdict =
   | { readonly ok: true }
@@ -232,7 +232,7 @@ class Search {
   }
 
   /** @returns the same state if the effect changes and reveals nothing, or undefined if it cannot happen now */
-  #after({ parts, guard, held, from, to, floor }: Effect): State | undefined {
+  #after({ parts, condition, held, from, to, floor }: Effect): State | undefined {
     const state = this.#state;
     if (state.last < floor) return undefined;
     let { last } = state;
@@ -245,11 +245,11 @@ class Search {
       values ??= new Map(state.values);
       values.set(key, now);
     };
-    if (guard !== undefined) {
-      const before = state.values.get(guard.key) ?? absent;
-      const now = withGuard(before, guard.revision, held, { ...of, last });
+    if (condition !== undefined) {
+      const before = state.values.get(condition.key) ?? absent;
+      const now = withCondition(before, condition.revision, held, { ...of, last });
       if (now === undefined) return undefined;
-      take(guard.key, before, now);
+      take(condition.key, before, now);
     }
     for (const { key, call, observed } of parts) {
       const before = (values ?? state.values).get(key) ?? absent;

@@ -181,8 +181,8 @@ function withExpiry(
   return mayBe ? { ...now, ttl: { ...ttl, reportedMs: expiresMs } } : undefined;
 }
 
-/** Reconciles the key with the outcome `held` of a transaction's guard. Returns undefined on a contradiction. */
-export function withGuard(now: Value, revision: number, held: boolean, at: Context): Value | undefined {
+/** Reconciles the key with the outcome `held` of a transaction's condition. Returns undefined on a contradiction. */
+export function withCondition(now: Value, revision: number, held: boolean, at: Context): Value | undefined {
   if (held) return withRevision(now, revision, at);
   return now.revision === revision ? undefined : now;
 }

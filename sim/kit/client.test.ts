@@ -141,9 +141,9 @@ describe("a value that the codec rejects", () => {
   });
 
   it("does not hide that the writes of a batch or transaction were applied (R24)", async () => {
-    const steps = [op.increment("n"), op.get("users/b", codec)] as const;
-    expect(await kv.batch(steps)).toMatchObject([{ value: 1 }, expect.any(KvorumError)]);
-    await expect(kv.txn({ then: steps })).rejects.toMatchObject({ key: "users/b", outcome: "unknown" });
+    const ops = [op.increment("n"), op.get("users/b", codec)] as const;
+    expect(await kv.batch(ops)).toMatchObject([{ value: 1 }, expect.any(KvorumError)]);
+    await expect(kv.txn({ then: ops })).rejects.toMatchObject({ key: "users/b", outcome: "unknown" });
     expect((await kv.get("n"))?.value).toBe("2");
   });
 });

@@ -46,7 +46,7 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
       list: (intent, done) => leases.list(intent, recording(noRecord, done)),
     },
     read: (intent, done) => router.read(intent, recording(history.read(intent), done)),
-    execute: (intent, done) => router.execute(intent, recording(history.program(intent), done)),
+    execute: (intent, done) => router.execute(intent, recording(history.txn(intent), done)),
     scan: (intent, done) => router.scan(intent, recording(history.scan(intent), done)),
     dump: (intent, done) => router.dump(intent, recording(noRecord, done)),
     snapshots: {

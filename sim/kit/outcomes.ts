@@ -1,5 +1,5 @@
 /** Translates router requests and outcomes into history calls and responses. @module */
-import type { StoredValue, TxnOpRejection, TxnOpResult, TxnResult } from "#proto";
+import type { StoredValue, TxnOpResult, TxnOpSuccess, TxnResult } from "#proto";
 import type { TxnRequest } from "#router/routing";
 import type { Call, CallResponse, KeyCall, KeyResponse } from "../checker/history.ts";
 import { contentOf } from "./contents.ts";
@@ -26,46 +26,47 @@ export interface NamedOp {
   readonly call: KeyCall;
 }
 
-export function namedOp(step: TxnRequest["steps"][number], keyOf: (key: Uint8Array) => string): NamedOp {
-  const { key: bytes, keyspace: _keyspace, ...call } = step;
+export function namedOp(op: TxnRequest["then"][number], keyOf: (key: Uint8Array) => string): NamedOp {
+  const { key: bytes, keyspace: _keyspace, ...call } = op;
   const key = keyOf(bytes);
-  if (call.kind === "replace" && call.lifetime.kind === "kept") {
-    const condition = call.condition === undefined ? {} : { condition: call.condition };
-    return { key, call: { kind: "put", value: contentOf(call), keepsTtl: true, ...condition } };
-  }
-  if (call.kind === "replace" || call.kind === "append" || call.kind === "expire" || call.kind === "mark")
+  if (call.kind === "get" || call.kind === "delete" || call.kind === "increment") return { key, call };
+  if (call.kind !== "put" && call.kind !== "touch")
     throw new Error(`the test cluster serves only HTTP, which has no ${call.kind} operation`);
-  if (call.kind === "members" || call.kind === "evict")
-    throw new Error(`the ${call.kind} operation is internal to leases`);
-  if (call.kind !== "put") return { key, call };
-  const { value: _, contentType: __, ...rest } = call;
-  return { key, call: { ...rest, value: contentOf(call) } };
+  const { lifetime, condition } = call;
+  const ttlMs = lifetime?.kind === "for" ? lifetime.ms : undefined;
+  if (call.kind === "put") {
+    const keepsTtl = lifetime?.kind === "kept" ? ({ keepsTtl: true } as const) : {};
+    const put = { kind: "put", value: contentOf(call), ttlMs, condition, lease: call.lease } as const;
+    return { key, call: { ...put, ...keepsTtl } };
+  }
+  if (ttlMs === undefined) throw new Error("the test cluster serves only HTTP, where a touch has a TTL");
+  return { key, call: { kind: "touch", ttlMs, condition } };
 }
 
 /** The two branches of a transaction. Each operation is checked on its own key, during the transaction's request. */
 export interface NamedTxn {
-  readonly steps: readonly NamedOp[];
-  readonly otherwise: readonly NamedOp[];
+  readonly then: readonly NamedOp[];
+  readonly else: readonly NamedOp[];
 }
 
-export function exchangesOfResult({ steps, otherwise }: NamedTxn, result: TxnResult): readonly Exchange[] {
-  const chosen = result.kind === "series" || result.succeeded ? steps : otherwise;
-  if (result.kind !== "failed") return chosen.flatMap((step, i) => exchangesOfOp(step, result.results[i]));
-  const step = chosen[result.step];
+export function exchangesOfResult(txn: NamedTxn, result: TxnResult): readonly Exchange[] {
+  const chosen = result.succeeded ? txn.then : txn.else;
+  if (result.kind === "applied") return chosen.flatMap((op, i) => exchangesOfOp(op, result.results[i]));
+  const op = chosen[result.index];
   // If an earlier operation wrote the key, the failure describes a state that never took effect.
-  if (step === undefined || chosen.slice(0, result.step).some(({ key }) => key === step.key)) return [];
-  return exchangesOfOp(step, { ...result, kind: "refused" });
+  if (op === undefined || chosen.slice(0, result.index).some(({ key }) => key === op.key)) return [];
+  return exchangesOfOp(op, result.rejection);
 }
 
-function exchangesOfOp(step: NamedOp, result: TxnOpResult | TxnOpRejection | undefined): readonly Exchange[] {
+function exchangesOfOp(op: NamedOp, result: TxnOpResult | undefined): readonly Exchange[] {
   if (result === undefined) return [];
-  if (result.kind !== "refused") return [{ ...step, answer: responseOfOp(result) }];
+  if (result.kind !== "rejected") return [{ ...op, answer: responseOfOp(result) }];
   const { reason, revision } = result;
-  if (reason === "not_found") return [{ ...step, answer: { kind: "absent" } }];
+  if (reason === "not_found") return [{ ...op, answer: { kind: "absent" } }];
   // The history does not model increments that fail on a non-numeric value or on overflow.
-  return reason === "precondition_failed" ? [{ ...step, answer: { kind: "conditionFailed", revision } }] : [];
+  return reason === "precondition_failed" ? [{ ...op, answer: { kind: "conditionFailed", revision } }] : [];
 }
 
-function responseOfOp(result: TxnOpResult): KeyResponse {
+function responseOfOp(result: TxnOpSuccess): KeyResponse {
   return result.kind === "found" ? responseOfStored(result.stored) : result;
 }

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { StoredValue } from "#proto";
+import { emptyTxn, type StoredValue } from "#proto";
 import { checkHistory } from "../checker/invariants/linearizable-history.ts";
 import { checkTransactions } from "../checker/invariants/serializable-history.ts";
 import { UserHistory } from "./user-history.ts";
@@ -14,12 +14,12 @@ class ScriptedUser {
   nowMs = 0;
 
   put(value: string, script: number | "unknown" | "not_applied", id?: string): this {
-    const step = { kind: "put", key: bytes("a"), value: bytes(value), contentType: "text/plain" } as const;
-    const program = { guards: [], steps: [step], otherwise: [], isSeries: true } as const;
-    const end = this.history.program({ keyspace, program, id });
+    const op = { kind: "put", key: bytes("a"), value: bytes(value), contentType: "text/plain" } as const;
+    const txn = { ...emptyTxn, then: [op], mode: "independent" } as const;
+    const end = this.history.txn({ keyspace, txn, id });
     if (typeof script === "number") {
       const results = [{ kind: "put", revision: script }] as const;
-      end({ ...served, kind: "ran", answer: { kind: "series", results }, replayed: false });
+      end({ ...served, kind: "applied", succeeded: true, results, replayed: false });
     } else end({ ...served, kind: "failed", code: "timeout", detail: "", outcome: script });
     return this;
   }
@@ -106,14 +106,14 @@ describe("the history of users' transactions", () => {
     let nowMs = 0;
     const history = new UserHistory(() => nowMs++);
     const put = { kind: "put", value: bytes("x"), contentType: "text/plain" } as const;
-    const steps = [
+    const ops = [
       { ...put, key: bytes("a") },
       { ...put, key: bytes("b"), keyspace: "other" },
     ];
-    const end = history.program({ keyspace, program: { guards: [], steps, otherwise: [] } });
+    const end = history.txn({ keyspace, txn: { ...emptyTxn, then: ops } });
     observe(history);
-    const results = steps.map(() => ({ kind: "put", revision: 1 }) as const);
-    end({ ...served, kind: "ran", answer: { kind: "done", succeeded: true, results }, replayed: false });
+    const results = ops.map(() => ({ kind: "put", revision: 1 }) as const);
+    end({ ...served, kind: "applied", succeeded: true, results, replayed: false });
     checkHistory(history.byKey(), {});
     return () => history.byTransaction().forEach(checkTransactions);
   }

@@ -33,7 +33,7 @@ type WriteIntent = Omit<TxnIntent, "timeoutMs">;
 interface Write {
   readonly called: Moment;
   readonly keyspace: string;
-  readonly program: TxnRequest;
+  readonly txn: TxnRequest;
   readonly branches: NamedTxn;
   /** The number of copies that may have been applied. */
   inDoubt: number;
@@ -102,7 +102,7 @@ export class UserHistory {
     return (id) => this.#snapshots.set(id, this.#snapshots.get(id) ?? { called, returned: this.#moment() });
   }
 
-  program(intent: WriteIntent): (outcome: TxnOutcome) => void {
+  txn(intent: WriteIntent): (outcome: TxnOutcome) => void {
     const write = this.#writeOf(intent);
     write.inDoubt += 1;
     return (outcome) => {
@@ -112,14 +112,9 @@ export class UserHistory {
       }
       if (!this.#writes.delete(write)) return;
       const returned = this.#moment();
-      for (const exchange of exchangesOfResult(write.branches, outcome.answer))
+      for (const exchange of exchangesOfResult(write.branches, outcome))
         this.#add(write.called, returned, exchange);
-      this.#transactions.write(
-        { called: write.called, returned },
-        write.keyspace,
-        write.program,
-        outcome.answer,
-      );
+      this.#transactions.write({ called: write.called, returned }, write.keyspace, write.txn, outcome);
     };
   }
 
@@ -166,8 +161,7 @@ export class UserHistory {
       operations.push(this.#operation(operations.length, called, returned, exchange));
     };
     for (const { called, branches, inDoubt } of this.#writes) {
-      for (const op of inDoubt > 0 ? [...branches.steps, ...branches.otherwise] : [])
-        add(called, undefined, op);
+      for (const op of inDoubt > 0 ? [...branches.then, ...branches.else] : []) add(called, undefined, op);
     }
     for (const { called, returned, keyspace, range, except, exchange } of this.#rangeOperations) {
       for (const [key, known] of this.#keys) {
@@ -185,8 +179,8 @@ export class UserHistory {
   /** Returns the history as transactions, in groups that share no key. */
   byTransaction(): readonly (readonly StoreOperation[])[] {
     const open = new UserTransactions();
-    for (const { called, keyspace, program, inDoubt } of this.#writes)
-      if (inDoubt > 0) open.write({ called }, keyspace, program, undefined);
+    for (const { called, keyspace, txn, inDoubt } of this.#writes)
+      if (inDoubt > 0) open.write({ called }, keyspace, txn, undefined);
     for (const { called, keyspace, range, exchange } of this.#rangeOperations) {
       for (const known of exchange.call.kind === "delete" ? this.#keys.values() : []) {
         if (known.keyspace === keyspace && inRange(known.key, range.start, range.end))
@@ -201,27 +195,24 @@ export class UserHistory {
     return keyspace !== undefined && this.#removed.has(keyspace);
   }
 
-  #writeOf({ keyspace, program, client, id = client && idempotencyKeyOf(client) }: WriteIntent): Write {
-    const [first] = [...program.guards, ...program.steps, ...program.otherwise];
+  #writeOf({ keyspace, txn, client, id = client && idempotencyKeyOf(client) }: WriteIntent): Write {
+    const [first] = [...txn.if, ...txn.then, ...txn.else];
     const name = id && first && `${id} ${this.#name(first.keyspace ?? keyspace, first.key)}`;
-    const named = (ops: TxnRequest["steps"]): NamedOp[] =>
+    const named = (ops: TxnRequest["then"]): NamedOp[] =>
       ops.map((op) => namedOp(op, (key) => this.#name(op.keyspace ?? keyspace, key)));
-    const branches = { steps: named(program.steps), otherwise: named(program.otherwise) };
+    const branches = { then: named(txn.then), else: named(txn.else) };
     // If the first request with an id was never applied, a different one can take its place.
     const sameId = name === undefined ? [] : entryOf(this.#writesById, name, () => []);
     const known = sameId.find((other) =>
-      isDeepStrictEqual(
-        [other.branches, other.program.guards, other.program.counts],
-        [branches, program.guards, program.counts],
-      ),
+      isDeepStrictEqual([other.branches, other.txn.if, other.txn.counts], [branches, txn.if, txn.counts]),
     );
     if (known !== undefined) return known;
-    const write: Write = { called: this.#moment(), keyspace, program, branches, inDoubt: 0 };
+    const write: Write = { called: this.#moment(), keyspace, txn, branches, inDoubt: 0 };
     this.#writes.add(write);
-    for (const op of [...program.steps, ...program.otherwise]) {
+    for (const op of [...txn.then, ...txn.else]) {
       // A key may be deleted at any time after it has been attached to a lease.
       const range = { start: op.key.slice(), end: keyAfter(op.key) };
-      if ("lease" in op) this.rangeDelete({ keyspace: op.keyspace ?? keyspace, range });
+      if (op.kind === "put" && op.lease !== undefined) this.rangeDelete({ keyspace: op.keyspace ?? keyspace, range });
     }
     sameId.push(write);
     return write;

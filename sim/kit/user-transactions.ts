@@ -3,7 +3,7 @@ import {
   systemKeyspace,
   type TxnCompare,
   type TxnOp,
-  type TxnOpResult,
+  type TxnOpSuccess,
   type TxnResult,
 } from "#proto";
 import type { KeyRange, ScannedItem, TxnRequest } from "#router/routing";
@@ -14,7 +14,7 @@ import {
   type StoreCondition,
   type StoreOperation,
   type StoreOutcome,
-  type StoreStep,
+  type StoreTxnOp,
   unconditional,
 } from "../checker/store/history.ts";
 import { addressOf, isWithin, type NameRange, nameOf } from "../workload/store/names.ts";
@@ -29,8 +29,8 @@ export interface Span {
 
 /** All reads of one snapshot, which count as one transaction during the request that opened it. */
 interface SnapshotReads {
-  readonly conditions: StoreCondition[];
-  readonly steps: StoreStep[];
+  readonly if: StoreCondition[];
+  readonly then: StoreTxnOp[];
   readonly results: KeyResponse[];
 }
 
@@ -40,38 +40,41 @@ export class UserTransactions {
   readonly #snapshots = new Map<Span, SnapshotReads>();
 
   /** @param result - undefined if the outcome is unknown */
-  write(span: Span, keyspace: string, program: TxnRequest, result: TxnResult | undefined): void {
-    const stepsOf = (ops: TxnRequest["steps"]): StoreStep[] =>
-      ops.map((op) => stepOf(op.keyspace ?? keyspace, op));
-    const [steps, otherwise] = [stepsOf(program.steps), stepsOf(program.otherwise)];
-    if (program.isSeries === true) {
-      for (const [i, step] of steps.entries()) {
-        const one = result?.kind === "series" ? result.results[i] : undefined;
-        if (one?.kind !== "refused") this.#add(span, unconditional(step), one && ran([resultOf(one)]));
+  write(span: Span, keyspace: string, txn: TxnRequest, result: TxnResult | undefined): void {
+    const opsOf = (ops: TxnRequest["then"]): StoreTxnOp[] =>
+      ops.map((op) => opOf(op.keyspace ?? keyspace, op));
+    const [ops, elseOps] = [opsOf(txn.then), opsOf(txn.else)];
+    if (txn.mode === "independent") {
+      for (const [i, op] of ops.entries()) {
+        const one = result?.kind === "aborted" ? result.rejection : result?.results[i];
+        if (one?.kind !== "rejected") this.#add(span, unconditional(op), one && applied([resultOf(one)]));
       }
       return;
     }
-    const guards = program.guards.map((guard) => conditionOf(guard.keyspace ?? keyspace, guard));
-    const counts = (program.counts ?? []).map((range) =>
-      countOf(range.keyspace ?? keyspace, range, range.count),
-    );
-    const conditions = [...guards.filter((guard) => guard !== undefined), ...counts];
+    const compares = txn.if.map((condition) => conditionOf(condition.keyspace ?? keyspace, condition));
+    const counts = (txn.counts ?? []).map((range) => countOf(range.keyspace ?? keyspace, range, range.count));
+    const conditions = [...compares.filter((condition) => condition !== undefined), ...counts];
     const outcome = result && outcomeOf(result);
-    if (!guards.includes(undefined)) return this.#add(span, { conditions, steps, otherwise }, outcome);
+    if (!compares.includes(undefined))
+      return this.#add(span, { if: conditions, then: ops, else: elseOps }, outcome);
     // The model cannot evaluate one of the conditions, so either branch may have run.
     const held = outcome !== undefined && "held" in outcome ? outcome.held : undefined;
-    if (held !== false) this.#add(span, { conditions, steps, otherwise: [] }, outcome);
+    if (held !== false) this.#add(span, { if: conditions, then: ops, else: [] }, outcome);
     if (held !== true)
       this.#add(
         span,
-        unconditional(...otherwise),
+        unconditional(...elseOps),
         outcome && { ...outcome, ...(held === false ? { held: true } : {}) },
       );
   }
 
   /** Records a linearizable read of one key. */
   read(span: Span, keyspace: string, key: Uint8Array, stored: StoredValue | undefined): void {
-    this.#add(span, unconditional({ kind: "get", key: nameOf(keyspace, key) }), ran([resultOfRead(stored)]));
+    this.#add(
+      span,
+      unconditional({ kind: "get", key: nameOf(keyspace, key) }),
+      applied([resultOfRead(stored)]),
+    );
   }
 
   /** Records that a key may have been deleted at any time since `called`. */
@@ -81,24 +84,20 @@ export class UserTransactions {
 
   /** @param opened - identifies the snapshot */
   readInSnapshot(opened: Span, keyspace: string, key: Uint8Array, stored: StoredValue | undefined): void {
-    const { steps, results } = this.#readsOf(opened);
-    steps.push({ kind: "get", key: nameOf(keyspace, key) });
+    const { then: ops, results } = this.#readsOf(opened);
+    ops.push({ kind: "get", key: nameOf(keyspace, key) });
     results.push(resultOfRead(stored));
   }
 
   /** Records that a range of a snapshot has exactly these keys. */
   listInSnapshot(opened: Span, keyspace: string, range: KeyRange, items: readonly ScannedItem[]): void {
-    this.#readsOf(opened).conditions.push(countOf(keyspace, range, items.length));
+    this.#readsOf(opened).if.push(countOf(keyspace, range, items.length));
   }
 
   #readsOf(opened: Span): SnapshotReads {
     return entryOf(this.#snapshots, opened, () => {
-      const reads: SnapshotReads = { conditions: [], steps: [], results: [] };
-      this.#add(
-        opened,
-        { conditions: reads.conditions, steps: reads.steps, otherwise: [] },
-        ran(reads.results),
-      );
+      const reads: SnapshotReads = { if: [], then: [], results: [] };
+      this.#add(opened, { if: reads.if, then: reads.then, else: [] }, applied(reads.results));
       return reads;
     });
   }
@@ -118,7 +117,7 @@ export function transactionGroups(
   operations: readonly StoreOperation[],
   removed: ReadonlySet<string>,
 ): readonly (readonly StoreOperation[])[] {
-  const partsOf = ({ call }: StoreOperation) => [...call.conditions, ...call.steps, ...call.otherwise];
+  const partsOf = ({ call }: StoreOperation) => [...call.if, ...call.then, ...call.else];
   const names = [...new Set(operations.flatMap(partsOf).flatMap((part) => ("key" in part ? part.key : [])))];
   const parents = new Map<string, string>();
   const rootOf = (name: string): string => {
@@ -155,17 +154,17 @@ function withoutLease(op: TxnOp): TxnOp {
   return put;
 }
 
-function stepOf(keyspace: string, op: TxnOp): StoreStep {
+function opOf(keyspace: string, op: TxnOp): StoreTxnOp {
   const { key, call } = namedOp(withoutLease(op), (bytes) => nameOf(keyspace, bytes));
   return call.kind === "put" && "value" in op ? { ...call, key, value: textOf(op.value) } : { ...call, key };
 }
 
-function conditionOf(keyspace: string, guard: TxnCompare): StoreCondition | undefined {
-  const key = nameOf(keyspace, guard.key);
+function conditionOf(keyspace: string, condition: TxnCompare): StoreCondition | undefined {
+  const key = nameOf(keyspace, condition.key);
   // Leases, which are stored in the internal keyspace, are not part of this history.
   if (keyspace === systemKeyspace) return undefined;
-  if (guard.kind === "value") return { kind: "value", key, value: textOf(guard.value) };
-  return guard.kind === "revision" || guard.kind === "exists" ? { ...guard, key } : undefined;
+  if (condition.kind === "value") return { kind: "value", key, value: textOf(condition.value) };
+  return condition.kind === "revision" || condition.kind === "exists" ? { ...condition, key } : undefined;
 }
 
 function countOf(keyspace: string, { start, end }: KeyRange, count: number): StoreCondition {
@@ -178,18 +177,20 @@ function countOf(keyspace: string, { start, end }: KeyRange, count: number): Sto
 }
 
 function outcomeOf(result: TxnResult): StoreOutcome {
-  if (result.kind === "done")
-    return { kind: "ran", held: result.succeeded, results: result.results.map(resultOf) };
+  if (result.kind === "applied") {
+    const results = result.results.map((one) => (one.kind === "rejected" ? undefined : resultOf(one)));
+    return { kind: "applied", held: result.succeeded, results };
+  }
   // The model has no limits on sizes or numbers, so it cannot explain the other failures.
-  const isModelled = result.kind === "failed" && ["precondition_failed", "not_found"].includes(result.reason);
+  const isModelled = ["precondition_failed", "not_found"].includes(result.rejection.reason);
   return isModelled ? { kind: "stopped", held: result.succeeded } : { kind: "notApplied" };
 }
 
-function ran(results: readonly KeyResponse[]): StoreOutcome {
-  return { kind: "ran", held: true, results };
+function applied(results: readonly KeyResponse[]): StoreOutcome {
+  return { kind: "applied", held: true, results };
 }
 
-function resultOf(result: TxnOpResult): KeyResponse {
+function resultOf(result: TxnOpSuccess): KeyResponse {
   return result.kind === "found" ? resultOfRead(result.stored) : result;
 }
 

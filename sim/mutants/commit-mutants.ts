@@ -39,8 +39,8 @@ export function rewritingSteps(
   return new CommandRewriter(machine, (bytes) => {
     if (commandTag(bytes) !== operationTags.step) return bytes;
     const command = decodeCommand(bytes);
-    const program = encodeCommitStep(change(commandStep(bytes), machine));
-    return encodeCommand({ ...command, operation: { ...command.operation, kind: "step", program } });
+    const txn = encodeCommitStep(change(commandStep(bytes), machine));
+    return encodeCommand({ ...command, operation: { ...command.operation, kind: "step", body: txn } });
   });
 }
 
@@ -86,8 +86,8 @@ function drawsRevisionsAtPrepare(shard: ShardStateMachine): void {
 }
 
 function withoutId(bytes: Uint8Array): Uint8Array {
-  const program = encodeCommitStep(commandStep(bytes));
-  return encodeCommand({ ...decodeCommand(bytes), operation: { kind: "step", program } });
+  const txn = encodeCommitStep(commandStep(bytes));
+  return encodeCommand({ ...decodeCommand(bytes), operation: { kind: "step", body: txn } });
 }
 
 export const commitMutants: readonly Mutant[] = [

@@ -4,7 +4,7 @@ import type { NodeProcess } from "../cluster/assembly.ts";
 import type { Mutant } from "./mutant.ts";
 import { withBusyLeases } from "./store-plans.ts";
 
-type Op = TxnRequest["steps"][number];
+type Op = TxnRequest["then"][number];
 
 /** Rewrites the operations of the transactions that the node's router sends, after leases have added theirs. */
 function rewriteOps(
@@ -13,8 +13,8 @@ function rewriteOps(
 ): void {
   const run = transactions.run.bind(transactions);
   transactions.run = ({ intent, ...rest }) => {
-    const steps = intent.program.steps.map((op) => change(op, intent));
-    run({ ...rest, intent: { ...intent, program: { ...intent.program, steps } } });
+    const ops = intent.txn.then.map((op) => change(op, intent));
+    run({ ...rest, intent: { ...intent, txn: { ...intent.txn, then: ops } } });
   };
 }
 

@@ -73,14 +73,14 @@ function clearsWatermarkEarly(machine: StateMachine): StateMachine {
 function keepsPartialWrites(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
   return new AfterApply(machine, (command, applied, tx) => {
-    if (commandTag(command) !== operationTags.program) return;
+    if (commandTag(command) !== operationTags.txn) return;
     const { result } = applied as WriteResponse;
-    const response = result.kind === "ran" ? decodeTxnResponse(result.answer) : undefined;
-    if (result.kind !== "ran" || response?.kind !== "failed" || !response.succeeded) return;
+    const response = result.kind === "evaluated" ? decodeTxnResponse(result.response) : undefined;
+    if (result.kind !== "evaluated" || response?.kind !== "aborted" || !response.succeeded) return;
     const { revision } = result;
-    for (const step of decodeTxn(commandTxn(command)).steps.slice(0, response.step)) {
-      if (step.kind !== "put" && step.kind !== "replace") continue;
-      const { key, value, contentType } = step;
+    for (const op of decodeTxn(commandTxn(command)).then.slice(0, response.index)) {
+      if (op.kind !== "put") continue;
+      const { key, value, contentType } = op;
       tx.put(
         "data",
         dataKey(commandKeyspace(command), key),
@@ -114,16 +114,15 @@ class ChecksConditionsFirst extends MachineWrapper {
   override apply(entry: Entry, tx: OverlayBatch, takeOver: TakeOver): readonly unknown[] {
     this.#commands.clear();
     for (const command of decodeEntry(entry.data).commands)
-      if (commandTag(command) === operationTags.program)
-        this.#commands.set(String(commandId(command)), command);
+      if (commandTag(command) === operationTags.txn) this.#commands.set(String(commandId(command)), command);
     return super.apply(entry, tx, takeOver);
   }
 }
 
 function conditionsHold(command: Uint8Array, tx: Pick<OverlayBatch, "get">): boolean {
-  return decodeTxn(commandTxn(command)).steps.every((step) => {
-    const present = tx.get("data", dataKey(commandKeyspace(command), step.key));
-    return !("condition" in step) || conditionHolds(step.condition, revisionOfRow(present));
+  return decodeTxn(commandTxn(command)).then.every((op) => {
+    const present = tx.get("data", dataKey(commandKeyspace(command), op.key));
+    return !("condition" in op) || conditionHolds(op.condition, revisionOfRow(present));
   });
 }
 
@@ -185,9 +184,7 @@ export const txnMutants: readonly Mutant[] = [
     machine: (machine, _group, { random }) =>
       machine instanceof ShardStateMachine
         ? new CommandRewriter(machine, (command) =>
-            commandTag(command) === operationTags.program
-              ? underAnotherSession(command, random.hex(8))
-              : command,
+            commandTag(command) === operationTags.txn ? underAnotherSession(command, random.hex(8)) : command,
           )
         : machine,
   },

@@ -67,7 +67,7 @@ export class CommitProbe extends MachineWrapper {
   }
 
   #observeStep(command: Uint8Array, { result }: WriteResponse): void {
-    if (result.kind !== "ran") return;
+    if (result.kind !== "evaluated") return;
     const { commits } = this.#monitor;
     const step = commandStep(command);
     const part = { keyspace: commandKeyspace(command), key: commandKey(command) };
@@ -75,7 +75,7 @@ export class CommitProbe extends MachineWrapper {
       commits.prepared(step.txnId, part);
     if (step.kind === "finish") commits.finished(step.txnId, part, step.verdict, "router");
     if (step.kind !== "decide") return;
-    const response = decodeCommitResponse(result.answer);
+    const response = decodeCommitResponse(result.response);
     if (response.kind === "fenced") commits.count("decides that met the fence");
     if (response.kind === "decided" && response.verdict !== "abort")
       commits.committed(response.txnId, response.verdict, response.parts);

@@ -1,3 +1,4 @@
+import { emptyTxn } from "#proto";
 import type { TxnOutcome } from "#router/routing";
 import {
   assignedRevisions,
@@ -9,7 +10,7 @@ import {
 } from "../checker/history.ts";
 import { Violation } from "../checker/violation.ts";
 import type { RouterRequest } from "../cluster/endpoint.ts";
-import { keyOf, responseOfOp, responseOfRejection, txnOpOf } from "./router-calls.ts";
+import { keyOf, responseOfOp, txnOpOf } from "./router-calls.ts";
 
 /** Sends writes to one key as a batch does: in one request, in order, each applied independently. */
 export function batchRequest(
@@ -17,9 +18,9 @@ export function batchRequest(
   calls: readonly KeyCall[],
   timeoutMs: number,
 ): RouterRequest<TxnOutcome> {
-  const steps = calls.map((call) => txnOpOf(keyOf(key), call));
-  const program = { guards: [], steps, otherwise: [], isSeries: true } as const;
-  return (router, done) => router.execute({ keyspace: "default", program, timeoutMs }, done);
+  const ops = calls.map((call) => txnOpOf(keyOf(key), call));
+  const txn = { ...emptyTxn, then: ops, mode: "independent" } as const;
+  return (router, done) => router.execute({ keyspace: "default", txn, timeoutMs }, done);
 }
 
 /**
@@ -43,11 +44,8 @@ export function recordBatch(
 
 /** Returns undefined if the request failed or got no response. */
 function responsesOf(outcome: TxnOutcome | undefined): readonly CallResponse[] | undefined {
-  if (outcome?.kind !== "ran") return undefined;
-  const { answer: response } = outcome;
-  if (response.kind !== "series")
-    throw new Violation("a batch has one result per write", JSON.stringify(response));
-  return response.results.map((result) =>
-    result.kind === "refused" ? responseOfRejection(result) : responseOfOp(result),
-  );
+  if (outcome === undefined || outcome.kind === "failed") return undefined;
+  if (outcome.kind === "aborted")
+    throw new Violation("a batch has one result per write", JSON.stringify(outcome));
+  return outcome.results.map(responseOfOp);
 }

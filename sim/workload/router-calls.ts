@@ -1,9 +1,9 @@
-import type { StoredValue, Txn, TxnOp, TxnOpRejection, TxnOpResult } from "#proto";
+import { emptyTxn, lifetimeOf, type StoredValue, type Txn, type TxnOp, type TxnOpResult } from "#proto";
 import {
-  executeSteps,
+  executeOps,
+  type OpOutcome,
   type ReadOutcome,
   type Router,
-  type StepOutcome,
   type TxnIntent,
   type TxnOutcome,
 } from "#router/routing";
@@ -24,10 +24,8 @@ export function submitCall(
 ): void {
   const target = { keyspace: "default", key: keyOf(key), timeoutMs };
   const onRead = (outcome: ReadOutcome): void => done(responseOfRead(outcome));
-  const write = (step: TxnOp): void =>
-    executeSteps(router, { ...target, ...identity, steps: [step] }, (outcome) =>
-      done(responseOfWrite(outcome)),
-    );
+  const write = (op: TxnOp): void =>
+    executeOps(router, { ...target, ...identity, ops: [op] }, (outcome) => done(responseOfWrite(outcome)));
   switch (call.kind) {
     case "get":
       return router.read({ ...target, consistency: "linearizable" }, onRead);
@@ -59,8 +57,8 @@ export function submitTransaction(
   identity: Identity,
 ): void {
   const isSingle = call.kind !== "transaction";
-  const program = txnOf(isSingle ? { kind: "transaction", parts: [{ key, call }] } : call);
-  const intent = { keyspace: "default", program, timeoutMs, ...identity };
+  const txn = txnOf(isSingle ? { kind: "transaction", parts: [{ key, call }] } : call);
+  const intent = { keyspace: "default", txn, timeoutMs, ...identity };
   router.execute(intent, (outcome) => {
     const response = responseOfTxn(outcome);
     if (isSingle && response.kind === "ran") done(response.responses[0] ?? { kind: "unknown" });
@@ -68,42 +66,41 @@ export function submitTransaction(
   });
 }
 
-function txnOf({ guard, parts }: Transaction): Txn {
+function txnOf({ condition, parts }: Transaction): Txn {
   return {
-    guards:
-      guard === undefined ? [] : [{ kind: "revision", key: keyOf(guard.key), revision: guard.revision }],
-    steps: parts.map(({ key, call }) => txnOpOf(keyOf(key), call)),
-    otherwise: parts.map(({ key }) => ({ kind: "get", key: keyOf(key) })),
+    ...emptyTxn,
+    if:
+      condition === undefined
+        ? []
+        : [{ kind: "revision", key: keyOf(condition.key), revision: condition.revision }],
+    then: parts.map(({ key, call }) => txnOpOf(keyOf(key), call)),
+    else: parts.map(({ key }) => ({ kind: "get", key: keyOf(key) })),
   };
 }
 
-/** Converts a call to a transaction op. Every other key uses the equivalent op of the Redis API, to cover both. */
+/** Converts a call to an operation. Every other key uses the extended encoding, to cover both. */
 export function txnOpOf(key: Uint8Array, call: KeyCall): TxnOp {
-  const isForRedis = (key.at(-1) ?? 0) % 2 === 1;
-  if (call.kind === "touch" && isForRedis)
-    return { kind: "expire", key, lifetime: { kind: "for", ms: call.ttlMs } };
+  const encoding = (key.at(-1) ?? 0) % 2 === 1 ? ({ isExtended: true } as const) : {};
+  if (call.kind === "touch")
+    return { kind: "touch", key, lifetime: { kind: "for", ms: call.ttlMs }, ...encoding };
   if (call.kind !== "put") return { ...call, key };
-  const { value, ...rest } = call;
-  const put = { ...rest, key, value: bytesOfValue(value), contentType: typeOfValue(value) };
-  if (!isForRedis) return put;
-  const { ttlMs, ...replacement } = put;
-  const lifetime =
-    ttlMs === undefined ? ({ kind: "endless" } as const) : ({ kind: "for", ms: ttlMs } as const);
-  return { ...replacement, kind: "replace", lifetime };
+  const { value, ttlMs, condition } = call;
+  const content = { value: bytesOfValue(value), contentType: typeOfValue(value) };
+  return { kind: "put", key, ...content, lifetime: lifetimeOf(ttlMs), condition, ...encoding };
 }
 
 export function keyOf(key: string): Uint8Array {
   return new Uint8Array(Buffer.from(key, "latin1"));
 }
 
-function responseOfWrite(outcome: StepOutcome): CallResponse {
+function responseOfWrite(outcome: OpOutcome): CallResponse {
   switch (outcome.kind) {
     case "put":
       return { kind: "put", revision: outcome.revision };
     case "deleted":
       return { kind: "deleted", deleted: outcome.deleted, revision: outcome.revision };
-    case "precondition_failed":
-      return { kind: "conditionFailed", revision: outcome.revision };
+    case "rejected":
+      return responseOfOp(outcome);
     default:
       return {
         kind: outcome.kind === "failed" && outcome.outcome === "not_applied" ? "notApplied" : "unknown",
@@ -112,30 +109,25 @@ function responseOfWrite(outcome: StepOutcome): CallResponse {
 }
 
 function responseOfTxn(outcome: TxnOutcome): CallResponse {
-  if (outcome.kind !== "ran") {
+  if (outcome.kind === "failed") {
     if (outcome.code === "idempotency_conflict")
       throw new Violation("one response per idempotency key", outcome.detail);
     return { kind: outcome.outcome === "not_applied" ? "notApplied" : "unknown" };
   }
-  const { answer: response } = outcome;
-  if (response.kind === "done")
-    return { kind: "ran", held: response.succeeded, responses: response.results.map(responseOfOp) };
-  if (response.kind !== "failed") return { kind: "notApplied" };
-  return { kind: "stopped", part: response.step, cause: responseOfRejection(response) };
+  if (outcome.kind === "aborted")
+    return { kind: "stopped", part: outcome.index, cause: responseOfOp(outcome.rejection) };
+  return { kind: "ran", held: outcome.succeeded, responses: outcome.results.map(responseOfOp) };
 }
 
 /**
- * Maps every rejection except a missing key to a failed condition. If the call had none, the checker rejects the
- * history.
+ * Maps every rejection except a missing key to a failed condition. If the call had none, the checker rejects
+ * the history.
  */
-export function responseOfRejection({
-  reason,
-  revision,
-}: Pick<TxnOpRejection, "reason" | "revision">): KeyResponse {
-  return reason === "not_found" ? { kind: "absent" } : { kind: "conditionFailed", revision };
-}
-
 export function responseOfOp(result: TxnOpResult): KeyResponse {
+  if (result.kind === "rejected")
+    return result.reason === "not_found"
+      ? { kind: "absent" }
+      : { kind: "conditionFailed", revision: result.revision };
   return result.kind === "found" ? responseOfStored(result.stored) : result;
 }
 

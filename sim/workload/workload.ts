@@ -256,7 +256,7 @@ export class Workload {
       () => operations.map(describeOperation).join("; "),
       (outcome) => {
         recordBatch(history, operations, outcome, clock.nowMs());
-        done(outcome?.kind === "ran");
+        done(outcome?.kind === "applied");
       },
     );
   }
@@ -332,7 +332,7 @@ export class Workload {
     return {
       kind: "transaction",
       parts,
-      ...(random.chance(0.3) ? { guard: { key: guarded, revision } } : {}),
+      ...(random.chance(0.3) ? { condition: { key: guarded, revision } } : {}),
     };
   }
 

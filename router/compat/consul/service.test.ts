@@ -110,7 +110,7 @@ describe("rejected requests", () => {
     const { fixture, send } = await serve();
     const response = await send(method, path, body);
     expect(response).toMatchObject({ status, text: expect.stringContaining(names) });
-    expect([fixture.programs, fixture.writes, fixture.rangeDeletes]).toEqual([[], [], []]);
+    expect([fixture.txns, fixture.writes, fixture.rangeDeletes]).toEqual([[], [], []]);
   });
 
   it("a response that exceeds the size limit or the available memory (R41)", async () => {
@@ -143,7 +143,7 @@ describe("as in Consul", () => {
     const max = "18446744073709551615";
     const set = `[{"KV":{"Verb":"set","Key":"a \\" 9007199254740993","Flags":${max},"Index":0},"Node":null}]`;
     expect((await send("PUT", "txn", set)).text).toContain(`"Key":"a \\" 9007199254740993","Flags":${max},`);
-    expect(fixture.programs[0]?.program.steps).toMatchObject([{ contentType: expect.stringContaining(max) }]);
+    expect(fixture.txns[0]?.txn.then).toMatchObject([{ contentType: expect.stringContaining(max) }]);
     expect((await send("PUT", "txn", `[{"KV":{"Verb":"cas","Key":"a","Index":${max}}}]`)).status).toBe(409);
     expect((await send("PUT", `kv/a?cas=${max}`, "x")).text).toBe("false");
   });
@@ -152,7 +152,7 @@ describe("as in Consul", () => {
     const { fixture, send } = await serve();
     expect((await send("GET", "kv/a?index=")).status).toBe(404);
     await send("PUT", "txn", JSON.stringify([{ KV: { Verb: "set", Key: "a", Value: "YWJj\nZA==\n" } }]));
-    expect(fixture.programs[0]?.program.steps).toMatchObject([{ value: Buffer.from("abcd") }]);
+    expect(fixture.txns[0]?.txn.then).toMatchObject([{ value: Buffer.from("abcd") }]);
   });
 
   it.each(["unavailable", "timeout", "too_busy", "contention", "storage_full"] as const)(
@@ -189,7 +189,7 @@ it("requires a token, and accepts it in a header or the query", async () => {
   expect((await send("DELETE", "kv/?recurse&token=writer")).status).toBe(403);
   const beside = '[{"KV":{"Verb":"set","Key":"a/b"}},{"KV":{"Verb":"delete","Key":"b"}}]';
   expect((await send("PUT", "txn?token=writer", beside)).status).toBe(403);
-  expect(fixture.programs).toEqual([]);
+  expect(fixture.txns).toEqual([]);
   expect((await send("PUT", "kv/a/b?token=writer", "x")).text).toBe("true");
 });
 
@@ -213,15 +213,15 @@ describe("outcomes (R24)", () => {
     fixture.onRun = () => {
       runs += 1;
       const response = {
-        kind: "done",
+        kind: "applied",
         succeeded: runs > 1,
         results: [{ kind: "put", revision: 43 }],
       } as const;
-      return { kind: "ran", answer: response, replayed: false, shard: 7, servedBy: 2, attempts: 1 };
+      return { ...response, replayed: false, shard: 7, servedBy: 2, attempts: 1 };
     };
     expect(await send("PUT", "kv/a?cas=42", "x")).toMatchObject({ status: 200, text: "true" });
     expect([fixture.reads.length, runs]).toEqual([2, 2]);
-    expect(fixture.programs[0]?.program.guards).toMatchObject([{ kind: "revision", revision: 42 }]);
+    expect(fixture.txns[0]?.txn.if).toMatchObject([{ kind: "revision", revision: 42 }]);
     expect(await send("PUT", "kv/a?cas=41", "x")).toMatchObject({ status: 200, text: "false" });
     expect(runs).toBe(2);
   });
@@ -234,7 +234,7 @@ describe("a write of the current value and flags", () => {
   it.each(["kv/a", "kv/a?cas=42", "kv/a?flags=0"])("PUT %s succeeds without a log entry", async (path) => {
     const { fixture, send } = await serve();
     expect(await send("PUT", path, "value")).toMatchObject({ status: 200, text: "true" });
-    expect(fixture.programs).toEqual([]);
+    expect(fixture.txns).toEqual([]);
   });
 
   it("still fails on a stale cas", async () => {
@@ -248,21 +248,21 @@ describe("a write of the current value and flags", () => {
     const stored = { revision: 42, contentType: "a/b", value: Buffer.from("value"), expiresMs: 1 };
     fixture.onRead = () => ({ kind: "found", stored, attempts: 1 });
     await send("PUT", "kv/a", "value");
-    expect(fixture.programs.map(({ program }) => program.steps.length)).toEqual([1, 1]);
+    expect(fixture.txns.map(({ txn }) => txn.then.length)).toEqual([1, 1]);
   });
 
   it("keeps its index in a transaction, which commits only if the key is still unchanged", async () => {
     const { fixture, send } = await serve();
-    const response = { kind: "done", succeeded: true, results: [{ kind: "put", revision: 43 }] } as const;
-    fixture.onRun = () => ({ kind: "ran", answer: response, replayed: false, attempts: 1 });
+    const response = { kind: "applied", succeeded: true, results: [{ kind: "put", revision: 43 }] } as const;
+    fixture.onRun = () => ({ ...response, replayed: false, attempts: 1 });
     const { text } = await send("PUT", "txn", JSON.stringify([set("a", "value"), set("b", "new")]));
     expect(JSON.parse(text).Results).toMatchObject([
       { KV: { ModifyIndex: 42 } },
       { KV: { ModifyIndex: 43 } },
     ]);
-    expect(fixture.programs[0]?.program).toMatchObject({
-      guards: [{ key: Buffer.from("a"), revision: 42 }],
-      steps: [{ key: Buffer.from("b") }],
+    expect(fixture.txns[0]?.txn).toMatchObject({
+      if: [{ key: Buffer.from("a"), revision: 42 }],
+      then: [{ key: Buffer.from("b") }],
     });
   });
 
@@ -270,13 +270,13 @@ describe("a write of the current value and flags", () => {
     const { fixture, send } = await serve();
     const body = JSON.stringify([set("a", "value"), set("b", "value")]);
     expect((await send("PUT", "txn", body)).status).toBe(200);
-    expect(fixture.programs).toEqual([]);
+    expect(fixture.txns).toEqual([]);
     const { onRead } = fixture;
     const changed = { kind: "found", stored: item("a").stored, attempts: 1 } as const;
     fixture.reads.length = 0;
     fixture.onRead = (intent) => (fixture.reads.length > 2 ? changed : onRead(intent));
     await send("PUT", "txn", body);
-    expect(fixture.programs[0]?.program.steps).toHaveLength(2);
+    expect(fixture.txns[0]?.txn.then).toHaveLength(2);
   });
 });
 
@@ -298,7 +298,7 @@ it("R41: requests in flight are limited, not counting blocked queries", async ()
 it("a compressed body is rejected, not stored", async () => {
   const { fixture, send } = await serve();
   expect((await send("PUT", "kv/a", "x", { "content-encoding": "gzip" })).status).toBe(415);
-  expect(fixture.programs).toEqual([]);
+  expect(fixture.txns).toEqual([]);
 });
 
 describe("a blocking query", () => {

@@ -3,7 +3,7 @@ import {
   consulKeyspace as keyspace,
   leasesSince,
   snapshotsSince,
-  type TxnOpResult,
+  type TxnResult,
   txnOpsMax,
 } from "#proto";
 import { authorise, authoriseRange, Problem } from "#router/http";
@@ -108,7 +108,7 @@ async function attempt(
   const builder = await evaluate(request, operations, found.flat());
   if (builder.rejections.length > 0) return { kind: "rejected", rejections: builder.rejections };
   const txn = builder.build(request.backend.router.clusterVersion() >= commitStepsSince);
-  request.check(keyspace, ...txn.steps);
+  request.check(keyspace, ...txn.then);
   const { succeeded, results } = await commit(request, txn);
   return succeeded ? { kind: "done", results: builder.results(results) } : undefined;
 }
@@ -125,28 +125,27 @@ async function evaluate(
   return builder;
 }
 
+type Committed = Omit<TxnResult & { kind: "applied" }, "kind">;
+
 /**
  * Commits the transaction. A read-only transaction is validated by reads where possible, because every log entry raises
  * the index of prefix queries. Revisions never repeat, so keys whose revisions are unchanged all had them at one
  * moment. An absent key gives no such proof.
  */
 async function commit({ calls }: CompatRequest, txn: TxnRequest): Promise<Committed> {
-  const { guards, steps, counts = [] } = txn;
-  const needsLog = guards.some((guard) => guard.kind !== "revision" || guard.revision === 0);
-  if (steps.length > 0 || counts.length > 0 || needsLog) return await calls.run({ keyspace, program: txn });
-  if (guards.length <= 1) return { succeeded: true, results: [] };
+  const { if: conditions, then: ops, counts = [] } = txn;
+  const needsLog = conditions.some((condition) => condition.kind !== "revision" || condition.revision === 0);
+  if (ops.length > 0 || counts.length > 0 || needsLog) return await calls.run({ keyspace, txn });
+  if (conditions.length <= 1) return { succeeded: true, results: [] };
   const holding = await Promise.all(
-    guards.map(async (guard) => {
-      const read = await calls.read({ keyspace, key: guard.key, consistency: "linearizable" });
-      return read.kind === "found" && guard.kind === "revision" && read.stored.revision === guard.revision;
+    conditions.map(async (condition) => {
+      const read = await calls.read({ keyspace, key: condition.key, consistency: "linearizable" });
+      return (
+        read.kind === "found" && condition.kind === "revision" && read.stored.revision === condition.revision
+      );
     }),
   );
   return { succeeded: holding.every(Boolean), results: [] };
-}
-
-interface Committed {
-  readonly succeeded: boolean;
-  readonly results: readonly TxnOpResult[];
 }
 
 const reading: readonly ConsulOperation["verb"][] = [

@@ -1,6 +1,6 @@
 import { encode, FieldReader, leasesSince, systemKeyspace, type TxnOp } from "#proto";
 import type { Backend } from "#router/http";
-import { executeSteps, type KeyRange } from "#router/routing";
+import { executeOps, type KeyRange } from "#router/routing";
 
 const key = Buffer.from("consul/turn");
 /** Ends a notice whose node has failed. */
@@ -44,7 +44,7 @@ export class TurnNotice {
   /** Replaces any other notice, so its owner repeats this after each conflict. */
   post(ranges: readonly KeyRange[]): void {
     const value = encode([ranges.map(({ start, end }) => [start, end])]);
-    this.#write({ kind: "put", key, value, contentType: "", ttlMs });
+    this.#write({ kind: "put", key, value, contentType: "", lifetime: { kind: "for", ms: ttlMs } });
   }
 
   withdraw(): void {
@@ -52,11 +52,11 @@ export class TurnNotice {
     this.#write({ kind: "delete", key });
   }
 
-  #write(step: TxnOp): void {
+  #write(op: TxnOp): void {
     const { router } = this.#backend;
     // The internal keyspace came with leases.
     if (router.clusterVersion() >= leasesSince)
-      executeSteps(router, { keyspace: systemKeyspace, steps: [step], timeoutMs: ttlMs }, () => {});
+      executeOps(router, { keyspace: systemKeyspace, ops: [op], timeoutMs: ttlMs }, () => {});
   }
 }
 

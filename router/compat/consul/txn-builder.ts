@@ -1,15 +1,17 @@
 import {
   type Condition,
+  emptyTxn,
   equalBytes,
   consulKeyspace as keyspace,
   latin1Of,
+  type PutOp,
   systemKeyspace,
   type TxnOp,
   type TxnOpResult,
   txnOpsMax,
 } from "#proto";
 import { Problem } from "#router/http";
-import { leaseGuard, lockDelayKey, type TxnRequest } from "#router/routing";
+import { leaseCondition, lockDelayKey, type TxnRequest } from "#router/routing";
 import { contentTypeOf, type Entry } from "./entry.ts";
 import { treeCounts } from "./tree-counts.ts";
 
@@ -58,10 +60,8 @@ export interface Rejection {
   readonly why: string;
 }
 
-/** How a value is written: the fields of its operation besides key, value and content type. */
-type WriteKind =
-  | Pick<Extract<TxnOp, { kind: "put" }>, "kind" | "lease" | "outlivesLease">
-  | Pick<Extract<TxnOp, { kind: "replace" }>, "kind" | "lifetime">;
+/** The fields of a put that decide what becomes of the key's lock. */
+type PutOptions = Pick<PutOp, "lifetime" | "lease" | "outlivesLease">;
 
 /** An entry as modified by the operations so far. */
 type PendingEntry = Omit<Entry, "createIndex" | "modifyIndex"> & {
@@ -69,33 +69,33 @@ type PendingEntry = Omit<Entry, "createIndex" | "modifyIndex"> & {
   readonly createIndex: number | undefined;
   /** Undefined if this transaction has modified the key. */
   readonly modifyIndex: number | undefined;
-  /** Index of the last step that wrote the key. */
-  readonly step?: number;
+  /** Index of the last operation that wrote the key. */
+  readonly opIndex?: number;
 };
 
 /**
  * Evaluates Consul operations against entries that were read beforehand, and builds the equivalent shard transaction.
- * Its guards ensure that it commits only if every entry and tree that the evaluation depended on is unchanged.
+ * Its conditions ensure that it commits only if every entry and tree that the evaluation depended on is unchanged.
  */
 export class TxnBuilder {
   readonly rejections: Rejection[] = [];
-  /** Keyed by `latin1Of(key)`, like `#guards` and `#changed`. */
+  /** Keyed by `latin1Of(key)`, like `#conditions` and `#changed`. */
   readonly #entries: Map<string, PendingEntry>;
-  readonly #guards = new Map<string, TxnRequest["guards"][number]>();
+  readonly #conditions = new Map<string, TxnRequest["if"][number]>();
   /** Conditions on sessions and lock delays, which are in the internal keyspace. */
-  readonly #lockGuards: TxnRequest["guards"][number][] = [];
+  readonly #lockConditions: TxnRequest["if"][number][] = [];
   /** The sessions whose locks were checked or released. */
   readonly #holders = new Set<string>();
   /** The prefixes of the tree operations. */
   readonly #trees: Uint8Array[] = [];
   /** The entries as they were read. */
   readonly #present: readonly Entry[];
-  /** The keys that a step requires to exist when the transaction starts. */
+  /** The keys that an operation requires to exist when the transaction starts. */
   readonly #required = new Set<string>();
   readonly #facts: LockFacts;
   readonly #hasLeases: boolean;
   readonly #changed = new Set<string>();
-  readonly #steps: TxnOp[] = [];
+  readonly #ops: TxnOp[] = [];
   readonly #results: { readonly entry: PendingEntry; readonly withValue: boolean }[] = [];
 
   /** @param hasLeases - whether the cluster's version has leases, so that a key may be locked */
@@ -119,27 +119,25 @@ export class TxnBuilder {
    * @throws Problem request_too_large
    */
   build(hasCounts: boolean): TxnRequest {
-    const steps = this.#steps;
+    const ops = this.#ops;
     // Without a write, the transaction takes effect when its keys were read, and the holders were live then.
-    const holders = steps.length === 0 && this.#trees.length === 0 ? [] : [...this.#holders].map(leaseGuard);
-    const guards = [...this.#lockGuards, ...holders, ...this.#guards.values()];
-    const room = txnOpsMax - guards.length - steps.length;
+    const holders =
+      ops.length === 0 && this.#trees.length === 0 ? [] : [...this.#holders].map(leaseCondition);
+    const conditions = [...this.#lockConditions, ...holders, ...this.#conditions.values()];
+    const room = txnOpsMax - conditions.length - ops.length;
     if (room < 0) throw tooManyKeys();
     const isRequired = (key: Uint8Array): boolean =>
-      this.#guards.has(latin1Of(key)) || this.#required.has(latin1Of(key));
+      this.#conditions.has(latin1Of(key)) || this.#required.has(latin1Of(key));
     const counts = hasCounts ? treeCounts(this.#trees, this.#present, isRequired).slice(0, room) : [];
-    return { guards, steps, otherwise: [], ...(counts.length === 0 ? {} : { counts }) };
+    return { ...emptyTxn, if: conditions, then: ops, ...(counts.length === 0 ? {} : { counts }) };
   }
 
-  /** @param results - the results of the transaction's steps */
+  /** @param results - the results of the transaction's operations */
   results(results: readonly TxnOpResult[]): readonly Result[] {
     return this.#results.map(({ entry, withValue }) => {
-      const result = entry.step === undefined ? undefined : results[entry.step];
+      const result = entry.opIndex === undefined ? undefined : results[entry.opIndex];
       const modifyIndex = entry.modifyIndex ?? (result?.kind === "put" ? result.revision : 0);
-      return {
-        entry: { ...entry, modifyIndex, createIndex: entry.createIndex ?? modifyIndex },
-        withValue,
-      };
+      return { entry: { ...entry, modifyIndex, createIndex: entry.createIndex ?? modifyIndex }, withValue };
     });
   }
 
@@ -154,22 +152,22 @@ export class TxnBuilder {
         if (!this.#isAt(key, operation.index)) return `failed to set key ${name}, index is stale`;
         return this.#put(operation);
       case "get":
-        return this.#addResult(this.#readGuarded(key), true) ? undefined : `key ${name} doesn't exist`;
+        return this.#addResult(this.#readChecked(key), true) ? undefined : `key ${name} doesn't exist`;
       case "get-or-empty":
-        this.#addResult(this.#readGuarded(key) ?? { ...emptyEntry, key }, true);
+        this.#addResult(this.#readChecked(key) ?? { ...emptyEntry, key }, true);
         return undefined;
       case "get-tree":
-        for (const entry of this.#tree(key)) this.#addResult(this.#readGuarded(entry.key), true);
+        for (const entry of this.#tree(key)) this.#addResult(this.#readChecked(entry.key), true);
         return undefined;
       case "check-index":
         if (operation.index === 0 || !this.#isAt(key, operation.index))
           return `key ${name} is not at index ${operation.index}`;
-        this.#addResult(this.#readGuarded(key), false);
+        this.#addResult(this.#readChecked(key), false);
         return undefined;
       case "check-not-exists":
-        return this.#readGuarded(key) === undefined ? undefined : `key ${name} exists`;
+        return this.#readChecked(key) === undefined ? undefined : `key ${name} exists`;
       case "delete-cas":
-        if (this.#readGuarded(key) === undefined) return undefined;
+        if (this.#readChecked(key) === undefined) return undefined;
         if (!this.#isAt(key, operation.index)) return `failed to delete key ${name}, index is stale`;
         return this.#delete(key);
       case "lock":
@@ -177,11 +175,11 @@ export class TxnBuilder {
       case "unlock":
         if (!this.#isHeldBy(key, operation.session))
           return `failed to unlock key ${name}, lock isn't held, or is held by another session`;
-        return this.#write(operation, undefined, { kind: "put" });
+        return this.#write(operation, undefined, {});
       case "check-session":
         if (operation.session === "" ? !this.#isFree(key) : !this.#isHeldBy(key, operation.session))
           return `failed session check for key ${name}, the session does not hold its lock`;
-        this.#addResult(this.#readGuarded(key), false);
+        this.#addResult(this.#readChecked(key), false);
         return undefined;
       case "delete-tree":
         for (const entry of this.#tree(key)) this.#deleteFromTree(entry.key);
@@ -192,30 +190,30 @@ export class TxnBuilder {
   }
 
   /** Returns the current entry of a key, and makes the transaction conditional on its revision. */
-  #readGuarded(key: Uint8Array): PendingEntry | undefined {
+  #readChecked(key: Uint8Array): PendingEntry | undefined {
     const name = latin1Of(key);
     const entry = this.#entries.get(name);
     if (!this.#changed.has(name))
-      this.#guards.set(name, { kind: "revision", key, revision: entry?.modifyIndex ?? 0 });
+      this.#conditions.set(name, { kind: "revision", key, revision: entry?.modifyIndex ?? 0 });
     return entry;
   }
 
   /** @param index - 0 means that the key must be absent */
   #isAt(key: Uint8Array, index: number): boolean {
-    const entry = this.#readGuarded(key);
+    const entry = this.#readChecked(key);
     return entry === undefined ? index === 0 : entry.modifyIndex === index;
   }
 
   /** A key names its session until the cleanup after the session's end, but the lock is lost with the session. */
   #isHeldBy(key: Uint8Array, session: string): boolean {
-    if (this.#readGuarded(key)?.session !== session || !this.#facts.live.has(session)) return false;
+    if (this.#readChecked(key)?.session !== session || !this.#facts.live.has(session)) return false;
     this.#holders.add(session);
     return true;
   }
 
   /** Whether the key exists and is not locked. */
   #isFree(key: Uint8Array): boolean {
-    const entry = this.#readGuarded(key);
+    const entry = this.#readChecked(key);
     return entry !== undefined && entry.session === undefined;
   }
 
@@ -230,11 +228,10 @@ export class TxnBuilder {
   /** Writes a value and leaves the key's lock as it is. */
   #put(written: Keyed & Value): undefined {
     const present = this.#entries.get(latin1Of(written.key));
-    if (present !== undefined && present.lockIndex > 0) this.#readGuarded(written.key);
+    if (present !== undefined && present.lockIndex > 0) this.#readChecked(written.key);
     // A key that was never locked is written without a condition, and so must keep a lock that is taken meanwhile.
     const keepsLock = this.#hasLeases && present?.hasTtl !== true;
-    const kept = { kind: "replace", lifetime: { kind: "kept" } } as const;
-    return this.#write(written, present?.session, keepsLock ? kept : { kind: "put" });
+    return this.#write(written, present?.session, keepsLock ? { lifetime: { kind: "kept" } } : {});
   }
 
   #lock(operation: Keyed & Value & { readonly session: string }, name: string): string | undefined {
@@ -242,44 +239,45 @@ export class TxnBuilder {
     const behavior = this.#facts.behaviors.get(session);
     if (behavior === undefined) return `${invalidSession} ${JSON.stringify(session.slice(0, 64))}`;
     if (this.#facts.delayed.has(latin1Of(key))) return `failed to lock key ${name} due to lock delay`;
-    if ((this.#readGuarded(key)?.session ?? session) !== session)
+    if ((this.#readChecked(key)?.session ?? session) !== session)
       return `failed to lock key ${name}, lock is already held`;
     const delay = { keyspace: systemKeyspace, key: lockDelayKey({ keyspace, key }) };
-    this.#lockGuards.push(leaseGuard(session), { kind: "exists", ...delay, exists: false });
+    this.#lockConditions.push(leaseCondition(session), { kind: "exists", ...delay, exists: false });
     const outlives = behavior === "release" ? ({ outlivesLease: true } as const) : {};
-    return this.#write(operation, session, { kind: "put", lease: session, ...outlives });
+    return this.#write(operation, session, { lease: session, ...outlives });
   }
 
   /** @param session - the holder of the key's lock after the write */
-  #write({ key, value, flags }: Keyed & Value, session: string | undefined, kind: WriteKind): undefined {
+  #write({ key, value, flags }: Keyed & Value, session: string | undefined, options: PutOptions): undefined {
     const name = latin1Of(key);
     const present = this.#entries.get(name);
     // As in Consul, a write that changes nothing keeps the index and wakes no blocking query.
     const isSame =
       present?.flags === flags && present.session === session && equalBytes(present.value, value);
     if (isSame && present.hasTtl !== true) {
-      this.#addResult(this.#readGuarded(key), false);
+      this.#addResult(this.#readChecked(key), false);
       return;
     }
     const isAcquired = session !== undefined && session !== present?.session;
     const lockIndex = (present?.lockIndex ?? 0) + (isAcquired ? 1 : 0);
     const metadata = { flags, createIndex: present?.createIndex, lockIndex };
-    const step = this.#steps.push({ ...kind, key, value, contentType: contentTypeOf(metadata) }) - 1;
-    const entry = { key, value, ...metadata, session, modifyIndex: undefined, step };
+    const opIndex =
+      this.#ops.push({ kind: "put", ...options, key, value, contentType: contentTypeOf(metadata) }) - 1;
+    const entry = { key, value, ...metadata, session, modifyIndex: undefined, opIndex };
     this.#entries.set(name, entry);
     this.#changed.add(name);
     this.#addResult(entry, false);
   }
 
-  /** The tree's count relies on its keys being there. A condition in the step ensures that without a further operation. */
+  /** The tree's count relies on its keys being there. The delete's own condition ensures that. */
   #deleteFromTree(key: Uint8Array): void {
     const isUntouched = !this.#changed.has(latin1Of(key));
     if (isUntouched) this.#required.add(latin1Of(key));
-    this.#delete(key, isUntouched ? { condition: { match: "any" } } : {});
+    this.#delete(key, isUntouched ? { match: "any" } : undefined);
   }
 
-  #delete(key: Uint8Array, more: { readonly condition?: Condition } = {}): undefined {
-    this.#steps.push({ kind: "delete", key, ...more });
+  #delete(key: Uint8Array, condition?: Condition): undefined {
+    this.#ops.push({ kind: "delete", key, condition });
     this.#entries.delete(latin1Of(key));
     this.#changed.add(latin1Of(key));
   }

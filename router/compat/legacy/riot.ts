@@ -1,5 +1,5 @@
 /** The API of riot: plain values and buckets. @module */
-import { noBytes, prefixEnd, type TxnCompare, type TxnOp } from "#proto";
+import { emptyTxn, noBytes, prefixEnd, type TxnCompare, type TxnOp } from "#proto";
 import {
   authoriseRange,
   decodeText,
@@ -101,12 +101,12 @@ export const riotBucketKey: CompatRoute = {
 };
 
 /** Writes only if the bucket exists. The check is atomic because a bucket's marker and keys share a shard. */
-async function writeIn(request: CompatRequest, step: TxnOp, guards: readonly TxnCompare[]): Promise<void> {
-  request.check(keyspace, step);
+async function writeIn(request: CompatRequest, op: TxnOp, conditions: readonly TxnCompare[]): Promise<void> {
+  request.check(keyspace, op);
   const marker: TxnCompare = { kind: "exists", key: markerOf(bucketOf(request)), exists: true };
-  const program = { guards: [marker, ...guards], steps: [step], otherwise: [] };
+  const txn = { ...emptyTxn, if: [marker, ...conditions], then: [op] };
   const done = await inBuckets(async () => {
-    const { succeeded } = await request.calls.run({ keyspace, program });
+    const { succeeded } = await request.calls.run({ keyspace, txn });
     return succeeded ? {} : undefined;
   });
   respond(request, done);

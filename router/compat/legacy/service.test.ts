@@ -161,13 +161,13 @@ describe("/riot", () => {
 
   it("writes a key only if its bucket exists, in one transaction", async () => {
     const fixture = setUp();
-    fixture.onRun = ({ program }) => ran(program.guards.length === 1);
+    fixture.onRun = ({ txn }) => appliedTxn(txn.if.length === 1);
     const put = await send(fixture, "POST", "/riot/bucket/b%7D/key/x/y", { payload: "1" });
     expect([put.statusCode, put.json()]).toEqual([200, { ret: 0 }]);
-    expect(shownProgram(fixture.programs[0])).toEqual({ guards: ["{b%7D}"], steps: ["put {b%7D}/x/y"] });
+    expect(shownTxn(fixture.txns[0])).toEqual({ if: ["{b%7D}"], then: ["put {b%7D}/x/y"] });
     const gone = await send(fixture, "DELETE", "/riot/bucket/b/key/x");
     expect([gone.statusCode, gone.json()]).toEqual([404, { ret: 4 }]);
-    expect(shownProgram(fixture.programs[1])).toEqual({ guards: ["{b}", "{b}/x"], steps: ["delete {b}/x"] });
+    expect(shownTxn(fixture.txns[1])).toEqual({ if: ["{b}", "{b}/x"], then: ["delete {b}/x"] });
   });
 
   it("reads keys and buckets, and responds 404 for missing ones", async () => {
@@ -268,15 +268,15 @@ describe("the rules of the main API apply", () => {
   });
 });
 
-function ran(succeeded: boolean): TxnOutcome {
-  return { kind: "ran", answer: { kind: "done", succeeded, results: [] }, replayed: false, ...served };
+function appliedTxn(succeeded: boolean): TxnOutcome {
+  return { kind: "applied", succeeded, results: [], replayed: false, ...served };
 }
 
-function shownProgram(intent: TxnIntent | undefined): object {
-  const { guards = [], steps = [] } = intent?.program ?? {};
+function shownTxn(intent: TxnIntent | undefined): object {
+  const { if: conditions = [], then: ops = [] } = intent?.txn ?? {};
   return {
-    guards: guards.map(({ key }) => textOf(key)),
-    steps: steps.map(({ kind, key }: TxnOp) => `${kind} ${textOf(key)}`),
+    if: conditions.map(({ key }) => textOf(key)),
+    then: ops.map(({ kind, key }: TxnOp) => `${kind} ${textOf(key)}`),
   };
 }
 
@@ -297,5 +297,5 @@ it.each([
 ])("DELETE %s, which lacks a name, deletes nothing", async (url) => {
   const fixture = setUp();
   expect([400, 404, 405]).toContain((await send(fixture, "DELETE", url)).statusCode);
-  expect([fixture.writes, fixture.programs, fixture.rangeDeletes]).toEqual([[], [], []]);
+  expect([fixture.writes, fixture.txns, fixture.rangeDeletes]).toEqual([[], [], []]);
 });

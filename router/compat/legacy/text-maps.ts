@@ -22,9 +22,9 @@ export function keyRoute(isStrict: boolean): CompatRoute {
       request.exchange.json(200, value.head, { [Buffer.from(key).toString()]: value.text });
     },
     POST: async (request) => {
-      const steps = putsIn(request);
-      const [first] = steps;
-      if (first === undefined || !redirects(request, first.key)) await putAll(request, steps);
+      const ops = putsIn(request);
+      const [first] = ops;
+      if (first === undefined || !redirects(request, first.key)) await putAll(request, ops);
     },
     DELETE: async (request) => {
       if (!redirects(request, request.key())) await remove(request);
@@ -70,9 +70,9 @@ function putsIn(request: CompatRequest): readonly Put[] {
   const entries = Object.entries(value);
   if (entries.length > keysMax)
     throw new Problem("bad_request", `a request may have at most ${keysMax} keys, got ${entries.length}`);
-  const steps = entries.map(([name, text]) => putOf(name, text));
-  request.check(keyspace, ...steps);
-  return steps;
+  const ops = entries.map(([name, text]) => putOf(name, text));
+  request.check(keyspace, ...ops);
+  return ops;
 }
 
 function putOf(name: string, text: unknown): Put {
@@ -84,12 +84,12 @@ function putOf(name: string, text: unknown): Put {
 }
 
 /** Writes the keys independently, so a failure may leave some of them written. @throws Problem of the first failure */
-async function putAll({ exchange, calls }: CompatRequest, steps: readonly Put[]): Promise<void> {
-  const results = await Promise.allSettled(steps.map((step) => calls.write(keyspace, step)));
+async function putAll({ exchange, calls }: CompatRequest, ops: readonly Put[]): Promise<void> {
+  const results = await Promise.allSettled(ops.map((op) => calls.write(keyspace, op)));
   const failures = results.flatMap((result) => (result.status === "rejected" ? [result.reason] : []));
   const [first] = failures;
   if (first === undefined) return exchange.respond(200, "", "");
-  const allFailed = failures.length === steps.length;
+  const allFailed = failures.length === ops.length;
   const areRejected = failures.every((failure) => failure instanceof Problem && isRejection(failure));
   if (!(first instanceof Problem) || (allFailed && areRejected)) throw first;
   throw new Problem(first.code, first.message, { ...first.more, outcome: "unknown" });

@@ -1,5 +1,5 @@
-import type { TxnCompare, TxnOp } from "#proto";
-import type { StepOutcome } from "#router/routing";
+import type { TxnCompare, TxnOp, TxnOpResult } from "#proto";
+import type { Failure } from "#router/routing";
 import type { Reply } from "./reply.ts";
 
 /** The command name, then its arguments. Their number has been checked against the arity. */
@@ -20,14 +20,17 @@ export interface Responder {
 /** Size limit of one reply. */
 export const replyBytesMax: number = 64 * 1024 * 1024;
 
-/** The steps that a command executes on the shards, and the function that builds its reply from their outcomes. */
+/** The result of an operation, or the failure of the request that carried it. */
+export type OpResult = TxnOpResult | Failure;
+
+/** The operations that a command executes on the shards, and the function that builds its reply from their outcomes. */
 export interface KeyWork {
-  readonly steps: readonly TxnOp[];
-  /** The steps must execute atomically. */
+  readonly ops: readonly TxnOp[];
+  /** The operations must execute atomically. */
   readonly isAtomic?: true;
   /** For an atomic command: unless these hold, nothing executes and the reply is 0. */
-  readonly guards?: readonly TxnCompare[];
-  reply(outcomes: readonly StepOutcome[]): Reply;
+  readonly conditions?: readonly TxnCompare[];
+  reply(outcomes: readonly OpResult[]): Reply;
 }
 
 /** The metadata that `COMMAND INFO` reports. */

@@ -1,15 +1,7 @@
 import type { TxnCompare, TxnOp } from "#proto";
-import {
-  executeSteps,
-  type Failure,
-  outcomeOfStep,
-  type Router,
-  type StepOutcome,
-  type StepsRequest,
-  stepFailureTexts,
-  type TxnOutcome,
-} from "#router/routing";
+import { executeOps, type Failure, type OpsRequest, type Router, type TxnOutcome } from "#router/routing";
 import { createKeyspace } from "../keyspaces.ts";
+import type { OpResult } from "./command.ts";
 
 /** The default of Redis. */
 export const databasesCount = 16;
@@ -34,54 +26,43 @@ export class Databases {
     this.#router = router;
   }
 
-  /** Executes steps on one key independently of each other. @param done - called once per step */
+  /** Executes operations on one key independently of each other. @param done - called once per operation */
   perform(
     database: number,
-    request: Omit<StepsRequest, "keyspace" | "timeoutMs">,
-    done: (outcome: StepOutcome, index: number) => void,
+    request: Omit<OpsRequest, "keyspace" | "timeoutMs">,
+    done: (outcome: OpResult, index: number) => void,
   ): void {
     const keyspace = keyspaceOf(database);
-    const { steps } = request;
-    const isRead = steps.every(({ kind }) => kind === "get");
+    const { ops } = request;
+    const isRead = ops.every(({ kind }) => kind === "get");
     let isCreating = false;
-    executeSteps(this.#router, { ...request, keyspace, timeoutMs }, (outcome, index) => {
+    executeOps(this.#router, { ...request, keyspace, timeoutMs }, (outcome, index) => {
       if (!isMissing(outcome)) return done(outcome, index);
       if (isRead) return done(absent, index);
-      // All steps fail together, so create the keyspace and retry only once.
+      // All operations fail together, so create the keyspace and retry only once.
       if (isCreating) return;
       isCreating = true;
       this.#create(keyspace, (failure) => {
-        if (failure === undefined) executeSteps(this.#router, { ...request, keyspace, timeoutMs }, done);
-        else for (const place of steps.keys()) done(failure, place);
+        if (failure === undefined) executeOps(this.#router, { ...request, keyspace, timeoutMs }, done);
+        else for (const place of ops.keys()) done(failure, place);
       });
     });
   }
 
-  /**
-   * Executes steps as one transaction if all guards hold. A step that fails does not prevent the others.
-   * @param done - receives the outcome of each step, or undefined if a guard failed
-   */
+  /** Executes operations as one best-effort transaction, if all conditions hold. */
   transact(
     database: number,
-    guards: readonly TxnCompare[],
-    steps: readonly TxnOp[],
-    done: (outcomes: readonly StepOutcome[] | Failure | undefined) => void,
+    conditions: readonly TxnCompare[],
+    ops: readonly TxnOp[],
+    done: (outcome: TxnOutcome) => void,
   ): void {
     const keyspace = keyspaceOf(database);
-    const program = { guards, steps, otherwise: [], isLenient: true } as const;
-    const intent = { keyspace, timeoutMs, program };
-    const finish = (outcome: TxnOutcome): void => {
-      if (outcome.kind === "failed") return done(outcome);
-      const { answer, attempts } = outcome;
-      if (answer.kind === "series") return done(steps.map((_, index) => outcomeOfStep(outcome, index)));
-      if (answer.kind === "done") return done(undefined);
-      const { reason: code } = answer;
-      done({ kind: "failed", code, detail: stepFailureTexts[code], outcome: "not_applied", attempts });
-    };
+    const txn = { if: conditions, then: ops, else: [], mode: "best_effort" } as const;
+    const intent = { keyspace, timeoutMs, txn };
     this.#router.execute(intent, (outcome) => {
-      if (!isMissing(outcome)) return finish(outcome);
+      if (!isMissing(outcome)) return done(outcome);
       this.#create(keyspace, (failure) => {
-        if (failure === undefined) this.#router.execute(intent, finish);
+        if (failure === undefined) this.#router.execute(intent, done);
         else done(failure);
       });
     });
@@ -96,8 +77,11 @@ export class Databases {
     this.#creating.set(keyspace, [done]);
     createKeyspace(this.#router, { name: keyspace }, createTimeoutMs, (rejection) => {
       const failure: Failure | undefined = rejection && {
-        ...{ kind: "failed", code: rejection.code, detail: rejection.detail },
-        ...{ outcome: "not_applied", attempts: 0 },
+        kind: "failed",
+        code: rejection.code,
+        detail: rejection.detail,
+        outcome: "not_applied",
+        attempts: 0,
       };
       const all = this.#creating.get(keyspace) ?? [];
       this.#creating.delete(keyspace);
@@ -106,7 +90,7 @@ export class Databases {
   }
 }
 
-const absent: StepOutcome = { kind: "absent", attempts: 0 };
+const absent: OpResult = { kind: "absent" };
 
 export function isMissing(outcome: { readonly kind: string; readonly code?: string }): boolean {
   return outcome.kind === "failed" && outcome.code === "no_such_keyspace";

@@ -1,6 +1,7 @@
-import type { Code } from "#proto";
+import type { Code, TxnOpRejection } from "#proto";
 import { Problem } from "#router/http";
-import { type Failure, type StepOutcome, stepFailureTexts } from "#router/routing";
+import { type Failure, opFailureTexts } from "#router/routing";
+import type { OpResult } from "./command.ts";
 import { ReplyError } from "./reply.ts";
 
 /** Error replies for failures caused by the request or the value. All other failures are caused by the cluster. */
@@ -16,32 +17,39 @@ const texts: Partial<Readonly<Record<Code, string>>> = {
  * Maps a failure to an error reply (R24). After `TRYAGAIN` the write may have been applied; after `CLUSTERDOWN` it was
  * not.
  */
-export function errorOf({ code, detail, outcome }: Failure): ReplyError {
+export function errorOf(cause: Failure | TxnOpRejection): ReplyError {
+  if (cause.kind === "rejected") return new ReplyError(texts[cause.reason] ?? `ERR ${detailOf(cause)}`);
+  const { code, detail, outcome } = cause;
   if (outcome === "unknown") return new ReplyError(`TRYAGAIN outcome unknown: ${detail}`);
-  if (code === "request_too_large" && detail !== stepFailureTexts[code])
-    return new ReplyError(`ERR ${detail}`);
+  if (code === "request_too_large") return new ReplyError(`ERR ${detail}`);
   return new ReplyError(texts[code] ?? `CLUSTERDOWN ${detail}`);
 }
 
+function detailOf(cause: Failure | TxnOpRejection): string {
+  return cause.kind === "failed" ? cause.detail : opFailureTexts[cause.reason];
+}
+
 /**
- * Returns the error for a command with several steps, if any failed. A partial success is reported as an unknown
- * outcome, never as not applied. `not_found`, from touching an absent key, is not a failure.
+ * Returns the error for a command with several operations, if any failed. A partial success is reported as an unknown
+ * outcome, never as not applied. An unmet condition, or a touch of an absent key, is not a failure.
  */
-export function failureIn(outcomes: readonly StepOutcome[]): ReplyError | undefined {
-  let worst: Failure | undefined;
+export function failureIn(outcomes: readonly OpResult[]): ReplyError | undefined {
+  let worst: Failure | TxnOpRejection | undefined;
   let written = 0;
   for (const outcome of outcomes) {
     if (isWritten(outcome)) written += 1;
-    if (outcome.kind !== "failed" || outcome.code === "not_found") continue;
-    if (worst === undefined || outcome.outcome === "unknown") worst = outcome;
+    if (outcome.kind === "failed" && outcome.outcome === "unknown") worst = outcome;
+    else if (outcome.kind === "failed") worst ??= outcome;
+    else if (outcome.kind === "rejected" && !["precondition_failed", "not_found"].includes(outcome.reason))
+      worst ??= outcome;
   }
   if (worst === undefined || written === 0) return worst && errorOf(worst);
   return new ReplyError(
-    `TRYAGAIN outcome unknown: done for ${written} of ${outcomes.length} keys: ${worst.detail}`,
+    `TRYAGAIN outcome unknown: done for ${written} of ${outcomes.length} keys: ${detailOf(worst)}`,
   );
 }
 
-function isWritten({ kind }: StepOutcome): boolean {
+function isWritten({ kind }: OpResult): boolean {
   return kind === "put" || kind === "deleted" || kind === "counted" || kind === "touched";
 }
 

@@ -1,6 +1,13 @@
-import { type Lifetime, latin1Of, type TxnOp, ttlMsMax } from "#proto";
-import type { StepOutcome } from "#router/routing";
-import { type Arguments, allKeys, type KeyCommand, type KeyWork, noValue, oneKey } from "./command.ts";
+import { latin1Of, type TouchOp, type TxnOp } from "#proto";
+import {
+  type Arguments,
+  allKeys,
+  type KeyCommand,
+  type KeyWork,
+  noValue,
+  type OpResult,
+  oneKey,
+} from "./command.ts";
 import { lifetimeIn, type TimeUnit } from "./numbers.ts";
 import { type Reply, ReplyError } from "./reply.ts";
 import { isDone, reading, stringCommands, writing } from "./string-commands.ts";
@@ -10,12 +17,12 @@ const remove: KeyCommand = {
   flags: ["write"],
   keys: allKeys,
   work: ([, ...names]) => ({
-    steps: names.map((key) => ({ kind: "delete", key })),
+    ops: names.map((key) => ({ kind: "delete", key })),
     reply: (outcomes) => count(outcomes, (one) => one.kind === "deleted" && one.deleted),
   }),
 };
 
-/** All commands that execute as steps on the shards. */
+/** All commands that execute as operations on the shards. */
 export const keyCommands: Readonly<Record<string, KeyCommand>> = {
   ...stringCommands,
   DEL: remove,
@@ -27,7 +34,7 @@ export const keyCommands: Readonly<Record<string, KeyCommand>> = {
   EXPIREAT: expiring({ kind: "until", ms: 1000 }),
   PEXPIREAT: expiring({ kind: "until", ms: 1 }),
   PERSIST: writing(2, ([, key = noValue]) => ({
-    steps: [{ kind: "expire", key, lifetime: { kind: "endless" }, ifEnding: true }],
+    ops: [{ kind: "touch", key, lifetime: { kind: "endless" }, ifEnding: true }],
     reply: ([done]) => Number(isDone(done)),
   })),
   TTL: expiryQuery((expiresMs, nowMs) => Math.round(Math.max(0, expiresMs - nowMs) / 1000)),
@@ -36,7 +43,7 @@ export const keyCommands: Readonly<Record<string, KeyCommand>> = {
   PEXPIRETIME: expiryQuery((expiresMs) => expiresMs),
 };
 
-function count(outcomes: readonly StepOutcome[], counts: (outcome: StepOutcome) => boolean): number {
+function count(outcomes: readonly OpResult[], counts: (outcome: OpResult) => boolean): number {
   return outcomes.filter(counts).length;
 }
 
@@ -52,13 +59,13 @@ function expiryQuery(format: (expiresMs: number, nowMs: number) => number): KeyC
 function expiring(unit: TimeUnit): KeyCommand {
   return writing(-3, ([, key = noValue, time = noValue, ...options]: Arguments, context): KeyWork => {
     const conditions = readConditions(options);
-    const step = expireStep(key, lifetimeIn(time, unit, context), conditions);
-    return { steps: [step], reply: ([done]) => Number(isDone(done)) };
+    const op: TxnOp = { kind: "touch", key, lifetime: lifetimeIn(time, unit, context), ...conditions };
+    return { ops: [op], reply: ([done]) => Number(isDone(done)) };
   });
 }
 
 /** @throws ReplyError */
-function readConditions(options: readonly Buffer[]): ReadonlySet<string> {
+function readConditions(options: readonly Buffer[]): Pick<TouchOp, "ifEnding" | "ifMoved"> {
   const names = new Set(options.map((option) => latin1Of(option).toUpperCase()));
   for (const name of names)
     if (!["NX", "XX", "GT", "LT"].includes(name)) throw new ReplyError(`ERR Unsupported option ${name}`);
@@ -66,18 +73,8 @@ function readConditions(options: readonly Buffer[]): ReadonlySet<string> {
     throw new ReplyError("ERR NX and XX, GT or LT options at the same time are not compatible");
   if (names.has("GT") && names.has("LT"))
     throw new ReplyError("ERR GT and LT options at the same time are not compatible");
-  return names;
-}
-
-function expireStep(key: Uint8Array, lifetime: Lifetime, names: ReadonlySet<string>): TxnOp {
-  if (names.size === 0 && lifetime.kind === "for" && lifetime.ms <= ttlMsMax)
-    return { kind: "touch", key, ttlMs: lifetime.ms };
-  const moved = names.has("GT") ? "later" : names.has("LT") ? "sooner" : undefined;
   return {
-    kind: "expire",
-    key,
-    lifetime,
-    ...(names.has("NX") || names.has("XX") ? { ifEnding: names.has("XX") } : {}),
-    ...(moved === undefined ? {} : { ifMoved: moved }),
+    ifEnding: names.has("NX") || names.has("XX") ? names.has("XX") : undefined,
+    ifMoved: names.has("GT") ? "later" : names.has("LT") ? "sooner" : undefined,
   };
 }

@@ -1,12 +1,13 @@
 /** Makes the commands on several keys atomic, as they are in Redis, as far as the limits of a transaction allow. @module */
-import { type TxnOp, txnOpsMax, txnReadBytesMax } from "#proto";
-import type { StepOutcome } from "#router/routing";
 
-/** Whether the steps are several, and within the limits of one transaction. */
-export function fitsTransaction(steps: readonly TxnOp[], outcomes: readonly StepOutcome[] = []): boolean {
-  if (steps.length < 2 || steps.length > txnOpsMax) return false;
+import { type TxnOp, txnOpsMax, txnReadBytesMax } from "#proto";
+import type { OpResult } from "./command.ts";
+
+/** Whether the operations are several, and within the limits of one transaction. */
+export function fitsTransaction(ops: readonly TxnOp[], outcomes: readonly OpResult[] = []): boolean {
+  if (ops.length < 2 || ops.length > txnOpsMax) return false;
   let bytes = 0;
-  for (const step of steps) bytes += step.key.length + ("value" in step ? step.value.length : 0);
+  for (const op of ops) bytes += op.key.length + ("value" in op ? op.value.length : 0);
   for (const outcome of outcomes) bytes += outcome.kind === "found" ? outcome.stored.value.length : 0;
   return bytes <= txnReadBytesMax;
 }
@@ -19,8 +20,8 @@ export function fitsTransaction(steps: readonly TxnOp[], outcomes: readonly Step
  */
 export function confirmReads(
   gets: readonly TxnOp[],
-  first: readonly StepOutcome[],
-  read: (get: TxnOp, done: (outcome: StepOutcome) => void) => void,
+  first: readonly OpResult[],
+  read: (get: TxnOp, done: (outcome: OpResult) => void) => void,
   done: (areCurrent: boolean) => void,
 ): void {
   const round = (kind: "absent" | "found", next: () => void): void => {
@@ -41,7 +42,7 @@ export function confirmReads(
   round("absent", () => round("found", () => done(true)));
 }
 
-function revisionOf(outcome: StepOutcome | undefined): number | undefined {
+function revisionOf(outcome: OpResult | undefined): number | undefined {
   if (outcome?.kind === "found") return outcome.stored.revision;
   return outcome?.kind === "absent" ? 0 : undefined;
 }

@@ -10,9 +10,9 @@ import {
   tooMuchUnreadText,
   type UnreadResponses,
 } from "#router/http";
-import type { ReadSpec, StepOutcome } from "#router/routing";
+import type { ReadSpec } from "#router/routing";
 import type { Clock } from "#runtime";
-import { type KeyWork, type Responder, replyBytesMax } from "./command.ts";
+import { type KeyWork, type OpResult, type Responder, replyBytesMax } from "./command.ts";
 import { type Databases, timeoutMs } from "./databases.ts";
 import { errorOf, failureIn, rejectionOf } from "./errors.ts";
 import { confirmReads, fitsTransaction } from "./multi-key.ts";
@@ -32,10 +32,10 @@ export interface PipelineOptions {
   readonly choice: () => { readonly database: number; readonly freshness: ReadSpec };
 }
 
-/** A command whose steps are in flight. */
+/** A command whose operations are in flight. */
 interface Pending {
   readonly work: KeyWork;
-  readonly outcomes: StepOutcome[];
+  readonly outcomes: OpResult[];
   open: number;
   /** Total size of the values read so far. */
   bytes: number;
@@ -46,17 +46,17 @@ interface Pending {
   readonly responder: Responder;
 }
 
-/** The destination of a step's outcome, or a transaction that needs exclusive use of its keys. */
+/** The destination of an operation's outcome, or a transaction that needs exclusive use of its keys. */
 type Place =
   | { readonly pending: Pending; readonly index: number }
   | { readonly run: (finished: () => void) => void };
 
 /** Returns the conditions of a transaction, or undefined if they are unknown and it must abort. */
-export type Guards = () => readonly TxnCompare[] | undefined;
+export type Conditions = () => readonly TxnCompare[] | undefined;
 
 /**
  * Executes the key commands of one client: concurrently across keys, and in command order on each key. Consecutive
- * steps on one key are batched into one request.
+ * operations on one key are batched into one request.
  */
 export class Pipeline {
   readonly #options: PipelineOptions;
@@ -70,7 +70,7 @@ export class Pipeline {
     this.#readsMax = readsMaxOf(options.limits());
     this.#sequence = new KeyScheduler({
       readsMax: this.#window,
-      joins: (task, step) => this.#joins(task, step),
+      joins: (task, op) => this.#joins(task, op),
       begin: (task) => this.#begin(task),
     });
   }
@@ -82,16 +82,15 @@ export class Pipeline {
 
   /** Queues a command until the next `dispatch`. */
   add(work: KeyWork, responder: Responder): void {
-    const { steps, isAtomic, guards = [] } = work;
+    const { ops, isAtomic, conditions = [] } = work;
     const { clusterVersion, choice } = this.#options;
     if (isAtomic === true) {
-      this.transact([work], { keys: keysOf(work), guards: () => guards }, (reply) =>
+      this.transact([work], { keys: keysOf(work), conditions: () => conditions }, (reply) =>
         responder.respond(Array.isArray(reply) ? (reply[0] as Reply) : reply === nullArray ? 0 : reply),
       );
-    } else if (!fitsTransaction(steps) || clusterVersion() < commitStepsSince)
-      this.#addByKey(work, responder);
-    else if (steps.every(({ kind }) => kind === "put" || kind === "delete")) this.#addWrites(work, responder);
-    else if (steps.every(({ kind }) => kind === "get") && choice().freshness.consistency !== "stale")
+    } else if (!fitsTransaction(ops) || clusterVersion() < commitStepsSince) this.#addByKey(work, responder);
+    else if (ops.every(({ kind }) => kind === "put" || kind === "delete")) this.#addWrites(work, responder);
+    else if (ops.every(({ kind }) => kind === "get") && choice().freshness.consistency !== "stale")
       this.#addReads(work, responder);
     else this.#addByKey(work, responder);
   }
@@ -104,9 +103,9 @@ export class Pipeline {
   /** Reads the keys independently, and in a transaction only if one of them changes meanwhile. */
   #addReads(work: KeyWork, responder: Responder): void {
     const { databases, choice } = this.#options;
-    let first: readonly StepOutcome[] = [];
+    let first: readonly OpResult[] = [];
     let firstReply: Reply = null;
-    const reply = (outcomes: readonly StepOutcome[]): Reply => {
+    const reply = (outcomes: readonly OpResult[]): Reply => {
       first = outcomes;
       return work.reply(outcomes);
     };
@@ -120,12 +119,12 @@ export class Pipeline {
         responder.respond(firstReply);
         finished();
       };
-      if (first.length === 0 || !fitsTransaction(work.steps, first)) return end(true);
+      if (first.length === 0 || !fitsTransaction(work.ops, first)) return end(true);
       const { database, freshness } = choice();
       confirmReads(
-        work.steps,
+        work.ops,
         first,
-        (get, done) => databases.perform(database, { steps: [get], freshness }, done),
+        (get, done) => databases.perform(database, { ops: [get], freshness }, done),
         end,
       );
     };
@@ -139,9 +138,9 @@ export class Pipeline {
       responder.respond(reply);
       finished();
     };
-    databases.transact(choice().database, [], work.steps, (result = []) => {
-      if (!("kind" in result)) respond(replyOf(work, result));
-      else if (result.code !== "request_too_large") respond(errorOf(result));
+    databases.transact(choice().database, [], work.ops, (outcome) => {
+      if (outcome.kind === "applied") respond(replyOf(work, outcome.results));
+      else if (outcome.kind === "failed" && outcome.code !== "request_too_large") respond(errorOf(outcome));
       else {
         const byKey = new Pipeline(this.#options);
         byKey.#addByKey(work, { ...responder, respond });
@@ -151,27 +150,27 @@ export class Pipeline {
   }
 
   #addByKey(work: KeyWork, responder: Responder): void {
-    const { steps } = work;
+    const { ops } = work;
     const pending: Pending = {
       work,
-      outcomes: new Array(steps.length),
-      open: steps.length,
+      outcomes: new Array(ops.length),
+      open: ops.length,
       bytes: 0,
       reservedBytes: 0,
       isAdmitted: false,
       responder,
     };
-    for (const [index, step] of steps.entries()) this.#sequence.add(step, { pending, index });
+    for (const [index, op] of ops.entries()) this.#sequence.add(op, { pending, index });
   }
 
   /**
    * Queues commands as one atomic transaction. It starts after `dispatch`, once all earlier work on its keys has
    * finished.
-   * @param done - receives the replies, or `nullArray` if a guard failed
+   * @param done - receives the replies, or `nullArray` if a condition failed
    */
   transact(
     works: readonly KeyWork[],
-    { keys, guards }: { readonly keys: readonly Uint8Array[]; readonly guards: Guards },
+    { keys, conditions }: { readonly keys: readonly Uint8Array[]; readonly conditions: Conditions },
     done: (reply: Reply) => void,
   ): void {
     const run = (finished: () => void): void => {
@@ -179,13 +178,13 @@ export class Pipeline {
         done(reply);
         finished();
       };
-      const conditions = guards();
-      if (conditions === undefined) return end(nullArray);
-      const steps = works.flatMap((work) => work.steps);
-      this.#options.databases.transact(this.#options.choice().database, conditions, steps, (result) => {
-        if (result === undefined) end(nullArray);
-        else if ("kind" in result) end(errorOf(result));
-        else end(repliesOf(works, result));
+      const compares = conditions();
+      if (compares === undefined) return end(nullArray);
+      const ops = works.flatMap((work) => work.ops);
+      this.#options.databases.transact(this.#options.choice().database, compares, ops, (outcome) => {
+        if (outcome.kind === "applied")
+          end(outcome.succeeded ? repliesOf(works, outcome.results) : nullArray);
+        else end(errorOf(outcome.kind === "failed" ? outcome : outcome.rejection));
       });
     };
     this.#sequence.addExclusive(keys, { run });
@@ -198,16 +197,16 @@ export class Pipeline {
   }
 
   /**
-   * Whether `step` may join the batch `task`. A batch of only gets is a single read, limited by the window. Gets mixed
+   * Whether `op` may join the batch `task`. A batch of only gets is a single read, limited by the window. Gets mixed
    * with writes go through the shard's log, and the shard retains their results, so fewer are allowed.
    */
-  #joins(task: Task<Place>, step: TxnOp): boolean {
-    const reads = task.reads + (step.kind === "get" ? 1 : 0);
-    if (reads > task.steps.length) return reads <= this.#window;
+  #joins(task: Task<Place>, op: TxnOp): boolean {
+    const reads = task.reads + (op.kind === "get" ? 1 : 0);
+    if (reads > task.ops.length) return reads <= this.#window;
     const readsMax = Math.floor(txnReadBytesMax / this.#options.limits().maxValueBytes);
-    if (reads > readsMax || task.steps.length >= txnOpsMax) return false;
-    let bytes = "value" in step ? step.value.length : 0;
-    if (bytes > 0) for (const one of task.steps) bytes += "value" in one ? one.value.length : 0;
+    if (reads > readsMax || task.ops.length >= txnOpsMax) return false;
+    let bytes = "value" in op ? op.value.length : 0;
+    if (bytes > 0) for (const one of task.ops) bytes += "value" in one ? one.value.length : 0;
     return bytes <= batchBytesMax;
   }
 
@@ -224,10 +223,10 @@ export class Pipeline {
   #perform(task: Task<Place>, deadlineMs?: number): void {
     const { databases, choice } = this.#options;
     const { database, freshness } = choice();
-    const { steps } = task;
-    let open = steps.length;
+    const { ops } = task;
+    let open = ops.length;
     let isDeferred = false;
-    databases.perform(database, { steps, freshness }, (outcome, index) => {
+    databases.perform(database, { ops, freshness }, (outcome, index) => {
       // All gets of a task share one outcome.
       if (task.isRead && index === 0) isDeferred = !this.#admit(task, outcome, deadlineMs);
       if (isDeferred) return;
@@ -242,7 +241,7 @@ export class Pipeline {
    * Reserves memory for the replies that will contain a value, or defers the read (R41). A command is admitted once, as
    * if all its remaining values had this size. Otherwise commands that each hold a partial reply could deadlock.
    */
-  #admit(task: Task<Place>, outcome: StepOutcome, deadlineMs: number | undefined): boolean {
+  #admit(task: Task<Place>, outcome: OpResult, deadlineMs: number | undefined): boolean {
     const valueBytes = outcome.kind === "found" ? outcome.stored.value.length : 0;
     this.#window = outcome.kind === "failed" ? 1 : nextReadWindow(this.#window, valueBytes, this.#readsMax);
     if (this.#sequence.readsMax > 0) this.#sequence.readsMax = this.#window;
@@ -282,15 +281,15 @@ export class Pipeline {
   }
 }
 
-function keysOf({ steps }: KeyWork): Uint8Array[] {
-  return steps.map(({ key }) => key);
+function keysOf({ ops }: KeyWork): Uint8Array[] {
+  return ops.map(({ key }) => key);
 }
 
 function isBlocking({ slots }: Task<Place>): boolean {
   return slots.some((place) => "pending" in place && place.pending.responder.isBlocking());
 }
 
-function take(pending: Pending, index: number, outcome: StepOutcome): void {
+function take(pending: Pending, index: number, outcome: OpResult): void {
   const { work, outcomes, responder } = pending;
   pending.open -= 1;
   if (outcome.kind === "found") pending.bytes += outcome.stored.value.length;
@@ -306,7 +305,7 @@ function reserveUpTo(pending: Pending, bytes: number): void {
   pending.reservedBytes = bytes;
 }
 
-const memoryExhausted: StepOutcome = {
+const memoryExhausted: OpResult = {
   kind: "failed",
   code: "too_busy",
   detail: tooMuchUnreadText,
@@ -314,7 +313,7 @@ const memoryExhausted: StepOutcome = {
 };
 const replyTooLarge = new ReplyError(`ERR the values exceed ${replyBytesMax} bytes in total`);
 
-export function replyOf(work: KeyWork, outcomes: readonly StepOutcome[]): Reply {
+export function replyOf(work: KeyWork, outcomes: readonly OpResult[]): Reply {
   const failure = failureIn(outcomes);
   if (failure !== undefined) return failure;
   try {
@@ -324,11 +323,11 @@ export function replyOf(work: KeyWork, outcomes: readonly StepOutcome[]): Reply 
   }
 }
 
-function repliesOf(works: readonly KeyWork[], outcomes: readonly StepOutcome[]): Reply {
+function repliesOf(works: readonly KeyWork[], outcomes: readonly OpResult[]): Reply {
   let at = 0;
   return works.map((work) => {
-    const own = outcomes.slice(at, at + work.steps.length);
-    at += work.steps.length;
+    const own = outcomes.slice(at, at + work.ops.length);
+    at += work.ops.length;
     return replyOf(work, own);
   });
 }

@@ -323,8 +323,8 @@ it("R11: WATCH marks its key from cluster version 5 on, and compares revisions b
   expect((await fixture.send("AUTH look", "WATCH a", "MULTI", "EXEC")).at(-1)).toBe("*-1");
   expect(fixture.requests).toMatchObject([
     { consistency: "linearizable" },
-    { program: { guards: [{ kind: "revision", revision: 0 }] } },
-    { program: { steps: [{ kind: "mark" }] } },
+    { txn: { if: [{ kind: "revision", revision: 0 }] } },
+    { txn: { then: [{ kind: "mark" }] } },
   ]);
 });
 

@@ -214,17 +214,17 @@ export class Session {
     const valueBytesMax = this.#options.limits().maxValueBytes;
     const context = { name: name.toLowerCase(), valueBytesMax, wallMs: this.#wallMs };
     const work = keyCommands[name]?.work(args, context);
-    return work ?? { steps: [], reply: () => (name === "UNWATCH" ? ok : this.#replyTo(name, args)) };
+    return work ?? { ops: [], reply: () => (name === "UNWATCH" ? ok : this.#replyTo(name, args)) };
   }
 
   /** @throws ReplyError, Problem */
-  #check({ steps }: Pick<KeyWork, "steps">): void {
+  #check({ ops }: Pick<KeyWork, "ops">): void {
     const grant = grantWithin(this.#grant(), keyspaceOf(this.#client.database));
     const { maxValueBytes } = this.#options.limits();
-    for (const step of steps) {
-      checkKey(step.key);
-      authorise(grant, step.kind === "get" || step.kind === "mark" ? "read" : "write", step.key);
-      if ("value" in step && step.value.length > maxValueBytes)
+    for (const op of ops) {
+      checkKey(op.key);
+      authorise(grant, op.kind === "get" || op.kind === "mark" ? "read" : "write", op.key);
+      if ("value" in op && op.value.length > maxValueBytes)
         throw new ReplyError(`ERR string exceeds maximum allowed size (max_value_bytes: ${maxValueBytes})`);
     }
   }
@@ -295,13 +295,13 @@ export class Session {
   /** @throws ReplyError, Problem */
   #watch([, ...keys]: Arguments, responder: Responder): void {
     if (this.#isInMulti) throw new ReplyError("ERR WATCH inside MULTI is not allowed");
-    // Until every node supports the `mark` step (R11), only the key's revision can be compared.
+    // Until every node supports the `mark` operation (R11), only the key's revision can be compared.
     const kind = this.#options.clusterVersion() >= marksSince ? "mark" : "get";
-    const steps = keys.map((key) => ({ kind, key }) as const);
-    this.#check({ steps });
+    const ops = keys.map((key) => ({ kind, key }) as const);
+    this.#check({ ops });
     this.#transaction ??= new Transaction();
     const reply = this.#transaction.watch(keys);
-    this.#pipeline.add({ steps, reply }, responder);
+    this.#pipeline.add({ ops, reply }, responder);
   }
 
   /** @throws ReplyError, Problem */
@@ -331,7 +331,7 @@ export class Session {
       return this.#workOf(name, args);
     } catch (error) {
       const rejection = rejectionOf(error);
-      return { steps: [], reply: () => rejection };
+      return { ops: [], reply: () => rejection };
     }
   }
 
@@ -343,7 +343,7 @@ export class Session {
     transaction.check();
     const { works, keys } = transaction;
     if (keys.length === 0) respond(works.map((work) => replyOf(work, [])));
-    else this.#pipeline.transact(works, { keys, guards: () => transaction.guards }, respond);
+    else this.#pipeline.transact(works, { keys, conditions: () => transaction.conditions }, respond);
   }
 }
 

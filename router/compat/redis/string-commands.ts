@@ -1,12 +1,12 @@
-import { type Condition, type Lifetime, latin1Of, type TxnOp, ttlMsMax, txnOpsMax } from "#proto";
+import { type Lifetime, latin1Of, type PutOp, type TxnOp, txnOpsMax } from "#proto";
 import { defaultContentType } from "#router/http";
-import type { StepOutcome } from "#router/routing";
 import {
   type Arguments,
   allKeys,
   type KeyCommand,
   type KeyWork,
   noValue,
+  type OpResult,
   oneKey,
   type WorkContext,
 } from "./command.ts";
@@ -20,12 +20,8 @@ const timeOptions: Readonly<Record<string, TimeUnit>> = {
   PXAT: { kind: "until", ms: 1 },
 };
 
-interface Options {
-  readonly lifetime?: Lifetime;
-  readonly condition?: Condition;
-  readonly compare?: { readonly value: Uint8Array; readonly equal: boolean };
-  readonly returnsOld: boolean;
-}
+type PutOptions = Pick<PutOp, "lifetime" | "condition" | "compare">;
+type Options = PutOptions & { readonly returnsOld: boolean };
 
 /** `SET key value …`. `SETEX` and `PSETEX` are built on it. */
 const set: KeyCommand = {
@@ -34,8 +30,8 @@ const set: KeyCommand = {
   keys: oneKey,
   work([, key = noValue, value = noValue, ...rest], context) {
     const options = readOptions(rest, context);
-    const put = putStep(key, value, options);
-    if (!options.returnsOld) return { steps: [put], reply: ([done]) => (isDone(done) ? ok : null) };
+    const put = putOp(key, value, options);
+    if (!options.returnsOld) return { ops: [put], reply: ([done]) => (isDone(done) ? ok : null) };
     return returningOld(key, put);
   },
 };
@@ -48,44 +44,39 @@ export const stringCommands: Readonly<Record<string, KeyCommand>> = {
   SETEX: { ...set, arity: 4, work: (args, context) => setFor(args, context, "EX") },
   PSETEX: { ...set, arity: 4, work: (args, context) => setFor(args, context, "PX") },
   SETNX: writing(3, ([, key = noValue, value = noValue]) => ({
-    steps: [plainPut(key, value, { noneMatch: "any" })],
+    ops: [putOp(key, value, { condition: { noneMatch: "any" } })],
     reply: ([done]) => Number(isDone(done)),
   })),
-  GETSET: writing(3, ([, key = noValue, value = noValue]) => returningOld(key, plainPut(key, value))),
+  GETSET: writing(3, ([, key = noValue, value = noValue]) => returningOld(key, putOp(key, value))),
   GETDEL: writing(2, ([, key = noValue]) => returningOld(key, { kind: "delete", key })),
   GETEX: writing(-2, ([, key = noValue, ...rest], context) => {
     const lifetime = readGetexOptions(rest, context);
-    return lifetime === undefined
-      ? { steps: [{ kind: "get", key }], reply: ([value]) => valueIn(value) }
-      : // Removing a TTL that is not there must not count as a modification for WATCH.
-        returningOld(key, {
-          kind: "expire",
-          key,
-          lifetime,
-          ...(lifetime.kind === "endless" ? { ifEnding: true } : {}),
-        });
+    if (lifetime === undefined) return { ops: [{ kind: "get", key }], reply: ([value]) => valueIn(value) };
+    // Removing a TTL that is not there must not count as a modification for WATCH.
+    const ifEnding = lifetime.kind === "endless" ? true : undefined;
+    // Every release encodes this command's TTL in the extended form.
+    return returningOld(key, { kind: "touch", key, lifetime, ifEnding, isExtended: true });
   }),
   MGET: reading(allKeys, -2, (values) => values.map(valueIn)),
   MSET: {
     arity: -3,
     flags: ["write"],
     keys: [1, -1, 2],
-    work: (args, { name }) => ({ steps: putsIn(args, name), reply: () => ok }),
+    work: (args, { name }) => ({ ops: putsIn(args, name), reply: () => ok }),
   },
   MSETNX: {
     arity: -3,
     flags: ["write"],
     keys: [1, -1, 2],
     work(args, { name }) {
-      const steps = putsIn(args, name);
-      if (steps.length > txnOpsMax / 2)
-        throw new ReplyError(`ERR MSETNX is limited to ${txnOpsMax / 2} keys`);
-      const guards = steps.map(({ key }) => ({ kind: "exists", key, exists: false }) as const);
-      return { steps, isAtomic: true, guards, reply: () => 1 };
+      const ops = putsIn(args, name);
+      if (ops.length > txnOpsMax / 2) throw new ReplyError(`ERR MSETNX is limited to ${txnOpsMax / 2} keys`);
+      const absent = ops.map(({ key }) => ({ kind: "exists", key, exists: false }) as const);
+      return { ops, isAtomic: true, conditions: absent, reply: () => 1 };
     },
   },
   APPEND: writing(3, ([, key = noValue, value = noValue], { valueBytesMax }) => ({
-    steps: [{ kind: "append", key, value, valueBytesMax, contentType: defaultContentType }],
+    ops: [{ kind: "append", key, value, valueBytesMax, contentType: defaultContentType }],
     reply: ([done]) => (done?.kind === "counted" ? done.value : 0),
   })),
   STRLEN: reading(oneKey, 2, ([value]) => valueIn(value)?.length ?? 0),
@@ -107,38 +98,38 @@ export function writing(arity: number, work: KeyCommand["work"]): KeyCommand {
 export function reading(
   keys: KeyCommand["keys"],
   arity: number,
-  reply: (values: readonly StepOutcome[], context: WorkContext) => Reply,
+  reply: (values: readonly OpResult[], context: WorkContext) => Reply,
 ): KeyCommand {
   const work = ([, ...names]: Arguments, context: WorkContext): KeyWork => ({
-    steps: names.map((key) => ({ kind: "get", key })),
+    ops: names.map((key) => ({ kind: "get", key })),
     reply: (values) => reply(values, context),
   });
   return { arity, flags: ["readonly", "fast"], keys, work };
 }
 
-export function valueIn(outcome: StepOutcome | undefined): Uint8Array | null {
+export function valueIn(outcome: OpResult | undefined): Uint8Array | null {
   return outcome?.kind === "found" ? outcome.stored.value : null;
 }
 
 /** False if a condition failed or the key was absent. */
-export function isDone(outcome: StepOutcome | undefined): boolean {
-  return outcome !== undefined && outcome.kind !== "precondition_failed" && outcome.kind !== "failed";
+export function isDone(outcome: OpResult | undefined): boolean {
+  return outcome !== undefined && outcome.kind !== "rejected" && outcome.kind !== "failed";
 }
 
-/** Executes `step` and replies with the previous value, atomically. */
-function returningOld(key: Uint8Array, step: TxnOp): KeyWork {
-  return { steps: [{ kind: "get", key }, step], isAtomic: true, reply: ([old]) => valueIn(old) };
+/** Executes `op` and replies with the previous value, atomically. */
+function returningOld(key: Uint8Array, op: TxnOp): KeyWork {
+  return { ops: [{ kind: "get", key }, op], isAtomic: true, reply: ([old]) => valueIn(old) };
 }
 
 /** @throws ReplyError */
 function putsIn([, ...pairs]: Arguments, name: string): TxnOp[] {
   if (pairs.length % 2 !== 0) throw wrongArity(name);
-  return pairs.flatMap((key, i) => (i % 2 === 0 ? [plainPut(key, pairs[i + 1] ?? noValue)] : []));
+  return pairs.flatMap((key, i) => (i % 2 === 0 ? [putOp(key, pairs[i + 1] ?? noValue)] : []));
 }
 
 function increment(key: Uint8Array = noValue, by: number): KeyWork {
-  const reply = ([done]: readonly StepOutcome[]): Reply => (done?.kind === "counted" ? done.value : 0);
-  return { steps: [{ kind: "increment", key, by }], reply };
+  const reply = ([done]: readonly OpResult[]): Reply => (done?.kind === "counted" ? done.value : 0);
+  return { ops: [{ kind: "increment", key, by }], reply };
 }
 
 function setFor(
@@ -149,30 +140,11 @@ function setFor(
   return set.work([name, key, value, Buffer.from(unit), time], context);
 }
 
-function plainPut(key: Uint8Array, value: Uint8Array, condition?: Condition): TxnOp {
-  const put = { kind: "put", key, value, contentType: defaultContentType } as const;
-  return condition === undefined ? put : { ...put, condition };
+function putOp(key: Uint8Array, value: Uint8Array, { lifetime, condition, compare }: PutOptions = {}): TxnOp {
+  return { kind: "put", key, value, contentType: defaultContentType, lifetime, condition, compare };
 }
 
-/** Prefers a plain put where it suffices: every cluster version supports it, and it is the cheapest. */
-function putStep(key: Uint8Array, value: Uint8Array, { lifetime, condition, compare }: Options): TxnOp {
-  if (compare === undefined) {
-    const put = plainPut(key, value, condition) as Extract<TxnOp, { kind: "put" }>;
-    if (lifetime === undefined) return put;
-    if (lifetime.kind === "for" && lifetime.ms <= ttlMsMax) return { ...put, ttlMs: lifetime.ms };
-  }
-  return {
-    kind: "replace",
-    key,
-    value,
-    contentType: defaultContentType,
-    lifetime: lifetime ?? { kind: "endless" },
-    ...(condition === undefined ? {} : { condition }),
-    ...(compare === undefined ? {} : { compare }),
-  };
-}
-
-const conditions: Readonly<Record<string, (value: Buffer) => Partial<Options>>> = {
+const conditions: Readonly<Record<string, (value: Buffer) => PutOptions>> = {
   NX: () => ({ condition: { noneMatch: "any" } }),
   XX: () => ({ condition: { match: "any" } }),
   IFEQ: (value) => ({ compare: { value, equal: true } }),

@@ -1,6 +1,5 @@
 import { latin1Of, type TxnCompare, txnOpsMax } from "#proto";
-import type { StepOutcome } from "#router/routing";
-import type { KeyWork } from "./command.ts";
+import type { KeyWork, OpResult } from "./command.ts";
 import { ok, type Reply, ReplyError } from "./reply.ts";
 
 /** Memory limit of one transaction. */
@@ -8,7 +7,7 @@ const bytesMax = 4 * 1024 * 1024;
 
 interface Watched {
   /** Undefined until the shard has responded to `WATCH`. */
-  guard: TxnCompare | undefined;
+  condition: TxnCompare | undefined;
 }
 
 /** The keys that a client has watched and the commands that it has queued since `MULTI`. */
@@ -18,7 +17,7 @@ export class Transaction {
   readonly works: KeyWork[] = [];
   /** By key (latin1). */
   readonly #watched = new Map<string, Watched>();
-  #steps = 0;
+  #ops = 0;
   #bytes = 0;
   /** A command was rejected instead of queued. */
   #isAborted = false;
@@ -30,22 +29,22 @@ export class Transaction {
   /** The watched keys and the keys of all queued commands. */
   get keys(): readonly Uint8Array[] {
     const watched = [...this.#watched.keys()].map(keyOf);
-    return [...watched, ...this.works.flatMap(({ steps }) => steps.map(({ key }) => key))];
+    return [...watched, ...this.works.flatMap(({ ops }) => ops.map(({ key }) => key))];
   }
 
   /** @throws ReplyError */
   queue(work: KeyWork, bytes: number): void {
-    this.#reserve(work.steps.length, bytes);
+    this.#reserve(work.ops.length, bytes);
     this.works.push(work);
   }
 
   /** @throws ReplyError */
-  #reserve(steps: number, bytes: number): void {
-    if (this.#steps + steps > txnOpsMax || this.#bytes + bytes > bytesMax)
+  #reserve(ops: number, bytes: number): void {
+    if (this.#ops + ops > txnOpsMax || this.#bytes + bytes > bytesMax)
       throw new ReplyError(
         `ERR a transaction is limited to ${txnOpsMax} keys, including watched keys, and ${bytesMax} bytes`,
       );
-    this.#steps += steps;
+    this.#ops += ops;
     this.#bytes += bytes;
   }
 
@@ -59,29 +58,29 @@ export class Transaction {
   }
 
   /**
-   * Adds keys to watch. A key that is already watched keeps its earlier guard.
+   * Adds keys to watch. A key that is already watched keeps its earlier condition.
    * @returns a function that builds the reply from the outcome of a `mark` or `get` of each key
    * @throws ReplyError
    */
-  watch(keys: readonly Uint8Array[]): (outcomes: readonly StepOutcome[]) => Reply {
+  watch(keys: readonly Uint8Array[]): (outcomes: readonly OpResult[]) => Reply {
     const names = keys.map(latin1Of);
     // Capture the entries: after a pipelined UNWATCH and WATCH, the same names refer to different entries.
     const entries = new Map<string, Watched>();
-    for (const name of names) if (!this.#watched.has(name)) entries.set(name, { guard: undefined });
+    for (const name of names) if (!this.#watched.has(name)) entries.set(name, { condition: undefined });
     this.#reserve(entries.size, bytesOf([...entries.keys()]));
     for (const [name, entry] of entries) this.#watched.set(name, entry);
     return (outcomes) => {
       for (const [i, outcome] of outcomes.entries()) {
         const name = names[i] ?? "";
         const entry = entries.get(name);
-        if (entry !== undefined) entry.guard ??= guardOf(keyOf(name), outcome);
+        if (entry !== undefined) entry.condition ??= conditionOf(keyOf(name), outcome);
       }
       return ok;
     };
   }
 
   unwatch(): void {
-    this.#steps -= this.#watched.size;
+    this.#ops -= this.#watched.size;
     this.#bytes -= bytesOf([...this.#watched.keys()]);
     this.#watched.clear();
   }
@@ -91,13 +90,13 @@ export class Transaction {
   }
 
   /** @returns undefined if a watched key could not be read, so that it is unknown whether it has changed */
-  get guards(): readonly TxnCompare[] | undefined {
-    const guards: TxnCompare[] = [];
-    for (const { guard } of this.#watched.values()) {
-      if (guard === undefined) return undefined;
-      guards.push(guard);
+  get conditions(): readonly TxnCompare[] | undefined {
+    const conditions: TxnCompare[] = [];
+    for (const { condition } of this.#watched.values()) {
+      if (condition === undefined) return undefined;
+      conditions.push(condition);
     }
-    return guards;
+    return conditions;
   }
 }
 
@@ -109,7 +108,7 @@ function bytesOf(names: readonly string[]): number {
   return names.reduce((sum, { length }) => sum + length, 0);
 }
 
-function guardOf(key: Uint8Array, outcome: StepOutcome): TxnCompare {
+function conditionOf(key: Uint8Array, outcome: OpResult): TxnCompare {
   if (outcome.kind === "touched") return { kind: "unmodified", key, revision: outcome.revision };
   return { kind: "revision", key, revision: outcome.kind === "found" ? outcome.stored.revision : 0 };
 }

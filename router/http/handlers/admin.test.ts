@@ -524,7 +524,7 @@ describe("operations", () => {
 
   it("wait=true has no effect if no operation was started", async () => {
     const fixture = createFixture();
-    fixture.onAdmin = () => ok(200, { plan: "1", steps: [], reason: "balanced" });
+    fixture.onAdmin = () => ok(200, { plan: "1", then: [], reason: "balanced" });
     const response = await send(fixture, { url: "/v1/admin/rebalance?wait=true" });
     expect(response.json()).toMatchObject({ reason: "balanced" });
     expect(fixture.adminRequests).toHaveLength(1);

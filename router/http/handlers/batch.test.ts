@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { decode, encode } from "#proto";
 import type { Failure } from "#router/routing";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
-import { type HttpFixture, httpFixtures, ran, served } from "../testing/fixture.ts";
+import { type HttpFixture, httpFixtures, outcomeWith, served } from "../testing/fixture.ts";
 
 const createFixture = httpFixtures(onTestFinished);
 
@@ -21,16 +21,17 @@ function post(
 describe("a batch", () => {
   it("runs each kind of operation, and returns the results in order", async () => {
     const fixture = createFixture();
-    fixture.onRun = ({ program }) => {
-      const [step] = program.steps;
+    fixture.onRun = ({ txn }) => {
+      const [op] = txn.then;
       const result =
-        step?.kind === "touch"
+        op?.kind === "touch"
           ? ({ kind: "touched", revision: 3, expiresMs: 0 } as const)
           : ({ kind: "counted", value: 8, revision: 4 } as const);
       return {
-        kind: "ran",
         replayed: false,
-        answer: { kind: "series", results: [result] },
+        kind: "applied",
+        succeeded: true,
+        results: [result],
         ...served,
         shard: 9,
       };
@@ -58,12 +59,12 @@ describe("a batch", () => {
       ],
     });
     expect(response.headers).toMatchObject({ "kvorum-shard": "7, 9", "kvorum-served-by": "n1, n2" });
-    for (const { keyspace, timeoutMs } of [...fixture.writes, ...fixture.reads, ...fixture.programs]) {
+    for (const { keyspace, timeoutMs } of [...fixture.writes, ...fixture.reads, ...fixture.txns]) {
       expect(keyspace).toBe("other");
       expect(timeoutMs).toBeGreaterThan(1_000);
       expect(timeoutMs).toBeLessThanOrEqual(2_000);
     }
-    expect([fixture.writes.length, fixture.reads.length, fixture.programs.length]).toEqual([2, 1, 2]);
+    expect([fixture.writes.length, fixture.reads.length, fixture.txns.length]).toEqual([2, 1, 2]);
   });
 
   it("reads at the requested consistency level", async () => {
@@ -80,13 +81,18 @@ describe("a batch", () => {
     const fixture = createFixture({ tokens: parseTokenFile("writer write u/\n") as TokenRule[] });
     fixture.onWrite = ({ key }) => {
       const name = Buffer.from(key).toString();
-      if (name === "u/412") return { kind: "precondition_failed", revision: 9, ...served };
+      if (name === "u/412")
+        return { kind: "rejected", reason: "precondition_failed", revision: 9, ...served };
       if (name === "u/504")
         return { kind: "failed", code: "timeout", detail: "d", outcome: "unknown", attempts: 1 };
       return { kind: "put", revision: 1, ...served };
     };
     fixture.onRun = () =>
-      ran({ kind: "series", results: [{ kind: "refused", reason: "not_a_number", revision: 5 }] });
+      outcomeWith({
+        kind: "applied",
+        succeeded: true,
+        results: [{ kind: "rejected", reason: "not_a_number", revision: 5 }],
+      });
     fixture.onRead = () => ({ kind: "absent", ...served });
     const ops = [
       { put: { key: "u/good", value: "" } },
@@ -150,11 +156,12 @@ describe("a batch", () => {
   it("consecutive writes to one key are sent to its shard as one request", async () => {
     const fixture = createFixture();
     fixture.onRun = () =>
-      ran({
-        kind: "series",
+      outcomeWith({
+        kind: "applied",
+        succeeded: true,
         results: [
           { kind: "put", revision: 1 },
-          { kind: "refused", reason: "precondition_failed", revision: 1 },
+          { kind: "rejected", reason: "precondition_failed", revision: 1 },
           { kind: "deleted", deleted: true, revision: 2 },
         ],
       });
@@ -173,21 +180,24 @@ describe("a batch", () => {
       { deleted: true, revision: 2 },
       { value: "value" },
     ]);
-    expect([fixture.programs.length, fixture.writes.length, fixture.reads.length]).toEqual([1, 1, 1]);
-    expect(fixture.programs[0]?.program).toMatchObject({ isSeries: true, steps: [{}, {}, {}] });
+    expect([fixture.txns.length, fixture.writes.length, fixture.reads.length]).toEqual([1, 1, 1]);
+    expect(fixture.txns[0]?.txn).toMatchObject({ mode: "independent", then: [{}, {}, {}] });
   });
 
   it("with an Idempotency-Key each write gets a key derived from its position, and gets are read again", async () => {
     const fixture = createFixture();
     fixture.onRun = ({ id }) =>
-      ran({ kind: "series", results: [{ kind: "put", revision: 1 }] }, id === "x 3");
+      outcomeWith(
+        { kind: "applied", succeeded: true, results: [{ kind: "put", revision: 1 }] },
+        id === "x 3",
+      );
     const put = { put: { key: "a", value: "" } };
     const response = await post(
       fixture,
       { ops: [put, { get: { key: "a" } }, put, put] },
       { "idempotency-key": "x" },
     );
-    expect(fixture.programs.map(({ id }) => id)).toEqual(["x 0", "x 2", "x 3"]);
+    expect(fixture.txns.map(({ id }) => id)).toEqual(["x 0", "x 2", "x 3"]);
     expect(response.headers["idempotent-replay"]).toBe("true");
     expect(response.json().results).toHaveLength(4);
     const bad = await post(fixture, { ops: [put] }, { "idempotency-key": "x y" });
@@ -300,9 +310,9 @@ it("MessagePack strings are preserved byte for byte, even if they are not UTF-8"
   const payload = Buffer.from(encode({ ops }));
   payload[payload.indexOf("~")] = 0xff;
   await post(fixture, payload, { "content-type": "application/msgpack" });
-  const [[step] = [], deletions] = fixture.programs.map(({ program }) => program.steps);
-  expect(step).toMatchObject({ kind: "put", contentType: "a/b", ttlMs: 5_000 });
-  expect(step?.kind === "put" && value.equals(step.value)).toBe(true);
+  const [[op] = [], deletions] = fixture.txns.map(({ txn }) => txn.then);
+  expect(op).toMatchObject({ kind: "put", contentType: "a/b", lifetime: { kind: "for", ms: 5_000 } });
+  expect(op?.kind === "put" && value.equals(op.value)).toBe(true);
   expect(deletions?.map(({ key }) => [...key])).toEqual([[0xff], [0xff]]);
 });
 
@@ -391,7 +401,7 @@ describe("a batch that is rejected as a whole", () => {
       const response = await post(fixture, { then: [{ delete: { key: "k" } }] }, { "if-match": "*" }, url);
       expect(response.json()).toMatchObject({ status: 400, code: "bad_parameter" });
     }
-    expect(fixture.programs).toEqual([]);
+    expect(fixture.txns).toEqual([]);
   });
 
   it("supports only POST", async () => {

@@ -1,5 +1,5 @@
-import { batchIdempotencyKey, type TxnOpResult } from "#proto";
-import { executeSteps, type Failure, type ReadSpec, type Router, type StepOutcome } from "#router/routing";
+import { batchIdempotencyKey, type TxnOp, type TxnOpSuccess } from "#proto";
+import { executeOps, type Failure, type OpOutcome, type ReadSpec, type Router } from "#router/routing";
 import type { Clock } from "#runtime";
 import { Problem, problemFields } from "../api/problem.ts";
 import { overBudget } from "../request/body.ts";
@@ -9,7 +9,7 @@ import { idempotencyKey } from "../request/idempotency-key.ts";
 import { isObject } from "../request/operation-fields.ts";
 import { type Operation, readOperation, readOperationsRequest } from "../request/operations.ts";
 import type { Exchange } from "../server/exchange.ts";
-import { type NodeName, preconditionFailed, problemOf, ServedByMany } from "./failures.ts";
+import { type NodeName, problemOf, problemOfRejection, ServedByMany } from "./failures.ts";
 import { resultFields } from "./results.ts";
 import { KeyScheduler, readsMaxOf, type Task } from "./sequence.ts";
 
@@ -59,8 +59,8 @@ function listOf(value: unknown): readonly unknown[] {
   throw new Problem("bad_request", `a batch can have at most ${operationsMax} operations, not ${ops.length}`);
 }
 
-function hasLease(step: object | undefined): boolean {
-  return step !== undefined && "lease" in step;
+function hasLease(op: TxnOp | undefined): boolean {
+  return op?.kind === "put" && op.lease !== undefined;
 }
 
 interface BatchRequest {
@@ -98,21 +98,21 @@ class Batch {
       readsMax: readsMaxOf(options.limits()),
       // With an idempotency key each operation needs its own record, because a retry may find only some of them
       // applied. A put with a lease is a transaction of its own.
-      joins: (task, step) =>
+      joins: (task, op) =>
         request.id === undefined &&
         !task.isRead &&
-        step.kind !== "get" &&
-        !hasLease(step) &&
-        !hasLease(task.steps[0]),
+        op.kind !== "get" &&
+        !hasLease(op) &&
+        !hasLease(task.ops[0]),
       begin: (task) => this.#begin(task),
     });
   }
 
   start(): void {
     const { operations } = this.#request;
-    for (const [position, { step }] of operations.entries()) {
-      if (step instanceof Problem) this.#fail(position, step);
-      else this.#sequence.add(step, position);
+    for (const [position, { op }] of operations.entries()) {
+      if (op instanceof Problem) this.#fail(position, op);
+      else this.#sequence.add(op, position);
     }
     this.#sequence.startReady();
     if (operations.length === 0) this.#respond();
@@ -123,19 +123,19 @@ class Batch {
     const { router, clock } = this.#options;
     const { keyspace, id: batchId, freshness } = this.#request;
     const timeoutMs = Math.floor(this.#deadlineMs - clock.nowMs());
-    const { steps, slots } = task;
-    let open = steps.length;
-    const done = (outcome: StepOutcome, index: number): void => {
+    const { ops, slots } = task;
+    let open = ops.length;
+    const done = (outcome: OpOutcome, index: number): void => {
       this.#take(slots[index] ?? 0, outcome);
       open -= 1;
       if (open === 0) this.#sequence.finished(task);
     };
     const id = batchId === undefined ? undefined : batchIdempotencyKey(batchId, slots[0] ?? 0);
-    if (timeoutMs >= 1) executeSteps(router, { keyspace, steps, timeoutMs, id, freshness }, done);
-    else for (const index of steps.keys()) done(noTimeLeft, index);
+    if (timeoutMs >= 1) executeOps(router, { keyspace, ops, timeoutMs, id, freshness }, done);
+    else for (const index of ops.keys()) done(noTimeLeft, index);
   }
 
-  #take(index: number, outcome: StepOutcome): void {
+  #take(index: number, outcome: OpOutcome): void {
     // The results so far count as well, since they reach the socket only with the last one.
     if (outcome.kind === "found" && !this.#isDeferred)
       this.#isDeferred = !this.#request.exchange.admitRead(this.#readBytes + outcome.stored.value.length);
@@ -145,12 +145,12 @@ class Batch {
     }
     this.#served.add(outcome);
     if (outcome.kind === "failed") this.#failure ??= outcome;
-    if (outcome.kind === "precondition_failed") this.#fail(index, preconditionFailed(outcome.revision, ""));
+    if (outcome.kind === "rejected") this.#fail(index, problemOfRejection(outcome, ""));
     else if (outcome.kind === "failed") this.#fail(index, problemOf(outcome, ""));
     else this.#succeed(index, outcome);
   }
 
-  #succeed(index: number, result: TxnOpResult): void {
+  #succeed(index: number, result: TxnOpSuccess): void {
     const { exchange, format } = this.#request;
     const written = format.write(resultFields(result, format.bytes));
     if (result.kind === "found") {
@@ -196,7 +196,7 @@ class Batch {
 }
 
 /** The outcome of an operation whose predecessors on the same key used up the timeout. */
-const noTimeLeft: StepOutcome = {
+const noTimeLeft: OpOutcome = {
   kind: "failed",
   code: "unavailable",
   detail: "the timeout expired before this operation could start",

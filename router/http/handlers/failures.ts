@@ -1,8 +1,9 @@
-import type { NodeId } from "#proto";
+import type { NodeId, TxnOpRejection } from "#proto";
 import {
   Contributions,
   type Contributors,
   type Failure,
+  opFailureTexts,
   type RouteCache,
   type Served,
 } from "#router/routing";
@@ -75,6 +76,11 @@ export function preconditionFailed(revision: number, head: string): Problem {
     head: `${head}ETag: "${revision}"\r\n`,
     fields,
   });
+}
+
+export function problemOfRejection({ reason, revision }: TxnOpRejection, head: string): Problem {
+  if (reason === "precondition_failed") return preconditionFailed(revision, head);
+  return new Problem(reason, opFailureTexts[reason], { head, outcome: "not_applied" });
 }
 
 export function problemOf({ code, detail, outcome, retryAfterMs }: Failure, head: string): Problem {

@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished } from "vitest";
-import type { Code, TxnOp, TxnResult } from "#proto";
+import { type Code, emptyTxn, type TxnOp, type TxnOpFailure, type TxnOpResult, type TxnResult } from "#proto";
 import type { TxnOutcome } from "#router/routing";
-import { type HttpFixture, httpFixtures, ran, served } from "../testing/fixture.ts";
+import { type HttpFixture, httpFixtures, outcomeWith, served } from "../testing/fixture.ts";
 
 const createFixture = httpFixtures(onTestFinished);
 
@@ -12,21 +12,18 @@ const iso = "2023-11-14T22:13:20.000Z";
 /** @param response - the shard's result */
 function fixtureWith(response: TxnResult | TxnOutcome): HttpFixture {
   const fixture = createFixture();
-  fixture.onRun = () =>
-    response.kind === "ran" || (response.kind === "failed" && "code" in response)
-      ? response
-      : { kind: "ran", answer: response, replayed: false, ...served };
+  fixture.onRun = () => ("attempts" in response ? response : outcomeWith(response));
   return fixture;
 }
 
-function done(result: Extract<TxnResult, { kind: "series" }>["results"][number]): TxnResult {
-  return { kind: "series", results: [result] };
+function done(result: TxnOpResult): TxnResult {
+  return { kind: "applied", succeeded: true, results: [result] };
 }
 
 interface GoodRow {
   readonly request: string;
   readonly headers?: Record<string, string>;
-  readonly step: Partial<TxnOp>;
+  readonly op: Partial<TxnOp>;
   readonly response: TxnResult;
   readonly body: object;
 }
@@ -38,22 +35,22 @@ describe("single-key writes that are sent as a transaction", () => {
   it.each<GoodRow>([
     {
       request: "PUT /v1/kv/k?ttl=30s",
-      step: { kind: "put", value: Buffer.from("v"), contentType: "a/b", ttlMs: 30_000 },
+      op: { kind: "put", value: Buffer.from("v"), contentType: "a/b", lifetime: { kind: "for", ms: 30_000 } },
       response: put,
       body: { revision: 42 },
     },
     {
       request: "PUT /v1/ks/other/kv?key=k&ttl=2h&timeout=1s",
       headers: { "if-none-match": '"1", "2"' },
-      step: { kind: "put", ttlMs: 7_200_000, condition: { noneMatch: [1, 2] } },
+      op: { kind: "put", lifetime: { kind: "for", ms: 7_200_000 }, condition: { noneMatch: [1, 2] } },
       response: put,
       body: { revision: 42 },
     },
     {
       request: "PUT /v1/kv/k?keep_ttl=true",
       headers: { "if-match": '"41"' },
-      step: {
-        kind: "replace",
+      op: {
+        kind: "put",
         value: Buffer.from("v"),
         lifetime: { kind: "kept" },
         condition: { match: [41] },
@@ -63,31 +60,31 @@ describe("single-key writes that are sent as a transaction", () => {
     },
     {
       request: "POST /v1/kv/k?increment=-3",
-      step: { kind: "increment", key, by: -3 },
+      op: { kind: "increment", key, by: -3 },
       response: counted,
       body: { value: -3, revision: 42 },
     },
     {
       request: "POST /v1/kv/k?increment=9007199254740991&ttl=1d",
-      step: { kind: "increment", key, by: Number.MAX_SAFE_INTEGER, ttlMs: 86_400_000 },
+      op: { kind: "increment", key, by: Number.MAX_SAFE_INTEGER, ttlMs: 86_400_000 },
       response: done({ kind: "counted", value: 1, revision: 42, expiresMs: at }),
       body: { value: 1, revision: 42, expires: iso },
     },
     {
       request: "POST /v1/kv/k?touch=true&ttl=500ms",
-      step: { kind: "touch", key, ttlMs: 500 },
+      op: { kind: "touch", key, lifetime: { kind: "for", ms: 500 } },
       response: touched,
       body: { revision: 42, expires: iso },
     },
     {
       request: "POST /v1/kv/k?touch=true&ttl=1m",
       headers: { "if-match": '"42"' },
-      step: { kind: "touch", key, ttlMs: 60_000, condition: { match: [42] } },
+      op: { kind: "touch", key, lifetime: { kind: "for", ms: 60_000 }, condition: { match: [42] } },
       response: touched,
       body: { revision: 42, expires: iso },
     },
-  ])("$request", async ({ request, headers, step, response: answer, body }) => {
-    const fixture = fixtureWith(answer);
+  ])("$request", async ({ request, headers, op, response: result, body }) => {
+    const fixture = fixtureWith(result);
     const [method, url = ""] = request.split(" ") as ["PUT" | "POST", string];
     const payload = method === "PUT" ? { payload: "v" } : {};
     const type = method === "PUT" ? { "content-type": "a/b" } : {};
@@ -100,21 +97,21 @@ describe("single-key writes that are sent as a transaction", () => {
     expect(received.json()).toEqual(body);
     expect(received.headers).toMatchObject({ etag: '"42"', "kvorum-shard": "7", "kvorum-served-by": "n2" });
     expect(fixture.writes).toEqual([]);
-    const [intent] = fixture.programs;
-    expect(intent?.program).toMatchObject({ guards: [], otherwise: [], steps: [step] });
+    const [intent] = fixture.txns;
+    expect(intent?.txn).toMatchObject({ ...emptyTxn, then: [op], mode: "independent" });
     expect(intent).toMatchObject({
       keyspace: url.includes("other") ? "other" : "default",
       timeoutMs: url.includes("timeout=1s") ? 1_000 : 5_000,
     });
   });
 
-  it.each<{ reason: Extract<TxnResult, { kind: "failed" }>["reason"]; status: number; etag?: string }>([
+  it.each<{ reason: TxnOpFailure; status: number; etag?: string }>([
     { reason: "not_found", status: 404 },
     { reason: "not_a_number", status: 409 },
     { reason: "out_of_range", status: 409 },
     { reason: "precondition_failed", status: 412, etag: '"9"' },
   ])("$reason: $status, not applied", async ({ reason, status, etag }) => {
-    const fixture = fixtureWith(done({ kind: "refused", reason, revision: 9 }));
+    const fixture = fixtureWith(done({ kind: "rejected", reason, revision: 9 }));
     const url = "/v1/kv/k?increment=1";
     const received = await fixture.server.inject({ method: "POST", url, headers: { host: "localhost" } });
     expect(received.statusCode).toBe(status);
@@ -169,7 +166,7 @@ describe("single-key writes that are sent as a transaction", () => {
     });
     expect(received.statusCode).toBe(400);
     expect(received.json()).toMatchObject({ code: code ?? "bad_parameter", outcome: "not_applied" });
-    expect([...fixture.programs, ...fixture.writes]).toEqual([]);
+    expect([...fixture.txns, ...fixture.writes]).toEqual([]);
   });
 });
 
@@ -199,16 +196,16 @@ describe("a write with an Idempotency-Key", () => {
   ] as const)(
     "$method is sent as a transaction with that key, and gets the usual response",
     async ({ method, url, result, body }) => {
-      const fixture = fixtureWith({ kind: "ran", replayed: false, answer: done(result), ...served });
+      const fixture = fixtureWith({ replayed: false, ...done(result), ...served });
       fixture.onWrite = () => ({ kind: "put", revision: 42, ...served });
       if (method === "DELETE")
         fixture.onWrite = () => ({ kind: "deleted", deleted: true, revision: 42, ...served });
       const under = await send(fixture, method, url, '"a-1"');
       expect(under.json()).toEqual(body);
       expect(under.headers["idempotent-replay"]).toBeUndefined();
-      expect(fixture.programs[0]).toMatchObject({
+      expect(fixture.txns[0]).toMatchObject({
         id: "a-1",
-        program: { steps: [{ condition: { match: [5] } }] },
+        txn: { then: [{ condition: { match: [5] } }] },
       });
       expect(fixture.writes).toEqual([]);
       if (method === "POST") return;
@@ -226,7 +223,7 @@ describe("a write with an Idempotency-Key", () => {
 
   it("marks a replayed response, even a rejection", async () => {
     const fixture = fixtureWith(
-      ran(done({ kind: "refused", reason: "precondition_failed", revision: 9 }), true),
+      outcomeWith(done({ kind: "rejected", reason: "precondition_failed", revision: 9 }), true),
     );
     const replayed = await send(fixture, "PUT", "/v1/kv/k", "a");
     expect([replayed.statusCode, replayed.headers["idempotent-replay"]]).toEqual([412, "true"]);
@@ -248,6 +245,6 @@ describe("a write with an Idempotency-Key", () => {
     const fixture = fixtureWith(done({ kind: "put", revision: 1 }));
     const response = await send(fixture, "PUT", "/v1/kv/k", id);
     expect([response.statusCode, response.json().code]).toEqual([400, "bad_parameter"]);
-    expect(fixture.programs).toEqual([]);
+    expect(fixture.txns).toEqual([]);
   });
 });

@@ -1,5 +1,5 @@
-import { type Condition, noBytes, type TxnOp } from "#proto";
-import { executeSteps, type ReadOutcome, type Router, type StepOutcome } from "#router/routing";
+import { type Condition, lifetimeOf, noBytes, type TxnOp } from "#proto";
+import { executeOps, type OpOutcome, type ReadOutcome, type Router } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import { authorise } from "../auth/access.ts";
 import { jsonOfBytes } from "../request/byte-values.ts";
@@ -9,7 +9,7 @@ import { readLeaseId } from "../request/lease-id.ts";
 import { readWriteIdentity, sessionsOffer } from "../request/write-identity.ts";
 import { type Exchange, fieldValue } from "../server/exchange.ts";
 import { announcesBody } from "../server/linger.ts";
-import { type NodeName, preconditionFailed, problemOf, servedHead } from "./failures.ts";
+import { type NodeName, preconditionFailed, problemOf, problemOfRejection, servedHead } from "./failures.ts";
 import { resultFields } from "./results.ts";
 
 export interface KeyOptions {
@@ -52,21 +52,16 @@ export class KeyHandlers {
     const keepsTtl = query.take("keep_ttl") === true;
     if (lease !== undefined && (ttlMs !== undefined || keepsTtl))
       throw new Problem("bad_parameter", "lease cannot be combined with ttl or keep_ttl=true");
-    if (keepsTtl) {
-      if (ttlMs !== undefined)
-        throw new Problem("bad_parameter", "ttl cannot be combined with keep_ttl=true");
-      const step = { kind: "replace", key, value, contentType, lifetime: { kind: "kept" } } as const;
-      this.#execute(exchange, request, { ...step, ...conditionField(exchange) });
-      return;
-    }
+    if (keepsTtl && ttlMs !== undefined)
+      throw new Problem("bad_parameter", "ttl cannot be combined with keep_ttl=true");
     this.#execute(exchange, request, {
       kind: "put",
       key,
       value,
       contentType,
-      ...(ttlMs === undefined ? {} : { ttlMs }),
-      ...(lease === undefined ? {} : { lease: readLeaseId(lease, 'parameter "lease"') }),
-      ...conditionField(exchange),
+      lifetime: keepsTtl ? { kind: "kept" } : lifetimeOf(ttlMs),
+      lease: lease === undefined ? undefined : readLeaseId(lease, 'parameter "lease"'),
+      condition: parseWriteConditions(exchange.headers),
     });
   }
 
@@ -74,7 +69,11 @@ export class KeyHandlers {
     const request = readKeyed(exchange);
     const { grant, key } = request;
     authorise(grant, "write", key);
-    this.#execute(exchange, request, { kind: "delete", key, ...conditionField(exchange) });
+    this.#execute(exchange, request, {
+      kind: "delete",
+      key,
+      condition: parseWriteConditions(exchange.headers),
+    });
   }
 
   #post(exchange: Exchange): void {
@@ -86,15 +85,15 @@ export class KeyHandlers {
     this.#execute(exchange, request, readChange(request, exchange));
   }
 
-  #execute(exchange: Exchange, { keyspace, query, timeoutMs }: KeyedRequest, step: TxnOp): void {
+  #execute(exchange: Exchange, { keyspace, query, timeoutMs }: KeyedRequest, op: TxnOp): void {
     const { router } = this.#options;
     const { id, client } = readWriteIdentity(exchange, query);
-    executeSteps(router, { keyspace, steps: [step], timeoutMs, id, client }, (outcome) =>
+    executeOps(router, { keyspace, ops: [op], timeoutMs, id, client }, (outcome) =>
       this.#respondToWrite(exchange, outcome, sessionsOffer(id, router)),
     );
   }
 
-  #respondToWrite(exchange: Exchange, outcome: StepOutcome, offer: string): void {
+  #respondToWrite(exchange: Exchange, outcome: OpOutcome, offer: string): void {
     const head = servedHead(outcome, this.#options.nodeName) + offer;
     switch (outcome.kind) {
       case "put": {
@@ -107,8 +106,8 @@ export class KeyHandlers {
         exchange.respond(200, head + jsonHead, `{"deleted":${deleted},"revision":${revision}}`);
         return;
       }
-      case "precondition_failed":
-        exchange.fail(preconditionFailed(outcome.revision, head));
+      case "rejected":
+        exchange.fail(problemOfRejection(outcome, head));
         return;
       case "failed":
         exchange.fail(problemOf(outcome, head));
@@ -165,16 +164,11 @@ function readChange({ key, query }: KeyedRequest, exchange: Exchange): TxnOp {
   if ((by !== undefined) === touches) {
     throw new Problem("bad_parameter", "a POST to a key needs either increment=N or touch=true&ttl=…");
   }
-  const { condition } = conditionField(exchange);
+  const condition = parseWriteConditions(exchange.headers);
   if (by !== undefined) {
     if (condition !== undefined) throw new Problem("bad_request", "an increment cannot have a condition");
-    return { kind: "increment", key, by, ...(ttlMs === undefined ? {} : { ttlMs }) };
+    return { kind: "increment", key, by, ttlMs };
   }
   if (ttlMs === undefined) throw new Problem("bad_parameter", 'parameter "ttl": required with touch=true');
-  return { kind: "touch", key, ttlMs, ...(condition === undefined ? {} : { condition }) };
-}
-
-function conditionField({ headers }: Exchange): { condition?: Condition } {
-  const condition = parseWriteConditions(headers);
-  return condition === undefined ? {} : { condition };
+  return { kind: "touch", key, lifetime: { kind: "for", ms: ttlMs }, condition };
 }

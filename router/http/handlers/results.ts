@@ -1,11 +1,11 @@
-import type { StoredValue, TxnOpResult } from "#proto";
+import type { StoredValue, TxnOpSuccess } from "#proto";
 
 /**
  * The result of an operation, with the field names of the API.
  * @param bytes - encodes a value for the response's format
  */
 export function resultFields(
-  result: TxnOpResult,
+  result: TxnOpSuccess,
   bytes: (value: Uint8Array) => unknown,
 ): Readonly<Record<string, unknown>> {
   switch (result.kind) {

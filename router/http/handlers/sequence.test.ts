@@ -3,16 +3,16 @@ import { expect, it } from "vitest";
 import type { TxnOp } from "#proto";
 import { KeyScheduler, type Task } from "./sequence.ts";
 
-const step: fc.Arbitrary<TxnOp> = fc.record({
+const op: fc.Arbitrary<TxnOp> = fc.record({
   kind: fc.constantFrom("get" as const, "delete" as const),
   key: fc.constantFrom(..."abcd").map((name) => Buffer.from(name)),
 });
-const steps = fc.array(fc.option(step, { nil: undefined }), { maxLength: 40 });
+const ops = fc.array(fc.option(op, { nil: undefined }), { maxLength: 40 });
 
 it("runs every step once, in order per key, and within the limit on concurrent reads", () => {
   fc.assert(
     fc.property(
-      steps,
+      ops,
       fc.boolean(),
       fc.integer({ min: 1, max: 4 }),
       fc.infiniteStream(fc.nat()),
@@ -28,7 +28,7 @@ it("runs every step once, in order per key, and within the limit on concurrent r
         };
         const begin = (task: Task<number>): void => {
           const [first = 0] = task.slots;
-          expect(task.steps).toEqual(task.slots.map((place) => all[place]));
+          expect(task.ops).toEqual(task.slots.map((place) => all[place]));
           expect(new Set(task.slots.map(keyOf)).size).toBe(1);
           if (!joins || task.isRead) expect(task.slots).toHaveLength(1);
           expect(open.some(({ slots }) => keyOf(slots[0]!) === keyOf(first))).toBe(false);
@@ -44,7 +44,7 @@ it("runs every step once, in order per key, and within the limit on concurrent r
         });
         for (const [place, one] of all.entries()) {
           if (one !== undefined) sequence.add(one, place);
-          // More steps may be added while others are in flight.
+          // More operations may be added while others are in flight.
           if (choose(4) === 0) sequence.startReady();
         }
         sequence.startReady();
@@ -60,7 +60,7 @@ it("runs every step once, in order per key, and within the limit on concurrent r
   );
 });
 
-it("many steps on one key that fail synchronously do not overflow the stack", () => {
+it("many operations on one key that fail synchronously do not overflow the stack", () => {
   const count = 100_000;
   let begun = 0;
   const sequence: KeyScheduler<number> = new KeyScheduler<number>({

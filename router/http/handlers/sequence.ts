@@ -7,10 +7,10 @@ const openMax = 1_000;
 /** The unit of scheduling: consecutive operations on one key, or a job that needs exclusive access to several keys. */
 export class Task<Slot> {
   readonly names: readonly string[];
-  readonly steps: TxnOp[] = [];
+  readonly ops: TxnOp[] = [];
   /** For each operation, the caller's slot for its outcome. */
   readonly slots: Slot[] = [];
-  /** How many steps are gets. */
+  /** How many operations are gets. */
   reads = 0;
   isStarted = false;
   /** The number of unfinished earlier tasks on the same keys. */
@@ -22,13 +22,13 @@ export class Task<Slot> {
   }
 
   get isRead(): boolean {
-    return this.reads > 0 && this.reads === this.steps.length;
+    return this.reads > 0 && this.reads === this.ops.length;
   }
 
-  take(step: TxnOp, slot: Slot): void {
-    this.steps.push(step);
+  take(op: TxnOp, slot: Slot): void {
+    this.ops.push(op);
     this.slots.push(slot);
-    if (step.kind === "get") this.reads += 1;
+    if (op.kind === "get") this.reads += 1;
   }
 }
 
@@ -40,8 +40,8 @@ export function readsMaxOf({ maxValueBytes, maxInflightBytes }: HttpLimits): num
 export interface KeySchedulerOptions<Slot> {
   /** Limits concurrent reads, because the sizes of their values are not known in advance (R41). */
   readonly readsMax: number;
-  /** Whether `step` may be added to `task`, which is the last task on its key and has not started. */
-  joins(task: Task<Slot>, step: TxnOp): boolean;
+  /** Whether `op` may be added to `task`, which is the last task on its key and has not started. */
+  joins(task: Task<Slot>, op: TxnOp): boolean;
   /** Starts a task. The callee must call `finished` for it, and may do so synchronously. */
   begin(task: Task<Slot>): void;
 }
@@ -69,15 +69,15 @@ export class KeyScheduler<Slot> {
   }
 
   /** Queues an operation. Nothing starts before the next call of `startReady`. */
-  add(step: TxnOp, slot: Slot): void {
-    const name = latin1Of(step.key);
+  add(op: TxnOp, slot: Slot): void {
+    const name = latin1Of(op.key);
     const last = this.#lastOf.get(name);
-    if (last !== undefined && !last.isStarted && last.steps.length > 0 && this.#options.joins(last, step)) {
-      last.take(step, slot);
+    if (last !== undefined && !last.isStarted && last.ops.length > 0 && this.#options.joins(last, op)) {
+      last.take(op, slot);
       return;
     }
     const task = new Task<Slot>([name]);
-    task.take(step, slot);
+    task.take(op, slot);
     this.#enter(task);
   }
 

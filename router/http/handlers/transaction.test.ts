@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished } from "vitest";
-import type { Txn, TxnResult } from "#proto";
+import { emptyTxn, type Txn, type TxnResult } from "#proto";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
-import { type HttpFixture, httpFixtures, ran, served } from "../testing/fixture.ts";
+import { type HttpFixture, httpFixtures, outcomeWith, served } from "../testing/fixture.ts";
 
 const createFixture = httpFixtures(onTestFinished);
 
@@ -17,7 +17,11 @@ describe("a transaction", () => {
   it("is sent as one transaction, and returns its results", async () => {
     const fixture = createFixture();
     fixture.onRun = () =>
-      ran({ kind: "done", succeeded: false, results: [{ kind: "put", revision: 5 }, { kind: "absent" }] });
+      outcomeWith({
+        kind: "applied",
+        succeeded: false,
+        results: [{ kind: "put", revision: 5 }, { kind: "absent" }],
+      });
     const response = await post(
       fixture,
       {
@@ -38,14 +42,15 @@ describe("a transaction", () => {
       results: [{ revision: 5 }, { value: null, revision: 0 }],
     });
     expect(response.headers).toMatchObject({ "kvorum-shard": "7", "kvorum-served-by": "n2" });
-    const program: Txn = {
-      guards: [
+    const txn: Txn = {
+      ...emptyTxn,
+      if: [
         { kind: "revision", key, revision: 0 },
         { kind: "value", key, value: Buffer.from("v") },
         { kind: "exists", key, exists: false },
       ],
-      steps: [{ kind: "get", key }],
-      otherwise: [
+      then: [{ kind: "get", key }],
+      else: [
         {
           kind: "put",
           key,
@@ -56,62 +61,89 @@ describe("a transaction", () => {
         { kind: "get", key },
       ],
     };
-    expect(fixture.programs).toEqual([{ keyspace: "other", timeoutMs: 3_000, program }]);
+    expect(fixture.txns).toEqual([{ keyspace: "other", timeoutMs: 3_000, txn }]);
   });
 
-  type Failed = Extract<TxnResult, { kind: "failed" }>;
-  it.each<{ answer: Failed; status: number; detail: string }>([
+  type Aborted = Extract<TxnResult, { kind: "aborted" }>;
+  it.each<{ result: Aborted; status: number; detail: string }>([
     {
-      answer: { kind: "failed", succeeded: true, step: 2, reason: "precondition_failed", revision: 9 },
+      result: {
+        kind: "aborted",
+        succeeded: true,
+        index: 2,
+        rejection: { kind: "rejected", reason: "precondition_failed", revision: 9 },
+      },
       status: 412,
       detail: "then[2]",
     },
     {
-      answer: { kind: "failed", succeeded: false, step: 0, reason: "not_a_number", revision: 1 },
+      result: {
+        kind: "aborted",
+        succeeded: false,
+        index: 0,
+        rejection: { kind: "rejected", reason: "not_a_number", revision: 1 },
+      },
       status: 409,
       detail: "else[0]",
     },
     {
-      answer: { kind: "failed", succeeded: true, step: 1, reason: "out_of_range", revision: 1 },
+      result: {
+        kind: "aborted",
+        succeeded: true,
+        index: 1,
+        rejection: { kind: "rejected", reason: "out_of_range", revision: 1 },
+      },
       status: 409,
       detail: "then[1]",
     },
     {
-      answer: { kind: "failed", succeeded: true, step: 0, reason: "not_found", revision: 0 },
+      result: {
+        kind: "aborted",
+        succeeded: true,
+        index: 0,
+        rejection: { kind: "rejected", reason: "not_found", revision: 0 },
+      },
       status: 404,
       detail: "then[0]",
     },
     {
-      answer: { kind: "failed", succeeded: true, step: 3, reason: "request_too_large", revision: 1 },
+      result: {
+        kind: "aborted",
+        succeeded: true,
+        index: 3,
+        rejection: { kind: "rejected", reason: "request_too_large", revision: 1 },
+      },
       status: 413,
       detail: "then[3]",
     },
   ])(
-    "one failed operation fails the whole transaction: $answer.reason",
-    async ({ answer, status, detail }) => {
+    "one failed operation fails the whole transaction: $result.rejection.reason",
+    async ({ result, status, detail }) => {
       const fixture = createFixture();
-      fixture.onRun = () => ({ kind: "ran", replayed: false, answer, ...served });
+      fixture.onRun = () => ({ replayed: false, ...result, ...served });
       const response = await post(fixture, { then: [{ get: { key: "k" } }] });
       expect(response.json()).toMatchObject({
         status,
-        code: answer.reason,
-        op: answer.step,
-        succeeded: answer.succeeded,
+        code: result.rejection.reason,
+        op: result.index,
+        succeeded: result.succeeded,
         outcome: "not_applied",
         detail: expect.stringContaining(detail),
       });
       expect(response.statusCode).toBe(status);
-      expect(response.json().revision).toBe(answer.reason === "precondition_failed" ? 9 : undefined);
+      expect(response.json().revision).toBe(
+        result.rejection.reason === "precondition_failed" ? 9 : undefined,
+      );
     },
   );
 
   it("is sent with its Idempotency-Key, and marks a replay", async () => {
     const fixture = createFixture();
-    const answer = { kind: "done", succeeded: true, results: [] } as const;
-    fixture.onRun = () => ({ kind: "ran", replayed: true, answer, ...served });
+    const result = { kind: "applied", succeeded: true, results: [] } as const;
+    fixture.onRun = () => ({ replayed: true, ...result, ...served });
     const response = await post(fixture, { then: [{ get: { key: "k" } }] }, { "idempotency-key": "a" });
     expect([response.statusCode, response.headers["idempotent-replay"]]).toEqual([200, "true"]);
-    expect(fixture.programs[0]?.id).toBe("a");
+    expect(fixture.txns[0]?.id).toBe("a");
   });
 
   it("keys in several shards: the router's error is returned", async () => {
@@ -172,7 +204,7 @@ describe("a transaction", () => {
   ])("$name: $code, nothing is sent", async ({ body, code, op }) => {
     const fixture = createFixture();
     const response = await post(fixture, JSON.stringify(body));
-    expect([response.statusCode, fixture.programs]).toEqual([400, []]);
+    expect([response.statusCode, fixture.txns]).toEqual([400, []]);
     expect(response.json()).toMatchObject({ code, outcome: "not_applied" });
     expect(response.json().op).toBe(op);
   });
@@ -192,13 +224,13 @@ describe("a transaction", () => {
       tokens: parseTokenFile("reader read\nwriter write u/\n") as TokenRule[],
     });
     const response = await post(fixture, body, { authorization: `Bearer ${token}` });
-    expect([response.statusCode, fixture.programs.length]).toEqual([status, status === 200 ? 1 : 0]);
+    expect([response.statusCode, fixture.txns.length]).toEqual([status, status === 200 ? 1 : 0]);
   });
 
   it("an oversized value is rejected before anything is sent", async () => {
     const fixture = createFixture();
     const body = { then: [get, { put: { key: "k", value: "x".repeat(2 ** 20 + 1) } }] };
     expect((await post(fixture, body)).json()).toMatchObject({ status: 413, code: "value_too_large", op: 1 });
-    expect(fixture.programs).toEqual([]);
+    expect(fixture.txns).toEqual([]);
   });
 });

@@ -1,5 +1,5 @@
 import type { TxnResult } from "#proto";
-import { type Router, stepFailureTexts, type TxnOutcome } from "#router/routing";
+import { opFailureTexts, type Router, type TxnOutcome } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import type { Format } from "../request/formats.ts";
 import { readOperationsRequest } from "../request/operations.ts";
@@ -31,39 +31,34 @@ export class TransactionHandler {
       body,
       maxValueBytes,
     );
-    const program = readTransaction(parse(), rules, exchange.grant);
+    const txn = readTransaction(parse(), rules, exchange.grant);
     const { router } = this.#options;
     const identity = readWriteIdentity(exchange, query);
-    router.execute({ keyspace, program, timeoutMs, ...identity }, (outcome) =>
+    router.execute({ keyspace, txn, timeoutMs, ...identity }, (outcome) =>
       this.#respond(exchange, format, outcome, sessionsOffer(identity.id, router)),
     );
   }
 
   #respond(exchange: Exchange, format: Format, outcome: TxnOutcome, offer: string): void {
     const head = servedHead(outcome, this.#options.nodeName) + offer;
-    if (outcome.kind === "failed") {
-      exchange.fail(problemOf(outcome, head));
-      return;
-    }
-    const { answer } = outcome;
-    if (answer.kind !== "done") {
-      exchange.fail(problemOfResult(answer, head));
-      return;
-    }
-    const { succeeded } = answer;
-    const results = answer.results.map((result) => resultFields(result, format.bytes));
+    if (outcome.kind === "failed") return exchange.fail(problemOf(outcome, head));
+    if (outcome.kind === "aborted") return exchange.fail(problemOfAbort(outcome, head));
+    if (!outcome.results.every((result) => result.kind !== "rejected"))
+      return exchange.fail(
+        new Problem("internal", "the shard did not apply the transaction atomically", { head }),
+      );
+    const { succeeded } = outcome;
+    const results = outcome.results.map((result) => resultFields(result, format.bytes));
     exchange.respond(200, `${head}Content-Type: ${format.type}\r\n`, format.write({ succeeded, results }));
   }
 }
 
-function problemOfResult(result: Exclude<TxnResult, { kind: "done" }>, head: string): Problem {
-  if (result.kind === "series")
-    return new Problem("internal", "the shard did not apply the transaction atomically", { head });
-  const { step, reason, revision, succeeded } = result;
-  const where = `${succeeded ? "then" : "else"}[${step}]`;
+function problemOfAbort(
+  { succeeded, index, rejection }: TxnResult & { kind: "aborted" },
+  head: string,
+): Problem {
+  const { reason, revision } = rejection;
+  const detail = `${succeeded ? "then" : "else"}[${index}]: ${opFailureTexts[reason]}`;
   const present = reason === "precondition_failed" ? { revision } : {};
-  return new Problem(reason, `${where}: ${stepFailureTexts[reason]}`, {
-    head,
-    fields: { op: step, succeeded, ...present },
-  });
+  return new Problem(reason, detail, { head, fields: { op: index, succeeded, ...present } });
 }

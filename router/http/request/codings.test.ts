@@ -10,7 +10,7 @@ async function send(line: string, header: string, body: string) {
   const response = await rawRequest(port, head + body);
   return {
     ...response,
-    calls: fixture.writes.length + fixture.programs.length + fixture.adminRequests.length,
+    calls: fixture.writes.length + fixture.txns.length + fixture.adminRequests.length,
   };
 }
 

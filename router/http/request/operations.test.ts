@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { Code, TxnOp, TxnOpResult } from "#proto";
+import type { Code, TxnOp, TxnOpSuccess } from "#proto";
 import { Problem } from "../api/problem.ts";
 import { fullGrant, type Grant } from "../auth/access.ts";
 import { resultFields } from "../handlers/results.ts";
@@ -26,7 +26,14 @@ describe("parsing an operation", () => {
           if_revision: 0,
         },
       },
-      to: { kind: "put", key, value, contentType: "a/b", ttlMs: 2_000, condition: { match: [0] } },
+      to: {
+        kind: "put",
+        key,
+        value,
+        contentType: "a/b",
+        lifetime: { kind: "for", ms: 2_000 },
+        condition: { match: [0] },
+      },
     },
     { from: { get: { key: "é" } }, to: { kind: "get", key: Buffer.from([0xc3, 0xa9]) } },
     { from: { get: { key: new Uint8Array([0xff]) } }, to: { kind: "get", key: new Uint8Array([0xff]) } },
@@ -40,9 +47,12 @@ describe("parsing an operation", () => {
       from: { increment: { key: "k", by: 1, ttl: "1d" } },
       to: { kind: "increment", key, by: 1, ttlMs: 86_400_000 },
     },
-    { from: { touch: { key: "k", ttl: "5ms" } }, to: { kind: "touch", key, ttlMs: 5 } },
+    {
+      from: { touch: { key: "k", ttl: "5ms" } },
+      to: { kind: "touch", key, lifetime: { kind: "for", ms: 5 } },
+    },
   ])("$from", ({ from, to }) => {
-    expect(readOperation(from, "it", rules)).toEqual({ name: to.kind, step: to });
+    expect(readOperation(from, "it", rules)).toEqual({ name: to.kind, op: to });
   });
 
   const long = "x".repeat(4_097);
@@ -81,9 +91,9 @@ describe("parsing an operation", () => {
     { from: { increment: { key: "k", by: 1.5 } }, code: "bad_parameter", detail: '"by"' },
     { from: { touch: { key: "k" } }, code: "bad_parameter", detail: '"ttl"' },
   ])("invalid fields: $code $detail", ({ from, code, detail = "" }) => {
-    const { step } = readOperation(from, "it", rules);
-    expect(step).toBeInstanceOf(Problem);
-    expect(step).toMatchObject({ code, message: expect.stringContaining(detail) });
+    const { op } = readOperation(from, "it", rules);
+    expect(op).toBeInstanceOf(Problem);
+    expect(op).toMatchObject({ code, message: expect.stringContaining(detail) });
   });
 
   it.each([
@@ -111,16 +121,16 @@ describe("parsing an operation", () => {
       { increment: { key: "k", by: 1 } },
       { touch: { key: "k", ttl: "1s" } },
     ].map((operation) => readOperation(operation, "it", { ...rules, grant }));
-    const allowed = all.filter(({ step }) => !(step instanceof Problem)).map(({ name }) => name);
+    const allowed = all.filter(({ op }) => !(op instanceof Problem)).map(({ name }) => name);
     expect(allowed).toEqual(good);
-    for (const { step } of all) if (step instanceof Problem) expect(step.code).toBe("forbidden");
+    for (const { op } of all) if (op instanceof Problem) expect(op.code).toBe("forbidden");
   });
 });
 
 describe("the result of an operation", () => {
   const expiresMs = 1_700_000_000_000;
   const expires = "2023-11-14T22:13:20.000Z";
-  it.each<{ result: TxnOpResult; want: object }>([
+  it.each<{ result: TxnOpSuccess; want: object }>([
     { result: { kind: "put", revision: 5 }, want: { revision: 5 } },
     { result: { kind: "absent" }, want: { value: null, revision: 0 } },
     {

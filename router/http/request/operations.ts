@@ -1,4 +1,11 @@
-import { apiSchemas, type Condition, contentTypeBytesMax, type TxnOp } from "#proto";
+import {
+  apiSchemas,
+  type Condition,
+  contentTypeBytesMax,
+  type Lifetime,
+  lifetimeOf,
+  type TxnOp,
+} from "#proto";
 import { Problem } from "../api/problem.ts";
 import { authorise, type Grant } from "../auth/access.ts";
 import type { Exchange } from "../server/exchange.ts";
@@ -51,7 +58,7 @@ export function readOperationsRequest(
 export interface Operation {
   readonly name: OperationName;
   /** A `Problem` if the kind of operation is known but its fields are invalid or not allowed. */
-  readonly step: TxnOp | Problem;
+  readonly op: TxnOp | Problem;
 }
 
 /**
@@ -70,14 +77,12 @@ export function readOperation(
     throw new Problem("bad_request", `${where} must be an object with one of ${known}`);
   }
   try {
-    const step = stepOf(
-      name,
-      new OperationFields(value[name], (inTransaction ? transactionFields : batchFields)[name] ?? []),
-    );
-    checkStep(step, rules);
-    return { name, step };
+    const allowed = (inTransaction ? transactionFields : batchFields)[name] ?? [];
+    const op = opOf(name, new OperationFields(value[name], allowed));
+    checkOp(op, rules);
+    return { name, op };
   } catch (error) {
-    if (error instanceof Problem) return { name, step: error };
+    if (error instanceof Problem) return { name, op: error };
     throw error;
   }
 }
@@ -87,7 +92,7 @@ function isOperationName(name: string): name is OperationName {
 }
 
 /** @throws Problem */
-function stepOf(kind: OperationName, fields: OperationFields): TxnOp {
+function opOf(kind: OperationName, fields: OperationFields): TxnOp {
   const key = fields.key();
   switch (kind) {
     case "put": {
@@ -95,61 +100,46 @@ function stepOf(kind: OperationName, fields: OperationFields): TxnOp {
       const contentType = fields.has("content_type")
         ? fields.contentType(contentTypeBytesMax)
         : defaultContentType;
-      if (keepsTtl(fields))
-        return {
-          kind: "replace",
-          key,
-          value,
-          contentType,
-          lifetime: { kind: "kept" },
-          ...conditionField(fields),
-        };
-      return {
-        kind,
-        key,
-        value,
-        contentType,
-        ...ttlField(fields),
-        ...leaseField(fields),
-        ...conditionField(fields),
-      };
+      const lifetime = readLifetime(fields);
+      const lease = readLease(fields);
+      return { kind, key, value, contentType, lifetime, lease, condition: readCondition(fields) };
     }
     case "get":
       return { kind, key };
     case "delete":
-      return { kind, key, ...conditionField(fields) };
+      return { kind, key, condition: readCondition(fields) };
     case "increment":
-      return { kind, key, by: fields.integer("by", Number.MIN_SAFE_INTEGER), ...ttlField(fields) };
+      return { kind, key, by: fields.integer("by", Number.MIN_SAFE_INTEGER), ttlMs: readTtl(fields) };
     default:
-      return { kind, key, ttlMs: fields.ttlMs() };
+      return { kind, key, lifetime: { kind: "for", ms: fields.ttlMs() } };
   }
 }
 
-function keepsTtl(fields: OperationFields): boolean {
-  if (!fields.has("keep_ttl") || !fields.boolean("keep_ttl")) return false;
-  if (!fields.has("ttl") && !fields.has("lease")) return true;
+function readLifetime(fields: OperationFields): Lifetime | undefined {
+  if (!fields.has("keep_ttl") || !fields.boolean("keep_ttl")) return lifetimeOf(readTtl(fields));
+  if (!fields.has("ttl") && !fields.has("lease")) return { kind: "kept" };
   throw new Problem("bad_parameter", 'field "keep_ttl": cannot be combined with "ttl" or "lease"');
 }
 
-function ttlField(fields: OperationFields): { ttlMs?: number } {
-  return fields.has("ttl") ? { ttlMs: fields.ttlMs() } : {};
+function readTtl(fields: OperationFields): number | undefined {
+  return fields.has("ttl") ? fields.ttlMs() : undefined;
 }
 
-function leaseField(fields: OperationFields): { lease?: string } {
-  if (!fields.has("lease")) return {};
+function readLease(fields: OperationFields): string | undefined {
+  if (!fields.has("lease")) return undefined;
   if (fields.has("ttl")) throw new Problem("bad_parameter", 'field "lease": cannot be combined with "ttl"');
-  return { lease: fields.lease() };
+  return fields.lease();
 }
 
 /** `if_revision: 0` requires the key to be absent. */
-function conditionField(fields: OperationFields): { condition?: Condition } {
-  return fields.has("if_revision") ? { condition: { match: [fields.integer("if_revision")] } } : {};
+function readCondition(fields: OperationFields): Condition | undefined {
+  return fields.has("if_revision") ? { match: [fields.integer("if_revision")] } : undefined;
 }
 
 /** Checks that the grant allows the operation and that its value is within the size limit. @throws Problem */
-export function checkStep(step: TxnOp, { grant, valueBytesMax }: OperationRules): void {
-  authorise(grant, step.kind === "get" ? "read" : "write", step.key);
-  if ((step.kind === "put" || step.kind === "replace") && step.value.length > valueBytesMax) {
+export function checkOp(op: TxnOp, { grant, valueBytesMax }: OperationRules): void {
+  authorise(grant, op.kind === "get" ? "read" : "write", op.key);
+  if (op.kind === "put" && op.value.length > valueBytesMax) {
     throw new Problem("value_too_large", `a value can have at most ${valueBytesMax} bytes`);
   }
 }

@@ -245,7 +245,7 @@ describe("token files", () => {
 });
 
 describe("Host and Origin", () => {
-  const guard = new OriginGuard({
+  const condition = new OriginGuard({
     hosts: ["kv.example", "10.0.0.5:7401", "[2001:DB8:0::1]", "2001:db8::0:2", "[2001:db8:0::3]:7401"],
     corsOrigins: ["https://app.example/"],
   });
@@ -273,7 +273,8 @@ describe("Host and Origin", () => {
     { host: "localhost.evil.example", code: "forbidden" },
     { host: "", code: "forbidden" },
   ])("Host $host: $code", ({ host, code }) => {
-    for (let i = 0; i < 2; i++) expect(codeOf(() => guard.checkHost(host, "::ffff:192.168.1.2"))).toBe(code);
+    for (let i = 0; i < 2; i++)
+      expect(codeOf(() => condition.checkHost(host, "::ffff:192.168.1.2"))).toBe(code);
   });
 
   it.each([
@@ -283,6 +284,6 @@ describe("Host and Origin", () => {
     { origin: "https://app.example.evil", code: "forbidden" },
     { origin: "null", code: "forbidden" },
   ])("Origin $origin: $code", ({ origin, code }) => {
-    expect(codeOf(() => guard.checkOrigin(origin, "localhost:7401"))).toBe(code);
+    expect(codeOf(() => condition.checkOrigin(origin, "localhost:7401"))).toBe(code);
   });
 });

@@ -1,4 +1,5 @@
 import { expect, it } from "vitest";
+import { emptyTxn } from "#proto";
 import { fullGrant, type Grant, grantWithin } from "../auth/access.ts";
 import { readOperation } from "./operations.ts";
 import { readTransaction } from "./transaction.ts";
@@ -16,10 +17,11 @@ it("reads keyspaces and ranges", () => {
     else: [{ get: { keyspace: "c", key: "k" } }],
   };
   expect(read(body)).toEqual({
-    guards: [{ kind: "exists", keyspace: "b", key: bytes("k"), exists: true }],
+    ...emptyTxn,
+    if: [{ kind: "exists", keyspace: "b", key: bytes("k"), exists: true }],
     counts: [{ keyspace: "a", start: bytes("p/"), end: bytes("p0"), count: 2 }],
-    steps: [],
-    otherwise: [{ kind: "get", keyspace: "c", key: bytes("k") }],
+
+    else: [{ kind: "get", keyspace: "c", key: bytes("k") }],
   });
 });
 
@@ -54,9 +56,9 @@ it("a restricted token may name its own keyspace and count its own prefix", () =
 });
 
 it("an operation of a batch cannot name a keyspace", () => {
-  const { step } = readOperation({ get: { keyspace: "a", key: "k" } }, "", {
+  const { op } = readOperation({ get: { keyspace: "a", key: "k" } }, "", {
     grant: fullGrant,
     valueBytesMax: 1,
   });
-  expect(step).toMatchObject({ code: "bad_parameter" });
+  expect(op).toMatchObject({ code: "bad_parameter" });
 });

@@ -1,5 +1,5 @@
-import { isName, keyBytesMax, type TxnCompare, type TxnOp, txnOpsMax } from "#proto";
-import { type InKeyspace, leaseGuard, type RangeCount, type TxnRequest } from "#router/routing";
+import { emptyTxn, isName, keyBytesMax, type TxnCompare, type TxnOp, txnOpsMax } from "#proto";
+import { type InKeyspace, leaseCondition, type RangeCount, type TxnRequest } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import { authorise, authoriseRange, type Grant, grantWithin } from "../auth/access.ts";
 import { textIn } from "./byte-values.ts";
@@ -21,11 +21,11 @@ const countFields = ["prefix", "start", "end", "count", "keyspace"];
 export function readTransaction(value: unknown, rules: OperationRules, grant: Grant): TxnRequest {
   if (!isObject(value) || !Object.keys(value).every((name) => parts.includes(name)))
     throw new Problem("bad_request", 'the body must be {"if":[…],"then":[…],"else":[…]}');
-  const [conditions = [], steps = [], otherwise = []] = parts.map((name) => listIn(value, name));
+  const [conditions = [], thenOps = [], elseOps = []] = parts.map((name) => listIn(value, name));
   // Some languages encode an empty list as null. With an `else`, conditions were meant.
-  if (value["if"] === null && otherwise.length > 0)
+  if (value["if"] === null && elseOps.length > 0)
     throw new Problem("bad_request", "if must be an array in a transaction with else");
-  const length = conditions.length + steps.length + otherwise.length;
+  const length = conditions.length + thenOps.length + elseOps.length;
   if (length === 0 || length > txnOpsMax) {
     throw new Problem(
       "bad_request",
@@ -37,13 +37,13 @@ export function readTransaction(value: unknown, rules: OperationRules, grant: Gr
     if (keyspace === undefined) return read(rules);
     return { ...read({ ...rules, grant: grantWithin(grant, keyspace) }), keyspace };
   };
-  const guards: InKeyspace<TxnCompare>[] = [];
+  const compares: InKeyspace<TxnCompare>[] = [];
   const counts: InKeyspace<RangeCount>[] = [];
   for (const [i, condition] of conditions.entries()) {
     within("if", i, () =>
       isCount(condition)
         ? counts.push(located(condition, (own) => readCount(condition, own)))
-        : guards.push(
+        : compares.push(
             readLeaseCondition(condition) ?? located(condition, (own) => readCompare(condition, own)),
           ),
     );
@@ -51,10 +51,10 @@ export function readTransaction(value: unknown, rules: OperationRules, grant: Gr
   const branch = (name: string, ops: readonly unknown[]): InKeyspace<TxnOp>[] =>
     ops.map((op, i) =>
       within(name, i, () =>
-        located(isObject(op) ? Object.values(op)[0] : undefined, (own) => readStep(op, own)),
+        located(isObject(op) ? Object.values(op)[0] : undefined, (own) => readOp(op, own)),
       ),
     );
-  const txn = { guards, steps: branch("then", steps), otherwise: branch("else", otherwise) };
+  const txn = { ...emptyTxn, if: compares, then: branch("then", thenOps), else: branch("else", elseOps) };
   return counts.length === 0 ? txn : { ...txn, counts };
 }
 
@@ -86,10 +86,10 @@ function keyspaceIn(fields: unknown): string | undefined {
 }
 
 /** @throws Problem */
-function readStep(value: unknown, rules: OperationRules): TxnOp {
-  const { step } = readOperation(value, "an operation", rules, true);
-  if (step instanceof Problem) throw step;
-  return step;
+function readOp(value: unknown, rules: OperationRules): TxnOp {
+  const { op } = readOperation(value, "an operation", rules, true);
+  if (op instanceof Problem) throw op;
+  return op;
 }
 
 /** @throws Problem */
@@ -113,7 +113,7 @@ function readCompare(value: unknown, { grant }: OperationRules): TxnCompare {
 /** Needs no access to any key: the lease's id is the permission. @returns undefined for another kind of condition */
 function readLeaseCondition(condition: unknown): InKeyspace<TxnCompare> | undefined {
   if (!isObject(condition) || !("lease" in condition)) return undefined;
-  return leaseGuard(new OperationFields(condition, ["lease"]).lease());
+  return leaseCondition(new OperationFields(condition, ["lease"]).lease());
 }
 
 function isCount(condition: unknown): boolean {

@@ -84,7 +84,7 @@ describe("PUT", () => {
   it("a failed condition returns the current revision, if there is one", async () => {
     const fixture = createFixture();
     const { server } = fixture;
-    fixture.onWrite = () => ({ kind: "precondition_failed", revision: 9, ...served });
+    fixture.onWrite = () => ({ kind: "rejected", reason: "precondition_failed", revision: 9, ...served });
     const response = await server.inject({
       method: "PUT",
       url: "/v1/kv/k",
@@ -97,7 +97,7 @@ describe("PUT", () => {
       revision: 9,
       outcome: "not_applied",
     });
-    fixture.onWrite = () => ({ kind: "precondition_failed", revision: 0, ...served });
+    fixture.onWrite = () => ({ kind: "rejected", reason: "precondition_failed", revision: 0, ...served });
     const absent = await server.inject({ method: "PUT", url: "/v1/kv/k", headers: local });
     expect(absent.headers["etag"]).toBeUndefined();
   });

@@ -6,6 +6,7 @@ import {
   type AdminOutcome,
   type DumpIntent,
   type DumpOutcome,
+  type OpOutcome,
   type PlainWrite,
   plainWriteOf,
   type RangeDeleteIntent,
@@ -16,7 +17,6 @@ import {
   Router,
   type ScanIntent,
   type ScanOutcome,
-  type StepOutcome,
   type TxnIntent,
   type TxnOutcome,
   type WatchIntent,
@@ -31,33 +31,21 @@ export interface WriteIntent extends Pick<TxnIntent, "keyspace" | "timeoutMs"> {
   readonly operation: PlainWrite;
 }
 
-export type WriteOutcome = Extract<
-  StepOutcome,
-  { kind: "put" | "deleted" | "precondition_failed" | "failed" }
->;
+export type WriteOutcome = Extract<OpOutcome, { kind: "put" | "deleted" | "rejected" | "failed" }>;
 
 /** The outcome of a transaction whose only operation has this outcome. */
 export function txnOutcomeOf(outcome: WriteOutcome): TxnOutcome {
   if (outcome.kind === "failed") return outcome;
-  const { shard, servedBy, attempts, ...step } = outcome;
-  const result =
-    step.kind === "precondition_failed" ? ({ ...step, kind: "refused", reason: step.kind } as const) : step;
-  return {
-    kind: "ran",
-    answer: { kind: "series", results: [result] },
-    replayed: false,
-    shard,
-    servedBy,
-    attempts,
-  };
+  const { shard, servedBy, attempts, ...result } = outcome;
+  return { kind: "applied", succeeded: true, results: [result], replayed: false, shard, servedBy, attempts };
 }
 
 /** The shard and node that serve each request of the mock router. */
 export const served = { shard: 7, servedBy: 2, attempts: 1 } as const;
 
-/** The outcome of a transaction that was applied with this result. */
-export function ran(answer: TxnResult, replayed = false): TxnOutcome {
-  return { kind: "ran", answer, replayed, ...served };
+/** The outcome of a transaction with this result. */
+export function outcomeWith(result: TxnResult, replayed = false): TxnOutcome {
+  return { ...result, replayed, ...served };
 }
 
 type CreateFixture = (...args: ConstructorParameters<typeof HttpFixture>) => HttpFixture;
@@ -74,7 +62,7 @@ export function httpFixtures(onTestFinished: (end: () => Promise<void>) => void)
 /** An HTTP server on a mock router, which records its calls and responds as the test specifies. */
 export class HttpFixture {
   readonly writes: WriteIntent[] = [];
-  readonly programs: TxnIntent[] = [];
+  readonly txns: TxnIntent[] = [];
   readonly reads: ReadIntent[] = [];
   readonly scans: ScanIntent[] = [];
   readonly views: DumpIntent[] = [];
@@ -88,7 +76,7 @@ export class HttpFixture {
     ...served,
   });
   onRun: (intent: TxnIntent) => TxnOutcome | undefined = () =>
-    ran({ kind: "done", succeeded: true, results: [{ kind: "put", revision: 42 }] });
+    outcomeWith({ kind: "applied", succeeded: true, results: [{ kind: "put", revision: 42 }] });
   onRead: (intent: ReadIntent) => ReadOutcome | undefined = () => ({
     kind: "found",
     stored: { revision: 42, contentType: "text/plain", value: Buffer.from("value") },
@@ -210,7 +198,7 @@ export class HttpFixture {
   #execute(intent: TxnIntent): TxnOutcome | undefined {
     const operation = plainWriteOf(intent);
     if (operation === undefined) {
-      this.programs.push(intent);
+      this.txns.push(intent);
       return this.onRun(intent);
     }
     const write = { keyspace: intent.keyspace, key: operation.key, operation, timeoutMs: intent.timeoutMs };

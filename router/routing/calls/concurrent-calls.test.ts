@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { TxnOp } from "#proto";
-import { executeSteps, type StepOutcome } from "../steps.ts";
+import { executeOps, type OpOutcome } from "../ops.ts";
 import { Fixture, respondToRead, respondToWrite, shard, shardOf } from "../testing/fixture.ts";
 
 const write = (key: string): TxnOp => ({
@@ -17,16 +17,16 @@ describe("concurrent calls", () => {
     { shard: shard(8, 128, 256), leader: 3 },
   ];
   const request = (fixture: Fixture, operations: TxnOp[], timeoutMs = 1_000) => {
-    const reported: (readonly StepOutcome[])[] = [];
-    const outcomes: StepOutcome[] = [];
+    const reported: (readonly OpOutcome[])[] = [];
+    const outcomes: OpOutcome[] = [];
     let open = operations.length;
     for (const [i, operation] of operations.entries()) {
-      const finish = (outcome: StepOutcome): void => {
+      const finish = (outcome: OpOutcome): void => {
         outcomes[i] = outcome;
         open -= 1;
         if (open === 0) reported.push(outcomes);
       };
-      executeSteps(fixture.router, { keyspace: "default", steps: [operation], timeoutMs }, finish);
+      executeOps(fixture.router, { keyspace: "default", ops: [operation], timeoutMs }, finish);
     }
     return reported;
   };
@@ -43,12 +43,14 @@ describe("concurrent calls", () => {
       expect(reported).toHaveLength(0);
       respondToWrite(
         call,
-        i === 3 ? { kind: "precondition_failed", revision: 9 } : { kind: "put", revision: i },
+        i === 3
+          ? { kind: "rejected", reason: "precondition_failed", revision: 9 }
+          : { kind: "put", revision: i },
       );
     }
     expect(reported).toHaveLength(1);
     expect(reported[0]?.map((outcome) => outcome.kind)).toEqual([
-      ...keys.map((_, i) => (i === 3 ? "precondition_failed" : "put")),
+      ...keys.map((_, i) => (i === 3 ? "rejected" : "put")),
       ...keys.map(() => "absent"),
     ]);
     expect(reported[0]?.slice(4, 20)).toMatchObject(keys.slice(4).map((_, i) => ({ revision: i + 4 })));

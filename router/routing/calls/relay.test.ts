@@ -11,19 +11,19 @@ import {
   type TxnOp,
 } from "#proto";
 import type { Responder } from "#transport";
-import { executeSteps, type StepOutcome } from "../steps.ts";
+import { executeOps, type OpOutcome } from "../ops.ts";
 import { Fixture, respondToWrite, type SentCall } from "../testing/fixture.ts";
 
-const step: TxnOp = {
+const op: TxnOp = {
   kind: "put",
   key: Buffer.from("k"),
   value: Buffer.from("v"),
   contentType: "text/plain",
 };
 
-function write(fixture: Fixture, timeoutMs = 10_000): StepOutcome[] {
-  const outcomes: StepOutcome[] = [];
-  executeSteps(fixture.router, { keyspace: "default", steps: [step], timeoutMs }, (o) => outcomes.push(o));
+function write(fixture: Fixture, timeoutMs = 10_000): OpOutcome[] {
+  const outcomes: OpOutcome[] = [];
+  executeOps(fixture.router, { keyspace: "default", ops: [op], timeoutMs }, (o) => outcomes.push(o));
   return outcomes;
 }
 

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Outcome, PlainOperation, WriteResult } from "#proto";
 import { seededRandom } from "#runtime";
-import { executeSteps, type StepOutcome } from "../steps.ts";
+import { executeOps, type OpOutcome } from "../ops.ts";
 import {
   commandOf,
   Fixture,
@@ -17,15 +17,15 @@ import {
 const put: PlainOperation = { kind: "put", value: Buffer.from("v"), contentType: "text/plain" };
 const key = Buffer.from("k");
 
-function write(fixture: Fixture, timeoutMs = 5_000, operation: PlainOperation = put): StepOutcome[] {
-  const outcomes: StepOutcome[] = [];
-  executeSteps(fixture.router, { keyspace: "default", steps: [{ ...operation, key }], timeoutMs }, (o) =>
+function write(fixture: Fixture, timeoutMs = 5_000, operation: PlainOperation = put): OpOutcome[] {
+  const outcomes: OpOutcome[] = [];
+  executeOps(fixture.router, { keyspace: "default", ops: [{ ...operation, key }], timeoutMs }, (o) =>
     outcomes.push(o),
   );
   return outcomes;
 }
 
-function failure(outcomes: StepOutcome[]): { code: string; outcome: Outcome | undefined } | undefined {
+function failure(outcomes: OpOutcome[]): { code: string; outcome: Outcome | undefined } | undefined {
   expect(outcomes.length).toBeLessThan(2);
   const outcome = outcomes[0];
   return outcome?.kind === "failed" ? { code: outcome.code, outcome: outcome.outcome } : undefined;
@@ -77,9 +77,9 @@ describe("a write", () => {
     const fixture = new Fixture(halves.map((half) => ({ shard: half, leader: 2 })));
     const keys = Array.from({ length: 40 }, (_, i) => Buffer.from(`k${i}`));
     for (const each of keys)
-      executeSteps(
+      executeOps(
         fixture.router,
-        { keyspace: "default", steps: [{ ...put, key: each }], timeoutMs: 5_000 },
+        { keyspace: "default", ops: [{ ...put, key: each }], timeoutMs: 5_000 },
         () => {},
       );
     const attempts = () =>
@@ -116,8 +116,8 @@ describe("a write", () => {
   it("a failed condition is a result, not a failure", () => {
     const fixture = new Fixture();
     const outcomes = write(fixture, 5_000, { ...put, condition: { noneMatch: "any" } });
-    respondToWrite(fixture.writes[0], { kind: "precondition_failed", revision: 9 });
-    expect(outcomes).toMatchObject([{ kind: "precondition_failed", revision: 9 }]);
+    respondToWrite(fixture.writes[0], { kind: "rejected", reason: "precondition_failed", revision: 9 });
+    expect(outcomes).toMatchObject([{ kind: "rejected", reason: "precondition_failed", revision: 9 }]);
   });
 });
 
@@ -565,9 +565,9 @@ describe("keyspaces", () => {
   it("one just created through another node is found; a missing one is an error", () => {
     const fixture = new Fixture();
     fixture.clock.advance(5_000);
-    const outcomes: StepOutcome[] = [];
+    const outcomes: OpOutcome[] = [];
     const request = (name: string) =>
-      executeSteps(fixture.router, { keyspace: name, steps: [{ ...put, key }], timeoutMs: 5_000 }, (o) =>
+      executeOps(fixture.router, { keyspace: name, ops: [{ ...put, key }], timeoutMs: 5_000 }, (o) =>
         outcomes.push(o),
       );
     request("new");

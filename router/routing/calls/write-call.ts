@@ -38,7 +38,7 @@ const recordRetentionMicros = 600_000_000;
 export interface Responded extends Served {
   readonly kind: "responded";
   readonly response:
-    | Exclude<CommitResponse, TxnResult | { readonly kind: "id_refused" }>
+    | Exclude<CommitResponse, TxnResult | { readonly kind: "id_rejected" }>
     | { readonly kind: "locked"; readonly holder?: LockHolder | undefined };
 }
 
@@ -243,17 +243,13 @@ export class WriteCall extends Call {
     switch (result.kind) {
       case "put":
       case "deleted":
-        this.#applied(attempt, { kind: "series", results: [result] }, false);
-        this.#succeeded(attempt);
+      case "rejected":
+        // The shard records the result under the sequence number, so every other attempt gets it too.
+        this.#applied(attempt, { kind: "applied", succeeded: true, results: [result] }, false);
+        if (result.kind !== "rejected") this.#succeeded(attempt);
         return;
-      case "precondition_failed": {
-        // The shard records this result under the sequence number, so every other attempt gets it too.
-        const failure = { kind: "refused", reason: result.kind, revision: result.revision } as const;
-        this.#applied(attempt, { kind: "series", results: [failure] }, false);
-        return;
-      }
-      case "ran":
-        this.#applied(attempt, decodeCommitResponse(result.answer), result.replayed);
+      case "evaluated":
+        this.#applied(attempt, decodeCommitResponse(result.response), result.replayed);
         this.#succeeded(attempt);
         return;
       case "locked":
@@ -311,9 +307,12 @@ export class WriteCall extends Call {
     replayed: boolean,
   ): void {
     const { attempts } = this;
-    if (response.kind === "series" || response.kind === "done" || response.kind === "failed") {
-      this.#finish({ kind: "ran", answer: response, replayed, shard, servedBy, attempts });
-    } else if (response.kind === "id_refused") {
+    if (response.kind === "applied") {
+      const { kind, succeeded, results } = response;
+      this.#finish({ kind, succeeded, results, replayed, shard, servedBy, attempts });
+    } else if (response.kind === "aborted") {
+      this.#finish({ ...response, replayed, shard, servedBy, attempts });
+    } else if (response.kind === "id_rejected") {
       const { stats } = this.context;
       const { code, detail, outcome } = idRejections[response.reason];
       if (outcome === "unknown") stats.unknownOutcomes++;
@@ -437,5 +436,5 @@ export class WriteCall extends Call {
 /** The size of a command's value or encoded transaction. */
 export function payloadBytes(operation: KvOperation): number {
   if (operation.kind === "put") return operation.value.length;
-  return operation.kind === "delete" ? 0 : operation.program.length;
+  return operation.kind === "delete" ? 0 : operation.body.length;
 }

@@ -1,11 +1,12 @@
 import {
+  type Branch,
   encodeMember,
   type LeaseId,
   latin1Of,
   leaseKeysMax,
   leaseRowKey,
   systemKeyspace,
-  type TxnResult,
+  txnItems,
   txnOpsMax,
 } from "#proto";
 import type { TxnOutcome } from "../outcome.ts";
@@ -16,7 +17,8 @@ import { readMembers } from "./members.ts";
 import { all, type Calls, type Procedure, rejection, wait } from "./procedure.ts";
 import type { Pruner } from "./pruner.ts";
 
-type Branch = TxnRequest["steps"];
+type Ops = TxnRequest["then"];
+type Turn = "first" | "second";
 /** The encoded members that a branch attaches to each lease. */
 type Attachments = ReadonlyMap<LeaseId, readonly Uint8Array[]>;
 
@@ -29,11 +31,13 @@ const secondTry = Buffer.from("second try");
 /** A second try sends each key that a branch detaches once for every lease, unless that could exceed this many keys. */
 const removalsMax = txnOpsMax;
 
-export function attachesKeys({ steps, otherwise }: TxnRequest): boolean {
-  return steps.some(isAttach) || otherwise.some(isAttach);
+const leaseInBatchText = "a put with a lease must be a request of its own, or part of a transaction";
+
+export function attachesKeys(txn: TxnRequest): boolean {
+  return txn.then.some(isAttach) || txn.else.some(isAttach);
 }
 
-function isAttach(op: Branch[number]): boolean {
+function isAttach(op: Ops[number]): boolean {
   return op.kind === "put" && op.lease !== undefined;
 }
 
@@ -68,55 +72,34 @@ export class Attacher {
    * Adds to each branch the operations that check its leases and list its keys as members, so that a key names a lease
    * only if the live lease lists it (R61). A retry through any build must match the record, so they must never change.
    */
-  *#try(calls: Calls, intent: TxnIntent, turn: "first" | "second"): Procedure<TxnOutcome> {
-    const { isSeries, isLenient, ...atomic } = intent.program;
-    if (isLenient === true || (isSeries === true && atomic.steps.length > 1))
-      throw rejection(
-        "bad_parameter",
-        "a put with a lease must be a request of its own, or part of a transaction",
-      );
-    const onTrue = attachmentsOf(atomic.steps, intent.keyspace);
-    const onFalse = attachmentsOf(atomic.otherwise, intent.keyspace);
-    const expand = (attachments: Attachments, branch: Branch): Branch => {
-      const removes = turn === "second" && attachments.size * branch.length <= removalsMax;
-      return withLeaseOps(attachments, branch, (lease) =>
-        removes ? detachedBy(branch, lease, intent.keyspace) : [],
-      );
-    };
-    const program = {
-      ...atomic,
-      steps: expand(onTrue, atomic.steps),
-      otherwise: expand(onFalse, atomic.otherwise),
-    };
-    const { guards, counts = [], steps, otherwise } = program;
-    if (guards.length + counts.length + steps.length + otherwise.length > txnOpsMax) {
+  *#try(calls: Calls, intent: TxnIntent, turn: Turn): Procedure<TxnOutcome> {
+    const { txn, keyspace } = intent;
+    if (txn.mode === "best_effort" || (txn.mode === "independent" && txn.then.length > 1))
+      throw rejection("bad_parameter", leaseInBatchText);
+    const attached = { then: attachmentsOf(txn.then, keyspace), else: attachmentsOf(txn.else, keyspace) };
+    const expand = (branch: Branch): Ops => withLeaseOps(attached[branch], txn[branch], keyspace, turn);
+    const whole: TxnRequest = { ...txn, then: expand("then"), else: expand("else"), mode: "atomic" };
+    if (txnItems(whole).length + (txn.counts?.length ?? 0) > txnOpsMax) {
       const detail = `a transaction may have ${txnOpsMax} conditions and operations; each lease of a branch counts as ${opsPerLease}`;
       throw rejection("bad_request", detail);
     }
     yield* all(
-      [...onTrue, ...onFalse].map(([lease, added]) =>
+      [...attached.then, ...attached.else].map(([lease, added]) =>
         turn === "first" ? this.#makeSpace(calls, lease, added) : this.#prune(calls, lease),
       ),
     );
-    const expanded = { ...intent, program, timeoutMs: calls.timeoutMs() };
+    const expanded = { ...intent, txn: whole, timeoutMs: calls.timeoutMs() };
     const outcome = yield* wait<TxnOutcome>((done) => calls.backend.execute(expanded, done));
-    if (outcome.kind === "failed" || outcome.answer.kind === "series") return outcome;
-    const { answer: whole, ...served } = outcome;
-    const leases = [...(whole.succeeded ? onTrue : onFalse).keys()];
+    if (outcome.kind === "failed") return outcome;
+    const leases = [...attached[outcome.succeeded ? "then" : "else"].keys()];
     const added = leases.length * opsPerLease;
-    const failedLease = whole.kind === "failed" ? leases[Math.floor(whole.step / opsPerLease)] : undefined;
-    if (whole.kind === "failed" && failedLease !== undefined) {
-      const { failure } =
-        whole.reason === "not_found"
-          ? rejection("no_such_lease", noSuchLeaseText(failedLease))
-          : tooManyKeys(failedLease);
-      return { ...failure, ...served, kind: "failed" };
-    }
-    const answer =
-      whole.kind === "done"
-        ? { ...whole, results: whole.results.slice(added) }
-        : { ...whole, step: whole.step - added };
-    return { ...served, answer: isSeries === true ? asSeries(answer) : answer };
+    if (outcome.kind === "applied") return { ...outcome, results: outcome.results.slice(added) };
+    const lease = leases[Math.floor(outcome.index / opsPerLease)];
+    if (lease === undefined) return { ...outcome, index: outcome.index - added };
+    const hasEnded = outcome.rejection.reason === "not_found";
+    const { failure } = hasEnded ? rejection("no_such_lease", noSuchLeaseText(lease)) : tooManyKeys(lease);
+    const { shard, servedBy, attempts, replayed } = outcome;
+    return { ...failure, shard, servedBy, attempts, replayed };
   }
 
   /** Prunes stale members whenever half of the space that the last pruning left is used, so a second try is rare. */
@@ -146,7 +129,7 @@ export class Attacher {
 }
 
 /** @throws ProcedureFailure if the branch alone exceeds a lease's limit */
-function attachmentsOf(branch: Branch, defaultKeyspace: string): Attachments {
+function attachmentsOf(branch: Ops, defaultKeyspace: string): Attachments {
   const byLease = new Map<LeaseId, Map<string, Uint8Array>>();
   for (const op of branch) {
     if (op.kind !== "put" || op.lease === undefined) continue;
@@ -163,7 +146,7 @@ function tooManyKeys(lease: LeaseId): ReturnType<typeof rejection> {
 }
 
 /** The encoded members that certainly do not name the lease after the branch, because it overwrites or deletes them. */
-function detachedBy(branch: Branch, lease: LeaseId, defaultKeyspace: string): Uint8Array[] {
+function detachedBy(branch: Ops, lease: LeaseId, defaultKeyspace: string): Uint8Array[] {
   const detached = new Map<string, Uint8Array>();
   for (const op of branch) {
     const member = encodeMember({ keyspace: op.keyspace ?? defaultKeyspace, key: op.key });
@@ -173,29 +156,20 @@ function detachedBy(branch: Branch, lease: LeaseId, defaultKeyspace: string): Ui
   return [...detached.values()];
 }
 
-function replacesLease(op: Branch[number]): boolean {
-  if (op.kind === "replace") return op.lifetime.kind !== "kept";
-  return op.kind === "put" || op.kind === "delete" || op.kind === "touch";
+function replacesLease(op: Ops[number]): boolean {
+  return op.kind === "put" || op.kind === "touch" ? op.lifetime?.kind !== "kept" : op.kind === "delete";
 }
 
-function withLeaseOps(
-  attachments: Attachments,
-  branch: Branch,
-  removed: (lease: LeaseId) => Uint8Array[],
-): Branch {
+function withLeaseOps(attachments: Attachments, branch: Ops, defaultKeyspace: string, turn: Turn): Ops {
+  const removes = turn === "second" && attachments.size * branch.length <= removalsMax;
+  const removed = (lease: LeaseId) => (removes ? detachedBy(branch, lease, defaultKeyspace) : []);
   const keyspace = systemKeyspace;
   const leaseOps = [...attachments].flatMap(
-    ([lease, add]): Branch => [
+    ([lease, add]): Ops => [
       // Changes nothing, but fails if the lease has ended. A condition would select the other branch instead.
-      { kind: "expire", keyspace, key: leaseRowKey("lease", lease), lifetime: { kind: "kept" } },
+      { kind: "touch", keyspace, key: leaseRowKey("lease", lease), lifetime: { kind: "kept" } },
       { kind: "members", keyspace, key: leaseRowKey("members", lease), add, remove: removed(lease) },
     ],
   );
   return [...leaseOps, ...branch];
-}
-
-/** The result of a single independent put, which ran as an atomic transaction. */
-function asSeries(answer: Exclude<TxnResult, { kind: "series" }>): TxnResult {
-  if (answer.kind === "done") return { kind: "series", results: answer.results };
-  return { kind: "series", results: [{ kind: "refused", reason: answer.reason, revision: answer.revision }] };
 }

@@ -59,15 +59,15 @@ export class Deletions {
   }
 
   #execute(deletions: readonly [Deletion, ...Deletion[]], lane: string, release: () => void): void {
-    const program = { guards: deletions.flatMap(guardsOf), steps: deletions.flatMap(stepsOf) };
-    run(new Calls(this.#backend, deletions[0].timeoutMs).execute(program), (result) => {
+    const txn = { if: deletions.flatMap(conditionsOf), then: deletions.flatMap(opsOf) };
+    run(new Calls(this.#backend, deletions[0].timeoutMs).execute(txn), (result) => {
       // The queue of an unavailable shard would otherwise wait for one timeout after another, and fill the reaper's memory.
       const others = "code" in result ? this.#first.takeWaiting(lane) : [];
       release();
       const outcome: DeletionOutcome =
         "code" in result
           ? result
-          : { kind: result.kind === "done" && result.succeeded ? "deleted" : "superseded" };
+          : { kind: result.kind === "applied" && result.succeeded ? "deleted" : "superseded" };
       for (const { done } of deletions) done(outcome, deletions.length);
       for (const { done } of others) done(outcome, leasesPerTxnMax);
     });
@@ -94,14 +94,15 @@ function startsDelay({ keys, lockDelayMs }: Deletion): boolean {
 }
 
 /** Only a lock delay must not be repeated when two routers delete the same lease. */
-function guardsOf(deletion: Deletion): TxnRequest["guards"] {
+function conditionsOf(deletion: Deletion): TxnRequest["if"] {
   const key = leaseRowKey("members", deletion.lease);
   return startsDelay(deletion) ? [{ kind: "exists", key, exists: true }] : [];
 }
 
-function stepsOf(deletion: Deletion): TxnRequest["steps"] {
+function opsOf(deletion: Deletion): TxnRequest["then"] {
   const { lease, keys, lockDelayMs, withList } = deletion;
-  const delay = { kind: "put", value: noBytes, contentType: "", ttlMs: lockDelayMs } as const;
+  const lifetime = { kind: "for", ms: lockDelayMs } as const;
+  const delay = { kind: "put", value: noBytes, contentType: "", lifetime } as const;
   return [
     ...(withList ? [{ kind: "delete", key: leaseRowKey("members", lease) } as const] : []),
     ...keys.map(({ keyspace, key }) => ({ kind: "evict", keyspace, key, lease }) as const),

@@ -8,6 +8,7 @@ import {
   leaseOfRowKey,
   leaseRowKey,
   leasesSince,
+  lifetimeOf,
   systemKeyspace,
 } from "#proto";
 import type { Random } from "#runtime";
@@ -153,13 +154,13 @@ export class Leases {
     const key = leaseRowKey("lease", lease);
     const members = encodeLeaseMembers({ lockDelayMs, prunedTo: 0, members: [] });
     const put = { kind: "put", contentType: "" } as const;
-    const steps = [
-      { ...put, key, value: encodeLease({ ttlMs, session }), ...(ttlMs === undefined ? {} : { ttlMs }) },
+    const ops = [
+      { ...put, key, value: encodeLease({ ttlMs, session }), lifetime: lifetimeOf(ttlMs) },
       { ...put, key: leaseRowKey("members", lease), value: members },
       { kind: "get", key } as const,
     ];
-    const answer = yield* calls.execute({ steps }, id);
-    const row = answer.kind === "done" ? answer.results.at(-1) : undefined;
+    const result = yield* calls.execute({ then: ops }, id);
+    const row = result.kind === "applied" ? result.results.at(-1) : undefined;
     if (row?.kind !== "found") throw rejection("internal", "the shard did not create the lease");
     this.stats.granted++;
     return { kind: "granted", ...decodeLease(lease, row.stored) };
@@ -168,9 +169,10 @@ export class Leases {
   *#renew(calls: Calls, lease: LeaseId): Procedure<RenewOutcome> {
     const found = yield* readLease(calls, lease);
     if (found.ttlMs === undefined) return { kind: "renewed", ...found };
-    const touch = { kind: "touch", key: leaseRowKey("lease", lease), ttlMs: found.ttlMs } as const;
-    const answer = yield* calls.execute({ steps: [touch] });
-    const touched = answer.kind === "done" ? answer.results[0] : undefined;
+    const lifetime = { kind: "for", ms: found.ttlMs } as const;
+    const touch = { kind: "touch", key: leaseRowKey("lease", lease), lifetime } as const;
+    const result = yield* calls.execute({ then: [touch] });
+    const touched = result.kind === "applied" ? result.results[0] : undefined;
     if (touched?.kind !== "touched") throw rejection("no_such_lease", noSuchLeaseText(lease));
     this.stats.renewed++;
     return { kind: "renewed", ...found, expiresMs: touched.expiresMs };
@@ -196,11 +198,8 @@ export class Leases {
 function* leaseIdFor(calls: Calls, id: string): Procedure<LeaseId> {
   const digest = (text: string): string => createHash("sha256").update(text).digest("hex");
   const tag = digest(id).slice(0, 8);
-  const answer = yield* calls.execute(
-    { steps: [{ kind: "delete", key: Buffer.from(`grant/{${tag}}`) }] },
-    id,
-  );
-  const drawn = answer.kind === "done" ? answer.results[0] : undefined;
+  const result = yield* calls.execute({ then: [{ kind: "delete", key: Buffer.from(`grant/{${tag}}`) }] }, id);
+  const drawn = result.kind === "applied" ? result.results[0] : undefined;
   if (drawn?.kind !== "deleted") throw rejection("internal", "the shard did not draw a revision");
   return leaseIdOfHex(tag + digest(`${drawn.revision} ${id}`).slice(0, 24));
 }
@@ -218,7 +217,7 @@ function* readLease(calls: Calls, lease: LeaseId): Procedure<Lease> {
 
 /** Deletes the lease's row. With `mayDelete`, the list that was checked must be unchanged. @returns whether it existed */
 function* endLease(calls: Calls, { lease, mayDelete }: RevokeIntent): Procedure<boolean> {
-  const steps = [{ kind: "delete", key: leaseRowKey("lease", lease) } as const];
+  const ops = [{ kind: "delete", key: leaseRowKey("lease", lease) } as const];
   for (;;) {
     const list = mayDelete && (yield* readMembers(calls, lease));
     if (list !== undefined && mayDelete !== undefined && !list.members.map(decodeMember).every(mayDelete)) {
@@ -227,10 +226,11 @@ function* endLease(calls: Calls, { lease, mayDelete }: RevokeIntent): Procedure<
         throw rejection("forbidden", "revoking a lease needs write access to every attached key");
     }
     const key = leaseRowKey("members", lease);
-    const guards = list === undefined ? [] : [{ kind: "revision", key, revision: list.revision } as const];
-    const answer = yield* calls.execute({ guards, steps });
-    if (answer.kind === "done" && answer.succeeded)
-      return answer.results.some((result) => result.kind === "deleted" && result.deleted);
+    const conditions =
+      list === undefined ? [] : [{ kind: "revision", key, revision: list.revision } as const];
+    const result = yield* calls.execute({ if: conditions, then: ops });
+    if (result.kind === "applied" && result.succeeded)
+      return result.results.some((one) => one.kind === "deleted" && one.deleted);
   }
 }
 

@@ -1,6 +1,7 @@
 import {
   type AdminRequest,
   type Code,
+  emptyTxn,
   type LeaseMember,
   type StoredValue,
   systemKeyspace,
@@ -128,18 +129,16 @@ export class Calls {
   }
 
   /** Runs an atomic transaction whose default keyspace is the internal one. */
-  *execute(program: Partial<TxnRequest>, id?: string): Procedure<Exclude<TxnResult, { kind: "series" }>> {
+  *execute(txn: Partial<TxnRequest>, id?: string): Procedure<TxnResult> {
     const intent = {
       keyspace: systemKeyspace,
-      program: { guards: [], steps: [], otherwise: [], ...program },
+      txn: { ...emptyTxn, ...txn },
       id,
       timeoutMs: this.timeoutMs(),
     };
     const outcome = yield* wait<TxnOutcome>((done) => this.backend.execute(intent, done));
     if (outcome.kind === "failed") throw new ProcedureFailure(outcome);
-    if (outcome.answer.kind !== "series") return outcome.answer;
-    const detail = "the shard did not apply the transaction atomically";
-    throw new ProcedureFailure({ kind: "failed", code: "internal", detail, outcome: "unknown", attempts: 1 });
+    return outcome;
   }
 
   /** The names of all keyspaces. Asks placement, because a route cache may not know a new keyspace yet. */

@@ -83,14 +83,15 @@ export class Pruner {
       const removed = checked.filter(({ state }) => state !== "attached");
       // A complete check is recorded even if it removes nothing, which schedules the next one.
       if (removed.length === 0 && (only !== undefined || list.prunedTo === members.length)) return;
-      const guards = removed.map(({ state, keyspace, key: memberKey }) =>
+      const conditions = removed.map(({ state, keyspace, key: memberKey }) =>
         state === "stale"
           ? ({ kind: "detached", keyspace, key: memberKey, lease } as const)
           : // The keyspace may be created again, and the key attached again.
             ({ kind: "revision", key, revision: list.revision } as const),
       );
-      const steps = [{ kind: "members", key, add: [], remove: removed.map(encodeMember) } as const];
-      if ((yield* new Calls(this.#backend, writeTimeoutMs).execute({ guards, steps })).succeeded) return;
+      const ops = [{ kind: "members", key, add: [], remove: removed.map(encodeMember) } as const];
+      if ((yield* new Calls(this.#backend, writeTimeoutMs).execute({ if: conditions, then: ops })).succeeded)
+        return;
     }
   }
 

@@ -52,7 +52,7 @@ export function leaseRange(lease?: LeaseId): KeyRange {
 }
 
 /** The condition that the lease has not ended. */
-export function leaseGuard(lease: LeaseId): InKeyspace<TxnCompare> {
+export function leaseCondition(lease: LeaseId): InKeyspace<TxnCompare> {
   return { kind: "exists", keyspace: systemKeyspace, key: leaseRowKey("lease", lease), exists: true };
 }
 

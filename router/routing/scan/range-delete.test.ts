@@ -18,7 +18,7 @@ const failed = (code: Failure["code"], outcome: Failure["outcome"] & string): Fa
 /** A fake router over a list of keys. Transactions succeed unless `intercept` returns an outcome. */
 class Keys implements KeyspaceAccess {
   readonly clock = new VirtualClock();
-  readonly programs: string[][] = [];
+  readonly txns: string[][] = [];
   intercept: (keys: readonly string[], run: number) => TxnOutcome | undefined = () => undefined;
   pageKeys = 4;
   pageMs = 0;
@@ -38,16 +38,16 @@ class Keys implements KeyspaceAccess {
     done({ kind: "scanned", items, clockMicros: 99, ...rest, shards: [7], nodes: [2] });
   }
 
-  execute(program: Txn, _timeoutMs: number, done: (outcome: TxnOutcome) => void): void {
-    const keys = program.steps.map(({ key }) => Buffer.from(key).toString());
-    this.programs.push(keys);
-    const lastError = this.intercept(keys, this.programs.length);
+  execute(txn: Txn, _timeoutMs: number, done: (outcome: TxnOutcome) => void): void {
+    const keys = txn.then.map(({ key }) => Buffer.from(key).toString());
+    this.txns.push(keys);
+    const lastError = this.intercept(keys, this.txns.length);
     if (lastError !== undefined) return done(lastError);
     const results = keys.map(
       (key) => ({ kind: "deleted", deleted: this.left.includes(key), revision: 9 }) as const,
     );
     this.left = this.left.filter((key) => !keys.includes(key));
-    done({ kind: "ran", answer: { kind: "done", succeeded: true, results }, replayed: false, ...served });
+    done({ kind: "applied", succeeded: true, results, replayed: false, ...served });
   }
 
   deleteAll(): RangeDeleteOutcome | undefined {
@@ -82,7 +82,7 @@ describe("a range delete", () => {
     const parted = failed("cross_shard", "not_applied");
     keys.intercept = (requested) => (requested.includes("b") && requested.includes("c") ? parted : undefined);
     expect(keys.deleteAll()).toMatchObject({ deleted: 4 });
-    expect(keys.programs).toEqual([[..."abcd"], [..."ab"], [..."cd"]]);
+    expect(keys.txns).toEqual([[..."abcd"], [..."ab"], [..."cd"]]);
   });
 
   it("fails if nothing was deleted, and otherwise reports the partial count (R24)", () => {

@@ -1,4 +1,4 @@
-import type { GroupId, Txn, TxnOp } from "#proto";
+import { emptyTxn, type GroupId, type Txn } from "#proto";
 import type { Context } from "../calls/call.ts";
 import type { Failure, RangeDeleteOutcome, ScanOutcome, TxnOutcome } from "../outcome.ts";
 import type { KeyRange } from "../routes/route-map.ts";
@@ -108,8 +108,7 @@ export class RangeDelete {
   }
 
   #delete(keys: readonly Uint8Array[], settled: () => void): void {
-    const steps: readonly TxnOp[] = keys.map((key) => ({ kind: "delete", key }));
-    const txn = { guards: [], steps, otherwise: [] };
+    const txn: Txn = { ...emptyTxn, then: keys.map((key) => ({ kind: "delete", key })) };
     this.#access.execute(txn, this.#leftMs, (outcome) => {
       if (outcome.kind === "failed" && outcome.code === "cross_shard" && keys.length > 1) {
         // A split has separated the keys.
@@ -128,8 +127,8 @@ export class RangeDelete {
     this.#contributions.add(outcome);
     if (outcome.kind === "failed") {
       if (this.#failure?.outcome !== "unknown") this.#failure = outcome;
-    } else if (outcome.answer.kind === "done") {
-      for (const result of outcome.answer.results)
+    } else if (outcome.kind === "applied") {
+      for (const result of outcome.results)
         if (result.kind === "deleted" && result.deleted) this.#deleted += 1;
     }
   }

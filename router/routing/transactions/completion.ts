@@ -1,4 +1,4 @@
-import type { Decided, Receipt, TxnOpRejection, TxnOpResult, TxnResult } from "#proto";
+import type { Decided, Receipt, TxnOpResult } from "#proto";
 import type { Context } from "../calls/call.ts";
 import { failureOf, type Served, type TxnOutcome } from "../outcome.ts";
 import type { Target } from "./plan.ts";
@@ -25,7 +25,7 @@ export class Completion {
   readonly #sender: StepSender;
   readonly #decision: Decision;
   #done: ((outcome: TxnOutcome) => void) | undefined;
-  readonly #results: (TxnOpResult | TxnOpRejection)[] = [];
+  readonly #results: TxnOpResult[] = [];
   #missingResults: number;
   #pendingParts: number;
   #attempts: number;
@@ -82,34 +82,19 @@ export class Completion {
     this.#done = undefined;
     const served = { replayed: false, ...this.#decision.served, attempts: this.#attempts };
     if (this.#missingResults <= 0) {
-      done({ ...served, kind: "ran", answer: this.#answer() });
+      const { succeeded, failure } = this.#decision.decided;
+      if (failure === undefined) done({ ...served, kind: "applied", succeeded, results: this.#results });
+      else done({ ...served, kind: "aborted", succeeded, ...failure });
       return;
     }
     const { stats } = this.#context;
     stats.unknownOutcomes++;
-    const failure =
-      // A client takes `idempotency_expired` on its first attempt as proof that nothing was applied, and sends a new key.
-      this.#unfinished === undefined && served.replayed
-        ? failureOf(
-            stats,
-            "idempotency_expired",
-            "the transaction was applied, but its results have expired",
-            served,
-          )
-        : failureOf(
-            stats,
-            "timeout",
-            `the transaction is committed, but results are missing: ${this.#unfinished ?? "they have expired"}`,
-            served,
-          );
-    done({ ...failure, outcome: "unknown" });
-  }
-
-  #answer(): TxnResult {
-    const { request, decided } = this.#decision;
-    const { succeeded, failure } = decided;
-    if (failure !== undefined) return { kind: "failed", succeeded, ...failure };
-    if (succeeded && request.isLenient === true) return { kind: "series", results: this.#results };
-    return { kind: "done", succeeded, results: this.#results.filter((result) => result.kind !== "refused") };
+    // A client takes `idempotency_expired` on its first attempt as proof that nothing was applied, and sends a new key.
+    const hasExpired = this.#unfinished === undefined && served.replayed;
+    const detail = hasExpired
+      ? "the transaction was applied, but its results have expired"
+      : `the transaction is committed, but results are missing: ${this.#unfinished ?? "they have expired"}`;
+    const code = hasExpired ? "idempotency_expired" : "timeout";
+    done({ ...failureOf(stats, code, detail, served), outcome: "unknown" });
   }
 }

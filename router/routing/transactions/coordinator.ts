@@ -10,7 +10,7 @@ import {
 import type { Context } from "../calls/call.ts";
 import { lockCause } from "../calls/lock-cause.ts";
 import { lastAttemptMs } from "../calls/write-call.ts";
-import { type Failure, failureOf, type Served, type TxnOutcome } from "../outcome.ts";
+import { type Failure, failureOf, type Served, type TxnOutcome, unexpectedResponse } from "../outcome.ts";
 import type { RouteEntry } from "../routes/route-map.ts";
 import type { WriteIdentity } from "../write-identity.ts";
 import { Completion } from "./completion.ts";
@@ -127,7 +127,7 @@ export class Coordinator {
     this.#attempts += ended.attempts;
     const served = this.#served(result);
     if (kind === "condition_failed")
-      return this.#done({ ...served, kind: "ran", answer: { kind: "done", succeeded: false, results: [] } });
+      return this.#done({ ...served, kind: "applied", succeeded: false, results: [] });
     if (result.kind === "failed") {
       // R48: a decide without a response may still commit, so its parts keep their locks.
       if (kind === "decide" && result.outcome === "unknown" && result.code !== "idempotency_expired")
@@ -135,7 +135,7 @@ export class Coordinator {
       ended.abort();
       return this.#done({ ...(kind === "decide" ? result : undecided(result)), ...served });
     }
-    if (result.kind === "ran") {
+    if (result.kind !== "responded") {
       ended.abort();
       return this.#done({ ...result, ...served });
     }
@@ -145,14 +145,8 @@ export class Coordinator {
         if (response.txnId !== txnId || response.parts.length === 0) ended.abort();
         const { txn, deadlineMs, identity, hasOptions } = this.#spec;
         const skipsReceipts = hasOptions && identity === undefined;
-        const decision = {
-          request: txn.request,
-          home: this.#home,
-          decided: response,
-          served,
-          deadlineMs,
-          skipsReceipts,
-        };
+        const [request, home] = [txn.request, this.#home];
+        const decision = { request, home, decided: response, served, deadlineMs, skipsReceipts };
         return new Completion(this.#context, this.#sender, decision, this.#done).start();
       }
       case "fenced":
@@ -169,15 +163,8 @@ export class Coordinator {
           "request_too_large",
           `the counted ranges exceed the limit of bytes read per transaction, ${txnReadBytesMax}, or of slots searched per shard, ${txnSlotsMax}`,
         );
-      default: {
-        const failure = failureOf(
-          this.#context.stats,
-          "internal",
-          `a shard responded with ${response.kind}`,
-          served,
-        );
-        return this.#done({ ...failure, outcome: "unknown" });
-      }
+      default:
+        return this.#done(unexpectedResponse(this.#context.stats, response.kind, served));
     }
   }
 

@@ -1,18 +1,17 @@
 import { expect, it } from "vitest";
-import { noBytes, slotBoundary, txnShardsMax } from "#proto";
+import { emptyTxn, noBytes, slotBoundary, txnShardsMax } from "#proto";
 import type { TxnOutcome } from "../outcome.ts";
 import { Fixture, keyspace, shard, table } from "../testing/fixture.ts";
 
 const countAll = {
-  guards: [],
-  steps: [],
-  otherwise: [],
+  ...emptyTxn,
+
   counts: [{ start: noBytes, end: noBytes, count: 0 }],
 };
 
 function outcomeIn(fixture: Fixture): TxnOutcome | undefined {
   let outcome: TxnOutcome | undefined;
-  fixture.router.execute({ keyspace: "default", program: countAll, timeoutMs: 1_000 }, (given) => {
+  fixture.router.execute({ keyspace: "default", txn: countAll, timeoutMs: 1_000 }, (given) => {
     outcome = given;
   });
   expect([fixture.writes, fixture.router.inFlight, fixture.router.inFlightBytes]).toEqual([[], 0, 0]);

@@ -1,4 +1,5 @@
 import {
+  type Branch,
   type CountedRange,
   compareBytes,
   concatBytes,
@@ -14,6 +15,7 @@ import {
   systemKeyspace,
   type TxnCompare,
   type TxnOp,
+  txnItems,
 } from "#proto";
 import { invariant } from "#runtime";
 import type { RouteCache } from "../routes/route-cache.ts";
@@ -22,7 +24,8 @@ import type { InKeyspace, RangeCount, TxnRequest } from "./request.ts";
 
 /** The keyspace that is the home of a transaction over several. It cannot be deleted, so no part outlives it (R50). */
 export const neutralKeyspace = "default";
-const lowestKey = Uint8Array.of(0);
+/** An empty start of a range stands for the lowest key. */
+const nonEmpty = (start: Uint8Array): Uint8Array => (start.length > 0 ? start : Uint8Array.of(0));
 
 /** Where a step is sent: to the shard that holds an encoded key. */
 export interface Target {
@@ -44,11 +47,8 @@ export class Part implements Target {
   readonly keyspace: KeyspaceRoutes;
   readonly key: Uint8Array;
   readonly route: RouteEntry;
-  readonly guards: TxnCompare[] = [];
-  readonly steps: TxnOp[] = [];
-  readonly otherwise: TxnOp[] = [];
-  readonly stepsAt: number[] = [];
-  readonly otherwiseAt: number[] = [];
+  readonly txn: { if: TxnCompare[] } & Record<Branch, TxnOp[]> = { if: [], then: [], else: [] };
+  readonly positions: Record<Branch, number[]> = { then: [], else: [] };
   readonly ranges: CountedRange[] = [];
   /** For each of `ranges`, the position of its condition in the request's `counts`. */
   readonly rangesAt: number[] = [];
@@ -60,7 +60,7 @@ export class Part implements Target {
   }
 
   get isEmpty(): boolean {
-    return this.guards.length + this.steps.length + this.otherwise.length + this.ranges.length === 0;
+    return [this.txn.if, this.txn.then, this.txn.else, this.ranges].every(({ length }) => length === 0);
   }
 }
 
@@ -71,12 +71,9 @@ export interface Plan {
 }
 
 /** The keys of a transaction in order, with the start of each counted range. */
-function keysOf({ guards, steps, otherwise, counts = [] }: TxnRequest): InKeyspace<{ key: Uint8Array }>[] {
-  const starts = counts.map(({ keyspace, start }) => ({
-    keyspace,
-    key: start.length > 0 ? start : lowestKey,
-  }));
-  return [...guards, ...steps, ...otherwise, ...starts];
+function keysOf(txn: TxnRequest): InKeyspace<{ key: Uint8Array }>[] {
+  const starts = (txn.counts ?? []).map(({ keyspace, start }) => ({ keyspace, key: nonEmpty(start) }));
+  return [...txnItems(txn), ...starts];
 }
 
 /** The first key outside the internal keyspace, which is the scope of an idempotency key (R70); undefined if none. */
@@ -105,14 +102,12 @@ export function homeOf({ request, names, routesOf }: Resolved): Target {
 
 /** For one keyspace and no ranges, this is the fingerprint of the single-shard form, which a retry may take. */
 export function fingerprintOfRequest({ request, names, routesOf }: Resolved): Fingerprint {
-  const { guards, steps, otherwise, counts = [] } = request;
+  const { counts = [] } = request;
   const keyspace = routesOf(names[0]);
   const txn = encodeTxn(request, (key) => encodedIn(keyspace, key));
   if (names.length === 1 && counts.length === 0) return fingerprintOf(txn);
   // By name, because a retry is the same request even if a keyspace has been deleted and created again (R22).
-  const spaces = [...guards, ...steps, ...otherwise, ...counts].map(
-    (one) => routesOf(one.keyspace).descriptor.name,
-  );
+  const spaces = [...txnItems(request), ...counts].map((one) => routesOf(one.keyspace).descriptor.name);
   return fingerprintOf(encode([txn, spaces, counts.map(({ start, end, count }) => [start, end, count])]));
 }
 
@@ -122,7 +117,7 @@ export function planOf(
   homeTarget: Target,
   cache: Pick<RouteCache, "lookup">,
 ): Plan | undefined {
-  const { guards, steps, otherwise, counts = [] } = txn.request;
+  const { request } = txn;
   const parts = new Map<RouteEntry, Part>();
   const partAt = (keyspace: KeyspaceRoutes, key: Uint8Array): Part | undefined => {
     const route = cache.lookup(keyspace, key);
@@ -145,18 +140,17 @@ export function planOf(
       if (part !== undefined) add(part, { ...one, key }, at);
       return part !== undefined;
     });
+  const placeBranch = (branch: Branch): boolean =>
+    place(request[branch], (part, op, at) => {
+      part.txn[branch].push(op);
+      part.positions[branch].push(at);
+    });
   const home = partAt(homeTarget.keyspace, homeTarget.key);
   const isComplete =
-    place(guards, (part, guard) => part.guards.push(guard)) &&
-    place(steps, (part, op, at) => {
-      part.steps.push(op);
-      part.stepsAt.push(at);
-    }) &&
-    place(otherwise, (part, op, at) => {
-      part.otherwise.push(op);
-      part.otherwiseAt.push(at);
-    }) &&
-    counts.every((range, at) => {
+    place(request.if, (part, condition) => part.txn.if.push(condition)) &&
+    placeBranch("then") &&
+    placeBranch("else") &&
+    (request.counts ?? []).every((range, at) => {
       const keyspace = txn.routesOf(range.keyspace);
       return placeRange(keyspace, range, at, (key) => partAt(keyspace, key));
     });
@@ -190,7 +184,7 @@ function placeRange(
 
 /** The encoded keys that can lie in a range of user keys. `start` is never empty, so a step can be routed by it. */
 function encodedRange({ descriptor }: KeyspaceRoutes, { start, end }: KeyBounds): CountedRange {
-  if (descriptor.partition === "range") return { start: start.length > 0 ? start : lowestKey, end };
+  if (descriptor.partition === "range") return { start: nonEmpty(start), end };
   const slot = sharedSlot(start, end, descriptor.slots);
   if (slot === undefined) return { start: slotBoundary(0), end: noBytes, keys: { start, end } };
   return { start: concatBytes(slotBoundary(slot), start), end: concatBytes(slotBoundary(slot), end) };

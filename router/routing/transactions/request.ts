@@ -11,22 +11,22 @@ export interface RangeCount extends KeyRange {
 
 /** A transaction over any keys of any keyspaces. Keys are user keys. */
 export interface TxnRequest extends Txn {
-  readonly guards: readonly InKeyspace<TxnCompare>[];
-  readonly steps: readonly InKeyspace<TxnOp>[];
-  readonly otherwise: readonly InKeyspace<TxnOp>[];
-  /** Further conditions: `steps` runs only if these and all of `guards` hold. */
+  readonly if: readonly InKeyspace<TxnCompare>[];
+  readonly then: readonly InKeyspace<TxnOp>[];
+  readonly else: readonly InKeyspace<TxnOp>[];
+  /** Further conditions: `then` runs only if these and all of `if` hold. */
   readonly counts?: readonly InKeyspace<RangeCount>[];
 }
 
 /** The keyspaces of a transaction, in the order of their first use. */
-export function keyspacesOf({ guards, steps, otherwise, counts = [] }: TxnRequest, own: string): string[] {
+export function keyspacesOf(txn: TxnRequest, own: string): string[] {
   const names: string[] = [];
-  for (const list of [guards, steps, otherwise, counts])
+  for (const list of [txn.if, txn.then, txn.else, txn.counts ?? []])
     for (const { keyspace = own } of list) if (!names.includes(keyspace)) names.push(keyspace);
   return names;
 }
 
 /** Whether neither branch can change anything. */
-export function isReadOnly({ steps, otherwise }: Txn): boolean {
-  return steps.every(({ kind }) => kind === "get") && otherwise.every(({ kind }) => kind === "get");
+export function isReadOnly(txn: Txn): boolean {
+  return txn.then.every(({ kind }) => kind === "get") && txn.else.every(({ kind }) => kind === "get");
 }

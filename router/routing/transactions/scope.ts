@@ -19,7 +19,7 @@ import { emptyPart } from "./try.ts";
 /** A decide with these votes and no part changes no key, and is recorded under its idempotency key. */
 const claimVote = failedVote;
 /** A decide with these votes replays a record if there is one. Otherwise it is rejected, which records nothing. */
-const lookUpVote: Vote = { ...failedVote, holds: true, steps: { readBytes: txnReadBytesMax + 1 } };
+const lookUpVote: Vote = { ...failedVote, holds: true, then: { readBytes: txnReadBytesMax + 1 } };
 /** The `txnId` of a claim, which its record keeps, says which idempotency key the attempts start with at the home. */
 const ownKeyClaim = "claim";
 const derivedKeyClaim = "claim-derived";
@@ -154,7 +154,7 @@ class ClaimedTransaction {
   ): void {
     const { context, sender } = this.#through;
     const step: Decide = {
-      ...{ kind: "decide", ticket: 1, priority: 0, hasOtherwise: false },
+      ...{ kind: "decide", ticket: 1, priority: 0, hasElse: false },
       ...{ ...fields, part: emptyPart, parts: [], fingerprint: this.#fingerprint },
     };
     const onResult = (result: StepResult): void => {

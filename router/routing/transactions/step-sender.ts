@@ -40,7 +40,7 @@ export class StepSender {
       done(this.shuttingDown());
       return;
     }
-    const operation = { kind: "step", program: encodeCommitStep(step), ...identity } as const;
+    const operation = { kind: "step", body: encodeCommitStep(step), ...identity } as const;
     context.inFlight.join();
     new WriteCall(context, keyspace, key, operation, timeoutMs, 0, done, done).advance();
   }
@@ -85,9 +85,8 @@ export class StepSender {
   }
 
   shuttingDown(): Failure {
-    const failure = failureOf(this.#context.stats, "unavailable", "this node is shutting down", {
-      attempts: 0,
-    });
+    const { stats } = this.#context;
+    const failure = failureOf(stats, "unavailable", "this node is shutting down", { attempts: 0 });
     return { ...failure, outcome: "not_applied" };
   }
 

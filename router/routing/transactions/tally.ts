@@ -4,7 +4,7 @@ import type { RangeCount } from "./request.ts";
 
 const nothingRead: BranchTrial = { readBytes: 0 };
 /** The votes of a transaction with a failed condition and no second branch. */
-export const failedVote: Vote = { holds: false, steps: nothingRead, otherwise: nothingRead };
+export const failedVote: Vote = { holds: false, then: nothingRead, else: nothingRead };
 
 /** Combines the votes of one try into what its decide carries. */
 export class Tally {
@@ -17,11 +17,11 @@ export class Tally {
   }
 
   add({ rangesAt }: Part, voted: Voted): void {
-    const { holds, steps, otherwise } = this.#vote;
+    const vote = this.#vote;
     this.#vote = {
-      holds: holds && voted.holds,
-      steps: combined(steps, voted.steps),
-      otherwise: combined(otherwise, voted.otherwise),
+      holds: vote.holds && voted.holds,
+      then: combined(vote.then, voted.then),
+      else: combined(vote.else, voted.else),
     };
     for (const [i, at] of rangesAt.entries())
       this.#remaining[at] = (this.#remaining[at] ?? 0) - (voted.counts[i] ?? 0);
@@ -42,7 +42,5 @@ export class Tally {
 }
 
 function combined(a: BranchTrial, b: BranchTrial): BranchTrial {
-  const readBytes = a.readBytes + b.readBytes;
-  const failure = firstFailure(a.failure, b.failure);
-  return failure === undefined ? { readBytes } : { readBytes, failure };
+  return { readBytes: a.readBytes + b.readBytes, failure: firstFailure(a.failure, b.failure) };
 }

@@ -10,7 +10,7 @@ import {
 import { invariant } from "#runtime";
 import type { Context } from "../calls/call.ts";
 import { type Responded, WriteCall } from "../calls/write-call.ts";
-import { failureOf, type TxnOutcome } from "../outcome.ts";
+import { failureOf, type TxnOutcome, unexpectedResponse } from "../outcome.ts";
 import { encodedIn, type KeyspaceRoutes } from "../routes/route-map.ts";
 import { crossShardDetail, type TxnIntent } from "../txn.ts";
 import { entryIdentityOf, identityOf } from "../write-identity.ts";
@@ -54,60 +54,53 @@ export class Transactions {
     this.#lookUp = lookUp;
   }
 
-  run(admitted: Admitted): void {
-    const txn = isReadOnly(admitted.intent.program) ? withoutIdentity(admitted) : admitted;
-    const { intent, keyspace, timeoutMs, bytes, done } = txn;
+  run(given: Admitted): void {
+    const admitted = isReadOnly(given.intent.txn) ? withoutIdentity(given) : given;
+    const { intent, keyspace, timeoutMs, bytes, done } = admitted;
     const context = this.#context;
     const deadlineMs = context.clock.nowMs() + timeoutMs;
-    const { program } = intent;
-    if (txn.names.length > 1 || (program.counts?.length ?? 0) > 0) return this.#coordinate(txn, deadlineMs);
-    const [first] = txnKeys(program);
+    const { txn } = intent;
+    if (admitted.names.length > 1 || (txn.counts?.length ?? 0) > 0)
+      return this.#coordinate(admitted, deadlineMs);
+    const [first] = txnKeys(txn);
     invariant(first !== undefined, "a transaction has at least one key");
     const key = encodedIn(keyspace, first);
     const shard = context.cache.lookup(keyspace, key)?.shard;
     let spans = false;
-    const encoded = encodeTxn(program, (userKey) => {
+    const encoded = encodeTxn(txn, (userKey) => {
       if (userKey === first) return key;
       const other = encodedIn(keyspace, userKey);
       spans ||= shard !== undefined && !inRange(other, shard.start, shard.end);
       return other;
     });
     // If it cannot span, only the shard may reject it, because it may have applied the transaction before a split.
-    if (spans && this.#canSpan(txn)) return this.#coordinate(txn, deadlineMs);
-    const operation = { kind: "program", program: encoded, ...entryIdentityOf(intent, keyspace) } as const;
-    const onResponse = (responded: Responded): void => this.#onResponse(txn, key, deadlineMs, responded);
+    if (spans && this.#canSpan(admitted)) return this.#coordinate(admitted, deadlineMs);
+    const operation = { kind: "txn", body: encoded, ...entryIdentityOf(intent, keyspace) } as const;
+    const onResponse = (responded: Responded): void => this.#onResponse(admitted, key, deadlineMs, responded);
     new WriteCall(context, keyspace, key, operation, timeoutMs, bytes, done, onResponse).advance();
   }
 
   #canSpan({ intent, maySpan }: Admitted): boolean {
-    return maySpan && intent.program.isSeries !== true && this.#clusterVersion() >= commitStepsSince;
+    return maySpan && intent.txn.mode !== "independent" && this.#clusterVersion() >= commitStepsSince;
   }
 
   /** Handles a response to the single entry that is no result: the shards are not as the cache had them. */
-  #onResponse(txn: Admitted, key: Uint8Array, deadlineMs: number, responded: Responded): void {
-    const { intent, keyspace, bytes, done } = txn;
+  #onResponse(admitted: Admitted, key: Uint8Array, deadlineMs: number, responded: Responded): void {
+    const { intent, keyspace, bytes, done } = admitted;
     const { cache, inFlight, stats } = this.#context;
     const { kind: _, response, ...served } = responded;
     if (response.kind === "decided") {
       // The first request with this idempotency key spanned shards, which have since been merged.
-      const decision = {
-        request: intent.program,
-        home: { keyspace, key },
-        decided: response,
-        served,
-        deadlineMs,
-      };
+      const home = { keyspace, key };
+      const decision = { request: intent.txn, home, decided: response, served, deadlineMs };
       new Completion(this.#context, this.sender, decision, done).start();
     } else if (response.kind !== "cross_shard") {
-      done({
-        ...failureOf(stats, "internal", `a shard responded with ${response.kind}`, served),
-        outcome: "unknown",
-      });
-    } else if (this.#canSpan(txn)) {
+      done(unexpectedResponse(stats, response.kind, served));
+    } else if (this.#canSpan(admitted)) {
       inFlight.join(bytes);
-      this.#coordinate(txn, deadlineMs);
+      this.#coordinate(admitted, deadlineMs);
     } else {
-      const detail = crossShardDetail(intent.program, keyspace, cache);
+      const detail = crossShardDetail(intent.txn, keyspace, cache);
       done({ ...failureOf(stats, "cross_shard", detail, served), outcome: "not_applied" });
     }
   }
@@ -138,7 +131,7 @@ export class Transactions {
     const next = (): void => {
       const keyspace = wanted[found.size];
       if (keyspace === undefined) {
-        const txn = { request: intent.program, names, routesOf };
+        const txn = { request: intent.txn, names, routesOf };
         const hasOptions = this.#clusterVersion() >= stepOptionsSince;
         const spec = { txn, identity: identityOf(intent), deadlineMs, hasOptions };
         const through = { context: this.#context, sender: this.sender, clusterVersion: this.#clusterVersion };
@@ -156,6 +149,6 @@ export class Transactions {
 }
 
 /** Repeating a read is harmless, so it gets no record, which would only shorten the retention of others (R69). */
-function withoutIdentity(txn: Admitted): Admitted {
-  return { ...txn, intent: { ...txn.intent, id: undefined, client: undefined } };
+function withoutIdentity(admitted: Admitted): Admitted {
+  return { ...admitted, intent: { ...admitted.intent, id: undefined, client: undefined } };
 }

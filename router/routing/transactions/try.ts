@@ -1,16 +1,20 @@
-import type { CountedRange, Decide, Fingerprint, PartAddress, TxnPart, TxnTry, Vote } from "#proto";
+import {
+  type CountedRange,
+  type Decide,
+  emptyTxn,
+  type Fingerprint,
+  type PartAddress,
+  type TxnPart,
+  type TxnTry,
+  type Vote,
+} from "#proto";
 import type { WriteIdentity } from "../write-identity.ts";
 import type { Part, Plan } from "./plan.ts";
 import type { TxnRequest } from "./request.ts";
 import { backgroundMs, type StepResult, type StepSender } from "./step-sender.ts";
 import { failedVote, Tally } from "./tally.ts";
 
-export const emptyPart: TxnPart = {
-  txn: { guards: [], steps: [], otherwise: [] },
-  ranges: [],
-  stepsAt: [],
-  otherwiseAt: [],
-};
+export const emptyPart: TxnPart = { txn: emptyTxn, ranges: [], positions: { then: [], else: [] } };
 
 export interface TrySpec extends Pick<TxnTry, "txnId" | "ticket" | "priority"> {
   readonly request: TxnRequest;
@@ -63,12 +67,8 @@ export class Try {
     for (const part of plan.others) {
       if (this.#isAborted) return;
       this.#pending += 1;
-      const step = {
-        kind: "prepare",
-        ...this.#fields(this.#encoded(part, part.ranges)),
-        home,
-        isSole,
-      } as const;
+      const fields = this.#fields(this.#encoded(part, part.ranges));
+      const step = { kind: "prepare", ...fields, home, isSole } as const;
       this.#sender.send(part, step, leftMs(), (result) => this.#onPrepared(part, result));
     }
   }
@@ -135,20 +135,15 @@ export class Try {
 
   #fields(part: TxnPart): TxnTry {
     const { txnId, ticket, priority, request } = this.#spec;
-    return { txnId, ticket, priority, hasOtherwise: request.otherwise.length > 0, part };
+    return { txnId, ticket, priority, hasElse: request.else.length > 0, part };
   }
 
-  #encoded(
-    { guards, steps, otherwise, stepsAt, otherwiseAt }: Part,
-    planned: readonly CountedRange[],
-  ): TxnPart {
+  #encoded({ txn, positions }: Part, planned: readonly CountedRange[]): TxnPart {
     const ranges = planned.map(
       (range): CountedRange =>
         this.#spec.hasOptions && range.keys !== undefined ? { ...range, countsSlots: true } : range,
     );
-    const txn = { guards, steps, otherwise };
-    const isLenient = this.#spec.request.isLenient;
-    return { txn: isLenient === true ? { ...txn, isLenient } : txn, ranges, stepsAt, otherwiseAt };
+    return { txn: { ...txn, mode: this.#spec.request.mode }, ranges, positions };
   }
 }
 

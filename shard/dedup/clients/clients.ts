@@ -81,7 +81,7 @@ export class ClientTable {
     session.advance(lowestUnanswered, startedMs, 0);
     const fits =
       session.size < Math.min(clientLimits.recordsPerSession, clientLimits.records - others) &&
-      (effect.kind !== "ran" || effect.answer.length <= clientLimits.responseBytes);
+      (effect.kind !== "evaluated" || effect.response.length <= clientLimits.responseBytes);
     if (fits) session.add({ sequence, effect, keyHash });
     else session.advance(0, 0, sequence + 1);
     this.#records = others + session.size;

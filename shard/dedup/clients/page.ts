@@ -55,9 +55,9 @@ export function encodeClientPage({ lowWatermark, latestMs, rowsBelow, records }:
     writer.u8(kindOf(effect));
     writer.u32(keyHash);
     writer.u64(effect.revision);
-    if (effect.kind !== "ran") continue;
-    writer.u32(effect.answer.length);
-    writer.bytes(effect.answer);
+    if (effect.kind !== "evaluated") continue;
+    writer.u32(effect.response.length);
+    writer.bytes(effect.response);
   }
   return writer.take();
 }

@@ -1,18 +1,15 @@
 import { ProtocolError, type WriteResult } from "#proto";
 
 /** The result of an evaluated write. It is recorded, and a retry receives it again. */
-export type Effect = Extract<
-  WriteResult,
-  { kind: "put" | "deleted" | "precondition_failed" | "ran" | "locked" }
->;
+export type Effect = Extract<WriteResult, { kind: "put" | "deleted" | "rejected" | "evaluated" | "locked" }>;
 
 /** These numbers are stored and must never change. */
 const kinds = {
   put: 1,
   deleted: 2,
   nothingDeleted: 3,
-  preconditionFailed: 4,
-  ran: 5,
+  rejected: 4,
+  evaluated: 5,
   replayed: 6,
   locked: 7,
 } as const;
@@ -23,12 +20,12 @@ export function kindOf(effect: Effect): number {
       return kinds.put;
     case "deleted":
       return effect.deleted ? kinds.deleted : kinds.nothingDeleted;
-    case "ran":
-      return effect.replayed ? kinds.replayed : kinds.ran;
+    case "evaluated":
+      return effect.replayed ? kinds.replayed : kinds.evaluated;
     case "locked":
       return kinds.locked;
     default:
-      return kinds.preconditionFailed;
+      return kinds.rejected;
   }
 }
 
@@ -43,13 +40,13 @@ export function effectOf(kind: number, revision: number, readResponse: () => Uin
     case kinds.deleted:
     case kinds.nothingDeleted:
       return { kind: "deleted", deleted: kind === kinds.deleted, revision };
-    case kinds.preconditionFailed:
-      return { kind: "precondition_failed", revision };
+    case kinds.rejected:
+      return { kind: "rejected", reason: "precondition_failed", revision };
     case kinds.locked:
       return { kind: "locked", revision };
-    case kinds.ran:
+    case kinds.evaluated:
     case kinds.replayed:
-      return { kind: "ran", revision, answer: readResponse(), replayed: kind === kinds.replayed };
+      return { kind: "evaluated", revision, response: readResponse(), replayed: kind === kinds.replayed };
     default:
       throw new ProtocolError(`session record: unknown kind ${kind}`);
   }

@@ -58,9 +58,9 @@ export class Page {
     const at = 2 * (sequence - this.number * pageSequences);
     this.#records[at] = effect.revision;
     this.#records[at + 1] = kindOf(effect) * hashes + keyHash;
-    if (effect.kind !== "ran") return;
+    if (effect.kind !== "evaluated") return;
     this.#responses ??= new Map();
-    this.#responses.set(sequence, effect.answer);
+    this.#responses.set(sequence, effect.response);
   }
 
   /** Takes the session's current state, and drops the responses that are no longer needed. */
@@ -126,9 +126,9 @@ export function encodePage(page: Page): Uint8Array {
     writer.u8(kindOf(effect));
     writer.u32(keyHash);
     writer.u64(effect.revision);
-    if (effect.kind !== "ran") return;
-    writer.u32(effect.answer.length);
-    writer.bytes(effect.answer);
+    if (effect.kind !== "evaluated") return;
+    writer.u32(effect.response.length);
+    writer.bytes(effect.response);
   });
   return writer.takeCopy();
 }

@@ -65,7 +65,7 @@ describe("a session record", () => {
     const r = new Replica();
     const effects = [1, 2, 3].map((sequence): Effect => {
       const answer = new TextEncoder().encode(`answer ${sequence}`);
-      return { kind: "ran", revision: sequence, answer, replayed: sequence === 2 };
+      return { kind: "evaluated", revision: sequence, response: answer, replayed: sequence === 2 };
     });
     for (const [i, effect] of effects.entries())
       r.attempts.record(attempt({ sequence: i + 1, lowestUnanswered: i }), keyHash, effect);
@@ -280,7 +280,7 @@ describe("legacy session rows", () => {
       put(4),
       { kind: "deleted", deleted: true, revision: 5 },
       { kind: "deleted", deleted: false, revision: 6 },
-      { kind: "precondition_failed", revision: 0 },
+      { kind: "rejected", reason: "precondition_failed", revision: 0 },
     ];
     const count = 1000;
     const keyOf = (i: number): string => `b\0${i}`;

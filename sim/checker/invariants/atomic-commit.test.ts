@@ -11,9 +11,9 @@ function prepared(): AtomicCommit {
 
 it("accepts a commit with a replayed decision and a repeated finish", () => {
   const check = prepared();
-  check.committed("t", "steps", [part]);
-  check.finished("t", part, "steps", "leader");
-  check.committed("t", "steps", [part]);
+  check.committed("t", "then", [part]);
+  check.finished("t", part, "then", "leader");
+  check.committed("t", "then", [part]);
   check.finished("t", part, "abort", "router");
   expect(check.counts).toEqual({ "parts committed by their leader": 1 });
 });
@@ -21,14 +21,14 @@ it("accepts a commit with a replayed decision and a repeated finish", () => {
 it("detects a commit after a part was aborted (R47)", () => {
   const check = prepared();
   check.finished("t", part, "abort", "leader");
-  expect(() => check.committed("t", "steps", [part])).toThrow("is not locked at the commit");
+  expect(() => check.committed("t", "then", [part])).toThrow("is not locked at the commit");
 });
 
 it("detects a finish that contradicts the decision (R48, R50)", () => {
   const check = prepared();
-  check.committed("t", "otherwise", [part]);
+  check.committed("t", "else", [part]);
   expect(() => check.finished("t", part, "abort", "router")).toThrow("but the decision is otherwise");
-  expect(() => prepared().finished("t", part, "steps", "router")).toThrow("but the decision is abort");
+  expect(() => prepared().finished("t", part, "then", "router")).toThrow("but the decision is abort");
 });
 
 it("detects a part that is prepared again (R49)", () => {

@@ -1,5 +1,5 @@
 import type { Verdict } from "../linearizability.ts";
-import { appliedSteps, type StoreOperation } from "../store/history.ts";
+import { appliedOps, type StoreOperation } from "../store/history.ts";
 import { checkSerializable } from "../store/serializability.ts";
 import { Violation } from "../violation.ts";
 
@@ -12,7 +12,7 @@ const statesMax = 100_000;
  * one that is too large to decide is not an error.
  */
 export function checkTransactions(operations: readonly StoreOperation[]): void {
-  const keys = new Set(operations.flatMap(appliedSteps).map(({ step }) => step.key));
+  const keys = new Set(operations.flatMap(appliedOps).map(({ op }) => op.key));
   const verdict = checkSerializable(operations, {
     statesMax: Math.min(statesMax, cellsMax / (keys.size + 1)),
   });

@@ -1,5 +1,5 @@
 /**
- * The history of the store as a whole. Every operation is a transaction: a plain write has one step, a snapshot is a
+ * The history of the store as a whole. Every operation is a transaction: a plain write changes one key, a snapshot is a
  * read-only transaction that lasts as long as the request that opened it, and a range read is a count with one read per
  * key found. A lease is a key with a TTL.
  * @module
@@ -16,23 +16,27 @@ export type StoreCondition =
   /** No key is attached to the lease `key`. */
   | { readonly kind: "unused"; readonly key: string };
 
-export type StoreStep = (KeyCall | { readonly kind: "append"; readonly value: string }) & {
+export type StoreTxnOp = (KeyCall | { readonly kind: "append"; readonly value: string }) & {
   readonly key: string;
   /** The lease to which a put attaches the key. The put fails unless the lease exists. */
   readonly lease?: string;
 };
 
 export interface StoreCall {
-  /** If all conditions hold, `steps` runs; otherwise `otherwise` runs. */
-  readonly conditions: readonly StoreCondition[];
-  readonly steps: readonly StoreStep[];
-  readonly otherwise: readonly StoreStep[];
+  /** If all conditions hold, `then` runs; otherwise `else` runs. */
+  readonly if: readonly StoreCondition[];
+  readonly then: readonly StoreTxnOp[];
+  readonly else: readonly StoreTxnOp[];
 }
 
 export type StoreOutcome =
-  /** A step without a result is not compared with the model. */
-  | { readonly kind: "ran"; readonly held: boolean; readonly results: readonly (KeyResponse | undefined)[] }
-  /** Nothing was applied, because a step of the chosen branch failed. */
+  /** An operation without a result is not compared with the model. */
+  | {
+      readonly kind: "applied";
+      readonly held: boolean;
+      readonly results: readonly (KeyResponse | undefined)[];
+    }
+  /** Nothing was applied, because an operation of the chosen branch failed. */
   | { readonly kind: "stopped"; readonly held: boolean }
   /** The call has not taken effect and never will (R24). */
   | { readonly kind: "notApplied" }
@@ -50,18 +54,18 @@ export interface StoreOperation {
 }
 
 /** Returns a call without conditions. */
-export function unconditional(...steps: readonly StoreStep[]): StoreCall {
-  return { conditions: [], steps, otherwise: [] };
+export function unconditional(...ops: readonly StoreTxnOp[]): StoreCall {
+  return { if: [], then: ops, else: [] };
 }
 
-/** Returns the steps that the operation is known to have applied, each with its result. */
-export function appliedSteps({
+/** Returns the operations that a transaction is known to have applied, each with its result. */
+export function appliedOps({
   call,
   outcome,
-}: StoreOperation): readonly { readonly step: StoreStep; readonly result: KeyResponse | undefined }[] {
-  if (outcome?.kind !== "ran") return [];
-  return (outcome.held ? call.steps : call.otherwise).map((step, i) => ({
-    step,
+}: StoreOperation): readonly { readonly op: StoreTxnOp; readonly result: KeyResponse | undefined }[] {
+  if (outcome?.kind !== "applied") return [];
+  return (outcome.held ? call.then : call.else).map((op, i) => ({
+    op,
     result: outcome.results[i],
   }));
 }
@@ -77,17 +81,17 @@ export function compareMoments(a: Moment, b: Moment): number {
 /** Formats an operation as one line: `#3 c1 if a exists: put b=1 → revision 18 [120.50…133.00]`. */
 export function describeStoreOperation(operation: StoreOperation): string {
   const { id, client, call, called, returned } = operation;
-  const list = (steps: readonly StoreStep[]): string => steps.map(describeStep).join(", ") || "nothing";
-  const conditions = call.conditions.map(describeCondition).join(" and ");
-  const otherwise = call.otherwise.length === 0 ? "" : `; else ${list(call.otherwise)}`;
-  const request = `${conditions === "" ? "" : `if ${conditions}: `}${list(call.steps)}${otherwise}`;
+  const list = (ops: readonly StoreTxnOp[]): string => ops.map(describeOp).join(", ") || "nothing";
+  const conditions = call.if.map(describeCondition).join(" and ");
+  const elseOps = call.else.length === 0 ? "" : `; else ${list(call.else)}`;
+  const request = `${conditions === "" ? "" : `if ${conditions}: `}${list(call.then)}${elseOps}`;
   const span = `[${called.ms.toFixed(2)}…${returned?.ms.toFixed(2) ?? ""}]`;
   return `#${id} ${client} ${request} → ${describeOutcome(operation)} ${span}`;
 }
 
-function describeStep(step: StoreStep): string {
-  if (step.kind === "append") return `append ${JSON.stringify(step.value)} to ${step.key}`;
-  return `${describeCall(step.key, step)}${step.lease === undefined ? "" : ` under ${step.lease}`}`;
+function describeOp(op: StoreTxnOp): string {
+  if (op.kind === "append") return `append ${JSON.stringify(op.value)} to ${op.key}`;
+  return `${describeCall(op.key, op)}${op.lease === undefined ? "" : ` under ${op.lease}`}`;
 }
 
 function describeCondition(condition: StoreCondition): string {
@@ -107,7 +111,8 @@ function describeCondition(condition: StoreCondition): string {
 
 function describeOutcome({ call, outcome = { kind: "unknown" } }: StoreOperation): string {
   if (outcome.kind === "unknown" || outcome.kind === "notApplied") return outcome.kind;
-  const branch = call.conditions.length === 0 ? [] : [outcome.held ? "held" : "did not hold"];
-  const results = outcome.kind === "ran" ? outcome.results.map(describeResponse) : ["a step failed"];
+  const branch = call.if.length === 0 ? [] : [outcome.held ? "held" : "did not hold"];
+  const results =
+    outcome.kind === "applied" ? outcome.results.map(describeResponse) : ["an operation failed"];
   return [...branch, ...results].join("; ");
 }

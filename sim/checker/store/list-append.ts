@@ -10,7 +10,7 @@
 import { entryOf } from "../entry-of.ts";
 import type { Verdict } from "../linearizability.ts";
 import { DependencyGraph } from "./dependency-graph.ts";
-import { appliedSteps, compareMoments, describeStoreOperation, type StoreOperation } from "./history.ts";
+import { appliedOps, compareMoments, describeStoreOperation, type StoreOperation } from "./history.ts";
 
 interface Read {
   readonly operation: StoreOperation;
@@ -58,12 +58,12 @@ function listsOf(operations: readonly StoreOperation[]): readonly List[] {
   const lists = new Map<string, List>();
   const listOf = (key: string): List => entryOf(lists, key, () => ({ key, appenders: new Map(), reads: [] }));
   for (const operation of operations) {
-    for (const step of operation.call.steps)
-      if (step.kind === "append") listOf(step.key).appenders.set(step.value.trim(), operation);
-    for (const { step, result } of appliedSteps(operation)) {
-      if (step.kind !== "get" || result === undefined) continue;
+    for (const op of operation.call.then)
+      if (op.kind === "append") listOf(op.key).appenders.set(op.value.trim(), operation);
+    for (const { op, result } of appliedOps(operation)) {
+      if (op.kind !== "get" || result === undefined) continue;
       const elements = result.kind === "found" ? result.value.trim().split(" ") : [];
-      listOf(step.key).reads.push({ operation, elements });
+      listOf(op.key).reads.push({ operation, elements });
     }
   }
   return [...lists.values()];
@@ -71,17 +71,15 @@ function listsOf(operations: readonly StoreOperation[]): readonly List[] {
 
 /** Within a transaction, a read ends with the transaction's earlier appends, and contains none of its later ones. */
 function internalAnomaly(operation: StoreOperation): Anomaly | undefined {
-  const steps = appliedSteps(operation);
-  for (const [i, { step, result }] of steps.entries()) {
-    if (step.kind !== "get" || result === undefined) continue;
-    const own = (some: typeof steps): string[] =>
-      some.flatMap((other) =>
-        other.step.kind === "append" && other.step.key === step.key ? other.step.value : [],
-      );
+  const ops = appliedOps(operation);
+  for (const [i, { op, result }] of ops.entries()) {
+    if (op.kind !== "get" || result === undefined) continue;
+    const own = (some: typeof ops): string[] =>
+      some.flatMap((other) => (other.op.kind === "append" && other.op.key === op.key ? other.op.value : []));
     const text = ` ${result.kind === "found" ? result.value : ""}`;
-    const seesLater = own(steps.slice(i)).some((element) => text.includes(` ${element}`));
-    if (seesLater || !text.endsWith(` ${own(steps.slice(0, i)).join("")}`))
-      return { why: `a read of ${step.key} contradicts its own transaction`, operations: [operation] };
+    const seesLater = own(ops.slice(i)).some((element) => text.includes(` ${element}`));
+    if (seesLater || !text.endsWith(` ${own(ops.slice(0, i)).join("")}`))
+      return { why: `a read of ${op.key} contradicts its own transaction`, operations: [operation] };
   }
   return undefined;
 }
@@ -118,7 +116,7 @@ function listAnomaly(list: List): Anomaly | undefined {
 
 function cycleAnomaly(operations: readonly StoreOperation[], lists: readonly List[]): Anomaly | undefined {
   // A transaction of unknown outcome has committed, as a whole, if any of its appends was read.
-  const committed = new Set(operations.filter(({ outcome }) => outcome?.kind === "ran"));
+  const committed = new Set(operations.filter(({ outcome }) => outcome?.kind === "applied"));
   for (const list of lists) {
     for (const element of longestRead(list)?.elements ?? []) {
       const appender = list.appenders.get(element);
@@ -172,7 +170,7 @@ function addRealTimeEdges(
   const events = [...committed].flatMap((operation) => {
     const { called, returned, outcome } = operation;
     const call = { operation, at: called, isCall: true };
-    if (outcome?.kind !== "ran" || returned === undefined) return [call];
+    if (outcome?.kind !== "applied" || returned === undefined) return [call];
     return [call, { operation, at: returned, isCall: false }];
   });
   const latest = new Set<StoreOperation>();

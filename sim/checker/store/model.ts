@@ -4,7 +4,7 @@
  */
 import { conditionHolds, type KeyResponse } from "../history.ts";
 import { isCount } from "../values.ts";
-import type { StoreCondition, StoreOperation, StoreStep } from "./history.ts";
+import type { StoreCondition, StoreOperation, StoreTxnOp } from "./history.ts";
 
 export interface Cell {
   readonly value: string;
@@ -33,16 +33,16 @@ type Truth = boolean | undefined;
 /** Returns each way in which the operation can run on `store` and yield the outcome that its client saw. */
 export function transitions(store: Store, operation: StoreOperation, options: ModelOptions): Changes[] {
   const { call, outcome } = operation;
-  const truths = call.conditions.map((condition) => holds(store, condition, options));
+  const truths = call.if.map((condition) => holds(store, condition, options));
   const branches = truths.includes(false) ? [false] : truths.includes(undefined) ? [true, false] : [true];
-  const seen = outcome?.kind === "ran" || outcome?.kind === "stopped" ? outcome : undefined;
+  const seen = outcome?.kind === "applied" || outcome?.kind === "stopped" ? outcome : undefined;
   return branches.flatMap((held) => {
     if (seen !== undefined && seen.held !== held) return [];
     const run = new BranchRun(store, operation.called.ms, options);
-    for (const [i, step] of (held ? call.steps : call.otherwise).entries()) {
-      const succeeds = run.succeeds(step);
+    for (const [i, op] of (held ? call.then : call.else).entries()) {
+      const succeeds = run.succeeds(op);
       if (seen?.kind === "stopped" && succeeds !== true) return [new Map()];
-      if (succeeds === false || !run.apply(step, seen?.kind === "ran" ? seen.results[i] : undefined))
+      if (succeeds === false || !run.apply(op, seen?.kind === "applied" ? seen.results[i] : undefined))
         return [];
     }
     return seen?.kind === "stopped" ? [] : [run.changes];
@@ -87,7 +87,7 @@ function isAt(key: string, cell: Cell | undefined, revision: number, options: Mo
   return revision === 0 || options.isAssigned(key, revision) ? false : undefined;
 }
 
-/** Runs the steps of one branch, each of which sees the changes of the earlier ones. */
+/** Runs the operations of one branch, each of which sees the changes of the earlier ones. */
 class BranchRun {
   readonly changes = new Map<string, Cell | undefined>();
   readonly #store: Store;
@@ -100,31 +100,31 @@ class BranchRun {
     this.#options = options;
   }
 
-  succeeds(step: StoreStep): Truth {
-    const cell = this.#get(step.key);
-    if (step.lease !== undefined && this.#get(step.lease) === undefined) return false;
-    if (step.kind === "touch" && cell === undefined) return false;
-    if (step.kind === "increment") return cell === undefined || isCount(cell.value);
-    const condition = "condition" in step ? step.condition : undefined;
+  succeeds(op: StoreTxnOp): Truth {
+    const cell = this.#get(op.key);
+    if (op.lease !== undefined && this.#get(op.lease) === undefined) return false;
+    if (op.kind === "touch" && cell === undefined) return false;
+    if (op.kind === "increment") return cell === undefined || isCount(cell.value);
+    const condition = "condition" in op ? op.condition : undefined;
     if (cell === undefined || cell.revision !== undefined)
       return conditionHolds(condition, cell?.revision ?? 0);
     const namesRevisions = Array.isArray(condition?.match) || Array.isArray(condition?.noneMatch);
     return namesRevisions ? undefined : conditionHolds(condition, 1);
   }
 
-  /** @returns false if the step cannot have had this result */
-  apply(step: StoreStep, result: KeyResponse | undefined): boolean {
-    const { key } = step;
+  /** @returns false if the operation cannot have had this result */
+  apply(op: StoreTxnOp, result: KeyResponse | undefined): boolean {
+    const { key } = op;
     const cell = this.#get(key);
-    if (step.kind === "get") return this.#reads(key, cell, result);
-    if (step.kind === "delete") {
+    if (op.kind === "get") return this.#reads(key, cell, result);
+    if (op.kind === "delete") {
       if (cell !== undefined) this.changes.set(key, undefined);
       return result?.kind !== "deleted" || result.deleted === (cell !== undefined);
     }
     const revision = result !== undefined && "revision" in result ? result.revision : undefined;
-    const next = this.#written(step, cell, revision);
+    const next = this.#written(op, cell, revision);
     this.changes.set(key, next);
-    return step.kind !== "increment" || result?.kind !== "counted" || String(result.value) === next.value;
+    return op.kind !== "increment" || result?.kind !== "counted" || String(result.value) === next.value;
   }
 
   #reads(key: string, cell: Cell | undefined, result: KeyResponse | undefined): boolean {
@@ -134,27 +134,27 @@ class BranchRun {
   }
 
   #written(
-    step: Exclude<StoreStep, { kind: "get" | "delete" }>,
+    op: Exclude<StoreTxnOp, { kind: "get" | "delete" }>,
     cell: Cell | undefined,
     revision: number | undefined,
   ): Cell {
-    const ttlMs = "ttlMs" in step ? step.ttlMs : undefined;
+    const ttlMs = "ttlMs" in op ? op.ttlMs : undefined;
     const expiresMs = ttlMs === undefined ? undefined : this.#calledMs + ttlMs - this.#options.clockErrorMs;
     const kept = cell ?? { value: "", revision, expiresMs, lease: undefined };
-    switch (step.kind) {
+    switch (op.kind) {
       case "put":
         return {
-          value: step.value,
+          value: op.value,
           revision,
-          expiresMs: step.keepsTtl === true ? kept.expiresMs : expiresMs,
-          lease: step.lease,
+          expiresMs: op.keepsTtl === true ? kept.expiresMs : expiresMs,
+          lease: op.lease,
         };
       case "touch":
         return { ...kept, expiresMs };
       case "append":
-        return { ...kept, revision, value: kept.value + step.value };
+        return { ...kept, revision, value: kept.value + op.value };
       default:
-        return { ...kept, revision, value: String(Number(kept.value) + step.by) };
+        return { ...kept, revision, value: String(Number(kept.value) + op.by) };
     }
   }
 

@@ -1,5 +1,5 @@
 import { entryOf } from "../entry-of.ts";
-import { appliedSteps, type StoreOperation } from "./history.ts";
+import { appliedOps, type StoreOperation } from "./history.ts";
 
 interface Access {
   readonly position: number;
@@ -44,14 +44,14 @@ export class RevisionOrder {
         entryOf(byKey, key, () => []).push({ position, revision, isWrite });
         if (isWrite) this.#assigned.add(`${revision} ${key}`);
       };
-      for (const condition of outcome?.kind === "ran" && outcome.held ? call.conditions : []) {
+      for (const condition of outcome?.kind === "applied" && outcome.held ? call.if : []) {
         if (condition.kind === "revision" && condition.revision > 0)
           add(condition.key, condition.revision, false);
       }
-      for (const { step, result } of appliedSteps(operation)) {
-        if (result?.kind === "found") add(step.key, result.revision, false);
-        if (result?.kind === "put" || result?.kind === "counted") add(step.key, result.revision, true);
-        if (result?.kind === "deleted" && result.deleted) add(step.key, result.revision, true);
+      for (const { op, result } of appliedOps(operation)) {
+        if (result?.kind === "found") add(op.key, result.revision, false);
+        if (result?.kind === "put" || result?.kind === "counted") add(op.key, result.revision, true);
+        if (result?.kind === "deleted" && result.deleted) add(op.key, result.revision, true);
       }
     }
     return byKey.values();

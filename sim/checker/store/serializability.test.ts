@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { committed, draws, historyOf, operationOf, withOutcome } from "./fixture.ts";
-import { appliedSteps, isInDoubt, type StoreOperation, type StoreStep, unconditional } from "./history.ts";
+import { appliedOps, isInDoubt, type StoreOperation, type StoreTxnOp, unconditional } from "./history.ts";
 import { checkSerializable } from "./serializability.ts";
 
 function verdictOf(...operations: readonly StoreOperation[]): "valid" | "invalid" | "undecided" {
@@ -11,9 +11,9 @@ function verdictOf(...operations: readonly StoreOperation[]): "valid" | "invalid
 const absent = (key: string) => ({ kind: "exists", key, exists: false }) as const;
 const noKeys = { kind: "count", start: "a", end: "z", count: 0 } as const;
 
-function ran(calledMs: number, ...steps: readonly StoreStep[]): StoreOperation {
-  return operationOf(calledMs, calledMs + 1, unconditional(...steps), {
-    kind: "ran",
+function ran(calledMs: number, ...ops: readonly StoreTxnOp[]): StoreOperation {
+  return operationOf(calledMs, calledMs + 1, unconditional(...ops), {
+    kind: "applied",
     held: true,
     results: [],
   });
@@ -58,7 +58,7 @@ describe("transactions (R44 to R48)", () => {
   it("requires that the revisions of a key increase (R25)", () => {
     const put = (calledMs: number, revision: number): StoreOperation => ({
       ...committed(calledMs, calledMs + 1, "a=1"),
-      outcome: { kind: "ran", held: true, results: [{ kind: "put", revision }] },
+      outcome: { kind: "applied", held: true, results: [{ kind: "put", revision }] },
     });
     expect(verdictOf(put(0, 5), put(2, 6))).toBe("valid");
     expect(verdictOf(put(0, 6), put(2, 5))).toBe("invalid");
@@ -104,11 +104,10 @@ function hasOrder(left: readonly StoreOperation[], state: Readonly<Record<string
   return left.some((operation) => {
     if (certain.some(({ returned }) => returned!.ms < operation.called.ms)) return false;
     const next = { ...state };
-    for (const [i, step] of operation.call.steps.entries()) {
-      const result = appliedSteps(operation)[i]?.result;
-      if (step.kind === "put") next[step.key] = step.value;
-      else if (result && next[step.key] !== (result.kind === "found" ? result.value : undefined))
-        return false;
+    for (const [i, op] of operation.call.then.entries()) {
+      const result = appliedOps(operation)[i]?.result;
+      if (op.kind === "put") next[op.key] = op.value;
+      else if (result && next[op.key] !== (result.kind === "found" ? result.value : undefined)) return false;
     }
     return hasOrder(
       left.filter((other) => other !== operation),

@@ -74,7 +74,9 @@ class Search {
 
   constructor(operations: readonly StoreOperation[], clockErrorMs: number) {
     const sorted = [...operations].sort((a, b) => compareMoments(a.called, b.called));
-    this.#certain = sorted.filter(({ outcome }) => outcome?.kind === "ran" || outcome?.kind === "stopped");
+    this.#certain = sorted.filter(
+      ({ outcome }) => outcome?.kind === "applied" || outcome?.kind === "stopped",
+    );
     this.#doubtful = sorted.filter(isInDoubt);
     this.#revisions = new RevisionOrder(this.#certain);
     this.#model = { clockErrorMs, isAssigned: this.#revisions.isAssigned };
@@ -212,8 +214,8 @@ class Search {
 }
 
 function onlyReads({ call, outcome }: StoreOperation): boolean {
-  if (outcome?.kind !== "ran") return true;
-  return (outcome.held ? call.steps : call.otherwise).every(({ kind }, i) => {
+  if (outcome?.kind !== "applied") return true;
+  return (outcome.held ? call.then : call.else).every(({ kind }, i) => {
     const result = outcome.results[i];
     return kind === "get" || (result?.kind === "deleted" && !result.deleted);
   });

@@ -3,7 +3,7 @@ import type { Verdict } from "../../checker/linearizability.ts";
 import {
   type StoreCall,
   type StoreCondition,
-  type StoreStep,
+  type StoreTxnOp,
   unconditional,
 } from "../../checker/store/history.ts";
 import { checkListAppends } from "../../checker/store/list-append.ts";
@@ -24,13 +24,13 @@ export class Lists extends Scenario {
       yield* client.read(this, pickOne(random, this.keys));
       return;
     }
-    const steps = Array.from({ length: 1 + random.below(4) }, (): StoreStep => {
+    const ops = Array.from({ length: 1 + random.below(4) }, (): StoreTxnOp => {
       const key = pickOne(random, this.keys);
       return random.chance(0.4)
         ? { kind: "get", key }
         : { kind: "append", key, value: `${client.unique()} ` };
     });
-    yield* client.run(this, unconditional(...steps));
+    yield* client.run(this, unconditional(...ops));
   }
 
   override check(): Verdict {
@@ -59,22 +59,22 @@ export class Bank extends Scenario {
       );
     if (kind !== "swap") return;
     const conditions: StoreCondition[] = [];
-    const steps: StoreStep[] = [];
+    const ops: StoreTxnOp[] = [];
     for (const { key, by } of moves) {
       const read = yield* client.read(this, key);
       if (read === undefined) return;
       conditions.push({ kind: "revision", key, revision: revisionIn(read) });
-      steps.push({ kind: "put", key, value: String(Number(valueIn(read) ?? 0) + by) });
+      ops.push({ kind: "put", key, value: String(Number(valueIn(read) ?? 0) + by) });
     }
-    yield* client.run(this, { conditions, steps, otherwise: [] });
+    yield* client.run(this, { if: conditions, then: ops, else: [] });
   }
 
   /** Accounts are never deleted, so this count soon always holds, unless a shard counts only part of its range (R46). */
   #census(): StoreCall {
     const range = prefixRange("hash:account/");
     const own = this.keys.filter((key) => isWithin(key, range));
-    const steps = own.slice(0, 1).map((key) => ({ kind: "get" as const, key }));
-    return { conditions: [{ kind: "count", ...range, count: own.length }], steps, otherwise: [] };
+    const ops = own.slice(0, 1).map((key) => ({ kind: "get" as const, key }));
+    return { if: [{ kind: "count", ...range, count: own.length }], then: ops, else: [] };
   }
 
   protected override flaw(values: readonly (string | undefined)[]): string | undefined {
@@ -102,11 +102,11 @@ export class Reservations extends Scenario {
           exists: false,
         }))
       : this.#ranges.map((range) => ({ kind: "count", ...range, count: 0 }));
-    const steps = [{ kind: "put", key, value: client.unique() } as const];
-    const outcome = yield* client.run(this, { conditions, steps, otherwise: [] });
+    const ops = [{ kind: "put", key, value: client.unique() } as const];
+    const outcome = yield* client.run(this, { if: conditions, then: ops, else: [] });
     if (random.chance(0.3)) yield* client.run(this, this.readAll());
     // The holder of the seat may have lost its connection, so the others sometimes free it.
-    const isHolder = outcome.kind !== "ran" || outcome.held;
+    const isHolder = outcome.kind !== "applied" || outcome.held;
     const range = pickOne(random, this.#ranges);
     const freed = isHolder ? [key] : this.keys.filter((other) => isWithin(other, range));
     yield* client.run(this, unconditional(...freed.map((name) => ({ kind: "delete" as const, key: name }))));
@@ -135,9 +135,9 @@ export class OrderedWriter extends Scenario {
       number <= length
         ? { kind: "exists", key, exists: false }
         : { kind: "value", key, value: String(number - length) };
-    const steps = [{ kind: "put", key, value: String(number) } as const];
-    const outcome = yield* client.run(this, { conditions: [condition], steps, otherwise: [] });
-    if (outcome.kind === "ran") this.#next = Math.max(this.#next, number + 1);
+    const ops = [{ kind: "put", key, value: String(number) } as const];
+    const outcome = yield* client.run(this, { if: [condition], then: ops, else: [] });
+    if (outcome.kind === "applied") this.#next = Math.max(this.#next, number + 1);
   }
 
   protected override flaw(values: readonly (string | undefined)[]): string | undefined {

@@ -1,5 +1,5 @@
 /** The liveness check for readers (R68). @module */
-import type { TxnOp } from "#proto";
+import { emptyTxn, type TxnOp } from "#proto";
 import type { Router, ScanOutcome, TxnOutcome, TxnRequest } from "#router/routing";
 import type { Random, VirtualClock } from "#runtime";
 import { Violation } from "../../checker/violation.ts";
@@ -109,10 +109,10 @@ export class BusyReaders {
     this.#reading.delete(name);
   }
 
-  *#execute(endpoint: Endpoint, steps: TxnRequest["steps"]): Script<boolean> {
-    const intent = { ...common, program: { guards: [], steps, otherwise: [] } };
+  *#execute(endpoint: Endpoint, ops: TxnRequest["then"]): Script<boolean> {
+    const intent = { ...common, txn: { ...emptyTxn, then: ops } };
     const outcome = yield* send<TxnOutcome>(endpoint, (router, done) => router.execute(intent, done));
-    return outcome?.kind === "ran";
+    return outcome?.kind === "applied";
   }
 
   *#scan(consistency: "linearizable" | "stale"): Script<boolean> {

@@ -1,5 +1,5 @@
 import type { Router } from "#router/routing";
-import { type StoreStep, unconditional } from "../../checker/store/history.ts";
+import { type StoreTxnOp, unconditional } from "../../checker/store/history.ts";
 import { pickOne, pickSome, weighted } from "../choices.ts";
 import { leaseName, scratchKeyspace, spreadNames } from "./names.ts";
 import { Scenario } from "./scenario.ts";
@@ -15,10 +15,10 @@ type OutcomeOf<Method extends "grant" | "renew" | "revoke" | "show"> = Parameter
 const ttlMs = 1000;
 /** Clients use this many of the latest leases, whether or not they have ended. */
 const recentLeases = 3;
-const ran = { kind: "ran", held: true, results: [] } as const;
+const ran = { kind: "applied", held: true, results: [] } as const;
 
 /**
- * Clients share a few leases and keys. They attach keys, move them between leases, detach them and guard writes, while
+ * Clients share a few leases and keys. They attach keys, move them between leases, detach them and make writes depend on them, while
  * the leases are renewed, revoked or left to expire.
  */
 export class Leases extends Scenario {
@@ -47,7 +47,7 @@ export class Leases extends Scenario {
     const weights = {
       attach: 3,
       detach: 2,
-      guard: 1,
+      condition: 1,
       read: 1,
       readAll: 3,
       show: 1,
@@ -60,7 +60,7 @@ export class Leases extends Scenario {
     if (kind === "attach") yield* this.#attach(client, lease);
     if (kind === "detach")
       yield* client.run(this, unconditional(random.chance(0.8) ? put : { kind: "delete", key }));
-    if (kind === "guard") yield* client.run(this, { conditions, steps: [put], otherwise: [] });
+    if (kind === "condition") yield* client.run(this, { if: conditions, then: [put], else: [] });
     if (kind === "read") yield* client.read(this, key);
     if (kind === "readAll") yield* client.run(this, this.readAll());
     if (kind === "show") yield* this.#show(client, lease);
@@ -89,21 +89,21 @@ export class Leases extends Scenario {
 
   *#attach(client: StoreClient, id: string): Script {
     const { random, context } = client;
-    const steps = pickSome(random, this.keys, 1 + random.below(3)).map((key): StoreStep => {
+    const ops = pickSome(random, this.keys, 1 + random.below(3)).map((key): StoreTxnOp => {
       const value = client.unique();
       this.leasedValues.add(value);
       return { kind: "put", key, value, lease: leaseName(id) };
     });
     // A lease must still end if the keyspace of one of its keys has been deleted.
     if (context.plan.hasScratch && random.chance(0.3))
-      steps.push({
+      ops.push({
         kind: "put",
         key: `${scratchKeyspace}:${client.unique()}`,
         value: "",
         lease: leaseName(id),
       });
-    const outcome = yield* client.run(this, unconditional(...steps));
-    if (outcome.kind === "ran") context.count("attachments to leases");
+    const outcome = yield* client.run(this, unconditional(...ops));
+    if (outcome.kind === "applied") context.count("attachments to leases");
     if (outcome.kind === "stopped") context.count("attachments to ended leases");
   }
 
@@ -116,7 +116,7 @@ export class Leases extends Scenario {
     const exists = outcome?.kind === "shown";
     if (!exists && outcomeOfFailure(outcome).kind !== "stopped") return;
     const conditions = [{ kind: "exists", key: leaseName(lease), exists } as const];
-    client.record(this, called, { conditions, steps: [], otherwise: [] }, ran);
+    client.record(this, called, { if: conditions, then: [], else: [] }, ran);
   }
 
   *#renew(client: StoreClient, lease: string): Script {
@@ -148,7 +148,7 @@ export class Leases extends Scenario {
     );
     if (!isRevoked) return;
     const conditions = [{ kind: "exists", key, exists: false } as const, { kind: "unused", key } as const];
-    client.record(this, called, { conditions, steps: [], otherwise: [] }, ran);
+    client.record(this, called, { if: conditions, then: [], else: [] }, ran);
     this.#renewedMs.set(lease, 0);
     client.context.count("leases revoked");
   }

@@ -1,8 +1,8 @@
 import type { Random } from "#runtime";
 import {
-  appliedSteps,
+  appliedOps,
   type StoreCondition,
-  type StoreStep,
+  type StoreTxnOp,
   unconditional,
 } from "../../checker/store/history.ts";
 import { pickOne, pickSome, weighted } from "../choices.ts";
@@ -42,12 +42,12 @@ export class RandomCalls extends Scenario {
     if (kind === "readAll") yield* client.run(this, this.readAll());
     if (kind === "reads") yield* this.observe(client);
     if (kind !== "transaction") return;
-    const steps = (count: number): StoreStep[] =>
-      pickSome(random, this.keys, count).map((name) => this.#step(client, name));
+    const ops = (count: number): StoreTxnOp[] =>
+      pickSome(random, this.keys, count).map((name) => this.#op(client, name));
     yield* client.run(this, {
-      conditions: Array.from({ length: random.below(3) }, () => this.#condition(random)),
-      steps: steps(1 + random.below(4)),
-      otherwise: steps(random.below(3)),
+      if: Array.from({ length: random.below(3) }, () => this.#condition(random)),
+      then: ops(1 + random.below(4)),
+      else: ops(random.below(3)),
     });
   }
 
@@ -58,15 +58,15 @@ export class RandomCalls extends Scenario {
     else for (const range of pickSome(random, ranges, 3)) yield* client.scan(this, range);
   }
 
-  #write(client: StoreClient, key: string): StoreStep {
+  #write(client: StoreClient, key: string): StoreTxnOp {
     const { random } = client;
     if (random.chance(0.25)) return { kind: "delete", key };
     const ttl = random.chance(0.3) ? { ttlMs: pickOne(random, ttlsMs) } : {};
     return { kind: "put", key, value: client.unique(), ...ttl };
   }
 
-  /** Some steps fail, which must abort the steps on all other shards. */
-  #step(client: StoreClient, key: string): StoreStep {
+  /** Some operations fail, which must abort the operations on all other shards. */
+  #op(client: StoreClient, key: string): StoreTxnOp {
     switch (weighted(client.random, { write: 10, get: 6, create: 1, touch: 1 })) {
       case "get":
         return { kind: "get", key };
@@ -93,7 +93,7 @@ export class RandomCalls extends Scenario {
   /** @returns 0 if the key was last seen absent */
   #latestRevision(key: string): number {
     for (const operation of this.operations.slice(-40).reverse()) {
-      const { result } = appliedSteps(operation).findLast(({ step }) => step.key === key) ?? {};
+      const { result } = appliedOps(operation).findLast(({ op }) => op.key === key) ?? {};
       if (result !== undefined)
         return result.kind === "deleted" || !("revision" in result) ? 0 : result.revision;
     }

@@ -1,5 +1,5 @@
 /** The check that large results and reads evict no idempotency record (R69). @module */
-import { separateResultsSince, type TxnOp } from "#proto";
+import { emptyTxn, separateResultsSince, type TxnOp } from "#proto";
 import type { TxnOutcome } from "#router/routing";
 import type { VirtualClock } from "#runtime";
 import { Violation } from "../../checker/violation.ts";
@@ -32,17 +32,17 @@ export function* checkRecordRetention(clock: VirtualClock, endpoint: Endpoint): 
         done,
       ),
     );
-  const execute = (id: string, ...steps: TxnOp[]): Script<TxnOutcome | undefined> => {
-    const intent = { keyspace: "range", program: { guards: [], steps, otherwise: [] }, id, timeoutMs: 5000 };
+  const execute = (id: string, ...ops: TxnOp[]): Script<TxnOutcome | undefined> => {
+    const intent = { keyspace: "range", txn: { ...emptyTxn, then: ops }, id, timeoutMs: 5000 };
     return wait((done) => endpoint.request((router, respond) => router.execute(intent, respond), done));
   };
   while ((yield* configure()) !== true) yield* sleep(settingsMs);
   yield* sleep(settingsMs);
-  while ((yield* execute("first", put))?.kind !== "ran") yield* sleep(100);
+  while ((yield* execute("first", put))?.kind !== "applied") yield* sleep(100);
   for (let i = 0; i < 2; i++) yield* execute(`large-${i}`, put, get);
   for (let i = 0; i < keepPerShard; i++) yield* execute(`read-${i}`, get);
   const retry = yield* execute("first", put);
-  if (retry?.kind === "ran" && !retry.replayed)
+  if (retry?.kind === "applied" && !retry.replayed)
     throw new Violation(
       "one effect per idempotency key",
       "large results or reads have evicted a record (R69)",

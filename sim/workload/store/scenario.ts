@@ -1,7 +1,7 @@
 import type { KeyResponse } from "../../checker/history.ts";
 import type { Verdict } from "../../checker/linearizability.ts";
 import {
-  appliedSteps,
+  appliedOps,
   describeStoreOperation,
   type StoreCall,
   type StoreOperation,
@@ -28,8 +28,8 @@ export abstract class Scenario {
 
   check(clockErrorMs: number): Verdict {
     for (const operation of this.operations) {
-      const reads = appliedSteps(operation).filter(({ step }) => step.kind === "get");
-      const state = new Map(reads.map(({ step, result }) => [step.key, valueIn(result)]));
+      const reads = appliedOps(operation).filter(({ op }) => op.kind === "get");
+      const state = new Map(reads.map(({ op, result }) => [op.key, valueIn(result)]));
       const why =
         state.size < this.keys.length ? undefined : this.flaw(this.keys.map((key) => state.get(key)));
       if (why !== undefined)

@@ -43,7 +43,7 @@ export function* readSnapshot(client: StoreClient, scenarios: readonly Scenario[
   for (const { keys, operations } of scenarios) {
     const own = readings.filter(([key]) => keys.includes(key));
     const call = unconditional(...own.map(([key]) => ({ kind: "get" as const, key })));
-    const outcome = { kind: "ran", held: true, results: own.map(([, result]) => result) } as const;
+    const outcome = { kind: "applied", held: true, results: own.map(([, result]) => result) } as const;
     operations.push({
       id: called.order,
       client: `${client.name} in a snapshot`,

@@ -127,12 +127,10 @@ export class StoreClient {
     const what = describeStoreOperation(operation);
     const response = yield* this.send<TxnOutcome>(what, (router, done) => router.execute(intent, done));
     const [outcome, earlier] = [outcomeOf(response), operation.outcome];
-    if (response?.kind === "ran" && response.replayed) this.context.count("replayed responses");
-    if (earlier?.kind === "ran" || earlier?.kind === "stopped") {
-      const isCertain = outcome.kind === "ran" || outcome.kind === "stopped";
-      const isRead = [...intent.program.steps, ...intent.program.otherwise].every(
-        ({ kind }) => kind === "get",
-      );
+    if (response?.kind === "applied" && response.replayed) this.context.count("replayed responses");
+    if (earlier?.kind === "applied" || earlier?.kind === "stopped") {
+      const isCertain = outcome.kind === "applied" || outcome.kind === "stopped";
+      const isRead = [...intent.txn.then, ...intent.txn.else].every(({ kind }) => kind === "get");
       if (!isCertain || isRead || JSON.stringify(outcome) === JSON.stringify(earlier)) return;
       const both = `${describeStoreOperation(operation)}, and then ${JSON.stringify(outcome)}`;
       throw new Violation("one response per idempotency key", both);
@@ -144,17 +142,17 @@ export class StoreClient {
 
   /** Adds a write to the keyspace that is deleted under load. It comes last, so that the results keep their positions. */
   #withScratch(call: StoreCall): StoreCall {
-    if (!this.context.plan.hasScratch || call.steps.length < 2 || !this.random.chance(0.3)) return call;
+    if (!this.context.plan.hasScratch || call.then.length < 2 || !this.random.chance(0.3)) return call;
     const put = { kind: "put", key: `${scratchKeyspace}:${this.random.below(4)}`, value: "" } as const;
-    return { ...call, steps: [...call.steps, put] };
+    return { ...call, then: [...call.then, put] };
   }
 
-  #countTransaction({ conditions, steps, otherwise }: StoreCall, outcome: StoreOutcome): void {
+  #countTransaction({ if: conditions, then: ops, else: elseOps }: StoreCall, outcome: StoreOutcome): void {
     const { count, shardOf } = this.context;
-    const parts = [...conditions, ...steps, ...otherwise];
+    const parts = [...conditions, ...ops, ...elseOps];
     const shards = new Set(parts.map((part) => shardOf("key" in part ? part.key : part.start)));
     if (outcome.kind === "unknown") count("unknown outcomes");
-    if (outcome.kind !== "ran") return;
+    if (outcome.kind !== "applied") return;
     count(shards.size > 1 ? "transactions across shards" : "writes to one shard");
     if (outcome.held && conditions.some(({ kind }) => kind === "count")) count("range counts that held");
   }
@@ -218,7 +216,7 @@ export class StoreClient {
       stalenessMs === undefined ? called : { ...called, ms: called.ms - stalenessMs - stalenessSlackMs };
     for (const [key, result] of readings)
       this.record(scenario, from, unconditional({ kind: "get", key }), {
-        kind: "ran",
+        kind: "applied",
         held: true,
         results: [result],
       });

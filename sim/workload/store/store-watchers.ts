@@ -1,5 +1,5 @@
 import type { Random } from "#runtime";
-import { appliedSteps, type StoreOperation, unconditional } from "../../checker/store/history.ts";
+import { appliedOps, type StoreOperation, unconditional } from "../../checker/store/history.ts";
 import { changeOf, type KnownChange, type WatchedChange, Watcher } from "../watcher.ts";
 import { keyspaces, textOf } from "./names.ts";
 import type { Scenario } from "./scenario.ts";
@@ -39,7 +39,7 @@ export class StoreWatchers {
     const read: StoreOperation = {
       ...{ id: returned.order, client: "watcher", call: unconditional({ kind: "get", key }) },
       ...{ called: { ms: 0, order: 0 }, returned },
-      outcome: { kind: "ran", held: true, results: [{ kind: "found", revision, value }] },
+      outcome: { kind: "applied", held: true, results: [{ kind: "found", revision, value }] },
     };
     this.#sightings.set(`${revision} ${key}`, read);
   }
@@ -69,28 +69,26 @@ export class StoreWatchers {
       for (const { key, revision } of operations.flatMap(changesOf))
         this.#sightings.delete(`${revision} ${key}`);
       for (const read of this.#sightings.values())
-        if (read.call.steps.some(({ key }) => keys.includes(key))) operations.push(read);
+        if (read.call.then.some(({ key }) => keys.includes(key))) operations.push(read);
     }
   }
 }
 
 /** Returns the changes that an operation has made, and those whose result it has read. */
 function changesOf(operation: StoreOperation): KnownChange[] {
-  const steps = appliedSteps(operation);
-  return steps.flatMap(({ step, result }, i): KnownChange[] => {
-    const { key } = step;
+  const ops = appliedOps(operation);
+  return ops.flatMap(({ op, result }, i): KnownChange[] => {
+    const { key } = op;
     // Only a transaction's last write to a key is a change.
-    const writes = steps.flatMap((other, j) =>
-      other.step.key === key && other.step.kind !== "get" ? j : [],
-    );
+    const writes = ops.flatMap((other, j) => (other.op.key === key && other.op.kind !== "get" ? j : []));
     if (writes.length > 0 && i !== writes.at(-1)) return [];
     if (result?.kind === "found")
       return [{ key, kind: "put", revision: result.revision, value: result.value, called: undefined }];
-    const change = changeOf(step.kind === "put" ? step.value : undefined, result);
+    const change = changeOf(op.kind === "put" ? op.value : undefined, result);
     if (change === undefined) return [];
     // The result of an append is the new length, not the new value.
     return [
-      { ...change, key, called: operation.called, ...(step.kind === "append" ? { value: undefined } : {}) },
+      { ...change, key, called: operation.called, ...(op.kind === "append" ? { value: undefined } : {}) },
     ];
   });
 }

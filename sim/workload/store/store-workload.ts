@@ -2,7 +2,7 @@ import { noBytes, systemKeyspace } from "#proto";
 import type { Failure, ScanOutcome } from "#router/routing";
 import type { Random } from "#runtime";
 import { violationOf } from "../../checker/invariants/serializable-history.ts";
-import { appliedSteps } from "../../checker/store/history.ts";
+import { appliedOps } from "../../checker/store/history.ts";
 import { Violation } from "../../checker/violation.ts";
 import { Requests } from "../requests.ts";
 import { Bank, Lists, OrderedWriter, Reservations } from "./applications.ts";
@@ -155,12 +155,15 @@ export class StoreWorkload {
     for (; ; yield* client.sleep(300)) {
       const call = scenario.readAll();
       const outcome = yield* client.run(scenario, call);
-      const reads = appliedSteps({ id: 0, client: client.name, called: client.now(), call, outcome });
-      for (const { step, result } of reads) this.#final.set(step.key, valueIn(result));
+      const reads = appliedOps({ id: 0, client: client.name, called: client.now(), call, outcome });
+      for (const { op, result } of reads) this.#final.set(op.key, valueIn(result));
       const leased = reads.filter(({ result }) => this.#leases.leasedValues.has(valueIn(result) ?? ""));
-      if (outcome.kind === "ran" && leased.length === 0) return;
-      const keys = leased.map(({ step }) => step.key).join(" ");
-      this.#running.set(client.name, outcome.kind === "ran" ? `${keys} outlived their lease` : outcome.kind);
+      if (outcome.kind === "applied" && leased.length === 0) return;
+      const keys = leased.map(({ op }) => op.key).join(" ");
+      this.#running.set(
+        client.name,
+        outcome.kind === "applied" ? `${keys} outlived their lease` : outcome.kind,
+      );
     }
   }
 

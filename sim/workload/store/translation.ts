@@ -1,47 +1,47 @@
 /** Translates history calls into router requests, and outcomes back. @module */
-import type { StoredValue, TxnOpResult } from "#proto";
-import { type Failure, leaseGuard, type TxnOutcome, type TxnRequest } from "#router/routing";
+import { emptyTxn, lifetimeOf, type StoredValue, type TxnOpSuccess } from "#proto";
+import { type Failure, leaseCondition, type TxnOutcome, type TxnRequest } from "#router/routing";
 import type { KeyResponse } from "../../checker/history.ts";
-import type { StoreCall, StoreCondition, StoreOutcome, StoreStep } from "../../checker/store/history.ts";
+import type { StoreCall, StoreCondition, StoreOutcome, StoreTxnOp } from "../../checker/store/history.ts";
 import { keyOf } from "../router-calls.ts";
 import { addressOf, leaseIdOf, textOf } from "./names.ts";
 
 const contentType = "text/plain";
 
 /** A single put or delete is sent in independent mode, as the HTTP layer does. */
-export function requestOf({ conditions, steps, otherwise }: StoreCall): {
+export function requestOf(call: StoreCall): {
   readonly keyspace: string;
-  readonly program: TxnRequest;
+  readonly txn: TxnRequest;
 } {
-  const names = [...steps, ...otherwise, ...conditions].map((part) =>
+  const names = [...call.then, ...call.else, ...call.if].map((part) =>
     "key" in part ? part.key : part.start,
   );
   const { keyspace } = addressOf(names[0] ?? "");
-  const isPlain = names.length === 1 && (steps[0]?.kind === "put" || steps[0]?.kind === "delete");
+  const isPlain = names.length === 1 && (call.then[0]?.kind === "put" || call.then[0]?.kind === "delete");
   const address = (name: string): { readonly keyspace?: string; readonly key: Uint8Array } => {
     const full = addressOf(name);
     return full.keyspace === keyspace ? { key: full.key } : full;
   };
-  const counts = conditions.flatMap((condition) => {
+  const counts = call.if.flatMap((condition) => {
     if (condition.kind !== "count") return [];
     const { key: start, ...space } = address(condition.start);
     return [{ ...space, start, end: addressOf(condition.end).key, count: condition.count }];
   });
-  const ops = (branch: readonly StoreStep[]): TxnRequest["steps"] =>
-    branch.map((step) => ({ ...opOf(step), ...address(step.key) }));
-  const guards = conditions.flatMap((condition) => guardsOf(condition, address));
-  const program = { guards, steps: ops(steps), otherwise: ops(otherwise) };
-  if (isPlain) return { keyspace, program: { ...program, isSeries: true } };
-  return { keyspace, program: counts.length === 0 ? program : { ...program, counts } };
+  const ops = (branch: readonly StoreTxnOp[]): TxnRequest["then"] =>
+    branch.map((op) => ({ ...opOf(op), ...address(op.key) }));
+  const conditions = call.if.flatMap((condition) => conditionsOf(condition, address));
+  const txn = { ...emptyTxn, if: conditions, then: ops(call.then), else: ops(call.else) };
+  if (isPlain) return { keyspace, txn: { ...txn, mode: "independent" } };
+  return { keyspace, txn: counts.length === 0 ? txn : { ...txn, counts } };
 }
 
-function guardsOf(
+function conditionsOf(
   condition: StoreCondition,
   address: (name: string) => { readonly key: Uint8Array },
-): TxnRequest["guards"] {
+): TxnRequest["if"] {
   if (condition.kind === "count" || condition.kind === "unused") return [];
   const lease = leaseIdOf(condition.key);
-  if (lease !== undefined) return [leaseGuard(lease)];
+  if (lease !== undefined) return [leaseCondition(lease)];
   const at = address(condition.key);
   return [
     condition.kind === "value"
@@ -50,23 +50,32 @@ function guardsOf(
   ];
 }
 
-function opOf({ lease: name, ...step }: StoreStep): TxnRequest["steps"][number] {
-  const key = keyOf(step.key);
-  if (step.kind === "append")
-    return { ...step, key, value: keyOf(step.value), contentType, valueBytesMax: 2 ** 20 };
-  if (step.kind !== "put") return { ...step, key };
+function opOf({ lease: name, ...op }: StoreTxnOp): TxnRequest["then"][number] {
+  const key = keyOf(op.key);
+  if (op.kind === "append")
+    return { ...op, key, value: keyOf(op.value), contentType, valueBytesMax: 2 ** 20 };
+  if (op.kind === "touch") return { kind: "touch", key, lifetime: { kind: "for", ms: op.ttlMs } };
+  if (op.kind !== "put") return { ...op, key };
+  const { value, ttlMs, condition } = op;
   const lease = leaseIdOf(name ?? "");
-  return { ...step, key, value: keyOf(step.value), contentType, ...(lease === undefined ? {} : { lease }) };
+  return {
+    kind: "put",
+    key,
+    value: keyOf(value),
+    contentType,
+    lifetime: lifetimeOf(ttlMs),
+    condition,
+    lease,
+  };
 }
 
 /** @param outcome - undefined if the connection broke */
 export function outcomeOf(outcome: TxnOutcome | undefined): StoreOutcome {
-  if (outcome?.kind !== "ran") return outcomeOfFailure(outcome);
-  const { answer } = outcome;
-  if (answer.kind === "failed") return { kind: "stopped", held: answer.succeeded };
-  const results = answer.results.flatMap((result) => (result.kind === "refused" ? [] : resultOf(result)));
-  if (results.length < answer.results.length) return { kind: "stopped", held: true };
-  return { kind: "ran", held: answer.kind === "series" || answer.succeeded, results };
+  if (outcome === undefined || outcome.kind === "failed") return outcomeOfFailure(outcome);
+  const held = outcome.succeeded;
+  if (outcome.kind === "aborted" || !outcome.results.every((result) => result.kind !== "rejected"))
+    return { kind: "stopped", held };
+  return { kind: "applied", held, results: outcome.results.map(resultOf) };
 }
 
 export function outcomeOfFailure(failure: Failure | undefined): StoreOutcome {
@@ -75,7 +84,7 @@ export function outcomeOfFailure(failure: Failure | undefined): StoreOutcome {
   return { kind: failure.outcome === "not_applied" ? "notApplied" : "unknown" };
 }
 
-function resultOf(result: TxnOpResult): KeyResponse {
+function resultOf(result: TxnOpSuccess): KeyResponse {
   return result.kind === "found" ? resultOfRead(result.stored) : result;
 }
 

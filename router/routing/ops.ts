@@ -1,0 +1,62 @@
+import type { TxnOp, TxnOpFailure, TxnOpResult } from "#proto";
+import type { ReadSpec } from "./calls/replica-read-call.ts";
+import type { Failure, Served, TxnOutcome } from "./outcome.ts";
+import type { Router } from "./router.ts";
+import type { TxnIntent } from "./txn.ts";
+
+/** The outcome of one independent operation. */
+export type OpOutcome = (Served & TxnOpResult) | Failure;
+
+export interface OpsRequest extends Omit<TxnIntent, "txn"> {
+  /** All on the same key. */
+  readonly ops: readonly TxnOp[];
+  /** Applies if all operations are gets. Linearizable by default. */
+  readonly freshness?: ReadSpec;
+}
+
+const linearizable: ReadSpec = { consistency: "linearizable" };
+const none = [] as const;
+
+/**
+ * Runs independent operations on one key, in order, as one request to the key's shard. If all are gets, they share one read
+ * and bypass the log.
+ * @param done - called once for each operation
+ */
+export function executeOps(
+  router: Pick<Router, "read" | "execute">,
+  { keyspace, ops, timeoutMs, id, client, freshness = linearizable }: OpsRequest,
+  done: (outcome: OpOutcome, index: number) => void,
+): void {
+  const first = ops[0];
+  if (first !== undefined && ops.every(({ kind }) => kind === "get")) {
+    router.read({ keyspace, key: first.key, timeoutMs, ...freshness }, (outcome) => {
+      for (let i = 0; i < ops.length; i++) done(outcome, i);
+    });
+    return;
+  }
+  const txn = { if: none, then: ops, else: none, mode: "independent" } as const;
+  router.execute({ keyspace, txn, timeoutMs, id, client }, (outcome) => {
+    for (let i = 0; i < ops.length; i++) done(outcomeOfOp(outcome, i), i);
+  });
+}
+
+/** Selects one operation's outcome. Only a put with a lease is aborted, and it is alone in its request. */
+function outcomeOfOp(outcome: TxnOutcome, index: number): OpOutcome {
+  if (outcome.kind === "failed") return outcome;
+  const { shard, servedBy, attempts, replayed } = outcome;
+  const result = outcome.kind === "applied" ? outcome.results[index] : outcome.rejection;
+  return { shard, servedBy, attempts, replayed, ...(result ?? noResult) };
+}
+
+const detail = "the shard's response has no result for this operation";
+const noResult = { kind: "failed", code: "internal", detail, outcome: "unknown" } as const;
+
+/** The error message for each reason why an operation can fail. */
+export const opFailureTexts: Readonly<Record<TxnOpFailure, string>> = {
+  precondition_failed: "the condition is not met",
+  not_found: "the key does not exist",
+  not_a_number: "the value is not a decimal integer",
+  out_of_range: "the result would exceed ±(2^53 − 1)",
+  request_too_large: "the values read exceed 4 MiB in total",
+  value_too_large: "the value would exceed the size limit",
+};
