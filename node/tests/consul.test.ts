@@ -56,8 +56,15 @@ class Fixture extends TestCluster {
         open(intent, done);
       };
       const server = new HttpServer({
-        ...{ name, version: "test", router, cache: routes, corsOrigins: [], hosts: [] },
-        ...{ clock: this.clock, random: seededRandom(1), logger: silentLogger },
+        name,
+        version: "test",
+        router,
+        cache: routes,
+        corsOrigins: [],
+        hosts: [],
+        clock: this.clock,
+        random: seededRandom(1),
+        logger: silentLogger,
         limits: () => ({ maxValueBytes: 2 ** 20, maxInflightBytes: 2 ** 28 }),
         readiness: () => ({ ready: true, reasons: [] }),
         collect: () => [],
@@ -268,7 +275,9 @@ describe("R73: a transaction over a tree is serializable", () => {
 });
 
 describe("R73: a read of several pages shows no part of a transaction", () => {
-  /** Each write moves a marker key between the two ends of the tree, and gives both end keys the same value. */
+  /**
+   * Each write moves a marker key between the two ends of the tree, and gives both end keys the same value.
+   */
   const move = (f: Fixture) => (round: number) => {
     const [from, to] = round % 2 === 0 ? ["t/a-marker", "t/z-marker"] : ["t/z-marker", "t/a-marker"];
     return f.commit([remove(from), put(to), put("t/a", `${round}`), put("t/z", `${round}`)]);

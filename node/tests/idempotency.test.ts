@@ -8,7 +8,10 @@ const names = ["n1", "n2", "n3", "n4"];
 const counters = Array.from({ length: 7 }, (_, i) => `counter-${i}`);
 const countsEach = 5;
 
-/** Increments under one idempotency key after another, and repeats each through any node, before and after its result. */
+/**
+ * Increments under one idempotency key after another, and repeats each through any node, before and after its
+ * result.
+ */
 class Client {
   readonly #cluster: TestCluster;
   readonly #random: Random;

@@ -17,7 +17,10 @@ interface Line {
   readonly [field: string]: unknown;
 }
 
-/** The listeners of a follower, on loopback ports, over a cluster under a virtual clock. The threshold is 200 ms. */
+/**
+ * The listeners of a follower, on loopback ports, over a cluster under a virtual clock. The threshold is 200
+ * ms.
+ */
 class Fixture extends TestCluster {
   readonly lines: Line[] = [];
   readonly leader: string;
@@ -47,8 +50,14 @@ class Fixture extends TestCluster {
     const limits = () => ({ maxValueBytes: 2 ** 20, maxInflightBytes: 2 ** 26 });
     const shared = { version: "test", router, clock, random: seededRandom(1), logger, limits, slowLog };
     const http = new HttpServer({
-      ...{ ...shared, name, cache: routes, corsOrigins: [], hosts: [] },
-      ...{ readiness: () => ({ ready: true, reasons: [] }), collect: () => [], localView: () => undefined },
+      ...shared,
+      name,
+      cache: routes,
+      corsOrigins: [],
+      hosts: [],
+      readiness: () => ({ ready: true, reasons: [] }),
+      collect: () => [],
+      localView: () => undefined,
     });
     const redis = new RedisServer({ ...shared, clusterVersion, unread: http.unread });
     this.ports.http = (await http.listen("127.0.0.1", 0)).port;
@@ -109,14 +118,18 @@ describe("the log of slow requests", () => {
     const response = await f.send("http", "/v1/kv/private", put);
     const line = f.takeLine();
     expect(line).toMatchObject({
-      ...{ method: "PUT", resource: "key", status: 200, traceparent: traceOf(1) },
+      method: "PUT",
+      resource: "key",
+      status: 200,
+      traceparent: traceOf(1),
       ...{
         request_id: response.headers.get("kvorum-request-id"),
         keyspace: "default",
         shard: 1,
         attempts: 1,
       },
-      ...{ leader: f.leader, sent_to: f.leader },
+      leader: f.leader,
+      sent_to: f.leader,
     });
     expect(longest(line)).toBe("commit");
 

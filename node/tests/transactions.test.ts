@@ -179,7 +179,8 @@ it("a home that is down is named as the cause of its locks, and gets no new ones
       );
     expect(execute(add("z"))).toMatchObject({ code: "contention", outcome: "not_applied", detail });
     expect(execute(add("b"), add("y"))).toMatchObject({
-      ...{ code: "unavailable", outcome: "not_applied" },
+      code: "unavailable",
+      outcome: "not_applied",
       detail: expect.stringContaining("the transaction's home, shard 1"),
     });
     expect(execute(add("y"))).toMatchObject({ kind: "applied" });

@@ -12,8 +12,8 @@ import { type Fingerprint, fingerprintOf, idempotencyKeyBytesMax, isCommandId } 
 import { decodeTxn, type TxnOp } from "./txn.ts";
 
 /**
- * Identifies a write for session deduplication (R23): the router's session, the write's sequence number, and the lowest
- * sequence number that still awaits a response.
+ * Identifies a write for session deduplication (R23): the router's session, the write's sequence number, and
+ * the lowest sequence number that still awaits a response.
  */
 export interface Attempt {
   /** 16 lower-case hex digits. */
@@ -21,9 +21,9 @@ export interface Attempt {
   readonly sequence: number;
   readonly lowestUnanswered: number;
   /**
-   * A deadline on the shard's clock. Apply rejects the command once that clock has passed it. Retries of a sequence
-   * number keep the deadline until it has caused a rejection; otherwise a delayed copy could outlive its deduplication
-   * record.
+   * A deadline on the shard's clock. Apply rejects the command once that clock has passed it. Retries of a
+   * sequence number keep the deadline until it has caused a rejection; otherwise a delayed copy could outlive
+   * its deduplication record.
    */
   readonly deadlineMicros: number;
 }
@@ -39,13 +39,13 @@ export type PlainOperation =
   | { readonly kind: "delete"; readonly condition?: Condition | undefined };
 
 /**
- * How a client identifies a write, beyond a transaction's `id`. A command has at most one of the three. Both of these
- * need `clientSessionsSince`.
+ * How a client identifies a write, beyond a transaction's `id`. A command has at most one of the three. Both
+ * of these need `clientSessionsSince`.
  */
 export interface ClientIdentity {
   /** Not for a commit step. */
   readonly client?: ClientWrite | undefined;
-  /** The idempotency key of a compact command, with the fingerprint of the transaction that the command stands for. */
+  /** A compact command's idempotency key, with the fingerprint of the equivalent transaction. */
   readonly keyed?: { readonly id: string; readonly fingerprint: Fingerprint } | undefined;
 }
 
@@ -76,12 +76,12 @@ export interface KvCommand {
 export const sequenceMax: number = 2 ** 48 - 1;
 export const keyspaceMax: number = 2 ** 32 - 1;
 
-/** Tags never change. A new operation takes a new tag below 64; higher tags are for the shard's internal commands. */
+/** Tags never change. A router's commands have tags below 64, and the shard's internal ones the rest. */
 export const operationTags = { put: 1, delete: 2, txn: 3, step: 4 } as const;
 
 /**
- * The layout of a command, little-endian. The router's bytes go unchanged into the log entry and to the followers, and
- * the write handler and apply read the fields in place.
+ * The layout of a command, little-endian. The router's bytes go unchanged into the log entry and to the
+ * followers, and the write handler and apply read the fields in place.
  *
  * ```
  * u8 operation | u8 flags | u16 key length | u32 keyspace | 8 bytes session | u64 version
@@ -94,9 +94,9 @@ export const operationTags = { put: 1, delete: 2, txn: 3, step: 4 } as const;
  * commit step: u8 length, idempotency key | MessagePack, to the end
  * ```
  *
- * The end of a put has the same layout as the end of a `data` row. Each side of a condition is the number of listed
- * revisions, `sideAny` or `sideAbsent`. An unknown operation or flag is rejected (R11). Legacy and internal commands
- * are MessagePack arrays, whose first byte is 0x90 or more.
+ * The end of a put has the same layout as the end of a `data` row. Each side of a condition is the number of
+ * listed revisions, `sideAny` or `sideAbsent`. An unknown operation or flag is rejected (R11). Legacy and
+ * internal commands are MessagePack arrays, whose first byte is 0x90 or more.
  */
 const keyBytesAt = 2;
 const keyspaceAt = 4;
@@ -115,8 +115,8 @@ const sideAny = 0xffff;
 const sideAbsent = 0xfffe;
 
 /**
- * Writes a command in its log format. A length that overflows its field is clamped; the leader's write handler then
- * rejects the command as too long.
+ * Writes a command in its log format. A length that overflows its field is clamped; the leader's write
+ * handler then rejects the command as too long.
  */
 export function appendCommand(to: ByteWriter, command: KvCommand): void {
   const { attempt, key, operation } = command;
@@ -187,7 +187,7 @@ function digit(code: number): number {
   return code < 0x60 ? code - 0x30 : code - 0x57;
 }
 
-/** These accessors read single fields of a command that has passed `checkCommand`, without decoding the rest. */
+/** These accessors read one field of a command that has passed `checkCommand`, and decode no other. */
 export const commandKeyspace = (bytes: Uint8Array): number => readU32(bytes, keyspaceAt);
 export const commandVersion = (bytes: Uint8Array): number => readU64(bytes, versionAt);
 export const commandDeadline = (bytes: Uint8Array): number => readU64(bytes, deadlineAt);
@@ -247,7 +247,7 @@ export const commandGrows = (bytes: Uint8Array): boolean =>
 
 let lastStep: { readonly command: Uint8Array; readonly step: CommitStep } | undefined;
 
-/** The step of a commit step command. The last one is cached, because the leader's checks read it several times. */
+/** The step of a commit step command. The last is cached, because the leader reads it several times. */
 export function commandStep(command: Uint8Array): CommitStep {
   if (lastStep?.command !== command) lastStep = { command, step: decodeCommitStep(commandTxn(command)) };
   return lastStep.step;
@@ -262,8 +262,8 @@ function txnOps(bytes: Uint8Array): readonly TxnOp[] {
 }
 
 /**
- * Validates a command completely: one that passes cannot make apply throw (R12). Never make it stricter, because it
- * reads existing logs.
+ * Validates a command completely: one that passes cannot make apply throw (R12). Never make it stricter,
+ * because it reads existing logs.
  * @throws ProtocolError
  */
 export function checkCommand(bytes: Uint8Array): void {
@@ -458,8 +458,8 @@ interface KnownSession {
 
 const knownSessionsBits = 15;
 /**
- * Interns session names, indexed by their last bytes. A router has one session per shard and sends thousands of
- * commands in it.
+ * Interns session names, indexed by their last bytes. A router has one session per shard and sends thousands
+ * of commands in it.
  */
 const knownSessions: (KnownSession | undefined)[] = Array.from(
   { length: 2 ** knownSessionsBits },

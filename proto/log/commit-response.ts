@@ -34,7 +34,10 @@ export interface Receipt {
 /** The response to a prepare. */
 export interface Voted extends Vote {
   readonly kind: "voted";
-  /** False if a condition failed and the transaction has no second branch: nothing was stored, and no finish is due. */
+  /**
+   * False if a condition failed and the transaction has no second branch: nothing was stored, and no finish
+   * is due.
+   */
   readonly isLocked: boolean;
   /** The number of keys in each of the part's ranges; empty unless `isLocked`. */
   readonly counts: readonly number[];
@@ -56,8 +59,8 @@ export interface Decided {
 }
 
 /**
- * The response to a commit step or a transaction. Both share the records of idempotency keys, so after a split or a
- * merge either can replay the response of the other.
+ * The response to a commit step or a transaction. Both share the records of idempotency keys, so after a
+ * split or a merge either can replay the response of the other.
  */
 export type CommitResponse =
   | TxnResponse

@@ -1,6 +1,7 @@
 /**
- * The steps of the two-phase commit of a transaction over several shards (ADR 28). A router sends each as an ordinary
- * write, addressed by a key, so sessions deduplicate it (R23, R49). All keys and bounds are encoded keys.
+ * The steps of the two-phase commit of a transaction over several shards (ADR 28). A router sends each as an
+ * ordinary write, addressed by a key, so sessions deduplicate it (R23, R49). All keys and bounds are encoded
+ * keys.
  * @module
  */
 import { encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
@@ -72,9 +73,12 @@ export interface TxnTry {
   readonly txnId: string;
   /** The home's clock as the router last received it; at least 1 (R47). */
   readonly ticket: number;
-  /** When the first try started, in µs since 1970. The older transaction waits for a lock, and the younger gives up. */
+  /**
+   * When the first try started, in µs since 1970. The older transaction waits for a lock, and the younger
+   * gives up.
+   */
   readonly priority: number;
-  /** Whether the whole transaction has operations in `else`. If not, a failed condition ends it and needs no lock. */
+  /** Whether the whole transaction has an `else`. If not, a failed condition ends it without a lock. */
   readonly hasElse: boolean;
   readonly part: TxnPart;
 }
@@ -83,7 +87,9 @@ export interface TxnTry {
 export interface Prepare extends TxnTry {
   readonly kind: "prepare";
   readonly home: PartAddress;
-  /** True if this is the try's only prepare. It then holds no lock while it waits, so it may wait at any age. */
+  /**
+   * True if this is the try's only prepare. It then holds no lock while it waits, so it may wait at any age.
+   */
   readonly isSole: boolean;
 }
 
@@ -107,7 +113,10 @@ export interface Finish {
   readonly kind: "finish";
   readonly txnId: string;
   readonly verdict: Verdict;
-  /** The transaction has no idempotency key, so no later request can need the receipt, and it is not stored (R69). */
+  /**
+   * The transaction has no idempotency key, so no later request can need the receipt, and it is not stored
+   * (R69).
+   */
   readonly skipsReceipt?: true;
 }
 
@@ -118,7 +127,9 @@ export interface Resolve {
   readonly ticket: number;
 }
 
-/** Deletes commit records whose parts have all finished (R50). Ids without a record in this shard are ignored. */
+/**
+ * Deletes commit records whose parts have all finished (R50). Ids without a record in this shard are ignored.
+ */
 export interface Forget {
   readonly kind: "forget";
   readonly txnIds: readonly string[];
@@ -132,7 +143,10 @@ export function encodeCommitStep(step: CommitStep): Uint8Array {
   return encode([tags[step.kind], ...stepFields(step)]);
 }
 
-/** The cluster version from which a step may be proposed. Earlier builds would ignore its options and diverge (R11). */
+/**
+ * The cluster version from which a step may be proposed. Earlier builds would ignore its options and diverge
+ * (R11).
+ */
 export function stepMinClusterVersion(step: CommitStep): number {
   const hasOption =
     "part" in step ? step.part.ranges.some((range) => range.countsSlots === true) : "skipsReceipt" in step;
@@ -157,7 +171,8 @@ function stepFields(step: CommitStep): readonly unknown[] {
 }
 
 /**
- * Decodes and validates a step completely: one that passes cannot make apply throw (R12). Keys and values are views.
+ * Decodes and validates a step completely: one that passes cannot make apply throw (R12). Keys and values are
+ * views.
  * @throws ProtocolError
  */
 export function decodeCommitStep(bytes: Uint8Array): CommitStep {

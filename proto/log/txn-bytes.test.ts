@@ -1,4 +1,4 @@
-/** Logs and idempotency records hold these bytes, and fingerprints cover them. Never change an expected value. */
+/** Logs and idempotency records hold these bytes, so never change an expected value. */
 import { expect, it } from "vitest";
 import { type CommitResponse, decodeCommitResponse, encodeCommitResponse } from "./commit-response.ts";
 import { type CommitStep, decodeCommitStep, encodeCommitStep } from "./commit-step.ts";

@@ -47,7 +47,7 @@ export interface BranchFailure {
   readonly rejection: TxnOpRejection;
 }
 
-/** The result of a transaction. `succeeded` is true if its conditions selected `then`, and false for `else`. */
+/** The result of a transaction. `succeeded` is true if its conditions selected `then`. */
 export type TxnResult =
   /** One result per operation of the branch. In atomic mode, none is a rejection. */
   | { readonly kind: "applied"; readonly succeeded: boolean; readonly results: readonly TxnOpResult[] }

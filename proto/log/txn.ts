@@ -39,7 +39,10 @@ export type TxnCompare =
   | { readonly kind: "revision"; readonly key: Uint8Array; readonly revision: number }
   | { readonly kind: "value"; readonly key: Uint8Array; readonly value: Uint8Array }
   | { readonly kind: "exists"; readonly key: Uint8Array; readonly exists: boolean }
-  /** The key was not written, deleted or expired, nor its TTL changed, since a `mark` operation returned `revision`. */
+  /**
+   * The key was not written, deleted or expired, nor its TTL changed, since a `mark` operation returned
+   * `revision`.
+   */
   | { readonly kind: "unmodified"; readonly key: Uint8Array; readonly revision: number }
   /** The key is absent, or does not name this lease. */
   | { readonly kind: "detached"; readonly key: Uint8Array; readonly lease: LeaseId };
@@ -66,13 +69,13 @@ export type TxnOp =
       readonly valueBytesMax: number;
     }
   /**
-   * Makes the shard track modifications of the key, present or not, for `markKeepMs` (ADR 22). It changes nothing that
-   * a reader sees. The result is `touched`, with the revision for an `unmodified` condition.
+   * Makes the shard track modifications of the key, present or not, for `markKeepMs` (ADR 22). It changes
+   * nothing that a reader sees. The result is `touched`, with the revision for an `unmodified` condition.
    */
   | { readonly kind: "mark"; readonly key: Uint8Array }
   /**
-   * Changes a lease's list of members. Fails with `not_found` without the list, and with `value_too_large` beyond
-   * `leaseKeysMax`.
+   * Changes a lease's list of members. Fails with `not_found` without the list, and with `value_too_large`
+   * beyond `leaseKeysMax`.
    */
   | {
       readonly kind: "members";
@@ -112,8 +115,8 @@ export interface TouchOp extends Pick<PutOp, "key" | "condition" | "isExtended">
 }
 
 /**
- * When a key expires: never (`endless`), at its current expiry (`kept`), `ms` from now (`for`), or at a wall-clock time
- * in ms since 1970 (`until`). An expiry that has already passed deletes the key.
+ * When a key expires: never (`endless`), at its current expiry (`kept`), `ms` from now (`for`), or at a
+ * wall-clock time in ms since 1970 (`until`). An expiry that has already passed deletes the key.
  */
 export type Lifetime =
   | { readonly kind: "endless" | "kept" }
@@ -190,8 +193,8 @@ export function txnMinClusterVersion(txn: Txn): number {
 }
 
 /**
- * Decodes and validates a transaction completely: one that passes cannot make apply throw (R12). Never make it
- * stricter, because it reads existing logs. Keys and values are views.
+ * Decodes and validates a transaction completely: one that passes cannot make apply throw (R12). Never make
+ * it stricter, because it reads existing logs. Keys and values are views.
  * @throws ProtocolError
  */
 export function decodeTxn(bytes: Uint8Array): Txn {

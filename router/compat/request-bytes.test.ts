@@ -1,6 +1,6 @@
 /**
- * The encoding of the transactions that requests become. A retry may cross an upgrade, and its fingerprint must still
- * match the record (R22), so never change an expected value.
+ * The encoding of the transactions that requests become. A retry may cross an upgrade, and its fingerprint
+ * must still match the record (R22), so never change an expected value.
  */
 import { expect, it, onTestFinished } from "vitest";
 import { emptyTxn, encodeTxn, type Txn } from "#proto";

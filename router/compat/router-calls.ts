@@ -28,8 +28,8 @@ type LeaseMethods = {
 };
 
 /**
- * Promise-based router calls for one HTTP request. All calls share one deadline. A failed call rejects with the
- * `Problem` to respond with.
+ * Promise-based router calls for one HTTP request. All calls share one deadline. A failed call rejects with
+ * the `Problem` to respond with.
  */
 export class RouterCalls {
   readonly nodeName: NodeName;
@@ -70,7 +70,7 @@ export class RouterCalls {
     return this.#call<OpOutcome>((done) => executeOps(this.#router, request, done));
   }
 
-  /** Executes a transaction atomically. It has not succeeded if the condition of an operation fails. @throws Problem */
+  /** Executes a transaction. It has not succeeded if an operation's condition fails. @throws Problem */
   async run(intent: WithoutTimeout<TxnIntent>): Promise<TxnResult & { kind: "applied" }> {
     const outcome = await this.#call<TxnOutcome>((done) =>
       this.#router.execute({ ...intent, timeoutMs: this.leftMs }, done),
@@ -98,7 +98,7 @@ export class RouterCalls {
     return this.#call<OutcomeOf<Method>>((done) => leases[method](timed, done));
   }
 
-  /** Deletes a range and returns the number of deleted keys. @throws Problem, also if keys remain at the deadline */
+  /** Deletes a range and counts its keys. @throws Problem, also if keys remain at the deadline */
   async deleteRange(intent: WithoutTimeout<RangeDeleteIntent>): Promise<number> {
     const { deleted, rest } = await this.#call<RangeDeleteOutcome>((done) =>
       this.#router.deleteRange({ ...intent, timeoutMs: this.leftMs }, done),

@@ -15,7 +15,9 @@ interface Request {
 
 const put = { put: { key: "k", value: "v", ttl: "1h", if_revision: 7 } };
 
-/** A valid request for each operation that changes something, by its id. A new operation must be added here. */
+/**
+ * A valid request for each operation that changes something, by its id. A new operation must be added here.
+ */
 const valid: Readonly<Record<string, Request>> = {
   putKey: { body: "v" },
   changeKey: { query: "increment=1" },
@@ -103,7 +105,9 @@ function sender(method: Method, path: string): (request: Request) => Promise<boo
   };
 }
 
-/** Copies of a JSON value with one mistake each: an unknown field, or a field that is null or of another type. */
+/**
+ * Copies of a JSON value with one mistake each: an unknown field, or a field that is null or of another type.
+ */
 function mistakesIn(value: unknown): unknown[] {
   if (typeof value !== "object" || value === null) return [];
   const replaced = (name: string, field: unknown): unknown =>

@@ -1,6 +1,7 @@
 /**
- * Routes requests to shards: the route cache, retries and outcomes. The clock, randomness and network are injected, so
- * the simulator runs this code unchanged. Imports only `#transport` (types), `#proto` and `#runtime`.
+ * Routes requests to shards: the route cache, retries and outcomes. The clock, randomness and network are
+ * injected, so the simulator runs this code unchanged. Imports only `#transport` (types), `#proto` and
+ * `#runtime`.
  * @module
  */
 export type { AdminOutcome } from "./calls/admin-call.ts";

@@ -18,8 +18,8 @@ const linearizable: ReadSpec = { consistency: "linearizable" };
 const none = [] as const;
 
 /**
- * Runs independent operations on one key, in order, as one request to the key's shard. If all are gets, they share one read
- * and bypass the log.
+ * Runs independent operations on one key, in order, as one request to the key's shard. If all are gets, they
+ * share one read and bypass the log.
  * @param done - called once for each operation
  */
 export function executeOps(

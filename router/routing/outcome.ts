@@ -21,11 +21,11 @@ export interface Failure extends Served {
   readonly retryAfterMs?: number;
 }
 
-/** The outcome of `Router.execute`, whichever log encoding was used. Values are views into the response message. */
+/** The outcome of `Router.execute`, in either log encoding. Values are views into the response. */
 export type TxnOutcome = (Served & TxnResult & { readonly replayed: boolean }) | Failure;
 
 export type ReadOutcome =
-  /** `stalenessMs` is set for stale reads. It is an upper bound, and 0 if the read fell back to linearizable. */
+  /** `stalenessMs` is set for stale reads: an upper bound, or 0 if the read fell back to linearizable. */
   | (Served & { readonly kind: "found"; readonly stored: StoredValue; readonly stalenessMs?: number })
   | (Served & { readonly kind: "absent"; readonly stalenessMs?: number })
   | Failure;
@@ -50,9 +50,9 @@ export type ScanOutcome =
   | (Contributors & {
       readonly kind: "scanned";
       readonly items: readonly ScannedItem[];
-      /** The page reflects every change up to this revision, on every shard. It may also reflect later ones. */
+      /** The page reflects every change up to this revision, on every shard, and possibly later ones. */
       readonly clockMicros: number;
-      /** The page was assembled from responses with different clocks, so it may not show one state even of one shard. */
+      /** The page joins responses with different clocks, so it may not show one state even of one shard. */
       readonly isMixed?: true;
       /** The user key at which the next page starts (ends, in reverse). Absent on the last page. */
       readonly rest?: Uint8Array;

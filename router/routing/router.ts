@@ -67,7 +67,7 @@ export interface RouterOptions {
   readonly limits?: RouterLimits;
   /** The cluster version, which limits what may be sent to shards (R11). Default: 1. */
   readonly clusterVersion?: () => number;
-  /** When the last packet from a node arrived, in monotonic ms. A node that still sends is slow, not down (R42). */
+  /** When a node's last packet arrived, in monotonic ms. A node that still sends is slow, not down (R42). */
   readonly lastSeenMs: (node: NodeId) => number | undefined;
 }
 
@@ -92,9 +92,9 @@ export interface DumpIntent {
 }
 
 /**
- * Sends each request to the shard that owns its key. Finds the route and the leader, retries until the deadline, and
- * reports whether a failed write may have been applied (R24). Nodes, stateless routers and the simulator all run this
- * class.
+ * Sends each request to the shard that owns its key. Finds the route and the leader, retries until the
+ * deadline, and reports whether a failed write may have been applied (R24). Nodes, stateless routers and the
+ * simulator all run this class.
  *
  * `done` is called exactly once per request. It is called synchronously only if nothing was sent.
  */
@@ -148,7 +148,9 @@ export class Router {
     this.transactions = new Transactions(this.#context, this.clusterVersion, lookUp);
     this.resolver = new Resolver(this.transactions.sender, (...request) => this.admin(...request));
     this.leases = new Leases({
-      ...{ clock, random, clusterVersion: this.clusterVersion },
+      clock,
+      random,
+      clusterVersion: this.clusterVersion,
       execute: (intent, done) => this.#execute(intent, true, done),
       read: (intent, done) => this.read(intent, done),
       scan: (intent, done) => this.scan(intent, done),
@@ -192,8 +194,9 @@ export class Router {
   }
 
   /**
-   * Executes a transaction over any keys. Every write takes this path: a plain put or delete is proposed in the compact log
-   * encoding, a transaction of one shard as one entry, and any other runs by two-phase commit.
+   * Executes a transaction over any keys. Every write takes this path: a plain put or delete is proposed in
+   * the compact log encoding, a transaction of one shard as one entry, and any other runs by two-phase
+   * commit.
    */
   execute(intent: TxnIntent, done: (outcome: TxnOutcome) => void): void {
     if (attachesKeys(intent.txn)) this.leases.attach(intent, done);
@@ -205,7 +208,8 @@ export class Router {
     const reject = (failure: Failure): void => done({ ...failure, outcome: "not_applied" });
     const version = this.clusterVersion();
     if (intent.client !== undefined && version < clientSessionsSince) {
-      // Another router may already know of the version, so this one must not record the write in any other way (R59).
+      // Another router may already know of the version, so this one must not record the write in any other
+      // way (R59).
       const detail = `client sessions need cluster version ${clientSessionsSince}`;
       return reject(failureOf(this.stats, "unavailable", detail, noAttempts));
     }
@@ -249,8 +253,8 @@ export class Router {
   }
 
   /**
-   * Reads one page of a range in user-key order, across shards. Each shard's contribution is linearizable on its own.
-   * The page may end early; `rest` then says where to continue.
+   * Reads one page of a range in user-key order, across shards. Each shard's contribution is linearizable on
+   * its own. The page may end early; `rest` then says where to continue.
    */
   scan(intent: ScanIntent, done: (outcome: ScanOutcome) => void): void {
     this.stats.scans++;
@@ -295,7 +299,7 @@ export class Router {
     else this.#resolveKeyspace(intent, begin, (code, detail) => listener.ended(code, detail));
   }
 
-  /** Sends a request to the placement leader. A mutation is applied at most once, however often it is retried. */
+  /** Sends a request to the placement leader. A mutation is applied at most once, despite retries. */
   admin(request: AdminRequest, timeoutMs: number, done: (outcome: AdminOutcome) => void): void {
     this.stats.admin++;
     if (this.#closed) {
@@ -322,7 +326,7 @@ export class Router {
     this.#context.wheel.close();
   }
 
-  /** Admits a request and resolves its keyspace. After `start` is called, the call must release the admitted bytes. */
+  /** Admits a request and resolves its keyspace. After `start`, the call must release the admitted bytes. */
   #admit(
     intent: { readonly keyspace: string; readonly timeoutMs: number },
     bytes: number,

@@ -20,8 +20,8 @@ export interface TxnIntent {
   readonly keyspace: string;
   readonly txn: TxnRequest;
   /**
-   * Idempotency key: the transaction is applied at most once, however often and through whichever routers it is sent. The
-   * record is stored with the transaction's first key.
+   * Idempotency key: the transaction is applied at most once, however often and through whichever routers it
+   * is sent. The record is stored with the transaction's first key.
    */
   readonly id?: string | undefined;
   /** In place of `id`: the write belongs to a client session (R59). Needs cluster version 5. */
@@ -32,8 +32,8 @@ export interface TxnIntent {
 export type PlainWrite = PlainOperation & { readonly key: Uint8Array };
 
 /**
- * Returns the transaction's only operation if the compact log encoding can express it: an independent put without a TTL,
- * or a delete. With an idempotency key, that depends on the cluster version.
+ * Returns the transaction's only operation if the compact log encoding can express it: an independent put
+ * without a TTL, or a delete. With an idempotency key, that depends on the cluster version.
  */
 export function plainWriteOf({ txn, id }: TxnIntent, clusterVersion = 1): PlainWrite | undefined {
   const op = txn.then[0];

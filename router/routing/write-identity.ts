@@ -15,7 +15,7 @@ import type { TxnIntent } from "./txn.ts";
 
 export type WriteIdentity = Omit<Extract<KvOperation, { readonly body: Uint8Array }>, "kind" | "body">;
 
-/** The identity of a transaction that may span shards. Only an idempotency key can follow it through splits and merges. */
+/** The identity of a transaction that may span shards. Only an idempotency key survives splits and merges. */
 export function identityOf({ id, client }: TxnIntent): WriteIdentity | undefined {
   if (client !== undefined) return { id: idempotencyKeyOf(client) };
   return id === undefined ? undefined : { id };
@@ -25,8 +25,9 @@ export function identityOf({ id, client }: TxnIntent): WriteIdentity | undefined
 export const derivedKeysSince = 6;
 
 /**
- * A second idempotency key for the same request. It keeps the time of a UUIDv7, and its suffix has a leading zero, so it
- * equals neither a client's key nor that of an operation in a batch. Records are stored under it: never change it.
+ * A second idempotency key for the same request. It keeps the time of a UUIDv7, and its suffix has a leading
+ * zero, so it equals neither a client's key nor that of an operation in a batch. Records are stored under it:
+ * never change it.
  */
 export function derivedIdempotencyKey(id: string, purpose: Uint8Array): string {
   const digest = createHash("sha256").update(`${id}\n`).update(purpose).digest("hex");
@@ -34,8 +35,9 @@ export function derivedIdempotencyKey(id: string, purpose: Uint8Array): string {
 }
 
 /**
- * The identity of a transaction that runs as one entry. It stays in its client's session only if no split can divide its
- * keys. The choice must not depend on the current shards, or a retry would look for the record in the wrong place (R59).
+ * The identity of a transaction that runs as one entry. It stays in its client's session only if no split can
+ * divide its keys. The choice must not depend on the current shards, or a retry would look for the record in
+ * the wrong place (R59).
  */
 export function entryIdentityOf(intent: TxnIntent, keyspace: KeyspaceRoutes): WriteIdentity | undefined {
   const { client, txn } = intent;

@@ -64,8 +64,8 @@ function applyIdempotencyLimits(shard: ShardState, limits: IdempotencyLimits): C
 }
 
 /**
- * Every command that a shard's log may contain. A new command takes the next cluster version, so it is not proposed
- * until every node supports it (R11).
+ * Every command that a shard's log may contain. A new command takes the next cluster version, so it is not
+ * proposed until every node supports it (R11).
  */
 export const logCommands: readonly LogCommand[] = [
   { tag: operationTags.put, name: "put", ...compactWrite },

@@ -36,7 +36,10 @@ import {
 } from "../testing/commit-steps.ts";
 import { ReplicaFixture, testCommand, testDescriptor, writeRows } from "../testing/replica-fixture.ts";
 
-/** One replica of the keys from "a" to "t". It is reloaded after every entry, so all state must be in its rows. */
+/**
+ * One replica of the keys from "a" to "t". It is reloaded after every entry, so all state must be in its
+ * rows.
+ */
 class Shard {
   readonly replica: ReplicaFixture;
   sequence = 0;

@@ -52,7 +52,7 @@ export function applySettle(shard: ShardState, command: SettleCommand, { tx }: A
   return { clockMicros: shard.clockMicros };
 }
 
-/** Decides at most once per idempotency key. Only a decision is recorded: a rejected try may be repeated (R22, R51). */
+/** Decides at most once per idempotency key. A rejected try is unrecorded, so it may repeat (R22, R51). */
 function decideOnce(
   shard: ShardState,
   command: Uint8Array,

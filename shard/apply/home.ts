@@ -17,8 +17,8 @@ import { PartEvaluator } from "./part.ts";
 import type { ShardState } from "./shard-state.ts";
 
 /**
- * Chooses the branch. Unless an op fails on any shard, it executes the home's part and writes the commit record. This
- * is the serialization point: every other part is locked, and the home's part runs at once.
+ * Chooses the branch. Unless an op fails on any shard, it executes the home's part and writes the commit
+ * record. This is the serialization point: every other part is locked, and the home's part runs at once.
  */
 export function decide(
   shard: ShardState,
@@ -61,7 +61,7 @@ export function decide(
   return { kind: "decided", txnId, succeeded, verdict, parts, receipt: staged.receipt };
 }
 
-/** Without a commit record, the same entry fences the ticket, so that a delayed decide cannot commit (R47). */
+/** Without a commit record, this entry fences the ticket, so that a delayed decide cannot commit (R47). */
 export function resolve(
   { transactions }: ShardState,
   txnId: string,

@@ -54,7 +54,7 @@ function membersIn(row: StoredValue | undefined): LeaseMembers | undefined {
   }
 }
 
-/** Deletes the key, or detaches one that outlives its lease. A key that does not name the lease is left alone (R63). */
+/** Deletes the key, or detaches one that outlives its lease, but only if it still names the lease (R63). */
 export function evict(
   writes: WriteSet,
   { key, lease }: OpOf<"evict">,
@@ -70,8 +70,8 @@ export function evict(
 }
 
 /**
- * Only Consul's locks outlive their lease. Their creation index is a parameter of the content type, or else the revision,
- * which is about to change.
+ * Only Consul's locks outlive their lease. Their creation index is a parameter of the content type, or else
+ * the revision, which is about to change.
  */
 function withCreateIndex({ contentType, revision }: StoredValue): string {
   const extended = `${contentType}; created=${revision}`;

@@ -1,6 +1,7 @@
 /**
- * Evaluates a write at most once, although its client may retry it through other routers. The write is looked up before
- * any condition is evaluated; otherwise a retry of a successful compare-and-swap would fail against its own write (R22).
+ * Evaluates a write at most once, although its client may retry it through other routers. The write is looked
+ * up before any condition is evaluated; otherwise a retry of a successful compare-and-swap would fail against
+ * its own write (R22).
  * @module
  */
 
@@ -113,7 +114,7 @@ function findRow(
   return known.kind === "done" ? txnEffect(shard, known.response, true) : rejection(shard, known.reason);
 }
 
-/** A compact command has the response of the transaction that it stands for, so either encoding can replay the other. */
+/** A compact command has the equivalent transaction's response, so either encoding can replay the other. */
 function responseOf(effect: Effect): Uint8Array {
   if (effect.kind === "evaluated") return effect.response;
   invariant(effect.kind !== "locked", "locks are checked before a write is evaluated (R51)");

@@ -86,8 +86,8 @@ export class PartEvaluator {
   }
 
   /**
-   * Executes a branch that the part has voted for. The locks have kept its rows unchanged, so it does what `stage` did,
-   * under new revisions (R52). It skips keys that a recovery has given to another shard (R57).
+   * Executes a branch that the part has voted for. The locks have kept its rows unchanged, so it does what
+   * `stage` did, under new revisions (R52). It skips keys that a recovery has given to another shard (R57).
    */
   execute(branch: Branch): Receipt {
     const isBestEffort = this.#isBestEffort(branch);
@@ -96,7 +96,8 @@ export class PartEvaluator {
     for (const [i, op] of this.#part.txn[branch].entries()) {
       if (!this.#shard.holds(this.#keyspace, op.key)) continue;
       at.push(this.#part.positions[branch][i] ?? 0);
-      // The vote has settled each condition. One on a key that the branch itself writes would now see another revision.
+      // The vote has settled each condition. One on a key that the branch itself writes would now see another
+      // revision.
       ops.push("condition" in op && !isBestEffort ? { ...op, condition: {} } : op);
     }
     const evaluator = this.#evaluator();

@@ -19,7 +19,7 @@ import { PartEvaluator } from "./part.ts";
 import type { ShardState } from "./shard-state.ts";
 
 const untried: BranchTrial = { readBytes: 0 };
-/** A failed condition ends a transaction without a second branch, so the vote itself is its serialization point. */
+/** A failed condition ends a transaction without `else`, so the vote itself is its serialization point. */
 const finalVote: Voted = {
   kind: "voted",
   holds: false,
@@ -30,7 +30,7 @@ const finalVote: Voted = {
 };
 const noReceipt = encodeCommitResponse({ kind: "finished" });
 
-/** Evaluates a part's conditions, tries its branches without effect, and stores it with its locks (R44, R46). */
+/** Evaluates a part's conditions, tries its branches without effect, and stores and locks it (R44, R46). */
 export function prepare(
   shard: ShardState,
   command: Uint8Array,
@@ -58,7 +58,8 @@ export function prepare(
 }
 
 /**
- * Executes a part as decided, stores its receipt and unlocks it. A part that has finished before only has its receipt.
+ * Executes a part as decided, stores its receipt and unlocks it. A part that has finished before only has its
+ * receipt.
  * @returns the encoded response
  */
 export function finish(

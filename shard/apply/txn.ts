@@ -44,8 +44,9 @@ type Staged = { results: readonly TxnOpResult[]; readBytes: number; rejection?: 
 type Outcome = TxnOpResult | TxnOpFailure;
 
 /**
- * Evaluates every change of user keys: transactions, compact puts and deletes, and expiry. It runs in log order, and
- * its callers check the locks (R44). An instance evaluates one command, and writes through one `WriteSet`.
+ * Evaluates every change of user keys: transactions, compact puts and deletes, and expiry. It runs in log
+ * order, and its callers check the locks (R44). An instance evaluates one command, and writes through one
+ * `WriteSet`.
  */
 export class TxnEvaluator {
   readonly #shard: ShardState;
@@ -55,7 +56,7 @@ export class TxnEvaluator {
   /** The value bytes read so far. They are limited, because the response is stored for retries. */
   #readBytes = 0;
 
-  /** @param wallMicros - the leader's wall clock. TTLs count from it, because revisions may run ahead of it (R25). */
+  /** @param wallMicros - the leader's wall clock. TTLs count from it: revisions may run ahead (R25). */
   constructor(shard: ShardState, keyspace: number, batch: OverlayBatch, wallMicros: number) {
     this.#shard = shard;
     this.#keyspace = keyspace;
@@ -80,8 +81,8 @@ export class TxnEvaluator {
   }
 
   /**
-   * Runs ops without committing them, up to the first one that aborts the transaction. In best-effort mode only
-   * exceeding the read limit does, and other failing ops are skipped.
+   * Runs ops without committing them, up to the first one that aborts the transaction. In best-effort mode
+   * only exceeding the read limit does, and other failing ops are skipped.
    * @param readBytes - what the transaction has read already
    */
   stage(ops: readonly TxnOp[], isBestEffort: boolean, readBytes: number): Staged {
@@ -114,7 +115,8 @@ export class TxnEvaluator {
   }
 
   /**
-   * Deletes each key whose TTL still ends at the given time, or the index entry that a blind put has left (R26).
+   * Deletes each key whose TTL still ends at the given time, or the index entry that a blind put has left
+   * (R26).
    * @returns the number of deleted keys
    */
   deleteExpired(keys: readonly Expired[]): number {
@@ -132,8 +134,8 @@ export class TxnEvaluator {
   }
 
   /**
-   * Deletes those of `keys` that the expiry watermark hides, ahead of a write to them. The write's conditions then find
-   * them absent, and watchers receive `expire` before the write's own change.
+   * Deletes those of `keys` that the expiry watermark hides, ahead of a write to them. The write's conditions
+   * then find them absent, and watchers receive `expire` before the write's own change.
    */
   deleteHidden(keys: readonly Uint8Array[]): void {
     const shard = this.#shard;
@@ -179,7 +181,7 @@ export class TxnEvaluator {
     }
   }
 
-  /** Whether the key is unmodified since it was marked at `revision`. A TTL that has ended counts as a modification. */
+  /** Whether the key is unmodified since it was marked at `revision`. The end of its TTL is a change. */
   #isUnmodified(key: Uint8Array, revision: number, current: StoredValue | undefined): boolean {
     const mark = this.#writes.markOf(key);
     if (mark === undefined || mark > revision) return false;

@@ -30,13 +30,13 @@ const reusedSequence: WriteResult = {
 /** The caller already has an outcome, so this response has no receiver and must not claim one. */
 const lateDuplicate: WriteResult = { kind: "unknown" };
 
-/** Applies a router's write: a compact put, a compact delete, a transaction or a step of a two-phase commit. */
+/** Applies a router's write: a compact put or delete, a transaction or a step of a two-phase commit. */
 export function applyWrite(shard: ShardState, command: Uint8Array, at: ApplyContext): WriteResponse {
   const result = checkAndEvaluate(shard, command, at);
   return { clockMicros: shard.clockMicros, result };
 }
 
-/** Checks the session record, range, deadline and epoch, in that order, and then evaluates the write (R22, R23). */
+/** Checks the session record, range, deadline and epoch, in that order, then evaluates (R22, R23). */
 function checkAndEvaluate(
   shard: ShardState,
   command: Uint8Array,
@@ -50,8 +50,8 @@ function checkAndEvaluate(
   if (known !== undefined) return resultOfDuplicate(known);
   if (shard.frozen !== undefined) return { kind: "epoch_mismatch", current: [shard.currentDescriptor] };
   const current = shard.mismatch(commandVersion(command), keyspace, key);
-  // `deadline` promises that no duplicate was or will be applied (R24). For a key that has moved, only the shard that
-  // now holds its session records can promise that.
+  // `deadline` promises that no duplicate was or will be applied (R24). For a key that has moved, only the
+  // shard that now holds its session records can promise that.
   if (current !== undefined && !shard.holds(keyspace, key)) return { kind: "epoch_mismatch", current };
   if (shard.clockMicros > attempt.deadlineMicros) return { kind: "deadline" };
   if (current !== undefined) return { kind: "epoch_mismatch", current };

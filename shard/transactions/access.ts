@@ -15,7 +15,7 @@ import { type Footprint, footprintOf, keyFootprint } from "./footprint.ts";
 
 /** What a router's command needs of the lock table. The leader and apply judge it by the same description. */
 export interface Access {
-  /** Empty unless the command is a prepare or a decide. The locks of its own transaction do not block a command. */
+  /** Empty except for a prepare or a decide. The locks of its own transaction do not block a command. */
   readonly txnId: string;
   readonly keyspace: number;
   readonly footprint: Footprint;
@@ -42,8 +42,9 @@ export function accessOf(command: Uint8Array): Access | undefined {
 }
 
 /**
- * Whether a decisive condition names a revision that its key can never have again. The command then fails whatever the
- * holders of locks decide, so it need not wait for them. On a hot key, this fails all outdated attempts in one entry.
+ * Whether a decisive condition names a revision that its key can never have again. The command then fails
+ * whatever the holders of locks decide, so it need not wait for them. On a hot key, this fails all outdated
+ * attempts in one entry.
  */
 export function isOutdated(
   { keyspace, decisive }: Access,

@@ -25,7 +25,7 @@ export interface StoredPart {
   readonly prepare: Prepare;
   /** The shard's clock at the prepare. */
   readonly sinceMicros: number;
-  /** The wall clock at the prepare. TTLs count from it, so that the finish does what the vote has promised. */
+  /** The wall clock at the prepare. TTLs count from it, so that the finish does what the vote promised. */
   readonly wallMicros: number;
   /** The earliest end of a TTL among the locked rows, in ms since 1970; infinite if there is none. */
   readonly expiresMs: number;
@@ -46,7 +46,7 @@ const format = 1;
 /** The names under which a commit record stores its verdict. They must never change (R38). */
 const storedVerdicts = { then: "steps", else: "otherwise" } as const;
 
-/** A transaction id has no space, so this is unique. A merge can bring two parts of one transaction together. */
+/** Unique, as a transaction id has no space. A merge can bring two parts of one transaction together. */
 function partRow(group: GroupId, txnId: string, key: Uint8Array): Uint8Array {
   return concatBytes(stateRow(group, stateParts.parts), Buffer.from(`${txnId} `), key);
 }

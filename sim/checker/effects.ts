@@ -15,7 +15,9 @@ export interface Instant {
   readonly order: number;
 }
 
-/** The part of an operation that concerns one key. `observed` is undefined if the client got no result for it. */
+/**
+ * The part of an operation that concerns one key. `observed` is undefined if the client got no result for it.
+ */
 export interface Part {
   readonly key: string;
   readonly call: KeyCall;
@@ -34,7 +36,9 @@ export interface Effect {
   readonly held: boolean;
   /** The first revision that the operation was assigned, if one is known. */
   readonly revision: number | undefined;
-  /** The effect must not be linearized eagerly: it may be a no-op in the current state but change a later one. */
+  /**
+   * The effect must not be linearized eagerly: it may be a no-op in the current state but change a later one.
+   */
   readonly mayWait: boolean;
   /** The effect must come after the write with this revision. 0 means no constraint. */
   readonly floor: number;
@@ -59,8 +63,9 @@ export interface Contradiction {
 }
 
 /**
- * Derives the effect of each operation. If a put has an unknown outcome but its value was read, the put is known to
- * have happened, at the revision that was read. Also detects responses that contradict each other in every order.
+ * Derives the effect of each operation. If a put has an unknown outcome but its value was read, the put is
+ * known to have happened, at the revision that was read. Also detects responses that contradict each other in
+ * every order.
  */
 export function effectsOf(operations: readonly Operation[], clockDriftMax: number): Effects | Contradiction {
   const seen = valuesSeen(operations);
@@ -126,7 +131,9 @@ function sorted(effects: Effect[], unresolved: Unresolved[]): Effects | Contradi
   return { effects: floored, writes, unresolved };
 }
 
-/** Returns the revision at which each value was read, after running the checks that do not depend on order. */
+/**
+ * Returns the revision at which each value was read, after running the checks that do not depend on order.
+ */
 function valuesSeen(
   operations: readonly Operation[],
 ): { readonly revisions: ReadonlyMap<string, number> } | Contradiction {

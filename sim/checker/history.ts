@@ -5,8 +5,8 @@ export interface HistoryCondition {
 }
 
 /**
- * An operation on one key. Put values are unique within a run, so a read identifies the write that it saw. Counters use
- * separate keys.
+ * An operation on one key. Put values are unique within a run, so a read identifies the write that it saw.
+ * Counters use separate keys.
  */
 export type KeyCall =
   | {
@@ -87,7 +87,10 @@ export interface Moment {
   readonly order: number;
 }
 
-/** A call and its response. `returned` is unset while the call is in flight; a call that never returns is `unknown`. */
+/**
+ * A call and its response. `returned` is unset while the call is in flight; a call that never returns is
+ * `unknown`.
+ */
 export interface Operation {
   readonly id: number;
   readonly client: string;
@@ -129,7 +132,10 @@ export class History {
     return { ms: nowMs, order: this.#order++ };
   }
 
-  /** The units that are checked independently: a single key, or all keys with one `{tag}`, which transactions span. */
+  /**
+   * The units that are checked independently: a single key, or all keys with one `{tag}`, which transactions
+   * span.
+   */
   get registers(): readonly string[] {
     return [...this.#byRegister.keys()];
   }

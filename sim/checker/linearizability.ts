@@ -1,14 +1,14 @@
 /**
- * Linearizability checker (Herlihy and Wing) for one register: a key, or the keys that transactions span. A history is
- * linearizable if each operation can take effect atomically between its call and its response.
+ * Linearizability checker (Herlihy and Wing) for one register: a key, or the keys that transactions span. A
+ * history is linearizable if each operation can take effect atomically between its call and its response.
  *
- * The search is Wing and Gong's, with Lowe's memoization of visited states ("Testing for linearizability", 2017).
- * Revisions prune it: writes with a known revision can only be ordered by revision, and an operation that changes
- * nothing is linearized as soon as it fits. The remaining choices are when, if ever, each write of unknown outcome took
- * effect, and when, if ever, a key was removed after its TTL ended.
+ * The search is Wing and Gong's, with Lowe's memoization of visited states ("Testing for linearizability",
+ * 2017). Revisions prune it: writes with a known revision can only be ordered by revision, and an operation
+ * that changes nothing is linearized as soon as it fits. The remaining choices are when, if ever, each write
+ * of unknown outcome took effect, and when, if ever, a key was removed after its TTL ended.
  *
- * A stale read has a longer interval. Its result must have been current no earlier than the reported staleness before
- * the call (R19), and must not be older than the minimum revision that the caller requested.
+ * A stale read has a longer interval. Its result must have been current no earlier than the reported
+ * staleness before the call (R19), and must not be older than the minimum revision that the caller requested.
  * @module
  */
 import {
@@ -33,11 +33,16 @@ export type Verdict =
     };
 
 export interface CheckOptions {
-  /** Clock drift as a fraction. Reported staleness is extended by it, because a node's clock may run fast or slow. */
+  /**
+   * Clock drift as a fraction. Reported staleness is extended by it, because a node's clock may run fast or
+   * slow.
+   */
   readonly clockDriftMax?: number;
   /** Needed to check TTLs. If omitted, a key with a TTL may expire at any time. */
   readonly clocks?: Clocks;
-  /** The maximum number of states per search. Each bound on the number of unknown outcomes has its own search. */
+  /**
+   * The maximum number of states per search. Each bound on the number of unknown outcomes has its own search.
+   */
   readonly maxStates?: number;
 }
 
@@ -48,8 +53,8 @@ export function checkRegister(operations: readonly Operation[], options: CheckOp
     return { ok: false, undecided: false, why: effects.why, around: effects.around.map(describeOperation) };
   }
   const clocks = options.clocks ?? { zeroMs: 0, offMsMax: Number.POSITIVE_INFINITY };
-  // Iterative deepening: a few unknown outcomes usually explain a history, and allowing all at once explodes the
-  // search.
+  // Iterative deepening: a few unknown outcomes usually explain a history, and allowing all at once explodes
+  // the search.
   let verdict: Verdict = { ok: true };
   const all = effects.unresolved.reduce((sum, alike) => sum + alike.effects.length, 0);
   for (const takenMax of [0, 1, 2, 4, 8].filter((few) => few < all).concat(all)) {
@@ -145,7 +150,10 @@ class Search {
     return { ok: false, undecided: true, ...this.#failure };
   }
 
-  /** Backtracks to the latest state with an untried choice and applies that choice. Returns false if there is none. */
+  /**
+   * Backtracks to the latest state with an untried choice and applies that choice. Returns false if there is
+   * none.
+   */
   #nextChoice(frames: Frame[]): boolean {
     for (let frame = frames.at(-1); frame !== undefined; frame = frames.at(-1)) {
       this.#backtrack(frame.mark);
@@ -194,7 +202,10 @@ class Search {
     return earliestEnd;
   }
 
-  /** Linearizes every candidate that fits the state without changing it. Doing so early never rules out a solution. */
+  /**
+   * Linearizes every candidate that fits the state without changing it. Doing so early never rules out a
+   * solution.
+   */
   #absorbNoOps(): void {
     for (let fitting: Effect[] = [], go = true; go; go = fitting.length > 0) {
       fitting = [];
@@ -231,7 +242,9 @@ class Search {
     return choices;
   }
 
-  /** @returns the same state if the effect changes and reveals nothing, or undefined if it cannot happen now */
+  /**
+   * @returns the same state if the effect changes and reveals nothing, or undefined if it cannot happen now
+   */
   #after({ parts, condition, held, from, to, floor }: Effect): State | undefined {
     const state = this.#state;
     if (state.last < floor) return undefined;
@@ -262,7 +275,10 @@ class Search {
 
   readonly #isUnclaimed = (revision: number): boolean => !this.#known.has(revision);
 
-  /** Unknown outcomes are optional, so a state that was visited with more of them unused need not be visited again. */
+  /**
+   * Unknown outcomes are optional, so a state that was visited with more of them unused need not be visited
+   * again.
+   */
   #isNew(): boolean {
     const key = `${this.#hashes[0]} ${this.#hashes[1]} ${this.#state.last} ${nameOf(this.#state)}`;
     const taken = this.#unresolved.map((alike) => alike.taken);

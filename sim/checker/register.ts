@@ -1,6 +1,6 @@
 /**
- * The sequential specification against which histories are checked: the state of a key, and how each operation changes
- * it.
+ * The sequential specification against which histories are checked: the state of a key, and how each
+ * operation changes it.
  * @module
  */
 import { conditionHolds, type HistoryCondition, type KeyCall, type KeyResponse } from "./history.ts";
@@ -29,7 +29,10 @@ export const absent: Value = { revision: 0, above: 0, value: "", ttl: undefined 
 
 /** The context in which a call is applied. */
 export interface Context {
-  /** The highest revision known to have been assigned so far, including deletes. Revisions only increase (R25). */
+  /**
+   * The highest revision known to have been assigned so far, including deletes. Revisions only increase
+   * (R25).
+   */
   readonly last: number;
   readonly calledMs: number;
   /** Infinite if there was no response. */
@@ -50,8 +53,8 @@ export interface Clocks {
 /**
  * Applies `call` to a key.
  * @param observed - the response, or undefined if the call took effect with an unknown result
- * @returns the same object if the call changes and reveals nothing, or undefined if it cannot have happened in this
- * state
+ * @returns the same object if the call changes and reveals nothing, or undefined if it cannot have happened
+ * in this state
  */
 export function applyCall(
   call: KeyCall,
@@ -181,7 +184,10 @@ function withExpiry(
   return mayBe ? { ...now, ttl: { ...ttl, reportedMs: expiresMs } } : undefined;
 }
 
-/** Reconciles the key with the outcome `held` of a transaction's condition. Returns undefined on a contradiction. */
+/**
+ * Reconciles the key with the outcome `held` of a transaction's condition. Returns undefined on a
+ * contradiction.
+ */
 export function withCondition(now: Value, revision: number, held: boolean, at: Context): Value | undefined {
   if (held) return withRevision(now, revision, at);
   return now.revision === revision ? undefined : now;

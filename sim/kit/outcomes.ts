@@ -43,7 +43,10 @@ export function namedOp(op: TxnRequest["then"][number], keyOf: (key: Uint8Array)
   return { key, call: { kind: "touch", ttlMs, condition } };
 }
 
-/** The two branches of a transaction. Each operation is checked on its own key, during the transaction's request. */
+/**
+ * The two branches of a transaction. Each operation is checked on its own key, during the transaction's
+ * request.
+ */
 export interface NamedTxn {
   readonly then: readonly NamedOp[];
   readonly else: readonly NamedOp[];

@@ -55,7 +55,9 @@ class ScriptedUser {
 }
 
 const stored = (value: string, revision: number): StoredValue => ({
-  ...{ value: bytes(value), revision, contentType: "text/plain" },
+  value: bytes(value),
+  revision,
+  contentType: "text/plain",
 });
 const check = ({ history }: ScriptedUser): void => checkHistory(history.byKey(), {});
 

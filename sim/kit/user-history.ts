@@ -29,7 +29,10 @@ import { type Span, transactionGroups, UserTransactions } from "./user-transacti
 
 type WriteIntent = Omit<TxnIntent, "timeoutMs">;
 
-/** A write that may be in flight. Retries with the same idempotency key or sequence number are copies of one write. */
+/**
+ * A write that may be in flight. Retries with the same idempotency key or sequence number are copies of one
+ * write.
+ */
 interface Write {
   readonly called: Moment;
   readonly keyspace: string;
@@ -59,10 +62,16 @@ export class UserHistory {
   readonly #rangeOperations: RangeOperation[] = [];
   /** Every key that users have accessed, by its name in the history. */
   readonly #keys = new Map<string, { readonly keyspace: string; readonly key: Uint8Array }>();
-  /** Deleted keyspaces. They are not checked, because a later key may belong to a new keyspace of the same name. */
+  /**
+   * Deleted keyspaces. They are not checked, because a later key may belong to a new keyspace of the same
+   * name.
+   */
   readonly #removed = new Set<string>();
   readonly #transactions = new UserTransactions();
-  /** The requests that opened snapshots, by snapshot id. Every read of a snapshot takes effect during that request. */
+  /**
+   * The requests that opened snapshots, by snapshot id. Every read of a snapshot takes effect during that
+   * request.
+   */
   readonly #snapshots = new Map<string, Required<Span>>();
   #order = 0;
 
@@ -144,7 +153,10 @@ export class UserHistory {
     };
   }
 
-  /** Records a range delete. Regardless of its response, each key in the range may be deleted at any later time. */
+  /**
+   * Records a range delete. Regardless of its response, each key in the range may be deleted at any later
+   * time.
+   */
   rangeDelete({ keyspace, range }: Pick<RangeDeleteIntent, "keyspace" | "range">): void {
     const exchange = { call: { kind: "delete" } } as const;
     this.#rangeOperations.push({ called: this.#moment(), keyspace, range, except: new Set(), exchange });

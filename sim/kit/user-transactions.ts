@@ -109,8 +109,8 @@ export class UserTransactions {
 }
 
 /**
- * Partitions operations into groups that share no key, and returns the groups in which some operation has a condition
- * or several keys. The others are covered by the check of single keys.
+ * Partitions operations into groups that share no key, and returns the groups in which some operation has a
+ * condition or several keys. The others are covered by the check of single keys.
  * @param removed - keyspaces that were deleted. Groups that use one are left out.
  */
 export function transactionGroups(

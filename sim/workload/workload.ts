@@ -75,7 +75,8 @@ export class Workload {
     let home = random.below(16);
     const next = (): void => {
       if (this.#stopped) return;
-      // If every call must succeed, dead processes are not skipped, because real users would not skip them either.
+      // If every call must succeed, dead processes are not skipped, because real users would not skip them
+      // either.
       const known = endpoints().filter((endpoint) => endpoint.alive || plan.servesAfterMs !== undefined);
       const endpoint = known[home % Math.max(1, known.length)];
       if (endpoint === undefined) {
@@ -137,8 +138,8 @@ export class Workload {
   }
 
   /**
-   * Sends a write up to three times with one idempotency key or sequence number, through random routers. All copies
-   * together must have one effect and, unless they only read, the same response (R22, R59, R69).
+   * Sends a write up to three times with one idempotency key or sequence number, through random routers. All
+   * copies together must have one effect and, unless they only read, the same response (R22, R59, R69).
    */
   #callIdempotent(
     client: string,

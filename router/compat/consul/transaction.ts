@@ -35,10 +35,10 @@ export interface Coordination {
 }
 
 /**
- * Executes the operations as one serializable transaction (R73), with optimistic concurrency control: reads their keys,
- * evaluates them locally, and commits on condition that the keys and trees they depend on are unchanged. On a conflict,
- * which means that another writer made progress, it retries until the deadline. Operations that only read do not retry,
- * but read one instant, if the cluster has snapshots.
+ * Executes the operations as one serializable transaction (R73), with optimistic concurrency control: reads
+ * their keys, evaluates them locally, and commits on condition that the keys and trees they depend on are
+ * unchanged. On a conflict, which means that another writer made progress, it retries until the deadline.
+ * Operations that only read do not retry, but read one instant, if the cluster has snapshots.
  * @param mayRetry - called with the number of conflicts so far; false gives up before the deadline
  * @throws Problem; `contention` if it gives up
  */
@@ -128,9 +128,9 @@ async function evaluate(
 type Committed = Omit<TxnResult & { kind: "applied" }, "kind">;
 
 /**
- * Commits the transaction. A read-only transaction is validated by reads where possible, because every log entry raises
- * the index of prefix queries. Revisions never repeat, so keys whose revisions are unchanged all had them at one
- * moment. An absent key gives no such proof.
+ * Commits the transaction. A read-only transaction is validated by reads where possible, because every log
+ * entry raises the index of prefix queries. Revisions never repeat, so keys whose revisions are unchanged all
+ * had them at one moment. An absent key gives no such proof.
  */
 async function commit({ calls }: CompatRequest, txn: TxnRequest): Promise<Committed> {
   const { if: conditions, then: ops, counts = [] } = txn;

@@ -74,8 +74,9 @@ type PendingEntry = Omit<Entry, "createIndex" | "modifyIndex"> & {
 };
 
 /**
- * Evaluates Consul operations against entries that were read beforehand, and builds the equivalent shard transaction.
- * Its conditions ensure that it commits only if every entry and tree that the evaluation depended on is unchanged.
+ * Evaluates Consul operations against entries that were read beforehand, and builds the equivalent shard
+ * transaction. Its conditions ensure that it commits only if every entry and tree that the evaluation
+ * depended on is unchanged.
  */
 export class TxnBuilder {
   readonly rejections: Rejection[] = [];
@@ -113,9 +114,10 @@ export class TxnBuilder {
   }
 
   /**
-   * The counts of the trees take only the room that the keys leave, so that they never make a transaction too large. A part
-   * of a tree without its count is the keys that were read (R73).
-   * @param hasCounts - whether the cluster's version has range conditions. Without, a tree is the keys that were read.
+   * The counts of the trees take only the room that the keys leave, so that they never make a transaction too
+   * large. A part of a tree without its count is the keys that were read (R73).
+   * @param hasCounts - whether the cluster's version has range conditions. Without, a tree is the keys that
+   *   were read.
    * @throws Problem request_too_large
    */
   build(hasCounts: boolean): TxnRequest {
@@ -204,7 +206,7 @@ export class TxnBuilder {
     return entry === undefined ? index === 0 : entry.modifyIndex === index;
   }
 
-  /** A key names its session until the cleanup after the session's end, but the lock is lost with the session. */
+  /** A key names its Consul session until the cleanup, but the lock is lost when the session ends. */
   #isHeldBy(key: Uint8Array, session: string): boolean {
     if (this.#readChecked(key)?.session !== session || !this.#facts.live.has(session)) return false;
     this.#holders.add(session);
@@ -217,7 +219,7 @@ export class TxnBuilder {
     return entry !== undefined && entry.session === undefined;
   }
 
-  /** Returns the current entries of a tree, and makes the transaction conditional on the tree having no others. */
+  /** Returns the current entries of a tree, and adds the condition that the tree has no others. */
   #tree(prefix: Uint8Array): readonly PendingEntry[] {
     this.#trees.push(prefix);
     const start = latin1Of(prefix);
@@ -229,7 +231,8 @@ export class TxnBuilder {
   #put(written: Keyed & Value): undefined {
     const present = this.#entries.get(latin1Of(written.key));
     if (present !== undefined && present.lockIndex > 0) this.#readChecked(written.key);
-    // A key that was never locked is written without a condition, and so must keep a lock that is taken meanwhile.
+    // A key that was never locked is written without a condition, and so must keep a lock that is taken
+    // meanwhile.
     const keepsLock = this.#hasLeases && present?.hasTtl !== true;
     return this.#write(written, present?.session, keepsLock ? { lifetime: { kind: "kept" } } : {});
   }

@@ -70,8 +70,8 @@ export const riotBucket: CompatRoute = {
     request.check(keyspace, marker);
     authoriseRange(request.grantIn(keyspace), "write", range);
     const deleted = await inBuckets(async () => {
-      // Deleting the marker first blocks further writes to the bucket. If keys remain, the client can repeat the
-      // request.
+      // Deleting the marker first blocks further writes to the bucket. If keys remain, the client can repeat
+      // the request.
       const outcome = await request.calls.write(keyspace, marker);
       const keys = await request.calls.deleteRange({ keyspace, range });
       return keys > 0 || (outcome.kind === "deleted" && outcome.deleted) ? {} : undefined;
@@ -134,7 +134,7 @@ function bucketOf(request: CompatRequest): string {
   throw new Problem("bad_request", "the bucket name must be percent-encoded UTF-8");
 }
 
-/** The key that marks a bucket as existing. The braces are a hash tag, so the bucket and its keys share a shard. */
+/** Exists while the bucket does. The braces are a hash tag, so a bucket and its keys share a shard. */
 function markerOf(bucket: string): Uint8Array {
   return Buffer.from(`{${encodeURIComponent(bucket)}}`);
 }

@@ -83,7 +83,7 @@ function putOf(name: string, text: unknown): Put {
   return { kind: "put", key, value: Buffer.from(text), contentType };
 }
 
-/** Writes the keys independently, so a failure may leave some of them written. @throws Problem of the first failure */
+/** Writes the keys independently, so a failure may leave some written. @throws the first Problem */
 async function putAll({ exchange, calls }: CompatRequest, ops: readonly Put[]): Promise<void> {
   const results = await Promise.allSettled(ops.map((op) => calls.write(keyspace, op)));
   const failures = results.flatMap((result) => (result.status === "rejected" ? [result.reason] : []));
@@ -107,14 +107,15 @@ async function remove(request: CompatRequest): Promise<void> {
 /** A request whose `Location` would be longer is served here: a response head must stay below 4 KiB. */
 const locationBytesMax = 2_048;
 
-/** With `redirect=true`, redirects to the leader of the key's shard if that is another node. @returns whether it did */
+/** With `redirect=true`, redirects to the key's leader if it is another node. @returns whether it did */
 function redirects({ exchange, backend, parameters }: CompatRequest, key: Uint8Array): boolean {
   if (parameters.text("redirect") !== "true") return false;
   const leader = remoteLeaderOf(backend, keyspace, key);
   if (leader === undefined) return false;
   const { captured, query } = exchange.target;
   const path = captured["key"] === undefined ? "/key" : `/key/${captured["key"]}`;
-  // Drop the parameter to prevent a redirect loop: the target serves the request even if the leader has changed.
+  // Drop the parameter to prevent a redirect loop: the target serves the request even if the leader has
+  // changed.
   const rest = query.split("&").filter((part) => part !== "redirect=true");
   const scheme = "encrypted" in exchange.request.socket ? "https" : "http";
   const url = `${scheme}://${leader.address}${path}${rest.length === 0 ? "" : `?${rest.join("&")}`}`;

@@ -23,7 +23,7 @@ export const replyBytesMax: number = 64 * 1024 * 1024;
 /** The result of an operation, or the failure of the request that carried it. */
 export type OpResult = TxnOpResult | Failure;
 
-/** The operations that a command executes on the shards, and the function that builds its reply from their outcomes. */
+/** The operations of a command, and the function that builds its reply from their results. */
 export interface KeyWork {
   readonly ops: readonly TxnOp[];
   /** The operations must execute atomically. */

@@ -4,7 +4,7 @@ import { type Failure, opFailureTexts } from "#router/routing";
 import type { OpResult } from "./command.ts";
 import { ReplyError } from "./reply.ts";
 
-/** Error replies for failures caused by the request or the value. All other failures are caused by the cluster. */
+/** Error replies for failures caused by the request or the value. The cluster causes all others. */
 const texts: Partial<Readonly<Record<Code, string>>> = {
   not_a_number: "ERR value is not an integer or out of range",
   out_of_range: "ERR increment or decrement would overflow",
@@ -14,8 +14,8 @@ const texts: Partial<Readonly<Record<Code, string>>> = {
 };
 
 /**
- * Maps a failure to an error reply (R24). After `TRYAGAIN` the write may have been applied; after `CLUSTERDOWN` it was
- * not.
+ * Maps a failure to an error reply (R24). After `TRYAGAIN` the write may have been applied; after
+ * `CLUSTERDOWN` it was not.
  */
 export function errorOf(cause: Failure | TxnOpRejection): ReplyError {
   if (cause.kind === "rejected") return new ReplyError(texts[cause.reason] ?? `ERR ${detailOf(cause)}`);
@@ -30,8 +30,8 @@ function detailOf(cause: Failure | TxnOpRejection): string {
 }
 
 /**
- * Returns the error for a command with several operations, if any failed. A partial success is reported as an unknown
- * outcome, never as not applied. An unmet condition, or a touch of an absent key, is not a failure.
+ * Returns the error for a command with several operations, if any failed. A partial success is reported as an
+ * unknown outcome, never as not applied. An unmet condition, or a touch of an absent key, is not a failure.
  */
 export function failureIn(outcomes: readonly OpResult[]): ReplyError | undefined {
   let worst: Failure | TxnOpRejection | undefined;

@@ -1,4 +1,4 @@
-/** Makes the commands on several keys atomic, as they are in Redis, as far as the limits of a transaction allow. @module */
+/** Makes commands on several keys atomic, as in Redis, within the limits of a transaction. @module */
 
 import { type TxnOp, txnOpsMax, txnReadBytesMax } from "#proto";
 import type { OpResult } from "./command.ts";
@@ -13,9 +13,10 @@ export function fitsTransaction(ops: readonly TxnOp[], outcomes: readonly OpResu
 }
 
 /**
- * Checks by reading again that independent reads saw one state. That costs far less than a transaction, which writes to
- * the log of every shard. Revisions never repeat, so a key that has its first revision has had it all the time. The absent
- * keys are read first, so each was absent at a moment when all the others had their values.
+ * Checks by reading again that independent reads saw one state. That costs far less than a transaction, which
+ * writes to the log of every shard. Revisions never repeat, so a key that has its first revision has had it
+ * all the time. The absent keys are read first, so each was absent at a moment when all the others had their
+ * values.
  * @param first - the outcome of each of `gets`
  */
 export function confirmReads(

@@ -55,8 +55,8 @@ type Place =
 export type Conditions = () => readonly TxnCompare[] | undefined;
 
 /**
- * Executes the key commands of one client: concurrently across keys, and in command order on each key. Consecutive
- * operations on one key are batched into one request.
+ * Executes the key commands of one client: concurrently across keys, and in command order on each key.
+ * Consecutive operations on one key are batched into one request.
  */
 export class Pipeline {
   readonly #options: PipelineOptions;
@@ -131,7 +131,7 @@ export class Pipeline {
     this.#sequence.addExclusive(keysOf(work), { run });
   }
 
-  /** Runs a command that holds its keys as one transaction, or key by key if it turns out to exceed a limit. */
+  /** Runs a command that holds its keys as one transaction, or key by key if it exceeds a limit. */
   #runTogether(work: KeyWork, responder: Responder, finished: () => void): void {
     const { databases, choice } = this.#options;
     const respond = (reply: Reply): void => {
@@ -164,8 +164,8 @@ export class Pipeline {
   }
 
   /**
-   * Queues commands as one atomic transaction. It starts after `dispatch`, once all earlier work on its keys has
-   * finished.
+   * Queues commands as one atomic transaction. It starts after `dispatch`, once all earlier work on its keys
+   * has finished.
    * @param done - receives the replies, or `nullArray` if a condition failed
    */
   transact(
@@ -190,15 +190,16 @@ export class Pipeline {
     this.#sequence.addExclusive(keys, { run });
   }
 
-  /** Sends the queued work. @param mayRead - false while the client is not consuming its replies, which pauses reads */
+  /** Sends the queued work. @param mayRead - false while the client is not consuming its replies */
   dispatch(mayRead: boolean): void {
     this.#sequence.readsMax = mayRead ? this.#window : 0;
     this.#sequence.startReady();
   }
 
   /**
-   * Whether `op` may join the batch `task`. A batch of only gets is a single read, limited by the window. Gets mixed
-   * with writes go through the shard's log, and the shard retains their results, so fewer are allowed.
+   * Whether `op` may join the batch `task`. A batch of only gets is a single read, limited by the window.
+   * Gets mixed with writes go through the shard's log, and the shard retains their results, so fewer are
+   * allowed.
    */
   #joins(task: Task<Place>, op: TxnOp): boolean {
     const reads = task.reads + (op.kind === "get" ? 1 : 0);
@@ -238,8 +239,9 @@ export class Pipeline {
   }
 
   /**
-   * Reserves memory for the replies that will contain a value, or defers the read (R41). A command is admitted once, as
-   * if all its remaining values had this size. Otherwise commands that each hold a partial reply could deadlock.
+   * Reserves memory for the replies that will contain a value, or defers the read (R41). A command is
+   * admitted once, as if all its remaining values had this size. Otherwise commands that each hold a partial
+   * reply could deadlock.
    */
   #admit(task: Task<Place>, outcome: OpResult, deadlineMs: number | undefined): boolean {
     const valueBytes = outcome.kind === "found" ? outcome.stored.value.length : 0;

@@ -65,8 +65,8 @@ export const allCommands: ReadonlyMap<string, CommandSpec> = new Map<string, Com
 ]);
 
 /**
- * Dispatches the commands of one client. Key commands run concurrently through the `Pipeline`. A command on an entire
- * database, or one that changes the session's settings, waits for all earlier commands.
+ * Dispatches the commands of one client. Key commands run concurrently through the `Pipeline`. A command on
+ * an entire database, or one that changes the session's settings, waits for all earlier commands.
  */
 export class Session {
   /** The client has sent `QUIT`. */
@@ -162,8 +162,9 @@ export class Session {
   }
 
   /**
-   * As in Redis, a command that was not admitted or not queued makes `EXEC` abort, so that no transaction runs without a
-   * part that the client meant it to have. An `EXEC` that was not admitted ends the transaction and its watches.
+   * As in Redis, a command that was not admitted or not queued makes `EXEC` abort, so that no transaction
+   * runs without a part that the client meant it to have. An `EXEC` that was not admitted ends the
+   * transaction and its watches.
    * @returns the reply
    */
   #reject(name: string, rejection: ReplyError, isAdmitted: boolean): ReplyError {
@@ -236,7 +237,7 @@ export class Session {
     return grant;
   }
 
-  /** Reads are linearizable during a `WATCH`: after a stale read the client could overwrite a change that it never saw. */
+  /** Reads are linearizable during a `WATCH`, or the client could overwrite a change it never saw. */
   get #freshness(): ReadSpec {
     const isStale = this.#client.readsStale && this.#transaction?.isWatching !== true;
     return { consistency: isStale ? "stale" : "linearizable" };
@@ -369,7 +370,7 @@ export function nameOf(argument: Uint8Array | undefined): string {
   return argument === undefined || argument.length > 128 ? "" : latin1Of(argument).toUpperCase();
 }
 
-/** Logs no argument, and only the first word of an error, because both may contain keys, values or passwords. */
+/** Logs no argument, and only an error's first word: both may contain keys, values or passwords. */
 function logSlow(slowLog: SlowLog, startMs: number, name: string, reply: Reply): void {
   slowLog.add(startMs, () => ({
     resource: "redis",

@@ -96,8 +96,8 @@ class Batch {
     this.#remaining = request.operations.length;
     this.#sequence = new KeyScheduler({
       readsMax: readsMaxOf(options.limits()),
-      // With an idempotency key each operation needs its own record, because a retry may find only some of them
-      // applied. A put with a lease is a transaction of its own.
+      // With an idempotency key each operation needs its own record, because a retry may find only some of
+      // them applied. A put with a lease is a transaction of its own.
       joins: (task, op) =>
         request.id === undefined &&
         !task.isRead &&
@@ -188,7 +188,8 @@ class Batch {
   #respond(): void {
     const { exchange, format } = this.#request;
     const head = this.#served.head(this.#options.nodeName);
-    // If no shard was contacted, the whole request fails: for example, the keyspace is missing or the node is stopping.
+    // If no shard was contacted, the whole request fails: for example, the keyspace is missing or the node is
+    // stopping.
     if (this.#failure !== undefined && this.#served.attempts === 0)
       exchange.fail(problemOf(this.#failure, head));
     else exchange.respond(200, `${head}Content-Type: ${format.type}\r\n`, format.results(this.#results));

@@ -53,7 +53,7 @@ export function shardsHead(shards: readonly number[]): string {
   return listField("Kvorum-Shard", shards) + count;
 }
 
-/** Limit of a header that lists shards or nodes. By default nginx rejects a response whose head exceeds 4 KiB. */
+/** Limit of a header that lists shards or nodes. By default nginx rejects a head above 4 KiB. */
 const listBytesMax = 512;
 
 /** A header with as many leading items as fit into `listBytesMax`; no header for an empty list. */

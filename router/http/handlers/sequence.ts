@@ -4,7 +4,7 @@ import type { HttpLimits } from "../server/service.ts";
 /** The maximum number of tasks in flight. */
 const openMax = 1_000;
 
-/** The unit of scheduling: consecutive operations on one key, or a job that needs exclusive access to several keys. */
+/** The unit of scheduling: consecutive operations on one key, or a job with exclusive use of its keys. */
 export class Task<Slot> {
   readonly names: readonly string[];
   readonly ops: TxnOp[] = [];
@@ -81,7 +81,7 @@ export class KeyScheduler<Slot> {
     this.#enter(task);
   }
 
-  /** Queues a task without operations, which holds its keys exclusively. The caller identifies it by its slot. */
+  /** Queues a task without operations, which holds its keys exclusively. Its slot identifies it. */
   addExclusive(keys: readonly Uint8Array[], slot: Slot): void {
     const task = new Task<Slot>([...new Set(keys.map(latin1Of))]);
     task.slots.push(slot);
@@ -100,8 +100,8 @@ export class KeyScheduler<Slot> {
   }
 
   /**
-   * Starts all runnable tasks. A task may finish synchronously, so this loops instead of recursing, which could
-   * overflow the stack.
+   * Starts all runnable tasks. A task may finish synchronously, so this loops instead of recursing, which
+   * could overflow the stack.
    */
   startReady(): void {
     if (this.#isDispatching) return;

@@ -110,7 +110,7 @@ function readCompare(value: unknown, { grant }: OperationRules): TxnCompare {
     : { kind, key, exists: fields.boolean(kind) };
 }
 
-/** Needs no access to any key: the lease's id is the permission. @returns undefined for another kind of condition */
+/** Needs no access to a key: the lease's id is the permission. @returns undefined for other conditions */
 function readLeaseCondition(condition: unknown): InKeyspace<TxnCompare> | undefined {
   if (!isObject(condition) || !("lease" in condition)) return undefined;
   return leaseCondition(new OperationFields(condition, ["lease"]).lease());

@@ -22,11 +22,11 @@ import { Attempt, Call, type Context } from "./call.ts";
 import { lockCause } from "./lock-cause.ts";
 import type { Session } from "./session.ts";
 
-/** Time without a response after which the same command is resent to the presumed leader. Doubles each time. */
+/** Time without a response after which the command is resent to the presumed leader. Doubles each time. */
 const resendMs = 1_000;
 /** Approximate pause after the leader reports overload. */
 const busyPauseMs = 250;
-/** While the send queue is full, a call pauses for this share of its remaining time. Urgent calls thus get in first. */
+/** At a full send queue, a call pauses for this share of its remaining time, so urgent ones go first. */
 const fullPauseShare = 1 / 40;
 const fullPauseMsMin = 5;
 /** No retry starts with less time left: if it timed out, a certain `not_applied` would become `unknown`. */
@@ -43,14 +43,14 @@ export interface Responded extends Served {
 }
 
 /**
- * One write. All attempts carry the same session and sequence number, so the write is applied at most once (R23). The
- * session is that of the shard to which the write was first sent. If any attempt may have been applied, a failure's
- * outcome is `unknown` (R24).
+ * One write. All attempts carry the same session and sequence number, so the write is applied at most once
+ * (R23). The session is that of the shard to which the write was first sent. If any attempt may have been
+ * applied, a failure's outcome is `unknown` (R24).
  *
- * All attempts that can still be applied carry the same deadline. The deadline is renewed only after a shard has
- * rejected it: that shard's clock has passed it, so the older attempts are rejected permanently. With two live
- * deadlines, the shard could drop the record of the earlier one while an attempt with the later one is still in
- * transit.
+ * All attempts that can still be applied carry the same deadline. The deadline is renewed only after a shard
+ * has rejected it: that shard's clock has passed it, so the older attempts are rejected permanently. With two
+ * live deadlines, the shard could drop the record of the earlier one while an attempt with the later one is
+ * still in transit.
  */
 export class WriteCall extends Call {
   readonly method: number = kvMethods.write;
@@ -135,8 +135,8 @@ export class WriteCall extends Call {
     // The request or its response may have been lost.
     if (ageMs >= resendMs * 2 ** (this.#inFlightTo(hop) - 1) && resends.tryAcquire())
       this.#send(route, hop, nowMs, leader);
-    // A leader that still sends packets is slow, not down. A probe would cost a write and only confirm the leader
-    // (R42).
+    // A leader that still sends packets is slow, not down. A probe would cost a write and only confirm the
+    // leader (R42).
     if (peers.isSuspect(hop)) this.#probe(route, nowMs);
     else this.wakeAt(nowMs + retryTimeoutMs);
   }
@@ -148,8 +148,8 @@ export class WriteCall extends Call {
   }
 
   /**
-   * Probes for the leader by sending the write to a replica that may lead by now. The calls to a shard share one probe
-   * at a time, with exponential backoff. When the leader is found, all of them wake up.
+   * Probes for the leader by sending the write to a replica that may lead by now. The calls to a shard share
+   * one probe at a time, with exponential backoff. When the leader is found, all of them wake up.
    */
   #probe(route: RouteEntry, nowMs: number): void {
     const calls = this.shardCalls;
@@ -164,8 +164,8 @@ export class WriteCall extends Call {
   }
 
   /**
-   * Whether the leader's node is suspect and a local replica will report its successor. Frequent probes for hundreds of
-   * shards would then only delay their elections.
+   * Whether the leader's node is suspect and a local replica will report its successor. Frequent probes for
+   * hundreds of shards would then only delay their elections.
    */
   #learnsOfSuccessor({ leader, shard }: RouteEntry): boolean {
     const { peers, self } = this.context;
@@ -325,8 +325,9 @@ export class WriteCall extends Call {
   }
 
   /**
-   * Handles a lock that outlasted the leader's wait. No attempt with this sequence number was or will be applied, so the
-   * write starts again under a new one (R51). A commit step must not: its coordinator gives the try up (R49).
+   * Handles a lock that outlasted the leader's wait. No attempt with this sequence number was or will be
+   * applied, so the write starts again under a new one (R51). A commit step must not: its coordinator gives
+   * the try up (R49).
    */
   #onLocked(attempt: Attempt, holder: LockHolder | undefined): void {
     if (this.#operation.kind === "step") {
@@ -350,12 +351,12 @@ export class WriteCall extends Call {
   /**
    * Handles a `deadline` rejection: the shard's clock is further ahead than the router assumed (R23).
    *
-   * The shard checks for a duplicate before it checks the deadline (R22), so no attempt with this deadline was applied.
-   * The clock only increases, so none ever will be. This is the only way in which a lost attempt becomes `not_applied`
-   * (R24).
+   * The shard checks for a duplicate before it checks the deadline (R22), so no attempt with this deadline
+   * was applied. The clock only increases, so none ever will be. This is the only way in which a lost attempt
+   * becomes `not_applied` (R24).
    *
-   * The exception is an expired record, after a clock jump or a merge into a shard whose clock is far ahead. A lost
-   * attempt may then have been applied, and a retry would apply the write twice.
+   * The exception is an expired record, after a clock jump or a merge into a shard whose clock is far ahead.
+   * A lost attempt may then have been applied, and a retry would apply the write twice.
    */
   #onDeadline(attempt: Attempt, clockMicros: number): void {
     const { clock, stats } = this.context;
@@ -407,7 +408,7 @@ export class WriteCall extends Call {
     this.advance();
   }
 
-  /** `not_applied` if every attempt was rejected or never sent; `unknown` if any is lost or in flight (R24). */
+  /** `not_applied` if every attempt was rejected or unsent; `unknown` if any is lost or in flight (R24). */
   get #outcome(): Outcome {
     if (this.lostAttempts > 0) return "unknown";
     for (let open = this.latest; open !== undefined; open = open.older)

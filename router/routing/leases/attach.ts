@@ -28,7 +28,7 @@ const opsPerLease = 2;
 const pruneShare = 0.5;
 /** Derives the idempotency key of a second try. */
 const secondTry = Buffer.from("second try");
-/** A second try sends each key that a branch detaches once for every lease, unless that could exceed this many keys. */
+/** A second try sends each key that a branch detaches once per lease, unless that could exceed this. */
 const removalsMax = txnOpsMax;
 
 const leaseInBatchText = "a put with a lease must be a request of its own, or part of a transaction";
@@ -56,8 +56,9 @@ export class Attacher {
   }
 
   /**
-   * If a lease is full, prunes it and tries once more, so that only attached keys count. The rejection is recorded under
-   * the idempotency key, so the second try has a derived one. A retry replays the rejection and then finds that record.
+   * If a lease is full, prunes it and tries once more, so that only attached keys count. The rejection is
+   * recorded under the idempotency key, so the second try has a derived one. A retry replays the rejection
+   * and then finds that record.
    */
   *execute(calls: Calls, intent: TxnIntent): Procedure<TxnOutcome> {
     const first = yield* this.#try(calls, intent, "first");
@@ -69,8 +70,9 @@ export class Attacher {
   }
 
   /**
-   * Adds to each branch the operations that check its leases and list its keys as members, so that a key names a lease
-   * only if the live lease lists it (R61). A retry through any build must match the record, so they must never change.
+   * Adds to each branch the operations that check its leases and list its keys as members, so that a key
+   * names a lease only if the live lease lists it (R61). A retry through any build must match the record, so
+   * they must never change.
    */
   *#try(calls: Calls, intent: TxnIntent, turn: Turn): Procedure<TxnOutcome> {
     const { txn, keyspace } = intent;
@@ -102,7 +104,7 @@ export class Attacher {
     return { ...failure, shard, servedBy, attempts, replayed };
   }
 
-  /** Prunes stale members whenever half of the space that the last pruning left is used, so a second try is rare. */
+  /** Prunes whenever half of the space that the last pruning left is used, so a second try is rare. */
   *#makeSpace(calls: Calls, lease: LeaseId, added: readonly Uint8Array[]): Procedure<object> {
     const list = yield* readMembers(calls, lease);
     if (list === undefined) return {};
@@ -145,7 +147,7 @@ function tooManyKeys(lease: LeaseId): ReturnType<typeof rejection> {
   return rejection("conflict", `lease ${lease} would exceed the limit of ${leaseKeysMax} keys per lease`);
 }
 
-/** The encoded members that certainly do not name the lease after the branch, because it overwrites or deletes them. */
+/** The encoded members that the branch certainly detaches from the lease, by a write or a delete. */
 function detachedBy(branch: Ops, lease: LeaseId, defaultKeyspace: string): Uint8Array[] {
   const detached = new Map<string, Uint8Array>();
   for (const op of branch) {

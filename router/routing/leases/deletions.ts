@@ -22,15 +22,17 @@ export interface Deletion {
   readonly done: (outcome: DeletionOutcome, leases: number) => void;
 }
 
-/** The limit of `leasesMax`. A transaction also has no more keys than one lease can have, which bounds its shards. */
+/**
+ * The limit of `leasesMax`. A transaction also has at most one lease's worth of keys, to bound its shards.
+ */
 export const leasesPerTxnMax = 256;
-/** Transactions in flight of each kind. Repeated ones may all be stuck, so a shard has several of those at once. */
+/** Transactions in flight of each kind. Repeated ones may all be stuck, so a shard has several at once. */
 const totalMax = 256;
 const repeatedPerShardMax = 16;
 
 /**
- * Deletes the keys or lists of many ended leases in one transaction (R62). Leases are grouped by the shard of their first
- * key, so most transactions have one part, and a shard that fails delays few others.
+ * Deletes the keys or lists of many ended leases in one transaction (R62). Leases are grouped by the shard of
+ * their first key, so most transactions have one part, and a shard that fails delays few others.
  */
 export class Deletions {
   readonly #backend: LeaseBackend;
@@ -43,7 +45,9 @@ export class Deletions {
     this.#backend = backend;
     const lanes = (perLaneMax: number): Lanes<Deletion> =>
       new Lanes(backend.clock, {
-        ...{ perLaneMax, totalMax, take: countFitting },
+        perLaneMax,
+        totalMax,
+        take: countFitting,
         run: (deletions, lane, done) =>
           this.#execute(deletions, lane, isSmall(deletions) ? () => pause(done) : done),
       });
@@ -61,7 +65,8 @@ export class Deletions {
   #execute(deletions: readonly [Deletion, ...Deletion[]], lane: string, release: () => void): void {
     const txn = { if: deletions.flatMap(conditionsOf), then: deletions.flatMap(opsOf) };
     run(new Calls(this.#backend, deletions[0].timeoutMs).execute(txn), (result) => {
-      // The queue of an unavailable shard would otherwise wait for one timeout after another, and fill the reaper's memory.
+      // The queue of an unavailable shard would otherwise wait for one timeout after another, and fill the
+      // reaper's memory.
       const others = "code" in result ? this.#first.takeWaiting(lane) : [];
       release();
       const outcome: DeletionOutcome =

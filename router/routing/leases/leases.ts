@@ -191,9 +191,9 @@ export class Leases {
 }
 
 /**
- * Derives the id of an idempotent grant from a revision that is itself drawn under the idempotency key. A retry gets the
- * same id. A reuse of the key after its record has aged out gets another, so an ended lease cannot come back (R61). Both
- * records have one hash tag, so the first ages out first.
+ * Derives the id of an idempotent grant from a revision that is itself drawn under the idempotency key. A
+ * retry gets the same id. A reuse of the key after its record has aged out gets another, so an ended lease
+ * cannot come back (R61). Both records have one hash tag, so the first ages out first.
  */
 function* leaseIdFor(calls: Calls, id: string): Procedure<LeaseId> {
   const digest = (text: string): string => createHash("sha256").update(text).digest("hex");
@@ -215,7 +215,7 @@ function* readLease(calls: Calls, lease: LeaseId): Procedure<Lease> {
   return decodeLease(lease, row);
 }
 
-/** Deletes the lease's row. With `mayDelete`, the list that was checked must be unchanged. @returns whether it existed */
+/** Deletes the lease's row; with `mayDelete`, only if the checked list is unchanged. True if it existed. */
 function* endLease(calls: Calls, { lease, mayDelete }: RevokeIntent): Procedure<boolean> {
   const ops = [{ kind: "delete", key: leaseRowKey("lease", lease) } as const];
   for (;;) {
@@ -249,8 +249,13 @@ function* list(calls: Calls, { after, limit }: ListIntent): Procedure<ListOutcom
   let start: Uint8Array | undefined = after === undefined ? first : leaseRange(after).end;
   while (start !== undefined && leases.length < limit) {
     const intent = {
-      ...{ keyspace: systemKeyspace, range: { start, end }, reverse: false, keysOnly: false },
-      ...{ limit: limit - leases.length, maxBytes: pageBytesMax, timeoutMs: calls.timeoutMs() },
+      keyspace: systemKeyspace,
+      range: { start, end },
+      reverse: false,
+      keysOnly: false,
+      limit: limit - leases.length,
+      maxBytes: pageBytesMax,
+      timeoutMs: calls.timeoutMs(),
       consistency: "linearizable",
     } as const;
     const page: ScanOutcome = yield* wait<ScanOutcome>((done) => calls.backend.scan(intent, done));

@@ -15,8 +15,8 @@ import type { TxnRequest } from "../transactions/request.ts";
 import type { TxnIntent } from "../txn.ts";
 
 /**
- * A sequence of router calls, written as a generator. Unlike an async function it continues within the callback of each
- * call, so it runs under the simulator's virtual clock (R37).
+ * A sequence of router calls, written as a generator. Unlike an async function it continues within the
+ * callback of each call, so it runs under the simulator's virtual clock (R37).
  */
 export type Procedure<Result> = Generator<(resume: (outcome: unknown) => void) => void, Result, unknown>;
 

@@ -27,7 +27,7 @@ const writeTimeoutMs = 2_000;
 /** A removal fails if one of its keys is attached again meanwhile, and is then repeated with the others. */
 const triesMax = 3;
 
-/** Removes the keys that have left a lease from its list, so that they neither fill it nor delay its cleanup. */
+/** Removes detached keys from a lease's list, so that they neither fill it nor delay its cleanup. */
 export class Pruner {
   readonly #backend: LeaseBackend;
   readonly #reads: LeaseReads;
@@ -39,7 +39,9 @@ export class Pruner {
     this.#reads = reads.within(readTimeoutMs);
     const lanes = (): Lanes<Request> =>
       new Lanes(backend.clock, {
-        ...{ perLaneMax: 1, totalMax: runningMax, take: ({ length }) => length },
+        perLaneMax: 1,
+        totalMax: runningMax,
+        take: ({ length }) => length,
         run: (requests, _, done) => this.#serve(requests, done),
       });
     this.#lanes = { one: lanes(), all: lanes() };
@@ -52,7 +54,7 @@ export class Pruner {
     this.#lanes.one.add(lease, { kind: "one", lease, member });
   }
 
-  /** Checks all members after this call, and then calls `done`, also after a failure. Concurrent callers share the work. */
+  /** Checks all members after this call, and calls `done` even after a failure. Callers share the work. */
   prune(lease: LeaseId, done: () => void): void {
     this.#lanes.all.add(lease, { kind: "all", lease, done });
   }
@@ -70,7 +72,8 @@ export class Pruner {
   }
 
   /**
-   * The transaction checks the keys again, because one that was attached again meanwhile must stay listed (R61).
+   * The transaction checks the keys again, because one that was attached again meanwhile must stay listed
+   * (R61).
    * @param only - the members to check; default: all
    */
   *#prune(lease: LeaseId, only: ReadonlySet<string> | undefined): Procedure<void> {

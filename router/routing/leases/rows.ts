@@ -56,7 +56,7 @@ export function leaseCondition(lease: LeaseId): InKeyspace<TxnCompare> {
   return { kind: "exists", keyspace: systemKeyspace, key: leaseRowKey("lease", lease), exists: true };
 }
 
-/** The key in the internal keyspace that exists during the lock delay of a key. Hashed, because of the key size limit. */
+/** The internal key that exists during the lock delay of a key. Hashed, because of the key size limit. */
 export function lockDelayKey(member: LeaseMember): Uint8Array {
   return Buffer.from(`delay/${createHash("sha256").update(encodeMember(member)).digest("hex")}`);
 }

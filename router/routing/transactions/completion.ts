@@ -17,8 +17,8 @@ export interface Decision {
 }
 
 /**
- * Finishes the parts of a decided transaction, and builds its result from their receipts. The transaction has been
- * applied by now, so a missing receipt makes the outcome `unknown`, never `not_applied` (R48).
+ * Finishes the parts of a decided transaction, and builds its result from their receipts. The transaction has
+ * been applied by now, so a missing receipt makes the outcome `unknown`, never `not_applied` (R48).
  */
 export class Completion {
   readonly #context: Context;
@@ -89,7 +89,8 @@ export class Completion {
     }
     const { stats } = this.#context;
     stats.unknownOutcomes++;
-    // A client takes `idempotency_expired` on its first attempt as proof that nothing was applied, and sends a new key.
+    // A client takes `idempotency_expired` on its first attempt as proof that nothing was applied, and sends
+    // a new key.
     const hasExpired = this.#unfinished === undefined && served.replayed;
     const detail = hasExpired
       ? "the transaction was applied, but its results have expired"

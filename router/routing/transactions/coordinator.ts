@@ -41,8 +41,9 @@ export interface CoordinatorSpec {
 }
 
 /**
- * Runs a transaction by two-phase commit (ADR 28). It keeps no durable state: if this router dies, the shards' leaders
- * settle the transaction. A new try starts only after the previous one has certainly not committed (R48).
+ * Runs a transaction by two-phase commit (ADR 28). It keeps no durable state: if this router dies, the
+ * shards' leaders settle the transaction. A new try starts only after the previous one has certainly not
+ * committed (R48).
  */
 export class Coordinator {
   readonly #context: Context;
@@ -100,8 +101,8 @@ export class Coordinator {
   }
 
   /**
-   * Takes no lock until the home has applied a step, because only the home can release the locks again. The step is a
-   * resolve of a transaction that does not exist.
+   * Takes no lock until the home has applied a step, because only the home can release the locks again. The
+   * step is a resolve of a transaction that does not exist.
    */
   #probeHome(plan: Plan): void {
     const probe = { kind: "resolve", txnId: "probe", ticket: probeTicket } as const;

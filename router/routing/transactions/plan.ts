@@ -22,7 +22,7 @@ import type { RouteCache } from "../routes/route-cache.ts";
 import { encodedIn, type KeyspaceRoutes, type RouteEntry } from "../routes/route-map.ts";
 import type { InKeyspace, RangeCount, TxnRequest } from "./request.ts";
 
-/** The keyspace that is the home of a transaction over several. It cannot be deleted, so no part outlives it (R50). */
+/** The home of a transaction over several keyspaces. It cannot be deleted, so no part outlives it (R50). */
 export const neutralKeyspace = "default";
 /** An empty start of a range stands for the lowest key. */
 const nonEmpty = (start: Uint8Array): Uint8Array => (start.length > 0 ? start : Uint8Array.of(0));
@@ -76,7 +76,7 @@ function keysOf(txn: TxnRequest): InKeyspace<{ key: Uint8Array }>[] {
   return [...txnItems(txn), ...starts];
 }
 
-/** The first key outside the internal keyspace, which is the scope of an idempotency key (R70); undefined if none. */
+/** The first key outside the internal keyspace, if any. It is the scope of an idempotency key (R70). */
 export function scopeOf({ request, routesOf }: Resolved): Target | undefined {
   const first = keysOf(request).find((one) => routesOf(one.keyspace).descriptor.name !== systemKeyspace);
   if (first === undefined) return undefined;
@@ -85,8 +85,8 @@ export function scopeOf({ request, routesOf }: Resolved): Target | undefined {
 }
 
 /**
- * The key whose shard decides the transaction and records the decision. It depends only on the request, so every retry
- * finds that record, whatever has been split or merged meanwhile.
+ * The key whose shard decides the transaction and records the decision. It depends only on the request, so
+ * every retry finds that record, whatever has been split or merged meanwhile.
  */
 export function homeOf({ request, names, routesOf }: Resolved): Target {
   const keys = keysOf(request);
@@ -100,7 +100,7 @@ export function homeOf({ request, names, routesOf }: Resolved): Target {
   return { keyspace, key: encodedIn(keyspace, key.subarray(0, keyBytesMax)) };
 }
 
-/** For one keyspace and no ranges, this is the fingerprint of the single-shard form, which a retry may take. */
+/** For one keyspace and no ranges, this equals that of the single-shard form, which a retry may take. */
 export function fingerprintOfRequest({ request, names, routesOf }: Resolved): Fingerprint {
   const { counts = [] } = request;
   const keyspace = routesOf(names[0]);
@@ -182,7 +182,7 @@ function placeRange(
   }
 }
 
-/** The encoded keys that can lie in a range of user keys. `start` is never empty, so a step can be routed by it. */
+/** The encoded keys that can lie in a range of user keys. `start` is never empty, so it can route a step. */
 function encodedRange({ descriptor }: KeyspaceRoutes, { start, end }: KeyBounds): CountedRange {
   if (descriptor.partition === "range") return { start: nonEmpty(start), end };
   const slot = sharedSlot(start, end, descriptor.slots);

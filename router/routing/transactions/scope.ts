@@ -18,9 +18,9 @@ import { emptyPart } from "./try.ts";
 
 /** A decide with these votes and no part changes no key, and is recorded under its idempotency key. */
 const claimVote = failedVote;
-/** A decide with these votes replays a record if there is one. Otherwise it is rejected, which records nothing. */
+/** A decide with these votes replays a record if there is one, and is otherwise rejected unrecorded. */
 const lookUpVote: Vote = { ...failedVote, holds: true, then: { readBytes: txnReadBytesMax + 1 } };
-/** The `txnId` of a claim, which its record keeps, says which idempotency key the attempts start with at the home. */
+/** The `txnId` in a claim's record says which idempotency key the attempts start with at the home. */
 const ownKeyClaim = "claim";
 const derivedKeyClaim = "claim-derived";
 
@@ -52,10 +52,10 @@ function isSame(a: Target, b: Target): boolean {
 }
 
 /**
- * A transaction whose home is not its first data key, which is the scope of its idempotency key (ADR 41). It first claims
- * the idempotency key at the data key, which rejects every different request. The home then records the decision, which
- * a retry replays: under the same idempotency key, where routers of cluster version 5 look too, or under a derived one if
- * a request with another data key has used that.
+ * A transaction whose home is not its first data key, which is the scope of its idempotency key (ADR 41). It
+ * first claims the idempotency key at the data key, which rejects every different request. The home then
+ * records the decision, which a retry replays: under the same idempotency key, where routers of cluster
+ * version 5 look too, or under a derived one if a request with another data key has used that.
  */
 class ClaimedTransaction {
   readonly #through: Coordination;
@@ -81,8 +81,9 @@ class ClaimedTransaction {
   }
 
   /**
-   * Another request's record at the home may be dropped at any time, so two attempts could choose different keys there. The
-   * claim therefore records the choice. A UUIDv7 needs none, because the home rejects it after it has dropped such a record.
+   * Another request's record at the home may be dropped at any time, so two attempts could choose different
+   * keys there. The claim therefore records the choice. A UUIDv7 needs none, because the home rejects it
+   * after it has dropped such a record.
    */
   start(): void {
     if (timeOfId(Buffer.from(this.#id)) !== undefined) return this.#claim(ownKeyClaim);
@@ -105,7 +106,8 @@ class ClaimedTransaction {
       const recorded = result.kind === "responded" ? result.response : undefined;
       if (recorded?.kind === "decided" && recorded.txnId === derivedKeyClaim)
         this.#run(this.#derivedKey(), this.#done);
-      // A record that made an earlier attempt use the derived key after its claim may have been dropped since.
+      // A record that made an earlier attempt use the derived key after its claim may have been dropped
+      // since.
       else if (result.replayed === true) this.#replayDerivedOr(() => this.#runUnderOwnKey());
       else this.#runUnderOwnKey();
     });
@@ -140,7 +142,7 @@ class ClaimedTransaction {
     }).start();
   }
 
-  /** @param then - receives a replay if the home has a record of this request under `id`, and a conflict for another's */
+  /** @param then - receives a replay if the home has recorded this request as `id`; a conflict if another */
   #lookUp(id: string, then: (result: StepResult) => void): void {
     this.#decideNothing(homeOf(this.#spec.txn), id, { txnId: "look-up", votes: lookUpVote }, then);
   }
@@ -154,8 +156,14 @@ class ClaimedTransaction {
   ): void {
     const { context, sender } = this.#through;
     const step: Decide = {
-      ...{ kind: "decide", ticket: 1, priority: 0, hasElse: false },
-      ...{ ...fields, part: emptyPart, parts: [], fingerprint: this.#fingerprint },
+      kind: "decide",
+      ticket: 1,
+      priority: 0,
+      hasElse: false,
+      ...fields,
+      part: emptyPart,
+      parts: [],
+      fingerprint: this.#fingerprint,
     };
     const onResult = (result: StepResult): void => {
       this.#attempts += result.attempts;

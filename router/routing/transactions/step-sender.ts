@@ -6,15 +6,15 @@ import { type Failure, failureOf, type TxnOutcome } from "../outcome.ts";
 import type { WriteIdentity } from "../write-identity.ts";
 import type { Target } from "./plan.ts";
 
-/** The timeout of a step for which no caller waits. If it fails, the shard's leader settles the transaction. */
+/** The timeout of a step for which no caller waits. If it fails, the leader settles the transaction. */
 export const backgroundMs = 1_000;
-/** Forgets wait this long, so that those of one shard share an entry. It is well below the age at which leaders settle. */
+/** Forgets wait this long, so that a shard's share an entry. Well below the age at which leaders settle. */
 const forgetDelayMs = 100;
 const forgetIdsMax = 500;
 
 export type StepResult = TxnOutcome | Responded;
 
-/** Sends the steps of two-phase commits. They belong to admitted requests, or free locks, so none is rejected (R56). */
+/** Sends commit steps. They belong to admitted requests, or free locks, so none is rejected (R56). */
 export class StepSender {
   readonly #context: Context;
   /** The commit records to delete, by home shard. */

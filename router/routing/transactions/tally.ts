@@ -27,7 +27,7 @@ export class Tally {
       this.#remaining[at] = (this.#remaining[at] ?? 0) - (voted.counts[i] ?? 0);
   }
 
-  /** The home judges each range of which it has a piece: that piece must hold the keys that the others lack. */
+  /** The home judges each range of which it has a piece: that must hold the keys that the others lack. */
   close(home: Part): { readonly votes: Vote; readonly ranges: readonly CountedRange[] } {
     const remaining = this.#remaining;
     const ranges = home.ranges.map((range, i) => ({

@@ -40,7 +40,7 @@ export interface Admitted {
   readonly done: (outcome: TxnOutcome) => void;
 }
 
-/** Chooses how a transaction runs: as one entry if it has one shard and no range, otherwise by two-phase commit. */
+/** Runs a transaction as one entry if it has one shard and no range, and otherwise by two-phase commit. */
 export class Transactions {
   readonly sender: StepSender;
   readonly #context: Context;
@@ -73,7 +73,8 @@ export class Transactions {
       spans ||= shard !== undefined && !inRange(other, shard.start, shard.end);
       return other;
     });
-    // If it cannot span, only the shard may reject it, because it may have applied the transaction before a split.
+    // If it cannot span, only the shard may reject it, because it may have applied the transaction before a
+    // split.
     if (spans && this.#canSpan(admitted)) return this.#coordinate(admitted, deadlineMs);
     const operation = { kind: "txn", body: encoded, ...entryIdentityOf(intent, keyspace) } as const;
     const onResponse = (responded: Responded): void => this.#onResponse(admitted, key, deadlineMs, responded);
@@ -148,7 +149,7 @@ export class Transactions {
   }
 }
 
-/** Repeating a read is harmless, so it gets no record, which would only shorten the retention of others (R69). */
+/** Repeating a read is harmless, and a record of it would only shorten the retention of others (R69). */
 function withoutIdentity(admitted: Admitted): Admitted {
   return { ...admitted, intent: { ...admitted.intent, id: undefined, client: undefined } };
 }

@@ -74,9 +74,10 @@ export class Try {
   }
 
   /**
-   * Unlocks all parts, also those whose vote arrives later. The caller must know that no decide of this try was or will
-   * be applied with these parts (R48).
-   * @param onReleased - called when no prepare or abort is in flight, so that the next try does not meet these locks
+   * Unlocks all parts, also those whose vote arrives later. The caller must know that no decide of this try
+   * was or will be applied with these parts (R48).
+   * @param onReleased - called when no prepare or abort is in flight, so that the next try does not meet
+   *   these locks
    */
   abort(onReleased?: () => void): void {
     this.#isAborted = true;
@@ -113,7 +114,8 @@ export class Try {
       this.#missingVotes -= 1;
       if (this.#missingVotes === 0) this.#decideByVotes();
     } else if (this.#spec.identity === undefined) this.#onEnd({ kind: "condition_failed", result });
-    // An earlier request with this idempotency key may be what made the condition fail. Only the home knows (R22).
+    // An earlier request with this idempotency key may be what made the condition fail. Only the home knows
+    // (R22).
     else this.#decide(emptyPart, failedVote, []);
   }
 

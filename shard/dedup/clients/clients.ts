@@ -7,8 +7,8 @@ import { type ClientPage, clientPageRow, decodeClientPage, encodeClientPage } fr
 import { ClientSession } from "./session.ts";
 
 /**
- * A shard's limits for client sessions. A write beyond them is recorded in an idempotency row instead. They decide what
- * replicas store, so a change needs a new cluster version (R38).
+ * A shard's limits for client sessions. A write beyond them is recorded in an idempotency row instead. They
+ * decide what replicas store, so a change needs a new cluster version (R38).
  */
 export const clientLimits = {
   sessions: 256,
@@ -24,12 +24,12 @@ export const clientLimits = {
 const format = 1;
 
 /**
- * Deduplicates the retries of clients, through whichever routers they arrive (R59; ADR 25). For each session it keeps a
- * low watermark and the records from there on, in memory; `checkpoint` writes the changed pages.
+ * Deduplicates the retries of clients, through whichever routers they arrive (R59; ADR 25). For each session
+ * it keeps a low watermark and the records from there on, in memory; `checkpoint` writes the changed pages.
  *
- * Safety depends on no clock: a session is deleted only together with raising `#forgottenMs` to its latest write, and a
- * write up to that time is never evaluated. No session is evicted for another, so clients cannot affect each other's
- * guarantee.
+ * Safety depends on no clock: a session is deleted only together with raising `#forgottenMs` to its latest
+ * write, and a write up to that time is never evaluated. No session is evicted for another, so clients cannot
+ * affect each other's guarantee.
  */
 export class ClientTable {
   readonly #group: GroupId;
@@ -39,7 +39,7 @@ export class ClientTable {
   #records = 0;
   /** The latest start of a write in a deleted session, in ms since 1970. */
   #forgottenMs = 0;
-  /** Writes that started before this time may have an idempotency row, because the table had no place for their session. */
+  /** Writes that started earlier may have an idempotency row: the table had no place for their session. */
   #rowsBeforeMs = 0;
   #areTimesChanged = false;
 

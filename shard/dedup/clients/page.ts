@@ -18,9 +18,9 @@ export interface Progress {
 }
 
 /**
- * Some records of a client session, in the order of their evaluation, stored in one row. A shard receives only a part of
- * a client's sequence numbers, so pages of consecutive numbers would be nearly empty. The page holds the session's
- * progress as of its last change, so rows depend only on the applied entries (R38).
+ * Some records of a client session, in the order of their evaluation, stored in one row. A shard receives
+ * only a part of a client's sequence numbers, so pages of consecutive numbers would be nearly empty. The page
+ * holds the session's progress as of its last change, so rows depend only on the applied entries (R38).
  */
 export interface ClientPage extends Progress {
   readonly row: Uint8Array;
@@ -42,8 +42,9 @@ const format = 1;
 const writer = new ByteWriter();
 
 /**
- * `u8 format | u64 low watermark | u64 latest start | u64 rows below`, then for each record `u64 sequence | u8 kind | u32
- * key hash | u64 revision`, followed for a transaction by `u32 length | response`.
+ * `u8 format | u64 low watermark | u64 latest start | u64 rows below`, then for each record
+ * `u64 sequence | u8 kind | u32 key hash | u64 revision`, followed for a transaction by
+ * `u32 length | response`.
  */
 export function encodeClientPage({ lowWatermark, latestMs, rowsBelow, records }: ClientPage): Uint8Array {
   writer.u8(format);

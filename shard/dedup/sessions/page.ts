@@ -12,8 +12,9 @@ export interface SessionRecord {
 }
 
 /**
- * The records of `pageSequences` consecutive sequence numbers of a session, stored in one row. A page holds the
- * session's state as of its last change, not its last write, so rows depend only on the applied entries (R38).
+ * The records of `pageSequences` consecutive sequence numbers of a session, stored in one row. A page holds
+ * the session's state as of its last change, not its last write, so rows depend only on the applied entries
+ * (R38).
  */
 export class Page {
   readonly row: Uint8Array;
@@ -24,8 +25,8 @@ export class Page {
   /** The session's latest deadline, µs. */
   latestMicros = 0;
   /**
-   * Two numbers per sequence number: the revision, then the kind and key hash packed together. Records live as long as
-   * the page, so as objects they would dominate the garbage collector's copying.
+   * Two numbers per sequence number: the revision, then the kind and key hash packed together. Records live
+   * as long as the page, so as objects they would dominate the garbage collector's copying.
    */
   readonly #records: number[] = [];
   /** Transaction responses by sequence number. */
@@ -113,8 +114,9 @@ const format = 1;
 const writer = new ByteWriter();
 
 /**
- * `u8 format | u64 low watermark | u64 latest deadline`, then for each record `u8 offset in the page | u8 kind | u32
- * key hash | u64 revision`, followed for a transaction by `u32 length | response`.
+ * `u8 format | u64 low watermark | u64 latest deadline`, then for each record
+ * `u8 offset in the page | u8 kind | u32 key hash | u64 revision`, followed for a transaction by
+ * `u32 length | response`.
  */
 export function encodePage(page: Page): Uint8Array {
   const first = page.number * pageSequences;

@@ -8,8 +8,8 @@ const cellsMax = 5_000_000;
 const statesMax = 100_000;
 
 /**
- * Checks that users' transactions are strictly serializable. An application's history can have any size and shape, so
- * one that is too large to decide is not an error.
+ * Checks that users' transactions are strictly serializable. An application's history can have any size and
+ * shape, so one that is too large to decide is not an error.
  */
 export function checkTransactions(operations: readonly StoreOperation[]): void {
   const keys = new Set(operations.flatMap(appliedOps).map(({ op }) => op.key));

@@ -21,7 +21,10 @@ export function seen(value: string | undefined): KeyResponse {
   return value === undefined ? { kind: "absent" } : { kind: "found", value, revision: 1 };
 }
 
-/** A committed transaction. Each operation is `a=1` (put), `a+1` (append), `a?1` (read of 1) or `a?` (read of nothing). */
+/**
+ * A committed transaction. Each operation is `a=1` (put), `a+1` (append), `a?1` (read of 1) or `a?` (read of
+ * nothing).
+ */
 export function committed(
   calledMs: number,
   returnedMs: number,

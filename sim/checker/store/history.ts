@@ -1,7 +1,7 @@
 /**
- * The history of the store as a whole. Every operation is a transaction: a plain write changes one key, a snapshot is a
- * read-only transaction that lasts as long as the request that opened it, and a range read is a count with one read per
- * key found. A lease is a key with a TTL.
+ * The history of the store as a whole. Every operation is a transaction: a plain write changes one key, a
+ * snapshot is a read-only transaction that lasts as long as the request that opened it, and a range read is a
+ * count with one read per key found. A lease is a key with a TTL.
  * @module
  */
 import { describeCall, describeResponse, type KeyCall, type KeyResponse, type Moment } from "../history.ts";

@@ -1,8 +1,8 @@
 /**
- * Strict serializability of transactions that append unique elements to lists and read whole lists, by the method of
- * Elle (Kingsbury and Alvaro, 2020). A read reveals the order of all earlier appends to its key, so the dependencies
- * between transactions can be inferred without a search, and long histories can be checked. The history is valid if
- * these dependencies and the real-time order have no cycle.
+ * Strict serializability of transactions that append unique elements to lists and read whole lists, by the
+ * method of Elle (Kingsbury and Alvaro, 2020). A read reveals the order of all earlier appends to its key, so
+ * the dependencies between transactions can be inferred without a search, and long histories can be checked.
+ * The history is valid if these dependencies and the real-time order have no cycle.
  *
  * A list is stored as text, in which each element ends with a space.
  * @module
@@ -69,7 +69,10 @@ function listsOf(operations: readonly StoreOperation[]): readonly List[] {
   return [...lists.values()];
 }
 
-/** Within a transaction, a read ends with the transaction's earlier appends, and contains none of its later ones. */
+/**
+ * Within a transaction, a read ends with the transaction's earlier appends, and contains none of its later
+ * ones.
+ */
 function internalAnomaly(operation: StoreOperation): Anomaly | undefined {
   const ops = appliedOps(operation);
   for (const [i, { op, result }] of ops.entries()) {
@@ -91,7 +94,10 @@ function longestRead({ reads }: List): Read | undefined {
   );
 }
 
-/** Every read of a list is a prefix of the longest, which has each element once and only those that were committed. */
+/**
+ * Every read of a list is a prefix of the longest, which has each element once and only those that were
+ * committed.
+ */
 function listAnomaly(list: List): Anomaly | undefined {
   const { key, appenders, reads } = list;
   const longest = longestRead(list);
@@ -142,7 +148,9 @@ function addDataEdges(
   const read = new Set(order);
   const unread = [...appenders].filter(([element, by]) => committed.has(by) && !read.has(element));
   const appenderAt = (i: number): StoreOperation | undefined => appenders.get(order[i] ?? "");
-  /** The appends that directly follow the first `length` elements. Those that nobody read follow all others. */
+  /**
+   * The appends that directly follow the first `length` elements. Those that nobody read follow all others.
+   */
   const following = (length: number): readonly (readonly [string, StoreOperation])[] => {
     const next = appenderAt(length);
     return next === undefined ? unread : [[order[length] ?? "", next]];

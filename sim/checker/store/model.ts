@@ -50,8 +50,8 @@ export function transitions(store: Store, operation: StoreOperation, options: Mo
 }
 
 /**
- * Returns the changes that the store may make by itself until `untilMs`: a key expires, or all keys of an ended lease
- * are deleted at once.
+ * Returns the changes that the store may make by itself until `untilMs`: a key expires, or all keys of an
+ * ended lease are deleted at once.
  */
 export function spontaneousChanges(store: Store, untilMs: number): Changes[] {
   const expiries: Changes[] = [];

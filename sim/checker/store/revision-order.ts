@@ -8,9 +8,9 @@ interface Access {
 }
 
 /**
- * What revisions say about the serial order. The revisions of one key increase (R25), so a write follows every
- * operation that wrote or saw a lower revision of its key. Revisions of different keys say nothing, because each shard
- * draws them when it finishes its part (R52).
+ * What revisions say about the serial order. The revisions of one key increase (R25), so a write follows
+ * every operation that wrote or saw a lower revision of its key. Revisions of different keys say nothing,
+ * because each shard draws them when it finishes its part (R52).
  */
 export class RevisionOrder {
   /** For each operation, the positions of the operations that must precede it. */

@@ -1,10 +1,11 @@
 /**
- * Strict serializability of the whole store: each transaction takes effect at one instant between its call and its
- * response, on the model in `model.ts`.
+ * Strict serializability of the whole store: each transaction takes effect at one instant between its call
+ * and its response, on the model in `model.ts`.
  *
- * The search extends a serial order by one operation at a time and never visits a state twice. Operations of unknown
- * outcome, expiries and the deletion of a lease's keys are optional steps. Trying all their subsets explodes, and a few
- * usually explain a history, so the search is best-first: it continues the longest order with the fewest optional steps.
+ * The search extends a serial order by one operation at a time and never visits a state twice. Operations of
+ * unknown outcome, expiries and the deletion of a lease's keys are optional steps. Trying all their subsets
+ * explodes, and a few usually explain a history, so the search is best-first: it continues the longest order
+ * with the fewest optional steps.
  * @module
  */
 import { fingerprint } from "../fingerprint.ts";
@@ -84,8 +85,15 @@ class Search {
 
   run(statesMax: number): Verdict {
     let longest: Prefix = {
-      ...{ previous: undefined, last: undefined, before: new Map(), changes: new Map() },
-      ...{ hash: 0, done: 0, ahead: [], doubts: 0n, cost: 0 },
+      previous: undefined,
+      last: undefined,
+      before: new Map(),
+      changes: new Map(),
+      hash: 0,
+      done: 0,
+      ahead: [],
+      doubts: 0n,
+      cost: 0,
     };
     this.#push(longest);
     while (this.#seen.size < statesMax) {
@@ -128,7 +136,10 @@ class Search {
     }
   }
 
-  /** Returns the operations that may come next: those called before `first`, the earliest remaining one, returned. */
+  /**
+   * Returns the operations that may come next: those called before `first`, the earliest remaining one,
+   * returned.
+   */
   #candidates(prefix: Prefix): { candidates: [number, StoreOperation][]; first: StoreOperation | undefined } {
     const candidates: [number, StoreOperation][] = [];
     let first: StoreOperation | undefined;

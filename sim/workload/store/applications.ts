@@ -69,7 +69,10 @@ export class Bank extends Scenario {
     yield* client.run(this, { if: conditions, then: ops, else: [] });
   }
 
-  /** Accounts are never deleted, so this count soon always holds, unless a shard counts only part of its range (R46). */
+  /**
+   * Accounts are never deleted, so this count soon always holds, unless a shard counts only part of its range
+   * (R46).
+   */
   #census(): StoreCall {
     const range = prefixRange("hash:account/");
     const own = this.keys.filter((key) => isWithin(key, range));
@@ -84,8 +87,9 @@ export class Bank extends Scenario {
 }
 
 /**
- * At most one of several keys may exist. A client creates its key on the condition that the others are absent, or that
- * their ranges are empty. The transactions write different keys, so write skew or a phantom would admit two.
+ * At most one of several keys may exist. A client creates its key on the condition that the others are
+ * absent, or that their ranges are empty. The transactions write different keys, so write skew or a phantom
+ * would admit two.
  */
 export class Reservations extends Scenario {
   readonly name = "reservations";
@@ -119,8 +123,8 @@ export class Reservations extends Scenario {
 }
 
 /**
- * Writes 1, 2, 3, … to its keys in turn, each after the previous write has been acknowledged. No transaction spans
- * shards, so only real time orders the writes, and every snapshot must show a prefix of them (R54).
+ * Writes 1, 2, 3, … to its keys in turn, each after the previous write has been acknowledged. No transaction
+ * spans shards, so only real time orders the writes, and every snapshot must show a prefix of them (R54).
  */
 export class OrderedWriter extends Scenario {
   readonly name = "ordered writer";

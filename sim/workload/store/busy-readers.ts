@@ -9,7 +9,10 @@ import { keyOf } from "../router-calls.ts";
 import { runScript, type Script, together, wait } from "./script.ts";
 
 const keys = Array.from({ length: 120 }, (_, i) => keyOf(`busy/${1000 + i}`));
-/** Each batch has one writer at a time, so writers never wait for each other. Even a short page meets every batch. */
+/**
+ * Each batch has one writer at a time, so writers never wait for each other. Even a short page meets every
+ * batch.
+ */
 const batches = Array.from({ length: 12 }, (_, batch) => keys.filter((_, i) => i % 12 === batch).map(put));
 /** The number of transactions in flight, at which some key is locked at all times. */
 const overlap = 8;
@@ -17,7 +20,10 @@ const range = { start: keyOf("busy/"), end: keyOf("busy0") };
 /** Puts the home of a transaction into another keyspace, so that all its keys in the range are locked. */
 const inDefault = { ...get(range.start), keyspace: "default" };
 const common = { keyspace: "range", timeoutMs: 5000 };
-/** The bound on a reader's duration. It counts transactions, so it does not depend on the speed of disks and links. */
+/**
+ * The bound on a reader's duration. It counts transactions, so it does not depend on the speed of disks and
+ * links.
+ */
 const writesMax = 120;
 /** A move or an election can delay a reader too, so only repeated starvation is a violation. */
 const trialsMax = 3;
@@ -26,7 +32,10 @@ const trialPauseMs = 2000;
 /** @param origin - the router of the writers @returns false if the read has failed */
 type Reader = (origin: Endpoint) => Script<boolean>;
 
-/** Reads a range in every way while transactions over several shards keep some of its keys locked at all times. */
+/**
+ * Reads a range in every way while transactions over several shards keep some of its keys locked at all
+ * times.
+ */
 export class BusyReaders {
   readonly #clock: VirtualClock;
   readonly #random: Random;
@@ -61,8 +70,8 @@ export class BusyReaders {
       "a stale scan": () => this.#scan("stale"),
       "the initial state of a watch": () => this.#initialState(),
     });
-    // This reader runs apart, because its locks pause the writers, which would let the others through. Transactions are
-    // ordered by their routers' clocks, so it uses the router of the writers.
+    // This reader runs apart, because its locks pause the writers, which would let the others through.
+    // Transactions are ordered by their routers' clocks, so it uses the router of the writers.
     const gets = [inDefault, ...keys.map(get)];
     yield* this.#check({ "a read-only transaction": (origin) => this.#execute(origin, gets) });
   }
@@ -84,7 +93,10 @@ export class BusyReaders {
     }
   }
 
-  /** Starts several transactions within the duration of one. Closed-loop writers would release their locks together. */
+  /**
+   * Starts several transactions within the duration of one. Closed-loop writers would release their locks
+   * together.
+   */
   *#write(origin: Endpoint): Script {
     const idle = [...batches];
     let intervalMs = 1;

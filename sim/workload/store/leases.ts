@@ -18,8 +18,8 @@ const recentLeases = 3;
 const ran = { kind: "applied", held: true, results: [] } as const;
 
 /**
- * Clients share a few leases and keys. They attach keys, move them between leases, detach them and make writes depend on them, while
- * the leases are renewed, revoked or left to expire.
+ * Clients share a few leases and keys. They attach keys, move them between leases, detach them and make
+ * writes depend on them, while the leases are renewed, revoked or left to expire.
  */
 export class Leases extends Scenario {
   readonly name = "leases";

@@ -14,8 +14,8 @@ type OutcomeOf<Method extends "open" | "close"> = Parameters<Parameters<Router["
 const ttlMs = 2000;
 
 /**
- * Opens a snapshot, and reads it through several routers while the keys change. All its reads together count as one
- * read-only transaction during the request that opened it (R54, R55).
+ * Opens a snapshot, and reads it through several routers while the keys change. All its reads together count
+ * as one read-only transaction during the request that opened it (R54, R55).
  */
 export function* readSnapshot(client: StoreClient, scenarios: readonly Scenario[]): Script {
   const { random, context } = client;

@@ -44,7 +44,10 @@ export type Readings = ReadonlyMap<string, KeyResponse>;
 /** Covers the drift between the clock that measured a read's staleness and the simulation's. */
 const stalenessSlackMs = 5;
 
-/** One client of the store. It sends requests through changing routers, and records them in a scenario's history. */
+/**
+ * One client of the store. It sends requests through changing routers, and records them in a scenario's
+ * history.
+ */
 export class StoreClient {
   readonly name: string;
   readonly random: Random;
@@ -98,8 +101,9 @@ export class StoreClient {
   }
 
   /**
-   * Runs a transaction. Some are sent several times with one idempotency key, concurrently or after a failure. All
-   * copies together must have one effect and, unless they only read, the same response (R22, R69).
+   * Runs a transaction. Some are sent several times with one idempotency key, concurrently or after a
+   * failure. All copies together must have one effect and, unless they only read, the same response (R22,
+   * R69).
    */
   *run(scenario: KeyHistory, call: StoreCall): Script<StoreOutcome> {
     const { plan } = this.context;
@@ -140,7 +144,10 @@ export class StoreClient {
     operation.returned = this.now();
   }
 
-  /** Adds a write to the keyspace that is deleted under load. It comes last, so that the results keep their positions. */
+  /**
+   * Adds a write to the keyspace that is deleted under load. It comes last, so that the results keep their
+   * positions.
+   */
   #withScratch(call: StoreCall): StoreCall {
     if (!this.context.plan.hasScratch || call.then.length < 2 || !this.random.chance(0.3)) return call;
     const put = { kind: "put", key: `${scratchKeyspace}:${this.random.below(4)}`, value: "" } as const;
@@ -157,7 +164,10 @@ export class StoreClient {
     if (outcome.held && conditions.some(({ kind }) => kind === "count")) count("range counts that held");
   }
 
-  /** Reads one key outside a transaction, at a random consistency level. @returns undefined after a failure */
+  /**
+   * Reads one key outside a transaction, at a random consistency level.
+   * @returns undefined after a failure
+   */
   *read(scenario: KeyHistory, name: string): Script<KeyResponse | undefined> {
     const called = this.now();
     const consistency = pickOne(this.random, ["linearizable", "linearizable", "leader", "stale"] as const);
@@ -169,7 +179,10 @@ export class StoreClient {
     return result;
   }
 
-  /** Reads one page. It counts as a separate read of each key that it covers, because a page is not a transaction. */
+  /**
+   * Reads one page. It counts as a separate read of each key that it covers, because a page is not a
+   * transaction.
+   */
   *scan(scenario: KeyHistory, range: NameRange): Script {
     const called = this.now();
     const consistency = this.random.chance(0.2) ? "stale" : "linearizable";
@@ -188,9 +201,14 @@ export class StoreClient {
   ): Script<{ readonly readings: Readings; readonly stalenessMs: number | undefined } | undefined> {
     const { keyspace, key: start } = addressOf(range.start);
     const intent = {
-      ...{ ...source, keyspace, range: { start, end: addressOf(range.end).key } },
-      ...{ reverse: this.random.chance(0.3), limit: pickOne(this.random, [2, 1000, 1000, 1000, 1000]) },
-      ...{ maxBytes: 2 ** 20, keysOnly: false, timeoutMs: this.context.plan.timeoutMs },
+      ...source,
+      keyspace,
+      range: { start, end: addressOf(range.end).key },
+      reverse: this.random.chance(0.3),
+      limit: pickOne(this.random, [2, 1000, 1000, 1000, 1000]),
+      maxBytes: 2 ** 20,
+      keysOnly: false,
+      timeoutMs: this.context.plan.timeoutMs,
     };
     const what = `scan from ${range.start}`;
     const outcome = yield* this.send<ScanOutcome>(what, (router, done) => router.scan(intent, done));

@@ -19,8 +19,14 @@ export class StoreWatchers {
     const { clock, history, endpoints } = context;
     const watcherOf = (keyspace: (typeof keyspaces)[number]): Watcher =>
       new Watcher({
-        ...{ name: `watcher of ${keyspace}`, keyspace, partition: keyspace, textOf },
-        ...{ clock, history, endpoints, random: random.fork(keyspace) },
+        name: `watcher of ${keyspace}`,
+        keyspace,
+        partition: keyspace,
+        textOf,
+        clock,
+        history,
+        endpoints,
+        random: random.fork(keyspace),
         onChange: (key, change) => this.#receive(`${keyspace}:${key}`, change),
       });
     this.#watchers = new Map(keyspaces.map((keyspace) => [`${keyspace}:`, watcherOf(keyspace)]));
@@ -37,8 +43,11 @@ export class StoreWatchers {
     if (kind !== "put") return;
     const returned = history.moment(clock.nowMs());
     const read: StoreOperation = {
-      ...{ id: returned.order, client: "watcher", call: unconditional({ kind: "get", key }) },
-      ...{ called: { ms: 0, order: 0 }, returned },
+      id: returned.order,
+      client: "watcher",
+      call: unconditional({ kind: "get", key }),
+      called: { ms: 0, order: 0 },
+      returned,
       outcome: { kind: "applied", held: true, results: [{ kind: "found", revision, value }] },
     };
     this.#sightings.set(`${revision} ${key}`, read);
@@ -61,8 +70,8 @@ export class StoreWatchers {
   }
 
   /**
-   * Adds each delivered put that no client knows of to the history, as a read at any time before its delivery. The
-   * checkers then require a transaction that committed it.
+   * Adds each delivered put that no client knows of to the history, as a read at any time before its
+   * delivery. The checkers then require a transaction that committed it.
    */
   recordUnexplained(): void {
     for (const { keys, operations } of this.#scenarios) {

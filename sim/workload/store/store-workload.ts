@@ -16,7 +16,9 @@ import { readSnapshot } from "./snapshot-reader.ts";
 import { StoreClient, type StoreContext } from "./store-client.ts";
 import { StoreWatchers } from "./store-watchers.ts";
 
-/** The codes with which a valid request may fail: always, under faults, and before an upgrade has finished. */
+/**
+ * The codes with which a valid request may fail: always, under faults, and before an upgrade has finished.
+ */
 const endedCodes: ReadonlySet<string> = new Set(["no_such_lease", "snapshot_gone"]);
 const faultCodes: ReadonlySet<string> = new Set([
   "timeout",
@@ -45,7 +47,10 @@ export class StoreWorkload {
   readonly #final = new Map<string, string | undefined>();
   /** The scripts that are running, with what each is waiting for. */
   readonly #running = new Map<string, string>();
-  /** The first failure that no fault explains. It is reported last, because it may only be a symptom of an anomaly. */
+  /**
+   * The first failure that no fault explains. It is reported last, because it may only be a symptom of an
+   * anomaly.
+   */
   #rejection: string | undefined;
   #stopped = false;
 
@@ -60,8 +65,12 @@ export class StoreWorkload {
       onFailure: (failure, what) => this.#onFailure(failure, what),
     };
     const all: Readonly<Record<ScenarioName, Scenario>> = {
-      ...{ randomCalls: this.#randomCalls, lists: new Lists(), bank: new Bank() },
-      ...{ reservations: new Reservations(), orderedWriter: new OrderedWriter(), leases: this.#leases },
+      randomCalls: this.#randomCalls,
+      lists: new Lists(),
+      bank: new Bank(),
+      reservations: new Reservations(),
+      orderedWriter: new OrderedWriter(),
+      leases: this.#leases,
     };
     const clients = Object.entries(shared.plan.clients) as [ScenarioName, number][];
     this.#scenarios = new Map(
