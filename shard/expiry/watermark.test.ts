@@ -210,7 +210,7 @@ describe("R26: while deletion lags", () => {
     ]);
     expect(
       s.run(1, { kind: "touch", key: bytes("k001"), lifetime: { kind: "for", ms: ttlMs } }),
-    ).toMatchObject({ reason: "not_found" });
+    ).toMatchObject({ rejection: { reason: "not_found" } });
     expect(s.run(1, { kind: "delete", key: bytes("k002") })).toMatchObject([{ deleted: false }]);
     expect(changes({ revision: upTo })).toMatchObject({ changes: [{ kind: "expire" }, { kind: "put" }] });
   });

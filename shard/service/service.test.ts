@@ -256,10 +256,10 @@ describe("writes", () => {
   };
 
   it("with a known idempotency key are replayed even on a full disk (R36)", () => {
-    expect(write(once("x"))?.result).toMatchObject({ kind: "ran", replayed: false });
+    expect(write(once("x"))?.result).toMatchObject({ kind: "evaluated", replayed: false });
     host.space = "none";
     expect(write(once("y"))?.result.kind).toBe("storage_full");
-    expect(write(once("x"))?.result).toMatchObject({ kind: "ran", replayed: true });
+    expect(write(once("x"))?.result).toMatchObject({ kind: "evaluated", replayed: true });
   });
 
   it("with an idempotency key are preceded by changed limits, once per change (R38)", () => {
