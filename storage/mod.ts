@@ -16,7 +16,6 @@ export {
 } from "./disk/ballast.ts";
 export { checkFormat, openDataDirectory } from "./disk/data-directory.ts";
 export { measureDataDirectory } from "./disk/disk-usage.ts";
-export { guardIdentity, identityKey, unguardIdentity } from "./disk/format-guard.ts";
 export {
   type DiskSpace,
   type FreeSpaceLevel,

@@ -1,18 +1,46 @@
 import { expect, it } from "vitest";
-import { decode } from "#proto";
-import { identityKey } from "#storage";
+import { decode, encode, metaTags } from "#proto";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { type Member, readIdentity, writeIdentity } from "./identity.ts";
 
-const member = { kind: "member", cluster: "c", name: "n1", nonce: "ab", clusterId: "cd", nodeId: 1 } as const;
+const key = Uint8Array.of(metaTags.node);
+const member: Member = {
+  kind: "member",
+  cluster: "c",
+  name: "n1",
+  nonce: "ab",
+  clusterId: "cd",
+  nodeId: 1,
+  clusterVersion: 5,
+};
+const fields = ["member", "c", "n1", "ab", "cd", 1, null, 5, null];
+const row = encode(fields);
+
+/** The wrapper of release 8f93904: version 4 in RocksDB, and version 5 from that cluster version on. */
+function wrap(version: number, inner: Uint8Array | null): Uint8Array {
+  return encode(["joining", `version ${version} or later (start a newer build)`, "", "", inner]);
+}
+
+it("stores the identity row without a wrapper", () => {
+  const engine = openMemory(new MemoryDisk());
+  writeIdentity(engine, member, () => {});
+  expect(decode(engine.get("meta", key)!)).toEqual(fields);
+});
 
 it.each([
-  { clusterVersion: 4, seen: ["member", "c"] },
-  { clusterVersion: 5, seen: ["joining", "version 5 or later (start a newer build)"] },
-])("R11: at cluster version $clusterVersion, released builds read $seen", ({ clusterVersion, seen }) => {
+  { name: "a plain row", stored: row, identity: member },
+  { name: "a row in RocksDB's wrapper", stored: wrap(4, row), identity: member },
+  { name: "a row in the wrapper of cluster version 5", stored: wrap(5, row), identity: member },
+  { name: "a row in both wrappers", stored: wrap(4, wrap(5, row)), identity: member },
+  {
+    name: "the empty wrapper of a directory without an identity",
+    stored: wrap(4, null),
+    identity: undefined,
+  },
+])("R11: reads $name", ({ stored, identity }) => {
   const engine = openMemory(new MemoryDisk());
-  const identity: Member = { ...member, clusterVersion };
-  writeIdentity(engine, identity, () => {});
-  expect((decode(engine.get("meta", identityKey)!) as unknown[]).slice(0, 2)).toEqual(seen);
-  expect(readIdentity(engine)).toMatchObject(identity);
+  const batch = engine.batch();
+  batch.put("meta", key, stored);
+  engine.write(batch, { sync: true }, () => {});
+  expect(readIdentity(engine)).toEqual(identity);
 });

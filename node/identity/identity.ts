@@ -1,13 +1,15 @@
 import {
   type Charter,
   type ClusterId,
+  decode,
   decodeCharter,
   encode,
   encodeCharter,
   FieldReader,
+  metaTags,
   type NodeId,
 } from "#proto";
-import { type Batch, type Engine, guardIdentity, identityKey, unguardIdentity } from "#storage";
+import type { Batch, Engine } from "#storage";
 
 /** The default keyspace of a new cluster. */
 export interface BootstrapSpec {
@@ -51,17 +53,27 @@ export type Identity =
 export type Joining = Extract<Identity, { kind: "joining" }>;
 export type Member = Extract<Identity, { kind: "member" }>;
 
+const identityKey = Uint8Array.of(metaTags.node);
+
 /**
- * From this cluster version on, the row is guarded (ADR 18). The version field alone is not enough: `kvorum recover`
- * of the build that supports version 4 ignores it, and would lower it.
+ * On-disk format. The release of cluster version 5 wraps the row, up to twice, in rows that name one of these as their
+ * cluster (ADR 18). No valid name contains a space.
  */
-const guardedSince = 5;
-/** On-disk format. */
-const guardReason = "version 5 or later (start a newer build)";
+const wrapperNames: readonly unknown[] = [
+  "version 4 or later (start a newer build)",
+  "version 5 or later (start a newer build)",
+];
+
+/** A wrapper holds null if the directory had no identity yet. */
+function unwrap(row: Uint8Array | undefined): Uint8Array | undefined {
+  const fields = row === undefined ? undefined : decode(row);
+  if (!Array.isArray(fields) || !wrapperNames.includes(fields[1])) return row;
+  return unwrap(fields[4] instanceof Uint8Array ? fields[4] : undefined);
+}
 
 /** @throws ProtocolError if the row cannot be decoded */
 export function readIdentity(engine: Engine): Identity | undefined {
-  const value = unguardIdentity(guardReason, engine.get("meta", identityKey));
+  const value = unwrap(engine.get("meta", identityKey));
   if (value === undefined) return undefined;
   const f = FieldReader.of(value, "node identity");
   const kind = f.choice(["joining", "member"] as const);
@@ -85,7 +97,11 @@ export function readIdentity(engine: Engine): Identity | undefined {
   const leftBehindBy = f.optional((r) => r.text());
   const charter = f.optional((r) => decodeCharter(r.bytes()));
   return {
-    ...{ kind, ...base, clusterId, nodeId, clusterVersion },
+    kind,
+    ...base,
+    clusterId,
+    nodeId,
+    clusterVersion,
     ...(bootstrap === undefined ? {} : { bootstrap }),
     ...(leftBehindBy === undefined ? {} : { leftBehindBy }),
     ...(charter === undefined ? {} : { charter }),
@@ -111,7 +127,5 @@ export function putIdentity(batch: Batch, identity: Identity): void {
   }
   const charter = identity.kind === "member" ? identity.charter : identity.pledge;
   if (charter !== undefined) fields.push(encodeCharter(charter));
-  const row = encode(fields);
-  const isGuarded = identity.kind === "member" && identity.clusterVersion >= guardedSince;
-  batch.put("meta", identityKey, isGuarded ? guardIdentity(guardReason, row) : row);
+  batch.put("meta", identityKey, encode(fields));
 }

@@ -3,13 +3,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { decode, encode } from "#proto";
 import { silentLogger, VirtualClock } from "#runtime";
 import type { Engine } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { openRocks } from "../rocks/rocks.ts";
 import { openDataDirectory } from "./data-directory.ts";
-import { identityKey } from "./format-guard.ts";
 
 let dir: string;
 beforeEach(() => {
@@ -79,24 +77,16 @@ it("removes partially created files", async () => {
   expect(existsSync(half)).toBe(false);
 });
 
-it("R11: guards the identity row in RocksDB at the first opening, and still reads it", async () => {
-  const identity = encode(["joining", "cluster", "n1", "nonce"]);
-  const old = await openRocks(dir, options);
-  const batch = old.batch();
-  batch.put("meta", identityKey, identity);
-  old.write(batch, { sync: true }, () => {});
-  await old.close();
-
-  for (const round of ["first", "second"]) {
-    const engine = await openDataDirectory(dir, options);
-    expect(decode(engine.get("meta", identityKey)!), round).toEqual(decode(identity));
+it("R7: has a sequence file after its first run, although RocksDB has synced none of its rows", async () => {
+  const warnings: string[] = [];
+  const logger = { ...silentLogger, warn: (_fields: object, message: string) => warnings.push(message) };
+  for (let run = 0; run < 3; run++) {
+    const engine = await openDataDirectory(dir, { ...options, logger });
+    await write(engine, 5);
     await engine.close();
-    const withoutJournal = await openRocks(dir, options);
-    expect(decode(withoutJournal.get("meta", identityKey)!), round).toContain(
-      "version 4 or later (start a newer build)",
-    );
-    await withoutJournal.close();
+    expect(existsSync(join(dir, "sequence"))).toBe(true);
   }
+  expect(warnings).toEqual([]);
 });
 
 it("R11: records the new format before RocksDB opens, which already writes in that format", async () => {

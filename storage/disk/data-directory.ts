@@ -13,8 +13,6 @@ import { fileName } from "../journal/records.ts";
 import { withReclamation } from "../reclaim/reclaiming-engine.ts";
 import { makeDirectory, openRocks, type RocksOptions, spaceOf } from "../rocks/rocks.ts";
 import { loadBinding } from "../rocks/rocks-binding.ts";
-import { rewriteOf } from "../rows/op-batch.ts";
-import { GuardedEngine, identityKey } from "./format-guard.ts";
 
 /** A marker file. Once it exists, the journal folder must never be empty. */
 const markerName = "journaled";
@@ -38,11 +36,12 @@ export async function openDataDirectory(dir: string, options: RocksOptions): Pro
   // RocksDB writes tables in its new format while it opens.
   await recordFormat(dir);
   const rocks = await openRocks(dir, options);
-  let engine: Engine = new GuardedEngine(withReclamation(rocks, options));
+  let engine: Engine = withReclamation(rocks, options);
   try {
     // A newer build may have held the lock after the first check.
     await checkFormat(dir);
-    await rewriteIdentity(engine);
+    // The first sync creates the sequence file (R7).
+    await sync(engine);
     const files = await openJournalFiles(join(dir, "journal"));
     await ensureJournal(dir, files);
     const { cacheBytes, journal } = planMemory(options.memoryBytes);
@@ -52,10 +51,9 @@ export async function openDataDirectory(dir: string, options: RocksOptions): Pro
       limits: journal,
       clock: options.clock,
       random: cryptoRandom(),
-      pinned: { family: "meta", key: identityKey },
     });
-    // Every replay of the journal must contain the pinned row (ADR 18).
-    await rewriteIdentity(engine);
+    // A disk without space for a journal file fails here, with advice, and not at the node's first write.
+    await sync(engine);
     return engine;
   } catch (error) {
     const space = engine.diskSpace();
@@ -99,9 +97,9 @@ async function recordFormat(dir: string): Promise<void> {
   }
 }
 
-function rewriteIdentity(engine: Engine): Promise<void> {
+function sync(engine: Engine): Promise<void> {
   return new Promise((resolve, reject) => {
-    engine.write(rewriteOf(engine, "meta", identityKey), { sync: true }, (error) =>
+    engine.write(engine.batch(), { sync: true }, (error) =>
       error === undefined ? resolve() : reject(error),
     );
   });

@@ -57,8 +57,7 @@ const markAfterMs = 1000;
  */
 export class Journal {
   readonly tail: Tail;
-  /** The base has synced the ordinary rows of all files numbered below this. Every record carries the value. */
-  settled: number;
+  #settled: number;
   readonly #options: JournalOptions;
   readonly #live: LiveFile[];
   readonly #supply: FileSupply;
@@ -94,7 +93,7 @@ export class Journal {
       onPrepared: () => this.#startRounds(),
       onError: (error) => this.#fail(error),
     });
-    this.settled = settled;
+    this.#settled = settled;
     this.tail = new Tail(options.limits.chunkBytes);
     const end = live.at(-1)?.end ?? 0;
     this.#begin = end;
@@ -111,6 +110,11 @@ export class Journal {
   /** Everything before this position is synced. */
   get durable(): number {
     return this.#durable;
+  }
+
+  /** The base has synced the ordinary rows of all files numbered below this. Every record carries it. */
+  get settled(): number {
+    return this.#settled;
   }
 
   /** Records synced since the journal was opened. */
@@ -164,6 +168,11 @@ export class Journal {
     // Beyond this point the file holds stale content from its previous use, or nothing.
     const end = Math.min(live.end ?? this.#durable, this.#durable, position + length);
     return live.file.read(position - live.start, end - position);
+  }
+
+  /** Lets a replay skip the ordinary rows of all files numbered below `before`. */
+  settle(before: number): void {
+    this.#settled = before;
   }
 
   /** Retires the oldest file. It is reused only after a record that declares it obsolete is durable. */
@@ -235,7 +244,7 @@ export class Journal {
       contentBytes,
       mark: at === 0 ? this.#endBefore(live) : Math.max(0, this.#durable - live.start),
       oldest: this.#live[0]?.id.number ?? live.id.number,
-      settled: this.settled,
+      settled: this.#settled,
     });
     const round: Round = { end, done: false };
     this.#rounds.push(round);

@@ -14,7 +14,7 @@ import type {
 } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { type Change, overlaid, pageBytes, pageOf, restOf, rowsOf } from "../rows/merged-rows.ts";
-import { OpBatch, rewriteOf, useBatch } from "../rows/op-batch.ts";
+import { OpBatch, useBatch } from "../rows/op-batch.ts";
 import { stopped, WriteCallbacks } from "../write-callbacks.ts";
 import { logsInBase } from "./base-logs.ts";
 import type { Done, JournalFiles } from "./files.ts";
@@ -39,11 +39,6 @@ export interface JournaledOptions {
   readonly random: Random;
   /** Tests and the simulator use small limits so that rare paths run often. */
   readonly limits?: JournalLimits;
-  /**
-   * A row that every replay must write to the base. The engine writes it again whenever it settles a file. The caller
-   * writes it once after opening, because an earlier build may have settled all its copies (ADR 18).
-   */
-  readonly pinned?: { readonly family: Family; readonly key: Uint8Array };
 }
 
 /**
@@ -56,7 +51,6 @@ export class JournaledEngine implements Engine {
   readonly #journal: Journal;
   readonly #memtable: Memtable;
   readonly #writeBehind: WriteBehind;
-  readonly #pinned: JournaledOptions["pinned"];
   readonly #callbacks: WriteCallbacks = new WriteCallbacks();
   readonly #clock: Clock;
   /** The callbacks of flushes and compactions that wait for write-behind. */
@@ -71,21 +65,13 @@ export class JournaledEngine implements Engine {
     const { files, clock, random, limits = journalLimits } = options;
     this.#base = base;
     this.#clock = clock;
-    this.#pinned = options.pinned;
     const logs = logsInBase(base);
     const recovered = replay(base, files, logs);
     const onDurable = (): void => this.#onDurable();
     const onError = (error: Error): void => this.#fail(error);
     this.#journal = new Journal({ files, clock, random, limits, onDurable, onError }, recovered);
     this.#memtable = new Memtable(this.#journal, logs, random.below(2 ** 32) | 0);
-    const settle = (before: number): void => this.#settle(before);
-    this.#writeBehind = new WriteBehind(
-      this.#journal,
-      this.#memtable,
-      base,
-      { limits, clock },
-      { onError, settle },
-    );
+    this.#writeBehind = new WriteBehind(this.#journal, this.#memtable, base, { limits, clock, onError });
   }
 
   get reclamation(): Reclamation {
@@ -279,13 +265,6 @@ export class JournaledEngine implements Engine {
   #stopWriteBehind(): void {
     this.#lagTimer?.();
     this.#writeBehind.stop();
-  }
-
-  /** The pinned row is appended first, so any record that carries the new boundary is recovered together with the row. */
-  #settle(before: number): void {
-    if (this.#failed || this.#closing !== undefined) return;
-    if (this.#pinned !== undefined) this.#append(rewriteOf(this, this.#pinned.family, this.#pinned.key));
-    this.#journal.settled = before;
   }
 
   #onDurable(): void {

@@ -25,10 +25,10 @@ export interface Goal {
   readonly done: () => void;
 }
 
-export interface WriteBehindEvents {
+interface WriteBehindOptions {
+  readonly limits: JournalLimits;
+  readonly clock: Clock;
   readonly onError: (error: Error) => void;
-  /** The base has synced the ordinary rows of all files numbered below `before`: a replay may skip them. */
-  readonly settle: (before: number) => void;
 }
 
 /**
@@ -46,7 +46,7 @@ export class WriteBehind {
   readonly #memtable: Memtable;
   readonly #base: Engine;
   readonly #limits: JournalLimits;
-  readonly #events: WriteBehindEvents;
+  readonly #onError: (error: Error) => void;
   readonly #rows: RowWalk;
   readonly #states: RowWalk;
   readonly #clock: Clock;
@@ -63,19 +63,13 @@ export class WriteBehind {
   /** True while a sync of the base is in flight. */
   #syncing = false;
 
-  constructor(
-    journal: Journal,
-    memtable: Memtable,
-    base: Engine,
-    { limits, clock }: { readonly limits: JournalLimits; readonly clock: Clock },
-    events: WriteBehindEvents,
-  ) {
+  constructor(journal: Journal, memtable: Memtable, base: Engine, options: WriteBehindOptions) {
     this.#journal = journal;
     this.#memtable = memtable;
     this.#base = base;
-    this.#limits = limits;
-    this.#clock = clock;
-    this.#events = events;
+    this.#limits = options.limits;
+    this.#clock = options.clock;
+    this.#onError = options.onError;
     this.#durable = journal.durable;
     this.#rows = new RowWalk(journal.tail, memtable, memtable.rows, journal.head);
     this.#states = new RowWalk(journal.tail, memtable, memtable.states, journal.head);
@@ -171,7 +165,7 @@ export class WriteBehind {
     const oldest = live[0];
     if (passed === undefined || oldest === undefined) return;
     if (passed.id.number >= journal.settled) {
-      this.#whenSynced(() => this.#events.settle(passed.id.number + 1));
+      this.#whenSynced(() => journal.settle(passed.id.number + 1));
       return;
     }
     const bytes = live.reduce((sum, { file }) => sum + file.bytes, 0);
@@ -239,7 +233,7 @@ export class WriteBehind {
 
   #fail(error: Error): void {
     this.stop();
-    this.#events.onError(error);
+    this.#onError(error);
   }
 
   /** @returns the error if the base rejected the batch synchronously */

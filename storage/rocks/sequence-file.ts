@@ -20,8 +20,9 @@ export class SequenceFile {
   readonly #path: string;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  #synced = 0;
-  #recorded = 0;
+  /** Both start below 0, so that the sync of an empty database is recorded too. */
+  #synced = -1;
+  #recorded = -1;
   #timer: Cancel | undefined;
   #recording: Promise<void> = Promise.resolve();
 

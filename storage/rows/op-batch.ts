@@ -1,5 +1,5 @@
 import { invariant } from "#runtime";
-import type { Batch, Engine, Family } from "../engine.ts";
+import type { Batch, Family } from "../engine.ts";
 
 /** A batch stored as three parallel arrays, in the order in which the changes were added. */
 export class OpBatch implements Batch {
@@ -43,14 +43,5 @@ export class OpBatch implements Batch {
 export function useBatch(batch: Batch): OpBatch {
   invariant(batch instanceof OpBatch, "the batch was created by a different kind of engine");
   batch.markWritten();
-  return batch;
-}
-
-/** A batch that writes the current state of one row again: its value, or a deletion if it has none. */
-export function rewriteOf(engine: Engine, family: Family, key: Uint8Array): OpBatch {
-  const batch = new OpBatch();
-  const value = engine.get(family, key);
-  if (value === undefined) batch.delete(family, key);
-  else batch.put(family, key, value);
   return batch;
 }
