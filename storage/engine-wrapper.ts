@@ -1,24 +1,29 @@
-import type { Caches } from "./cache/caches.ts";
-import type { DiskSpace } from "./disk/free-space.ts";
 import type {
   Batch,
-  BlobBytes,
+  Caches,
+  DiskSpace,
+  Done,
   Engine,
   Family,
+  Maintenance,
   Range,
   RangeCursor,
-  Reclamation,
+  RangeSize,
   Rows,
-  SampledRow,
   ScanOptions,
+  WriteOptions,
 } from "./engine.ts";
 
 /** Base class of engine decorators. Delegates every call to `inner`. */
 export class EngineWrapper implements Engine {
+  readonly maintenance: Maintenance;
+  readonly caches: Caches;
   protected readonly inner: Engine;
 
   constructor(inner: Engine) {
     this.inner = inner;
+    this.maintenance = inner.maintenance;
+    this.caches = inner.caches;
   }
 
   get(family: Family, key: Uint8Array): Uint8Array | undefined {
@@ -41,40 +46,12 @@ export class EngineWrapper implements Engine {
     return this.inner.batch();
   }
 
-  write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
+  write(batch: Batch, options: WriteOptions, done: Done): void {
     this.inner.write(batch, options, done);
   }
 
-  approximateSize(range: Range): { readonly bytes: number; readonly keys: number } {
+  approximateSize(range: Range): RangeSize {
     return this.inner.approximateSize(range);
-  }
-
-  sampledRow(family: Family, key: Uint8Array): SampledRow | undefined {
-    return this.inner.sampledRow(family, key);
-  }
-
-  sampledBytes(range: Range): number {
-    return this.inner.sampledBytes(range);
-  }
-
-  blobBytes(family: Family): BlobBytes {
-    return this.inner.blobBytes(family);
-  }
-
-  flush(done: (error?: Error) => void): void {
-    this.inner.flush(done);
-  }
-
-  compact(range: Range, done: (error?: Error) => void): void {
-    this.inner.compact(range, done);
-  }
-
-  get reclamation(): Reclamation {
-    return this.inner.reclamation;
-  }
-
-  get caches(): Caches {
-    return this.inner.caches;
   }
 
   get syncs(): number {

@@ -1,9 +1,14 @@
-import type { Caches } from "./cache/caches.ts";
-import type { DiskSpace } from "./disk/free-space.ts";
-
 /** The column families, fixed and shared by all groups of a node (docs/architecture.md). */
 export const families = ["raft", "data", "history", "meta"] as const;
 export type Family = (typeof families)[number];
+
+/** One value for each family. */
+export function byFamily<T>(make: (family: Family) => T): Readonly<Record<Family, T>> {
+  return { raft: make("raft"), data: make("data"), history: make("history"), meta: make("meta") };
+}
+
+/** A callback that runs once, with an error if the I/O failed. */
+export type Done = (error?: Error) => void;
 
 /** A half-open key range [start, end) of one family. Without `end` it is unbounded. */
 export interface Range {
@@ -42,7 +47,16 @@ export interface ScanOptions {
   readonly reverse?: boolean;
 }
 
-/** A consistent snapshot of several ranges, taken when the cursor is opened (R4). `next` reads them in the order given. */
+export interface WriteOptions {
+  readonly sync: boolean;
+}
+
+export interface CursorPage {
+  readonly family: Family;
+  readonly rows: readonly Uint8Array[];
+}
+
+/** One snapshot of several ranges, taken when the cursor is opened (R4), and read in the order given. */
 export interface RangeCursor {
   /**
    * Returns up to `limit` rows, ending with the row that reaches `maxBytes`. A page is never empty and never spans two
@@ -50,37 +64,88 @@ export interface RangeCursor {
    * @throws StorageError `closed` after the cursor or the engine was closed, so that an interrupted read cannot be
    *   mistaken for a complete one
    */
-  next(
-    limit: number,
-    maxBytes: number,
-  ): { readonly family: Family; readonly rows: readonly Uint8Array[] } | undefined;
+  next(limit: number, maxBytes: number): CursorPage | undefined;
   close(): void;
 }
 
-/** A row in the sample from which an engine estimates sizes. */
-export interface SampledRow {
-  /** The size of key and value. */
+/** The number of rows in a range, and the size of their keys and values. */
+export interface RangeSize {
   readonly bytes: number;
-  /** The number of rows that this one represents. */
+  readonly keys: number;
+}
+
+export interface DiskSpace {
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+}
+
+/** The counters and the size of one cache. The counters start at zero when the engine opens. */
+export interface CacheUsage {
+  readonly hits: number;
+  readonly misses: number;
+  readonly usedBytes: number;
+  readonly capacityBytes: number;
+}
+
+/** What an engine reports about its caches. Neither member needs I/O. */
+export interface Caches {
+  /**
+   * The reads of user rows that neither the journal's memtable nor the row cache could serve: each such
+   * `get`, and each `getMany` and `scan`. A request missed memory if this rose while it ran.
+   */
+  readonly readMisses: number;
+  /** Only RocksDB has a block cache. */
+  usage(): { readonly row: CacheUsage; readonly block?: CacheUsage };
+}
+
+/** The cache of the engine behind the row cache. */
+export interface BlockCache {
+  usage(): CacheUsage;
+  resize(capacityBytes: number): void;
+}
+
+/** The report of an engine that has no row cache in front of it. */
+export const noCaches: Caches = {
+  readMisses: 0,
+  usage: () => ({ row: { hits: 0, misses: 0, usedBytes: 0, capacityBytes: 0 } }),
+};
+
+/** Measures and frees an engine's space. The members are closures, so a layer can copy and replace them. */
+export interface Maintenance {
+  /**
+   * The size of the stored row with this key if it is in the size sample, and the number of rows that it
+   * represents. Needs no I/O, and may lag behind recent writes.
+   */
+  readonly sampledRow: (family: Family, key: Uint8Array) => SampledRow | undefined;
+  /** The size of a range by the sample alone. Unlike `approximateSize` it never reads, but may miss rows. */
+  readonly sampledBytes: (range: Range) => number;
+  /**
+   * The size of the files that hold large values apart from their keys, and of the part that no table refers
+   * to any more. A file is deleted only when all of it is garbage.
+   */
+  readonly blobBytes: (family: Family) => { readonly total: number; readonly garbage: number };
+  /**
+   * An estimate of the deleted rows that no compaction has freed yet, before compression, and the ranges
+   * compacted since the engine was opened.
+   */
+  readonly reclamation: () => { readonly garbageBytes: number; readonly compactions: number };
+  /**
+   * Moves all earlier writes into the tables, and deletes the logs that held them. Reads and writes continue
+   * meanwhile. An error is a `StorageError`, after which no write succeeds (R8). `done` may not run if the
+   * engine is closed first.
+   */
+  readonly flush: (done: Done) => void;
+  /**
+   * Rewrites the files that hold a range, without the deleted and overwritten rows that no open cursor can
+   * see. Reads and writes continue meanwhile. Errors and `done` are as for `flush`.
+   */
+  readonly compact: (range: Range, done: Done) => void;
+}
+
+export interface SampledRow {
+  readonly bytes: number;
   readonly oneIn: number;
 }
-
-/** The size of the files that hold large values apart from their keys. */
-export interface BlobBytes {
-  readonly total: number;
-  /** The part that no table refers to any more. A file is deleted only when all of it is garbage. */
-  readonly garbage: number;
-}
-
-export interface Reclamation {
-  /** An estimate of the deleted rows that no compaction has freed yet, before compression. */
-  readonly garbageBytes: number;
-  /** Ranges compacted since the engine was opened. */
-  readonly compactions: number;
-}
-
-/** The state of an engine that tracks no garbage. */
-export const noReclamation: Reclamation = { garbageBytes: 0, compactions: 0 };
 
 /**
  * The ordered, durable store of one node. Reads are synchronous and see every earlier `write`. Neither side may modify
@@ -101,25 +166,10 @@ export interface Engine {
    * After an error no further write succeeds, and the node must stop (R8). The error is a `StorageError`:
    * `write_failed` for the first affected write and `stopped` for all others.
    */
-  write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void;
-  /** A cheap estimate of the number of rows in a range and the size of their keys and values. */
-  approximateSize(range: Range): { readonly bytes: number; readonly keys: number };
-  /** The stored row with this key, if it is in the size sample. Needs no I/O, and may lag behind recent writes. */
-  sampledRow(family: Family, key: Uint8Array): SampledRow | undefined;
-  /** The size of a range according to the sample alone. Unlike `approximateSize` it never reads, but may miss small rows. */
-  sampledBytes(range: Range): number;
-  blobBytes(family: Family): BlobBytes;
-  /**
-   * Moves all earlier writes into the tables, and deletes the logs that held them. Reads and writes continue meanwhile.
-   * An error is a `StorageError`, after which no write succeeds (R8). `done` may not run if the engine is closed first.
-   */
-  flush(done: (error?: Error) => void): void;
-  /**
-   * Rewrites the files that hold a range, without the deleted and overwritten rows that no open cursor can see. Reads
-   * and writes continue meanwhile. Errors and `done` are as for `flush`.
-   */
-  compact(range: Range, done: (error?: Error) => void): void;
-  readonly reclamation: Reclamation;
+  write(batch: Batch, options: WriteOptions, done: Done): void;
+  /** A cheap estimate. */
+  approximateSize(range: Range): RangeSize;
+  readonly maintenance: Maintenance;
   readonly caches: Caches;
   /** Syncs completed since the engine was opened. */
   readonly syncs: number;

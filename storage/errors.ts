@@ -1,4 +1,4 @@
-import type { DiskSpace } from "./disk/free-space.ts";
+import type { DiskSpace } from "./engine.ts";
 
 /**
  * - `locked`: another engine has the directory (or simulated disk) open.

@@ -4,58 +4,47 @@
  * @module
  */
 
-export { CachedEngine, type CacheSize } from "./cache/cached-engine.ts";
-export { type Caches, type CacheUsage, noCaches } from "./cache/caches.ts";
-export { memoryBytesMin } from "./cache/memory-plan.ts";
-export {
-  BallastedEngine,
-  type BallastOptions,
-  type BallastOutcome,
-  createBallast,
-  releaseBallast,
-} from "./disk/ballast.ts";
-export { checkFormat, openDataDirectory } from "./disk/data-directory.ts";
+export { checkFormat, openDataDirectory } from "./assembly/data-directory.ts";
+export { openStack, type StackParts } from "./assembly/stack.ts";
+export { CachedEngine } from "./cache/cached-engine.ts";
+export { Ballast, createBallast, releaseBallast } from "./disk/ballast.ts";
 export { measureDataDirectory } from "./disk/disk-usage.ts";
 export {
-  type DiskSpace,
-  type FreeSpaceLevel,
-  freeSpaceLevelOf,
-  lowSpaceThresholdBytes,
-} from "./disk/free-space.ts";
-export {
   type Batch,
+  type Caches,
+  type CacheUsage,
+  type DiskSpace,
   type Engine,
   type Family,
   families,
-  noReclamation,
+  type Maintenance,
+  noCaches,
   type Range,
   type RangeCursor,
-  type Reclamation,
   type Rows,
   type ScanOptions,
 } from "./engine.ts";
 export { EngineWrapper } from "./engine-wrapper.ts";
-export { StorageError, type StorageErrorCode } from "./errors.ts";
+export { StorageError } from "./errors.ts";
 export type { JournalFile, JournalFiles } from "./journal/files.ts";
-export { JournaledEngine, type JournaledOptions } from "./journal/journaled-engine.ts";
-export type { JournalLimits } from "./journal/limits.ts";
+export { JournaledEngine } from "./journal/journaled-engine.ts";
 export {
   align,
   type FileId,
   type Page,
   pageOf,
-  type RecordHeader,
   readFileName,
   readRecordHeader,
   recordHeaderBytes,
   writeRecordHeader,
 } from "./journal/records.ts";
+export { type FreeSpaceLevel, freeSpaceLevelOf, lowSpaceThresholdBytes } from "./limits/free-space.ts";
+export type { JournalLimits } from "./limits/journal.ts";
+export { memoryBytesMin } from "./limits/memory-plan.ts";
 export { compactAll } from "./reclaim/full-compaction.ts";
-export type { ReclaimLimits } from "./reclaim/limits.ts";
 export { liveBytes } from "./reclaim/plan.ts";
-export { withReclamation } from "./reclaim/reclaiming-engine.ts";
-export { openRocks, type RocksOptions } from "./rocks/rocks.ts";
+export { openRocks } from "./rocks/rocks.ts";
 export { loadBinding } from "./rocks/rocks-binding.ts";
 export { keyBytes, keyText } from "./rows/key-text.ts";
-export { OpBatch } from "./rows/op-batch.ts";
+export { changesOf, OpBatch } from "./rows/op-batch.ts";
 export { OverlayBatch } from "./rows/overlay.ts";

@@ -1,9 +1,10 @@
+import type { Done } from "./engine.ts";
 import { StorageError } from "./errors.ts";
 
 interface Waiting {
   readonly at: number;
   readonly sync: boolean;
-  readonly done: (error?: Error) => void;
+  readonly done: Done;
 }
 
 /** Queues the callbacks of writes that wait for a sync, and runs each once, in write order. */
@@ -20,7 +21,7 @@ export class WriteCallbacks {
    * Adds the next write. One that needs no sync completes at once, unless an earlier write is still waiting.
    * @param at - the write's position; it must not decrease
    */
-  add(at: number, sync: boolean, done: (error?: Error) => void): void {
+  add(at: number, sync: boolean, done: Done): void {
     if (sync || this.#waiting.length > 0) this.#waiting.push({ at, sync, done });
     else done();
   }

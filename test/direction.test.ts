@@ -71,7 +71,7 @@ const real: readonly RegExp[] = [
   /^router\/compat\/redis\/(server|connection)\.ts$/,
   /^transport\/nats\//,
   /^storage\/rocks\/(rocks[^/]*|sequence-file)\.ts$/,
-  /^storage\/disk\/(ballast|data-directory|disk-usage)\.ts$/,
+  /^storage\/(disk\/|assembly\/data-directory\.ts$)/,
   /^storage\/journal\/node-files\.ts$/,
   /^adapters\/(unstorage|express-session)\.ts$/,
   /^client\/(transport\/(defaults|node-fetch)|testing\/fixture)\.ts$/,
@@ -134,7 +134,7 @@ describe("the direction of imports", () => {
     expect(cycles).toEqual([]);
   });
 
-  it.each(["client", "raft/host", "shard", "placement"])(
+  it.each(["client", "raft/host", "shard", "placement", "storage"])(
     "folders of %s import only from those below them in its README",
     (module) => {
       const rows = read(`${module}/README.md`).matchAll(/^\| \**`([a-z/]+)\/`/gm);

@@ -5,11 +5,10 @@ import {
   type Engine,
   type Family,
   families,
+  type Maintenance,
   noCaches,
-  noReclamation,
   type Range,
   type RangeCursor,
-  type Reclamation,
   type Rows,
   type ScanOptions,
 } from "#storage";
@@ -50,7 +49,14 @@ class MapBatch implements Batch {
  */
 export class MapEngine implements Engine {
   readonly caches: Caches = noCaches;
-  readonly reclamation: Reclamation = noReclamation;
+  readonly maintenance: Maintenance = {
+    sampledRow: () => undefined,
+    sampledBytes: () => 0,
+    blobBytes: () => ({ total: 0, garbage: 0 }),
+    reclamation: () => ({ garbageBytes: 0, compactions: 0 }),
+    flush: (done) => done(),
+    compact: (_range, done) => done(),
+  };
   /** Rows put or deleted since the start. */
   rowsWritten = 0;
   syncs = 0;
@@ -152,26 +158,6 @@ export class MapEngine implements Engine {
   /** Always empty, so that size triggers no split, move or compaction. */
   approximateSize(): { readonly bytes: number; readonly keys: number } {
     return { bytes: 0, keys: 0 };
-  }
-
-  sampledRow(): undefined {
-    return undefined;
-  }
-
-  sampledBytes(): number {
-    return 0;
-  }
-
-  blobBytes(): { readonly total: number; readonly garbage: number } {
-    return { total: 0, garbage: 0 };
-  }
-
-  flush(done: () => void): void {
-    done();
-  }
-
-  compact(_range: Range, done: () => void): void {
-    done();
   }
 
   diskSpace(): { readonly freeBytes: number; readonly totalBytes: number } {

@@ -1,8 +1,8 @@
 import type { Compaction, DiskUsage, StorageRequest, StorageStatus } from "#proto";
 import type { Host } from "#raft/host";
 import type { Cancel, Clock, Logger } from "#runtime";
-import { compactAll, liveBytes } from "#storage";
-import type { MeteredEngine } from "./metered-engine.ts";
+import { type Ballast, compactAll, liveBytes } from "#storage";
+import type { NodeEngine } from "./node-engine.ts";
 
 const mebibyte = 2 ** 20;
 
@@ -30,6 +30,7 @@ const measureWaitMs = 500;
 /** A node's view of its own disk. */
 export interface DiskOptions {
   readonly measure: (done: (usage: DiskUsage) => void) => void;
+  readonly ballast?: Ballast;
   /** The simulator uses small limits. */
   readonly quiet?: QuietLimits;
 }
@@ -37,7 +38,7 @@ export interface DiskOptions {
 const emptyDisk: DiskUsage = { tables: 0, blobs: 0, wal: 0, journal: 0, ballast: 0, other: 0 };
 
 interface DiskKeeperParts extends Partial<DiskOptions> {
-  readonly engine: MeteredEngine;
+  readonly engine: NodeEngine;
   readonly host: Pick<Host, "logBytes" | "prepareCompaction">;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -86,7 +87,7 @@ export class DiskKeeper {
       if (!isPending || this.#stopped) return;
       isPending = false;
       cancel();
-      const { garbageBytes } = this.#parts.engine.reclamation;
+      const { garbageBytes } = this.#parts.engine.maintenance.reclamation();
       done({ usage: this.#usage, garbageBytes, ...(compaction === undefined ? {} : { compaction }) });
     };
     const cancel = this.#parts.clock.after(measureWaitMs, respond);
@@ -134,7 +135,7 @@ export class DiskKeeper {
     compactLogs(() => {
       if (this.#stopped) return;
       if (!this.#hasSpaceToFlush()) return done();
-      engine.flush((error) => {
+      engine.maintenance.flush((error) => {
         // The engine rejects the next write, which stops the node (R8).
         if (error !== undefined) logger.error({ error }, "the journal could not be flushed");
         if (!this.#stopped) this.#measure(done);

@@ -27,7 +27,7 @@ import type { GroupView } from "#raft/host";
 import { defaultLimits, defaultTiming, Host, type HostLimits, type HostTiming } from "#raft/host";
 import { RouteCache, Router } from "#router/routing";
 import type { Cancel } from "#runtime";
-import { initialRows, KeyOrder, ShardService, type ShardSettings, snapshotSettingsOf } from "#shard";
+import { initialRows, ShardService, type ShardSettings, snapshotSettingsOf } from "#shard";
 import { JoinExchange, Mesh, Rpc, windowsFor } from "#transport";
 import { clusterIdOf } from "../founding/charter.ts";
 import { type BootstrapSpec, type Member, writeIdentity } from "../identity/identity.ts";
@@ -35,7 +35,7 @@ import { OtherClusters } from "../identity/other-clusters.ts";
 import type { DirectoryFence } from "../lineage/fence.ts";
 import { DiskKeeper } from "./disk-keeper.ts";
 import { isExpectedReplica } from "./expected-replica.ts";
-import { MeteredEngine } from "./metered-engine.ts";
+import { NodeEngine } from "./node-engine.ts";
 import { type AssembleOptions, supportedVersionOf } from "./options.ts";
 import { Readiness } from "./readiness.ts";
 import { undrainAtStart } from "./undrain.ts";
@@ -52,7 +52,7 @@ export class AssembledNode {
   readonly nodeId: NodeId;
   readonly clusterId: ClusterId;
   readonly boot: BootId;
-  readonly engine: MeteredEngine;
+  readonly engine: NodeEngine;
   readonly disk: DiskKeeper;
   readonly mesh: Mesh;
   readonly rpc: Rpc;
@@ -84,8 +84,8 @@ export class AssembledNode {
     this.nodeId = identity.nodeId;
     this.clusterId = identity.clusterId;
     this.boot = fence.boot;
-    const keyOrder = new KeyOrder(fence.engine);
-    this.engine = new MeteredEngine(keyOrder, clock);
+    const ballast = options.disk?.ballast;
+    this.engine = new NodeEngine({ engine: options.engine, history: fence.history, ballast, clock });
     const timing = { ...defaultTiming, ...options.timing };
     this.mesh = this.#makeMesh(timing);
     this.rpc = new Rpc({ transport: this.mesh, boot: this.boot, clock, logger });
@@ -108,7 +108,7 @@ export class AssembledNode {
     const { engine, rpc, clusterVersion } = this;
     this.shards = new ShardService({
       engine,
-      keyOrder,
+      keyOrder: engine.keyOrder,
       rpc,
       clock,
       logger,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { seededRandom, VirtualClock } from "#runtime";
-import { families } from "#storage";
+import { families, OpBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { calmLink, SimNetwork } from "#transport/testing";
 import { withoutLineageCheck } from "#transport/testing/forgery";
@@ -270,7 +270,7 @@ it("R1: a process that goes back in time with its boot id exits", () => {
   const [witness, before] = [fenceOf(1), fenceOf(3)];
   clock.advance(100);
   const overtaken = before.syncPoint;
-  before.engine.write(before.engine.batch(), { sync: true }, () => {});
+  before.history.writeSynced(new OpBatch(), () => {});
   for (const point of [before.syncPoint, overtaken])
     expect(witness.admit("3", before.boot, point)).toBe(true);
   clock.advance(100);

@@ -40,9 +40,10 @@ export interface FatalHandler {
  */
 export class DirectoryFence implements LineageCheck {
   readonly boot: BootId;
+  /** All synced writes of the node go through it. */
+  readonly history: DirectoryHistory;
   readonly #parts: DirectoryFenceParts;
   readonly #self: Address;
-  readonly #history: DirectoryHistory;
   readonly #witnesses: Witnesses;
   readonly #notices: Notices;
   #state: "announcing" | "recording" | "running" | "closed" = "announcing";
@@ -63,7 +64,7 @@ export class DirectoryFence implements LineageCheck {
     this.#parts = parts;
     this.boot = random.hex(6);
     this.#self = addressOf(identity.nodeId);
-    this.#history = new DirectoryHistory(engine, this.boot, `${identity.clusterId}/${identity.nonce}`);
+    this.history = new DirectoryHistory(engine, this.boot, `${identity.clusterId}/${identity.nonce}`);
     this.#witnesses = new Witnesses(engine, clock, (error) => this.#fail(error));
     this.#notices = new Notices({
       clusterName: identity.cluster,
@@ -73,13 +74,8 @@ export class DirectoryFence implements LineageCheck {
     });
   }
 
-  /** The engine for all writes of the node. */
-  get engine(): Engine {
-    return this.#history;
-  }
-
   get syncPoint(): SyncPoint {
-    return this.#history.latest;
+    return this.history.latest;
   }
 
   /**
@@ -146,7 +142,7 @@ export class DirectoryFence implements LineageCheck {
       else done();
       return;
     }
-    const message = { kind: "announce", boot: this.boot, sequence: this.#history.latest.sequence } as const;
+    const message = { kind: "announce", boot: this.boot, sequence: this.history.latest.sequence } as const;
     const isSent = this.#notices.broadcast(encodeFenceMessage(identity.clusterId, message));
     // Peers that restarted while this node was down are verified now, so that their first packets are not dropped.
     for (const peer of this.#witnesses.peers()) this.#challenge(peer);
@@ -160,7 +156,7 @@ export class DirectoryFence implements LineageCheck {
 
   #record(done: () => void): void {
     this.#state = "recording";
-    this.#history.recordRun((error) => {
+    this.history.recordRun((error) => {
       if (this.#state === "closed") return;
       if (error !== undefined)
         return this.#fail(new Error(`the data directory cannot be written: ${error.message}`));
@@ -183,7 +179,7 @@ export class DirectoryFence implements LineageCheck {
   #receiveFromOwnAddress(message: FenceMessage): void {
     if (message.kind === "announce" && message.boot !== this.boot) {
       // Of two copies that start together, the one with more writes wins, and then the one with the lower boot id.
-      const lead = this.#history.latest.sequence - message.sequence;
+      const lead = this.history.latest.sequence - message.sequence;
       const wins = this.#state !== "announcing" || lead > 0 || (lead === 0 && this.boot < message.boot);
       if (wins) this.#send(this.#self, { kind: "occupied", boot: message.boot });
     } else if (message.kind === "occupied" && message.boot === this.boot) {
@@ -206,7 +202,7 @@ export class DirectoryFence implements LineageCheck {
   }
 
   #onChallenge(from: Address, witnessed: RunPoint): void {
-    if (this.#history.lacks(witnessed)) {
+    if (this.history.lacks(witnessed)) {
       if (this.#state === "announcing") this.#outdatedBy ??= from;
       else this.#failOutdated(from);
     } else if (this.#state === "running") this.#confirm(from, witnessed);
@@ -215,7 +211,7 @@ export class DirectoryFence implements LineageCheck {
 
   #confirm(peer: Address, witnessed: RunPoint): void {
     this.#hasWitness = true;
-    this.#send(peer, { kind: "confirm", witnessed, latest: this.#history.latest });
+    this.#send(peer, { kind: "confirm", witnessed, latest: this.history.latest });
   }
 
   #onConfirm(from: Address, confirmed: RunPoint, latest: RunPoint): void {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { Engine } from "#storage";
+import { type Engine, OpBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { DirectoryHistory, runsMax } from "./history.ts";
 
@@ -22,7 +22,7 @@ function run(engine: Engine, boot: string, syncs = 0, secret = "secret"): Direct
 }
 
 function sync(history: DirectoryHistory, times: number): void {
-  for (let i = 0; i < times; i++) history.write(history.batch(), { sync: true }, () => {});
+  for (let i = 0; i < times; i++) history.writeSynced(new OpBatch(), () => {});
 }
 
 describe("R1: the history of a data directory", () => {

@@ -1,11 +1,13 @@
 import { crc32 } from "node:zlib";
 import { type BootId, encode, FieldReader } from "#proto";
-import { type Batch, type Engine, EngineWrapper } from "#storage";
+import type { Batch, Engine } from "#storage";
 import { runsRow, sequenceRow } from "./rows.ts";
 import type { RunPoint } from "./run-point.ts";
 
 /** A peer that missed more restarts than this can no longer prove anything about the directory. */
 export const runsMax = 64;
+
+const synced = { sync: true } as const;
 
 interface Run {
   readonly boot: BootId;
@@ -14,11 +16,12 @@ interface Run {
 }
 
 /**
- * The history of a data directory: its runs and its number of synced writes. As an engine, it adds the count to every synced
+ * The history of a data directory: its runs and its number of synced writes. It adds the count to every synced
  * batch, so a sync point is durable together with the votes and log entries that it covers. Two copies of a directory share
  * the history up to the copy and differ after it, because each run has a random boot id.
  */
-export class DirectoryHistory extends EngineWrapper {
+export class DirectoryHistory {
+  readonly #engine: Engine;
   readonly #secret: string;
   readonly #key: number;
   #runs: readonly Run[];
@@ -30,7 +33,7 @@ export class DirectoryHistory extends EngineWrapper {
    * @throws ProtocolError if the stored history cannot be read
    */
   constructor(engine: Engine, boot: BootId, secret: string) {
-    super(engine);
+    this.#engine = engine;
     this.#secret = secret;
     this.#key = this.#keyOf(boot);
     this.#runs = readRuns(engine);
@@ -48,9 +51,9 @@ export class DirectoryHistory extends EngineWrapper {
   recordRun(done: (error?: Error) => void): void {
     const run = { boot: this.#latest.boot, firstSequence: this.#writtenSequence + 1 };
     this.#runs = [...this.#runs, run].slice(-runsMax);
-    const batch = this.batch();
+    const batch = this.#engine.batch();
     batch.put("meta", runsRow, encode([this.#runs.map(({ boot, firstSequence }) => [boot, firstSequence])]));
-    this.write(batch, { sync: true }, done);
+    this.writeSynced(batch, done);
   }
 
   /** Whether `point` proves that a copy of this directory completed a synced write that this one does not contain. */
@@ -63,14 +66,14 @@ export class DirectoryHistory extends EngineWrapper {
     return !mayBeForgotten;
   }
 
-  override write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
-    if (!options.sync) return this.inner.write(batch, options, done);
+  /** Writes and syncs a batch, together with the new count. */
+  writeSynced(batch: Batch, done: (error?: Error) => void): void {
     this.#writtenSequence += 1;
     const sequence = this.#writtenSequence;
     const value = Buffer.allocUnsafe(8);
     value.writeDoubleLE(sequence);
     batch.put("meta", sequenceRow, value);
-    this.inner.write(batch, options, (error) => {
+    this.#engine.write(batch, synced, (error) => {
       // Before `done`, which sends the votes and acknowledgements that this write made durable.
       if (error === undefined)
         this.#latest = { boot: this.#latest.boot, sequence, check: checkOf(this.#key, sequence) };

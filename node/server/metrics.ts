@@ -41,6 +41,7 @@ export function nodeValues(
   const { lockStats } = shards;
   const tiers = placement.tiers;
   const caches = Object.entries(engine.caches.usage());
+  const { garbageBytes, compactions } = engine.maintenance.reclamation();
   const byCache = (field: keyof CacheUsage): Record<string, number> =>
     Object.fromEntries(caches.map(([cache, usage]) => [cache, usage[field]]));
   return {
@@ -66,8 +67,8 @@ export function nodeValues(
     kvorum_cache_used_bytes: byCache("usedBytes"),
     kvorum_cache_capacity_bytes: byCache("capacityBytes"),
     kvorum_storage_disk_bytes: disk.usage,
-    kvorum_storage_reclaimable_bytes: engine.reclamation.garbageBytes,
-    kvorum_storage_compactions_total: engine.reclamation.compactions,
+    kvorum_storage_reclaimable_bytes: garbageBytes,
+    kvorum_storage_compactions_total: compactions,
     kvorum_disk_ailment: Object.fromEntries(
       diskConditions.map((kind) => [kind, host.ailment === kind ? 1 : 0]),
     ),

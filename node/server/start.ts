@@ -4,7 +4,7 @@ import { createServer } from "node:net";
 import { serveWhileWaiting } from "#router/http";
 import { type Clock, cryptoRandom, type Logger, realClock } from "#runtime";
 import {
-  BallastedEngine,
+  Ballast,
   checkFormat,
   createBallast,
   type Engine,
@@ -42,12 +42,12 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
   await mkdir(dataDir, { recursive: true });
   await checkFormat(dataDir);
   await releaseBallast(dataDir, { logger });
-  const engine = new BallastedEngine(
-    await openDataDirectory(dataDir, { logger, clock, memoryBytes }),
-    dataDir,
-    logger,
-  );
-  const closers: Closer[] = [() => engine.close()];
+  const engine = await openDataDirectory(dataDir, { logger, clock, memoryBytes });
+  const ballast = new Ballast(dataDir, logger);
+  const closeStorage = async (): Promise<void> => {
+    await Promise.all([engine.close(), ballast.close()]);
+  };
+  const closers: Closer[] = [closeStorage];
   try {
     await createBallast(dataDir, { logger });
     let why = "the node is starting";
@@ -63,7 +63,7 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
     closers.unshift(...wires.map((wire) => () => wire.close()));
     const fatal = new Latch();
     const node = await untilJoined<AssembledNode>(denied, (resolve, reject) =>
-      assemble(options, { http, engine, wires, clock, fatal, onWaiting }, resolve, reject),
+      assemble(options, { http, engine, ballast, wires, clock, fatal, onWaiting }, resolve, reject),
     );
     closers.unshift(() => new Promise((resolve) => node.stop({ handOver: false }, resolve)));
     await freePort?.();
@@ -73,7 +73,7 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
       node,
       memoryBytes,
     });
-    return running(listeners, node, engine, wires, fatal);
+    return running(listeners, node, closeStorage, wires, fatal);
   } catch (error) {
     await closeAll(closers, logger);
     throw error;
@@ -218,6 +218,7 @@ function limitsOf(options: ServerOptions): { transportLimits: { natsMaxPendingBy
 interface NodeParts {
   readonly http: { readonly host: string; readonly port: number };
   readonly engine: Engine;
+  readonly ballast: Ballast;
   readonly wires: readonly [Wire, Wire];
   readonly clock: Clock;
   readonly fatal: Latch;
@@ -226,7 +227,7 @@ interface NodeParts {
 
 function assemble(
   options: NodeOptions,
-  { http, engine, wires: [wire, bulkWire], clock, fatal, onWaiting }: NodeParts,
+  { http, engine, ballast, wires: [wire, bulkWire], clock, fatal, onWaiting }: NodeParts,
   resolve: (node: AssembledNode) => void,
   reject: (error: Error) => void,
 ): () => void {
@@ -243,7 +244,7 @@ function assemble(
       ...(founding === undefined ? {} : { founding }),
       onWaiting,
       engine,
-      disk: { measure: (done) => void measureDataDirectory(options.dataDir).then(done) },
+      disk: { measure: (done) => void measureDataDirectory(options.dataDir).then(done), ballast },
       wire,
       bulkWire,
       clock,
@@ -261,7 +262,7 @@ function assemble(
 function running(
   listeners: Listeners,
   node: AssembledNode,
-  engine: Engine,
+  closeStorage: Closer,
   wires: readonly Wire[],
   fatal: Latch,
 ): RunningNode {
@@ -276,7 +277,7 @@ function running(
       await listeners.close();
       await new Promise<void>((resolve) => node.stop({ handOver: false }, resolve));
       for (const wire of wires) await wire.close();
-      await engine.close();
+      await closeStorage();
     },
     onFatal: (handler) => fatal.listen(handler),
   };

@@ -188,7 +188,8 @@ export class Host implements GroupHost {
   get logBytes(): number {
     let bytes = 0;
     for (const { log } of this.#parts.registry.all()) bytes += log.knownBytes;
-    return Math.max(bytes, this.#options.engine.sampledBytes({ family: "raft", start: new Uint8Array(0) }));
+    const { sampledBytes } = this.#options.engine.maintenance;
+    return Math.max(bytes, sampledBytes({ family: "raft", start: new Uint8Array(0) }));
   }
 
   view(id: GroupId): GroupView | undefined {

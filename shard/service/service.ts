@@ -57,7 +57,7 @@ import { WritePauses } from "./write-pauses.ts";
 
 export interface ShardServiceOptions {
   readonly engine: Engine;
-  /** Makes short scans of hash shards cheaper. Every write to `engine` must pass through it. */
+  /** Makes short scans of hash shards cheaper. Every write to `engine` must be reported to it. */
   readonly keyOrder?: KeyOrder;
   readonly rpc: Pick<Rpc, "receive">;
   readonly clock: Clock;

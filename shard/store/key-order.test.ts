@@ -48,17 +48,18 @@ class Fixture {
   readonly order: KeyOrder;
 
   constructor(bytesMax?: number) {
-    this.order = new KeyOrder(this.counts, bytesMax);
+    this.order = new KeyOrder(bytesMax);
   }
 
   write(keys: readonly Uint8Array[], exists = true): void {
-    const batch = this.order.batch();
+    const batch = this.counts.batch();
     for (const key of keys) {
       const row = dataKey(1, encodeKey(key, "hash", slots));
       if (exists) batch.put("data", row, encodeValueRow({ revision: 1, contentType: "", value: key }));
       else batch.delete("data", row);
     }
-    this.order.write(batch, { sync: false }, () => {});
+    this.order.noteWrite(batch);
+    this.counts.write(batch, { sync: false }, () => {});
   }
 
   page({ start, end, limit, reverse = false, maxBytes = 100_000, firstSlot = 0 }: Scan): {
@@ -70,7 +71,7 @@ class Fixture {
       ...{ shard: 7, version: 3, keyspace: 1, consistency: "linearizable", minRevision: 0, timeoutMs: 1 },
       ...{ ...bounds, keys: { start, end, slots }, reverse, limit, maxBytes, strict: false, keysOnly: false },
     };
-    const { rows, rest } = readPage(this.order, request, { ...testDescriptor, ...bounds }, 0, this.order);
+    const { rows, rest } = readPage(this.counts, request, { ...testDescriptor, ...bounds }, 0, this.order);
     return { keys: rows.filter((_, i) => i % 2 === 0).map((key) => keyText(decodeKey(key, "hash"))), rest };
   }
 }

@@ -1,5 +1,4 @@
-import { invariant } from "#runtime";
-import { type Batch, type Engine, EngineWrapper, keyText, OpBatch } from "#storage";
+import { type Batch, changesOf, keyText } from "#storage";
 import { type FirstKeys, type Interval, KnownKeys } from "./known-keys.ts";
 
 const defaultBytesMax = 16 * 1024 * 1024;
@@ -25,10 +24,10 @@ interface Entry extends Slots {
 
 /**
  * Caches the order of the keys of hash shards. Rows are stored by slot, so without it even the shortest page costs one
- * seek per slot. Every write of the node passes through this engine, including snapshots and range deletions, so a known
+ * seek per slot. The node reports every write to it, including snapshots and range deletions, so a known
  * interval always lists exactly the keys that are stored. Shards are evicted in least recently scanned order.
  */
-export class KeyOrder extends EngineWrapper {
+export class KeyOrder {
   readonly #bytesMax: number;
   /** Least recently scanned first. */
   readonly #entries = new Set<Entry>();
@@ -37,8 +36,7 @@ export class KeyOrder extends EngineWrapper {
   /** Pages served minus pages missed since the last eviction; undefined before the first. */
   #credit: number | undefined;
 
-  constructor(engine: Engine, bytesMax: number = defaultBytesMax) {
-    super(engine);
+  constructor(bytesMax: number = defaultBytesMax) {
     this.#bytesMax = bytesMax;
   }
 
@@ -70,7 +68,7 @@ export class KeyOrder extends EngineWrapper {
     return first;
   }
 
-  /** @param interval - read from this engine, with no write since */
+  /** @param interval - read from the engine, with no write since */
   learn(slots: Slots, interval: Interval): void {
     const { known } = this.#find(slots) ?? this.#create(slots);
     this.#bytes -= known.bytes;
@@ -79,15 +77,13 @@ export class KeyOrder extends EngineWrapper {
     this.#evict();
   }
 
-  override write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
-    if (this.#entries.size > 0) {
-      invariant(batch instanceof OpBatch, "the batch was created by a different kind of engine");
-      const { families, keys, values } = batch;
-      for (let i = 0; i < keys.length; i++)
-        if (families[i] === "data") this.#change(keys[i] as Uint8Array, values[i] !== undefined);
-      this.#evict();
-    }
-    this.inner.write(batch, options, done);
+  /** Must be called for every batch that is written. */
+  noteWrite(batch: Batch): void {
+    if (this.#entries.size === 0) return;
+    const { families, keys, values } = changesOf(batch);
+    for (let i = 0; i < keys.length; i++)
+      if (families[i] === "data") this.#change(keys[i] as Uint8Array, values[i] !== undefined);
+    this.#evict();
   }
 
   #change(row: Uint8Array, exists: boolean): void {

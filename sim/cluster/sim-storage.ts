@@ -1,35 +1,24 @@
 import { type Clock, type Random, silentLogger } from "#runtime";
-import {
-  CachedEngine,
-  type CacheSize,
-  type Engine,
-  JournaledEngine,
-  type JournalFiles,
-  type JournalLimits,
-  type ReclaimLimits,
-  withReclamation,
-} from "#storage";
+import { type Engine, type JournalFiles, openStack, type StackParts } from "#storage";
 import { type MemoryDisk, MemoryFiles, openMemory } from "#storage/testing";
 
-/** Small enough that journal files are recycled constantly. */
-const limits: JournalLimits = {
-  fileBytes: 32 * 1024,
-  journalBytes: 128 * 1024,
-  chunkBytes: 16 * 1024,
-  lagBytes: 8 * 1024,
-  stateLagBytes: 24 * 1024,
-};
-
-/** Small enough that cached rows are evicted quickly. */
-const cacheSize: CacheSize = { bytes: 16 * 1024, rows: 64 };
-
-/** Small enough that most runs compact, in several slices. */
-const reclaimLimits: ReclaimLimits = {
-  garbageBytesMin: 1024,
-  garbageBytesMax: 8 * 1024,
-  sliceBytes: 16 * 1024,
-  pauseMs: 600,
-  intervalMs: 3000,
+/** Small enough that journal files are recycled, cached rows are evicted, and most runs compact in slices. */
+const limits: StackParts["limits"] = {
+  journal: {
+    fileBytes: 32 * 1024,
+    journalBytes: 128 * 1024,
+    chunkBytes: 16 * 1024,
+    lagBytes: 8 * 1024,
+    stateLagBytes: 24 * 1024,
+  },
+  cache: { bytes: 16 * 1024, rows: 64 },
+  reclaim: {
+    garbageBytesMin: 1024,
+    garbageBytesMax: 8 * 1024,
+    sliceBytes: 16 * 1024,
+    pauseMs: 600,
+    intervalMs: 3000,
+  },
 };
 
 /** The storage components that a mutant may replace. */
@@ -39,7 +28,7 @@ export interface StorageParts {
 }
 
 /**
- * Opens a simulated disk with the production storage stack: journal, row cache, reclamation and base engine.
+ * Opens a simulated disk with the production storage stack.
  * @throws StorageError `open_failed` if the disk is full or failing
  */
 export function openSimStorage(
@@ -48,13 +37,6 @@ export function openSimStorage(
   random: Random,
   mutate: (parts: StorageParts) => StorageParts = (parts) => parts,
 ): Engine {
-  let opened = openMemory(disk, { clock });
-  try {
-    const { base, files } = mutate({ base: opened, files: new MemoryFiles(disk, clock) });
-    opened = withReclamation(base, { clock, logger: silentLogger, limits: reclaimLimits });
-    return new JournaledEngine(new CachedEngine(opened, cacheSize), { files, clock, random, limits });
-  } catch (error) {
-    void opened.close();
-    throw error;
-  }
+  const parts = mutate({ base: openMemory(disk, { clock }), files: new MemoryFiles(disk, clock) });
+  return openStack({ ...parts, limits, clock, random, logger: silentLogger });
 }

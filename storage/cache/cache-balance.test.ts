@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
+import type { CacheUsage } from "../engine.ts";
+import { memoryBytesMin, planMemory, writeBufferBytesFor, writeBuffersMax } from "../limits/memory-plan.ts";
 import { nextRowCapacity, shareMin } from "./cache-balance.ts";
-import type { CacheUsage } from "./caches.ts";
-import { memoryBytesMin, planMemory, writeBufferBytesFor, writeBuffersMax } from "./memory-plan.ts";
 
 const full = (capacityBytes: number, hits: number, misses = 1_000): CacheUsage => ({
   hits,

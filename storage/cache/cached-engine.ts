@@ -1,9 +1,19 @@
-import { invariant } from "#runtime";
-import type { Batch, Engine, Family, Range, Rows, ScanOptions } from "../engine.ts";
+import type {
+  Batch,
+  BlockCache,
+  Caches,
+  CacheUsage,
+  Done,
+  Engine,
+  Family,
+  Range,
+  Rows,
+  ScanOptions,
+  WriteOptions,
+} from "../engine.ts";
 import { EngineWrapper } from "../engine-wrapper.ts";
-import { OpBatch } from "../rows/op-batch.ts";
+import { changesOf } from "../rows/op-batch.ts";
 import { nextRowCapacity } from "./cache-balance.ts";
-import type { BlockCache, Caches, CacheUsage } from "./caches.ts";
 import { RowCache } from "./row-cache.ts";
 
 export interface CacheSize {
@@ -29,6 +39,7 @@ export class CachedEngine extends EngineWrapper {
   readonly #rows: RowCache;
   readonly #blocks: BlockCache | undefined;
   readonly #caches = { readMisses: 0, usage: () => this.#usage() };
+  override readonly caches: Caches = this.#caches;
   #hits = 0;
   #misses = 0;
   #readsInPeriod = 0;
@@ -40,10 +51,6 @@ export class CachedEngine extends EngineWrapper {
     super(engine);
     this.#rows = new RowCache(bytes, rows);
     this.#blocks = blocks;
-  }
-
-  override get caches(): Caches {
-    return this.#caches;
   }
 
   override get(family: Family, key: Uint8Array): Uint8Array | undefined {
@@ -71,9 +78,8 @@ export class CachedEngine extends EngineWrapper {
     return this.inner.scan(range, options);
   }
 
-  override write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
-    invariant(batch instanceof OpBatch, "the batch was created by a different kind of engine");
-    const { families, keys, values } = batch;
+  override write(batch: Batch, options: WriteOptions, done: Done): void {
+    const { families, keys, values } = changesOf(batch);
     for (let i = 0; i < keys.length; i++)
       if (families[i] === "data") this.#rows.update(keys[i] as Uint8Array, values[i]);
     this.inner.write(batch, options, done);

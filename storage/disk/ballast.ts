@@ -1,11 +1,10 @@
 import { execFile } from "node:child_process";
-import { open, stat, statfs, truncate, unlink } from "node:fs/promises";
+import { open, stat, truncate, unlink } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import type { Logger } from "#runtime";
-import type { Batch, Engine } from "../engine.ts";
-import { EngineWrapper } from "../engine-wrapper.ts";
-import { memtableBudgetBytes } from "./free-space.ts";
+import { memtableBudgetBytes } from "../limits/free-space.ts";
+import { spaceOf } from "./file-system.ts";
 
 const fileName = "ballast";
 const defaultBytes = memtableBudgetBytes.small;
@@ -15,7 +14,7 @@ const statBlockBytes = 512;
 /** Free space must be this many times the ballast, or the ballast itself could fill the disk. */
 const freeTimesMin = 16;
 
-export interface BallastOptions {
+interface BallastOptions {
   readonly logger: Logger;
   /** Size of the file; 64 MiB by default. */
   readonly bytes?: number;
@@ -25,7 +24,7 @@ export interface BallastOptions {
  * - `present`: the file already existed.
  * - `skipped`: the disk has too little free space.
  */
-export type BallastOutcome = "created" | "present" | "skipped";
+type BallastOutcome = "created" | "present" | "skipped";
 
 /**
  * Deletes the ballast file if less than its size is free, so that a node that a full disk has stopped can start,
@@ -36,8 +35,7 @@ export async function releaseBallast(dir: string, options: BallastOptions): Prom
   const { logger, bytes: bytesMin = defaultBytes } = options;
   const path = join(dir, fileName);
   const bytes = await sizeOf(path);
-  const { bavail, bsize } = await statfs(dir);
-  const freeBytes = bavail * bsize;
+  const { freeBytes } = spaceOf(dir);
   if (bytes === 0 || freeBytes >= Math.max(bytes, bytesMin)) return false;
   await unlink(path);
   logger.warn(
@@ -57,9 +55,9 @@ export async function createBallast(dir: string, options: BallastOptions): Promi
   const path = join(dir, fileName);
   const presentBytes = await sizeOf(path);
   if (presentBytes >= bytes) return "present";
-  const { bavail, bsize } = await statfs(dir);
-  if (bavail * bsize < bytes * freeTimesMin) {
-    logger.warn({ path, bytes, freeBytes: bavail * bsize }, "too little free space to keep a ballast file");
+  const { freeBytes } = spaceOf(dir);
+  if (freeBytes < bytes * freeTimesMin) {
+    logger.warn({ path, bytes, freeBytes }, "too little free space to keep a ballast file");
     return "skipped";
   }
   if (!(await reserveBlocks(path, bytes))) await writeBlocks(path, presentBytes, bytes);
@@ -71,58 +69,44 @@ export async function createBallast(dir: string, options: BallastOptions): Promi
  * must free enough space for that. It grows in steps because test and trial nodes never write that much. A
  * flush empties the memtables, so the ballast then shrinks to what the writes since its start require.
  */
-export class BallastedEngine extends EngineWrapper {
+export class Ballast {
   readonly #dir: string;
   readonly #logger: Logger;
-  #writtenBytes = 0;
-  /** The value of `#writtenBytes` at the start of the last completed flush. */
-  #flushedBytes = 0;
-  #ballastBytes = defaultBytes;
+  #bytes = defaultBytes;
   #resizing: Promise<unknown> = Promise.resolve();
 
-  constructor(engine: Engine, dir: string, logger: Logger) {
-    super(engine);
+  constructor(dir: string, logger: Logger) {
     this.#dir = dir;
     this.#logger = logger;
   }
 
-  override write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
-    this.#writtenBytes += batch.bytes;
-    if (this.#ballastBytes < this.#neededBytes) this.#grow();
-    this.inner.write(batch, options, done);
-  }
-
-  override flush(done: (error?: Error) => void): void {
-    const flushedBytes = this.#writtenBytes;
-    this.inner.flush((error) => {
-      if (error !== undefined) return done(error);
-      this.#flushedBytes = Math.max(this.#flushedBytes, flushedBytes);
-      this.#ballastBytes = defaultBytes;
-      const bytes = this.#nextBytes();
-      const path = join(this.#dir, fileName);
-      // Extending a file by `truncate` would allocate no blocks.
-      this.#resize(async () => (await sizeOf(path)) > bytes && truncate(path, bytes));
-      void this.#resizing.then(() => done());
-    });
-  }
-
-  override async close(): Promise<void> {
-    await Promise.all([this.inner.close(), this.#resizing]);
-  }
-
-  get #neededBytes(): number {
-    return Math.min(2 * (this.#writtenBytes - this.#flushedBytes), memtableBudgetBytes.large);
-  }
-
-  /** Doubles the target size until it suffices. @returns the new target */
-  #nextBytes(): number {
-    while (this.#ballastBytes < this.#neededBytes) this.#ballastBytes *= 2;
-    return this.#ballastBytes;
-  }
-
-  #grow(): void {
-    const options = { logger: this.#logger, bytes: this.#nextBytes() };
+  /** @param unflushedBytes - the bytes written since the start of the last completed flush */
+  grow(unflushedBytes: number): void {
+    if (!this.#double(unflushedBytes)) return;
+    const options = { logger: this.#logger, bytes: this.#bytes };
     this.#resize(() => createBallast(this.#dir, options));
+  }
+
+  /** Call it after a flush. */
+  shrink(unflushedBytes: number, done: () => void): void {
+    this.#bytes = defaultBytes;
+    this.#double(unflushedBytes);
+    const [path, bytes] = [join(this.#dir, fileName), this.#bytes];
+    // Extending a file by `truncate` would allocate no blocks.
+    this.#resize(async () => (await sizeOf(path)) > bytes && truncate(path, bytes));
+    void this.#resizing.then(() => done());
+  }
+
+  /** Waits for the changes in flight. */
+  async close(): Promise<void> {
+    await this.#resizing;
+  }
+
+  /** Doubles the target size until it suffices. @returns whether it changed */
+  #double(unflushedBytes: number): boolean {
+    const before = this.#bytes;
+    while (this.#bytes < Math.min(2 * unflushedBytes, memtableBudgetBytes.large)) this.#bytes *= 2;
+    return this.#bytes > before;
   }
 
   #resize(change: () => Promise<unknown>): void {

@@ -143,7 +143,7 @@ describe("a journaled engine after crashes", () => {
           if (sync) synced = Math.max(synced, number);
         });
         if (seed % 2 === 1 && random.chance(0.04)) {
-          engine.flush((error) => {
+          engine.maintenance.flush((error) => {
             expect(error).toBeUndefined();
             synced = Math.max(synced, number);
           });

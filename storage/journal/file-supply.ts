@@ -1,7 +1,7 @@
 import type { Random } from "#runtime";
+import type { JournalLimits } from "../limits/journal.ts";
 import type { JournalFile, JournalFiles } from "./files.ts";
 import { InFlight } from "./in-flight.ts";
-import type { JournalLimits } from "./limits.ts";
 import { type FileId, fileName } from "./records.ts";
 
 /** A file that is no longer needed and can be reused. */

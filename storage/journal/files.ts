@@ -1,5 +1,4 @@
-/** A callback that runs once, with an error if the I/O failed. */
-export type Done = (error?: Error) => void;
+import type { Done } from "../engine.ts";
 
 /** A journal file with positional reads and writes. */
 export interface JournalFile {

@@ -34,7 +34,7 @@ function open(disk: MemoryDisk = new MemoryDisk()) {
   };
   const flush = (): (Error | undefined)[] => {
     const results: (Error | undefined)[] = [];
-    engine.flush((error) => results.push(error));
+    engine.maintenance.flush((error) => results.push(error));
     clock.advance(1000);
     return results;
   };

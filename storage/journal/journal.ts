@@ -1,7 +1,7 @@
 import type { Cancel, Clock, Random } from "#runtime";
+import type { JournalLimits } from "../limits/journal.ts";
 import { FileSupply, type FreeFile } from "./file-supply.ts";
 import type { JournalFile, JournalFiles } from "./files.ts";
-import type { JournalLimits } from "./limits.ts";
 import { align, type FileId, fileName, recordHeaderBytes, writeRecordHeader } from "./records.ts";
 import { type Chunk, Tail } from "./tail.ts";
 

@@ -1,25 +1,26 @@
 import type { Cancel, Clock, Random } from "#runtime";
-import type { Caches } from "../cache/caches.ts";
 import type {
   Batch,
-  BlobBytes,
+  Done,
   Engine,
   Family,
+  Maintenance,
   Range,
   RangeCursor,
-  Reclamation,
+  RangeSize,
   Rows,
-  SampledRow,
   ScanOptions,
+  WriteOptions,
 } from "../engine.ts";
+import { EngineWrapper } from "../engine-wrapper.ts";
 import { StorageError } from "../errors.ts";
+import { type JournalLimits, journalLimits } from "../limits/journal.ts";
 import { type Change, overlaid, pageBytes, pageOf, restOf, rowsOf } from "../rows/merged-rows.ts";
-import { OpBatch, useBatch } from "../rows/op-batch.ts";
+import { changesOf, OpBatch } from "../rows/op-batch.ts";
 import { stopped, WriteCallbacks } from "../write-callbacks.ts";
 import { logsInBase } from "./base-logs.ts";
-import type { Done, JournalFiles } from "./files.ts";
+import type { JournalFiles } from "./files.ts";
 import { Journal } from "./journal.ts";
-import { type JournalLimits, journalLimits } from "./limits.ts";
 import { Memtable } from "./memtable.ts";
 import { MergedCursor } from "./merged-cursor.ts";
 import { mergedSize } from "./merged-size.ts";
@@ -46,15 +47,19 @@ export interface JournaledOptions {
  * been overwritten or deleted by then. ADR 5 explains why this is crash-safe. A base without a journal starts with an
  * empty one.
  */
-export class JournaledEngine implements Engine {
-  readonly #base: Engine;
+export class JournaledEngine extends EngineWrapper {
+  override readonly maintenance: Maintenance = {
+    ...this.inner.maintenance,
+    flush: (done) => this.#flush(done),
+    compact: (range, done) => this.#compact(range, done),
+  };
   readonly #journal: Journal;
   readonly #memtable: Memtable;
   readonly #writeBehind: WriteBehind;
   readonly #callbacks: WriteCallbacks = new WriteCallbacks();
   readonly #clock: Clock;
   /** The callbacks of flushes and compactions that wait for write-behind. */
-  readonly #maintenance: Set<Done> = new Set();
+  readonly #jobs: Set<Done> = new Set();
   #lagTimer: Cancel | undefined;
   #failed = false;
   #closing: Promise<void> | undefined;
@@ -62,8 +67,8 @@ export class JournaledEngine implements Engine {
 
   /** @throws StorageError `truncated_recovery` if synced data is missing (R7) */
   constructor(base: Engine, options: JournaledOptions) {
+    super(base);
     const { files, clock, random, limits = journalLimits } = options;
-    this.#base = base;
     this.#clock = clock;
     const logs = logsInBase(base);
     const recovered = replay(base, files, logs);
@@ -74,37 +79,29 @@ export class JournaledEngine implements Engine {
     this.#writeBehind = new WriteBehind(this.#journal, this.#memtable, base, { limits, clock, onError });
   }
 
-  get reclamation(): Reclamation {
-    return this.#base.reclamation;
-  }
-
-  get caches(): Caches {
-    return this.#base.caches;
-  }
-
   /** Records synced since the engine was opened. */
-  get syncs(): number {
+  override get syncs(): number {
     return this.#journal.syncs;
   }
 
-  get(family: Family, key: Uint8Array): Uint8Array | undefined {
+  override get(family: Family, key: Uint8Array): Uint8Array | undefined {
     this.#mustNotBeClosed();
     const value = this.#memtable.get(family, key);
-    return value === undefined ? this.#base.get(family, key) : (value ?? undefined);
+    return value === undefined ? this.inner.get(family, key) : (value ?? undefined);
   }
 
-  getMany(family: Family, keys: readonly Uint8Array[]): readonly (Uint8Array | undefined)[] {
+  override getMany(family: Family, keys: readonly Uint8Array[]): readonly (Uint8Array | undefined)[] {
     this.#mustNotBeClosed();
     const values = keys.map((key) => this.#memtable.get(family, key));
     const unknown = keys.filter((_, at) => values[at] === undefined);
-    const older = unknown.length === 0 ? [] : this.#base.getMany(family, unknown);
+    const older = unknown.length === 0 ? [] : this.inner.getMany(family, unknown);
     let next = 0;
     return values.map((value) => (value === undefined ? older[next++] : (value ?? undefined)));
   }
 
-  scan(range: Range, options: ScanOptions): Rows {
+  override scan(range: Range, options: ScanOptions): Rows {
     this.#mustNotBeClosed();
-    const page = this.#base.scan(range, options);
+    const page = this.inner.scan(range, options);
     if (!(options.limit > 0)) return page;
     const changes = this.#changesOver(range, page, options);
     return changes === undefined ? page : pageOf(this.#merged(range, page, changes, options), options);
@@ -123,17 +120,17 @@ export class JournaledEngine implements Engine {
     const { limit, reverse = false } = options;
     yield* overlaid(rowsOf(first), over, reverse);
     for (let rest = restOf(range, first, reverse); rest !== undefined; ) {
-      const page: Rows = this.#base.scan(rest, { limit, maxBytes: pageBytes, reverse });
+      const page: Rows = this.inner.scan(rest, { limit, maxBytes: pageBytes, reverse });
       yield* overlaid(rowsOf(page), this.#changesOver(rest, page, options) ?? [], reverse);
       rest = restOf(rest, page, reverse);
     }
   }
 
-  cursor(ranges: readonly Range[]): RangeCursor {
+  override cursor(ranges: readonly Range[]): RangeCursor {
     this.#mustNotBeClosed();
     const merged = ranges.map((range) => ({
       family: range.family,
-      base: this.#base.cursor([range]),
+      base: this.inner.cursor([range]),
       changes: [...(this.#memtable.changes(range, false) ?? [])].map(({ text, key, value }) => ({
         text,
         key,
@@ -143,13 +140,13 @@ export class JournaledEngine implements Engine {
     return new MergedCursor(merged, () => this.#mustNotBeClosed());
   }
 
-  batch(): Batch {
+  override batch(): Batch {
     return new OpBatch();
   }
 
-  write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
+  override write(batch: Batch, options: WriteOptions, done: Done): void {
     this.#mustNotBeClosed();
-    const changes = useBatch(batch);
+    const changes = changesOf(batch).markWritten();
     if (this.#failed) {
       done(stopped());
       return;
@@ -160,42 +157,31 @@ export class JournaledEngine implements Engine {
     if (options.sync || journal.unflushedBytes >= unflushedBytesMax) journal.flush();
   }
 
-  approximateSize(range: Range): { readonly bytes: number; readonly keys: number } {
+  override approximateSize(range: Range): RangeSize {
     this.#mustNotBeClosed();
-    return mergedSize(this, this.#base, this.#memtable, range, this.#writeBehind.backlogBytes);
-  }
-
-  sampledRow(family: Family, key: Uint8Array): SampledRow | undefined {
-    return this.#base.sampledRow(family, key);
-  }
-
-  sampledBytes(range: Range): number {
-    return this.#base.sampledBytes(range);
-  }
-
-  blobBytes(family: Family): BlobBytes {
-    return this.#base.blobBytes(family);
+    return mergedSize(this, this.inner, this.#memtable, range, this.#writeBehind.backlogBytes);
   }
 
   /** Leaves one small file, and the files that later writes fill. Live log entries move to the base. */
-  flush(done: Done): void {
+  #flush(done: Done): void {
     this.#maintain(done, (whenReady) =>
       this.#journal.startSmallFile((retireBefore) =>
         this.#writeBehind.catchUp({
           withStates: true,
           retireBefore,
-          done: () => this.#journal.removeFreeFiles(() => whenReady((end) => this.#base.flush(end))),
+          done: () =>
+            this.#journal.removeFreeFiles(() => whenReady((end) => this.inner.maintenance.flush(end))),
         }),
       ),
     );
   }
 
-  compact(range: Range, done: Done): void {
+  #compact(range: Range, done: Done): void {
     this.#maintain(done, (whenReady) =>
       this.#writeBehind.catchUp({
         withStates: false,
         retireBefore: 0,
-        done: () => whenReady((end) => this.#base.compact(range, end)),
+        done: () => whenReady((end) => this.inner.maintenance.compact(range, end)),
       }),
     );
   }
@@ -206,26 +192,22 @@ export class JournaledEngine implements Engine {
     if (this.#failed) return done(stopped());
     // A closure of its own, because a caller may pass the same callback twice.
     const waiting: Done = (error) => done(error);
-    this.#maintenance.add(waiting);
+    this.#jobs.add(waiting);
     prepare((operation) => {
       if (this.#failed || this.#closing !== undefined) return;
       operation((error) => {
         if (this.#closing !== undefined) return;
         if (error !== undefined) this.#fail(error);
-        else if (this.#maintenance.delete(waiting)) done();
+        else if (this.#jobs.delete(waiting)) done();
       });
     });
   }
 
-  diskSpace(): { readonly freeBytes: number; readonly totalBytes: number } {
-    return this.#base.diskSpace();
-  }
-
   /** Makes all writes durable. Rows that have not reached the base are replayed at the next open. */
-  close(): Promise<void> {
+  override close(): Promise<void> {
     this.#closing ??= new Promise((resolve, reject) => {
       this.#stopWriteBehind();
-      this.#onIdle = () => this.#journal.close(() => this.#base.close().then(resolve, reject));
+      this.#onIdle = () => this.#journal.close(() => this.inner.close().then(resolve, reject));
       if (!this.#failed && this.#journal.unflushedBytes > 0) this.#journal.flush();
       this.#checkIdle();
     });
@@ -280,8 +262,8 @@ export class JournaledEngine implements Engine {
     this.#stopWriteBehind();
     const error = new StorageError("write_failed", "a write or its sync failed", cause);
     this.#callbacks.fail(error);
-    for (const done of this.#maintenance) done(error);
-    this.#maintenance.clear();
+    for (const done of this.#jobs) done(error);
+    this.#jobs.clear();
     this.#checkIdle();
   }
 

@@ -1,5 +1,5 @@
 import { invariant } from "#runtime";
-import type { Family, RangeCursor } from "../engine.ts";
+import type { CursorPage, Family, RangeCursor } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { type Change, overlaid, type Row, rowsOf } from "../rows/merged-rows.ts";
 
@@ -30,10 +30,7 @@ export class MergedCursor implements RangeCursor {
     }));
   }
 
-  next(
-    limit: number,
-    maxBytes: number,
-  ): { readonly family: Family; readonly rows: readonly Uint8Array[] } | undefined {
+  next(limit: number, maxBytes: number): CursorPage | undefined {
     invariant(limit > 0, "the row limit of a cursor must be positive");
     this.#mustBeOpen();
     if (this.#closed) throw new StorageError("closed", "the cursor is closed");

@@ -1,5 +1,5 @@
-import type { Engine, Range } from "../engine.ts";
-import { countedRowsMax, countedSize } from "../rocks/counted-size.ts";
+import type { Engine, Range, RangeSize } from "../engine.ts";
+import { countedRowsMax, countedSize } from "../rows/counted-size.ts";
 import { deletionsMax, type Memtable } from "./memtable.ts";
 import { rowEnd, rowHeaderBytes } from "./rows.ts";
 import { mayHaveStates } from "./state-keys.ts";
@@ -11,11 +11,6 @@ const comparedMax = 256;
 /** Log entries sampled to estimate their average size. */
 const entrySamplesMax = 16;
 
-interface Size {
-  readonly bytes: number;
-  readonly keys: number;
-}
-
 /**
  * Estimates the size of a range: the base's estimate, corrected by the memtable.
  * @param backlogBytes - an upper bound on the rows that have not reached the base, except log entries and state rows
@@ -26,7 +21,7 @@ export function mergedSize(
   memtable: Memtable,
   range: Range,
   backlogBytes: number,
-): Size {
+): RangeSize {
   const estimate = base.approximateSize(range);
   const mayWaitLonger = range.family === "raft" || mayHaveStates(range);
   if (!mayWaitLonger && estimate.bytes >= negligibleTimes * backlogBytes) return estimate;
@@ -57,7 +52,7 @@ export function mergedSize(
   return { bytes: Math.max(0, Math.round(bytes)), keys: Math.max(0, Math.round(keys)) };
 }
 
-function entriesSize({ logs, reader }: Memtable, range: Range): Size {
+function entriesSize({ logs, reader }: Memtable, range: Range): RangeSize {
   const positions = [...logs.rows(range, false)].map(({ position }) => position);
   const sampled = sample(positions, entrySamplesMax);
   let bytes = 0;

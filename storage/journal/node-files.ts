@@ -1,7 +1,9 @@
 import { close, fdatasync, fstatSync, openSync, readSync, write, writevSync } from "node:fs";
 import { mkdir, open, readdir, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
-import type { Done, JournalFile, JournalFiles } from "./files.ts";
+import { syncPath } from "../disk/file-system.ts";
+import type { Done } from "../engine.ts";
+import type { JournalFile, JournalFiles } from "./files.ts";
 import { InFlight } from "./in-flight.ts";
 
 /** The suffix of a file that is being created. The file is renamed once it is complete. */
@@ -35,16 +37,6 @@ export async function openJournalFiles(dir: string): Promise<JournalFiles> {
   }
   await syncPath(dir);
   return new NodeFiles(dir, names);
-}
-
-/** Syncs a file, or the entries of a directory. */
-export async function syncPath(path: string): Promise<void> {
-  const file = await open(path, "r");
-  try {
-    await file.sync();
-  } finally {
-    await file.close();
-  }
 }
 
 class NodeFiles implements JournalFiles {

@@ -1,7 +1,7 @@
 import type { Cancel, Clock } from "#runtime";
 import type { Batch, Engine } from "../engine.ts";
+import type { JournalLimits } from "../limits/journal.ts";
 import type { Journal } from "./journal.ts";
-import type { JournalLimits } from "./limits.ts";
 import { type LogRow, writeLogKey } from "./log-rows.ts";
 import type { Memtable } from "./memtable.ts";
 import { fillBatch, RowWalk } from "./row-walk.ts";

@@ -1,9 +1,9 @@
 import { noBytes } from "#proto";
 import { type Engine, families, type Range } from "../engine.ts";
-import { type ReclaimLimits, reclaimLimits } from "./limits.ts";
+import { type ReclaimLimits, reclaimLimits } from "../limits/reclaim.ts";
 import { firstSlice } from "./plan.ts";
 
-export interface FullCompactionEvents {
+interface FullCompactionEvents {
   /** Called after each slice with the live bytes that it held. Returning false ends the compaction without `done`. */
   readonly onSlice: (liveBytes: number) => boolean;
   /** @param failure - why the compaction ended early */
@@ -24,7 +24,7 @@ export function compactAll(
     if (slice.missingBytes > 0)
       return done(`the disk needs ${Math.ceil(slice.missingBytes / 2 ** 20)} MiB more free space to compact`);
     if (slice.rest !== undefined) ranges.unshift(slice.rest);
-    engine.compact(slice.range, (error) => {
+    engine.maintenance.compact(slice.range, (error) => {
       if (error !== undefined) done(error.message);
       else if (onSlice(slice.liveBytes)) next();
     });

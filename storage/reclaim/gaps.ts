@@ -1,7 +1,7 @@
-import type { Rows } from "../engine.ts";
+import type { Engine, Range, Rows, ScanOptions } from "../engine.ts";
 import { keyText } from "../rows/key-text.ts";
 import { SortedMap } from "../rows/sorted-map.ts";
-import { firstEndingAfter, overlapping, type Span } from "./spans.ts";
+import { firstEndingAfter, overlapping, rangeOf, type Span, spanOf } from "../rows/spans.ts";
 
 /** One in this many deletes is sampled. */
 const deletesOneIn = 32;
@@ -12,7 +12,11 @@ const tombstonesMin = 64;
 /** Beyond this many gaps, all are forgotten and learned again. */
 const gapsMax = 1024;
 
-/** The key ranges of one family that are known to have no rows, and are likely to have many tombstones. */
+/**
+ * The key ranges of one family that are known to have no rows, and are likely to have many tombstones.
+ * RocksDB steps over each tombstone until a compaction removes it, so reading the head of a queue would cost
+ * as much as all items that were ever taken from it. With the gaps, only the first scan pays for a tombstone.
+ */
 export class Gaps {
   /** Sampled deleted keys, each with the number of tombstones that it represents. */
   #tombstones: SortedMap<number> = newSamples();
@@ -20,12 +24,28 @@ export class Gaps {
   /** Disjoint, not adjacent, in key order. */
   #gaps: Span[] = [];
 
-  get isUnused(): boolean {
-    return this.#tombstones.weight < tombstonesMin;
+  /** Scans `engine`, seeking past the known gaps, and learns new ones. */
+  scan(engine: Engine, range: Range, options: ScanOptions): Rows {
+    const { limit, maxBytes = Number.POSITIVE_INFINITY, reverse = false } = options;
+    if (this.#tombstones.weight < tombstonesMin || !(limit > 0)) return engine.scan(range, options);
+    const span = spanOf(range);
+    if (!this.#concern(span)) return engine.scan(range, options);
+    const parts = this.#around(span);
+    let rows: readonly Uint8Array[] = [];
+    let bytes = 0;
+    for (const part of reverse ? parts.reverse() : parts) {
+      const left = { limit: limit - rows.length / 2, maxBytes: maxBytes - bytes, reverse };
+      const page = engine.scan(rangeOf(range.family, part), left);
+      this.#learn(part, page, reverse);
+      rows = rows.concat(page.rows);
+      for (const row of page.rows) bytes += row.length;
+      if (!page.finished) return { rows, finished: false };
+    }
+    return { rows, finished: true };
   }
 
   /** Whether a scan of `span` can meet enough tombstones to matter. */
-  concern({ start, end }: Span): boolean {
+  #concern({ start, end }: Span): boolean {
     return start < end && this.#tombstones.measure(start, end).weight >= tombstonesMin;
   }
 
@@ -57,12 +77,12 @@ export class Gaps {
       { start: gap.start, end: text },
       { start: `${text}\0`, end: gap.end },
     ];
-    this.#gaps.splice(at, 1, ...pieces.filter((piece) => this.concern(piece)));
+    this.#gaps.splice(at, 1, ...pieces.filter((piece) => this.#concern(piece)));
     if (this.#gaps.length > gapsMax) this.#gaps = [];
   }
 
   /** The parts of `span` outside the gaps, in key order. */
-  around(span: Span): Span[] {
+  #around(span: Span): Span[] {
     const parts: Span[] = [];
     let { start } = span;
     for (const gap of this.#gaps.slice(...overlapping(this.#gaps, span))) {
@@ -74,21 +94,20 @@ export class Gaps {
   }
 
   /** Records the gaps between the rows that a scan of `part`, which overlaps no gap, has just returned. */
-  learn(part: Span, { rows, finished }: Rows, reverse: boolean): void {
+  #learn(part: Span, { rows, finished }: Rows, reverse: boolean): void {
     const count = rows.length / 2;
     const keyAt = (i: number): string => keyText(rows[2 * (reverse ? count - 1 - i : i)] as Uint8Array);
-    if (!finished && count === 0) return;
     // The scan saw nothing beyond its last row.
     const seen = finished
       ? part
       : reverse
         ? { ...part, start: keyAt(0) }
         : { ...part, end: keyAt(count - 1) };
-    if (!this.concern(seen)) return;
+    if (!this.#concern(seen)) return;
     let { start } = seen;
     for (let i = 0; i <= count; i++) {
       const end = i < count ? keyAt(i) : seen.end;
-      if (this.concern({ start, end })) this.#add({ start, end });
+      if (this.#concern({ start, end })) this.#add({ start, end });
       start = `${end}\0`;
     }
   }
@@ -99,7 +118,7 @@ export class Gaps {
     this.#tombstones.walk(start, end, false, (key) => removed.push(key) > 0);
     return () => {
       for (const key of removed) this.#tombstones.delete(key);
-      this.#gaps = this.#gaps.filter((gap) => this.concern(gap));
+      this.#gaps = this.#gaps.filter((gap) => this.#concern(gap));
     };
   }
 

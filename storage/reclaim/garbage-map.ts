@@ -1,6 +1,6 @@
 import { encode, FieldReader, ProtocolError } from "#proto";
 import { keyText } from "../rows/key-text.ts";
-import { contains, openEnd, overlapping, type Span } from "./spans.ts";
+import { contains, openEnd, overlapping, type Span } from "../rows/spans.ts";
 
 /** Beyond this many spans, neighbours are joined. */
 export const spansMax = 256;

@@ -1,12 +1,12 @@
 /** Decides which ranges are worth a compaction, and divides a range into slices that fit on the disk. @module */
 import { noBytes } from "#proto";
-import { lowSpaceThresholdBytes, reservedBytes } from "../disk/free-space.ts";
 import { type Engine, type Family, families, type Range } from "../engine.ts";
+import { lowSpaceThresholdBytes, reservedBytes } from "../limits/free-space.ts";
+import type { ReclaimLimits } from "../limits/reclaim.ts";
+import { rangeOf, type Span, spanOf } from "../rows/spans.ts";
 import { boundBytesMax, type Garbage, sumOf } from "./garbage-map.ts";
-import type { ReclaimLimits } from "./limits.ts";
-import { rangeOf, type Span, spanOf } from "./spans.ts";
 
-type Sizes = Pick<Engine, "sampledBytes" | "blobBytes" | "diskSpace">;
+type Sizes = Pick<Engine, "maintenance" | "diskSpace">;
 
 /** A compaction may rewrite this many live bytes per byte that it frees, which bounds its write amplification. */
 const livePerGarbage = 2;
@@ -16,8 +16,8 @@ const blobsPerGarbage = 8;
 /** The output of a compaction is estimated from a sample, so it may be this much larger. */
 const estimateMargin = 1.1;
 
-export function liveBytes(engine: Pick<Engine, "sampledBytes">, only: readonly Family[] = families): number {
-  return only.reduce((sum, family) => sum + engine.sampledBytes({ family, start: noBytes }), 0);
+export function liveBytes(engine: Sizes, only: readonly Family[] = families): number {
+  return only.reduce((sum, family) => sum + engine.maintenance.sampledBytes({ family, start: noBytes }), 0);
 }
 
 /**
@@ -25,7 +25,7 @@ export function liveBytes(engine: Pick<Engine, "sampledBytes">, only: readonly F
  * is therefore assumed to move all blobs of the family.
  */
 function liveBlobBytes(engine: Sizes, family: Family): number {
-  const { total, garbage } = engine.blobBytes(family);
+  const { total, garbage } = engine.maintenance.blobBytes(family);
   return Math.min(total - garbage, liveBytes(engine, [family]));
 }
 
@@ -50,7 +50,7 @@ export function chooseSpan(
     if (first === undefined || last === undefined || bytes < bytesMin) return undefined;
     const span = { start: first.start, end: last.end };
     const range = rangeOf(family, span);
-    const pays = engine.sampledBytes(range) <= livePerGarbage * bytes;
+    const pays = engine.maintenance.sampledBytes(range) <= livePerGarbage * bytes;
     if (pays && (!mustFit || firstSlice(engine, range, limits).missingBytes === 0)) return span;
     const half = run.length >> 1;
     return half === 0 ? undefined : (search(run.slice(0, half), mustFit) ?? search(run.slice(half), mustFit));
@@ -63,7 +63,7 @@ export function chooseSpan(
  * a range can leave its garbage in files that other ranges still refer to.
  */
 export function hasBlobGarbage(engine: Sizes, family: Family, limits: ReclaimLimits): boolean {
-  const { total, garbage } = engine.blobBytes(family);
+  const { total, garbage } = engine.maintenance.blobBytes(family);
   return garbage >= limits.garbageBytesMax && total - garbage <= livePerGarbage * garbage;
 }
 
@@ -76,7 +76,7 @@ export interface Slice {
   readonly missingBytes: number;
 }
 
-/** Returns the first part of `range` that one call of `Engine.compact` should cover. */
+/** Returns the first part of `range` that one call of `Maintenance.compact` should cover. */
 export function firstSlice(engine: Sizes, range: Range, limits: ReclaimLimits): Slice {
   const { family } = range;
   const { freeBytes, totalBytes } = engine.diskSpace();
@@ -89,14 +89,15 @@ export function firstSlice(engine: Sizes, range: Range, limits: ReclaimLimits): 
     2 * blobBytes,
   );
   const whole = spanOf(range);
-  const end = sliceEnd(whole, bytesMax, (to) => engine.sampledBytes(rangeOf(family, { ...whole, end: to })));
+  const { sampledBytes } = engine.maintenance;
+  const end = sliceEnd(whole, bytesMax, (to) => sampledBytes(rangeOf(family, { ...whole, end: to })));
   const slice = rangeOf(family, { ...whole, end });
-  const bytes = engine.sampledBytes(slice);
+  const bytes = sampledBytes(slice);
   // Old files are deleted only after the new ones are complete. Half a slice covers the write buffers and the range's ends.
   const writtenBytes = Math.min(liveBytes(engine), bytes + blobBytes + limits.sliceBytes / 2);
   // A disk that is already low must get space back. An emptied range may therefore use all but the reserve, and a store
   // that is almost empty may use that too (R36).
-  const isEmptied = engine.sampledBytes(range) <= limits.garbageBytesMin;
+  const isEmptied = sampledBytes(range) <= limits.garbageBytesMin;
   const keptBytes = isEmptied ? reservedBytes(totalBytes) : lowBytes;
   const marginBytes = Math.max(
     4 * limits.garbageBytesMin,

@@ -1,15 +1,13 @@
 import { expect, it } from "vitest";
 import { metaTags, noBytes } from "#proto";
 import { seededRandom, silentLogger, VirtualClock } from "#runtime";
-import { lowSpaceThresholdBytes, reservedBytes } from "../disk/free-space.ts";
-import type { BlobBytes, Family, Range } from "../engine.ts";
-import type { Done } from "../journal/files.ts";
+import { lowSpaceThresholdBytes, reservedBytes } from "../limits/free-space.ts";
 import { MemoryDisk } from "../testing/memory-disk.ts";
 import { openMemory } from "../testing/memory-engine.ts";
 import { TombstoneEngine } from "../testing/tombstone-engine.ts";
 import { compactAll } from "./full-compaction.ts";
 import { decodeGarbage, encodeGarbage, GarbageMap, spansMax, sumOf } from "./garbage-map.ts";
-import { withReclamation } from "./reclaiming-engine.ts";
+import { ReclaimingEngine } from "./reclaiming-engine.ts";
 
 const limits = {
   garbageBytesMin: 4096,
@@ -20,19 +18,6 @@ const limits = {
 };
 const rowBytes = 1000;
 
-class Base extends TombstoneEngine {
-  blobs: BlobBytes = { total: 0, garbage: 0 };
-
-  override blobBytes(family: Family): BlobBytes {
-    return family === "data" ? this.blobs : super.blobBytes(family);
-  }
-
-  override compact(range: Range, done: Done): void {
-    if (range.start.length === 0) this.blobs = { total: this.blobs.total - this.blobs.garbage, garbage: 0 };
-    super.compact(range, done);
-  }
-}
-
 function keyOf(i: number): Buffer {
   return Buffer.from(String(i).padStart(6, "0"));
 }
@@ -40,8 +25,8 @@ function keyOf(i: number): Buffer {
 /** A store with rows 0 to `rows`. */
 function open(rows: number, disk: MemoryDisk = new MemoryDisk(20 * 2 ** 20)) {
   const clock = new VirtualClock();
-  const base = new Base(openMemory(disk, { clock }));
-  const engine = withReclamation(base, { clock, logger: silentLogger, limits });
+  const base = new TombstoneEngine(openMemory(disk, { clock }));
+  const engine = new ReclaimingEngine(base, { clock, logger: silentLogger, limits });
   const change = (from: number, to: number, bytes?: number, step = 1): void => {
     const batch = engine.batch();
     for (let i = from; i < to; i += step) {
@@ -64,11 +49,11 @@ it.each([
     clock.advance(1000);
   }
   expect(base.compacted).toEqual([]);
-  expect(engine.reclamation.garbageBytes).toBeGreaterThanOrEqual(500 * rowBytes);
+  expect(engine.maintenance.reclamation().garbageBytes).toBeGreaterThanOrEqual(500 * rowBytes);
   clock.advance(600_000);
   expect(base.dead.weight).toBe(0);
   expect(base.rewrittenBytes).toBe(500 * (bytes ?? 0));
-  expect(engine.reclamation).toEqual({ garbageBytes: 0, compactions: 1 });
+  expect(engine.maintenance.reclamation()).toEqual({ garbageBytes: 0, compactions: 1 });
 });
 
 it("finds an emptied range among scattered deletes, which are not worth a compaction", () => {
@@ -174,7 +159,7 @@ it("R36: live blobs outside an emptied range count as output", () => {
 it.each([0, 250])("after a restart, only the first scan from row %i steps over old tombstones", (from) => {
   const { base, change } = open(1000);
   change(0, 500);
-  const engine = withReclamation(base, { clock: new VirtualClock(), logger: silentLogger, limits });
+  const engine = new ReclaimingEngine(base, { clock: new VirtualClock(), logger: silentLogger, limits });
   for (let i = 0; i < 5; i++) {
     const { rows } = engine.scan({ family: "data", start: keyOf(from) }, { limit: 1 });
     expect(String(rows[0])).toBe("000500");
@@ -206,7 +191,7 @@ it("a full compaction covers every key in slices of bounded size, and takes turn
   expect(base.dead.weight).toBe(0);
   expect(Math.max(...slices)).toBeLessThanOrEqual(limits.sliceBytes);
   expect(slices.reduce((sum, bytes) => sum + bytes)).toBeGreaterThanOrEqual(1000 * rowBytes);
-  expect(engine.reclamation.garbageBytes).toBe(0);
+  expect(engine.maintenance.reclamation().garbageBytes).toBe(0);
 });
 
 it("R8: stops compacting after an error, and later writes fail", () => {
@@ -236,5 +221,5 @@ it("opens with a damaged garbage row", () => {
   batch.put("meta", Buffer.of(metaTags.storageGarbage, 1), Buffer.from("damaged"));
   engine.write(batch, { sync: true }, () => {});
   disk.crash(seededRandom(1));
-  expect(open(0, disk).engine.reclamation.garbageBytes).toBe(0);
+  expect(open(0, disk).engine.maintenance.reclamation().garbageBytes).toBe(0);
 });

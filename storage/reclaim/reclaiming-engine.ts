@@ -1,45 +1,44 @@
 import { metaTags, noBytes } from "#proto";
-import { type Cancel, type Clock, invariant, type Logger } from "#runtime";
+import type { Cancel, Clock, Logger } from "#runtime";
 import {
   type Batch,
+  byFamily,
+  type Done,
   type Engine,
   type Family,
   families,
+  type Maintenance,
   type Range,
   type RangeCursor,
-  type Reclamation,
+  type Rows,
+  type ScanOptions,
+  type WriteOptions,
 } from "../engine.ts";
 import { EngineWrapper } from "../engine-wrapper.ts";
-import type { Done } from "../journal/files.ts";
-import { OpBatch } from "../rows/op-batch.ts";
+import type { ReclaimLimits } from "../limits/reclaim.ts";
+import { changesOf } from "../rows/op-batch.ts";
+import { rangeOf, spanOf } from "../rows/spans.ts";
 import { stopped } from "../write-callbacks.ts";
-import { GapSkippingEngine } from "./gap-skipping-engine.ts";
+import { Gaps } from "./gaps.ts";
 import { decodeGarbage, encodeGarbage, type Garbage, GarbageMap, sumOf } from "./garbage-map.ts";
-import { type ReclaimLimits, reclaimLimits } from "./limits.ts";
 import { chooseSpan, firstSlice, hasBlobGarbage } from "./plan.ts";
-import { rangeOf, spanOf } from "./spans.ts";
 
 /** A tombstone counts as this much garbage. That exceeds its size, because it also slows scans. */
 const tombstoneBytes = 128;
 /** One in this many deletes records the tombstones of all of them. */
 const tombstonesOneIn = 32;
 
-export interface ReclaimOptions {
+interface ReclaimOptions {
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Tests and the simulator use small limits. */
-  readonly limits?: ReclaimLimits;
-}
-
-/** Wraps a base engine, so that deleted rows neither keep their space nor slow scans. */
-export function withReclamation(base: Engine, options: ReclaimOptions): Engine {
-  return new ReclaimingEngine(new GapSkippingEngine(base), options);
+  readonly limits: ReclaimLimits;
 }
 
 interface FamilyState {
   readonly family: Family;
   readonly rowKey: Uint8Array;
   readonly map: GarbageMap;
+  readonly gaps: Gaps;
   /** Taken from the map by the compaction in flight. It stays in the stored row until that completes. */
   taken: readonly Garbage[];
   deletes: number;
@@ -54,11 +53,20 @@ interface FamilyState {
 }
 
 /**
- * Compacts the ranges in which rows were deleted or replaced by much smaller ones (ADR 36). RocksDB compacts only in
- * response to writes, so it would keep such rows indefinitely. Every kind of deletion passes through this engine, which
- * estimates the garbage by key range from the size sample, without reading. The estimate is stored and survives restarts.
+ * Keeps deleted rows from holding space and from slowing scans (ADR 36). RocksDB compacts only in response to
+ * writes, so it would keep them indefinitely. Every deletion passes through this engine, which estimates the
+ * garbage by key range from the size sample, without reading, and stores the estimate for restarts. It
+ * compacts the ranges whose rows were deleted or replaced by much smaller ones. Until then, scans skip them.
  */
-class ReclaimingEngine extends EngineWrapper {
+export class ReclaimingEngine extends EngineWrapper {
+  override readonly maintenance: Maintenance = {
+    ...this.inner.maintenance,
+    reclamation: () => {
+      const spans = Object.values(this.#states).flatMap(({ map, taken }) => [...map.spans, ...taken]);
+      return { garbageBytes: sumOf(spans), compactions: this.#compactions };
+    },
+    compact: (range, done) => this.#enqueue(() => this.#run(range, false, done)),
+  };
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #limits: ReclaimLimits;
@@ -75,39 +83,32 @@ class ReclaimingEngine extends EngineWrapper {
   #lacksSpace = false;
   #stopped = false;
 
-  constructor(engine: GapSkippingEngine, { clock, logger, limits = reclaimLimits }: ReclaimOptions) {
+  constructor(engine: Engine, { clock, logger, limits }: ReclaimOptions) {
     super(engine);
     this.#clock = clock;
     this.#logger = logger;
     this.#limits = limits;
-    this.#states = {
-      raft: this.#load("raft"),
-      data: this.#load("data"),
-      history: this.#load("history"),
-      meta: this.#load("meta"),
-    };
+    this.#states = byFamily((family) => this.#load(family));
     for (const state of Object.values(this.#states)) {
       // The stored bytes include the deleted rows, so this is an upper estimate.
-      for (const span of state.map.spans) engine.seed(state.family, span, span.bytes / tombstoneBytes);
+      for (const span of state.map.spans) state.gaps.seed(span, span.bytes / tombstoneBytes);
       if (state.isStored) this.#examineLater(state);
     }
   }
 
-  override get reclamation(): Reclamation {
-    const spans = Object.values(this.#states).flatMap(({ map, taken }) => [...map.spans, ...taken]);
-    return { garbageBytes: sumOf(spans), compactions: this.#compactions };
+  override scan(range: Range, options: ScanOptions): Rows {
+    return this.#states[range.family].gaps.scan(this.inner, range, options);
   }
 
-  override write(batch: Batch, options: { readonly sync: boolean }, done: Done): void {
-    invariant(batch instanceof OpBatch, "the batch was created by a different kind of engine");
-    const { families: of, keys, values, size } = batch;
+  override write(batch: Batch, options: WriteOptions, done: Done): void {
+    const { families: of, keys, values, size } = changesOf(batch);
     for (let i = 0; i < size; i++) this.#account(of[i] as Family, keys[i] as Uint8Array, values[i]);
     // A restart forgets at most this much, because the estimate is written together with the deletes.
     for (const family of families) {
       const state = this.#states[family];
       if (state.unsavedBytes >= this.#limits.garbageBytesMin) this.#addRow(batch, state);
     }
-    this.inner.write(batch, options, done);
+    this.#writeToBase(batch, options, done);
   }
 
   override cursor(ranges: readonly Range[]): RangeCursor {
@@ -125,27 +126,35 @@ class ReclaimingEngine extends EngineWrapper {
     };
   }
 
-  override compact(range: Range, done: Done): void {
-    this.#enqueue(() => this.#run(range, false, done));
-  }
-
   override close(): Promise<void> {
     this.#stop();
     return this.inner.close();
   }
 
+  /** All writes take this way, so a known gap never hides a row. */
+  #writeToBase(batch: Batch, options: WriteOptions, done: Done): void {
+    const { families: of, keys, values, size } = changesOf(batch);
+    for (let i = 0; i < size; i++) {
+      const { gaps } = this.#states[of[i] as Family];
+      if (values[i] === undefined) gaps.deleted(keys[i] as Uint8Array);
+      else gaps.written(keys[i] as Uint8Array);
+    }
+    this.inner.write(batch, options, done);
+  }
+
   #load(family: Family): FamilyState {
     const rowKey = Uint8Array.of(metaTags.storageGarbage, families.indexOf(family));
-    const map = new GarbageMap((span) => this.inner.sampledBytes(rangeOf(family, span)));
+    const map = new GarbageMap((span) => this.maintenance.sampledBytes(rangeOf(family, span)));
     const row = this.inner.get("meta", rowKey);
     for (const garbage of row === undefined ? [] : decodeGarbage(row)) map.add(garbage);
     const counts = { deletes: 0, unsavedBytes: 0, blobGarbageLeft: 0, addedMs: this.#clock.nowMs() };
-    return { family, rowKey, map, taken: [], isStored: row !== undefined, dueMs: undefined, ...counts };
+    const isStored = row !== undefined;
+    return { family, rowKey, map, gaps: new Gaps(), taken: [], isStored, dueMs: undefined, ...counts };
   }
 
   /** Other overwrites are left to RocksDB, whose own compactions keep pace with the bytes written. */
   #account(family: Family, key: Uint8Array, value: Uint8Array | undefined): void {
-    const old = this.inner.sampledRow(family, key);
+    const old = this.maintenance.sampledRow(family, key);
     if (value !== undefined && (old === undefined || old.bytes <= 2 * (key.length + value.length))) return;
     const state = this.#states[family];
     let bytes = old === undefined ? 0 : old.bytes * old.oneIn;
@@ -171,7 +180,7 @@ class ReclaimingEngine extends EngineWrapper {
     if (this.#stopped) return;
     const batch = this.inner.batch();
     this.#addRow(batch, state);
-    if (batch.size > 0) this.inner.write(batch, { sync: false }, (error) => error && this.#stop());
+    if (batch.size > 0) this.#writeToBase(batch, { sync: false }, (error) => error && this.#stop());
   }
 
   #examineLater(state: FamilyState): void {
@@ -203,7 +212,7 @@ class ReclaimingEngine extends EngineWrapper {
     const isForBlobs =
       span === undefined &&
       hasBlobGarbage(this.inner, family, this.#limits) &&
-      this.inner.blobBytes(family).garbage > 2 * state.blobGarbageLeft;
+      this.maintenance.blobBytes(family).garbage > 2 * state.blobGarbageLeft;
     if (span === undefined && !isForBlobs) return;
     const range = span === undefined ? { family, start: noBytes } : rangeOf(family, span);
     const startMs = this.#clock.nowMs();
@@ -212,7 +221,8 @@ class ReclaimingEngine extends EngineWrapper {
         if (error !== undefined) return;
         const nowMs = this.#clock.nowMs();
         this.#restUntilMs = nowMs + (this.#lacksSpace ? this.#limits.pauseMs : nowMs - startMs);
-        if (isForBlobs && !this.#lacksSpace) state.blobGarbageLeft = this.inner.blobBytes(family).garbage;
+        if (isForBlobs && !this.#lacksSpace)
+          state.blobGarbageLeft = this.maintenance.blobBytes(family).garbage;
       }),
     );
   }
@@ -244,7 +254,10 @@ class ReclaimingEngine extends EngineWrapper {
       if (rest === undefined) return end(true);
       const slice = inSlices ? firstSlice(this.inner, rest, this.#limits) : undefined;
       if (slice !== undefined && !this.#fits(slice.missingBytes)) return end(false);
-      this.inner.compact(slice?.range ?? rest, (error) => {
+      const compacted = slice?.range ?? rest;
+      const forgetTombstones = state.gaps.compacting(spanOf(compacted));
+      this.inner.maintenance.compact(compacted, (error) => {
+        forgetTombstones();
         if (error !== undefined) return end(false, error);
         this.#compactions += 1;
         next(slice?.rest);

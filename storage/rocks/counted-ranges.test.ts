@@ -5,9 +5,9 @@ import fc from "fast-check";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
 import type { Engine, Range } from "../engine.ts";
+import { countedRowsMax } from "../rows/counted-size.ts";
 import { MemoryDisk, openMemory } from "../testing/mod.ts";
 import { CountedRanges } from "./counted-ranges.ts";
-import { countedRowsMax } from "./counted-size.ts";
 import { openRocks } from "./rocks.ts";
 
 const keyOf = (i: number): Uint8Array => Buffer.from(String(i).padStart(5, "0"));
@@ -53,9 +53,9 @@ it("counts what a scan finds, whatever is written and counted in between", () =>
   fc.assert(property, { numRuns: 40 });
 });
 
-it("R13: after a mass deletion RocksDB's tombstones are walked once, and sizes stay exact", async () => {
+it("R13: after a mass deletion RocksDB's tombstones are walked once, and sizes stay exact", () => {
   const dir = mkdtempSync(join(tmpdir(), "kvorum-counted-"));
-  const engine = await openRocks(dir, { logger: silentLogger, clock: new VirtualClock() });
+  const engine = openRocks(dir, { logger: silentLogger, clock: new VirtualClock() });
   const query = vi.spyOn(engine, "scan");
   onTestFinished(async () => {
     query.mockRestore();

@@ -1,6 +1,6 @@
 import type { Engine, Family, Range } from "../engine.ts";
+import { type CountedSize, countedBytesMax, countedRowsMax } from "../rows/counted-size.ts";
 import { keyBytes, keyText } from "../rows/key-text.ts";
-import { type CountedSize, countedBytesMax, countedRowsMax } from "./counted-size.ts";
 
 /** A span that outgrows this is dropped: it has enough samples by then to be estimated. */
 const spanRowsMax = 4 * countedRowsMax;

@@ -56,11 +56,11 @@ describe("the native library", () => {
 });
 
 describe("RocksDB behind the native library", () => {
-  const open = (): Promise<Engine> => openRocks(root, { logger: silentLogger, clock: new VirtualClock() });
+  const open = (): Engine => openRocks(root, { logger: silentLogger, clock: new VirtualClock() });
   const everything = { family: "data", start: Buffer.of() } as const;
   let engine: Engine;
-  beforeEach(async () => {
-    engine = await open();
+  beforeEach(() => {
+    engine = open();
   });
   afterEach(() => engine.close());
 
@@ -70,7 +70,8 @@ describe("RocksDB behind the native library", () => {
     return promisify((done: (error?: Error) => void) => engine.write(batch, { sync: true }, done))();
   }
 
-  const flush = (): Promise<void> => promisify((done: (error?: Error) => void) => engine.flush(done))();
+  const flush = (): Promise<void> =>
+    promisify((done: (error?: Error) => void) => engine.maintenance.flush(done))();
   const files = (ending: string): string[] =>
     readdirSync(join(root, "rocksdb"))
       .filter((name) => name.endsWith(ending))
@@ -113,7 +114,7 @@ describe("RocksDB behind the native library", () => {
       const file = openSync(path, "r+");
       writeSync(file, Buffer.alloc(64), 0, 64, 100 * valueBytes);
       closeSync(file);
-      engine = await open();
+      engine = open();
       const failure = expect.objectContaining({ code: "read_failed" });
       expect(() => engine.scan(everything, { limit: 1_000 })).toThrow(failure);
       const cursor = engine.cursor([everything]);
@@ -136,7 +137,7 @@ describe("RocksDB behind the native library", () => {
     await engine.close();
     rmSync(join(root, "rocksdb"), { recursive: true });
     renameSync(join(root, "crashed"), join(root, "rocksdb"));
-    engine = await open();
+    engine = open();
     writeAll();
     await flush();
     expect(walBytes()).toBe(0);
@@ -144,7 +145,7 @@ describe("RocksDB behind the native library", () => {
 
   it("a small store reserves little disk space for its WAL, whatever the memory budget", async () => {
     await engine.close();
-    engine = await openRocks(root, { logger: silentLogger, clock: new VirtualClock(), memoryBytes: 2 ** 36 });
+    engine = openRocks(root, { logger: silentLogger, clock: new VirtualClock(), memoryBytes: 2 ** 36 });
     await put([[randomBytes(8), randomBytes(8)]]);
     expect(files(".log").reduce((sum, path) => sum + statSync(path).blocks * 512, 0)).toBeLessThan(
       40 * 2 ** 20,
@@ -168,7 +169,7 @@ describe("RocksDB behind the native library", () => {
     const logger = { ...silentLogger, warn: (_: unknown, message: string) => seen.push(message) };
     for (const mebibytes of [383, 384]) {
       await engine.close();
-      engine = await openRocks(root, { logger, clock: new VirtualClock(), memoryBytes: mebibytes * 2 ** 20 });
+      engine = openRocks(root, { logger, clock: new VirtualClock(), memoryBytes: mebibytes * 2 ** 20 });
     }
     expect(seen).toEqual([expect.stringMatching(/memory budget/)]);
   });
@@ -177,12 +178,12 @@ describe("RocksDB behind the native library", () => {
     await put(Array.from({ length: 200 }, () => [randomBytes(8), randomBytes(4_000)]));
     const jobs = Promise.allSettled([
       flush(),
-      promisify((done: (error?: Error) => void) => engine.compact(everything, done))(),
+      promisify((done: (error?: Error) => void) => engine.maintenance.compact(everything, done))(),
     ]);
     await engine.close();
     for (const job of await jobs)
       if (job.status === "rejected") expect(job.reason).toMatchObject({ code: "closed" });
-    engine = await open();
+    engine = open();
     expect(engine.scan(everything, { limit: 999 }).rows.length).toBe(400);
   });
 

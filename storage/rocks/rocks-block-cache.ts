@@ -1,4 +1,4 @@
-import type { BlockCache, CacheUsage } from "../cache/caches.ts";
+import type { BlockCache, CacheUsage } from "../engine.ts";
 import { loadBinding } from "./rocks-binding.ts";
 import type { RocksDatabase } from "./rocks-database.ts";
 

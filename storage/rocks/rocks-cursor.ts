@@ -1,5 +1,5 @@
 import { invariant } from "#runtime";
-import type { Family, Range, RangeCursor, Rows } from "../engine.ts";
+import type { CursorPage, Family, Range, RangeCursor, Rows } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import type { NativeIterator } from "./rocks-binding.ts";
 import type { RocksColumn } from "./rocks-column.ts";
@@ -32,10 +32,7 @@ export class RocksCursor implements RangeCursor {
     }
   }
 
-  next(
-    limit: number,
-    maxBytes: number,
-  ): { readonly family: Family; readonly rows: readonly Uint8Array[] } | undefined {
+  next(limit: number, maxBytes: number): CursorPage | undefined {
     invariant(limit > 0, "the row limit of a cursor must be positive");
     if (this.#closed) throw new StorageError("closed", "the cursor or its engine is closed");
     for (let range = this.#ranges[0]; range !== undefined; range = this.#ranges[0]) {

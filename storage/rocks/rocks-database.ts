@@ -1,8 +1,8 @@
 import { realpathSync } from "node:fs";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { writeBufferBytesFor } from "../cache/memory-plan.ts";
-import type { Family, Range } from "../engine.ts";
+import { byFamily, type Family } from "../engine.ts";
 import { StorageError } from "../errors.ts";
+import { writeBufferBytesFor } from "../limits/memory-plan.ts";
 import { type Binding, loadBinding, type NativeColumn, type NativeOptions } from "./rocks-binding.ts";
 import { RocksColumn } from "./rocks-column.ts";
 
@@ -57,13 +57,7 @@ export class RocksDatabase {
     const column = (name: ColumnName): RocksColumn => new RocksColumn(this.#binding, open(name));
     try {
       this.#any = open(guardFamily);
-      this.columns = {
-        raft: column("raft"),
-        data: column("data"),
-        history: column("history"),
-        meta: column("meta"),
-        samples: column("samples"),
-      };
+      this.columns = { ...byFamily(column), samples: column("samples") };
     } catch (error) {
       this.close();
       throw (error as { code?: unknown }).code === "ERR_DATABASE_LOCKED" ? locked(error) : error;
@@ -132,7 +126,7 @@ export class RocksDatabase {
   }
 
   /** Rewrites the table and blob files of a range, down to the last level. */
-  compact(name: ColumnName, { start, end }: Omit<Range, "family">): Promise<void> {
+  compact(name: ColumnName, start: Uint8Array, end: Uint8Array | undefined): Promise<void> {
     const from = start.length === 0 ? undefined : start;
     return new Promise((resolve, reject) =>
       this.columns[name].native.compact(resolve, reject, from, end, true),

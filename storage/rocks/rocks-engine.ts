@@ -1,25 +1,27 @@
 import { type Clock, invariant, type Logger } from "#runtime";
-import { type BlockCache, type Caches, noCaches } from "../cache/caches.ts";
-import type { DiskSpace } from "../disk/free-space.ts";
 import {
   type Batch,
-  type BlobBytes,
+  type BlockCache,
+  type Caches,
+  type DiskSpace,
+  type Done,
   type Engine,
   type Family,
   families,
-  noReclamation,
+  type Maintenance,
+  noCaches,
   type Range,
   type RangeCursor,
-  type Reclamation,
+  type RangeSize,
   type Rows,
-  type SampledRow,
   type ScanOptions,
+  type WriteOptions,
 } from "../engine.ts";
 import { StorageError } from "../errors.ts";
-import { OpBatch, useBatch } from "../rows/op-batch.ts";
+import { countedBytesMax, countedSize } from "../rows/counted-size.ts";
+import { changesOf, OpBatch } from "../rows/op-batch.ts";
 import { stopped, WriteCallbacks } from "../write-callbacks.ts";
 import { CountedRanges } from "./counted-ranges.ts";
-import { countedBytesMax, countedSize } from "./counted-size.ts";
 import { RocksCursor } from "./rocks-cursor.ts";
 import type { RocksDatabase } from "./rocks-database.ts";
 import type { SequenceFile } from "./sequence-file.ts";
@@ -33,7 +35,7 @@ const surplusSamplesMax = 100_000;
 const slowMs = 1000;
 
 /** The resources that `openRocks` passes to the engine. */
-export interface Opened {
+interface Opened {
   readonly db: RocksDatabase;
   readonly blockCache: BlockCache;
   readonly sequence: SequenceFile;
@@ -49,7 +51,19 @@ export interface Opened {
 export class RocksEngine implements Engine {
   /** The `CachedEngine` in front of this one reports `blockCache` together with its own cache. */
   readonly caches: Caches = noCaches;
-  readonly reclamation: Reclamation = noReclamation;
+  readonly maintenance: Maintenance = {
+    sampledRow: (family, key) => this.#samples.find(family, key),
+    sampledBytes: ({ family, start, end }) => this.#samples.estimate(family, start, end).bytes,
+    blobBytes: (family) => {
+      this.#mustNotBeClosed();
+      const column = this.#columns[family];
+      const total = column.property("rocksdb.live-blob-file-size");
+      return { total, garbage: column.property("rocksdb.live-blob-file-garbage-size") };
+    },
+    reclamation: () => ({ garbageBytes: 0, compactions: 0 }),
+    flush: (done) => this.#runJob(() => this.#opened.db.flush(), done),
+    compact: (range, done) => this.#runJob(() => this.#compact(range), done),
+  };
   readonly blockCache: BlockCache;
   readonly #opened: Opened;
   readonly #columns: RocksDatabase["columns"];
@@ -112,9 +126,9 @@ export class RocksEngine implements Engine {
     return new OpBatch();
   }
 
-  write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
+  write(batch: Batch, options: WriteOptions, done: Done): void {
     this.#mustNotBeClosed();
-    const changes = useBatch(batch);
+    const changes = changesOf(batch).markWritten();
     if (this.#failed) {
       done(stopped());
       return;
@@ -130,7 +144,7 @@ export class RocksEngine implements Engine {
     if (options.sync) this.#syncing ??= this.#sync();
   }
 
-  approximateSize(range: Range): { readonly bytes: number; readonly keys: number } {
+  approximateSize(range: Range): RangeSize {
     this.#mustNotBeClosed();
     const { samples, largeBytes, ...estimate } = this.#samples.estimate(range.family, range.start, range.end);
     if (samples >= samplesMin || largeBytes >= countedBytesMax) return estimate;
@@ -138,40 +152,6 @@ export class RocksEngine implements Engine {
       range.family === "data" ? this.#counted.count(range) : countedSize(this, range);
     if (finished) return counted;
     return { bytes: Math.max(counted.bytes, estimate.bytes), keys: Math.max(counted.keys, estimate.keys) };
-  }
-
-  sampledRow(family: Family, key: Uint8Array): SampledRow | undefined {
-    return this.#samples.find(family, key);
-  }
-
-  sampledBytes(range: Range): number {
-    return this.#samples.estimate(range.family, range.start, range.end).bytes;
-  }
-
-  blobBytes(family: Family): BlobBytes {
-    this.#mustNotBeClosed();
-    const column = this.#columns[family];
-    return {
-      total: column.property("rocksdb.live-blob-file-size"),
-      garbage: column.property("rocksdb.live-blob-file-garbage-size"),
-    };
-  }
-
-  flush(done: (error?: Error) => void): void {
-    this.#runJob(() => this.#opened.db.flush(), done);
-  }
-
-  compact({ family, start, end }: Range, done: (error?: Error) => void): void {
-    const { db } = this.#opened;
-    const samples = {
-      start: sampleKeyOf(family, start),
-      end: end === undefined ? Uint8Array.of(families.indexOf(family) + 1) : sampleKeyOf(family, end),
-    };
-    this.#runJob(async () => {
-      if (end !== undefined && Buffer.compare(start, end) >= 0) return;
-      await db.compact(family, { start, ...(end !== undefined && { end }) });
-      await db.compact("samples", samples);
-    }, done);
   }
 
   diskSpace(): DiskSpace {
@@ -200,7 +180,16 @@ export class RocksEngine implements Engine {
     if (this.#closing !== undefined) throw new StorageError("closed", "the engine is closed");
   }
 
-  #runJob(run: () => Promise<void>, done: (error?: Error) => void): void {
+  async #compact({ family, start, end }: Range): Promise<void> {
+    if (end !== undefined && Buffer.compare(start, end) >= 0) return;
+    const { db } = this.#opened;
+    await db.compact(family, start, end);
+    const samplesEnd =
+      end === undefined ? Uint8Array.of(families.indexOf(family) + 1) : sampleKeyOf(family, end);
+    await db.compact("samples", sampleKeyOf(family, start), samplesEnd);
+  }
+
+  #runJob(run: () => Promise<void>, done: Done): void {
     this.#mustNotBeClosed();
     if (this.#failed) {
       done(stopped());

@@ -1,9 +1,9 @@
-import { mkdirSync, statfsSync } from "node:fs";
 import { join } from "node:path";
 import type { Clock, Logger } from "#runtime";
-import { busyMemoryBytesMin, planMemory } from "../cache/memory-plan.ts";
-import { type DiskSpace, memtableBudgetBytes } from "../disk/free-space.ts";
+import { makeDirectory, spaceOf } from "../disk/file-system.ts";
 import { openFailed, StorageError } from "../errors.ts";
+import { memtableBudgetBytes } from "../limits/free-space.ts";
+import { busyMemoryBytesMin, planMemory } from "../limits/memory-plan.ts";
 import { RocksBlockCache } from "./rocks-block-cache.ts";
 import { completeCreation } from "./rocks-creation.ts";
 import { RocksDatabase } from "./rocks-database.ts";
@@ -23,11 +23,7 @@ export interface RocksOptions {
  * @throws StorageError `locked` if another engine has it open, `truncated_recovery` if the node must be replaced, and
  *   `open_failed` otherwise
  */
-export function openRocks(dir: string, options: RocksOptions): Promise<RocksEngine> {
-  return new Promise((resolve) => resolve(open(dir, options)));
-}
-
-function open(dir: string, { logger, clock, memoryBytes }: RocksOptions): RocksEngine {
+export function openRocks(dir: string, { logger, clock, memoryBytes }: RocksOptions): RocksEngine {
   const path = join(dir, "rocksdb");
   makeDirectory(path);
   if (memoryBytes !== undefined && memoryBytes < busyMemoryBytesMin)
@@ -44,20 +40,6 @@ function open(dir: string, { logger, clock, memoryBytes }: RocksOptions): RocksE
   } catch (error) {
     db.close();
     throw error;
-  }
-}
-
-export function spaceOf(path: string): DiskSpace {
-  const { bavail, bsize, blocks } = statfsSync(path);
-  return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
-}
-
-/** @throws StorageError `open_failed` */
-export function makeDirectory(path: string): void {
-  try {
-    mkdirSync(path, { recursive: true });
-  } catch (error) {
-    throw new StorageError("open_failed", `cannot create ${path}`, error);
   }
 }
 

@@ -1,9 +1,8 @@
 import { readFileSync } from "node:fs";
-import { rename, writeFile } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { join } from "node:path";
 import type { Cancel, Clock, Logger } from "#runtime";
+import { replaceFile } from "../disk/file-system.ts";
 import { truncatedRecovery } from "../errors.ts";
-import { syncPath } from "../journal/node-files.ts";
 
 const fileName = "sequence";
 const recordEveryMs = 1000;
@@ -12,9 +11,7 @@ const recordEveryMs = 1000;
  * Detects a truncated recovery (R7). RocksDB silently drops everything after a damaged WAL record, including votes and
  * acknowledged entries. Within a second of a synced write, its sequence number is saved in a file next to the database.
  * A recovery that ends below that number has lost acknowledged data.
- *
- * The new file is synced before it is renamed over the old one; otherwise some file systems keep neither after a power
- * loss. No write waits for the file, so it may lag but is never ahead.
+ * No write waits for the file, so it may lag but is never ahead.
  */
 export class SequenceFile {
   readonly #path: string;
@@ -76,11 +73,7 @@ export class SequenceFile {
     const synced = this.#synced;
     if (synced <= this.#recorded) return;
     try {
-      const next = `${this.#path}.new`;
-      await writeFile(next, `${synced} ${synced}\n`);
-      await syncPath(next);
-      await rename(next, this.#path);
-      await syncPath(dirname(this.#path));
+      await replaceFile(this.#path, `${synced} ${synced}\n`);
       this.#recorded = synced;
     } catch (error) {
       // The guard now lags, which is safe: the data itself was synced.

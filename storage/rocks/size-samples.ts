@@ -1,4 +1,4 @@
-import type { Family, SampledRow } from "../engine.ts";
+import { byFamily, type Family, type RangeSize, type SampledRow } from "../engine.ts";
 import { hashOfKey } from "../rows/key-hash.ts";
 import { keyText } from "../rows/key-text.ts";
 import { SortedMap } from "../rows/sorted-map.ts";
@@ -9,9 +9,7 @@ const smallOneIn = 32;
 const largeBytes = 32 * 1024;
 
 /** The estimated size of a range. */
-export interface Estimate {
-  readonly bytes: number;
-  readonly keys: number;
+interface Estimate extends RangeSize {
   /** The number of samples behind the estimate, not counting large rows. */
   readonly samples: number;
   /** The size of the large rows, which is known exactly. */
@@ -35,12 +33,7 @@ interface Stratum {
  */
 export class SizeSamples {
   /** Ordered from the largest rows to the smallest. */
-  readonly #strata: Readonly<Record<Family, readonly Stratum[]>> = {
-    raft: newStrata(),
-    data: newStrata(),
-    history: newStrata(),
-    meta: newStrata(),
-  };
+  readonly #strata = byFamily(() => [1, 2, 4, 8, smallOneIn].map(stratum));
 
   /**
    * Updates the sample for a written row.
@@ -94,10 +87,6 @@ export class SizeSamples {
     }
     return sum;
   }
-}
-
-function newStrata(): readonly Stratum[] {
-  return [1, 2, 4, 8, smallOneIn].map(stratum);
 }
 
 function stratum(oneIn: number): Stratum {

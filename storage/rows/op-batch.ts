@@ -33,15 +33,15 @@ export class OpBatch implements Batch {
   }
 
   /** Marks the batch as written. Writing it again would overwrite newer values with old ones. */
-  markWritten(): void {
+  markWritten(): this {
     invariant(!this.#used, "a batch must be written only once");
     this.#used = true;
+    return this;
   }
 }
 
-/** Checks that `batch` is an unwritten `OpBatch`, and marks it as written. */
-export function useBatch(batch: Batch): OpBatch {
+/** The changes of a batch that an engine of this module has created. */
+export function changesOf(batch: Batch): OpBatch {
   invariant(batch instanceof OpBatch, "the batch was created by a different kind of engine");
-  batch.markWritten();
   return batch;
 }

@@ -1,4 +1,12 @@
-import type { Batch, Engine, Family, Range, Rows, ScanOptions } from "../engine.ts";
+import {
+  type Batch,
+  byFamily,
+  type Engine,
+  type Family,
+  type Range,
+  type Rows,
+  type ScanOptions,
+} from "../engine.ts";
 import { keyText } from "./key-text.ts";
 import { type Change, inOrder, overlaid, pageOf, scannedRows } from "./merged-rows.ts";
 
@@ -16,12 +24,7 @@ export class OverlayBatch implements Batch {
   #families: Family[] = [];
   #keys: Uint8Array[] = [];
   #values: (Uint8Array | undefined)[] = [];
-  readonly #changes: Readonly<Record<Family, Changes>> = {
-    raft: new Map(),
-    data: new Map(),
-    history: new Map(),
-    meta: new Map(),
-  };
+  readonly #changes = byFamily((): Changes => new Map());
 
   /** @param batch - the underlying batch, by default a new one; the overlay does not see changes that it already holds */
   constructor(engine: Engine, batch: Batch = engine.batch()) {

@@ -5,7 +5,7 @@
  */
 import { writeSync } from "node:fs";
 import { realClock, silentLogger } from "#runtime";
-import { openDataDirectory } from "../disk/data-directory.ts";
+import { openDataDirectory } from "../assembly/data-directory.ts";
 import { openRocks } from "../rocks/rocks.ts";
 
 /** The families that each batch writes to. */
@@ -14,7 +14,7 @@ export const crashFamilies = ["raft", "data", "meta"] as const;
 /** The engines that use a real disk. */
 export type Opener = "RocksEngine" | "JournaledEngine";
 export const openers: Readonly<Record<Opener, typeof openDataDirectory>> = {
-  RocksEngine: openRocks,
+  RocksEngine: (dir, options) => Promise.resolve(openRocks(dir, options)),
   JournaledEngine: openDataDirectory,
 };
 

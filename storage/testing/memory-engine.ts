@@ -1,21 +1,24 @@
 import { type Cancel, type Clock, invariant } from "#runtime";
-import { type Caches, noCaches } from "../cache/caches.ts";
 import {
   type Batch,
-  type BlobBytes,
+  type Caches,
+  type CursorPage,
+  type DiskSpace,
+  type Done,
   type Engine,
   type Family,
-  noReclamation,
+  type Maintenance,
+  noCaches,
   type Range,
   type RangeCursor,
-  type Reclamation,
+  type RangeSize,
   type Rows,
-  type SampledRow,
   type ScanOptions,
+  type WriteOptions,
 } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { keyText } from "../rows/key-text.ts";
-import { OpBatch, useBatch } from "../rows/op-batch.ts";
+import { changesOf, OpBatch } from "../rows/op-batch.ts";
 import type { SortedMap, SortedView } from "../rows/sorted-map.ts";
 import { stopped } from "../write-callbacks.ts";
 import type { MemoryDisk, Row, Undo } from "./memory-disk.ts";
@@ -33,7 +36,7 @@ export function openMemory(disk: MemoryDisk, options: MemoryOptions = {}): Engin
 /** A write whose `done` has not run. */
 interface Pending {
   readonly sync: boolean;
-  readonly done: (error?: Error) => void;
+  readonly done: Done;
   /** The batch's sequence number. A sync makes all batches up to it durable. */
   readonly upTo: number;
   /** When the sync completes. Meaningless if `sync` is false. */
@@ -43,7 +46,19 @@ interface Pending {
 /** The in-memory engine. Like a real one, it may lose unsynced writes in a crash (see `MemoryDisk`). */
 class MemoryEngine implements Engine {
   readonly caches: Caches = noCaches;
-  readonly reclamation: Reclamation = noReclamation;
+  readonly maintenance: Maintenance = {
+    sampledRow: (family, key) => {
+      const value = this.get(family, key);
+      return value === undefined ? undefined : { bytes: key.length + value.length, oneIn: 1 };
+    },
+    sampledBytes: (range) => this.approximateSize(range).bytes,
+    blobBytes: () => ({ total: 0, garbage: 0 }),
+    reclamation: () => ({ garbageBytes: 0, compactions: 0 }),
+    // There are no logs, so only the effect on durability remains.
+    flush: (done) => this.write(this.batch(), { sync: true }, done),
+    // A deleted row frees its space at once. Like a real compaction, this takes time, can fail, and syncs.
+    compact: (_range, done) => this.maintenance.flush(done),
+  };
   readonly #disk: MemoryDisk;
   readonly #clock: Clock | undefined;
   #state: "open" | "failed" | "closed" = "open";
@@ -93,9 +108,9 @@ class MemoryEngine implements Engine {
     return new OpBatch();
   }
 
-  write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
+  write(batch: Batch, options: WriteOptions, done: Done): void {
     this.#mustNotBeClosed();
-    const changes = useBatch(batch);
+    const changes = changesOf(batch).markWritten();
     if (this.#state === "failed") {
       this.#finish({ sync: false, done, upTo: 0, atMs: 0 }, stopped());
       return;
@@ -124,36 +139,13 @@ class MemoryEngine implements Engine {
     this.#arm();
   }
 
-  approximateSize(range: Range): { readonly bytes: number; readonly keys: number } {
+  approximateSize(range: Range): RangeSize {
     const { start, end } = textRange(range);
     const { count, weight } = this.#rows(range.family).measure(start, end);
     return { bytes: weight, keys: count };
   }
 
-  sampledRow(family: Family, key: Uint8Array): SampledRow | undefined {
-    const value = this.get(family, key);
-    return value === undefined ? undefined : { bytes: key.length + value.length, oneIn: 1 };
-  }
-
-  sampledBytes(range: Range): number {
-    return this.approximateSize(range).bytes;
-  }
-
-  blobBytes(): BlobBytes {
-    return { total: 0, garbage: 0 };
-  }
-
-  /** There are no logs, so only the effect on durability remains. */
-  flush(done: (error?: Error) => void): void {
-    this.write(this.batch(), { sync: true }, done);
-  }
-
-  /** A deleted row frees its space at once. Like a real compaction, this one takes time, can fail, and syncs all rows. */
-  compact(_range: Range, done: (error?: Error) => void): void {
-    this.flush(done);
-  }
-
-  diskSpace(): { readonly freeBytes: number; readonly totalBytes: number } {
+  diskSpace(): DiskSpace {
     return { freeBytes: this.#disk.freeBytes, totalBytes: this.#disk.totalBytes };
   }
 
@@ -316,10 +308,7 @@ class MemoryCursor implements RangeCursor {
     this.#mustBeOpen = mustBeOpen;
   }
 
-  next(
-    limit: number,
-    maxBytes: number,
-  ): { readonly family: Family; readonly rows: readonly Uint8Array[] } | undefined {
+  next(limit: number, maxBytes: number): CursorPage | undefined {
     invariant(limit > 0, "the row limit of a cursor must be positive");
     this.#mustBeOpen();
     if (this.#closed) throw new StorageError("closed", "the cursor is closed");

@@ -1,5 +1,6 @@
 import { type Clock, invariant } from "#runtime";
-import type { Done, JournalFile, JournalFiles } from "../journal/files.ts";
+import type { Done } from "../engine.ts";
+import type { JournalFile, JournalFiles } from "../journal/files.ts";
 import { InFlight } from "../journal/in-flight.ts";
 import type { MemoryDisk } from "./memory-disk.ts";
 import { MemoryFile } from "./memory-folder.ts";

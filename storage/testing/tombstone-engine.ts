@@ -1,7 +1,15 @@
 import { invariant } from "#runtime";
-import type { Batch, Range, RangeCursor, Rows, ScanOptions } from "../engine.ts";
+import type {
+  Batch,
+  Done,
+  Maintenance,
+  Range,
+  RangeCursor,
+  Rows,
+  ScanOptions,
+  WriteOptions,
+} from "../engine.ts";
 import { EngineWrapper } from "../engine-wrapper.ts";
-import type { Done } from "../journal/files.ts";
 import { keyText } from "../rows/key-text.ts";
 import { OpBatch } from "../rows/op-batch.ts";
 import { SortedMap } from "../rows/sorted-map.ts";
@@ -15,9 +23,16 @@ export class TombstoneEngine extends EngineWrapper {
   /** The live bytes that compactions have rewritten. */
   rewrittenBytes = 0;
   readonly compacted: Range[] = [];
+  override readonly maintenance: Maintenance = {
+    ...this.inner.maintenance,
+    blobBytes: (family) => (family === "data" ? this.blobs : { total: 0, garbage: 0 }),
+    compact: (range, done) => this.#compact(range, done),
+  };
+  /** A test sets this. Only a compaction of the whole family removes the garbage. */
+  blobs: { readonly total: number; readonly garbage: number } = { total: 0, garbage: 0 };
   #cursors = 0;
 
-  override write(batch: Batch, options: { readonly sync: boolean }, done: Done): void {
+  override write(batch: Batch, options: WriteOptions, done: Done): void {
     invariant(batch instanceof OpBatch, "the batch was created by a different kind of engine");
     for (const [i, key] of batch.keys.entries()) {
       const old = batch.families[i] === "data" ? this.inner.get("data", key) : undefined;
@@ -41,9 +56,10 @@ export class TombstoneEngine extends EngineWrapper {
     return { next: (...limits) => cursor.next(...limits), close: () => void this.#cursors-- };
   }
 
-  override compact(range: Range, done: Done): void {
+  #compact(range: Range, done: Done): void {
+    if (range.start.length === 0) this.blobs = { total: this.blobs.total - this.blobs.garbage, garbage: 0 };
     this.compacted.push(range);
-    this.rewrittenBytes += this.inner.sampledBytes(range);
+    this.rewrittenBytes += this.maintenance.sampledBytes(range);
     const keys: string[] = [];
     if (range.family === "data" && this.#cursors === 0)
       this.dead.walk(
@@ -53,6 +69,6 @@ export class TombstoneEngine extends EngineWrapper {
         (key) => keys.push(key) > 0,
       );
     for (const key of keys) this.dead.delete(key);
-    this.inner.compact(range, done);
+    this.inner.maintenance.compact(range, done);
   }
 }

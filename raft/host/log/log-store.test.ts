@@ -186,16 +186,16 @@ cases("memory", () => {
   return Promise.resolve({ engine, close: () => engine.close() });
 });
 
-cases("RocksDB", async () => {
+cases("RocksDB", () => {
   const dir = mkdtempSync(join(tmpdir(), "kvorum-log-"));
-  const engine = await openRocks(dir, { logger: silentLogger, clock: realClock() });
-  return {
+  const engine = openRocks(dir, { logger: silentLogger, clock: realClock() });
+  return Promise.resolve({
     engine,
     close: async () => {
       await engine.close();
       rmSync(dir, { recursive: true });
     },
-  };
+  });
 });
 
 type Op =

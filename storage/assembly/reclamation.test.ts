@@ -6,9 +6,9 @@ import { setTimeout as delay } from "node:timers/promises";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { type DiskUsage, noBytes } from "#proto";
 import { silentLogger, VirtualClock } from "#runtime";
-import { openDataDirectory } from "../disk/data-directory.ts";
 import { measureDataDirectory } from "../disk/disk-usage.ts";
 import type { Engine } from "../engine.ts";
+import { openDataDirectory } from "./data-directory.ts";
 
 const mebibyte = 2 ** 20;
 let dir: string;
@@ -63,14 +63,14 @@ it.each([
   "RocksDB's files shrink by themselves after deletes: %j",
   async ({ kind, rows, valueBytes, restarts }) => {
     expect((await change(0, rows, valueBytes)).journal).toBeGreaterThan(3 * mebibyte);
-    const full = await completion((done) => engine.flush(done));
+    const full = await completion((done) => engine.maintenance.flush(done));
     expect(full[kind]).toBeGreaterThan(rows * valueBytes);
     expect(full.journal).toBe(mebibyte);
     expect(full.wal).toBeLessThan(4096);
 
     await change(0, rows * 0.9);
     if (restarts) {
-      await until(() => engine.reclamation.garbageBytes >= rows * 0.9 * valueBytes);
+      await until(() => engine.maintenance.reclamation().garbageBytes >= rows * 0.9 * valueBytes);
       await engine.close();
       await open();
     }

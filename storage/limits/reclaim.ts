@@ -8,7 +8,7 @@ export interface ReclaimLimits {
    */
   readonly garbageBytesMin: number;
   readonly garbageBytesMax: number;
-  /** Live bytes per call of `Engine.compact`. */
+  /** Live bytes per call of `Maintenance.compact`. */
   readonly sliceBytes: number;
   /** Garbage is examined once deletes have paused for this long, so that one compaction follows a mass deletion. */
   readonly pauseMs: number;

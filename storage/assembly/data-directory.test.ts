@@ -38,7 +38,7 @@ function entries(engine: Engine): string[] {
 }
 
 it("upgrades a directory without a journal: deletes reach the rows in RocksDB", async () => {
-  const old = await openRocks(dir, options);
+  const old = openRocks(dir, options);
   await write(old, 5);
   await old.close();
 
@@ -66,7 +66,7 @@ it("does not start if its journal was deleted (R7)", async () => {
   const error = await openDataDirectory(dir, options).catch((e: unknown) => e);
   expect(StorageError.is(error, "truncated_recovery")).toBe(true);
   // The failed open has released the directory's lock.
-  await (await openRocks(dir, options)).close();
+  await openRocks(dir, options).close();
 });
 
 it("removes partially created files", async () => {

@@ -1,5 +1,5 @@
 import type { Family, Range } from "../engine.ts";
-import { keyBytes, keyText } from "../rows/key-text.ts";
+import { keyBytes, keyText } from "./key-text.ts";
 
 /** Sorts after every key text, whose characters are bytes. */
 export const openEnd = "\u0100";

@@ -1,3 +1,5 @@
+import type { DiskSpace } from "../engine.ts";
+
 /** The low-space threshold is 5 % of the disk or 2 GiB, whichever is less (R36). */
 const lowShare = 0.05;
 const lowBytesMax = 2 * 2 ** 30;
@@ -11,11 +13,6 @@ const hysteresis = 1.1;
  * - `none`: the node receives log entries only for groups that have no quorum without it.
  */
 export type FreeSpaceLevel = "enough" | "low" | "none";
-
-export interface DiskSpace {
-  readonly freeBytes: number;
-  readonly totalBytes: number;
-}
 
 /** The free bytes below which a disk is low on space (R36). */
 export function lowSpaceThresholdBytes(totalBytes: number): number {

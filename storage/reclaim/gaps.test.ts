@@ -1,13 +1,23 @@
 import { expect, it } from "vitest";
 import { noBytes } from "#proto";
-import { seededRandom } from "#runtime";
+import { seededRandom, silentLogger, VirtualClock } from "#runtime";
 import type { Engine } from "../engine.ts";
+import { reclaimLimits } from "../limits/reclaim.ts";
 import { MemoryDisk } from "../testing/memory-disk.ts";
 import { openMemory } from "../testing/memory-engine.ts";
 import { TombstoneEngine } from "../testing/tombstone-engine.ts";
-import { GapSkippingEngine } from "./gap-skipping-engine.ts";
+import { ReclaimingEngine } from "./reclaiming-engine.ts";
 
 const all = { family: "data", start: noBytes } as const;
+
+/** The clock never advances, so no compaction starts by itself. */
+function open(base: Engine): Engine {
+  return new ReclaimingEngine(base, {
+    clock: new VirtualClock(),
+    logger: silentLogger,
+    limits: reclaimLimits,
+  });
+}
 
 function keyOf(i: number): Buffer {
   return Buffer.from(String(i).padStart(7, "0"));
@@ -29,7 +39,7 @@ it.each([
   { items: 8000, backlog: 0, reverse: true },
 ])("scanning a queue costs the same however many items it has had: %j", ({ items, backlog, reverse }) => {
   const base = new TombstoneEngine(openMemory(new MemoryDisk()));
-  const engine = new GapSkippingEngine(base);
+  const engine = open(base);
   change(engine, 0, backlog, true);
   let stepsMax = 0;
   for (let head = 0; head < items; head += 40) {
@@ -46,7 +56,7 @@ it.each([
 
 it("only the first scan pays for the tombstones between two rows", () => {
   const base = new TombstoneEngine(openMemory(new MemoryDisk()));
-  const engine = new GapSkippingEngine(base);
+  const engine = open(base);
   change(engine, 0, 3000, true);
   for (const from of [1, 1001, 2001]) change(engine, from, from + 999, false);
   for (let i = 0; i < 5; i++) expect(engine.scan(all, { limit: 10 }).rows).toHaveLength(6);
@@ -55,7 +65,7 @@ it("only the first scan pays for the tombstones between two rows", () => {
 
 it.each([1, 2, 3])("returns what the base returns, under any changes: seed %i", (seed) => {
   const base = openMemory(new MemoryDisk());
-  const engine = new GapSkippingEngine(base);
+  const engine = open(base);
   const random = seededRandom(seed);
   for (let round = 0; round < 1500; round++) {
     const from = random.below(2000);
@@ -69,6 +79,6 @@ it.each([1, 2, 3])("returns what the base returns, under any changes: seed %i", 
     const options = { limit: random.below(12), maxBytes: 1 + random.below(300), reverse: random.chance(0.5) };
     const text = ({ rows, finished }: ReturnType<Engine["scan"]>): string => `${rows.join()} ${finished}`;
     expect(text(engine.scan(range, options))).toBe(text(base.scan(range, options)));
-    if (random.chance(0.01)) engine.compact(range, () => {});
+    if (random.chance(0.01)) engine.maintenance.compact(range, () => {});
   }
 });

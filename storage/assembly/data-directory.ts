@@ -1,18 +1,19 @@
 import { existsSync } from "node:fs";
-import { open, readFile, rename, writeFile } from "node:fs/promises";
+import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { cryptoRandom } from "#runtime";
-import { CachedEngine, rowCacheSize } from "../cache/cached-engine.ts";
-import { planMemory } from "../cache/memory-plan.ts";
+import { rowCacheSize } from "../cache/cached-engine.ts";
+import { makeDirectory, replaceFile, spaceOf, syncPath } from "../disk/file-system.ts";
 import type { Engine } from "../engine.ts";
 import { openFailed, StorageError, truncatedRecovery } from "../errors.ts";
 import type { JournalFiles } from "../journal/files.ts";
-import { JournaledEngine } from "../journal/journaled-engine.ts";
-import { openJournalFiles, syncPath } from "../journal/node-files.ts";
+import { openJournalFiles } from "../journal/node-files.ts";
 import { fileName } from "../journal/records.ts";
-import { withReclamation } from "../reclaim/reclaiming-engine.ts";
-import { makeDirectory, openRocks, type RocksOptions, spaceOf } from "../rocks/rocks.ts";
+import { planMemory } from "../limits/memory-plan.ts";
+import { reclaimLimits } from "../limits/reclaim.ts";
+import { openRocks, type RocksOptions } from "../rocks/rocks.ts";
 import { loadBinding } from "../rocks/rocks-binding.ts";
+import { openStack } from "./stack.ts";
 
 /** A marker file. Once it exists, the journal folder must never be empty. */
 const markerName = "journaled";
@@ -25,7 +26,7 @@ const formatName = "format";
 const supportedFormat = 3;
 
 /**
- * Opens a node's data directory, creating it if necessary, and returns the journaled engine over RocksDB. After it
+ * Opens a node's data directory, creating it if necessary, and returns the stack over RocksDB. After it
  * resolves, older builds reject the directory.
  * @throws StorageError `locked` if another engine has it open, `truncated_recovery` if the node must be replaced,
  *   `unknown_format` as `checkFormat` does, and `open_failed` otherwise
@@ -35,8 +36,8 @@ export async function openDataDirectory(dir: string, options: RocksOptions): Pro
   loadBinding();
   // RocksDB writes tables in its new format while it opens.
   await recordFormat(dir);
-  const rocks = await openRocks(dir, options);
-  let engine: Engine = withReclamation(rocks, options);
+  const base = openRocks(dir, options);
+  let engine: Engine = base;
   try {
     // A newer build may have held the lock after the first check.
     await checkFormat(dir);
@@ -45,11 +46,13 @@ export async function openDataDirectory(dir: string, options: RocksOptions): Pro
     const files = await openJournalFiles(join(dir, "journal"));
     await ensureJournal(dir, files);
     const { cacheBytes, journal } = planMemory(options.memoryBytes);
-    engine = new CachedEngine(engine, rowCacheSize(cacheBytes / 2), rocks.blockCache);
-    engine = new JournaledEngine(engine, {
+    const limits = { journal, cache: rowCacheSize(cacheBytes / 2), reclaim: reclaimLimits };
+    engine = openStack({
+      ...options,
+      base,
+      blockCache: base.blockCache,
       files,
-      limits: journal,
-      clock: options.clock,
+      limits,
       random: cryptoRandom(),
     });
     // A disk without space for a journal file fails here, with advice, and not at the node's first write.
@@ -86,15 +89,10 @@ export async function checkFormat(dir: string): Promise<number | undefined> {
 async function recordFormat(dir: string): Promise<void> {
   if ((await checkFormat(dir)) === supportedFormat) return;
   makeDirectory(dir);
-  const next = join(dir, `${formatName}.new`);
-  try {
-    await writeFile(next, `${supportedFormat}\n`);
-    await syncPath(next);
-    await rename(next, join(dir, formatName));
-    await syncPath(dir);
-  } catch (error) {
-    throw openFailed(`${next} cannot be written: ${(error as Error).message}`, error, spaceOf(dir));
-  }
+  const path = join(dir, formatName);
+  await replaceFile(path, `${supportedFormat}\n`).catch((error: Error) => {
+    throw openFailed(`${path}.new cannot be written: ${error.message}`, error, spaceOf(dir));
+  });
 }
 
 function sync(engine: Engine): Promise<void> {
@@ -116,6 +114,6 @@ async function ensureJournal(dir: string, files: JournalFiles): Promise<void> {
     const first = fileName({ number: 0, salt: 0 });
     files.create(first, 0, (_, error) => (error === undefined ? resolve() : reject(error)));
   });
-  await (await open(marker, "w")).close();
+  await writeFile(marker, "");
   await syncPath(dir);
 }

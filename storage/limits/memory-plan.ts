@@ -1,5 +1,5 @@
 /** Divides a node's memory budget (ADR 34). @module */
-import { type JournalLimits, journalLimits } from "../journal/limits.ts";
+import { type JournalLimits, journalLimits } from "./journal.ts";
 
 const mebibyte = 2 ** 20;
 

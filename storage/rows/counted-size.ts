@@ -1,13 +1,11 @@
-import type { Engine, Range } from "../engine.ts";
+import type { Engine, Range, RangeSize } from "../engine.ts";
 
 /** Limits of one count. They are small because a count runs on the main thread, for each shard every few seconds. */
 export const countedRowsMax = 256;
 export const countedBytesMax: number = 2 ** 20;
 
 /** The size of the first rows of a range. `finished` is true if the range has no further rows. */
-export interface CountedSize {
-  readonly bytes: number;
-  readonly keys: number;
+export interface CountedSize extends RangeSize {
   readonly finished: boolean;
 }
 

@@ -1,0 +1,39 @@
+import type { Clock, Logger, Random } from "#runtime";
+import { CachedEngine, type CacheSize } from "../cache/cached-engine.ts";
+import type { BlockCache, Engine } from "../engine.ts";
+import type { JournalFiles } from "../journal/files.ts";
+import { JournaledEngine } from "../journal/journaled-engine.ts";
+import type { JournalLimits } from "../limits/journal.ts";
+import type { ReclaimLimits } from "../limits/reclaim.ts";
+import { ReclaimingEngine } from "../reclaim/reclaiming-engine.ts";
+
+export interface StackParts {
+  /** RocksDB, or a simulated disk. */
+  readonly base: Engine;
+  readonly blockCache?: BlockCache;
+  readonly files: JournalFiles;
+  readonly limits: {
+    readonly journal: JournalLimits;
+    readonly cache: CacheSize;
+    readonly reclaim: ReclaimLimits;
+  };
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+}
+
+/**
+ * Assembles the storage stack over `base`, for production and the simulator alike, and replays the journal.
+ * @throws StorageError `truncated_recovery` or `open_failed`, after it has started to close `base`
+ */
+export function openStack({ base, blockCache, files, limits, clock, random, logger }: StackParts): Engine {
+  let engine = base;
+  try {
+    engine = new ReclaimingEngine(engine, { clock, logger, limits: limits.reclaim });
+    engine = new CachedEngine(engine, limits.cache, blockCache);
+    return new JournaledEngine(engine, { files, clock, random, limits: limits.journal });
+  } catch (error) {
+    void engine.close();
+    throw error;
+  }
+}
