@@ -3,7 +3,7 @@ import { defaultTiming } from "#raft/host";
 import type { Cancel } from "#runtime";
 import { type Member, readIdentity } from "../identity/identity.ts";
 import { leftBehindText } from "../identity/other-clusters.ts";
-import { DirectoryFence } from "../lineage/fence.ts";
+import { NodeLineageCheck } from "../lineage/check.ts";
 import { Enrollment } from "./enrollment.ts";
 import { AssembledNode } from "./node.ts";
 import { type AssembleOptions, supportedVersionOf } from "./options.ts";
@@ -59,7 +59,7 @@ export function assembleNode(options: AssembleOptions, done: (result: AssembleRe
 }
 
 /**
- * Runs the node after its fence has found no sign that the data directory is a copy or out of date (R1).
+ * Runs the node after its lineage check has found no sign that the data directory is a copy or out of date (R1).
  * @param entry.isNew - this process created the identity, so no copy of the directory can exist yet
  */
 function startMember(
@@ -68,16 +68,16 @@ function startMember(
   entry: { readonly members: readonly NodeId[]; readonly isNew: boolean },
   done: (result: AssembleResult) => void,
 ): Cancel {
-  const fence = new DirectoryFence({ ...options, identity });
+  const lineage = new NodeLineageCheck({ ...options, identity });
   const roundMs = (options.timing?.heartbeatMs ?? defaultTiming.heartbeatMs) / 2;
   let isStarted = false;
-  fence.start(entry.isNew ? undefined : roundMs, (rejection) => {
+  lineage.start(entry.isNew ? undefined : roundMs, (rejection) => {
     if (rejection !== undefined) return done({ ok: false, rejection });
     isStarted = true;
-    done({ ok: true, node: new AssembledNode(options, identity, fence, entry.members) });
+    done({ ok: true, node: new AssembledNode(options, identity, lineage, entry.members) });
   });
   return () => {
-    if (!isStarted) fence.kill();
+    if (!isStarted) lineage.kill();
   };
 }
 

@@ -32,7 +32,7 @@ import { JoinExchange, Mesh, Rpc, windowsFor } from "#transport";
 import { clusterIdOf } from "../founding/charter.ts";
 import { type BootstrapSpec, type Member, writeIdentity } from "../identity/identity.ts";
 import { OtherClusters } from "../identity/other-clusters.ts";
-import type { DirectoryFence } from "../lineage/fence.ts";
+import type { NodeLineageCheck } from "../lineage/check.ts";
 import { DiskKeeper } from "./disk-keeper.ts";
 import { isExpectedReplica } from "./expected-replica.ts";
 import { NodeEngine } from "./node-engine.ts";
@@ -63,7 +63,7 @@ export class AssembledNode {
   readonly router: Router;
   readonly #options: AssembleOptions;
   readonly #identity: Member;
-  readonly #fence: DirectoryFence;
+  readonly #lineage: NodeLineageCheck;
   readonly #joins: JoinExchange;
   readonly #others: OtherClusters;
   /** Undefined while the host starts, which can fail and stop the node. */
@@ -75,17 +75,22 @@ export class AssembledNode {
   #stopping = false;
   #stopped = false;
 
-  constructor(options: AssembleOptions, identity: Member, fence: DirectoryFence, members: readonly NodeId[]) {
+  constructor(
+    options: AssembleOptions,
+    identity: Member,
+    lineage: NodeLineageCheck,
+    members: readonly NodeId[],
+  ) {
     const { clock, random, logger, wire } = options;
     this.#options = options;
     this.#identity = identity;
-    this.#fence = fence;
+    this.#lineage = lineage;
     this.#members = members;
     this.nodeId = identity.nodeId;
     this.clusterId = identity.clusterId;
-    this.boot = fence.boot;
+    this.boot = lineage.boot;
     const ballast = options.disk?.ballast;
-    this.engine = new NodeEngine({ engine: options.engine, history: fence.history, ballast, clock });
+    this.engine = new NodeEngine({ engine: options.engine, history: lineage.history, ballast, clock });
     const timing = { ...defaultTiming, ...options.timing };
     this.mesh = this.#makeMesh(timing);
     this.rpc = new Rpc({ transport: this.mesh, boot: this.boot, clock, logger });
@@ -146,7 +151,7 @@ export class AssembledNode {
       ...(bulkWire === undefined ? {} : { bulkWire }),
       clock,
       logger,
-      lineage: this.#fence,
+      lineage: this.#lineage,
       heartbeatMs: timing.heartbeatMs,
       absence: { leaseMs: timing.leaseMs, minConnectionAgeMs: timing.electionMinMs },
       ...(transportLimits === undefined ? {} : { limits: transportLimits }),
@@ -287,7 +292,7 @@ export class AssembledNode {
   }
 
   #start(): void {
-    this.#fence.onFatal({ halt: () => this.#halt(), report: this.#options.onFatal });
+    this.#lineage.onFatal({ halt: () => this.#halt(), report: this.#options.onFatal });
     this.routes.onChange(() => this.#reapLeases());
     this.routes.serve();
     this.routes.start();
@@ -340,7 +345,7 @@ export class AssembledNode {
     });
   }
 
-  /** Has no effect on later starts, because the host then finds the replica or its tombstone (R30). */
+  /** Has no effect on later starts, because the host then finds the replica or its destruction record (R30). */
   #createPlacement(spec: BootstrapSpec): void {
     const { clusterId, cluster: clusterName, name, nonce } = this.#identity;
     const { clock, http, labels, version } = this.#options;
@@ -404,7 +409,7 @@ export class AssembledNode {
     const end = (): void => {
       this.#end(() => {
         this.host.stop();
-        this.#fence.stop();
+        this.#lineage.stop();
       });
       done();
     };
@@ -415,7 +420,7 @@ export class AssembledNode {
   /** Stops like a crash: no callback runs and no message is sent afterwards. */
   kill(): void {
     this.#halt();
-    this.#fence.kill();
+    this.#lineage.kill();
   }
 
   #halt(): void {

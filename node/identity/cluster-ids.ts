@@ -18,14 +18,14 @@ export function firstClusterId(secret: string): ClusterId {
 
 /**
  * The ID of a cluster after a recovery.
- * @param mark - identifies this recovery
+ * @param suffix - identifies this recovery
  * @returns undefined if the chain is exhausted, or if `latest` is not in it
  */
-export function recoveredClusterId(secret: string, latest: ClusterId, mark: string): ClusterId | undefined {
+export function recoveredClusterId(secret: string, latest: ClusterId, suffix: string): ClusterId | undefined {
   const chain = chainOf(secret);
   const at = chain.indexOf(linkOf(latest));
   // The first link is the secret itself.
-  return at < 2 ? undefined : `${chain[at - 1]}.${mark}`;
+  return at < 2 ? undefined : `${chain[at - 1]}.${suffix}`;
 }
 
 /** Whether `cluster` descends from `other` through one or more recoveries. */

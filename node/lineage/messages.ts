@@ -1,8 +1,8 @@
 import { type BootId, type ClusterId, encode, FieldReader, ProtocolError } from "#proto";
 import { type RunPoint, readRunPoint, runPointFields } from "./run-point.ts";
 
-/** What fences exchange, as notices. */
-export type FenceMessage =
+/** What the lineage checks of nodes exchange, as notices. */
+export type LineageMessage =
   /** From a starting process to all nodes. `sequence` decides between two copies that start at the same time. */
   | { readonly kind: "announce"; readonly boot: BootId; readonly sequence: number }
   /** To the starting process `boot`, from another process of the same node: the node id is taken. */
@@ -14,11 +14,11 @@ export type FenceMessage =
 
 const kinds = ["announce", "occupied", "challenge", "confirm"] as const;
 
-export function encodeFenceMessage(cluster: ClusterId, message: FenceMessage): Uint8Array {
+export function encodeLineageMessage(cluster: ClusterId, message: LineageMessage): Uint8Array {
   return encode([cluster, message.kind, ...fieldsOf(message)]);
 }
 
-function fieldsOf(message: FenceMessage): readonly unknown[] {
+function fieldsOf(message: LineageMessage): readonly unknown[] {
   switch (message.kind) {
     case "announce":
       return [message.boot, message.sequence];
@@ -32,9 +32,9 @@ function fieldsOf(message: FenceMessage): readonly unknown[] {
 }
 
 /** @returns undefined if the message is malformed or belongs to another cluster */
-export function decodeFenceMessage(cluster: ClusterId, body: Uint8Array): FenceMessage | undefined {
+export function decodeLineageMessage(cluster: ClusterId, body: Uint8Array): LineageMessage | undefined {
   try {
-    const f = FieldReader.of(body, "fence message");
+    const f = FieldReader.of(body, "lineage message");
     return f.text() === cluster ? readMessage(f) : undefined;
   } catch (error) {
     if (error instanceof ProtocolError) return undefined;
@@ -42,7 +42,7 @@ export function decodeFenceMessage(cluster: ClusterId, body: Uint8Array): FenceM
   }
 }
 
-function readMessage(f: FieldReader): FenceMessage {
+function readMessage(f: FieldReader): LineageMessage {
   const kind = f.choice(kinds);
   switch (kind) {
     case "announce":

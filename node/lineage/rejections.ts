@@ -12,18 +12,18 @@ export function outdatedText({ name }: Member, witness: Address): string {
 }
 
 /**
- * The peer that proved the directory out of date. The mark applies to one cluster id, so it does not affect a cluster that
+ * The peer that proved the directory out of date. The row applies to one cluster id, so it does not affect a cluster that
  * `kvorum recover` creates from the directory (R43).
  */
-export function readOutdatedMark(engine: Engine, { clusterId }: Member): Address | undefined {
+export function readOutdatedBy(engine: Engine, { clusterId }: Member): Address | undefined {
   const value = engine.get("meta", outdatedRow);
   if (value === undefined) return undefined;
-  const f = FieldReader.of(value, "outdated mark");
+  const f = FieldReader.of(value, "outdated row");
   return f.text() === clusterId ? f.text() : undefined;
 }
 
 /** Makes the rejection permanent, because the witness may be down at the next start. */
-export function writeOutdatedMark(engine: Engine, member: Member, witness: Address, done: () => void): void {
+export function writeOutdatedBy(engine: Engine, member: Member, witness: Address, done: () => void): void {
   const batch = engine.batch();
   batch.put("meta", outdatedRow, encode([member.clusterId, witness]));
   // The process exits whether or not the write succeeds, and the rejection is the more useful message.

@@ -178,7 +178,7 @@ const leftBehind =
   /^cluster test was recovered without n[12], and now has the id [0-9a-f]{32}\.[0-9a-f]{8}: this node's data is kept/;
 
 /** n1 and n2 stop by themselves and keep their data. */
-function expectFenced(c: Cluster): void {
+function expectLeftBehind(c: Cluster): void {
   for (const name of ["n1", "n2"]) {
     expect(c.fatal.get(name)?.message).toMatch(leftBehind);
     c.disks.get(name)?.crash(seededRandom(1), { keep: "all" });
@@ -195,7 +195,7 @@ describe("lost nodes return (R43)", () => {
     c.start("n1");
     c.start("n2");
     c.clock.advance(5_000);
-    expectFenced(c);
+    expectLeftBehind(c);
     c.crash("n3");
     for (const name of ["n1", "n2"]) {
       c.start(name);
@@ -212,7 +212,7 @@ describe("lost nodes return (R43)", () => {
     expect(c.put("k", "elsewhere", c.node("n1"))).toMatchObject({ kind: "put" });
     c.network.heal();
     c.clock.advance(15_000);
-    expectFenced(c);
+    expectLeftBehind(c);
   });
 
   it("they also stop if no node that they know is left", () => {
@@ -224,7 +224,7 @@ describe("lost nodes return (R43)", () => {
     c.start("n1");
     c.start("n2");
     c.clock.advance(15_000);
-    expectFenced(c);
+    expectLeftBehind(c);
   });
 
   it("after their own recovery they continue, and the other cluster stops", () => {
@@ -232,7 +232,7 @@ describe("lost nodes return (R43)", () => {
     c.start("n1");
     c.start("n2");
     c.clock.advance(5_000);
-    expectFenced(c);
+    expectLeftBehind(c);
     c.recover(c.plan("n1", "n2"), "n1", "n2");
     c.start("n1");
     c.start("n2");

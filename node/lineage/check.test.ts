@@ -5,7 +5,7 @@ import { MemoryDisk, openMemory } from "#storage/testing";
 import { calmLink, SimNetwork } from "#transport/testing";
 import { withoutLineageCheck } from "#transport/testing/forgery";
 import { TestCluster } from "../testing/cluster.ts";
-import { DirectoryFence } from "./fence.ts";
+import { NodeLineageCheck } from "./check.ts";
 import { storeDelayMs } from "./witnesses.ts";
 
 const names = ["n1", "n2", "n3"];
@@ -183,7 +183,7 @@ describe("R1: a data directory from an older disk image", () => {
     expect([cluster.get("k0").kind, cluster.get("later").kind]).toEqual(["found", "absent"]);
   });
 
-  it("does not count for health if a build without a fence runs on it", () => {
+  it("does not count for health if a build without the lineage check runs on it", () => {
     const cluster = threeNodes();
     const n3 = cluster.node("n3");
     expect(cluster.admin("nodes.drain", { name: "n3" }).status).toBe(202);
@@ -206,12 +206,12 @@ describe("R1: a data directory from an older disk image", () => {
   });
 });
 
-it("a node restarts on a build without a fence, and again on one with it", () => {
+it("a node restarts on a build without the lineage check, and again on one with it", () => {
   const cluster = threeNodes();
   cluster.crash("n2");
-  for (const hasFence of [false, true]) {
+  for (const hasCheck of [false, true]) {
     cluster.stop("n3");
-    cluster.start("n3", hasFence ? {} : { wire: withoutLineageCheck(cluster.network.wire("n3")) });
+    cluster.start("n3", hasCheck ? {} : { wire: withoutLineageCheck(cluster.network.wire("n3")) });
     cluster.until("n3 is ready", () => cluster.nodes.get("n3")?.ready() === true);
     write(cluster, 2);
   }
@@ -243,7 +243,7 @@ it("R1: a process that goes back in time with its boot id exits", () => {
   const clock = new VirtualClock();
   const network = new SimNetwork({ clock, random: seededRandom(1) });
   const errors: string[] = [];
-  const fenceOf = (nodeId: number) => {
+  const checkOf = (nodeId: number) => {
     const name = `n${nodeId}`;
     const identity = {
       kind: "member",
@@ -256,18 +256,18 @@ it("R1: a process that goes back in time with its boot id exits", () => {
     } as const;
     const engine = openMemory(new MemoryDisk());
     // The same seed gives the same boot id.
-    const fence = new DirectoryFence({
+    const lineage = new NodeLineageCheck({
       identity,
       engine,
       clock,
       wire: network.wire(name),
       random: seededRandom(nodeId),
     });
-    fence.start(undefined, () => {});
-    fence.onFatal({ halt: () => {}, report: ({ message }) => errors.push(message) });
-    return fence;
+    lineage.start(undefined, () => {});
+    lineage.onFatal({ halt: () => {}, report: ({ message }) => errors.push(message) });
+    return lineage;
   };
-  const [witness, before] = [fenceOf(1), fenceOf(3)];
+  const [witness, before] = [checkOf(1), checkOf(3)];
   clock.advance(100);
   const overtaken = before.syncPoint;
   before.history.writeSynced(new OpBatch(), () => {});
@@ -277,7 +277,7 @@ it("R1: a process that goes back in time with its boot id exits", () => {
   expect(errors).toEqual([]);
 
   before.kill();
-  const reverted = fenceOf(3);
+  const reverted = checkOf(3);
   clock.advance(100);
   witness.admit("3", reverted.boot, reverted.syncPoint);
   clock.advance(100);

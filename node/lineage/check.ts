@@ -4,8 +4,8 @@ import type { Engine } from "#storage";
 import { type LineageCheck, Notices, type SyncPoint, type Wire } from "#transport";
 import type { Member } from "../identity/identity.ts";
 import { DirectoryHistory } from "./history.ts";
-import { decodeFenceMessage, encodeFenceMessage, type FenceMessage } from "./messages.ts";
-import { duplicateText, outdatedText, readOutdatedMark, writeOutdatedMark } from "./rejections.ts";
+import { decodeLineageMessage, encodeLineageMessage, type LineageMessage } from "./messages.ts";
+import { duplicateText, outdatedText, readOutdatedBy, writeOutdatedBy } from "./rejections.ts";
 import type { RunPoint } from "./run-point.ts";
 import { Witnesses } from "./witnesses.ts";
 
@@ -14,7 +14,7 @@ const announceRounds = 4;
 /** Minimum time between two challenges that the packets of one peer cause. */
 const challengeIntervalMs = 20;
 
-export interface DirectoryFenceParts {
+export interface LineageCheckParts {
   readonly identity: Member;
   readonly engine: Engine;
   readonly wire: Wire;
@@ -22,7 +22,7 @@ export interface DirectoryFenceParts {
   readonly random: Random;
 }
 
-/** How the fence ends the process. */
+/** How the check ends the process. */
 export interface FatalHandler {
   /** Stops all activity at once. */
   readonly halt: () => void;
@@ -38,11 +38,11 @@ export interface FatalHandler {
  * confirms that its directory contains the point. A process whose directory does not contain it exits. Before a process serves,
  * it announces itself, so that the peers challenge it and another process of the same node can claim the node id.
  */
-export class DirectoryFence implements LineageCheck {
+export class NodeLineageCheck implements LineageCheck {
   readonly boot: BootId;
   /** All synced writes of the node go through it. */
   readonly history: DirectoryHistory;
-  readonly #parts: DirectoryFenceParts;
+  readonly #parts: LineageCheckParts;
   readonly #self: Address;
   readonly #witnesses: Witnesses;
   readonly #notices: Notices;
@@ -59,7 +59,7 @@ export class DirectoryFence implements LineageCheck {
   #hasWitness = false;
 
   /** @throws ProtocolError if the stored history cannot be read */
-  constructor(parts: DirectoryFenceParts) {
+  constructor(parts: LineageCheckParts) {
     const { identity, engine, wire, clock, random } = parts;
     this.#parts = parts;
     this.boot = random.hex(6);
@@ -81,12 +81,12 @@ export class DirectoryFence implements LineageCheck {
   /**
    * Announces this process, then records its run.
    * @param roundMs - the wait after each announcement; undefined skips the announcements
-   * @param done - called once unless the fence is killed first, with the reason if the node must not start
+   * @param done - called once unless the check is killed first, with the reason if the node must not start
    */
   start(roundMs: number | undefined, done: (rejection?: string) => void): void {
     const { engine, identity } = this.#parts;
     this.onFatal({ halt: () => {}, report: (error) => done(error.message) });
-    const witness = readOutdatedMark(engine, identity);
+    const witness = readOutdatedBy(engine, identity);
     if (witness !== undefined) this.#fail(new Error(outdatedText(identity, witness)));
     else if (roundMs === undefined) this.#record(done);
     else this.#announce(announceRounds, roundMs, () => this.#record(done));
@@ -143,7 +143,7 @@ export class DirectoryFence implements LineageCheck {
       return;
     }
     const message = { kind: "announce", boot: this.boot, sequence: this.history.latest.sequence } as const;
-    const isSent = this.#notices.broadcast(encodeFenceMessage(identity.clusterId, message));
+    const isSent = this.#notices.broadcast(encodeLineageMessage(identity.clusterId, message));
     // Peers that restarted while this node was down are verified now, so that their first packets are not dropped.
     for (const peer of this.#witnesses.peers()) this.#challenge(peer);
     this.#cancelRound = clock.after(roundMs, () => {
@@ -168,7 +168,7 @@ export class DirectoryFence implements LineageCheck {
   }
 
   #receive(from: Address, body: Uint8Array): void {
-    const message = decodeFenceMessage(this.#parts.identity.clusterId, body);
+    const message = decodeLineageMessage(this.#parts.identity.clusterId, body);
     if (message === undefined || this.#state === "closed" || nodeOf(from) === undefined) return;
     if (from === this.#self) this.#receiveFromOwnAddress(message);
     else if (message.kind === "announce") this.#challenge(from);
@@ -176,7 +176,7 @@ export class DirectoryFence implements LineageCheck {
     else if (message.kind === "confirm") this.#onConfirm(from, message.witnessed, message.latest);
   }
 
-  #receiveFromOwnAddress(message: FenceMessage): void {
+  #receiveFromOwnAddress(message: LineageMessage): void {
     if (message.kind === "announce" && message.boot !== this.boot) {
       // Of two copies that start together, the one with more writes wins, and then the one with the lower boot id.
       const lead = this.history.latest.sequence - message.sequence;
@@ -221,15 +221,15 @@ export class DirectoryFence implements LineageCheck {
     if (latest.boot !== witnessed.boot) this.#witnesses.set(from, latest);
   }
 
-  #send(to: Address, message: FenceMessage): void {
-    this.#notices.send(to, encodeFenceMessage(this.#parts.identity.clusterId, message));
+  #send(to: Address, message: LineageMessage): void {
+    this.#notices.send(to, encodeLineageMessage(this.#parts.identity.clusterId, message));
   }
 
   #failOutdated(witness: Address, text: string = outdatedText(this.#parts.identity, witness)): void {
     this.#close();
     this.#fatal?.halt();
     const { engine, identity } = this.#parts;
-    writeOutdatedMark(engine, identity, witness, () => this.#fatal?.report(new Error(text)));
+    writeOutdatedBy(engine, identity, witness, () => this.#fatal?.report(new Error(text)));
   }
 
   #fail(error: Error): void {
