@@ -2,7 +2,7 @@ import { align, pageOf, readFileName, readRecordHeader, recordHeaderBytes } from
 import type { MemoryDisk } from "#storage/testing";
 
 /**
- * Simulates a lost sector: corrupts the last journal record that a later record marks as synced. A node must refuse to
+ * Simulates a lost sector: corrupts the last journal record that a later sync point covers. A node must refuse to
  * start from such a journal (R7).
  * @returns false if there is no such record
  */
@@ -19,8 +19,8 @@ export function damageJournal({ folder }: MemoryDisk): boolean {
       head !== undefined;
       head = readRecordHeader(page, at, id)
     ) {
-      // The mark in a file's first record refers to the previous file.
-      if (at > 0) synced = head.mark;
+      // The sync point in a file's first record refers to the previous file.
+      if (at > 0) synced = head.syncPoint;
       records.push(at);
       at = align(at + recordHeaderBytes + head.contentBytes);
     }

@@ -48,8 +48,8 @@ const roundsMax = 3;
  * disk is slow and that round has been in flight for longer than this.
  */
 const roundsApartMs = 1;
-/** After this much idle time, an empty record is written whose mark shows that the last record was synced (R7). */
-const markAfterMs = 1000;
+/** After this idle time, an empty record is written whose sync point covers the last record (R7). */
+const syncPointAfterMs = 1000;
 
 /**
  * A write-ahead log with pipelined group commit. Rows are appended to the open record at `head` in the in-memory tail.
@@ -79,9 +79,9 @@ export class Journal {
   #isStartingRounds = false;
   #durable: number;
   #state: "open" | "failed" | "closed" = "open";
-  /** True if the last record has rows and no later record marks it as synced. */
-  #unmarked = false;
-  #markTimer: Cancel | undefined;
+  /** True if the last record has rows and no later sync point covers it. */
+  #needsSyncPoint = false;
+  #syncPointTimer: Cancel | undefined;
 
   #syncs = 0;
 
@@ -202,7 +202,7 @@ export class Journal {
   close(done: () => void): void {
     this.#state = "closed";
     this.#supply.stop();
-    this.#markTimer?.();
+    this.#syncPointTimer?.();
     this.#roundTimer?.();
     this.#options.files.close(done);
   }
@@ -242,7 +242,7 @@ export class Journal {
     const chunk = this.tail.at(begin);
     writeRecordHeader(chunk, begin - chunk.start, live.id, {
       contentBytes,
-      mark: at === 0 ? this.#endBefore(live) : Math.max(0, this.#durable - live.start),
+      syncPoint: at === 0 ? this.#endBefore(live) : Math.max(0, this.#durable - live.start),
       oldest: this.#live[0]?.id.number ?? live.id.number,
       settled: this.#settled,
     });
@@ -251,7 +251,7 @@ export class Journal {
     this.#lastRoundMs = this.#options.clock.nowMs();
     this.#begin = align(end);
     this.#head = this.#begin;
-    this.#unmarked = contentBytes > 0;
+    this.#needsSyncPoint = contentBytes > 0;
     const synced = (error?: Error): void => {
       if (error !== undefined) return this.#fail(error);
       if (this.#state !== "open") return;
@@ -262,7 +262,7 @@ export class Journal {
       while (this.#durable > (this.#retired[0]?.from ?? this.#durable)) {
         for (const { free } of this.#retired.splice(0, 1)) this.#supply.add(free);
       }
-      this.#markLater();
+      this.#writeSyncPointLater();
       onDurable();
       this.#startRounds();
     };
@@ -299,11 +299,11 @@ export class Journal {
     return before === undefined || before === live ? 0 : (before.end ?? 0) - before.start;
   }
 
-  #markLater(): void {
-    if (!this.#unmarked || this.#markTimer !== undefined) return;
-    this.#markTimer = this.#options.clock.after(markAfterMs, () => {
-      this.#markTimer = undefined;
-      if (this.#unmarked && this.#rounds.length === 0) this.flush();
+  #writeSyncPointLater(): void {
+    if (!this.#needsSyncPoint || this.#syncPointTimer !== undefined) return;
+    this.#syncPointTimer = this.#options.clock.after(syncPointAfterMs, () => {
+      this.#syncPointTimer = undefined;
+      if (this.#needsSyncPoint && this.#rounds.length === 0) this.flush();
     });
   }
 
@@ -311,7 +311,7 @@ export class Journal {
     if (this.#state !== "open") return;
     this.#state = "failed";
     this.#supply.stop();
-    this.#markTimer?.();
+    this.#syncPointTimer?.();
     this.#roundTimer?.();
     this.#options.onError(error);
   }

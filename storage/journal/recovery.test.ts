@@ -125,7 +125,7 @@ describe("a journal of several files", () => {
       const found = outcome(withFile(files, newest, (content) => flipped(content, at)));
       outcomes.set(found, (outcomes.get(found) ?? 0) + 1);
     }
-    // No record marks the last one as synced, and the padding between records holds no data.
+    // No sync point covers the last record, and the padding between records holds no data.
     expect([...outcomes.keys()].sort()).toEqual([puts - 1, puts, "truncated_recovery"]);
     expect(outcomes.get(puts - 1)).toBeLessThan(100);
   });
