@@ -1,3 +1,4 @@
+import { invariant } from "#runtime";
 import type { Done } from "./engine.ts";
 import { StorageError } from "./errors.ts";
 
@@ -19,9 +20,13 @@ export class WriteCallbacks {
 
   /**
    * Adds the next write. One that needs no sync completes at once, unless an earlier write is still waiting.
-   * @param at - the write's position; it must not decrease
+   * @param at - the write's position
    */
   add(at: number, sync: boolean, done: Done): void {
+    invariant(
+      at >= (this.#waiting.at(-1)?.at ?? at),
+      "writes complete in the order of their positions (R14)",
+    );
     if (sync || this.#waiting.length > 0) this.#waiting.push({ at, sync, done });
     else done();
   }

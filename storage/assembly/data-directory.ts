@@ -1,6 +1,7 @@
 import { existsSync } from "node:fs";
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { promisify } from "node:util";
 import { cryptoRandom } from "#runtime";
 import { rowCacheSize } from "../cache/cached-engine.ts";
 import { makeDirectory, replaceFile, spaceOf, syncPath } from "../disk/file-system.ts";
@@ -96,11 +97,7 @@ async function recordFormat(dir: string): Promise<void> {
 }
 
 function sync(engine: Engine): Promise<void> {
-  return new Promise((resolve, reject) => {
-    engine.write(engine.batch(), { sync: true }, (error) =>
-      error === undefined ? resolve() : reject(error),
-    );
-  });
+  return promisify(engine.write.bind(engine))(engine.batch(), { sync: true });
 }
 
 /** Distinguishes a deleted journal, which is data loss, from one that never existed and must be created (R7). */

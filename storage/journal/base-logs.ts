@@ -1,4 +1,5 @@
 import { keyAfter } from "#proto";
+import { invariant } from "#runtime";
 import type { Engine } from "../engine.ts";
 import { LogRows, readLogKey, writeLogKey } from "./log-rows.ts";
 
@@ -17,7 +18,8 @@ export function logsInBase(base: Engine): LogRows {
       continue;
     }
     const end = writeLogKey({ log: from.log + 1, counter: 0 });
-    const last = base.scan({ family: "raft", start: key, end }, { limit: 1, reverse: true }).rows[0] ?? key;
+    const [last] = base.scan({ family: "raft", start: key, end }, { limit: 1, reverse: true }).rows;
+    invariant(last !== undefined, "a range contains the row at its start");
     logs.markInBase(from);
     // Another key with the same prefix may follow the entries. The last index is then unknown, so assume the maximum.
     logs.markInBase(readLogKey(last, 0, last.length) ?? { log: from.log, counter: Number.MAX_SAFE_INTEGER });

@@ -78,7 +78,7 @@ export class FileSupply {
     const ready = (file: JournalFile | undefined, error?: Error): void => {
       this.#prepareFailed = file === undefined;
       if (file !== undefined) this.#next = { id, file };
-      else if (this.#isNeeded) this.#user.onError(error ?? new Error("cannot create a journal file"));
+      if (error !== undefined && this.#isNeeded) this.#user.onError(error);
       this.#end();
     };
     this.#filesStarted += 1;

@@ -1,4 +1,5 @@
-import type { Cancel, Clock, Random } from "#runtime";
+import { type Cancel, type Clock, invariant, type Random } from "#runtime";
+import type { Done } from "../engine.ts";
 import type { JournalLimits } from "../limits/journal.ts";
 import { FileSupply, type FreeFile } from "./file-supply.ts";
 import type { JournalFile, JournalFiles } from "./files.ts";
@@ -24,7 +25,7 @@ export interface Recovered {
   readonly settled: number;
 }
 
-export interface JournalOptions {
+interface JournalOptions {
   readonly files: JournalFiles;
   readonly clock: Clock;
   readonly random: Random;
@@ -38,6 +39,8 @@ export interface JournalOptions {
 /** One group commit: a record that is being written and then synced. */
 interface Round {
   readonly end: number;
+  /** The oldest needed file, according to the record. */
+  readonly oldest: number;
   done: boolean;
 }
 
@@ -61,8 +64,8 @@ export class Journal {
   readonly #options: JournalOptions;
   readonly #live: LiveFile[];
   readonly #supply: FileSupply;
-  /** Retired files that cannot be reused yet. The first record that declares a file obsolete starts at `from`. */
-  readonly #retired: { readonly free: FreeFile; readonly from: number }[] = [];
+  /** Retired files that cannot be reused yet. The record at `from` is the first to declare one obsolete. */
+  readonly #retired: (LiveFile & { readonly from: number })[] = [];
   /** The file being written, which is the last live one. Undefined until the first record after opening. */
   #current: LiveFile | undefined;
   /** The next record starts a new file, although the current one has space. */
@@ -89,7 +92,7 @@ export class Journal {
     this.#options = options;
     this.#live = live;
     this.#supply = new FileSupply(options, free, {
-      nextNumber: () => (live.at(-1)?.id.number ?? 0) + 1,
+      nextNumber: () => this.newestNumber + 1,
       onPrepared: () => this.#startRounds(),
       onError: (error) => this.#fail(error),
     });
@@ -132,6 +135,11 @@ export class Journal {
     return this.#live;
   }
 
+  /** The number of the newest file that has records, or 0. */
+  get newestNumber(): number {
+    return this.#live.at(-1)?.id.number ?? 0;
+  }
+
   /** Whether every requested flush has completed. */
   get isIdle(): boolean {
     return this.#rounds.length === 0 && this.#flushTo <= this.#begin;
@@ -151,6 +159,7 @@ export class Journal {
   }
 
   advance(bytes: number): void {
+    invariant(this.#head > this.#durable, "a new row is durable only after a later sync (R2)");
     this.#head += bytes;
   }
 
@@ -164,7 +173,7 @@ export class Journal {
   /** Reads up to `length` bytes at `position` from a file, for rows that are no longer in the tail. */
   read(position: number, length: number): Uint8Array {
     const live = this.#live.findLast((file) => file.start <= position);
-    if (live === undefined) return new Uint8Array(0);
+    invariant(live !== undefined, "a file is retired only after its last row has left the memtable");
     // Beyond this point the file holds stale content from its previous use, or nothing.
     const end = Math.min(live.end ?? this.#durable, this.#durable, position + length);
     return live.file.read(position - live.start, end - position);
@@ -172,14 +181,17 @@ export class Journal {
 
   /** Lets a replay skip the ordinary rows of all files numbered below `before`. */
   settle(before: number): void {
+    const areComplete = this.#live.every(({ id, end }) => id.number >= before || end !== undefined);
+    invariant(before > this.#settled && areComplete, "files are settled in order, after their last record");
     this.#settled = before;
   }
 
   /** Retires the oldest file. It is reused only after a record that declares it obsolete is durable. */
   retireOldest(): void {
     const oldest = this.#live.shift();
-    if (oldest === undefined) return;
-    this.#retired.push({ free: { name: fileName(oldest.id), file: oldest.file }, from: this.#begin });
+    invariant(oldest !== undefined && this.#live.length > 0, "the newest file is never retired");
+    invariant(oldest.id.number < this.#settled, "a file is retired only after the base has synced its rows");
+    this.#retired.push({ ...oldest, from: this.#begin });
   }
 
   /**
@@ -189,7 +201,7 @@ export class Journal {
   startSmallFile(done: (number: number) => void): void {
     this.#supply.prepareSmall((isReady) => {
       this.#endsEarly ||= isReady;
-      done((this.#live.at(-1)?.id.number ?? 0) + (isReady ? 1 : 0));
+      done(this.newestNumber + (isReady ? 1 : 0));
     });
   }
 
@@ -200,10 +212,7 @@ export class Journal {
 
   /** Closes the journal. No I/O is in flight when `done` runs. */
   close(done: () => void): void {
-    this.#state = "closed";
-    this.#supply.stop();
-    this.#syncPointTimer?.();
-    this.#roundTimer?.();
+    this.#stop("closed");
     this.#options.files.close(done);
   }
 
@@ -235,41 +244,48 @@ export class Journal {
 
   /** Seals the open record, then writes and syncs it as a new round. */
   #writeRound(live: LiveFile): void {
-    const { onDurable } = this.#options;
     const [begin, end] = [this.#begin, this.#head];
+    const previousEnd = this.#rounds.at(-1)?.end ?? this.#durable;
+    invariant(begin === align(previousEnd), "records follow each other without a gap (R14)");
     const at = begin - live.start;
+    invariant(at > 0 || begin === this.#durable, "a file starts only after the previous one is synced (R7)");
     const contentBytes = end - begin - recordHeaderBytes;
     const chunk = this.tail.at(begin);
-    writeRecordHeader(chunk, begin - chunk.start, live.id, {
-      contentBytes,
-      syncPoint: at === 0 ? this.#endBefore(live) : Math.max(0, this.#durable - live.start),
-      oldest: this.#live[0]?.id.number ?? live.id.number,
-      settled: this.#settled,
-    });
-    const round: Round = { end, done: false };
+    const round: Round = { end, oldest: (this.#live[0] as LiveFile).id.number, done: false };
+    // The previous file, if there is one, ends where this one starts.
+    const syncPoint = this.#durable - (at > 0 ? live.start : (this.#live.at(-2)?.start ?? begin));
+    const header = { contentBytes, syncPoint, oldest: round.oldest, settled: this.#settled };
+    writeRecordHeader(chunk, begin - chunk.start, live.id, header);
     this.#rounds.push(round);
     this.#lastRoundMs = this.#options.clock.nowMs();
     this.#begin = align(end);
     this.#head = this.#begin;
     this.#needsSyncPoint = contentBytes > 0;
-    const synced = (error?: Error): void => {
-      if (error !== undefined) return this.#fail(error);
-      if (this.#state !== "open") return;
-      round.done = true;
-      this.#syncs += 1;
-      if (this.#rounds[0] !== round) return;
-      while (this.#rounds[0]?.done === true) this.#durable = align(this.#rounds.shift()?.end ?? 0);
-      while (this.#durable > (this.#retired[0]?.from ?? this.#durable)) {
-        for (const { free } of this.#retired.splice(0, 1)) this.#supply.add(free);
-      }
-      this.#writeSyncPointLater();
-      onDurable();
-      this.#startRounds();
-    };
+    const synced: Done = (error) => (error === undefined ? this.#onSynced(round) : this.#fail(error));
     const record = chunk.bytes.subarray(begin - chunk.start, end - chunk.start);
     live.file.write(record, at, (error) =>
       error === undefined ? live.file.sync(synced) : this.#fail(error),
     );
+  }
+
+  /** Syncs may complete in any order, but `durable` advances only over a prefix of the rounds. */
+  #onSynced(round: Round): void {
+    if (this.#state !== "open") return;
+    invariant(!round.done && round.end > this.#durable, "a record is durable only after its own sync (R2)");
+    round.done = true;
+    this.#syncs += 1;
+    if (this.#rounds[0] !== round) return;
+    let last = round;
+    while (this.#rounds[0]?.done === true) last = this.#rounds.shift() as Round;
+    this.#durable = align(last.end);
+    while (this.#durable > (this.#retired[0]?.from ?? this.#durable)) {
+      const { id, file } = this.#retired.shift() as LiveFile;
+      invariant(id.number < last.oldest, "a file is reused only after a durable record declares it obsolete");
+      this.#supply.add({ name: fileName(id), file });
+    }
+    this.#writeSyncPointLater();
+    this.#options.onDurable();
+    this.#startRounds();
   }
 
   /** Returns the file for a record, or undefined if none is ready yet. `#startRounds` runs again when that changes. */
@@ -277,7 +293,7 @@ export class Journal {
     const current = this.#current;
     if (current !== undefined && !this.#endsEarly) {
       const at = begin - current.start;
-      if (at === 0 || at + bytes <= current.file.bytes) {
+      if (at + bytes <= current.file.bytes) {
         if (at + bytes > current.file.bytes / 2) this.#supply.prepare();
         return current;
       }
@@ -286,17 +302,12 @@ export class Journal {
     if (this.#rounds.length > 0) return undefined;
     const next = this.#supply.take();
     if (next === undefined) return undefined;
+    invariant(next.id.number === this.newestNumber + 1, "a gap in the file numbers means data loss (R7)");
     this.#endsEarly = false;
     if (current !== undefined) current.end = this.#durable;
     this.#current = { ...next, start: begin, end: undefined };
     this.#live.push(this.#current);
     return this.#current;
-  }
-
-  /** The offset at which the records of the previous file end. */
-  #endBefore(live: LiveFile): number {
-    const before = this.#live.at(this.#live.indexOf(live) - 1);
-    return before === undefined || before === live ? 0 : (before.end ?? 0) - before.start;
   }
 
   #writeSyncPointLater(): void {
@@ -309,10 +320,14 @@ export class Journal {
 
   #fail(error: Error): void {
     if (this.#state !== "open") return;
-    this.#state = "failed";
+    this.#stop("failed");
+    this.#options.onError(error);
+  }
+
+  #stop(state: "failed" | "closed"): void {
+    this.#state = state;
     this.#supply.stop();
     this.#syncPointTimer?.();
     this.#roundTimer?.();
-    this.#options.onError(error);
   }
 }

@@ -1,4 +1,4 @@
-import { invariant } from "#runtime";
+import { StorageError } from "../errors.ts";
 import type { Journal } from "./journal.ts";
 import { type Page, pageOf } from "./records.ts";
 import { keyBytesAt, rowEnd, rowHeaderBytes } from "./rows.ts";
@@ -7,7 +7,7 @@ import { keyBytesAt, rowEnd, rowHeaderBytes } from "./rows.ts";
 const windowBytes = 16 * 1024;
 
 /** A row within a page. */
-export interface Found {
+interface Found {
   readonly page: Page;
   readonly at: number;
 }
@@ -28,8 +28,10 @@ export class RowReader {
     const chunk = this.#journal.tail.find(position);
     if (chunk !== undefined) return { page: chunk, at: position - chunk.start };
     if (!this.#holds(position)) this.#load(position, windowBytes);
-    if (!this.#holds(position)) this.#load(position, rowEnd(this.#window, 0));
-    invariant(this.#holds(position), "a journal file lacks a row that was written to it");
+    const hasHeader = this.#window.bytes.length >= rowHeaderBytes;
+    if (!this.#holds(position) && hasHeader) this.#load(position, rowEnd(this.#window, 0));
+    if (!this.#holds(position))
+      throw new StorageError("read_failed", "a journal file is truncated or damaged");
     return { page: this.#window, at: position - this.#start };
   }
 
@@ -52,7 +54,7 @@ export class RowReader {
 }
 
 /** Copies bytes out of a page that may be reused. */
-export function copy(bytes: Uint8Array, from: number, to: number): Uint8Array {
+function copy(bytes: Uint8Array, from: number, to: number): Uint8Array {
   const copied = Buffer.allocUnsafe(to - from);
   copied.set(bytes.subarray(from, to));
   return copied;

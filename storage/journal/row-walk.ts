@@ -80,8 +80,9 @@ export class RowWalk {
  * are reused.
  */
 export function fillBatch(batch: Batch, { chunk, rows }: Slice): Batch {
-  const first = rows[0] ?? 0;
-  const copied = Buffer.from(chunk.bytes.subarray(first, rowEnd(chunk, rows.at(-1) ?? first)));
+  const [first, last] = [rows[0], rows.at(-1)];
+  if (first === undefined || last === undefined) return batch;
+  const copied = Buffer.from(chunk.bytes.subarray(first, rowEnd(chunk, last)));
   for (const at of rows) {
     const kind = kindAt(chunk, at);
     const keyAt = at - first + rowHeaderBytes;

@@ -51,15 +51,14 @@ export class SortedRows {
     const left = Math.max(0, this.#credit - sortCostSlots * (table.writes - this.#writes));
     this.#credit = Math.min(left, 2 * buildCost) + table.capacity;
     this.#writes = table.writes;
-    let added = table.takeWritten();
-    if (added === undefined || (this.#index?.size ?? 0) > 2 * table.size + surplusKeysMax)
-      this.#index = undefined;
-    if (this.#index === undefined) {
-      if (left === 0 || left < buildCost) return undefined;
-      this.#index = new SortedMap(() => 0);
-      added = table.all();
-    }
-    for (const position of added ?? []) this.#add(this.#index, position);
+    const old = this.#index;
+    const written = table.takeWritten();
+    const isUsable =
+      old !== undefined && written !== undefined && old.size <= 2 * table.size + surplusKeysMax;
+    this.#index = undefined;
+    if (!isUsable && (left === 0 || left < buildCost)) return undefined;
+    this.#index = isUsable ? old : new SortedMap(() => 0);
+    for (const position of isUsable ? written : table.all()) this.#add(this.#index, position);
     table.noteWritten(this.#credit / sortCostSlots);
     return this.#index;
   }

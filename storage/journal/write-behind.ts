@@ -1,4 +1,4 @@
-import type { Cancel, Clock } from "#runtime";
+import { type Cancel, type Clock, invariant } from "#runtime";
 import type { Batch, Engine } from "../engine.ts";
 import type { JournalLimits } from "../limits/journal.ts";
 import type { Journal } from "./journal.ts";
@@ -17,7 +17,7 @@ const goalEntries = 1024;
 const goalBytesMax = 2 ** 20;
 
 /** A request to write rows to the base without the usual lag. */
-export interface Goal {
+interface Goal {
   /** Whether state rows are included. */
   readonly withStates: boolean;
   /** Files numbered below this are retired. Needs `withStates`. */
@@ -133,7 +133,9 @@ export class WriteBehind {
     if (goal === undefined) return false;
     if ((goal.withStates ? this.#inBaseTo : this.#rows.position) < goal.position) return false;
     const { live, awaitsRecord } = this.#journal;
-    return goal.retireBefore === 0 || (!awaitsRecord && (live[0]?.id.number ?? 0) >= goal.retireBefore);
+    return (
+      goal.retireBefore === 0 || (!awaitsRecord && live.every(({ id }) => id.number >= goal.retireBefore))
+    );
   }
 
   /** Every ordinary row before this position is in the base or superseded. */
@@ -149,8 +151,8 @@ export class WriteBehind {
     const limit = walk.position + 2 * newBytes + sliceBytes;
     while (!this.#stopped && walk.position < limit && upTo - walk.position >= bytesMin) {
       const slice = walk.take(Math.min(upTo, walk.position + sliceBytes));
-      const rejection =
-        slice.rows.length === 0 ? undefined : this.#write(fillBatch(this.#base.batch(), slice));
+      invariant(walk.position <= this.#journal.durable, "only synced rows reach the base (R14)");
+      const rejection = this.#write(fillBatch(this.#base.batch(), slice));
       if (rejection === undefined) continue;
       walk.putBack(slice);
       this.#fail(rejection);
@@ -163,14 +165,15 @@ export class WriteBehind {
     const { live } = journal;
     const passed = live.findLast(({ end }) => end !== undefined && end <= this.#inBaseTo);
     const oldest = live[0];
-    if (passed === undefined || oldest === undefined) return;
+    if (passed === undefined || oldest?.end === undefined) return;
     if (passed.id.number >= journal.settled) {
       this.#whenSynced(() => journal.settle(passed.id.number + 1));
       return;
     }
     const bytes = live.reduce((sum, { file }) => sum + file.bytes, 0);
-    if (bytes > this.#bytesMax(bytes) || oldest.id.number < (this.#goals[0]?.retireBefore ?? 0))
-      this.#moving = this.#memtable.logs.before(oldest.end ?? 0);
+    const isDue = bytes > this.#bytesMax(bytes) || oldest.id.number < (this.#goals[0]?.retireBefore ?? 0);
+    // The newest file stays, because the number of the next one follows from it.
+    if (isDue && live.length > 1) this.#moving = this.#memtable.logs.before(oldest.end);
   }
 
   /**
@@ -179,7 +182,7 @@ export class WriteBehind {
    */
   #bytesMax(bytes: number): number {
     const { journalBytes, fileBytes } = this.#limits;
-    const file = this.#journal.live.at(-1)?.id.number ?? 0;
+    const file = this.#journal.newestNumber;
     if (file !== this.#cap.file) {
       const canGrow = this.#base.diskSpace().freeBytes >= journalBytes - bytes + fileBytes;
       this.#cap = { bytes: canGrow ? journalBytes : fileBytes, file };
@@ -208,6 +211,7 @@ export class WriteBehind {
       }
       const row = next.value;
       if (logs.find(row) !== row.position) continue;
+      invariant(row.position < this.#journal.durable, "only synced log entries reach the base (R14)");
       batch.put("raft", writeLogKey(row), reader.value(row.position));
       logs.markInBase(row);
       moved.push(row);
@@ -222,6 +226,7 @@ export class WriteBehind {
 
   /** Syncs the base, then calls `run`. */
   #whenSynced(run: () => void): void {
+    invariant(!this.#syncing, "one sync of the base at a time decides what is settled or retired");
     this.#syncing = true;
     this.#base.write(this.#base.batch(), { sync: true }, (error) => {
       this.#syncing = false;

@@ -177,7 +177,6 @@ export class ReclaimingEngine extends EngineWrapper {
   }
 
   #save(state: FamilyState): void {
-    if (this.#stopped) return;
     const batch = this.inner.batch();
     this.#addRow(batch, state);
     if (batch.size > 0) this.#writeToBase(batch, { sync: false }, (error) => error && this.#stop());

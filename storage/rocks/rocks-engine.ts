@@ -285,8 +285,8 @@ export class RocksEngine implements Engine {
         const { rows, finished } = samples.read(iterator, 1024, Number.POSITIVE_INFINITY);
         for (let at = 0; at < rows.length; at += 2) {
           const key = rows[at] as Buffer;
-          const family = families[key[0] ?? -1];
-          invariant(family !== undefined, "a size sample names an unknown column family");
+          const family = families[key.readUInt8()];
+          if (family === undefined) throw new Error("a size sample names an unknown column family");
           const bytes = (rows[at + 1] as Buffer).readUInt32BE();
           const change = this.#samples.change(family, key.subarray(1), bytes);
           if (change === "none" && this.#surplusSamples.length < surplusSamplesMax)
