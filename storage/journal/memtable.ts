@@ -6,7 +6,7 @@ import { type LogRows, readLogKey, writeLogKey } from "./log-rows.ts";
 import type { Page } from "./records.ts";
 import { RowReader } from "./row-reader.ts";
 import { RowTable } from "./row-table.ts";
-import { familyCode, familyOf, isDeletion, keyBytesAt, kindAt, rowHeaderBytes } from "./rows.ts";
+import { familyCode, familyOf, isDeletion, keyBytesAt, keyTextAt, kindAt, rowHeaderBytes } from "./rows.ts";
 import { SortedRows } from "./sorted-rows.ts";
 import { isStateKey, mayHaveStates } from "./state-keys.ts";
 
@@ -104,9 +104,7 @@ export class Memtable {
   #changesIn(rows: SortedRows, range: Range): Change[] {
     return rows.positions(range).map((position) => {
       const { page, at } = this.reader.find(position);
-      const keyAt = at + rowHeaderBytes;
-      const text = page.bytes.toString("latin1", keyAt, keyAt + keyBytesAt(page, at));
-      return new StoredChange(text, () => this.#value(position));
+      return new StoredChange(keyTextAt(page, at), () => this.#value(position));
     });
   }
 

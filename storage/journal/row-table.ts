@@ -55,9 +55,8 @@ export class RowTable {
     const chunk = this.#tail.find(position);
     if (chunk === undefined) return false;
     const at = position - chunk.start;
-    const [keyAt, length] = [at + rowHeaderBytes, keyBytesAt(chunk, at)];
-    const hash = this.hash(kindAt(chunk, at), chunk.bytes, keyAt, length);
-    return this.find(hash, chunk.bytes, keyAt, length) === position;
+    const hash = this.hashOfRow(chunk, at);
+    return this.find(hash, chunk.bytes, at + rowHeaderBytes, keyBytesAt(chunk, at)) === position;
   }
 
   /** Returns the positions of all rows, unordered. */
@@ -73,6 +72,10 @@ export class RowTable {
     const hash = hashOfKey(bytes, at, length, this.#basis);
     // The low two bits hold the family, so equal keys of different families differ without reading their rows.
     return (hash & ~3) | (kind & 3);
+  }
+
+  hashOfRow(page: Page, at: number): number {
+    return this.hash(kindAt(page, at), page.bytes, at + rowHeaderBytes, keyBytesAt(page, at));
   }
 
   /** Returns the position of the row whose key is the `length` bytes at `at`, or 0 if there is none. */

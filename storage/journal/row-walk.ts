@@ -7,7 +7,7 @@ import { familyOf, isDeletion, keyBytesAt, kindAt, rowEnd, rowHeaderBytes } from
 import type { Chunk, Tail } from "./tail.ts";
 
 /** Rows that were removed from their table, as ascending offsets in one chunk. */
-export interface Slice {
+interface Slice {
   readonly chunk: Chunk;
   readonly rows: readonly number[];
 }
@@ -55,7 +55,7 @@ export class RowWalk {
 
   /** Restores rows that the base rejected. Reads continue after a write error and could not find them elsewhere. */
   putBack({ chunk, rows }: Slice): void {
-    for (const at of rows) this.#table.set(this.#hashOf(chunk, at), chunk, at, chunk.start + at);
+    for (const at of rows) this.#table.set(this.#table.hashOfRow(chunk, at), chunk, at, chunk.start + at);
   }
 
   /** Returns false for a row of another table, a log entry, or a superseded row. */
@@ -67,11 +67,7 @@ export class RowWalk {
     if (this.#memtable.tableOf(family, chunk.bytes, keyAt, length) !== this.#table) return false;
     if (family === "raft" && !isDeletion(kind) && readLogKey(chunk.bytes, keyAt, length) !== undefined)
       return false;
-    return this.#table.delete(this.#hashOf(chunk, at), chunk.start + at);
-  }
-
-  #hashOf(chunk: Chunk, at: number): number {
-    return this.#table.hash(kindAt(chunk, at), chunk.bytes, at + rowHeaderBytes, keyBytesAt(chunk, at));
+    return this.#table.delete(this.#table.hashOfRow(chunk, at), chunk.start + at);
   }
 }
 

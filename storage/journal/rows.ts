@@ -58,6 +58,11 @@ export function keyBytesAt({ view }: Page, at: number): number {
   return view.getUint32(at, true) & keyBytesMax;
 }
 
+/** The row's key, as `keyText` returns it. */
+export function keyTextAt(page: Page, at: number): string {
+  return page.bytes.toString("latin1", at + rowHeaderBytes, at + rowHeaderBytes + keyBytesAt(page, at));
+}
+
 function valueBytesAt({ view }: Page, at: number): number {
   return view.getUint32(at + 4, true);
 }

@@ -2,7 +2,7 @@ import type { Range } from "../engine.ts";
 import { keyText } from "../rows/key-text.ts";
 import { SortedMap } from "../rows/sorted-map.ts";
 import type { RowTable } from "./row-table.ts";
-import { familyCode, familyOf, keyBytesAt, kindAt, rowHeaderBytes } from "./rows.ts";
+import { familyCode, familyOf, keyTextAt, kindAt } from "./rows.ts";
 import type { Tail } from "./tail.ts";
 
 /** Sorting one row costs about as much as visiting this many slots of the hash table. */
@@ -67,11 +67,6 @@ export class SortedRows {
     const chunk = this.#tail.find(position);
     if (chunk === undefined) return;
     const at = position - chunk.start;
-    const key = chunk.bytes.toString(
-      "latin1",
-      at + rowHeaderBytes,
-      at + rowHeaderBytes + keyBytesAt(chunk, at),
-    );
-    index.set(String.fromCharCode(familyCode(familyOf(kindAt(chunk, at)))) + key, position);
+    index.set(String.fromCharCode(familyCode(familyOf(kindAt(chunk, at)))) + keyTextAt(chunk, at), position);
   }
 }

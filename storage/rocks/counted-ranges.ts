@@ -1,19 +1,16 @@
 import type { Engine, Family, Range } from "../engine.ts";
 import { type CountedSize, countedBytesMax, countedRowsMax } from "../rows/counted-size.ts";
-import { keyBytes, keyText } from "../rows/key-text.ts";
+import { keyText } from "../rows/key-text.ts";
+import { firstEndingAfter, rangeOf, type Span, spanOf } from "../rows/spans.ts";
 
 /** A span that outgrows this is dropped: it has enough samples by then to be estimated. */
 const spanRowsMax = 4 * countedRowsMax;
 /** Limit of rows over all spans. Each row is a string that every full garbage collection visits. */
 const rowsMax = 65_536;
 const spansMax = 16_384;
-/** Sorts after every key text, whose characters are bytes. */
-const openEnd = "\u0100";
 
-/** The range [start, end) in key texts, with the size of every row in it. */
-interface Span {
-  readonly start: string;
-  readonly end: string;
+/** A span with the size of every row in it. */
+interface CountedSpan extends Span {
   readonly rows: Map<string, number>;
 }
 
@@ -26,7 +23,7 @@ export class CountedRanges {
   readonly #engine: Pick<Engine, "scan">;
   readonly #family: Family;
   /** Disjoint, in key order. */
-  #spans: Span[] = [];
+  #spans: CountedSpan[] = [];
   #rows = 0;
 
   constructor(engine: Pick<Engine, "scan">, family: Family) {
@@ -35,8 +32,8 @@ export class CountedRanges {
   }
 
   /** Like `countedSize`, but it may count beyond the limits if that needs no scan. */
-  count(range: Omit<Range, "family">): CountedSize {
-    const [start, end] = [keyText(range.start), range.end === undefined ? openEnd : keyText(range.end)];
+  count(range: Range): CountedSize {
+    const { start, end } = spanOf(range);
     let [bytes, keys] = [0, 0];
     for (let from = start; from < end; ) {
       if (keys >= countedRowsMax || bytes >= countedBytesMax) return { bytes, keys, finished: false };
@@ -58,7 +55,7 @@ export class CountedRanges {
   change(key: Uint8Array, bytes: number | undefined): void {
     if (this.#spans.length === 0) return;
     const text = keyText(key);
-    const at = this.#firstEndingAfter(text);
+    const at = firstEndingAfter(this.#spans, text);
     const span = this.#spans[at];
     if (span === undefined || span.start > text) return;
     const { rows } = span;
@@ -70,8 +67,8 @@ export class CountedRanges {
   }
 
   /** The span that contains `from`. A missing one is read, up to `end` or the next span. */
-  #spanAt(from: string, end: string): Span {
-    const at = this.#firstEndingAfter(from);
+  #spanAt(from: string, end: string): CountedSpan {
+    const at = firstEndingAfter(this.#spans, from);
     const next = this.#spans[at];
     if (next !== undefined && next.start <= from) return next;
     const span = this.#read(from, next !== undefined && next.start < end ? next.start : end);
@@ -85,12 +82,8 @@ export class CountedRanges {
     return span;
   }
 
-  #read(start: string, end: string): Span {
-    const range = {
-      family: this.#family,
-      start: keyBytes(start),
-      ...(end !== openEnd && { end: keyBytes(end) }),
-    };
+  #read(start: string, end: string): CountedSpan {
+    const range = rangeOf(this.#family, { start, end });
     const found = this.#engine.scan(range, { limit: countedRowsMax, maxBytes: countedBytesMax });
     const rows = new Map<string, number>();
     let last = start;
@@ -99,15 +92,5 @@ export class CountedRanges {
       rows.set(last, last.length + (found.rows[i + 1] as Uint8Array).length);
     }
     return { start, end: found.finished ? end : `${last}\0`, rows };
-  }
-
-  #firstEndingAfter(key: string): number {
-    let [low, high] = [0, this.#spans.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if ((this.#spans[middle] as Span).end > key) high = middle;
-      else low = middle + 1;
-    }
-    return low;
   }
 }

@@ -1,49 +1,21 @@
-/** A block splits beyond this many entries. It is small so that copy-on-write is cheap. */
+/** A block splits beyond this many entries. */
 const blockEntriesMax = 128;
 
 interface Block<V> {
   readonly keys: string[];
   readonly values: V[];
   weight: number;
-  /** The map's edition when the block was created. A block of an older edition may be shared with a snapshot. */
-  readonly edition: number;
 }
-
-type Blocks<V> = readonly Block<V>[];
 
 /** Visits one entry. Returning false stops the walk. */
-export type Visit<V> = (key: string, value: V) => boolean;
-
-/** The number of entries in a range, and their total weight. */
-export interface Measure {
-  readonly count: number;
-  readonly weight: number;
-}
-
-/** An immutable snapshot of a `SortedMap`. */
-export class SortedView<V> {
-  readonly #blocks: Blocks<V>;
-
-  constructor(blocks: Blocks<V>) {
-    this.#blocks = blocks;
-  }
-
-  /** Visits the entries of [start, end) in order, or in the reverse order. */
-  walk(start: string, end: string | undefined, reverse: boolean, visit: Visit<V>): void {
-    walk(this.#blocks, start, end, reverse, visit);
-  }
-}
+type Visit<V> = (key: string, value: V) => boolean;
 
 /**
- * A sorted map with string keys, stored in copy-on-write blocks of at most 128 entries. A snapshot is free, and later
- * changes copy only the blocks that they touch. It is designed for tens of thousands of entries; with a million,
- * operations on the block list become slower.
+ * A sorted map with string keys, stored in blocks of at most 128 entries. It is designed for tens of
+ * thousands of entries; with a million, operations on the block list become slower.
  */
 export class SortedMap<V> {
-  #blocks: Block<V>[] = [];
-  #edition = 0;
-  /** True if a snapshot shares the array of blocks, which must then be copied before it changes. */
-  #listShared = false;
+  readonly #blocks: Block<V>[] = [];
   #size = 0;
   #weight = 0;
   readonly #weigh: (key: string, value: V) => number;
@@ -71,7 +43,8 @@ export class SortedMap<V> {
   /** Sets a value and returns the previous one. */
   set(key: string, value: V): V | undefined {
     const blockAt = Math.max(0, floorBlock(this.#blocks, key));
-    const block = this.#owned(blockAt);
+    if (this.#blocks.length === 0) this.#blocks.push({ keys: [], values: [], weight: 0 });
+    const block = this.#blocks[blockAt] as Block<V>;
     const at = lowerBound(block.keys, key);
     const added = this.#weigh(key, value);
     if (block.keys[at] === key) {
@@ -96,11 +69,10 @@ export class SortedMap<V> {
   /** Removes a key and returns its value. */
   delete(key: string): V | undefined {
     const blockAt = floorBlock(this.#blocks, key);
-    const found = this.#blocks[blockAt];
-    if (found === undefined) return undefined;
-    const at = lowerBound(found.keys, key);
-    if (found.keys[at] !== key) return undefined;
-    const block = this.#owned(blockAt);
+    const block = this.#blocks[blockAt];
+    if (block === undefined) return undefined;
+    const at = lowerBound(block.keys, key);
+    if (block.keys[at] !== key) return undefined;
     const old = block.values[at] as V;
     block.keys.splice(at, 1);
     block.values.splice(at, 1);
@@ -110,19 +82,13 @@ export class SortedMap<V> {
     return old;
   }
 
-  /** Returns a view that later changes do not affect. */
-  snapshot(): SortedView<V> {
-    this.#edition += 1;
-    this.#listShared = true;
-    return new SortedView(this.#blocks);
-  }
-
+  /** Visits the entries of [start, end) in order, or in the reverse order. */
   walk(start: string, end: string | undefined, reverse: boolean, visit: Visit<V>): void {
-    walk(this.#blocks, start, end, reverse, visit);
+    (reverse ? walkBack : walkForth)(this.#blocks, start, end, visit);
   }
 
   /** Count and weight of [start, end). Blocks that lie entirely inside are not traversed. */
-  measure(start: string, end: string | undefined): Measure {
+  measure(start: string, end: string | undefined): { readonly count: number; readonly weight: number } {
     let count = 0;
     let weight = 0;
     for (let i = Math.max(0, floorBlock(this.#blocks, start)); i < this.#blocks.length; i++) {
@@ -149,20 +115,6 @@ export class SortedMap<V> {
     this.#weight += weight;
   }
 
-  /** Returns the block at `index` for writing: copies it if a snapshot may share it, and creates it if it is missing. */
-  #owned(index: number): Block<V> {
-    if (this.#listShared) {
-      this.#blocks = this.#blocks.slice();
-      this.#listShared = false;
-    }
-    const block = this.#blocks[index];
-    if (block !== undefined && block.edition === this.#edition) return block;
-    const { keys, values, weight } = block ?? { keys: [], values: [], weight: 0 };
-    const copy = { keys: keys.slice(), values: values.slice(), weight, edition: this.#edition };
-    this.#blocks[index] = copy;
-    return copy;
-  }
-
   /** Splits a block in half. After an append to the map only the last entry moves, so sequential keys leave full blocks. */
   #split(index: number, block: Block<V>): void {
     const atEnd = index === this.#blocks.length - 1;
@@ -172,12 +124,12 @@ export class SortedMap<V> {
     let weight = 0;
     for (const [at, key] of keys.entries()) weight += this.#weigh(key, values[at] as V);
     block.weight -= weight;
-    this.#blocks.splice(index + 1, 0, { keys, values, weight, edition: this.#edition });
+    this.#blocks.splice(index + 1, 0, { keys, values, weight });
   }
 }
 
 /** Index of the last block that starts at or before `key`, or -1 if there is none. */
-function floorBlock<V>(blocks: Blocks<V>, key: string): number {
+function floorBlock<V>(blocks: readonly Block<V>[], key: string): number {
   let low = 0;
   let high = blocks.length;
   while (low < high) {
@@ -200,18 +152,12 @@ function lowerBound(keys: readonly string[], key: string): number {
   return low;
 }
 
-function walk<V>(
-  blocks: Blocks<V>,
+function walkForth<V>(
+  blocks: readonly Block<V>[],
   start: string,
   end: string | undefined,
-  reverse: boolean,
   visit: Visit<V>,
 ): void {
-  if (reverse) walkBack(blocks, start, end, visit);
-  else walkForth(blocks, start, end, visit);
-}
-
-function walkForth<V>(blocks: Blocks<V>, start: string, end: string | undefined, visit: Visit<V>): void {
   const from = Math.max(0, floorBlock(blocks, start));
   for (let i = from; i < blocks.length; i++) {
     const { keys, values } = blocks[i] as Block<V>;
@@ -223,7 +169,12 @@ function walkForth<V>(blocks: Blocks<V>, start: string, end: string | undefined,
   }
 }
 
-function walkBack<V>(blocks: Blocks<V>, start: string, end: string | undefined, visit: Visit<V>): void {
+function walkBack<V>(
+  blocks: readonly Block<V>[],
+  start: string,
+  end: string | undefined,
+  visit: Visit<V>,
+): void {
   const from = end === undefined ? blocks.length - 1 : floorBlock(blocks, end);
   for (let i = from; i >= 0; i--) {
     const { keys, values } = blocks[i] as Block<V>;

@@ -19,7 +19,7 @@ import {
 import { StorageError } from "../errors.ts";
 import { keyText } from "../rows/key-text.ts";
 import { changesOf, OpBatch } from "../rows/op-batch.ts";
-import type { SortedMap, SortedView } from "../rows/sorted-map.ts";
+import { SortedMap } from "../rows/sorted-map.ts";
 import { stopped } from "../write-callbacks.ts";
 import type { MemoryDisk, Row, Undo } from "./memory-disk.ts";
 
@@ -99,7 +99,9 @@ class MemoryEngine implements Engine {
   cursor(ranges: readonly Range[]): RangeCursor {
     const views = ranges.map((range) => {
       const { start, end } = textRange(range);
-      return { family: range.family, view: this.#rows(range.family).snapshot(), start, end };
+      const view = new SortedMap<Row>(() => 0);
+      this.#rows(range.family).walk(start, end, false, (text, row) => view.set(text, row) === undefined);
+      return { family: range.family, view, start, end };
     });
     return new MemoryCursor(views, () => this.#mustNotBeClosed());
   }
@@ -272,9 +274,13 @@ interface Page extends Rows {
   readonly last: string | undefined;
 }
 
-type Walkable = Pick<SortedView<Row>, "walk">;
-
-function takeRows(from: Walkable, range: TextRange, reverse: boolean, limit: number, maxBytes: number): Page {
+function takeRows(
+  from: SortedMap<Row>,
+  range: TextRange,
+  reverse: boolean,
+  limit: number,
+  maxBytes: number,
+): Page {
   const rows: Uint8Array[] = [];
   let bytes = 0;
   let last: string | undefined;
@@ -293,7 +299,7 @@ function takeRows(from: Walkable, range: TextRange, reverse: boolean, limit: num
 
 interface RangeView extends TextRange {
   readonly family: Family;
-  readonly view: SortedView<Row>;
+  readonly view: SortedMap<Row>;
 }
 
 class MemoryCursor implements RangeCursor {
