@@ -3,13 +3,15 @@ import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { crc32 } from "node:zlib";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
 import { loadBinding, type NativeOptions } from "../rocks/rocks-binding.ts";
-import { startCrashChild } from "../testing/crash-process.ts";
-import { stepsOf, traceCommand, writeFiles } from "../testing/crash-replay.ts";
+import { crashChildren } from "../testing/crash-process.ts";
+import { type Step, stepsOf, traceCommand, writeFiles } from "../testing/crash-replay.ts";
 import { openDataDirectory } from "./data-directory.ts";
 
+const startCrashChild = crashChildren();
 const strace = spawnSync("strace", ["-o", "/dev/null", "true"]).status === 0;
 const options = { logger: silentLogger, clock: new VirtualClock() };
 const key = Buffer.from("key");
@@ -32,6 +34,22 @@ function removeOptions(path: string): void {
   for (const name of readdirSync(path)) if (name.startsWith("OPTIONS")) rmSync(join(path, name));
 }
 
+/**
+ * Keeps one of the steps that leave the same state for the next start. RocksDB never reads its text log or an
+ * unfinished file, and the journal deletes one of its own whatever its length.
+ */
+function distinctSteps(steps: Iterable<Step>): Step[] {
+  const byState = new Map<string, Step>();
+  for (const step of steps) {
+    const files = [...step.files].filter(([path]) => !path.endsWith("LOG"));
+    const state = files.map(([path, content]) =>
+      content === undefined || /(journal\.new|\.dbtmp)$/.test(path) ? path : `${path} ${crc32(content)}`,
+    );
+    if (!byState.has(state.join())) byState.set(state.join(), step);
+  }
+  return [...byState.values()];
+}
+
 it.skipIf(!strace)(
   "a first start that is killed after any system call opens again (skipped without strace)",
   async () => {
@@ -39,10 +57,7 @@ it.skipIf(!strace)(
     const child = startCrashChild("JournaledEngine", dir, 0, traceCommand(trace));
     child.stdout?.resume();
     expect(await once(child, "exit")).toEqual([0, null]);
-    // RocksDB never reads its text log, and the journal deletes a file that it has not finished, whatever its length.
-    const steps = [...stepsOf(readFileSync(trace, "latin1"), dir)].filter(
-      ({ name, path }) => !(name.includes("write") && /LOG$|journal\.new$/.test(path)),
-    );
+    const steps = distinctSteps(stepsOf(readFileSync(trace, "latin1"), dir));
     expect(steps.map(({ path }) => path)).toEqual(
       expect.arrayContaining(["format.new", "rocksdb/MANIFEST-000001", "journaled"]),
     );

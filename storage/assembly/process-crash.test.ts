@@ -7,9 +7,11 @@ import { createInterface } from "node:readline";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
 import { crashFamilies, type Opener, openers } from "../testing/crash-child.ts";
-import { startCrashChild } from "../testing/crash-process.ts";
+import { crashChildren } from "../testing/crash-process.ts";
 
+const startCrashChild = crashChildren();
 const strace = spawnSync("strace", ["-o", "/dev/null", "true"]).status === 0;
+const options = { logger: silentLogger, clock: new VirtualClock() };
 
 describe.each(Object.keys(openers) as Opener[])("%s in a child process", (opener) => {
   let dir: string;
@@ -21,15 +23,19 @@ describe.each(Object.keys(openers) as Opener[])("%s in a child process", (opener
   it("keeps every batch reported as synced, and no partial batch, after SIGKILL during writes", async () => {
     const child = startCrashChild(opener, dir, 1_000_000);
     let last = -1;
+    let rejection: unknown;
     for await (const line of createInterface({ input: child.stdout! })) {
       last = Number(line.replace("synced ", ""));
-      if (last === 200) child.kill("SIGKILL");
+      if (last !== 200) continue;
+      rejection = await openers[opener](dir, options).catch((error: unknown) => error);
+      child.kill("SIGKILL");
     }
     if (child.exitCode === null && child.signalCode === null) await once(child, "exit");
+    expect(rejection, "opening it while the child runs").toMatchObject({ code: "locked" });
     expect(child.signalCode).toBe("SIGKILL");
     expect(last).toBeGreaterThanOrEqual(200);
 
-    const engine = await openers[opener](dir, { logger: silentLogger, clock: new VirtualClock() });
+    const engine = await openers[opener](dir, options);
     const counts = crashFamilies.map((family) => {
       const { rows } = engine.scan({ family, start: Buffer.from("0") }, { limit: 1_000_000 });
       return rows.length / 2;
@@ -44,7 +50,7 @@ describe.each(Object.keys(openers) as Opener[])("%s in a child process", (opener
     "makes a sync system call before it reports a write as durable (skipped without strace)",
     async () => {
       const trace = join(dir, "trace");
-      const filter = ["strace", "-f", "-o", trace, "-e", "trace=fsync,fdatasync,write"];
+      const filter = ["strace", "-f", "--seccomp-bpf", "-o", trace, "-e", "trace=fsync,fdatasync,write"];
       const child = startCrashChild(opener, join(dir, "node"), 20, filter);
       child.stdout?.resume();
       await once(child, "exit");

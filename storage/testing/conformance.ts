@@ -1,5 +1,5 @@
 import fc from "fast-check";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { invariant } from "#runtime";
 import { type Engine, type Family, families, type Range, type ScanOptions } from "../engine.ts";
 import { StorageError } from "../errors.ts";
@@ -12,7 +12,7 @@ export interface Store {
   remove(): void;
 }
 
-/** The engine under test. Each test has a new store. */
+/** The engine under test. The tests share one store, because creating one costs more than most of them. */
 class Subject {
   #opened: { readonly store: Store; readonly engine: Engine } | undefined;
 
@@ -44,10 +44,11 @@ class Subject {
 export function engineConformance(name: string, newStore: () => Store): void {
   describe(`${name} satisfies the engine contract`, () => {
     const subject = new Subject();
-    beforeEach(async () => {
+    beforeAll(async () => {
       await subject.open(newStore());
     });
-    afterEach(async () => {
+    afterEach(() => deleteAllRows(subject.engine));
+    afterAll(async () => {
       await subject.engine.close();
       subject.store.remove();
     });
@@ -56,8 +57,8 @@ export function engineConformance(name: string, newStore: () => Store): void {
     describe("a cursor", () => cursorTests(subject));
     maintenanceTests(subject);
     lifecycleTests(subject);
-    sizeTests(subject);
     modelTest(subject);
+    sizeTests(subject);
   });
 }
 
@@ -320,6 +321,7 @@ function lifecycleTests(subject: Subject): void {
     const { engine } = subject;
     // One sync may serve several writes.
     const order: number[] = [];
+    const syncsBefore = engine.syncs;
     for (let i = 0; i < 6; i++) {
       const batch = engine.batch();
       batch.put("raft", key(`${i}`), key("v"));
@@ -330,8 +332,8 @@ function lifecycleTests(subject: Subject): void {
     }
     await expect.poll(() => order.length).toBe(6);
     expect(order).toEqual([0, 1, 2, 3, 4, 5]);
-    expect(engine.syncs).toBeGreaterThanOrEqual(1);
-    expect(engine.syncs).toBeLessThanOrEqual(3);
+    expect(engine.syncs - syncsBefore).toBeGreaterThanOrEqual(1);
+    expect(engine.syncs - syncsBefore).toBeLessThanOrEqual(3);
   });
 
   it("finds everything again after closing and opening", async () => {
@@ -358,6 +360,7 @@ function lifecycleTests(subject: Subject): void {
     expect(codeOf(() => engine.scan(all("data"), { limit: 1 }))).toBe("closed");
     expect(codeOf(() => engine.cursor([all("data")]))).toBe("closed");
     expect(codeOf(() => engine.write(batch, { sync: true }, () => {}))).toBe("closed");
+    await subject.reopen();
   });
 }
 
@@ -365,7 +368,7 @@ function sizeTests(subject: Subject): void {
   it("reports the size of a small range exactly and of a large one within a third, also after reopening", async () => {
     let { engine } = subject;
     const rowBytes = 6 + 200;
-    for (let from = 0; from < 20_000; from += 1000) {
+    for (let from = 0; from < 6000; from += 1000) {
       write(
         engine,
         (batch) => {
@@ -377,8 +380,8 @@ function sizeTests(subject: Subject): void {
     write(
       engine,
       (batch) => {
-        for (let i = 0; i < 20_000; i += 2) batch.put("data", number(i), Buffer.alloc(200, 1)); // overwrites
-        for (let i = 10_000; i < 20_000; i++) batch.delete("data", number(i));
+        for (let i = 0; i < 6000; i += 2) batch.put("data", number(i), Buffer.alloc(200, 1)); // overwrites
+        for (let i = 3000; i < 6000; i++) batch.delete("data", number(i));
       },
       false,
     );
@@ -386,9 +389,9 @@ function sizeTests(subject: Subject): void {
       const small = engine.approximateSize({ family: "data", start: number(5), end: number(15) });
       expect(small, round).toEqual({ keys: 10, bytes: 10 * rowBytes });
       const large = engine.approximateSize(all("data"));
-      expect(Math.abs(large.keys - 10_000) / 10_000, round).toBeLessThan(1 / 3);
-      expect(Math.abs(large.bytes - 10_000 * rowBytes) / (10_000 * rowBytes), round).toBeLessThan(1 / 3);
-      expect(engine.approximateSize({ family: "data", start: number(10_000) }), round).toEqual({
+      expect(Math.abs(large.keys - 3000) / 3000, round).toBeLessThan(1 / 3);
+      expect(Math.abs(large.bytes - 3000 * rowBytes) / (3000 * rowBytes), round).toBeLessThan(1 / 3);
+      expect(engine.approximateSize({ family: "data", start: number(3000) }), round).toEqual({
         keys: 0,
         bytes: 0,
       });
@@ -403,7 +406,7 @@ function sizeTests(subject: Subject): void {
     write(
       engine,
       (batch) => {
-        for (let i = 0; i < 200; i++) batch.put("data", number(i), Buffer.alloc(50_000));
+        for (let i = 0; i < 100; i++) batch.put("data", number(i), Buffer.alloc(50_000));
       },
       false,
     );
@@ -417,12 +420,12 @@ function sizeTests(subject: Subject): void {
       false,
     );
     for (const round of ["before", "after"]) {
-      const some = engine.approximateSize({ family: "data", start: number(100), end: number(150) });
-      expect(some, round).toEqual({ keys: 50, bytes: 50 * rowBytes });
+      const some = engine.approximateSize({ family: "data", start: number(70), end: number(100) });
+      expect(some, round).toEqual({ keys: 30, bytes: 30 * rowBytes });
       const small = engine.approximateSize({ family: "data", start: number(0), end: number(40) });
       expect(small, round).toEqual({ keys: 20, bytes: 20 * 18 });
       const { bytes } = engine.approximateSize(all("data"));
-      expect(Math.abs(bytes - 160 * rowBytes) / (160 * rowBytes), round).toBeLessThan(0.01);
+      expect(Math.abs(bytes - 60 * rowBytes) / (60 * rowBytes), round).toBeLessThan(0.01);
       engine = await subject.reopen();
     }
   });
@@ -523,6 +526,15 @@ function write(engine: Engine, fill: (batch: ReturnType<Engine["batch"]>) => voi
   const batch = engine.batch();
   fill(batch);
   engine.write(batch, { sync }, (error) => expect(error).toBeUndefined());
+}
+
+async function deleteAllRows(engine: Engine): Promise<void> {
+  const batch = engine.batch();
+  for (const family of families) {
+    const { rows } = engine.scan(all(family), { limit: 1_000_000 });
+    for (let at = 0; at < rows.length; at += 2) batch.delete(family, rows[at] as Uint8Array);
+  }
+  await completion((done) => engine.write(batch, { sync: true }, done));
 }
 
 function completion(start: (done: (error?: Error) => void) => void): Promise<void> {

@@ -14,7 +14,7 @@ export const crashFamilies = ["raft", "data", "meta"] as const;
 /** The engines that use a real disk. */
 export type Opener = "RocksEngine" | "JournaledEngine";
 export const openers: Readonly<Record<Opener, typeof openDataDirectory>> = {
-  RocksEngine: (dir, options) => Promise.resolve(openRocks(dir, options)),
+  RocksEngine: (dir, options) => new Promise((resolve) => resolve(openRocks(dir, options))),
   JournaledEngine: openDataDirectory,
 };
 

@@ -1,33 +1,39 @@
 import { type ChildProcess, spawn } from "node:child_process";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
+import { build } from "vite";
+import { afterAll, beforeAll } from "vitest";
 import type { Opener } from "./crash-child.ts";
 
-const main = fileURLToPath(new URL("./crash-main.ts", import.meta.url));
+const pathOf = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
 
-/** Runs `writeUntilKilled(opener, dir, count)` in a child process, prefixed with the command `wrapper` if one is given. */
-export function startCrashChild(
-  opener: Opener,
-  dir: string,
-  count: number,
-  wrapper: readonly string[] = [],
-): ChildProcess {
-  // Node 20 cannot run TypeScript, so vite, a dependency of vitest, loads it. The work runs during the module's
-  // evaluation, because it may need dynamic imports.
-  const script = `
-    import { runnerImport } from "vite";
-    const config = { configFile: false, environments: { inline: { resolve: { conditions: ["source", "node"] } } } };
-    await runnerImport(${JSON.stringify(main)}, config);
-    process.exit(0);`;
-  const command = [
-    ...wrapper,
-    process.execPath,
-    "--input-type=module",
-    "-e",
-    script,
-    opener,
-    dir,
-    String(count),
-  ];
-  const [program = "node", ...rest] = command;
-  return spawn(program, rest, { stdio: ["ignore", "pipe", "inherit"] });
+/** Runs `writeUntilKilled(opener, dir, count)` in a child process, under the command `wrapper` if given. */
+type Start = (opener: Opener, dir: string, count: number, wrapper?: readonly string[]) => ChildProcess;
+
+/** Bundles the child once for the calling test file, because Node 20 cannot run TypeScript. */
+export function crashChildren(): Start {
+  let outDir = "";
+  beforeAll(async () => {
+    outDir = mkdtempSync(join(tmpdir(), "kvorum-child-"));
+    await build({
+      configFile: false,
+      logLevel: "error",
+      ssr: { noExternal: true, resolve: { conditions: ["source", "node"] } },
+      build: {
+        ssr: pathOf("crash-main.ts"),
+        outDir,
+        emptyOutDir: false,
+        rolldownOptions: { output: { entryFileNames: "main.mjs" } },
+      },
+    });
+  });
+  afterAll(() => rmSync(outDir, { recursive: true }));
+  return (opener, dir, count, wrapper = []) => {
+    const command = [...wrapper, process.execPath, join(outDir, "main.mjs"), opener, dir, String(count)];
+    // The bundle is outside the repository, and must still find the native library.
+    const env = { ...process.env, NODE_PATH: pathOf("../../node_modules") };
+    return spawn(command[0] as string, command.slice(1), { env, stdio: ["ignore", "pipe", "inherit"] });
+  };
 }
