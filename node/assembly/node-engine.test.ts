@@ -50,5 +50,6 @@ it("R36: a flush shrinks the ballast to what the writes since its start require"
   truncateSync(path, 512 * mebibyte);
   write(65 * mebibyte);
   expect(await sizeAfterFlush(33 * mebibyte)).toBe(128);
-  expect(await sizeAfterFlush(0)).toBe(64);
+  disk.faults.failSyncs = true;
+  expect(await sizeAfterFlush(0), "after a failed flush").toBe(128);
 });

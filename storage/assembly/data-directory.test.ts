@@ -1,9 +1,19 @@
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
+import { measureDataDirectory } from "../disk/disk-usage.ts";
 import type { Engine } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { openRocks } from "../rocks/rocks.ts";
@@ -113,6 +123,49 @@ it.each([
     message: expect.stringMatching(message),
   });
   expect(contents()).toEqual(before);
+});
+
+it.each([
+  { blocked: "format", message: /format cannot be read/ },
+  { blocked: "format.new", message: /format.new cannot be written/ },
+  { blocked: "journal/00000000-00000000.journal", message: /the journal in .* cannot be opened/ },
+])(
+  "fails to open while a folder is in the place of $blocked, and not afterwards",
+  async ({ blocked, message }) => {
+    mkdirSync(join(dir, blocked), { recursive: true });
+    await expect(openDataDirectory(dir, options)).rejects.toMatchObject({
+      code: "open_failed",
+      message: expect.stringMatching(message),
+    });
+    rmSync(join(dir, blocked), { recursive: true });
+    await (await openDataDirectory(dir, options)).close();
+  },
+);
+
+it("reports both caches, which are empty after closing", async () => {
+  const engine = await openDataDirectory(dir, options);
+  await write(engine, 1);
+  await engine.close();
+  const reopened = await openDataDirectory(dir, options);
+  for (let read = 0; read < 3; read++) reopened.get("data", Buffer.from("key"));
+  const { row, block } = reopened.caches.usage();
+  expect(row).toMatchObject({ hits: 2, misses: 1 });
+  expect(block?.usedBytes).toBeGreaterThan(0);
+  await reopened.close();
+  expect(reopened.caches.usage().block).toMatchObject({ usedBytes: 0, capacityBytes: block?.capacityBytes });
+});
+
+it("measures a directory that has no database or journal yet", async () => {
+  writeFileSync(join(dir, "ballast"), "12345");
+  writeFileSync(join(dir, "format"), "3\n");
+  expect(await measureDataDirectory(dir)).toEqual({
+    tables: 0,
+    blobs: 0,
+    wal: 0,
+    journal: 0,
+    ballast: 5,
+    other: 2,
+  });
 });
 
 /** The checksum of every file, by path. */

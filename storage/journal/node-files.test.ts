@@ -1,4 +1,5 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -32,4 +33,25 @@ it.each([
   await new Promise<void>((resolve) => files.close(resolve));
   const wanted = Buffer.alloc(fileBytes, "o").fill("n", from, to).fill(0, to, zerosTo);
   expect(readFileSync(join(dir, "used")).equals(wanted)).toBe(true);
+});
+
+it("R8: reports the errors of the file system, and leaves no partial file", async () => {
+  const dir = mkdtempSync(join(tmpdir(), "kvorum-journal-"));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const files = await openJournalFiles(dir);
+  const errorOf = (start: (done: (error?: Error) => void) => void): Promise<unknown> => new Promise(start);
+  writeFileSync(join(dir, "next.new"), "");
+  const created = errorOf((done) => files.create("next", 8, (_, error) => done(error)));
+  expect(await created).toMatchObject({ code: "EEXIST" });
+  expect(readdirSync(dir)).toEqual([]);
+  expect(await errorOf((done) => files.rename("missing", "next", done))).toMatchObject({ code: "ENOENT" });
+  // A pipe can be neither written at a position nor synced.
+  execFileSync("mkfifo", [join(dir, "pipe")]);
+  const pipe = files.open("pipe");
+  for (const bytes of [8, fileBytes])
+    expect(await errorOf((done) => pipe.write(Buffer.alloc(bytes), 0, done))).toMatchObject({
+      code: "ESPIPE",
+    });
+  expect(await errorOf((done) => pipe.sync(done))).toBeInstanceOf(Error);
+  await new Promise<void>((resolve) => files.close(resolve));
 });

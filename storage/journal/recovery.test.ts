@@ -7,7 +7,7 @@ import { openMemory } from "../testing/memory-engine.ts";
 import { MemoryFiles } from "../testing/memory-files.ts";
 import { MemoryFile } from "../testing/memory-folder.ts";
 import { JournaledEngine } from "./journaled-engine.ts";
-import { readFileName } from "./records.ts";
+import { pageOf, readFileName, readRecordHeader, writeRecordHeader } from "./records.ts";
 
 const mebibyte = 2 ** 20;
 /** Limits that produce several files, and keep all rows out of the base. */
@@ -101,6 +101,20 @@ describe("a journal of several files", () => {
   it("is recovered completely after a process crash", () => {
     expect(newest).toBeGreaterThan(3);
     expect(outcome(files)).toBe(puts);
+  });
+
+  it("is recovered beside a file of another program", () => {
+    expect(outcome([...files, [".DS_Store", Buffer.from("other")]])).toBe(puts);
+  });
+
+  it("is rejected if a valid record claims that the previous file is empty (R7)", () => {
+    const id = readFileName(files[newest]![0])!;
+    const changed = withFile(files, newest, (content) => {
+      const page = pageOf(content);
+      writeRecordHeader(page, 0, id, { ...readRecordHeader(page, 0, id)!, syncPoint: 0 });
+      return content;
+    });
+    expect(outcome(changed)).toBe("truncated_recovery");
   });
 
   /** The offset after the last record. */

@@ -56,3 +56,15 @@ it("finds the newest row of each key under any inserts and deletes", () => {
     { numRuns: 30 },
   );
 });
+
+it("tells keys apart whose hashes collide", () => {
+  const tail = new Tail(1024);
+  const table = new RowTable(tail, 0);
+  const keys = ["ab", "ac", "abc"].map((key) => Buffer.from(key));
+  const chunk = tail.reserve(0, 0, 1024);
+  for (const [i, key] of keys.entries()) {
+    writeRow(chunk, 24 * (i + 1), "data", key, undefined);
+    table.set(1, chunk, 24 * (i + 1), 24 * (i + 1));
+  }
+  expect(keys.map((key) => table.find(1, key, 0, key.length))).toEqual([24, 48, 72]);
+});

@@ -55,3 +55,15 @@ it("the size of a large range includes the waiting state rows", () => {
   }
   expect(engine.approximateSize({ family: "meta", start: noBytes }).bytes / mebibyte).toBeCloseTo(16, 0);
 });
+
+it("estimates a range whose waiting deletes leave too many rows to count", () => {
+  const { engine } = open();
+  const batch = engine.batch();
+  for (let i = 0; i < 4300; i++) {
+    if (i < 300) batch.put("data", groupRow(0, i), Buffer.of());
+    else batch.delete("data", groupRow(0, i));
+  }
+  engine.write(batch, { sync: false }, () => {});
+  const { keys } = engine.approximateSize({ family: "data", start: noBytes });
+  expect(Math.abs(keys - 300)).toBeLessThan(100);
+});

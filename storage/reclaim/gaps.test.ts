@@ -6,6 +6,7 @@ import { reclaimLimits } from "../limits/reclaim.ts";
 import { MemoryDisk } from "../testing/memory-disk.ts";
 import { openMemory } from "../testing/memory-engine.ts";
 import { TombstoneEngine } from "../testing/tombstone-engine.ts";
+import { Gaps } from "./gaps.ts";
 import { ReclaimingEngine } from "./reclaiming-engine.ts";
 
 const all = { family: "data", start: noBytes } as const;
@@ -81,4 +82,20 @@ it.each([1, 2, 3])("returns what the base returns, under any changes: seed %i", 
     expect(text(engine.scan(range, options))).toBe(text(base.scan(range, options)));
     if (random.chance(0.01)) engine.maintenance.compact(range, () => {});
   }
+});
+
+it("returns every row when there are more gaps than it can remember", () => {
+  const base = openMemory(new MemoryDisk());
+  const gaps = new Gaps();
+  const rowCount = (limit: number): number => gaps.scan(base, all, { limit }).rows.length / 2;
+  change(base, 0, 1100, true);
+  for (let i = 0; i < 1100; i++)
+    for (const suffix of "az") gaps.seed({ start: `${keyOf(i)}${suffix}`, end: `${keyOf(i)}~` }, 64);
+  // 1,024 gaps are the limit, which this put exceeds by dividing one.
+  expect(rowCount(1025)).toBe(1025);
+  const [batch, key] = [base.batch(), Buffer.from(`${keyOf(5)}m`)];
+  batch.put("data", key, key);
+  base.write(batch, { sync: false }, () => {});
+  gaps.written(key);
+  expect([rowCount(2000), rowCount(2000)]).toEqual([1101, 1101]);
 });

@@ -7,6 +7,7 @@ import { openMemory } from "../testing/memory-engine.ts";
 import { TombstoneEngine } from "../testing/tombstone-engine.ts";
 import { compactAll } from "./full-compaction.ts";
 import { decodeGarbage, encodeGarbage, GarbageMap, spansMax, sumOf } from "./garbage-map.ts";
+import { firstSlice } from "./plan.ts";
 import { ReclaimingEngine } from "./reclaiming-engine.ts";
 
 const limits = {
@@ -222,4 +223,44 @@ it("opens with a damaged garbage row", () => {
   engine.write(batch, { sync: true }, () => {});
   disk.crash(seededRandom(1));
   expect(open(0, disk).engine.maintenance.reclamation().garbageBytes).toBe(0);
+});
+
+it.each([
+  { name: "its caller declines the next slice", failSyncs: false, failures: [] },
+  { name: "a slice fails (R8)", failSyncs: true, failures: ["input/output error at sync"] },
+])("a full compaction ends when $name", ({ failSyncs, failures }) => {
+  const { disk, base, engine } = open(1000);
+  disk.faults.failSyncs = failSyncs;
+  const seen: unknown[] = [];
+  compactAll(engine, { onSlice: () => false, done: (failure) => seen.push(failure) }, limits);
+  expect([seen, base.compacted.length]).toEqual([failures, 1]);
+});
+
+it("R8: starts no further compaction after it has failed to store its estimate", () => {
+  const { disk, clock, base, engine, change } = open(1000);
+  change(0, 1000);
+  disk.faults.syncDelayMs = () => 10;
+  const errors: unknown[] = [];
+  for (let i = 0; i < 2; i++)
+    engine.maintenance.compact({ family: "data", start: noBytes }, (error) => errors.push(error));
+  disk.faults.failWrites = true;
+  clock.advance(600_000);
+  expect(errors).toMatchObject([undefined, { code: "stopped" }]);
+  expect(base.compacted).toHaveLength(1);
+});
+
+it("keeps rows in one slice if they differ only after a very long prefix", () => {
+  const { engine } = open(0);
+  const batch = engine.batch();
+  for (let i = 0; i < 10; i++) batch.put("data", Buffer.alloc(200, 7).fill(i, 199), Buffer.alloc(50_000));
+  engine.write(batch, { sync: true }, () => {});
+  const slice = firstSlice(engine, { family: "data", start: noBytes }, limits);
+  expect(slice).toMatchObject({ rest: undefined, liveBytes: 502_000 });
+});
+
+it("joins a span of garbage with those that it covers", () => {
+  const map = new GarbageMap(() => 0);
+  map.addRow(Buffer.from("b"), 1, 0);
+  map.add({ start: "a", end: "z", bytes: 2, cursors: 0 });
+  expect(map.spans).toEqual([{ start: "a", end: "z", bytes: 3, cursors: 0 }]);
 });

@@ -73,3 +73,25 @@ it("R13: after a mass deletion RocksDB's tombstones are walked once, and sizes s
   expect(keys()).toEqual([2, 2, 4]);
   expect(query).toHaveBeenCalledTimes(2);
 });
+
+it("forgets its spans beyond 16,384, and remembers none beyond 65,536 rows", () => {
+  const engine = openMemory(new MemoryDisk());
+  let scans = 0;
+  const scan: Engine["scan"] = (...query) => {
+    scans += 1;
+    return engine.scan(...query);
+  };
+  const scansFor = (counted: CountedRanges, range: Range): number => {
+    scans = 0;
+    counted.count(range);
+    return scans;
+  };
+  const empty = new CountedRanges({ scan }, "data");
+  for (let i = 0; i < 16_384; i++) empty.count(rangeOf(i, i + 1));
+  expect([0, 16_384, 0].map((i) => scansFor(empty, rangeOf(i, i + 1)))).toEqual([0, 1, 1]);
+
+  write(engine, 0, 65_750, Buffer.of());
+  const full = new CountedRanges({ scan }, "data");
+  for (let i = 0; i < 65_750; i += 250) full.count(rangeOf(i, i + 250));
+  expect([65_250, 65_500].map((i) => scansFor(full, rangeOf(i, i + 250)))).toEqual([0, 1]);
+});

@@ -19,6 +19,7 @@ import { promisify } from "node:util";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
 import { type Engine, families } from "../engine.ts";
+import { hashOfKey } from "../rows/key-hash.ts";
 import { openRocks } from "./rocks.ts";
 import { loadBinding, loadLibrary } from "./rocks-binding.ts";
 import { guardFamily } from "./rocks-database.ts";
@@ -52,6 +53,7 @@ describe("the native library", () => {
   it("gives the loader's reason and the required system libraries if it fails to load", () => {
     writeFileSync(join(root, "bad.node"), "");
     expect(() => loadLibrary("linux-x64-glibc", join(root, "bad.node"))).toThrow(/bad\.node.*glibc 2\.34/s);
+    expect(() => loadLibrary("darwin-arm64", join(root, "bad.node"))).toThrow(/^(?!.*glibc).*bad\.node/s);
   });
 });
 
@@ -108,7 +110,8 @@ describe("RocksDB behind the native library", () => {
   ])(
     "R4: a read of a damaged $ending file throws, and never appears finished",
     async ({ ending, valueBytes }) => {
-      await put(Array.from({ length: 200 }, () => [randomBytes(8), randomBytes(valueBytes)]));
+      const keys = Array.from({ length: 200 }, () => randomBytes(8));
+      await put(keys.map((key) => [key, randomBytes(valueBytes)]));
       await engine.close();
       const [path = ""] = files(ending).sort((a, b) => statSync(b).size - statSync(a).size);
       const file = openSync(path, "r+");
@@ -116,6 +119,7 @@ describe("RocksDB behind the native library", () => {
       closeSync(file);
       engine = open();
       const failure = expect.objectContaining({ code: "read_failed" });
+      expect(() => engine.getMany("data", keys)).toThrow(failure);
       expect(() => engine.scan(everything, { limit: 1_000 })).toThrow(failure);
       const cursor = engine.cursor([everything]);
       expect(() => cursor.next(1_000, 2 ** 30)).toThrow(failure);
@@ -187,18 +191,37 @@ describe("RocksDB behind the native library", () => {
     expect(engine.scan(everything, { limit: 999 }).rows.length).toBe(400);
   });
 
+  const harmless = { message: "No space", severity: 1, writesDisabled: false };
+
+  /** Reports background errors through a second handle of the open database. */
+  function reportErrors(errors: readonly object[]): void {
+    const handle = new (loadBinding().Database)() as unknown as {
+      open(path: string, options: object): void;
+      setLastError(error: object): void;
+      close(): void;
+    };
+    handle.open(realpathSync(join(root, "rocksdb")), { mode: "optimistic" });
+    for (const error of errors) handle.setLastError(error);
+    handle.close();
+  }
+
+  it("a sync succeeds after a background error that has not stopped writes", async () => {
+    reportErrors([harmless]);
+    await expect(put([])).resolves.toBeUndefined();
+  });
+
+  it("counts at least the first rows of a range that has too few samples", async () => {
+    const keys = Array.from({ length: 300 }, (_, i) => Buffer.from(`key ${i}`));
+    await put(keys.filter((key) => hashOfKey(key, 0, key.length) % 32 !== 0).map((key) => [key, key]));
+    expect(engine.maintenance.sampledBytes(everything)).toBe(0);
+    expect(engine.approximateSize(everything).keys).toBe(256);
+  });
+
   it.each([false, true])(
     "R8: a sync fails after an error in a flush (followed by a harmless one: %s)",
     async (isMasked) => {
-      const handle = new (loadBinding().Database)() as unknown as {
-        open(path: string, options: object): void;
-        setLastError(error: object): void;
-        close(): void;
-      };
-      handle.open(realpathSync(join(root, "rocksdb")), { mode: "optimistic" });
-      handle.setLastError({ message: "IO error: fdatasync", severity: 2, writesDisabled: true });
-      if (isMasked) handle.setLastError({ message: "No space", severity: 1, writesDisabled: false });
-      handle.close();
+      const fatal = { message: "IO error: fdatasync", severity: 2, writesDisabled: true };
+      reportErrors(isMasked ? [fatal, harmless] : [fatal]);
       await expect(put([])).rejects.toMatchObject({
         code: "write_failed",
         cause: { message: "IO error: fdatasync" },

@@ -1,6 +1,7 @@
 import {
   cpSync,
   existsSync,
+  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -18,12 +19,16 @@ import type { Engine } from "../engine.ts";
 import { StorageError } from "../errors.ts";
 import { openRocks } from "./rocks.ts";
 import { RocksDatabase } from "./rocks-database.ts";
+import { SizeSamples } from "./size-samples.ts";
 
 let root: string;
 beforeEach(() => {
   root = mkdtempSync(join(tmpdir(), "kvorum-rocks-"));
 });
-afterEach(() => rmSync(root, { recursive: true }));
+afterEach(() => {
+  vi.restoreAllMocks();
+  rmSync(root, { recursive: true });
+});
 
 async function writeSynced(engine: Engine, from: number, to: number): Promise<void> {
   const errors: (Error | undefined)[] = [];
@@ -183,6 +188,19 @@ describe("syncs in the thread pool", () => {
     expect(engine.syncs).toBe(1);
   });
 
+  it("a failed flush stops the engine, and also fails the write that awaits a sync (R8)", async () => {
+    vi.spyOn(RocksDatabase.prototype, "flush").mockRejectedValue(new Error("EIO"));
+    const flush = (): Promise<unknown> => new Promise((resolve) => engine.maintenance.flush(resolve));
+    const flushed = flush();
+    vi.spyOn(RocksDatabase.prototype, "sync").mockImplementation(async () => {
+      await flushed;
+      throw new Error("EIO");
+    });
+    write();
+    expect([await flushed, await flush()]).toMatchObject([{ code: "write_failed" }, { code: "stopped" }]);
+    expect(outcomes).toEqual(["stopped"]);
+  });
+
   it("a failed sync stops the engine permanently and is never retried (R8)", async () => {
     const spy = vi.spyOn(RocksDatabase.prototype, "sync").mockRejectedValue(new Error("EIO"));
     write();
@@ -194,5 +212,82 @@ describe("syncs in the thread pool", () => {
     expect(spy).toHaveBeenCalledTimes(1);
     spy.mockRestore();
     expect(engine.syncs).toBe(0);
+  });
+});
+
+it.each([false, true])("reports a failed close, unless a write has failed before: %s", async (hasFailed) => {
+  const engine = openRocks(root, { logger: silentLogger, clock: new VirtualClock() });
+  const { close } = RocksDatabase.prototype;
+  vi.spyOn(RocksDatabase.prototype, "close").mockImplementation(function (this: RocksDatabase) {
+    close.call(this);
+    throw new Error("EIO");
+  });
+  if (hasFailed) {
+    // This happens while the transaction is being filled.
+    vi.spyOn(SizeSamples.prototype, "change").mockImplementation(() => {
+      throw new Error("out of memory");
+    });
+    const batch = engine.batch();
+    batch.put("data", Buffer.from("k"), Buffer.from("v"));
+    expect(await new Promise((done) => engine.write(batch, { sync: true }, done))).toMatchObject({
+      code: "write_failed",
+    });
+    expect(engine.get("data", Buffer.from("k"))).toBeUndefined();
+  }
+  const code = await engine.close().catch((error: StorageError) => error.code);
+  expect(code).toBe(hasFailed ? undefined : "write_failed");
+});
+
+it("warns about a very slow write or sync, and about a sequence file that cannot be written", async () => {
+  const { logger, seen } = warnings();
+  const clock = new VirtualClock();
+  const engine = openRocks(root, { logger, clock });
+  mkdirSync(join(root, "sequence.new"));
+  let nowMs = 0;
+  vi.spyOn(clock, "nowMs").mockImplementation(() => {
+    nowMs += 1000;
+    return nowMs;
+  });
+  await writeSynced(engine, 0, 1);
+  await engine.close();
+  expect(seen).toEqual([
+    "a write was very slow",
+    "a sync was very slow",
+    "the sequence file cannot be written",
+  ]);
+});
+
+describe("stored size samples", () => {
+  const options = { logger: silentLogger, clock: new VirtualClock() };
+
+  /** Adds samples of ten bytes each to the closed database. @returns the number of samples that it had */
+  function addSamples(keys: readonly Buffer[]): number {
+    mkdirSync(join(root, "rocksdb"), { recursive: true });
+    const db = new RocksDatabase(join(root, "rocksdb"), 2 ** 25);
+    const { samples } = db.columns;
+    const iterator = samples.iterate({ start: Buffer.of() }, { reverse: false, fillCache: false })!;
+    const count = samples.read(iterator, 10_000, 2 ** 30).rows.length / 2;
+    iterator.return();
+    db.write((transaction) => {
+      for (const key of keys) samples.native.putSync(key, Buffer.of(0, 0, 0, 10), transaction);
+    });
+    db.close();
+    return count;
+  }
+
+  it("that only an earlier release would have chosen are deleted by the first write", async () => {
+    addSamples(Array.from({ length: 1500 }, (_, i) => Buffer.from(`\x01key ${i}`)));
+    const engine = openRocks(root, options);
+    const kept = engine.maintenance.sampledBytes({ family: "data", start: Buffer.of() }) / (10 * 32);
+    engine.write(engine.batch(), { sync: false }, () => {});
+    await engine.close();
+    expect(kept).toBeGreaterThan(0);
+    expect(kept).toBeLessThan(150);
+    expect(addSamples([])).toBe(kept);
+  });
+
+  it("that name no column family prevent the opening", () => {
+    addSamples([Buffer.of(9)]);
+    expect(() => openRocks(root, options)).toThrow(expect.objectContaining({ code: "open_failed" }));
   });
 });

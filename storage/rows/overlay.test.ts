@@ -39,6 +39,7 @@ it.each([
   { name: "forward", options: { limit: 9 }, want: "a b c e", finished: true },
   { name: "backward", options: { limit: 9, reverse: true }, want: "e c b a", finished: true },
   { name: "limit", options: { limit: 3 }, want: "a b c", finished: false },
+  { name: "no rows wanted", options: { limit: 0 }, want: "", finished: false },
   { name: "bytes", options: { limit: 9, maxBytes: 5 }, want: "a b", finished: false },
 ])("merges in scans: $name", ({ options, want, finished }) => {
   const overlay = new OverlayBatch(filled("b", "d", "e", "z"));

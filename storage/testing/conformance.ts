@@ -134,6 +134,8 @@ function rowTests(subject: Subject): void {
     const found = engine.getMany("meta", [key("b"), key("none"), key("a"), key("b")]);
     expect(found.map(text)).toEqual(["2", undefined, "1", "2"]);
     expect(engine.getMany("meta", [])).toEqual([]);
+    write(engine, (batch) => batch.delete("meta", key("a")));
+    expect(engine.getMany("meta", [key("a"), key("b")]).map(text)).toEqual([undefined, "2"]);
   });
 
   it("applies the last change of a key in a batch", () => {
@@ -274,7 +276,10 @@ function maintenanceTests(subject: Subject): void {
     await completion((done) =>
       engine.maintenance.compact({ family: "meta", start: key("a"), end: key("b") }, done),
     );
+    const inverted = { family: "data", start: key("b"), end: key("a") } as const;
+    await completion((done) => engine.maintenance.compact(inverted, done));
     expect(cursor.next(1000, 2 ** 24)?.rows).toHaveLength(600);
+    cursor.close();
     cursor.close();
     engine = await subject.reopen();
     const { rows } = engine.scan(all("data"), { limit: 10 });
