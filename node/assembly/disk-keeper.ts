@@ -11,7 +11,7 @@ export interface QuietLimits {
   /** A node is quiet if it writes less than `writtenBytesMax` in one interval. */
   readonly intervalMs: number;
   readonly writtenBytesMax: number;
-  /** Journal and WAL are flushed from this size. A journal that has shrunk stays below it for several MiB of writes. */
+  /** Journal and WAL are flushed from this size, which a shrunk journal reaches only after several MiB. */
   readonly flushBytesMin: number;
   /** Raft logs are truncated from this total size, and before every flush. */
   readonly logBytesMin: number;
@@ -143,7 +143,7 @@ export class DiskKeeper {
     });
   }
 
-  /** Log entries go to the WAL and to a table. Most of the journal is deleted before the write buffers are flushed. */
+  /** Log entries go to the WAL and a table. Most of the journal is deleted before RocksDB flushes. */
   #hasSpaceToFlush(): boolean {
     const { engine, host } = this.#parts;
     const { journal, wal } = this.#usage;

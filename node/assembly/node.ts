@@ -130,14 +130,20 @@ export class AssembledNode {
     this.host = this.#makeHost(timing);
     this.disk = new DiskKeeper({ ...options.disk, engine, host: this.host, clock, logger });
     this.#others = new OtherClusters({
-      ...{ identity, placement: this.placement, engine, mesh: this.mesh, joins: this.#joins, clock, logger },
+      identity,
+      placement: this.placement,
+      engine,
+      mesh: this.mesh,
+      joins: this.#joins,
+      clock,
+      logger,
       halt: () => this.kill(),
       onFatal: options.onFatal,
     });
     this.#start();
   }
 
-  /** The cluster version, which every node supports and which limits what may be proposed. It never decreases (R11). */
+  /** The version that every node supports. It limits what may be proposed, and never decreases (R11). */
   readonly clusterVersion = (): number => this.placement.clusterVersion;
 
   #makeMesh(timing: HostTiming): Mesh {
@@ -345,7 +351,7 @@ export class AssembledNode {
     });
   }
 
-  /** Has no effect on later starts, because the host then finds the replica or its destruction record (R30). */
+  /** Does nothing on later starts, when the host finds the replica or its destruction record (R30). */
   #createPlacement(spec: BootstrapSpec): void {
     const { clusterId, cluster: clusterName, name, nonce } = this.#identity;
     const { clock, http, labels, version } = this.#options;
@@ -378,7 +384,7 @@ export class AssembledNode {
       : this.#readiness.reasons();
   }
 
-  /** Whether the node is ready, and knows a leader of each of its groups. Tests wait for this after a fault. */
+  /** Whether the node is ready, and knows a leader of each of its groups. Tests await it after a fault. */
   get isSettled(): boolean {
     const { host } = this;
     return this.ready() && host.groups().every((group) => host.view(group)?.leaderReplica !== undefined);
@@ -388,7 +394,7 @@ export class AssembledNode {
     return this.placement.settings;
   }
 
-  /** Transfers leadership to other nodes. Calls `done` when no transferable leadership is left, or after four seconds. */
+  /** Transfers leadership. Calls `done` when none is left that can be transferred, or after four seconds. */
   handOver(done: () => void): void {
     const { clock } = this.#options;
     const untilMs = clock.nowMs() + handOverMs;

@@ -36,7 +36,7 @@ export interface AssembleOptions {
   readonly transportLimits?: Partial<TransportLimits>;
   readonly pid: number;
   readonly version: string;
-  /** Overrides the cluster version that this build supports, so that a test can simulate another build (R11). */
+  /** Overrides the cluster version that this build supports, so a test can simulate another one (R11). */
   readonly supports?: number;
   /** Called once after a fatal error (R8, R11, R30), when the node has already stopped. */
   readonly onFatal: (error: Error) => void;

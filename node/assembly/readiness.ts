@@ -22,7 +22,7 @@ const pollMs = 100;
 const readTimeoutMs = 2_000;
 /** A peer counts as out after this silence. Nodes that share a group exchange ten heartbeats per second. */
 const outAfterMs = 2_000;
-/** Exists from the start of a node without shards until it is ready, so that a restart does not end its wait. */
+/** Exists from the start of a node without shards until it is ready, so its wait survives a restart. */
 const newNodeRow = Uint8Array.of(metaTags.nodeIsNew);
 
 interface ReadinessParts {
@@ -136,7 +136,7 @@ export class Readiness {
     return false;
   }
 
-  /** A follower's own commit index stops at the end of its log, so only a ReadIndex shows that it does not lag. */
+  /** A follower's commit index stops at the end of its log, so only a ReadIndex shows that it is current. */
   #confirm(group: GroupId): void {
     if (this.#reading.has(group)) return;
     this.#reading.add(group);

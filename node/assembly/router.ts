@@ -19,7 +19,7 @@ export interface AssembleRouterOptions {
   readonly onFatal?: (error: Error) => void;
 }
 
-/** Starts a stateless router, and calls `done` when it has joined. @returns a function that cancels the start */
+/** Starts a stateless router. `done` runs when it has joined. @returns a function that cancels the start */
 export function assembleRouter(
   options: AssembleRouterOptions,
   done: (router: AssembledRouter) => void,
@@ -96,7 +96,10 @@ export class AssembledRouter {
       },
     });
     this.#guard = new RouterGuard({
-      ...{ cluster, clusterId, clock, logger },
+      cluster,
+      clusterId,
+      clock,
+      logger,
       openJoins: () => new JoinExchange({ clusterName: cluster, self, wire, logger }),
       lastSeenMs: () => Math.max(...seeds().map((node) => this.mesh.lastSeenMs(node) ?? 0)),
       onRecovered: (error) => {
@@ -109,7 +112,7 @@ export class AssembledRouter {
     this.#registration.start();
   }
 
-  /** The cluster version, which every node supports and which limits what may be proposed. It never decreases (R11). */
+  /** The version that every node supports. It limits what may be proposed, and never decreases (R11). */
   readonly clusterVersion = (): number => this.#clusterVersion;
 
   #configure(settings: Settings): void {

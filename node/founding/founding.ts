@@ -31,7 +31,7 @@ export interface FoundingParts {
   /** Stores a pledge, and calls `done` once it is durable. */
   readonly savePledge: (charter: Charter, done: () => void) => void;
   readonly onWaiting: (why: string) => void;
-  /** The charter is decided, and lists this node. The decision must be durable before any peer learns of it. */
+  /** The charter is decided, and lists this node. That must be durable before any peer learns of it. */
   readonly onFounded: (charter: Charter) => void;
   /** A cluster exists that this node has not founded. */
   readonly onCluster: (cluster: ClusterId) => void;

@@ -56,7 +56,7 @@ export class DirectoryHistory {
     this.writeSynced(batch, done);
   }
 
-  /** Whether `point` proves that a copy of this directory completed a synced write that this one does not contain. */
+  /** Whether `point` proves that a copy of this directory completed a synced write that this one lacks. */
   lacks({ boot, sequence, check }: RunPoint): boolean {
     if (check !== checkOf(this.#keyOf(boot), sequence)) return false;
     const runs = this.#runs;

@@ -3,7 +3,7 @@ import { type RunPoint, readRunPoint, runPointFields } from "./run-point.ts";
 
 /** What the lineage checks of nodes exchange, as notices. */
 export type LineageMessage =
-  /** From a starting process to all nodes. `sequence` decides between two copies that start at the same time. */
+  /** From a starting process to all nodes. `sequence` decides between copies that start together. */
   | { readonly kind: "announce"; readonly boot: BootId; readonly sequence: number }
   /** To the starting process `boot`, from another process of the same node: the node id is taken. */
   | { readonly kind: "occupied"; readonly boot: BootId }

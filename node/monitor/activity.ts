@@ -9,7 +9,7 @@ const samplesMax = 180;
 /** Counts since the start of the process. */
 export type ActivityTotals = Omit<ActivitySample, "atMs">;
 
-/** Samples counters at multiples of the interval on the wall clock, so that the samples of all processes line up. */
+/** Samples counters at multiples of the interval on the wall clock, so that all processes line up. */
 export class ActivityLog {
   readonly #clock: Clock;
   #samples: ActivitySample[] = [];
@@ -86,7 +86,7 @@ export function sumSamples(
     });
 }
 
-/** Interpolates linearly within a bucket, as Prometheus does. The unbounded bucket yields the highest bound. */
+/** Interpolates linearly within a bucket, like Prometheus. The unbounded one yields the highest bound. */
 function quantile(counts: readonly number[], boundsMs: readonly number[], share: number): number | null {
   let rank = share * counts.reduce((total, count) => total + count, 0);
   if (rank === 0) return null;

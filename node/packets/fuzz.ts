@@ -50,7 +50,7 @@ export function fuzzPackets(seed: number, rounds: number): FuzzResult {
   return { packets, kept: writes.acknowledged.length };
 }
 
-/** Collects the errors that handlers throw, which the node only logs. Any error but a ProtocolError is a bug. */
+/** Collects the errors of handlers, which the node only logs. Any error but a ProtocolError is a bug. */
 function errorCollector(errors: unknown[]): Logger {
   const logger: Logger = {
     ...silentLogger,

@@ -33,8 +33,15 @@ class Served {
     const { router, routes, settings } = cluster.node(name);
     const limits = { maxValueBytes: settings.max_value_bytes, maxInflightBytes: settings.max_inflight_bytes };
     const server = new HttpServer({
-      ...{ name, version: "test", router, cache: routes, corsOrigins: [], hosts: [] },
-      ...{ clock: cluster.clock, random: seededRandom(1), logger: silentLogger },
+      name,
+      version: "test",
+      router,
+      cache: routes,
+      corsOrigins: [],
+      hosts: [],
+      clock: cluster.clock,
+      random: seededRandom(1),
+      logger: silentLogger,
       limits: () => limits,
       readiness: () => ({ ready: true, reasons: [] }),
       collect: () => [],
@@ -79,7 +86,7 @@ class Served {
     return await work;
   }
 
-  /** n3 stops first, so that it misses all that `lost` writes. Then n1 and n2 are lost, and n3 is recovered. */
+  /** n3 stops first, and misses all that `lost` writes. Then n1 and n2 are lost, and n3 is recovered. */
   async recoverWithout(lost: () => Promise<void>): Promise<void> {
     const c = this.cluster;
     c.until("all replicas have caught up", () => c.isCaughtUp);

@@ -39,9 +39,9 @@ export interface ShardPlan {
   readonly replica: ReplicaId;
   /** The descriptor after the recovery. */
   readonly descriptor: ShardDescriptor;
-  /** Every acknowledged write up to this revision is kept; later ones may be missing. 0 if nothing is kept. */
+  /** All acknowledged writes up to this revision are kept; later ones may be missing. 0 if none is kept. */
   readonly keptMicros: number;
-  /** Entries in the replica's log up to this revision are applied too, whether or not they were acknowledged. */
+  /** Entries in the replica's log up to this revision are applied too, acknowledged or not. */
   readonly logMicros: number;
 }
 
@@ -160,7 +160,7 @@ function successorOf(
 
 type OwnReplica = NonNullable<Survey["placement"]> & { readonly node: NodeId };
 
-/** Recovery always changes placement's state, so placement continues from one replica even if a quorum survives. */
+/** Recovery always changes placement's state, so it continues from one replica even with a quorum. */
 function newestPlacement(surveys: readonly Survey[]): OwnReplica {
   const found = surveys.flatMap(({ placement, node }) =>
     placement === null ? [] : [{ ...placement, node: node.id }],
@@ -279,13 +279,22 @@ function emptyShard(
   counters.shard += 1;
   counters.replica += 1;
   const descriptor: ShardDescriptor = {
-    ...{ id, keyspace: keyspace.id, start, end },
+    id,
+    keyspace: keyspace.id,
+    start,
+    end,
     epoch: { version: 1, confVersion: 1 },
     replicas: [{ replicaId: replica, nodeId: node, role: "voter" }],
   };
   return {
-    ...{ id, keyspace: keyspace.name, fate: "empty", node, replica, descriptor },
-    ...{ keptMicros: 0, logMicros: 0 },
+    id,
+    keyspace: keyspace.name,
+    fate: "empty",
+    node,
+    replica,
+    descriptor,
+    keptMicros: 0,
+    logMicros: 0,
   };
 }
 

@@ -5,7 +5,7 @@ import { decodeEntry, ShardState } from "#shard";
 import type { Engine } from "#storage";
 import { readIdentity } from "../identity/identity.ts";
 
-/** What recovery needs to know about a stopped node's disk. `--survey` serializes it, so the field names are fixed. */
+/** What recovery needs from a stopped node's disk. `--survey` serializes it, so field names are fixed. */
 export interface Survey {
   readonly cluster: string;
   readonly clusterId: string;
@@ -23,7 +23,7 @@ export interface SurveyedShard extends StoredReplica {
   readonly takenOver?: readonly number[];
   /** The last applied timestamp. The replica has every acknowledged write up to this revision. */
   readonly keptMicros: number;
-  /** The last timestamp in the log. Entries after `keptMicros` may have been overwritten on other replicas. */
+  /** The log's last timestamp. Other replicas may have overwritten the entries after `keptMicros`. */
   readonly logMicros: number;
 }
 

@@ -6,8 +6,12 @@ import { tile } from "./tiling.ts";
 function shard(text: string): ShardDescriptor {
   const [, id = "", version = "", start = "", end = ""] = /^(\d+)@(\d+) (\w*)-(\w*)$/.exec(text) ?? [];
   return {
-    ...{ id: Number(id), keyspace: 1, start: Buffer.from(start), end: Buffer.from(end) },
-    ...{ epoch: { version: Number(version), confVersion: 1 }, replicas: [] },
+    id: Number(id),
+    keyspace: 1,
+    start: Buffer.from(start),
+    end: Buffer.from(end),
+    epoch: { version: Number(version), confVersion: 1 },
+    replicas: [],
   };
 }
 

@@ -1,4 +1,4 @@
-/** Reads the values for `/metrics` from a node's modules. router/http/api/metrics.ts declares the metrics. @module */
+/** Reads from a node's modules the values of the metrics in router/http/api/metrics.ts. @module */
 import { diskConditions, placementGroup } from "#proto";
 import type { MetricValues } from "#router/http";
 import type { CacheUsage } from "#storage";

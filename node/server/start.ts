@@ -1,4 +1,4 @@
-/** Starts a node or router with real dependencies: RocksDB, NATS, the system clock and the listeners. @module */
+/** Starts a node or router with real dependencies: RocksDB, NATS, the clock and the listeners. @module */
 import { mkdir } from "node:fs/promises";
 import { createServer } from "node:net";
 import { serveWhileWaiting } from "#router/http";

@@ -100,7 +100,7 @@ function sync(engine: Engine): Promise<void> {
   return promisify(engine.write.bind(engine))(engine.batch(), { sync: true });
 }
 
-/** Distinguishes a deleted journal, which is data loss, from one that never existed and must be created (R7). */
+/** Tells a deleted journal, which is data loss, from one that must still be created (R7). */
 async function ensureJournal(dir: string, files: JournalFiles): Promise<void> {
   const marker = join(dir, markerName);
   if (existsSync(marker)) {

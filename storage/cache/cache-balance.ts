@@ -5,7 +5,7 @@ import type { CacheUsage } from "../engine.ts";
 export const shareMin = 0.2;
 /** The share of the total that moves in one step. */
 const stepShare = 0.05;
-/** Memory moves only to a cache that has this many times the hits per byte, so that similar caches do not flap. */
+/** Memory moves only to a cache with this many times the hits per byte, so similar caches do not flap. */
 const advantageMin = 1.25;
 /** A cache is full beyond this share of its capacity. Neither fills it exactly. */
 const fullShare = 0.8;

@@ -23,10 +23,10 @@ export interface CacheSize {
   readonly rows: number;
 }
 
-/** The caches are balanced after this many reads. Counting reads instead of time costs an idle node nothing. */
+/** The caches are balanced after this many reads. Unlike a timer, that costs an idle node nothing. */
 export const readsPerPeriod = 16_384;
 
-/** The size for a capacity. The index takes at most a fifth of it, and at most 384 MiB because it is copied to grow. */
+/** The index takes at most a fifth of `bytes`, and at most 384 MiB because it is copied to grow. */
 export function rowCacheSize(bytes: number): CacheSize {
   return { bytes, rows: 2 ** (31 - Math.clz32(Math.min(bytes / 128, 2 ** 24))) };
 }

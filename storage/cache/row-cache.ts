@@ -105,7 +105,7 @@ export class RowCache {
     this.#segments.push({ bytes, rows: 0 });
   }
 
-  /** Drops the oldest segments until `freeBytes` of the capacity are unused. Returns one of them for reuse. */
+  /** Drops the oldest segments until `freeBytes` of the capacity are unused. Returns one for reuse. */
   #evict(freeBytes: number): Buffer | undefined {
     let dropped: Segment | undefined;
     while (this.#segments.length > 0 && this.usedBytes + freeBytes > this.#capacityBytes) {

@@ -130,7 +130,7 @@ async function reserveBlocks(path: string, bytes: number): Promise<boolean> {
   }
 }
 
-/** Writes and syncs every block: a hole in a sparse file frees nothing, and unsynced blocks may not be allocated yet. */
+/** Writes and syncs every block: a hole frees nothing, and an unsynced block may not be allocated yet. */
 async function writeBlocks(path: string, from: number, to: number): Promise<void> {
   const file = await open(path, "a");
   try {

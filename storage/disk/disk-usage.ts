@@ -6,7 +6,7 @@ type Kind = keyof DiskUsage;
 
 const rocksKinds: Readonly<Record<string, Kind>> = { ".sst": "tables", ".blob": "blobs", ".log": "wal" };
 
-/** Adds up the sizes of the files in a node's data directory. A file that disappears meanwhile counts as empty. */
+/** Adds up the sizes of a data directory's files. A file that disappears meanwhile counts as empty. */
 export async function measureDataDirectory(dir: string): Promise<DiskUsage> {
   const usage = { tables: 0, blobs: 0, wal: 0, journal: 0, ballast: 0, other: 0 };
   const add = async (folder: string, kindOf: (name: string) => Kind): Promise<void> => {

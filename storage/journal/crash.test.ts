@@ -57,7 +57,7 @@ function entryKey(group: number, index: number): Buffer {
   return key;
 }
 
-/** Generates a realistic batch: logs are appended to, truncated and compacted, along with rows of all kinds. */
+/** A realistic batch: logs are appended to, truncated and compacted, along with rows of all kinds. */
 function nextChanges(state: State, random: Random): Change[] {
   const value = (): Buffer => Buffer.alloc(random.below(random.chance(0.1) ? 900 : 60), random.below(256));
   const changes: Change[] = [];

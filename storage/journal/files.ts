@@ -24,7 +24,7 @@ export interface JournalFiles {
   list(): readonly string[];
   /** Opens a file from `list`. @throws the I/O error */
   open(name: string): JournalFile;
-  /** Creates a file filled with `bytes` zeros. It is durable once `done` runs, and a crash never leaves a partial file. */
+  /** Creates a file of `bytes` zeros, durable once `done` runs. A crash never leaves a partial file. */
   create(name: string, bytes: number, done: (file: JournalFile | undefined, error?: Error) => void): void;
   /** The rename is durable once `done` runs. An open file stays usable. */
   rename(from: string, to: string, done: Done): void;

@@ -179,7 +179,8 @@ it("an entry that is deleted while its file is being retired stays deleted", () 
 it("a file that shrinks under a running engine causes a read error, not a failed assertion", () => {
   const { disk, engine, write } = open();
   write(0, 100);
-  for (const file of disk.folder.files.values()) vi.spyOn(file, "content", "get").mockReturnValue(Buffer.of());
+  for (const file of disk.folder.files.values())
+    vi.spyOn(file, "content", "get").mockReturnValue(Buffer.of());
   expect(() => engine.get("raft", writeLogKey({ log: 258, counter: 0 }))).toThrow(
     expect.objectContaining({ code: "read_failed" }),
   );

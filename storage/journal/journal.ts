@@ -150,7 +150,7 @@ export class Journal {
     return this.#endsEarly || this.#retired.length > 0;
   }
 
-  /** Reserves `bytes` contiguous bytes at `head`. The caller writes its rows there and then calls `advance`. */
+  /** Reserves `bytes` contiguous bytes at `head`. The caller writes rows there, then calls `advance`. */
   reserve(bytes: number): Chunk {
     if (this.#head > this.#begin) return this.tail.reserve(this.#begin, this.#head, bytes);
     const chunk = this.tail.reserve(this.#begin, this.#begin, recordHeaderBytes + bytes);
@@ -163,7 +163,7 @@ export class Journal {
     this.#head += bytes;
   }
 
-  /** Writes and syncs everything up to `head` as soon as a round can start. Writes an empty record if there are no rows. */
+  /** Writes and syncs up to `head` as soon as a round can start. Without rows, the record is empty. */
   flush(): void {
     if (this.#head === this.#begin) this.reserve(0);
     this.#flushTo = this.#head;
@@ -288,7 +288,7 @@ export class Journal {
     this.#startRounds();
   }
 
-  /** Returns the file for a record, or undefined if none is ready yet. `#startRounds` runs again when that changes. */
+  /** The file for a record, or undefined if none is ready. `#startRounds` runs again when one is. */
   #fileFor(begin: number, bytes: number): LiveFile | undefined {
     const current = this.#current;
     if (current !== undefined && !this.#endsEarly) {

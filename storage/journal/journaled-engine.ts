@@ -31,7 +31,7 @@ import { WriteBehind } from "./write-behind.ts";
 /** Unsynced rows wait for the next synced write, until this many bytes have accumulated. */
 const unflushedBytesMax = 128 * 1024;
 
-/** Rows reach the base within twice this time even if no more writes come. Only then can deleted rows free their space. */
+/** Even without writes, rows reach the base within twice this time, so deleted ones can free space. */
 const lagMsMax = 2000;
 
 export interface JournaledOptions {
@@ -107,7 +107,7 @@ export class JournaledEngine extends EngineWrapper {
     return changes === undefined ? page : pageOf(this.#merged(range, page, changes, options), options);
   }
 
-  /** Returns only the changes in the key range that `page` covers, because the whole range may have thousands. */
+  /** Only the changes in the key range that `page` covers, because the whole range may have thousands. */
   #changesOver(range: Range, page: Rows, { reverse = false }: ScanOptions): Iterable<Change> | undefined {
     const rest = restOf(range, page, reverse);
     if (rest === undefined) return this.#memtable.changes(range, reverse);
@@ -186,7 +186,7 @@ export class JournaledEngine extends EngineWrapper {
     );
   }
 
-  /** Runs `prepare`, which ends by passing on an operation of the base. A failure of either fails this engine (R8). */
+  /** Runs `prepare`, then the base's operation that it passes on. Any failure stops this engine (R8). */
   #maintain(done: Done, prepare: (whenReady: (operation: (end: Done) => void) => void) => void): void {
     this.#mustNotBeClosed();
     if (this.#failed) return done(stopped());
@@ -218,7 +218,7 @@ export class JournaledEngine extends EngineWrapper {
     if (this.#closing !== undefined) throw new StorageError("closed", "the engine is closed");
   }
 
-  /** Appends a batch to the journal's tail and indexes it in the memtable, which makes it visible to reads. */
+  /** Appends a batch to the journal's tail and indexes it in the memtable, which shows it to reads. */
   #append(changes: OpBatch): void {
     const { families, keys, values, size, bytes } = changes;
     const chunk = this.#journal.reserve(bytes + size * rowHeaderBytes);

@@ -8,7 +8,7 @@ import { ofWords, writeSorted } from "#proto";
 import type { Range } from "../engine.ts";
 
 const logKeyBytes = 17;
-/** Deleted entries are removed from the front of an array once there are this many and they outnumber the live ones. */
+/** Deleted entries leave the front of an array once there are this many and they outnumber live ones. */
 const compactMin = 1024;
 
 /** Identifies a log and an entry in it, as safe integers that sort like the key's bytes. */
@@ -22,7 +22,7 @@ export interface LogRow extends LogKey {
   readonly position: number;
 }
 
-/** Returns undefined for any other key. A key whose numbers are too large for a log counts as an ordinary row. */
+/** Undefined for any other key. A key whose numbers are too large for a log is an ordinary row. */
 export function readLogKey(bytes: Uint8Array, at: number, length: number): LogKey | undefined {
   if (length !== logKeyBytes) return undefined;
   const groupHigh = wordAt(bytes, at);
@@ -172,7 +172,7 @@ export class LogRows {
     index.baseTo = Math.max(index.baseTo, counter);
   }
 
-  /** Yields the journal's entries in a key range, in forward or reverse order. Valid until the next change. */
+  /** Yields the journal's entries in a key range, in scan order. Valid until the next change. */
   *rows(range: Range, reverse: boolean): Generator<LogRow> {
     const start = logBound(range.start);
     const end = range.end === undefined ? beyond : logBound(range.end);

@@ -10,7 +10,7 @@ import { familyCode, familyOf, isDeletion, keyBytesAt, keyTextAt, kindAt, rowHea
 import { SortedRows } from "./sorted-rows.ts";
 import { isStateKey, mayHaveStates } from "./state-keys.ts";
 
-/** After this many deletes, write-behind is expedited: until then, scans of the base walk over the deleted rows. */
+/** This many deletes expedite write-behind: until then, scans of the base walk over the deleted rows. */
 export const deletionsMax = 256;
 
 /**
@@ -21,7 +21,7 @@ export class Memtable {
   readonly logs: LogRows;
   /** Ordinary rows, except group state rows. */
   readonly rows: RowTable;
-  /** Group state rows stay longer, so they have a separate table that scans of other rows need not traverse. */
+  /** Group state rows stay longer, so they have their own table, which scans of other rows skip. */
   readonly states: RowTable;
   readonly reader: RowReader;
   readonly #sortedRows: SortedRows;
@@ -67,7 +67,7 @@ export class Memtable {
     this.expediteTo = position;
   }
 
-  /** Returns the value, null if the key is known to be absent, or undefined if the caller must read the base. */
+  /** The value, null if the key is known to be absent, or undefined if the caller must read the base. */
   get(family: Family, key: Uint8Array): Uint8Array | null | undefined {
     const log = family === "raft" ? readLogKey(key, 0, key.length) : undefined;
     if (log !== undefined) {

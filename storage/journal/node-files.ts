@@ -96,7 +96,7 @@ class NodeFiles implements JournalFiles {
     });
   }
 
-  /** Writes real zeros, because the first sync of a merely reserved block costs as much as that of a new one. */
+  /** Writes real zeros, because the first sync of a reserved block costs as much as that of a new one. */
   async #fill(name: string, bytes: number): Promise<void> {
     const path = join(this.#dir, name);
     try {

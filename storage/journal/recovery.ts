@@ -81,7 +81,7 @@ function readFirst(file: JournalFile, id: FileId): RecordHeader | undefined {
   return bytes > file.bytes ? undefined : readRecordHeader(pageOf(file.read(0, bytes)), 0, id);
 }
 
-/** @param end - the offset at which the records end, according to the next file; undefined for the newest file */
+/** @param end - where the records end, according to the next file; undefined for the newest file */
 function readContents(found: Omit<FoundFile, "first">, end: number | undefined): Contents {
   const { id, name, file } = found;
   const page = pageOf(file.read(0, end ?? file.bytes));

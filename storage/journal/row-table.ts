@@ -168,7 +168,7 @@ export class RowTable {
   }
 }
 
-/** Compares the key in the `length` bytes at `at` with `other`. A native call per key would be slower than this loop. */
+/** Compares the key in the `length` bytes at `at` with `other`. A native call per key is slower. */
 function compareKey(bytes: Uint8Array, at: number, length: number, other: Uint8Array): number {
   const shared = Math.min(length, other.length);
   for (let i = 0; i < shared; i++) {

@@ -53,7 +53,7 @@ export class RowWalk {
     return { chunk, rows };
   }
 
-  /** Restores rows that the base rejected. Reads continue after a write error and could not find them elsewhere. */
+  /** Restores rows that the base rejected. Reads continue after a write error, and need them. */
   putBack({ chunk, rows }: Slice): void {
     for (const at of rows) this.#table.set(this.#table.hashOfRow(chunk, at), chunk, at, chunk.start + at);
   }

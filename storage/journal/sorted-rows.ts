@@ -18,7 +18,7 @@ const surplusKeysMax = 1024;
 export class SortedRows {
   readonly #table: RowTable;
   readonly #tail: Tail;
-  /** The latest position of each key, which is prefixed with its family. Also has rows that have left the table. */
+  /** The latest position of each key, prefixed with its family. Also has rows that have left the table. */
   #index: SortedMap<number> | undefined;
   /** The slot visits that an index saves on recent scans, less its cost for the writes between them. */
   #credit = 0;

@@ -14,7 +14,7 @@ export class Tail {
   readonly #chunkBytes: number;
   /** Oldest first. Each chunk extends to the start of the next. */
   #chunks: Chunk[] = [];
-  /** The page of a released chunk, kept for reuse. Faulting in new memory costs more than writing the rows. */
+  /** The page of a released chunk, for reuse. Faulting in new memory costs more than writing the rows. */
   #spare: Page | undefined;
 
   /** @param chunkBytes - the size of a chunk, unless a larger record must fit into one */

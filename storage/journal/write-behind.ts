@@ -6,10 +6,10 @@ import { type LogRow, writeLogKey } from "./log-rows.ts";
 import type { Memtable } from "./memtable.ts";
 import { fillBatch, RowWalk } from "./row-walk.ts";
 
-/** Each step moves this many log entries, plus one per `bytesPerEntry` written. That is faster than the files fill. */
+/** A step moves this many log entries, plus one per `bytesPerEntry` written: faster than files fill. */
 const entriesMin = 64;
 const bytesPerEntry = 64;
-/** Beyond this many state rows, they get the shorter lag, because a scan for one group's state visits all of them. */
+/** More state rows than this get the shorter lag, because a scan for one group's state visits them all. */
 const statesMax = 8192;
 
 /** While a goal waits, a step moves at least this many log entries, unless they exceed `goalBytesMax`. */
@@ -80,7 +80,7 @@ export class WriteBehind {
     return this.#journal.head - this.#rows.position;
   }
 
-  /** Works towards `goal` for the rows before `position`, also if no more writes come. After `stop`, it never completes. */
+  /** Works towards `goal` for the rows before `position`, even without writes. `stop` abandons it. */
   catchUp(goal: Goal, position: number = this.#journal.head): void {
     this.#goals.push({ ...goal, position });
     this.#continue();
@@ -159,7 +159,7 @@ export class WriteBehind {
     }
   }
 
-  /** Settles the files whose rows are in the base, and starts to retire the oldest file if the journal is too large. */
+  /** Settles the files whose rows are in the base, and retires the oldest if the journal is too large. */
   #settleOrRetire(): void {
     const journal = this.#journal;
     const { live } = journal;

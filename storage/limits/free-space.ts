@@ -3,9 +3,9 @@ import type { DiskSpace } from "../engine.ts";
 /** The low-space threshold is 5 % of the disk or 2 GiB, whichever is less (R36). */
 const lowShare = 0.05;
 const lowBytesMax = 2 * 2 ** 30;
-/** The last part of that space is reserved for writes that cannot be rejected: votes, memtable flushes and deletes. */
+/** Its last part is reserved for writes that cannot be rejected: votes, memtable flushes and deletes. */
 const noneShareOfLow = 0.25;
-/** Hysteresis: leaving a level takes this factor more free space than entering it. Otherwise leadership would flap. */
+/** Leaving a level takes this factor more free space than entering it. Otherwise leadership would flap. */
 const hysteresis = 1.1;
 
 /**
@@ -34,7 +34,7 @@ export function freeSpaceLevelOf(
   return freeBytes < low * (before === "enough" ? 1 : hysteresis) ? "low" : "enough";
 }
 
-/** The least and the largest size of the ballast, which makes room for the flush of the write buffer at an opening. */
+/** The bounds of the ballast's size. It makes room for the flush of the write buffer at an opening. */
 export const memtableBudgetBytes: { readonly small: number; readonly large: number } = {
   small: 64 * 2 ** 20,
   large: 512 * 2 ** 20,

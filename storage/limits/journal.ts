@@ -8,9 +8,9 @@ export interface JournalLimits {
   readonly journalBytes: number;
   /** Size of the memory chunks that hold the tail. */
   readonly chunkBytes: number;
-  /** Rows in this many most recent journal bytes are not written to the base yet, because many are soon overwritten. */
+  /** Rows in this many latest journal bytes stay out of the base, because many are soon overwritten. */
   readonly lagBytes: number;
-  /** The same for group state rows. It is larger because each of a thousand groups overwrites its rows far less often. */
+  /** The same for group state rows, which each of a thousand groups overwrites far less often. */
   readonly stateLagBytes: number;
 }
 

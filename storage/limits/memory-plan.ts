@@ -5,10 +5,10 @@ const mebibyte = 2 ** 20;
 
 /** The least budget of a node. */
 export const memoryBytesMin: number = 256 * mebibyte;
-/** While a write buffer is flushed, the following ones are flushed at half its size, so all take at most twice that size. */
+/** During a write buffer's flush, later ones are flushed at half its size, so all take at most twice it. */
 export const writeBuffersMax = 2;
 
-/** What a busy node needs outside storage: code, the V8 heap, requests in flight, and the allocator's free lists. */
+/** What a busy node needs outside storage: code, V8's heap, requests, and the allocator's free lists. */
 const runtime = { bytes: 352 * mebibyte, shareOfRest: 0.3 };
 const storageBytesMin = 32 * mebibyte;
 /** A smaller budget holds only under a light load. */

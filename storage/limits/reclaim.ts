@@ -10,7 +10,7 @@ export interface ReclaimLimits {
   readonly garbageBytesMax: number;
   /** Live bytes per call of `Maintenance.compact`. */
   readonly sliceBytes: number;
-  /** Garbage is examined once deletes have paused for this long, so that one compaction follows a mass deletion. */
+  /** Garbage is examined after deletes pause this long, so that a mass deletion gets one compaction. */
   readonly pauseMs: number;
   /** Without a pause, garbage is examined at this interval. */
   readonly intervalMs: number;

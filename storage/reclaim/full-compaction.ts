@@ -4,7 +4,7 @@ import { type ReclaimLimits, reclaimLimits } from "../limits/reclaim.ts";
 import { firstSlice } from "./plan.ts";
 
 interface FullCompactionEvents {
-  /** Called after each slice with the live bytes that it held. Returning false ends the compaction without `done`. */
+  /** Receives the live bytes of each finished slice. Returning false ends the compaction without `done`. */
   readonly onSlice: (liveBytes: number) => boolean;
   /** @param failure - why the compaction ended early */
   readonly done: (failure?: string) => void;

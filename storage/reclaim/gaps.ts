@@ -112,7 +112,7 @@ export class Gaps {
     }
   }
 
-  /** Returns a function that forgets the tombstones which a compaction of `span` that starts now will remove. */
+  /** Returns a function that forgets the tombstones which a compaction of `span` from now removes. */
   compacting({ start, end }: Span): () => void {
     const removed: string[] = [];
     this.#tombstones.walk(start, end, false, (key) => removed.push(key) > 0);

@@ -10,7 +10,7 @@ export const boundBytesMax = 128;
 /** An estimate of the dead bytes in a key range. */
 export interface Garbage extends Span {
   readonly bytes: number;
-  /** The number of cursors that had been opened when the last of these rows died. Only those can still see it. */
+  /** The number of cursors opened before the last of these rows died. Only those can still see it. */
   readonly cursors: number;
 }
 

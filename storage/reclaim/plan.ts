@@ -1,4 +1,4 @@
-/** Decides which ranges are worth a compaction, and divides a range into slices that fit on the disk. @module */
+/** Decides which ranges are worth a compaction, and divides them into slices that fit the disk. @module */
 import { noBytes } from "#proto";
 import { type Engine, type Family, families, type Range } from "../engine.ts";
 import { lowSpaceThresholdBytes, reservedBytes } from "../limits/free-space.ts";
@@ -8,7 +8,7 @@ import { boundBytesMax, type Garbage, sumOf } from "./garbage-map.ts";
 
 type Sizes = Pick<Engine, "maintenance" | "diskSpace">;
 
-/** A compaction may rewrite this many live bytes per byte that it frees, which bounds its write amplification. */
+/** A compaction may rewrite this many live bytes per byte that it frees: its write amplification. */
 const livePerGarbage = 2;
 /** The same bounds for what it rewrites outside its range: tables at the ends of the range, and blobs. */
 const familyPerGarbage = 16;
@@ -72,7 +72,7 @@ export interface Slice {
   /** What follows the slice; undefined if it is the last. */
   readonly rest: Range | undefined;
   readonly liveBytes: number;
-  /** The free space that the disk lacks for it, or 0. A compaction that fills the disk would stop the node (R8). */
+  /** The free space that the disk lacks for it, or 0. A compaction that fills it stops the node (R8). */
   readonly missingBytes: number;
 }
 

@@ -28,7 +28,7 @@ export interface NativeOptions {
   readonly statsLevel: number;
 }
 
-/** A handle of one column family. All handles of a path share one database, which closes with the last of them. */
+/** A handle of one column family. The handles of a path share one database, which closes with the last. */
 export interface NativeColumn {
   /** Creates the database and the family if they are missing. */
   open(path: string, options: NativeOptions & { readonly name: string }): void;
@@ -66,7 +66,7 @@ export interface NativeTransaction {
 }
 
 export interface NativeIterator {
-  /** @returns `ITERATOR_RESULT_FAST` if the row is in the shared buffers; any other number after the last row */
+  /** @returns `ITERATOR_RESULT_FAST` if the row is in the shared buffers; another number at the end */
   next(): number | { readonly key: Buffer; readonly value: Buffer };
   /** Closes the iterator. */
   return(): void;
@@ -78,7 +78,7 @@ export interface Binding {
     column: NativeColumn,
     options: { readonly disableSnapshot: boolean },
   ) => NativeTransaction;
-  /** The bounds are in the key buffer: the start at [0, startTo) and the end at [endFrom, endTo). An empty one is absent. */
+  /** The key buffer has the start at [0, startTo) and the end at [endFrom, endTo). Empty means absent. */
   readonly Iterator: new (
     column: NativeColumn,
     flags: number,

@@ -18,7 +18,7 @@ export const guardFamily = "data format 3 or later (start a newer build)";
  */
 export type ColumnName = Family | "samples";
 
-/** The library shares a database between all who open it in one process, so its lock excludes only other processes. */
+/** The library shares a database within a process, so its lock excludes only other processes. */
 const openPaths: Set<string> = new Set();
 
 /** An open RocksDB database: the calls that concern all its column families. */
@@ -30,7 +30,7 @@ export class RocksDatabase {
   readonly #handles: NativeColumn[] = [];
   /** Any handle serves for calls on the whole database. */
   readonly #any: NativeColumn;
-  /** The first error of a flush or compaction that stopped writes. The library itself keeps only the latest error. */
+  /** The first error of a flush or compaction that stopped writes. The library keeps only the latest. */
   #failure: Error | undefined;
 
   /**
@@ -104,7 +104,7 @@ export class RocksDatabase {
     }
   }
 
-  /** Resolves when all earlier writes are durable. After a failure their state is unknown, so never retry (R8). */
+  /** Makes all earlier writes durable. After a failure their state is unknown, so never retry (R8). */
   async sync(): Promise<void> {
     this.#sizeWriteBuffer();
     await new Promise<void>((resolve, reject) => this.#any.syncWal(resolve, reject));
@@ -142,7 +142,7 @@ export class RocksDatabase {
     for (const handle of this.#handles.splice(0)) handle.close();
   }
 
-  /** The limit applies to the sum over all families, which are flushed together. It therefore bounds the WAL too. */
+  /** The limit is for the sum over all families, which are flushed together, so it bounds the WAL too. */
   #sizeWriteBuffer(storedBytes = this.#storedBytes()): void {
     this.#binding.config({
       writeBufferManagerSize: writeBufferBytesFor(storedBytes, this.#writeBufferBytesMax),

@@ -29,7 +29,7 @@ import { SizeSamples } from "./size-samples.ts";
 
 /** A range with fewer samples is counted instead of estimated. */
 const samplesMin = 8;
-/** Earlier builds sampled more rows. The first write after opening deletes up to this many of those samples. */
+/** Earlier builds sampled more rows. The first write after opening deletes up to this many samples. */
 const surplusSamplesMax = 100_000;
 /** A write that takes longer suppresses the node's heartbeats (R8), so it is logged. */
 const slowMs = 1000;
@@ -220,7 +220,7 @@ export class RocksEngine implements Engine {
     return undefined;
   }
 
-  /** Runs one sync after another while writes are waiting. Each covers all batches written before it started. */
+  /** Runs one sync after another while writes wait. Each covers all batches written before its start. */
   async #sync(): Promise<void> {
     const { db, clock, logger, sequence } = this.#opened;
     while (this.#callbacks.hasWaiting) {

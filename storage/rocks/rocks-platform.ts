@@ -6,7 +6,7 @@ import { fileURLToPath } from "node:url";
 /** The version of the platform packages in package.json. */
 export const libraryVersion = "2.15.0";
 
-/** The platforms that have a working package. Those named for musl are linked against glibc, and cannot load there. */
+/** The platforms with a working package. Those named for musl are linked against glibc, and cannot load. */
 export const platforms: readonly string[] = [
   "darwin-arm64",
   "darwin-x64",

@@ -53,7 +53,7 @@ describe("a truncated recovery (R7)", () => {
     message: expect.stringContaining("replace the node"),
   });
 
-  /** Returns a directory after 100 synced writes, a wait of `waitMs` and a power loss that truncated the WAL. */
+  /** A directory after 100 synced writes, a wait of `waitMs` and a power loss that truncated the WAL. */
   async function damaged(waitMs: number): Promise<string> {
     const clock = new VirtualClock();
     const [live, copy] = [join(root, "live"), join(root, "copy")];

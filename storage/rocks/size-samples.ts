@@ -3,7 +3,7 @@ import { hashOfKey } from "../rows/key-hash.ts";
 import { keyText } from "../rows/key-text.ts";
 import { SortedMap } from "../rows/sorted-map.ts";
 
-/** One in this many small rows is sampled. Part of the on-disk format, because it chose the stored samples. */
+/** One in this many small rows is sampled. It chose the stored samples, so it is on-disk format. */
 const smallOneIn = 32;
 /** All rows of at least this size are sampled. Also part of the on-disk format. */
 const largeBytes = 32 * 1024;
@@ -16,10 +16,10 @@ interface Estimate extends RangeSize {
   readonly largeBytes: number;
 }
 
-/** The sampled sizes, by key, of the rows that have at least `bytesMin` bytes and belong to no earlier stratum. */
+/** The sampled sizes, by key, of the rows of at least `bytesMin` bytes that are in no earlier stratum. */
 interface Stratum {
   readonly bytesMin: number;
-  /** The sampling rate; a power of two. The key's hash decides, so that an overwrite or a delete finds the same sample. */
+  /** A power of two. The key's hash decides, so that an overwrite or a delete finds the same sample. */
   readonly oneIn: number;
   readonly sizes: SortedMap<number>;
 }

@@ -1,6 +1,6 @@
 import type { Engine, Range, RangeSize } from "../engine.ts";
 
-/** Limits of one count. They are small because a count runs on the main thread, for each shard every few seconds. */
+/** Limits of one count: small, because it runs on the main thread, for each shard every few seconds. */
 export const countedRowsMax = 256;
 export const countedBytesMax: number = 2 ** 20;
 

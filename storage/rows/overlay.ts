@@ -26,7 +26,7 @@ export class OverlayBatch implements Batch {
   #values: (Uint8Array | undefined)[] = [];
   readonly #changes = byFamily((): Changes => new Map());
 
-  /** @param batch - the underlying batch, by default a new one; the overlay does not see changes that it already holds */
+  /** @param batch - by default a new one; the overlay does not see changes that it already holds */
   constructor(engine: Engine, batch: Batch = engine.batch()) {
     this.#engine = engine;
     this.batch = batch;
@@ -76,7 +76,7 @@ export class OverlayBatch implements Batch {
     return change === undefined ? this.#engine.get(family, key) : change.value;
   }
 
-  /** Like `Engine.scan`, including the batch's changes. It visits every change, so do not call it once per put. */
+  /** Like `Engine.scan`, with the batch's changes. It visits every change, so do not call it per put. */
   scan(range: Range, options: ScanOptions): Rows {
     const { limit, reverse = false } = options;
     const changes = this.#changesIn(range);

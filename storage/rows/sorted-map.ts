@@ -115,7 +115,7 @@ export class SortedMap<V> {
     this.#weight += weight;
   }
 
-  /** Splits a block in half. After an append to the map only the last entry moves, so sequential keys leave full blocks. */
+  /** Halves a block. The last block gives up only its last entry, so sequential keys fill blocks. */
   #split(index: number, block: Block<V>): void {
     const atEnd = index === this.#blocks.length - 1;
     const from = atEnd ? block.keys.length - 1 : block.keys.length >> 1;

@@ -1,4 +1,4 @@
-/** Rebuilds the files that a process would have left if it had been killed after any of its system calls. @module */
+/** Rebuilds the files that a process leaves if it is killed after any of its system calls. @module */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join, relative } from "node:path";
 
@@ -19,7 +19,7 @@ export interface Step {
   readonly files: Files;
 }
 
-/** Yields each call that changes something below `dir`, which must have been empty. `write` is taken to append. */
+/** Yields each call that changes something below `dir`, which was empty. `write` is taken to append. */
 export function* stepsOf(trace: string, dir: string): Iterable<Step> {
   const files = new Map<string, Buffer | undefined>();
   for (const line of trace.split("\n")) {

@@ -41,7 +41,7 @@ export interface DiskUser {
   crashed(): void;
 }
 
-/** A simulated disk. It outlives its engine: an engine opened after `crash` or `close` finds the durable data. */
+/** A simulated disk. An engine that is opened after `crash` or `close` finds the durable data. */
 export class MemoryDisk {
   readonly faults: DiskFaults = {
     syncDelayMs: () => 0,

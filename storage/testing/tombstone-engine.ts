@@ -14,7 +14,7 @@ import { keyText } from "../rows/key-text.ts";
 import { OpBatch } from "../rows/op-batch.ts";
 import { SortedMap } from "../rows/sorted-map.ts";
 
-/** Counts, for the `data` family, what RocksDB would keep of deleted rows until a compaction, and what that would cost. */
+/** Counts what RocksDB would keep of deleted `data` rows until a compaction, and what that would cost. */
 export class TombstoneEngine extends EngineWrapper {
   /** The bytes of dead rows, by key. */
   readonly dead: SortedMap<number> = new SortedMap((_key, bytes) => bytes);
