@@ -35,10 +35,11 @@ export class LeaseCleanupCheck {
   }
 
   /** @returns the number of leases that were blocked */
-  run(): number {
+  run(mustBlock: boolean): number {
     const cluster = this.#cluster;
     const leases = this.#grant(healthy);
-    if (!cluster.world.random.fork("lease cleanup").chance(blockedShare) || !this.#toleratesLoss()) {
+    const blocks = mustBlock || cluster.world.random.fork("lease cleanup").chance(blockedShare);
+    if (!blocks || !this.#toleratesLoss()) {
       this.#end(leases);
       this.#awaitCleanup("the keys of ended leases are deleted in time", healthy, cleanupMs);
       return 0;

@@ -2,27 +2,31 @@
  * The `npm run sim` command: searches seeds for bugs, or verifies that the mutants are caught.
  * @module
  */
+import { availableParallelism } from "node:os";
 import process from "node:process";
+import { setImmediate } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { cryptoRandom, realClock } from "#runtime";
 import { productAssembly } from "./cluster/product-assembly.ts";
-import { foundingMutants, huntFounding } from "./founding/mutants.ts";
+import { foundingExperiments } from "./founding/mutants.ts";
 import { runFounding } from "./founding/run.ts";
+import { huntAll, huntSeedsMax } from "./main-mutants.ts";
 import { watchRuns } from "./main-watchdog.ts";
-import { hunt } from "./mutants/hunt.ts";
-import { mutants } from "./mutants/mod.ts";
+import { experiments } from "./mutants/mod.ts";
 import { describeFailure, describePlan } from "./report.ts";
 import { type RunResult, runSeed } from "./run.ts";
 import { planMixedRun, planStoreRun } from "./store-plan.ts";
 
 /** A normal run takes seconds. */
 const hangsAfterMs = 240_000;
+/** The default of `--seeds` with `--rate`. */
+const rateSeeds = 40;
 
 const usage = `usage: npm run sim -- [--transactions] [--seeds N] [--from S] [--minutes M] [--fresh N] [--verbose]
-       npm run sim -- --mutants [--only NAME,...] [--seeds N] [--from S]
+       npm run sim -- --mutants [--only NAME,...] [--seeds N] [--from S] [--rate] [--workers N] [--verbose]
        npm run sim -- --founding [--mutants] [--seeds N] [--from S]`;
 
-function main(): number {
+function main(): Promise<number> {
   const { values } = parseArgs({
     options: {
       seeds: { type: "string" },
@@ -33,20 +37,25 @@ function main(): number {
       founding: { type: "boolean" },
       mutants: { type: "boolean" },
       only: { type: "string" },
+      rate: { type: "boolean" },
+      workers: { type: "string" },
       verbose: { type: "boolean" },
     },
   });
   const from = positiveInteger(values.from ?? "1", "--from");
   const seeds = values.seeds === undefined ? undefined : positiveInteger(values.seeds, "--seeds");
-  if (values.founding === true)
-    return (values.mutants === true ? runFoundingMutants : searchFoundings)(from, seeds ?? 300);
-  if (values.mutants === true) return runMutants(from, seeds ?? 300, values.only, values.verbose === true);
+  const { founding = false, rate = false, transactions = false, verbose = false } = values;
+  if (values.mutants === true) {
+    const hunt = { from, seedsMax: seeds ?? (rate ? rateSeeds : huntSeedsMax), triesAll: rate };
+    const workers = positiveInteger(values.workers ?? String(availableParallelism()), "--workers");
+    return huntAll(chooseMutants(founding, values.only), { hunt, workers, hangsAfterMs, verbose, print });
+  }
+  if (founding) return searchFoundings(from, seeds ?? 300);
   const minutes = values.minutes === undefined ? undefined : Number(values.minutes);
   if (minutes !== undefined && !(minutes > 0)) throw new Error("--minutes: expected a positive number");
   const fresh = values.fresh === undefined ? 0 : positiveInteger(values.fresh, "--fresh");
   const untimed = fresh > 0 ? 0 : 10;
   const fixed = seeds ?? (minutes === undefined ? untimed : Number.POSITIVE_INFINITY);
-  const { transactions = false, verbose = false } = values;
   return search(chooseSeeds(from, fixed, fresh), { hashing: seeds === 1, minutes, transactions, verbose });
 }
 
@@ -65,7 +74,8 @@ interface SearchOptions {
   readonly verbose: boolean;
 }
 
-function search(seeds: Iterable<number>, { hashing, minutes, transactions, verbose }: SearchOptions): number {
+async function search(seeds: Iterable<number>, options: SearchOptions): Promise<number> {
+  const { hashing, minutes, transactions, verbose } = options;
   const planOf = transactions ? planStoreRun : planMixedRun;
   const clock = realClock();
   const endMs = minutes === undefined ? Number.POSITIVE_INFINITY : clock.nowMs() + minutes * 60_000;
@@ -73,6 +83,7 @@ function search(seeds: Iterable<number>, { hashing, minutes, transactions, verbo
   const onRunStart = watchRuns(hangsAfterMs);
   for (const seed of seeds) {
     if (clock.nowMs() >= endMs) break;
+    await releaseFinishedRuns();
     onRunStart(seed);
     const startMs = clock.nowMs();
     const result = runSeed(seed, { assembly: productAssembly, hashing, adjust: () => planOf(seed) });
@@ -126,45 +137,33 @@ class Totals {
   }
 }
 
-function runMutants(from: number, seedsMax: number, only: string | undefined, verbose: boolean): number {
-  const chosen = mutants.filter((mutant) => only === undefined || only.split(",").includes(mutant.name));
-  if (chosen.length === 0) throw new Error(`--only: unknown mutant "${only}"`);
-  let missed = 0;
-  for (const mutant of chosen) {
-    const found = hunt(mutant, { from, seedsMax, assembly: productAssembly });
-    if (found === undefined) missed += 1;
-    else if (verbose) print(describeFailure(found.result));
-    print(
-      found === undefined
-        ? `mutant ${mutant.name}: missed`
-        : `mutant ${mutant.name}: caught (seed ${found.seed})`,
-    );
-  }
-  return missed === 0 ? 0 : 1;
+/** @param only - names, separated by commas */
+function chooseMutants(isFounding: boolean, only: string | undefined): readonly string[] {
+  const known = (isFounding ? foundingExperiments : experiments).map(({ name }) => name);
+  const chosen = only?.split(",") ?? known;
+  const unknown = chosen.find((name) => !known.includes(name));
+  if (unknown !== undefined) throw new Error(`--only: unknown mutant "${unknown}"`);
+  return chosen;
 }
 
-function searchFoundings(from: number, seeds: number): number {
+async function searchFoundings(from: number, seeds: number): Promise<number> {
   let [failed, formed] = [0, 0];
   for (let seed = from; seed < from + seeds; seed++) {
+    await releaseFinishedRuns();
     const { violation, mustForm, events } = runFounding(seed);
     if (violation === undefined) formed += Number(mustForm);
     else {
       failed += 1;
-      print([`seed ${seed}: ${violation}`, ...events].join("\n  "));
+      print([`seed ${seed}: ${violation.message}`, ...events].join("\n  "));
     }
   }
   print(`${seeds} seeds run, ${failed} failed, ${formed} had to form a cluster and did`);
   return failed === 0 ? 0 : 1;
 }
 
-function runFoundingMutants(from: number, seedsMax: number): number {
-  let missed = 0;
-  for (const mutant of foundingMutants) {
-    const seed = huntFounding(mutant, from, seedsMax);
-    if (seed === undefined) missed += 1;
-    print(`mutant ${mutant.name}: ${seed === undefined ? "missed" : `caught (seed ${seed})`}`);
-  }
-  return missed === 0 ? 0 : 1;
+/** A stopped node leaves promise callbacks, which keep its whole run in memory until the event loop has run them. */
+function releaseFinishedRuns(): Promise<void> {
+  return setImmediate();
 }
 
 function positiveInteger(text: string, flag: string): number {
@@ -178,7 +177,7 @@ function print(line: string): void {
 }
 
 try {
-  process.exitCode = main();
+  process.exitCode = await main();
 } catch (error) {
   process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n${usage}\n`);
   process.exitCode = 2;

@@ -137,10 +137,14 @@ export interface Plan extends MachinesPlan {
   readonly downAfterMs: number | undefined;
   /** Every call must succeed from this long after the start of the fault phase. If unset, faults may fail any call. */
   readonly servesAfterMs?: number;
+  /** Lowers the bound of every wait, for plans from which a correct cluster recovers quickly. */
+  readonly waitMsMax?: number;
   readonly faultKinds: readonly FaultKind[];
   readonly faults: readonly Fault[];
   /** Transactions across shards, snapshots and leases, in keyspaces of their own. */
   readonly store?: StorePlan;
+  /** Skips the store workload's check of ended leases, or runs it with a dead shard. If unset, the seed decides. */
+  readonly leaseCleanup?: "skipped" | "blocked";
 }
 
 /** Whether shards may have been merged. A merge may happen even if its request timed out or was rejected. */

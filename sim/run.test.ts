@@ -8,7 +8,6 @@ function spinning(stepMs: number): Mutant {
   return {
     name: "spins",
     about: "a timer reschedules itself forever",
-    plan: quiet,
     clock: (clock, { node }) => {
       const spin = (): void => void clock.after(stepMs, spin);
       if (node === "n1") spin();
@@ -18,11 +17,11 @@ function spinning(stepMs: number): Mutant {
 }
 
 it("fails a run in which time stops advancing", () => {
-  const { violation } = runSeed(1, { assembly: productAssembly, mutant: spinning(0) });
+  const { violation } = runSeed(1, { assembly: productAssembly, adjust: quiet, mutant: spinning(0) });
   expect(violation?.message).toMatch(/^time advances/);
 });
 
 it("fails a run that advances forever in tiny steps", () => {
-  const { violation } = runSeed(1, { assembly: productAssembly, mutant: spinning(0.0001) });
+  const { violation } = runSeed(1, { assembly: productAssembly, adjust: quiet, mutant: spinning(0.0001) });
   expect(violation?.message).toMatch(/^the run terminates/);
 });

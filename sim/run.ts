@@ -10,6 +10,7 @@ import { unexpectedException, Violation } from "./checker/violation.ts";
 import type { Assembly } from "./cluster/assembly.ts";
 import { SimCluster } from "./cluster/cluster.ts";
 import type { Endpoint } from "./cluster/endpoint.ts";
+import { SimLogger } from "./cluster/sim-logger.ts";
 import type { World } from "./cluster/world.ts";
 import type { Mutant } from "./mutants/mutant.ts";
 import { mayMerge, type Plan, planRun } from "./plan.ts";
@@ -62,8 +63,7 @@ const eventsMax = 3_000_000;
 /** Simulates the run that `seed` determines. A bug in production code is returned as `violation`, never thrown. */
 export function runSeed(seed: number, options: RunOptions): RunResult {
   const planned = planRun(seed);
-  const biased = options.mutant?.plan?.(planned) ?? planned;
-  return new Run(options.adjust?.(biased) ?? biased, options).execute();
+  return new Run(options.adjust?.(planned) ?? planned, options).execute();
 }
 
 class Run {
@@ -91,6 +91,13 @@ class Run {
       clock: this.#clock,
       random: random.fork("network"),
       maxPayloadBytes: plan.maxPayloadBytes,
+      // The network catches and logs what a receiver throws.
+      logger: new SimLogger({
+        name: "the network",
+        trace: this.#trace,
+        nowMs: () => this.#clock.nowMs(),
+        onBug: (violation) => this.#monitor.report(violation),
+      }),
     });
     const world: World = {
       plan,
@@ -104,12 +111,14 @@ class Run {
       mutant: options.mutant,
     };
     this.#cluster = new SimCluster(world);
+    // Calls that must succeed also go to a node that has exited by itself, but not to one that the plan kills.
+    const killsNodes = plan.faults.some(({ kind }) => kind === "crash");
     this.#workload = new Workload({
       plan,
       clock: this.#clock,
       random: random.fork("workload"),
       history: this.#history,
-      endpoints: () => this.#cluster.endpoints,
+      endpoints: () => this.#cluster.endpoints.filter(({ alive }) => alive || !killsNodes),
       onResponse: (operation) => this.#traceResponse(operation),
     });
     this.#watchers = Array.from({ length: plan.watchers }, (_, i) => {
@@ -117,8 +126,8 @@ class Run {
       const endpoints = (): readonly Endpoint[] => this.#cluster.endpoints;
       const { clock } = world;
       return new Watcher({
-        ...{ name, keyspace: "default", partition: plan.partition },
-        ...{ textOf: valueOfBytes, clock, history: this.#history, endpoints, random: random.fork(name) },
+        name, keyspace: "default", partition: plan.partition,
+        textOf: valueOfBytes, clock, history: this.#history, endpoints, random: random.fork(name),
       });
     });
     this.#tiers = plan.tiers && new TierPhases(plan.tiers, this.#cluster);
@@ -212,6 +221,8 @@ class Run {
     const { servesAfterMs = Number.POSITIVE_INFINITY } = this.#plan;
     checkService(this.#history, faultsMs + servesAfterMs, healedMs);
     this.#tiers?.settle((...wait) => this.#await(...wait));
+    // The final writes would hide a row that one replica has lost.
+    cluster.compareStates();
     this.#checkKeysExpire();
     this.#checkShardsServe();
     this.#checkWatchDelivery();
@@ -371,10 +382,11 @@ class Run {
     describe: () => string = () => this.#cluster.describeReadiness(),
     everyMs = 5,
   ): void {
-    const endMs = this.#clock.nowMs() + boundMs;
+    const waitMs = Math.min(boundMs, this.#plan.waitMsMax ?? boundMs);
+    const endMs = this.#clock.nowMs() + waitMs;
     while (!holds()) {
       if (this.#clock.nowMs() >= endMs) {
-        throw new Violation("liveness", `${what}: not within ${boundMs} ms. ${describe()}`);
+        throw new Violation("liveness", `${what}: not within ${waitMs} ms. ${describe()}`);
       }
       this.#advance(everyMs);
     }

@@ -21,16 +21,18 @@ export class StorePhases {
   readonly #cluster: SimCluster;
   readonly #await: Await;
   readonly #healMs: number;
+  readonly #leaseCleanup: Plan["leaseCleanup"];
 
   constructor(plan: Plan, store: StorePlan, cluster: SimCluster, history: History, wait: Await) {
     const { clock, random } = cluster.world;
     this.#plan = store;
     this.#cluster = cluster;
     this.#await = wait;
+    this.#leaseCleanup = plan.leaseCleanup;
     // A lease that was renewed under a clock that had jumped ahead lasts that much longer.
     this.#healMs = 12_000 + 10 * plan.timing.electionMaxMs;
     this.workload = new StoreWorkload({
-      ...{ plan: store, clock, history, random: random.fork("store") },
+      plan: store, clock, history, random: random.fork("store"),
       endpoints: () => cluster.endpoints,
       shardOf: (name) => cluster.shardOf(textOf(addressOf(name).key), addressOf(name).keyspace),
     });
@@ -95,9 +97,14 @@ export class StorePhases {
     for (const watcher of workload.watchers.all) watcher.stop();
     if (this.#plan.hasBusyReaders === true) this.#checkReaders();
     if (this.#plan.hasLargeResults === true) this.#checkRetention();
-    const blocked = new LeaseCleanupCheck(this.#cluster, this.#await, this.#healMs).run();
-    if (blocked > 0) workload.counts["leases that waited for a dead shard"] = blocked;
+    if (this.#leaseCleanup !== "skipped") this.#checkLeaseCleanup();
     this.#await("nothing is left behind", this.#healMs, () => this.#leftover());
+  }
+
+  #checkLeaseCleanup(): void {
+    const check = new LeaseCleanupCheck(this.#cluster, this.#await, this.#healMs);
+    const blocked = check.run(this.#leaseCleanup === "blocked");
+    if (blocked > 0) this.workload.counts["leases that waited for a dead shard"] = blocked;
   }
 
   #checkReaders(): void {

@@ -3,14 +3,16 @@ export class Violation extends Error {
   override readonly name = "Violation";
   readonly check: string;
 
-  constructor(check: string, what: string) {
-    super(`${check}: ${what}`);
+  constructor(check: string, what: string, options?: ErrorOptions) {
+    super(`${check}: ${what}`, options);
     this.check = check;
   }
 }
 
-/** Wraps an exception that escaped from production code. */
-export function unexpectedException(error: unknown): Violation {
+export const exceptionCheck = "no unexpected exception";
+
+/** Wraps an exception that production code threw or logged. */
+export function unexpectedException(error: unknown, context = ""): Violation {
   const detail = error instanceof Error ? (error.stack ?? error.message) : String(error);
-  return new Violation("no unexpected exception", detail);
+  return new Violation(exceptionCheck, context + detail, { cause: error });
 }

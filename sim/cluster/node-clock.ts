@@ -106,7 +106,7 @@ export class NodeClock implements Clock {
 
   /** The total time spent paused, by this clock. A clock that stops during suspension would miss it. */
   get pausedMs(): number {
-    return this.#pausedMs;
+    return this.#pausedMs + (this.paused ? this.nowMs() - this.#pausedAtMs : 0);
   }
 
   pause(): void {

@@ -1,7 +1,7 @@
 import { KvorumError, ProtocolError } from "#proto";
 import type { Logger } from "#runtime";
 import { StorageError } from "#storage";
-import { Violation } from "../checker/violation.ts";
+import { unexpectedException, Violation } from "../checker/violation.ts";
 import type { Trace } from "../probes/trace.ts";
 
 export interface SimLoggerOptions {
@@ -45,11 +45,7 @@ export class SimLogger implements Logger {
     const details = Object.keys(rest).length === 0 ? "" : ` ${JSON.stringify(rest)}`;
     trace.note(nowMs(), `${name} logs: ${message}${why}${details}`);
     if (!(err instanceof Error) || isOperationalError(err)) return;
-    onBug(
-      err instanceof Violation
-        ? err
-        : new Violation("no unexpected exception", `${name}: ${message}: ${err.stack ?? err.message}`),
-    );
+    onBug(err instanceof Violation ? err : unexpectedException(err, `${name}: ${message}: `));
   }
 }
 

@@ -225,10 +225,10 @@ export class SimNode implements Endpoint {
         files: mutant?.journalFiles?.(files, site) ?? files,
       }));
     } catch (error) {
-      const isExpected =
-        StorageError.is(error, "open_failed") ||
-        (this.#isDamaged && StorageError.is(error, "truncated_recovery"));
-      if (!isExpected) throw error;
+      const isTruncated = StorageError.is(error, "truncated_recovery");
+      if (!isTruncated && !StorageError.is(error, "open_failed")) throw error;
+      if (isTruncated && !this.#isDamaged)
+        throw new Violation("an intact disk is recovered", `${this.name}: ${error.message}`);
       world.trace.note(world.clock.nowMs(), `${this.name} fails to start: ${error.message}`);
       world.clock.after(0, () => onExit(error.message));
       return undefined;
@@ -252,9 +252,8 @@ export class SimNode implements Endpoint {
     const { diskName } = this;
     return {
       makeCore: (config, group) => {
-        const Base = mutant?.core?.(Core, group, site) ?? Core;
-        const Probed = probedCore(Base, group, diskName, monitor);
-        const core = new Probed(config);
+        const Probed = probedCore(mutant?.core ?? Core);
+        const core = new Probed(config, group, diskName, monitor);
         const holder = leaseHolder(core, group, nodeClock);
         boot.holders.push(holder);
         monitor.leases.opened(holder);

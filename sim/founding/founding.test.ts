@@ -1,17 +1,12 @@
 // test project: cluster
 import { describe, expect, it } from "vitest";
 import { OneCluster } from "./checker.ts";
-import { foundingMutants, huntFounding } from "./mutants.ts";
 import { runFounding } from "./run.ts";
 
 describe("R64: the first start under faults", () => {
   it.each([1, 2, 3, 4, 5, 6])("seed %i forms at most one cluster, and forms it if it can", (seed) => {
     const { violation, events } = runFounding(seed);
     expect(violation, events.join("\n")).toBeUndefined();
-  });
-
-  it.each(foundingMutants)("the checks catch $name", (mutant) => {
-    expect(huntFounding(mutant, mutant.firstSeed, 100)).toBeDefined();
   });
 });
 

@@ -2,6 +2,7 @@ import { type AssembledNode, type AssembleOptions, assembleNode, type Identity, 
 import { type Cancel, type Random, silentLogger, type VirtualClock } from "#runtime";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import type { SimNetwork } from "#transport/testing";
+import { unexpectedException, Violation } from "../checker/violation.ts";
 import type { OneCluster } from "./checker.ts";
 
 export interface FoundingWorld {
@@ -13,7 +14,7 @@ export interface FoundingWorld {
   readonly adjust: (options: AssembleOptions) => AssembleOptions;
   /** Called when a node starts to write a pledge, or its identity as a founder. */
   readonly onStep: (machine: Machine, step: "pledge" | "decision") => void;
-  readonly onViolation: (violation: string) => void;
+  readonly onViolation: (violation: Violation) => void;
 }
 
 /** A host that runs a complete node with the same flags at every start. */
@@ -47,19 +48,30 @@ export class Machine {
     const random = this.#world.random.fork(`${name}/${++this.#starts}`);
     const wire = network.wire(name);
     const options = adjust({
-      ...{ name, cluster: "sim", http: `${name}:7401`, labels: {}, pid: 1, version: "0.0.0", ...this.#flags },
-      ...{ engine: this.#openEngine(random), wire, clock, random, logger: silentLogger },
+      name,
+      cluster: "sim",
+      http: `${name}:7401`,
+      labels: {},
+      pid: 1,
+      version: "0.0.0",
+      ...this.#flags,
+      engine: this.#openEngine(random),
+      wire,
+      clock,
+      random,
+      logger: silentLogger,
       onWaiting: (why) => {
         this.why = why;
       },
-      onFatal: (error) => onViolation(`${name} stopped: ${error.message}`),
+      onFatal: (error) => onViolation(unexpectedException(error, `${name} stopped: `)),
     });
     const cancel = assembleNode(options, (result) => {
-      if (!result.ok) return onViolation(`${name} did not start: ${result.rejection}`);
+      if (!result.ok)
+        return onViolation(new Violation("liveness", `${name} did not start: ${result.rejection}`));
       this.node = result.node;
       const { clusterId, nodeId } = result.node;
       const violation = checker.onMember({ directory: this.#directory, clusterId, nodeId });
-      if (violation !== undefined) onViolation(violation);
+      if (violation !== undefined) onViolation(new Violation("one cluster", violation));
     });
     this.#kill = () => {
       cancel();

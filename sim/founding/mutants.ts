@@ -1,36 +1,29 @@
 import { type AssembleOptions, readIdentity } from "#node";
 import { decodeJoinReply, decodeJoinRequest, encodeJoinReply } from "#proto";
 import type { WireHandler } from "#transport";
-import { runFounding } from "./run.ts";
+import type { Experiment } from "../mutants/hunt.ts";
+import { noCluster, runFounding } from "./run.ts";
 
 /** A deliberate bug in the founding of a cluster. */
-export interface FoundingMutant {
-  readonly name: string;
-  /** The start of the violation that the checks must report. */
-  readonly violates: string;
-  /** Where a search finds a failing seed soonest. */
-  readonly firstSeed: number;
+interface FoundingMutant extends Pick<Experiment, "name" | "stalls"> {
   readonly adjust: (options: AssembleOptions) => AssembleOptions;
 }
 
-const twoClusters = "R64: two clusters";
-
-export const foundingMutants: readonly FoundingMutant[] = [
+const foundingMutants: readonly FoundingMutant[] = [
   {
     name: "majority-founds",
-    violates: twoClusters,
-    firstSeed: 6,
+
     adjust: ({ founding, ...options }) =>
       founding === undefined
         ? options
         : { ...options, founding: { ...founding, expect: Math.floor(founding.expect / 2) + 1 } },
   },
-  { name: "pledge-not-synced", violates: twoClusters, firstSeed: 17, adjust: withoutPledgeSync },
-  { name: "silence-releases-pledge", violates: twoClusters, firstSeed: 17, adjust: withSilenceAsRelease },
+  { name: "pledge-not-synced", adjust: withoutPledgeSync },
+  { name: "silence-releases-pledge", adjust: withSilenceAsRelease },
   {
     name: "decision-not-learned",
-    violates: "R64: no cluster formed",
-    firstSeed: 2,
+    stalls: noCluster,
+
     adjust: (options) =>
       withInbox(options, (handler) => (subject, data, noResponders) => {
         if (!isMemberResponse(data)) handler(subject, data, noResponders);
@@ -38,15 +31,16 @@ export const foundingMutants: readonly FoundingMutant[] = [
   },
 ];
 
-/** @returns the first seed that fails as expected with the mutant, and passes without it */
-export function huntFounding(mutant: FoundingMutant, from: number, seedsMax: number): number | undefined {
-  for (let seed = from; seed < from + seedsMax; seed++) {
-    const { violation } = runFounding(seed, mutant.adjust);
-    if (violation?.startsWith(mutant.violates) === true && runFounding(seed).violation === undefined)
-      return seed;
-  }
-  return undefined;
-}
+export const foundingExperiments: readonly Experiment[] = foundingMutants.map(({ adjust, ...mutant }) => ({
+  ...mutant,
+  run(seed, isMutated) {
+    const { violation, events } = runFounding(seed, {
+      isolatesFounder: true,
+      ...(isMutated ? { adjust } : {}),
+    });
+    return violation && { violation, report: [`seed ${seed}: ${violation.message}`, ...events].join("\n  ") };
+  },
+}));
 
 /** Syncs a node's first identity and its membership, but nothing between them. */
 function withoutPledgeSync(options: AssembleOptions): AssembleOptions {

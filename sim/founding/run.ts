@@ -2,6 +2,7 @@
 import type { AssembleOptions } from "#node";
 import { type Random, seededRandom, VirtualClock } from "#runtime";
 import { calmLink, SimNetwork } from "#transport/testing";
+import { unexpectedException, Violation } from "../checker/violation.ts";
 import { OneCluster } from "./checker.ts";
 import { Machine } from "./machine.ts";
 
@@ -14,19 +15,32 @@ const formMs = 60_000;
 const observeMs = 8_000;
 
 export interface FoundingResult {
-  readonly violation: string | undefined;
+  readonly violation: Violation | undefined;
   /** The run lost so few disks that the cluster had to form. */
   readonly mustForm: boolean;
   /** The plan, and the faults with their virtual times. */
   readonly events: readonly string[];
 }
 
-/** @param adjust - applies a mutant to each process */
-export function runFounding(
-  seed: number,
-  adjust: (options: AssembleOptions) => AssembleOptions = (options) => options,
-): FoundingResult {
-  return new FoundingRun(seed, adjust).run();
+export interface FoundingOptions {
+  /** Applies a mutant to each process. */
+  readonly adjust?: (options: AssembleOptions) => AssembleOptions;
+  /**
+   * Replaces the random faults by the one that exposes the mutants. Of five nodes that expect three, the first founder
+   * is isolated as it writes its decision, and the others lose power.
+   */
+  readonly isolatesFounder?: boolean;
+}
+
+export const noCluster = "R64: no cluster formed";
+
+export function runFounding(seed: number, options: FoundingOptions = {}): FoundingResult {
+  const run = new FoundingRun(seed, options);
+  try {
+    return run.run();
+  } catch (error) {
+    return { violation: unexpectedException(error), mustForm: false, events: run.events };
+  }
 }
 
 class FoundingRun {
@@ -35,34 +49,35 @@ class FoundingRun {
   readonly #network: SimNetwork;
   readonly #machines: readonly Machine[];
   readonly #expect: number;
-  readonly #events: string[] = [];
+  readonly events: string[] = [];
   /** Additional nodes and lost disks together stay below N, as R64 assumes. */
   readonly #lossesMax: number;
   readonly #losers = new Set<Machine>();
+  readonly #isolatesFounder: boolean;
+  #hasFounder = false;
   #losses = 0;
   #isCalm = false;
-  #violation: string | undefined;
+  #violation: Violation | undefined;
 
-  constructor(seed: number, adjust: (options: AssembleOptions) => AssembleOptions) {
+  constructor(seed: number, { adjust = (options) => options, isolatesFounder = false }: FoundingOptions) {
+    this.#isolatesFounder = isolatesFounder;
     const [clock, random] = [this.#clock, seededRandom(`founding ${seed}`)];
     this.#random = random;
     this.#network = new SimNetwork({ clock, random: random.fork("network") });
-    const expect = [2, 3, 3, 3, 3, 4, 5][random.below(7)] ?? 3;
-    const additional = this.#chance(0.4) ? expect - 1 : random.below(2);
+    const expect = isolatesFounder ? 3 : ([2, 3, 3, 3, 3, 4, 5][random.below(7)] ?? 3);
+    const additional = isolatesFounder || this.#chance(0.4) ? expect - 1 : random.below(2);
     this.#expect = expect;
     this.#lossesMax = expect - 1 - additional;
     // A node that is restricted to an ID cannot replace itself.
-    const hasIds = this.#lossesMax === 0 && this.#chance(0.3);
+    const hasIds = !isolatesFounder && this.#lossesMax === 0 && this.#chance(0.3);
     const world = {
-      ...{
-        clock,
-        random: random.fork("machines"),
-        network: this.#network,
-        checker: new OneCluster(),
-        adjust,
-      },
+      clock,
+      random: random.fork("machines"),
+      network: this.#network,
+      checker: new OneCluster(),
+      adjust,
       onStep: (machine: Machine, step: string) => this.#onStep(machine, step),
-      onViolation: (violation: string) => {
+      onViolation: (violation: Violation) => {
         this.#violation ??= violation;
       },
     };
@@ -76,23 +91,13 @@ class FoundingRun {
       { length: expect + additional },
       (_, at) => new Machine(`n${at + 1}`, { founding, ...(hasIds ? { nodeId: at + 1 } : {}) }, world),
     );
-    this.#events.push(`expect ${expect}, ${this.#machines.length} nodes${hasIds ? " with fixed ids" : ""}`);
+    this.events.push(`expect ${expect}, ${this.#machines.length} nodes${hasIds ? " with fixed ids" : ""}`);
   }
 
   run(): FoundingResult {
     const [clock, random, network] = [this.#clock, this.#random, this.#network];
     for (const machine of this.#machines) clock.after(random.below(startsMs), () => machine.start());
-    if (this.#chance(0.5))
-      network.setDefaultLink({
-        loss: 0.1,
-        duplicate: 0.1,
-        reorder: 0.1,
-        delayMsMax: 150,
-        duplicateLateMs: 3_000,
-      });
-    if (this.#chance(0.5)) this.#partition();
-    for (let count = random.below(7); count > 0; count--)
-      clock.after(random.below(faultsMs), () => this.#inject(this.#anyMachine()));
+    if (!this.#isolatesFounder) this.#scheduleFaults();
     this.#runUntil(faultsMs, () => false);
 
     this.#isCalm = true;
@@ -105,10 +110,25 @@ class FoundingRun {
       const states = this.#machines.map(
         ({ name, node, why }) => `${name}: ${node?.notReadyReasons() ?? why}`,
       );
-      this.#violation ??= `R64: no cluster formed: ${states.join("; ")}`;
+      this.#violation ??= new Violation("liveness", `${noCluster}: ${states.join("; ")}`);
     }
     for (const machine of this.#machines) machine.crash();
-    return { violation: this.#violation, mustForm, events: this.#events };
+    return { violation: this.#violation, mustForm, events: this.events };
+  }
+
+  #scheduleFaults(): void {
+    const [clock, random, network] = [this.#clock, this.#random, this.#network];
+    if (this.#chance(0.5))
+      network.setDefaultLink({
+        loss: 0.1,
+        duplicate: 0.1,
+        reorder: 0.1,
+        delayMsMax: 150,
+        duplicateLateMs: 3_000,
+      });
+    if (this.#chance(0.5)) this.#partition();
+    for (let count = random.below(7); count > 0; count--)
+      clock.after(random.below(faultsMs), () => this.#inject(this.#anyMachine()));
   }
 
   #runUntil(limitMs: number, holds: () => boolean): boolean {
@@ -130,6 +150,7 @@ class FoundingRun {
 
   /** Aims faults at the moments just before and after the protocol's syncs, which random times would rarely hit. */
   #onStep(machine: Machine, step: string): void {
+    if (this.#isolatesFounder) return step === "decision" ? this.#isolateFounder(machine) : undefined;
     if (this.#isCalm || !this.#chance(step === "pledge" ? 0.15 : 0.5)) return;
     this.#clock.after(this.#random.below(30), () => {
       if (this.#isCalm) return;
@@ -138,6 +159,15 @@ class FoundingRun {
       this.#partition([machine]);
       for (const other of this.#machines) if (other !== machine && this.#chance(0.5)) this.#crash(other);
     });
+  }
+
+  #isolateFounder(founder: Machine): void {
+    if (this.#hasFounder) return;
+    this.#hasFounder = true;
+    const others = this.#machines.filter((machine) => machine !== founder);
+    this.#note(`${founder.name} writes its decision, and is isolated`);
+    this.#network.isolate(founder.name);
+    for (const other of others) this.#clock.after(0, () => this.#crash(other));
   }
 
   #inject(machine: Machine): void {
@@ -178,6 +208,6 @@ class FoundingRun {
   }
 
   #note(event: string): void {
-    this.#events.push(`${Math.round(this.#clock.nowMs())} ms: ${event}`);
+    this.events.push(`${Math.round(this.#clock.nowMs())} ms: ${event}`);
   }
 }

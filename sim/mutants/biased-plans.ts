@@ -1,329 +1,306 @@
-import type { Fault } from "../faults/schedule.ts";
-import { noCalls, type Plan } from "../plan.ts";
-
 /**
- * Transformations that bias a plan towards runs that expose a given bug. None may make a correct cluster fail.
+ * Transformations of the calm plan. Each adds only the load and the faults that its bugs need, so that a run is short
+ * and most seeds expose the bug. None may make a correct cluster fail.
  * @module
  */
-export const slowSyncs: (plan: Plan) => Plan = (plan: Plan): Plan => ({
-  ...plan,
-  syncMsMax: Math.max(2, plan.syncMsMax),
-});
+import type { Fault } from "../faults/schedule.ts";
+import { type NetworkPlan, noCalls, type Plan } from "../plan.ts";
+import { every, timingOf } from "./calm-plan.ts";
 
-/** Adds four faults, spread over the run. They must be of kinds that a correct cluster survives. */
-function withFaults(make: (i: number, atMs: number, plan: Plan) => Fault): (plan: Plan) => Plan {
-  return (plan) => {
-    const added = Array.from({ length: 4 }, (_, i) => make(i, 500 + i * Math.floor(plan.faultMs / 5), plan));
-    return { ...plan, faults: [...plan.faults, ...added] };
-  };
+export type Bias = (plan: Plan) => Plan;
+
+/** Applies the transformations from left to right. */
+export function all(...biases: readonly Bias[]): Bias {
+  return (plan) => biases.reduce((biased, bias) => bias(biased), plan);
 }
 
-export const withPowerLosses: (plan: Plan) => Plan = withFaults((i, atMs, plan) => ({
-  kind: "powerLoss",
-  atMs,
-  forMs: 200,
-  target: { leaderOf: 1 + (i % plan.shards) },
-  all: i % 2 === 0,
-  keep: "random",
-}));
-
-export const withFailingDisks: (plan: Plan) => Plan = withFaults((i, atMs, plan) => ({
-  kind: "failingDisk",
-  atMs,
-  forMs: 300,
-  target: { node: i % plan.nodes },
-  fails: i % 2 === 0 ? "syncs" : "writes",
-}));
-
-/** A busy machine restarts with a disk that has lost a synced record. */
-export const withDamagedDisk: (plan: Plan) => Plan = (plan) => ({
-  ...plan,
-  nodes: 3,
-  replicas: 3,
-  early: false,
-  thinkMsMax: Math.min(10, plan.thinkMsMax),
-  faults: [{ kind: "wipe", atMs: 1500, forMs: 2000, node: plan.seed % 3, damaged: true }],
-});
-
-export const withSnapshots: (plan: Plan) => Plan = (plan: Plan): Plan => ({
-  ...plan,
-  limits: { ...plan.limits, compactLogBytes: 2000, compactCapBytes: 4000 },
-});
-
-export const withSmallAppends: (plan: Plan) => Plan = (plan: Plan): Plan => ({
-  ...plan,
-  limits: { ...plan.limits, maxEntriesBytesPerMessage: 300 },
-});
-
-export const manyLeaderReads: (plan: Plan) => Plan = (plan: Plan): Plan => ({
-  ...plan,
-  keys: Math.min(plan.keys, 3),
-  thinkMsMax: Math.min(plan.thinkMsMax, 10),
-  mix: { ...plan.mix, put: 4, get: 2, leaderGet: 5 },
-});
-
-export const manyReads: (plan: Plan) => Plan = (plan: Plan): Plan => ({
-  ...plan,
-  keys: Math.min(plan.keys, 3),
-  thinkMsMax: Math.min(plan.thinkMsMax, 10),
-  mix: { ...plan.mix, put: 4, get: 5 },
-});
-
-/** Partitions in which only some nodes reach the leader: the case that leases must handle. */
-export const withPartialPartitions: (plan: Plan) => Plan = (plan: Plan): Plan => {
-  const faults = Array.from({ length: 6 }, (_, i) => ({
-    kind: "partition" as const,
-    atMs: 300 + i * Math.floor(plan.faultMs / 7),
-    forMs: Math.floor(2.5 * plan.timing.electionMaxMs),
-    side: [i % plan.nodes],
-    bothWays: i % 2 === 0,
-    bridge: (i + 1) % plan.nodes,
-  }));
-  return { ...plan, faults: [...plan.faults, ...faults] };
-};
-
-/** Isolates one leader after another, while clients keep writing and reading through it. */
-function isolateLeaders(plan: Plan, scale: number, times: number, callTimeoutMs: number): Plan {
-  const everyMs = Math.floor(plan.faultMs / (times + 1));
-  const faults = Array.from({ length: times }, (_, i) => ({
-    kind: "isolate" as const,
-    atMs: 300 + i * everyMs,
-    forMs: Math.floor(0.85 * everyMs),
-    target: { leaderOf: 1 + (i % plan.shards) },
-  }));
-  const timing = { ...plan.timing, ...timesOf(scale) };
-  return { ...plan, clients: 8, callTimeoutMs, timing, faults: [...plan.faults, ...faults] };
+export function using(changes: Partial<Plan>): Bias {
+  return (plan) => ({ ...plan, ...changes });
 }
 
-/** Makes the replicas' logs diverge often. */
-export const withDivergentLogs: (plan: Plan) => Plan = (plan) => isolateLeaders(plan, 0.25, 8, 300);
+export function withNetwork(changes: Partial<NetworkPlan>): Bias {
+  return (plan) => ({ ...plan, network: { ...plan.network, ...changes } });
+}
+
+export function withTiming(changes: Partial<Plan["timing"]>): Bias {
+  return (plan) => ({ ...plan, timing: { ...plan.timing, ...changes } });
+}
+
+function withLimits(changes: Partial<Plan["limits"]>): Bias {
+  return (plan) => ({ ...plan, limits: { ...plan.limits, ...changes } });
+}
+
+/** Extends the fault phase to the end of the last fault. */
+export function withFaults(faults: readonly Fault[]): Bias {
+  const endMs = Math.max(...faults.map(({ atMs, forMs }) => atMs + forMs));
+  return (plan) => ({ ...plan, faultMs: Math.max(plan.faultMs, endMs), faults: [...plan.faults, ...faults] });
+}
+
+const leader = { leaderOf: 1 };
+const quickElections = withTiming(timingOf(0.25));
+const neverQuiescing = withTiming({ quiesceAfterMs: 60_000 });
+
+/** Values so large that the journal reuses its files. */
+export const withLargeValues: Bias = using({ keys: 24, valueBytesMax: 8000 });
+
+/** All nodes lose power three times. */
+export const withPowerLosses: Bias = all(
+  quickElections,
+  withFaults(
+    every(600, 400, 3, () => ({ kind: "powerLoss", forMs: 10, target: leader, all: true, keep: "random" })),
+  ),
+);
+
+/** One node after another loses power while the others keep its disk busy. */
+export const withBusyPowerLosses: Bias = all(
+  quickElections,
+  using({ clients: 6, thinkMsMax: 20, syncMsMax: 8, callTimeoutMs: 200 }),
+  withFaults(
+    every(150, 100, 12, (i) => ({
+      kind: "powerLoss",
+      forMs: 5,
+      target: { node: i % 3 },
+      all: false,
+      keep: "random",
+    })),
+  ),
+);
+
+export const withFailingDisks: Bias = withFaults(
+  every(400, 100, 2, (node) => ({
+    kind: "failingDisk",
+    forMs: 300,
+    target: { node },
+    fails: node === 0 ? "syncs" : "writes",
+  })),
+);
+
+/** A node restarts with an empty disk, or with one that has lost a synced record. */
+export function withLostDisk(damaged: boolean): Bias {
+  return withFaults([{ kind: "wipe", atMs: 800, forMs: 1000, node: 0, damaged }]);
+}
+
+/** A node is isolated until the others have compacted their logs, and so receives snapshots. */
+export function withSnapshots(atMs: number): Bias {
+  return all(
+    using({ keys: 24, valueBytesMax: 400, thinkMsMax: 100, callTimeoutMs: 100 }),
+    withLimits({ compactLogBytes: 1000, compactCapBytes: 2000 }),
+    withFaults([{ kind: "isolate", atMs, forMs: 2000, target: { node: 2 } }]),
+  );
+}
+
+/** A router writes and exits while the node is isolated, so no later write repairs the node's copy of its session. */
+export const withSessionOnlyInSnapshot: Bias = all(
+  withSnapshots(0),
+  using({ statelessRouters: 1, clients: 6 }),
+  withFaults([{ kind: "routerCrash", atMs: 800, forMs: 500, router: 0, afterPackets: 1 }]),
+);
+
+export const withSmallAppends: Bias = withLimits({ maxEntriesBytesPerMessage: 100 });
+
+/** Isolates one leader after another, while clients keep writing through it. */
+export const withDivergentLogs: Bias = all(
+  quickElections,
+  using({ clients: 8, thinkMsMax: 100, callTimeoutMs: 100, mix: { ...noCalls, put: 1 } }),
+  withFaults(every(600, 100, 4, () => ({ kind: "isolate", forMs: 450, target: leader }))),
+);
+
+/** The next leader is isolated too, so that a third one finds a conflict before the end of the first one's log. */
+export const withLeadersIsolatedInTurn: Bias = all(
+  quickElections,
+  withTiming({ electionMaxMs: 200 }),
+  using({ clients: 8, thinkMsMax: 100, callTimeoutMs: 30, mix: { ...noCalls, put: 1 } }),
+  withFaults(every(220, 100, 10, () => ({ kind: "isolate", forMs: 215, target: leader }))),
+);
+
+/** The leader is killed while entries are in flight. Its successor sends them one by one to a follower that lags. */
+export const withOldEntriesResent: Bias = all(
+  quickElections,
+  withNetwork({ delayMsMin: 2, delayMsMax: 4 }),
+  withLimits({ maxEntriesBytesPerMessage: 1, maxInflightMessages: 1 }),
+  using({ clients: 6, thinkMsMax: 5, callTimeoutMs: 200, mix: { ...noCalls, put: 1 } }),
+  withFaults(every(500, 100, 3, (node) => ({ kind: "isolate", forMs: 80, target: { node } }))),
+  withFaults(every(500, 180, 3, () => ({ kind: "crash", forMs: 250, target: leader }))),
+);
+
+/** Each node in turn restarts, while duplicates of earlier requests are in flight. */
+export const withRestarts: Bias = all(
+  quickElections,
+  using({ statelessRouters: 1 }),
+  withNetwork({ duplicate: 0.3, duplicateLateMs: 400 }),
+  withFaults(every(400, 300, 3, (node) => ({ kind: "crash", forMs: 5, target: { node } }))),
+);
 
 /**
  * Lets routers find the new leader while the old one still considers itself the leader. Routers try another replica
  * after a fixed timeout, which must be short relative to an election.
  */
-export const withStaleLeaders: (plan: Plan) => Plan = (plan) => isolateLeaders(plan, 1, 4, 1000);
+export const withStaleLeaders: Bias = all(
+  using({ clients: 8, keys: 1, thinkMsMax: 100, callTimeoutMs: 100 }),
+  withFaults(every(1800, 100, 3, () => ({ kind: "isolate", forMs: 1500, target: leader }))),
+);
 
-function timesOf(scale: number): Partial<Plan["timing"]> {
-  return {
-    tickMs: 50 * scale,
-    heartbeatMs: 100 * scale,
-    electionMinMs: 600 * scale,
-    electionMaxMs: 1200 * scale,
-    leaseMs: 200 * scale,
-  };
-}
+export const withLeadersPaused: Bias = all(
+  quickElections,
+  neverQuiescing,
+  withFaults(every(700, 100, 2, () => ({ kind: "pause", forMs: 600, target: leader }))),
+);
 
-export const withLeadersPaused: (plan: Plan) => Plan = (plan: Plan): Plan => {
-  const faults = Array.from({ length: 6 }, (_, i) => ({
-    kind: "pause" as const,
-    atMs: 300 + i * Math.floor(plan.faultMs / 7),
-    forMs: Math.floor(2 * plan.timing.electionMaxMs),
-    target: { leaderOf: 1 + (i % plan.shards) },
-  }));
-  return { ...plan, faults: [...plan.faults, ...faults] };
-};
-
-/** Loses responses, so that routers retry. */
-export const withRetries: (plan: Plan) => Plan = (plan) => ({
-  ...withPowerLosses(plan),
-  callTimeoutMs: Math.max(2000, plan.callTimeoutMs),
-  network: { ...plan.network, loss: Math.max(0.02, plan.network.loss) },
-});
+/** Followers time out together, and so campaign in the same term. */
+export const withSplitVotes: Bias = all(
+  withLeadersPaused,
+  withTiming({ electionMaxMs: 175 }),
+  withNetwork({ delayMsMin: 5, delayMsMax: 15 }),
+  using({ shards: 3, clients: 1, mix: { ...noCalls, get: 1 } }),
+);
 
 /**
- * Heavy load with message loss as the only fault. Routers retry a second later, which tests whatever has happened to
- * the shards in the meantime.
+ * The first and last nodes reach each other only through the middle one: the case that leases must handle. Without
+ * writes, the log of a follower that is cut off from its leader stays good enough to win an election.
  */
-export const withLostResponses: (plan: Plan) => Plan = (plan) => ({
-  ...plan,
-  clients: 12,
-  thinkMsMax: 5,
-  callTimeoutMs: 5000,
-  mix: { ...plan.mix, put: 4, get: 4 },
-  network: { ...plan.network, loss: 0.03 },
-  faults: [],
-});
+function withBridge(forMs: number): Bias {
+  return all(
+    neverQuiescing,
+    using({ shards: 3, clients: 1, mix: { ...noCalls, leaderGet: 1 } }),
+    withFaults([{ kind: "partition", atMs: 100, forMs, side: [0], bothWays: true, bridge: 1 }]),
+  );
+}
+
+export const withPartialPartition: Bias = withBridge(2500);
+
+/** The middle node restarts repeatedly. It forgets the leader's lease each time, while the others request its vote. */
+export const withBriefCrashes: Bias = all(
+  withBridge(3000),
+  // A start takes two heartbeats (R1), which must be much less than the lease.
+  withTiming({ tickMs: 25, heartbeatMs: 25, leaseMs: 500, electionMaxMs: 700 }),
+  withFaults(every(190, 600, 12, () => ({ kind: "crash", forMs: 2, target: { node: 1 } }))),
+);
+
+/** Each node in turn misses writes, and returns just when the leader is killed. */
+export const withLaggingCandidates: Bias = all(
+  quickElections,
+  using({ shards: 3, callTimeoutMs: 100 }),
+  withFaults(every(1000, 50, 3, (node) => ({ kind: "isolate", forMs: 500, target: { node } }))),
+  withFaults(every(1000, 550, 3, (i) => ({ kind: "pause", forMs: 400, target: { node: (i + 1) % 3 } }))),
+);
+
+/** Each node in turn receives the leader's messages late, while the other two commit writes. */
+export const withLaggingFollowers: Bias = all(
+  using({ clients: 8, keys: 1, thinkMsMax: 30 }),
+  withFaults(
+    every(400, 10, 3, (to) => ({
+      kind: "slowLink",
+      forMs: 400,
+      from: leader,
+      to,
+      delayMsMax: 100,
+      bytesPerMs: 10_000,
+    })),
+  ),
+);
+
+/** The leader's process exits. Its followers must elect another long before their election timeout. */
+export const withQuickFailover: Bias = all(
+  withTiming({ electionMinMs: 3000, electionMaxMs: 3600 }),
+  using({ thinkMsMax: 200, callTimeoutMs: 300, servesAfterMs: 1500 }),
+  withFaults([{ kind: "crash", atMs: 100, forMs: 2000, target: leader }]),
+);
+
+/**
+ * Two nodes commit writes, but their responses are lost. Routers retry a second later, which tests whatever has
+ * happened to the shards in the meantime.
+ */
+export const withLostResponses: Bias = all(
+  using({ statelessRouters: 1, clients: 24, thinkMsMax: 300, callTimeoutMs: 5000, faultMs: 1300 }),
+  withFaults([{ kind: "partition", atMs: 100, forMs: 180, side: [0, 1], bothWays: false }]),
+);
 
 /** TTLs, counters and transactions on a few keys. */
-export const withTransactions: (plan: Plan) => Plan = (plan) => ({
-  ...plan,
-  partition: "hash",
-  keys: Math.min(plan.keys, 3),
+export const withTransactions: Bias = using({
   counters: 2,
   pairs: 2,
-  thinkMsMax: Math.min(plan.thinkMsMax, 20),
-  mix: { ...plan.mix, put: 2, get: 4, putWithTtl: 3, touch: 1, increment: 3, transaction: 4 },
+  mix: { ...noCalls, put: 2, get: 4, putWithTtl: 3, touch: 1, increment: 3, transaction: 4 },
 });
 
 /** Duplicates requests long after their callers have received a response. */
-export const withLateDuplicates: (plan: Plan) => Plan = (plan) => ({
-  ...plan,
-  keys: Math.min(plan.keys, 3),
-  thinkMsMax: Math.min(plan.thinkMsMax, 5),
-  network: { ...plan.network, duplicate: 0.3, duplicateLateMs: 200 },
-});
+export const withLateDuplicates: Bias = withNetwork({ duplicate: 0.3, duplicateLateMs: 200 });
 
-/** Moves replicas, so that there are learners and joint configurations. */
-export const withMoves: (plan: Plan) => Plan = (plan) => {
-  const nodes = Math.max(plan.nodes, 5);
-  const faults = Array.from({ length: 20 }, (_, i) => ({
-    kind: "move" as const,
-    atMs: 200 + i * Math.floor(plan.faultMs / 22),
-    forMs: 1,
-    shard: i % plan.shards,
-    to: (i * 2 + 1) % nodes,
-  }));
-  const network = { ...plan.network, delayMsMax: Math.max(3, plan.network.delayMsMax) };
-  return { ...plan, nodes, replicas: 3, network, faults: [...plan.faults, ...faults] };
-};
+/** Moves replicas to a fourth node and on, so that there are learners and joint configurations. */
+export const withMoves: Bias = all(
+  using({ nodes: 4 }),
+  withNetwork({ delayMsMax: 3 }),
+  withFaults(every(150, 100, 8, (i) => ({ kind: "move", forMs: 1, shard: 0, to: i % 4 }))),
+);
 
-/** Splits shards repeatedly, starting from few. */
-export const withSplits: (plan: Plan) => Plan = (plan) => {
-  const faults = Array.from({ length: 12 }, (_, i) => ({
-    kind: "split" as const,
-    atMs: 200 + i * Math.floor(plan.faultMs / 14),
-    forMs: 1,
-    shard: i,
-    ways: 2,
-  }));
-  return { ...plan, shards: Math.min(2, plan.shards), keys: 24, faults: [...plan.faults, ...faults] };
-};
+/** All links are so slow that a new replica's snapshot takes much longer than a step of its move. */
+export const withSlowSnapshots: Bias = all(
+  using({ nodes: 4, keys: 24, valueBytesMax: 16_000, thinkMsMax: 200 }),
+  withFaults(
+    every(0, 1000, 16, (i) => ({
+      kind: "slowLink",
+      forMs: 1500,
+      from: { node: i >> 2 },
+      to: i % 4,
+      delayMsMax: 1,
+      bytesPerMs: 200,
+    })),
+  ),
+  withFaults(every(1, 1000, 4, (to) => ({ kind: "move", forMs: 1, shard: 0, to }))),
+);
 
-/** Routers that learn of route changes late, under heavy load. */
-export const withStaleRouters: (plan: Plan) => Plan = (plan) => ({
-  ...plan,
-  statelessRouters: 2,
-  clients: 8,
-  thinkMsMax: Math.min(5, plan.thinkMsMax),
-  network: { ...plan.network, delayMsMax: Math.max(10, plan.network.delayMsMax) },
-});
+/** Splits the shard, and then its parts. */
+export const withSplits: Bias = all(
+  using({ keys: 24 }),
+  withFaults(every(250, 300, 3, (shard) => ({ kind: "split", forMs: 1, shard, ways: 2 }))),
+);
 
-/** Large wall clock jumps, combined with leader changes. */
-export const withClockJumps: (plan: Plan) => Plan = (plan) =>
-  withPartialPartitions(
-    withFaults((i, atMs, { nodes }) => ({
-      kind: "clockJump",
-      atMs,
-      forMs: 400,
-      target: { node: i % nodes },
-      micros: 1_500_000,
-    }))(plan),
-  );
+/** A router's requests are held back while the shard splits. */
+export const withStaleRouter: Bias = all(
+  withSplits,
+  using({ statelessRouters: 1, clients: 12, thinkMsMax: 200 }),
+  withFaults([{ kind: "routerDelay", atMs: 100, forMs: 700, router: 0, afterPackets: 1 }]),
+);
 
-/**
- * A bridge node, which reaches both the leader and a node cut off from the leader, restarts repeatedly. It forgets the
- * leader's lease each time, while the cut-off node requests its vote.
- */
-export const withBriefCrashes: (plan: Plan) => Plan = (plan) => {
-  const times = timesOf(1);
-  const spanMs = Math.floor(plan.faultMs / 6);
-  const faults = Array.from({ length: 6 }, (_, i): Fault[] => {
-    const atMs = 100 + i * spanMs;
-    const bridge = (i + 1) % 3;
-    const crashes = Array.from({ length: 4 }, (__, j): Fault => {
-      const crashMs = atMs + Math.floor(((j + 1) * spanMs) / 6);
-      return { kind: "crash", atMs: crashMs, forMs: 2, target: { node: bridge } };
-    });
-    const cut: Fault = {
-      kind: "partition",
-      atMs,
-      forMs: spanMs - 100,
-      side: [i % 3],
-      bothWays: true,
-      bridge,
-    };
-    return [cut, ...crashes];
-  });
-  // A start takes two heartbeats (R1), which must be much less than the lease.
-  const timing = { ...plan.timing, ...times, tickMs: 25, heartbeatMs: 25, leaseMs: 500 };
-  return { ...plan, nodes: 3, replicas: 3, timing, faults: faults.flat().sort((a, b) => a.atMs - b.atMs) };
-};
+/** Merges four shards into two. */
+export const withMerges: Bias = all(
+  using({ shards: 4, keys: 24 }),
+  withFaults(every(10, 400, 2, (i) => ({ kind: "merge", forMs: 1, shard: 2 * i }))),
+);
 
-/** Merges adjacent shards while nodes are isolated too briefly for failure detection to notice. */
-export const withMerges: (plan: Plan) => Plan = (plan) => {
-  const shards = Math.max(6, plan.shards);
-  const merges = Array.from({ length: 8 }, (_, i) => ({
-    kind: "merge" as const,
-    atMs: 300 + i * Math.floor(plan.faultMs / 9),
-    forMs: 1,
-    shard: (i * 5) % 6,
-  }));
-  const cuts = merges.map(({ atMs }, i) => ({
-    kind: "isolate" as const,
-    atMs: atMs + 10 + 5 * (i % 4),
-    forMs: 150,
-    target: { node: i % plan.nodes },
-  }));
-  return { ...plan, shards, early: false, faults: [...plan.faults, ...merges, ...cuts] };
-};
+/** During the merges, a node is isolated too briefly for failure detection to notice. */
+export const withMergesOfLaggingReplicas: Bias = all(
+  withMerges,
+  withFaults([{ kind: "isolate", atMs: 395, forMs: 450, target: { node: 2 } }]),
+);
+
+/** The wall clock of the leader is far ahead while it writes, and then another node leads. */
+export const withClockJumps: Bias = all(
+  withFaults([{ kind: "clockJump", atMs: 100, forMs: 200, target: leader, micros: 1_500_000 }]),
+  withFaults([{ kind: "crash", atMs: 200, forMs: 200, target: leader }]),
+);
 
 /** A single fault lasts for the whole run and leaves two of three nodes healthy, so every call must succeed. */
-function withOnly(plan: Plan, fault: Fault, changes: Partial<Plan>): Plan {
-  return {
-    ...plan,
-    nodes: 3,
-    replicas: 3,
-    shards: Math.min(plan.shards, 6),
-    statelessRouters: 0,
-    maxPayloadBytes: 1024 * 1024,
-    valueBytesMax: 200,
-    idShare: 0,
-    timing: { ...plan.timing, ...timesOf(0.25), readRetryMs: 75, slowWriteMs: 1000, slowSyncMs: 25 },
-    network: { delayMsMin: 0.1, delayMsMax: 0.5, loss: 0, duplicate: 0, duplicateLateMs: 0, reorder: 0 },
-    syncMsMax: 0.5,
-    driftPpmMax: 0,
-    wallOffsetMsMax: 0,
-    early: false,
-    downAfterMs: undefined,
-    faultKinds: [],
-    faults: [fault],
-    ...changes,
-  };
+function withOnly(fault: Fault, changes: Partial<Plan>): Bias {
+  return all(withTiming({ ...timingOf(0.25), slowWriteMs: 1000 }), withFaults([fault]), using(changes));
 }
 
-/** One shard, led by the node with the slow disk. Writes only, because a read through that node waits for its disk. */
-export const withOneSlowDisk: (plan: Plan) => Plan = (plan) =>
+/** The node with the slow disk leads the shard. Writes only, because a read through that node waits for its disk. */
+export const withOneSlowDisk: Bias = withOnly(
+  { kind: "slowDisk", atMs: 10, forMs: 3500, target: leader, syncMsMax: 200 },
+  { thinkMsMax: 100, callTimeoutMs: 100, servesAfterMs: 3000, mix: { ...noCalls, put: 1 } },
+);
+
+/** The load needs several times the disk's free space. Calls through its node would fail if that node exited. */
+export const withOneFullDisk: Bias = withOnly(
+  { kind: "fullDisk", atMs: 10, forMs: 2000, target: leader, freeBytes: 200_000 },
+  { callTimeoutMs: 5000, servesAfterMs: 0, keys: 24, valueBytesMax: 4000 },
+);
+
+/** Groups never quiesce, because a node that wakes a group in this topology may take over its leadership. */
+export const withRelayOnlyPath: Bias = all(
   withOnly(
-    plan,
-    { kind: "slowDisk", atMs: 10, forMs: plan.faultMs, target: { leaderOf: 1 }, syncMsMax: 200 },
-    { shards: 1, callTimeoutMs: 100, servesAfterMs: 3000, mix: { ...noCalls, put: 5, increment: 1 } },
-  );
-
-/** Retains the whole log and sends it in large messages, so that a run needs several times the disk's free space. */
-const largeLogs: Partial<Plan["limits"]> = {
-  compactLogBytes: 10_000_000,
-  compactCapBytes: 20_000_000,
-  maxEntriesBytesPerMessage: 2 * 1024 * 1024,
-  maxInflightMessages: 256,
-};
-
-/** Calls also go through the node with the full disk, and would fail if that node exited. */
-export const withOneFullDisk: (plan: Plan) => Plan = (plan) =>
-  withOnly(
-    plan,
-    { kind: "fullDisk", atMs: 10, forMs: plan.faultMs, target: { leaderOf: 1 }, freeBytes: 200_000 },
-    {
-      limits: { ...plan.limits, ...largeLogs },
-      callTimeoutMs: 5000,
-      servesAfterMs: 0,
-      clients: 4,
-      keys: 24,
-      thinkMsMax: 40,
-      valueBytesMax: 2000,
-      mix: { ...noCalls, put: 5, get: 2 },
-    },
-  );
-
-/**
- * The first and last nodes reach each other only through the middle one. Groups never quiesce, because a node that
- * wakes a group in this topology may take over its leadership.
- */
-export const withRelayOnlyPath: (plan: Plan) => Plan = (plan) => {
-  const biased = withOnly(
-    plan,
-    { kind: "partition", atMs: 10, forMs: plan.faultMs, side: [0], bothWays: true, bridge: 1 },
-    { callTimeoutMs: 5000, servesAfterMs: 0, mix: { ...noCalls, put: 5, get: 2 } },
-  );
-  return { ...biased, timing: { ...biased.timing, quiesceAfterMs: 2 * plan.faultMs } };
-};
+    { kind: "partition", atMs: 10, forMs: 5500, side: [0], bothWays: true, bridge: 1 },
+    { shards: 3, keys: 24, thinkMsMax: 400, callTimeoutMs: 5000, servesAfterMs: 0 },
+  ),
+  neverQuiescing,
+);

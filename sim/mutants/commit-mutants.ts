@@ -15,7 +15,7 @@ import {
 import type { StateMachine } from "#raft/host";
 import { ShardStateMachine } from "#shard";
 import { CommandRewriter, underAnotherSession } from "./command-rewriter.ts";
-import { type Mutant, patching } from "./mutant.ts";
+import { type Mutant, patching, shadow } from "./mutant.ts";
 import {
   withDuplicateConflicts,
   withDuplicateSteps,
@@ -46,11 +46,12 @@ export function rewritingSteps(
 
 /** Runs `run` while the fence reads as 0 and cannot be raised. */
 function withoutFence<T>({ transactions }: ShardStateMachine, run: () => T): T {
+  const { raiseFence } = transactions;
   transactions.raiseFence = () => {};
-  Object.defineProperty(transactions, "fence", { value: 0, configurable: true });
+  const restore = shadow(transactions, "fence", () => 0);
   const result = run();
-  Reflect.deleteProperty(transactions, "raiseFence");
-  Reflect.deleteProperty(transactions, "fence");
+  transactions.raiseFence = raiseFence;
+  restore();
   return result;
 }
 
@@ -58,13 +59,13 @@ function withoutFence<T>({ transactions }: ShardStateMachine, run: () => T): T {
 function drawsRevisionsAtPrepare(shard: ShardStateMachine): void {
   const { transactions, idempotency } = shard;
   const removePart = transactions.removePart.bind(transactions);
-  const restore = (): boolean => Reflect.deleteProperty(shard, "clockMicros");
+  let restore = (): void => {};
   transactions.removePart = (part, tx) => {
     removePart(part, tx);
     const nowMicros = shard.clockMicros;
     const get = (): number =>
       part.sinceMicros + Reflect.get(ShardStateMachine.prototype, "clockMicros", shard) - nowMicros;
-    Object.defineProperty(shard, "clockMicros", { get, configurable: true });
+    restore = shadow(shard, "clockMicros", get);
   };
   const [record, nextTimestamp, checkpoint] = [
     idempotency.record.bind(idempotency),
@@ -165,6 +166,7 @@ export const commitMutants: readonly Mutant[] = [
   {
     name: "revision-at-prepare",
     about: "R52: a part's changes get revisions that watchers have already passed",
+    stalls: "watchers receive every change",
     plan: withWatchers,
     machine: patching(drawsRevisionsAtPrepare),
   },

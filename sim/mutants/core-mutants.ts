@@ -1,37 +1,36 @@
-import type {
-  ConfChange,
-  ConfState,
-  CoreConfig,
-  Entry,
-  Input,
-  Message,
-  ReadState,
-  Ready,
-  StepResult,
+import {
+  type ConfChange,
+  type ConfState,
+  Core,
+  type CoreConfig,
+  type Entry,
+  type Input,
+  type Message,
+  type ReadState,
+  type Ready,
+  type StepResult,
 } from "#raft/core";
 import type { Clock } from "#runtime";
 import type { NodeClock } from "../cluster/node-clock.ts";
 import type { CoreClass } from "../probes/core-probe.ts";
 import {
-  manyLeaderReads,
-  manyReads,
-  slowSyncs,
   withBriefCrashes,
-  withDivergentLogs,
+  withLaggingCandidates,
+  withLaggingFollowers,
+  withLeadersIsolatedInTurn,
   withLeadersPaused,
   withMoves,
-  withPartialPartitions,
-  withSmallAppends,
+  withOldEntriesResent,
+  withPartialPartition,
+  withQuickFailover,
+  withSplitVotes,
   withStaleLeaders,
 } from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
 
 /** Returns a core that rewrites each incoming message before stepping it. */
-function rewritingMessages(
-  Base: CoreClass,
-  change: (message: Message, config: CoreConfig) => Message,
-): CoreClass {
-  return class extends Base {
+function rewritingMessages(change: (message: Message, config: CoreConfig) => Message): CoreClass {
+  return class extends Core {
     readonly #config: CoreConfig;
 
     constructor(config: CoreConfig) {
@@ -54,10 +53,9 @@ interface InjectedOutput {
 
 /** Returns a core that adds forged messages and read states to its Readys. */
 function injectingOutput(
-  Base: CoreClass,
-  react: (core: InstanceType<CoreClass>, input: Input, out: InjectedOutput) => StepResult | undefined,
+  react: (core: Core, input: Input, out: InjectedOutput) => StepResult | undefined,
 ): CoreClass {
-  return class extends Base {
+  return class extends Core {
     readonly #out: InjectedOutput = { messages: [], reads: [] };
 
     override step(input: Input): StepResult {
@@ -81,11 +79,8 @@ function injectingOutput(
 }
 
 /** Returns a core that, as leader, commits up to the index from `choose` if that exceeds the correct commit index. */
-function committing(
-  Base: CoreClass,
-  choose: (core: InstanceType<CoreClass>, config: CoreConfig) => number,
-): CoreClass {
-  return class extends Base {
+function committing(choose: (core: Core, config: CoreConfig) => number): CoreClass {
+  return class extends Core {
     readonly #config: CoreConfig;
     #chosen = 0;
     #handedOut = 0;
@@ -132,7 +127,7 @@ function committing(
 }
 
 /** Returns the highest index replicated on a majority of `members`, counting `own` as the leader's index. */
-function quorumIndex(core: InstanceType<CoreClass>, own: number, members = core.conf.voters): number {
+function quorumIndex(core: Core, own: number, members = core.conf.voters): number {
   const { progress } = core.status();
   const matches = members.map((id) => (id === core.id ? own : (progress.get(id)?.match ?? 0)));
   matches.sort((a, b) => b - a);
@@ -154,173 +149,159 @@ export const coreMutants: readonly Mutant[] = [
   {
     name: "old-term-committed-by-counting",
     about: "an entry of an older term counts as committed once a majority has it (Raft paper 5.4.2)",
-    plan: (plan) => withDivergentLogs(withSmallAppends({ ...plan, faults: [] })),
-    core: (Base) =>
-      committing(Base, (core, { storage }) => {
-        const index = Math.min(quorumIndex(core, storage.lastIndex()), storage.lastIndex());
-        return (storage.term(index) ?? core.term) < core.term ? index : 0;
-      }),
+    plan: withOldEntriesResent,
+    core: committing((core, { storage }) => {
+      const index = Math.min(quorumIndex(core, storage.lastIndex()), storage.lastIndex());
+      return (storage.term(index) ?? core.term) < core.term ? index : 0;
+    }),
   },
   {
     name: "self-counted-before-sync",
     about: "R2: a leader counts itself before its own append is durable",
-    plan: slowSyncs,
-    core: (Base) =>
-      committing(Base, (core, { storage }) => {
-        const index = quorumIndex(core, core.lastIndex);
-        const term = index > storage.lastIndex() ? core.term : storage.term(index);
-        return term === core.term ? index : 0;
-      }),
+    core: committing((core, { storage }) => {
+      const index = quorumIndex(core, core.lastIndex);
+      const term = index > storage.lastIndex() ? core.term : storage.term(index);
+      return term === core.term ? index : 0;
+    }),
   },
   {
     name: "learner-counted",
     about: "R10: a learner counts towards the commit quorum (thesis 4.2.1)",
     plan: withMoves,
-    core: (Base) =>
-      committing(Base, (core, { storage }) => {
-        const { voters, learners, outgoing } = core.conf;
-        if (learners.length === 0 || outgoing.length > 0) return 0;
-        // The learner takes the place of one voter.
-        const others = voters.filter((id) => id !== core.id).slice(1);
-        const index = quorumIndex(core, storage.lastIndex(), [core.id, ...learners, ...others]);
-        return storage.term(index) === core.term ? index : 0;
-      }),
+    core: committing((core, { storage }) => {
+      const { voters, learners, outgoing } = core.conf;
+      if (learners.length === 0 || outgoing.length > 0) return 0;
+      // The learner takes the place of one voter.
+      const others = voters.filter((id) => id !== core.id).slice(1);
+      const index = quorumIndex(core, storage.lastIndex(), [core.id, ...learners, ...others]);
+      return storage.term(index) === core.term ? index : 0;
+    }),
   },
   {
     name: "removed-replica-still-votes",
-    about: "R10: a membership change adds the new replica and leaves the old one a voter",
+    about:
+      "R10: a membership change leaves the old replica a voter, so the group cannot leave its joint phase",
+    stalls: "admin operations finish",
     plan: withMoves,
-    core: (Base) =>
-      class extends Base {
-        override applyConfChange(change: ConfChange): ConfState {
-          return super.applyConfChange({
-            ...change,
-            changes: change.changes.filter(({ kind }) => kind !== "remove"),
-          });
-        }
-      },
+    core: class extends Core {
+      override applyConfChange(change: ConfChange): ConfState {
+        const changes = change.changes.filter(({ kind }) => kind !== "remove");
+        return super.applyConfChange({ ...change, changes });
+      }
+    },
   },
   {
     name: "follower-read-without-asking",
     about: "R18: a follower serves linearizable reads without ReadIndex",
-    plan: manyReads,
-    core: (Base) =>
-      injectingOutput(Base, (core, input, out) => {
-        if (core.role !== "follower" || core.leader === 0 || input.kind !== "readIndex") return undefined;
-        out.reads.push({ context: input.context, index: core.commit });
-        return "ok";
-      }),
+    plan: withLaggingFollowers,
+    core: injectingOutput((core, input, out) => {
+      if (core.role !== "follower" || core.leader === 0 || input.kind !== "readIndex") return undefined;
+      out.reads.push({ context: input.context, index: core.commit });
+      return "ok";
+    }),
   },
   {
     name: "log-match-check-skipped",
     about: "a follower appends entries without checking the previous entry's term",
-    plan: withDivergentLogs,
-    core: (Base) =>
-      rewritingMessages(Base, (message, { storage }) => {
-        const own = message.kind === "append" ? storage.term(message.index ?? 0) : undefined;
-        return own === undefined || own === message.logTerm ? message : { ...message, logTerm: own };
-      }),
+    plan: withLeadersIsolatedInTurn,
+    core: rewritingMessages((message, { storage }) => {
+      const own = message.kind === "append" ? storage.term(message.index ?? 0) : undefined;
+      return own === undefined || own === message.logTerm ? message : { ...message, logTerm: own };
+    }),
   },
   {
     name: "vote-for-a-shorter-log",
     about: "a vote is granted without comparing logs (Raft paper 5.4.1)",
-    plan: withPartialPartitions,
-    core: (Base) =>
-      rewritingMessages(Base, (message) => {
-        if (message.kind !== "vote" && message.kind !== "preVote") return message;
-        return { ...message, logTerm: Number.MAX_SAFE_INTEGER, index: Number.MAX_SAFE_INTEGER };
-      }),
+    plan: withLaggingCandidates,
+    core: rewritingMessages((message) => {
+      if (message.kind !== "vote" && message.kind !== "preVote") return message;
+      return { ...message, logTerm: Number.MAX_SAFE_INTEGER, index: Number.MAX_SAFE_INTEGER };
+    }),
   },
   {
     name: "second-vote-in-a-term",
     about: "a replica grants its vote to every candidate of a term",
-    plan: withLeadersPaused,
-    core: (Base) =>
-      injectingOutput(Base, (core, input, out) => {
-        if (input.kind !== "message" || input.message.kind !== "vote") return undefined;
-        const { from, term } = input.message;
-        const { vote } = core.status();
-        if (term !== core.term || vote === 0 || vote === from) return undefined;
-        out.messages.push({ kind: "voteResponse", from: core.id, to: from, term });
-        return "ok";
-      }),
+    plan: withSplitVotes,
+    core: injectingOutput((core, input, out) => {
+      if (input.kind !== "message" || input.message.kind !== "vote") return undefined;
+      const { from, term } = input.message;
+      const { vote } = core.status();
+      if (term !== core.term || vote === 0 || vote === from) return undefined;
+      out.messages.push({ kind: "voteResponse", from: core.id, to: from, term });
+      return "ok";
+    }),
   },
   {
     name: "vote-within-the-lease",
     about: "R17: a vote is granted while the leader's lease may still be valid",
-    plan: (plan) => withPartialPartitions(manyLeaderReads(plan)),
-    core: (Base) =>
-      rewritingMessages(Base, (message) =>
-        message.kind === "vote" || message.kind === "preVote" ? { ...message, transfer: true } : message,
-      ),
+    plan: withPartialPartition,
+    core: rewritingMessages((message) =>
+      message.kind === "vote" || message.kind === "preVote" ? { ...message, transfer: true } : message,
+    ),
   },
   {
     name: "vote-right-after-a-start",
     about: "R17: a restarted node votes before the lease that it has forgotten can have expired",
     plan: withBriefCrashes,
-    core: (Base) =>
-      class extends Base {
-        constructor(config: CoreConfig) {
-          super({ ...config, noVoteBeforeMs: 0 });
-        }
-      },
+    core: class extends Core {
+      constructor(config: CoreConfig) {
+        super({ ...config, noVoteBeforeMs: 0 });
+      }
+    },
   },
   {
     name: "lease-held-through-a-pause",
     about: "R17: a leader's clock stops while its process is paused",
-    plan: (plan) => withLeadersPaused(manyLeaderReads(plan)),
+    plan: withLeadersPaused,
     clock: (clock) => stopsWhilePaused(clock),
   },
   {
     name: "stale-leader-read",
     about: "a leader serves local reads for as long as it considers itself the leader",
-    plan: (plan) => withPartialPartitions(withLeadersPaused(manyLeaderReads(plan))),
-    core: (Base) =>
-      class extends Base {
-        override leaseHeld(): boolean {
-          return this.role === "leader";
-        }
-      },
+    plan: withLeadersPaused,
+    core: class extends Core {
+      override leaseHeld(): boolean {
+        return this.role === "leader";
+      }
+    },
   },
   {
     name: "read-index-without-quorum",
     about: "a leader responds to ReadIndex without confirming its leadership",
-    plan: (plan) => withStaleLeaders(manyReads(plan)),
-    core: (Base) =>
-      injectingOutput(Base, (core, input, out) => {
-        if (core.role !== "leader" || !core.committedInTerm) return undefined;
-        if (input.kind === "readIndex") {
-          out.reads.push({ context: input.context, index: core.commit });
-          return "ok";
-        }
-        if (input.kind !== "message" || input.message.kind !== "readIndex") return undefined;
-        const { from, context = "" } = input.message;
-        const { id, term, commit } = core;
-        out.messages.push({ kind: "readIndexResponse", from: id, to: from, term, context, index: commit });
+    plan: withStaleLeaders,
+    core: injectingOutput((core, input, out) => {
+      if (core.role !== "leader" || !core.committedInTerm) return undefined;
+      if (input.kind === "readIndex") {
+        out.reads.push({ context: input.context, index: core.commit });
         return "ok";
-      }),
+      }
+      if (input.kind !== "message" || input.message.kind !== "readIndex") return undefined;
+      const { from, context = "" } = input.message;
+      const { id, term, commit } = core;
+      out.messages.push({ kind: "readIndexResponse", from: id, to: from, term, context, index: commit });
+      return "ok";
+    }),
   },
   {
     name: "read-joined-to-a-sent-request",
     about: "R18: a read shares the response to a ReadIndex request sent before the read arrived",
-    plan: manyReads,
-    core: (Base) => joiningReads(Base),
+    plan: withLaggingFollowers,
+    core: joiningReads(),
   },
   {
     name: "restarted-leader-kept",
     about: "R20: a follower does not forget a leader whose process has exited",
-    plan: (plan) => ({ ...plan, timing: { ...plan.timing, quiesceAfterMs: 5 * plan.timing.heartbeatMs } }),
-    core: (Base) =>
-      class extends Base {
-        override step(input: Input): StepResult {
-          return input.kind === "forgetLeader" ? "ignored" : super.step(input);
-        }
-      },
+    plan: withQuickFailover,
+    core: class extends Core {
+      override step(input: Input): StepResult {
+        return input.kind === "forgetLeader" ? "ignored" : super.step(input);
+      }
+    },
   },
 ];
 
-function joiningReads(Base: CoreClass): CoreClass {
-  return class extends Base {
+function joiningReads(): CoreClass {
+  return class extends Core {
     #first: string | undefined;
     #ticks = 0;
     readonly #joined: string[] = [];

@@ -2,12 +2,11 @@ import { placementGroup } from "#proto";
 import type { StateMachine } from "#raft/host";
 import { ShardStateMachine } from "#shard";
 import type { Range } from "#storage";
-import type { Plan } from "../plan.ts";
 import { MachineWrapper } from "../probes/machine-wrapper.ts";
-import { withMerges, withMoves, withSnapshots, withSplits } from "./biased-plans.ts";
+import { all, using, withMerges, withSnapshots, withSplits } from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
 
-const withWatchers = (plan: Plan): Plan => ({ ...plan, watchers: 2 });
+const withWatchers = using({ watchers: 8, faultMs: 1500 });
 
 /** After a split, the children do not know about the changes retained for watchers of their keys. */
 function dropsChildHistory(machine: StateMachine): StateMachine {
@@ -18,15 +17,6 @@ function dropsChildHistory(machine: StateMachine): StateMachine {
     part(...split);
     return () => {};
   };
-  return machine;
-}
-
-/** After a split, the parent still reports watch progress for the keys that it gave away. */
-function keepsChildRanges(machine: StateMachine): StateMachine {
-  if (!(machine instanceof ShardStateMachine)) return machine;
-  const { history } = machine;
-  const part = history.split.bind(history);
-  history.split = (left, ...split) => part(history.retention?.spans.at(-1) ?? left, ...split);
   return machine;
 }
 
@@ -46,25 +36,20 @@ export const historyMutants: readonly Mutant[] = [
   {
     name: "history-lost-on-split",
     about: "R27: the child of a split cannot find the earlier changes of its keys",
-    plan: (plan) => withWatchers(withSplits(plan)),
+    plan: all(withWatchers, withSplits),
     machine: dropsChildHistory,
   },
   {
     name: "history-lost-on-merge",
     about: "R27: the target of a merge cannot serve the earlier changes of the source's keys",
-    plan: (plan) => withWatchers(withMerges(plan)),
+    plan: all(withWatchers, withMerges),
     machine: dropsSourceHistory,
-  },
-  {
-    name: "parent-tells-beyond-its-split",
-    about: "R27: a shard reports watch progress for keys that now belong to another shard",
-    plan: (plan) => withWatchers(withSplits(plan)),
-    machine: keepsChildRanges,
   },
   {
     name: "history-not-in-the-snapshot",
     about: "R27: a snapshot silently omits the change history",
-    plan: (plan) => withWatchers(withMoves(withSnapshots(plan))),
+    stalls: "watchers receive every change",
+    plan: all(withWatchers, withSnapshots(1000)),
     machine: (machine, group) => (group === placementGroup ? machine : new OmitsHistory(machine)),
   },
 ];

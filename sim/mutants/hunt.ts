@@ -1,28 +1,111 @@
-import type { Assembly } from "../cluster/assembly.ts";
-import { type RunResult, runSeed } from "../run.ts";
+/**
+ * The search for a seed whose run exposes a mutant.
+ * @module
+ */
+import { InvariantError } from "#runtime";
+import { exceptionCheck, type Violation } from "../checker/violation.ts";
+import { productAssembly } from "../cluster/product-assembly.ts";
+import { describeFailure } from "../report.ts";
+import { runSeed } from "../run.ts";
+import { calmPlan } from "./calm-plan.ts";
 import type { Mutant } from "./mutant.ts";
+
+export interface FailedRun {
+  readonly violation: Violation;
+  /** The violation, and the events that preceded it. */
+  readonly report: string;
+}
+
+/** A mutant, with the runs that expose it. */
+export interface Experiment extends Pick<Mutant, "name" | "stalls"> {
+  /** @returns undefined if the run passed. The control run is the one that is not mutated. */
+  run(seed: number, isMutated: boolean): FailedRun | undefined;
+}
+
+/** Replaces bounds of up to 90 s, which a stalled run would otherwise have to simulate. */
+const waitMsMax = 6000;
+
+export function experimentOf(mutant: Mutant): Experiment {
+  const { name, stalls } = mutant;
+  return {
+    name,
+    ...(stalls === undefined ? {} : { stalls }),
+    run(seed, isMutated) {
+      const calm = { ...calmPlan(seed), ...(stalls === undefined ? {} : { waitMsMax }) };
+      const plan = mutant.plan?.(calm) ?? calm;
+      const options = { assembly: productAssembly, adjust: () => plan };
+      const result = runSeed(seed, isMutated ? { ...options, mutant } : options);
+      const { violation } = result;
+      return (
+        violation && { violation, report: describeFailure(result, `--mutants --only ${name} --verbose `) }
+      );
+    },
+  };
+}
 
 export interface HuntOptions {
   readonly from: number;
   readonly seedsMax: number;
-  readonly assembly: Assembly;
+  /** Continues after the first catch, to measure the share of seeds that expose the mutant. */
+  readonly triesAll?: boolean;
+}
+
+export interface HuntResult {
+  /** `broken` means that the mutant's own code is at fault. */
+  readonly outcome: "caught" | "missed" | "broken";
+  readonly tried: number;
+  readonly catches: number;
+  /** The first catch, or the run in which the mutant broke. */
+  readonly first?: { readonly seed: number; readonly violation: string; readonly report: string };
+  /** The failures that did not count as a catch, each with the reason. */
+  readonly warnings: readonly string[];
 }
 
 /**
- * Runs seeds with the mutant until one fails. A failure counts only if the same run passes without the mutant.
- * @returns undefined if no seed exposed the mutant
+ * Runs seeds with the mutant until one fails for the right reason, and passes without it.
+ * @param beforeRun - a turn of the event loop here lets finished runs be collected
  */
-export function hunt(
-  mutant: Mutant,
-  options: HuntOptions,
-): { readonly seed: number; readonly result: RunResult } | undefined {
-  const { from, seedsMax, assembly } = options;
-  for (let seed = from; seed < from + seedsMax; seed++) {
-    const result = runSeed(seed, { assembly, mutant });
-    if (result.violation === undefined) continue;
-    const { plan } = mutant;
-    const control = runSeed(seed, { assembly, ...(plan === undefined ? {} : { adjust: plan }) });
-    if (control.violation === undefined) return { seed, result };
+export async function hunt(
+  experiment: Experiment,
+  { from, seedsMax, triesAll = false }: HuntOptions,
+  beforeRun: (seed: number) => Promise<void> | void = () => {},
+): Promise<HuntResult> {
+  const warnings: string[] = [];
+  let first: HuntResult["first"];
+  let [tried, catches] = [0, 0];
+  while (tried < seedsMax && (triesAll || first === undefined)) {
+    const seed = from + tried++;
+    await beforeRun(seed);
+    const failed = experiment.run(seed, true);
+    if (failed === undefined) continue;
+    const found = { seed, violation: summaryOf(failed.violation), report: failed.report };
+    const reason = reasonOf(failed.violation, experiment);
+    const control = first === undefined || reason === "crash" ? experiment.run(seed, false) : undefined;
+    if (control !== undefined)
+      warnings.push(`seed ${seed} also fails without the mutant: ${summaryOf(control.violation)}`);
+    else if (reason === "crash") return { outcome: "broken", tried, catches, first: found, warnings };
+    else if (reason === "other") warnings.push(`seed ${seed} fails for another reason: ${found.violation}`);
+    else {
+      first ??= found;
+      catches += 1;
+    }
   }
-  return undefined;
+  return first === undefined
+    ? { outcome: "missed", tried, catches, warnings }
+    : { outcome: "caught", tried, catches, first, warnings };
+}
+
+/** A patch that merely breaks a node makes a run fail one of these. */
+const progressChecks = ["liveness", "time advances", "the run terminates", "no leaks"];
+
+/** A failed assertion of production code is a catch. Any other exception says nothing about the checks. */
+function reasonOf({ check, message, cause }: Violation, { stalls }: Experiment): "bug" | "other" | "crash" {
+  if (cause instanceof InvariantError) return "bug";
+  if (stalls !== undefined && message.startsWith(`liveness: ${stalls}`)) return "bug";
+  if (check === exceptionCheck) return "crash";
+  return progressChecks.includes(check) ? "other" : "bug";
+}
+
+function summaryOf({ message }: Violation): string {
+  return message.split("\n", 1).join("").slice(0, 160);
 }

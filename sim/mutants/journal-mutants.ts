@@ -1,7 +1,15 @@
 import type { Batch, Engine, Family, Range, Rows, ScanOptions } from "#storage";
 import { EngineWrapper } from "#storage";
+import { noCalls } from "../plan.ts";
 import { RecordedBatch } from "../probes/engine-probe.ts";
-import { withDamagedDisk, withPowerLosses } from "./biased-plans.ts";
+import {
+  all,
+  using,
+  withBusyPowerLosses,
+  withLargeValues,
+  withLostDisk,
+  withPowerLosses,
+} from "./biased-plans.ts";
 import { acceptsOldRecords, truncatesAnywhere, withoutSyncs } from "./journal-files.ts";
 import type { Mutant, MutantSite } from "./mutant.ts";
 
@@ -84,7 +92,7 @@ export const journalMutants: readonly Mutant[] = [
   {
     name: "scan-past-the-journal",
     about: "a scan misses rows that are still only in the journal",
-    plan: withPowerLosses,
+    plan: using({ mix: { ...noCalls, put: 1, scan: 1 } }),
     engine: (engine, site) => new ScansBase(engine, bases.get(site) ?? engine),
     base: noteBase,
   },
@@ -97,26 +105,26 @@ export const journalMutants: readonly Mutant[] = [
   {
     name: "record-of-a-reused-file-accepted",
     about: "the checksum omits the file id, so recovery accepts old records in a reused file",
-    plan: withPowerLosses,
+    plan: all(withPowerLosses, withLargeValues),
     journalFiles: acceptsOldRecords,
   },
   {
     name: "cut-behind-the-synced-mark",
     about: "R7: recovery drops damaged records although a later record marks them as synced",
-    plan: withDamagedDisk,
+    plan: withLostDisk(true),
     journalFiles: truncatesAnywhere,
   },
   {
     name: "checkpoint-ahead-of-its-log",
     about: "rows reach the database before the journal sync, so a crash loses a batch but keeps its rows",
-    plan: (plan) => withPowerLosses({ ...plan, syncMsMax: 8, thinkMsMax: Math.min(5, plan.thinkMsMax) }),
+    plan: withBusyPowerLosses,
     engine: (engine, site) => new WritesAhead(engine, bases.get(site) ?? engine),
     base: noteBase,
   },
   {
     name: "file-given-up-before-its-rows-are-synced",
     about: "a journal file is reused before the database has synced its rows",
-    plan: withPowerLosses,
+    plan: all(withPowerLosses, withLargeValues),
     base: (base) => new NeverSyncs(base),
   },
 ];

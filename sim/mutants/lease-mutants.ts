@@ -2,7 +2,7 @@ import { type LeaseId, systemKeyspace } from "#proto";
 import type { TxnIntent, TxnRequest } from "#router/routing";
 import type { NodeProcess } from "../cluster/assembly.ts";
 import type { Mutant } from "./mutant.ts";
-import { withBusyLeases } from "./store-plans.ts";
+import { withBlockedLeases, withBusyLeases } from "./store-plans.ts";
 
 type Op = TxnRequest["then"][number];
 
@@ -78,7 +78,8 @@ export const leaseMutants: readonly Mutant[] = [
   {
     name: "blocked-leases-hold-slots",
     about: "R62: ended leases that wait for a dead shard keep healthy ones from being cleaned",
-    plan: withBusyLeases,
+    stalls: "leases that wait for a dead shard delay no others",
+    plan: withBlockedLeases,
     node: cleansInSlots(8),
   },
 ];

@@ -1,17 +1,13 @@
 import type { Wire } from "#transport";
 import { withoutLineageCheck } from "#transport/testing/forgery";
 import type { CopyFault } from "../faults/schedule.ts";
-import type { Plan } from "../plan.ts";
+import { type Bias, withFaults } from "./biased-plans.ts";
 import type { Mutant, MutantSite } from "./mutant.ts";
 
-function withCopy(kind: CopyFault["kind"]): (plan: Plan) => Plan {
-  return (plan) => ({
-    ...plan,
-    nodes: 3,
-    replicas: 3,
-    early: false,
-    faults: [{ kind, atMs: 1500, forMs: 3000, target: { leaderOf: 1 }, restarts: true, isolatedMs: 0 }],
-  });
+function withCopy(kind: CopyFault["kind"]): Bias {
+  return withFaults([
+    { kind, atMs: 500, forMs: 1000, target: { leaderOf: 1 }, restarts: true, isolatedMs: 0 },
+  ]);
 }
 
 const unfenceCopies = (wire: Wire, { isCopy }: MutantSite): Wire =>
@@ -22,6 +18,7 @@ export const lineageMutants: readonly Mutant[] = [
   {
     name: "duplicate-process-admitted",
     about: "R1: a second process on a copy of a node's directory takes part in the cluster",
+    stalls: "the cluster heals",
     plan: withCopy("duplicateProcess"),
     wire: unfenceCopies,
   },

@@ -16,7 +16,7 @@ import { decodeEntry, ShardStateMachine } from "#shard";
 import type { OverlayBatch } from "#storage";
 import { MachineWrapper } from "../probes/machine-wrapper.ts";
 import { rewritingSteps } from "./commit-mutants.ts";
-import type { Mutant } from "./mutant.ts";
+import { type Mutant, shadow } from "./mutant.ts";
 import {
   withBusyReaders,
   withConflicts,
@@ -84,9 +84,9 @@ const writesAny = (part: Part, { keys, ranges }: Footprint): boolean =>
 
 /** Runs `run` while the shard claims to have no parts. */
 function denyingParts<T>({ transactions: { locks } }: ShardStateMachine, run: () => T): T {
-  Object.defineProperty(locks, "size", { value: 0, configurable: true });
+  const restore = shadow(locks, "size", () => 0);
   const result = run();
-  Reflect.deleteProperty(locks, "size");
+  restore();
   return result;
 }
 

@@ -2,11 +2,13 @@
  * Mutants, which are deliberate bugs, and the search that shows that the checks catch them.
  * @module
  */
+import { foundingExperiments } from "../founding/mutants.ts";
 import { commitMutants } from "./commit-mutants.ts";
 import { coordinatorMutants } from "./coordinator-mutants.ts";
 import { coreMutants } from "./core-mutants.ts";
 import { diskHealthMutants } from "./disk-health-mutants.ts";
 import { historyMutants } from "./history-mutants.ts";
+import { type Experiment, experimentOf } from "./hunt.ts";
 import { journalMutants } from "./journal-mutants.ts";
 import { leaseMutants } from "./lease-mutants.ts";
 import { lineageMutants } from "./lineage-mutants.ts";
@@ -43,3 +45,6 @@ export const mutants: readonly Mutant[] = [
   ...diskHealthMutants,
   ...lineageMutants,
 ];
+
+/** Every mutant, including those of the first start. */
+export const experiments: readonly Experiment[] = [...mutants.map(experimentOf), ...foundingExperiments];

@@ -27,13 +27,19 @@ export interface Mutant {
   readonly name: string;
   /** Describes the bug and the rule that it breaks. */
   readonly about: string;
-  /** Biases the plan towards runs that expose the bug. The biased plan alone must not make a run fail. */
+  /**
+   * The wait of a run that the bug keeps from ending. Without it only safety checks count, because a patch that merely
+   * breaks the node would also stall the run.
+   */
+  readonly stalls?: string;
+  /** Turns the calm plan into one that exposes the bug in at least one of eight seeds, and passes without it. */
   readonly plan?: (plan: Plan) => Plan;
   readonly engine?: (engine: Engine, site: MutantSite) => Engine;
   /** Wraps the engine beneath the journal. */
   readonly base?: (base: Engine, site: MutantSite) => Engine;
   readonly journalFiles?: (files: JournalFiles, site: MutantSite) => JournalFiles;
-  readonly core?: (Base: CoreClass, group: GroupId, site: MutantSite) => CoreClass;
+  /** A subclass of the Raft core. */
+  readonly core?: CoreClass;
   readonly machine?: (machine: StateMachine, group: GroupId, site: MutantSite) => StateMachine;
   readonly wire?: (wire: Wire, site: MutantSite) => Wire;
   readonly clock?: (clock: NodeClock, site: MutantSite) => Clock;
@@ -50,4 +56,13 @@ export function patching(patch: (shard: ShardStateMachine) => void): NonNullable
     if (machine instanceof ShardStateMachine) patch(machine);
     return machine;
   };
+}
+
+/**
+ * Shadows a getter of `target`'s class until the returned function is called. The compiler checks the name, so a
+ * rename cannot detach the patch.
+ */
+export function shadow<T extends object, K extends keyof T>(target: T, key: K, get: () => T[K]): () => void {
+  Object.defineProperty(target, key, { get, configurable: true });
+  return () => void Reflect.deleteProperty(target, key);
 }

@@ -1,5 +1,5 @@
 import { placementGroup } from "#proto";
-import { type ConfChange, type ConfState, type CoreStatus, changeConf, type Entry } from "#raft/core";
+import { type ConfChange, type ConfState, Core, type CoreStatus, changeConf, type Entry } from "#raft/core";
 import {
   appliedRow,
   appliedValue,
@@ -11,47 +11,43 @@ import {
 } from "#raft/host";
 import { ShardStateMachine, sessionsRange } from "#shard";
 import type { OverlayBatch } from "#storage";
-import type { CoreClass } from "../probes/core-probe.ts";
 import { MachineWrapper } from "../probes/machine-wrapper.ts";
 import {
+  all,
   withLostResponses,
   withMoves,
+  withSlowSnapshots,
   withSplits,
-  withStaleLeaders,
-  withStaleRouters,
+  withStaleRouter,
 } from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
 
 const leave: ConfChange = { transition: "auto", changes: [], context: new Uint8Array(0) };
 
 /** Switches directly to the target configuration, skipping the joint phase in which both majorities must agree. */
-function inOneStep(Base: CoreClass): CoreClass {
-  return class extends Base {
-    override previewConfChange(change: ConfChange): ConfState {
-      const next = super.previewConfChange(change);
-      return next.outgoing.length === 0 ? next : changeConf(next, leave).conf;
-    }
+class SkipsJointPhase extends Core {
+  override previewConfChange(change: ConfChange): ConfState {
+    const next = super.previewConfChange(change);
+    return next.outgoing.length === 0 ? next : changeConf(next, leave).conf;
+  }
 
-    override applyConfChange(change: ConfChange): ConfState {
-      const next = super.applyConfChange(change);
-      return next.outgoing.length === 0 ? next : super.applyConfChange(leave);
-    }
-  };
+  override applyConfChange(change: ConfChange): ConfState {
+    const next = super.applyConfChange(change);
+    return next.outgoing.length === 0 ? next : super.applyConfChange(leave);
+  }
 }
 
 /** A leader that assumes that its learners have its whole log. */
-function assumesLearnersCaughtUp(Base: CoreClass): CoreClass {
-  return class extends Base {
-    override status(): CoreStatus {
-      const status = super.status();
-      const progress = new Map(status.progress);
-      for (const id of status.conf.learners) {
-        const peer = progress.get(id);
-        if (peer !== undefined) progress.set(id, { ...peer, match: status.lastIndex, state: "Replicate" });
-      }
-      return { ...status, progress };
+class AssumesLearnersCaughtUp extends Core {
+  override status(): CoreStatus {
+    const status = super.status();
+    const progress = new Map(status.progress);
+    for (const id of status.conf.learners) {
+      const peer = progress.get(id);
+      if (peer !== undefined) progress.set(id, { ...peer, match: status.lastIndex, state: "Replicate" });
     }
-  };
+    return { ...status, progress };
+  }
 }
 
 /** Writes the initial state of a split's children a second time, later on. */
@@ -113,14 +109,14 @@ export const reshapeMutants: readonly Mutant[] = [
   {
     name: "two-membership-changes-at-once",
     about: "R10: one step adds and removes a voter without a joint configuration (thesis 4.3)",
-    plan: (plan) => withStaleLeaders(withMoves(plan)),
-    core: inOneStep,
+    plan: withMoves,
+    core: SkipsJointPhase,
   },
   {
     name: "moved-before-it-has-caught-up",
     about: "R10: a new replica replaces a voter before it has any state",
-    plan: withMoves,
-    core: assumesLearnersCaughtUp,
+    plan: withSlowSnapshots,
+    core: AssumesLearnersCaughtUp,
   },
   {
     name: "child-created-twice",
@@ -131,19 +127,19 @@ export const reshapeMutants: readonly Mutant[] = [
   {
     name: "split-loses-dedup",
     about: "R23: the child of a split does not inherit its parent's deduplication sessions",
-    plan: (plan) => withSplits(withLostResponses(plan)),
+    plan: all(withLostResponses, withSplits),
     machine: (machine, group) => (group === placementGroup ? machine : new DropsChildSessions(machine)),
   },
   {
     name: "session-lost-on-split",
     about: "R23: after a split, the parent forgets its own deduplication sessions",
-    plan: (plan) => withSplits(withLostResponses(plan)),
+    plan: all(withLostResponses, withSplits),
     machine: (machine, group) => (group === placementGroup ? machine : new DropsParentSessions(machine)),
   },
   {
     name: "epoch-check-skipped",
     about: "R6: a shard accepts commands for keys that a split has moved to another shard",
-    plan: (plan) => withSplits(withStaleRouters(plan)),
+    plan: withStaleRouter,
     machine: skipsEpochCheck,
   },
 ];

@@ -1,6 +1,7 @@
 import { decodeToken, encodeToken } from "#router/routing";
 import type { NodeProcess } from "../cluster/assembly.ts";
-import { withStaleLeaders } from "./biased-plans.ts";
+import { noCalls } from "../plan.ts";
+import { all, using, withLaggingFollowers } from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
 
 /** Derives a replica's staleness from the last heartbeat of its presumed leader's node. */
@@ -39,16 +40,14 @@ export const serviceMutants: readonly Mutant[] = [
   {
     name: "staleness-from-node-heartbeats",
     about: "R19: staleness is derived from node heartbeats instead of the group's confirmations",
-    plan: (plan) => {
-      const biased = withStaleLeaders(plan);
-      return { ...biased, keys: Math.min(plan.keys, 3), mix: { ...plan.mix, put: 4, staleGet: 6 } };
-    },
+    plan: all(withLaggingFollowers, using({ mix: { ...noCalls, put: 1, staleGet: 2 } })),
     node: usesNodeHeartbeats,
   },
   {
     name: "token-that-skips-a-shard",
     about: "R27: a watch resumes after the most advanced shard and misses the others' changes",
-    plan: (plan) => ({ ...plan, watchers: 2, shards: Math.max(4, plan.shards), keys: 24, thinkMsMax: 5 }),
+    stalls: "watchers receive every change",
+    plan: using({ watchers: 8, shards: 4, keys: 24, clients: 6, faultMs: 2000 }),
     node: skipsShards,
   },
 ];

@@ -1,15 +1,11 @@
-import type { Plan } from "../plan.ts";
-import { withMerges, withSplits, withTransactions } from "./biased-plans.ts";
+import { all, using, withLateDuplicates, withMerges, withSplits, withTransactions } from "./biased-plans.ts";
 import { type Mutant, patching } from "./mutant.ts";
 
 /** Every write belongs to a client session, and most are sent again later. */
-const withSessions = (plan: Plan): Plan => ({
-  ...withTransactions(plan),
-  clients: 12,
-  callTimeoutMs: 500,
-  idShare: 1,
-  sessionShare: 1,
-});
+const withSessions = all(
+  withTransactions,
+  using({ clients: 24, callTimeoutMs: 700, idShare: 1, sessionShare: 1 }),
+);
 
 export const sessionMutants: readonly Mutant[] = [
   {
@@ -23,7 +19,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: "client-watermark-ignored",
     about: "R59: a delayed copy of a client's write is applied after its record was dropped",
-    plan: (plan) => ({ ...withSessions(plan), clients: 2, callTimeoutMs: 100 }),
+    plan: all(withSessions, using({ clients: 2, callTimeoutMs: 100 }), withLateDuplicates),
     machine: patching(({ clients }) => {
       const find = clients.find.bind(clients);
       clients.find = (write, keyHash) => {
@@ -35,7 +31,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: "split-loses-client-sessions",
     about: "R59: the child of a split does not inherit the sessions of clients",
-    plan: (plan) => withSplits(withSessions(plan)),
+    plan: all(withSessions, withSplits),
     machine: patching(({ clients }) => {
       clients.copy = () => () => {};
     }),
@@ -43,7 +39,7 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: "merge-loses-client-sessions",
     about: "R59: a merge takes over a shard's keys without the sessions of clients",
-    plan: (plan) => withMerges(withSessions(plan)),
+    plan: all(withSessions, withMerges),
     machine: patching(({ clients }) => {
       clients.absorb = () => {};
     }),

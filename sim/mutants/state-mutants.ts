@@ -4,13 +4,7 @@ import type { StateMachine, TakeOver } from "#raft/host";
 import { decodeEntry, encodeEntry, ShardStateMachine, sessionsRange } from "#shard";
 import type { OverlayBatch, Range } from "#storage";
 import { MachineWrapper } from "../probes/machine-wrapper.ts";
-import {
-  withClockJumps,
-  withLateDuplicates,
-  withPowerLosses,
-  withRetries,
-  withSnapshots,
-} from "./biased-plans.ts";
+import { withClockJumps, withLateDuplicates, withSessionOnlyInSnapshot } from "./biased-plans.ts";
 import { CommandRewriter, underAnotherSession } from "./command-rewriter.ts";
 import type { Mutant } from "./mutant.ts";
 
@@ -66,13 +60,13 @@ export const stateMutants: readonly Mutant[] = [
   {
     name: "dedup-not-in-the-snapshot",
     about: "R23: a snapshot omits the deduplication sessions",
-    plan: (plan) => withPowerLosses(withSnapshots(plan)),
+    plan: withSessionOnlyInSnapshot,
     machine: (machine, group) => (group === placementGroup ? machine : new OmitsSessions(machine, group)),
   },
   {
     name: "dedup-ignored",
     about: "R22: a router's retry is applied as a new write",
-    plan: withRetries,
+    plan: withLateDuplicates,
     machine: (machine, group, { random }) => {
       if (group === placementGroup) return machine;
       return new CommandRewriter(machine, (command) =>

@@ -5,11 +5,13 @@ import { EngineWrapper } from "#storage";
 import { withoutLineageCheck } from "#transport/testing/forgery";
 import { RecordedBatch } from "../probes/engine-probe.ts";
 import {
-  slowSyncs,
+  all,
+  using,
   withDivergentLogs,
   withFailingDisks,
+  withLostDisk,
   withPowerLosses,
-  withRetries,
+  withRestarts,
   withSmallAppends,
   withSnapshots,
 } from "./biased-plans.ts";
@@ -53,9 +55,9 @@ interface Row {
   readonly value: Uint8Array | undefined;
 }
 
-/** Replaces each batch with one or more rewritten batches. */
+/** Replaces the rows of each batch. */
 abstract class Rewrites extends EngineWrapper {
-  protected abstract parts(rows: readonly Row[]): readonly (readonly Row[])[];
+  protected abstract rewrite(rows: readonly Row[]): readonly Row[];
 
   override write(batch: Batch, options: { readonly sync: boolean }, done: (error?: Error) => void): void {
     if (!(batch instanceof RecordedBatch)) {
@@ -67,33 +69,24 @@ abstract class Rewrites extends EngineWrapper {
       key,
       value: batch.values[i],
     }));
-    const parts = this.parts(rows).map((part) => {
-      const rewritten = this.inner.batch();
-      for (const { family, key, value } of part) {
-        if (value === undefined) rewritten.delete(family, key);
-        else rewritten.put(family, key, value);
-      }
-      return rewritten;
-    });
-    let left = parts.length;
-    for (const part of parts) {
-      super.write(part, options, (error) => {
-        left -= 1;
-        if (error !== undefined || left === 0) done(error);
-      });
+    const rewritten = this.inner.batch();
+    for (const { family, key, value } of this.rewrite(rows)) {
+      if (value === undefined) rewritten.delete(family, key);
+      else rewritten.put(family, key, value);
     }
+    super.write(rewritten, options, done);
   }
 }
 
 class KeepsCutSuffix extends Rewrites {
-  protected override parts(rows: readonly Row[]): readonly (readonly Row[])[] {
+  protected override rewrite(rows: readonly Row[]): readonly Row[] {
     const isEntry = (row: Row): boolean => row.family === "raft" && row.key[8] === entryTag;
     const puts = rows.filter((row) => isEntry(row) && row.value !== undefined);
     const isCut = (row: Row): boolean =>
       isEntry(row) &&
       row.value === undefined &&
       puts.some((put) => sameGroup(put.key, row.key) && Buffer.compare(put.key, row.key) < 0);
-    return [rows.filter((row) => !isCut(row))];
+    return rows.filter((row) => !isCut(row));
   }
 }
 
@@ -101,12 +94,15 @@ function sameGroup(a: Uint8Array, b: Uint8Array): boolean {
   return Buffer.compare(a.subarray(0, 8), b.subarray(0, 8)) === 0;
 }
 
-class TearsBatches extends Rewrites {
-  protected override parts(rows: readonly Row[]): readonly (readonly Row[])[] {
+/** Writes the applied index of a batch of data with the next batch. */
+class DefersAppliedIndex extends Rewrites {
+  #deferred: readonly Row[] = [];
+
+  protected override rewrite(rows: readonly Row[]): readonly Row[] {
     const isApplied = (row: Row): boolean => row.family === "meta" && row.key[0] === metaTags.hostApplied;
-    const applied = rows.filter(isApplied);
-    const others = rows.filter((row) => !isApplied(row));
-    return [others, applied].filter((part) => part.length > 0);
+    const earlier = this.#deferred;
+    this.#deferred = rows.some(({ family }) => family === "data") ? rows.filter(isApplied) : [];
+    return [...earlier, ...rows.filter((row) => !this.#deferred.includes(row))];
   }
 }
 
@@ -178,7 +174,6 @@ export const storageMutants: readonly Mutant[] = [
   {
     name: "append-acknowledged-before-sync",
     about: "R2: a write is reported as durable before its sync completes",
-    plan: slowSyncs,
     engine: (engine) => new AcksEarly(engine),
   },
   {
@@ -195,14 +190,14 @@ export const storageMutants: readonly Mutant[] = [
   {
     name: "lost-truncation",
     about: "R3: entries that a new leader has truncated stay on disk",
-    plan: (plan) => withDivergentLogs(withSmallAppends(plan)),
+    plan: all(withDivergentLogs, withSmallAppends),
     engine: (engine) => new KeepsCutSuffix(engine),
   },
   {
     name: "applied-index-apart-from-its-rows",
     about: "the applied index and its rows are written in two batches, and a crash may separate them",
     plan: withPowerLosses,
-    engine: (engine) => new TearsBatches(engine),
+    engine: (engine) => new DefersAppliedIndex(engine),
   },
   {
     name: "duplicate-apply-after-restart",
@@ -213,32 +208,26 @@ export const storageMutants: readonly Mutant[] = [
   {
     name: "snapshot-drops-a-key",
     about: "R4: a snapshot lacks one row of data",
-    plan: (plan) => withPowerLosses(withSnapshots(plan)),
+    plan: withSnapshots(0),
     engine: (engine) => new DropsKey(engine),
   },
   {
     name: "snapshot-of-the-whole-keyspace",
-    about: "a snapshot includes rows of other shards and overwrites newer ones on its target",
-    plan: (plan) =>
-      withPowerLosses(withSnapshots({ ...plan, partition: "hash", shards: Math.max(4, plan.shards) })),
+    about: "a snapshot includes rows of other shards, so its target rejects it and never catches up",
+    stalls: "replicas catch up",
+    plan: all(withSnapshots(0), using({ shards: 2 })),
     engine: (engine) => new CopiesKeyspace(engine),
   },
   {
     name: "dedup-forgotten-on-restart",
     about: "R23: a restart loses the deduplication sessions",
-    plan: withRetries,
+    plan: withRestarts,
     engine: (engine, { start }) => (start > 1 ? new ForgetsSessions(engine) : engine),
   },
   {
     name: "wiped-node-votes-again",
     about: "R1: a node that lost its disk returns with its old identity",
-    plan: (plan) => ({
-      ...plan,
-      faults: [
-        { kind: "wipe", atMs: 1000, forMs: 2000, node: 0, damaged: false },
-        ...plan.faults.filter((f) => f.kind !== "wipe"),
-      ],
-    }),
+    plan: withLostDisk(false),
     keepsIdentityWhenWiped: true,
     // Otherwise the fence rejects the node, because its disk lacks the history.
     wire: withoutLineageCheck,

@@ -5,10 +5,9 @@
  */
 import type { Fault } from "../faults/schedule.ts";
 import type { Plan } from "../plan.ts";
-import { planStoreRun } from "../store-plan.ts";
 import type { StorePlan } from "../workload/store/plan.ts";
-
-export type Bias = (plan: Plan) => Plan;
+import type { Bias } from "./biased-plans.ts";
+import { every, type Untimed } from "./calm-plan.ts";
 
 interface Focus {
   readonly clients: Partial<StorePlan["clients"]>;
@@ -22,37 +21,37 @@ const noClients = { randomCalls: 0, lists: 0, bank: 0, reservations: 0, orderedW
 const network = { delayMsMin: 0.1, delayMsMax: 3, loss: 0, duplicate: 0, duplicateLateMs: 0, reorder: 0 };
 
 function focused({ clients, store, plan, faults }: Focus): Bias {
-  return ({ seed }) => {
-    const { initialVersion: _, ...base } = planStoreRun(seed);
-    return {
-      ...{ ...base, nodes: 3, replicas: 3, shards: 1, partition: "hash", statelessRouters: 1, network },
-      ...{ syncMsMax: 1, driftPpmMax: 0, wallOffsetMsMax: 0, downAfterMs: undefined, faultMs: 1000, ...plan },
-      ...{ faultKinds: [], faults: faults?.(seed) ?? [] },
-      store: {
-        ...{ shards: { hash: 3, range: 2 }, clients: { ...noClients, ...clients }, faultKinds: [] },
-        ...{
-          readers: 0,
-          snapshotReaders: 0,
-          snapshotPauseMsMax: 100,
-          isWatched: false,
-          hasScratch: false,
-          idShare: 0,
-        },
-        statelessShares: { writers: 0.6, readers: 0.6 },
-        ...{ burstEveryMs: 10, jitterMsMax: 5, timeoutMs: 5000, mustProgress: false, ...store },
-      },
-    };
-  };
-}
-
-type Untimed<F> = F extends Fault ? Omit<F, "atMs"> : never;
-
-function every(everyMs: number, fromMs: number, count: number, make: (i: number) => Untimed<Fault>): Fault[] {
-  return Array.from({ length: count }, (_, i) => ({ ...make(i), atMs: fromMs + i * everyMs }));
+  return (calm) => ({
+    ...calm,
+    statelessRouters: 1,
+    clients: 0,
+    keys: 1,
+    network,
+    leaseCleanup: "skipped",
+    ...plan,
+    faults: faults?.(calm.seed) ?? [],
+    store: {
+      shards: { hash: 3, range: 2 },
+      clients: { ...noClients, ...clients },
+      faultKinds: [],
+      readers: 0,
+      snapshotReaders: 0,
+      snapshotPauseMsMax: 100,
+      isWatched: false,
+      hasScratch: false,
+      idShare: 0,
+      statelessShares: { writers: 0.6, readers: 0.6 },
+      burstEveryMs: 10,
+      jitterMsMax: 5,
+      timeoutMs: 5000,
+      mustProgress: false,
+      ...store,
+    },
+  });
 }
 
 /** The stateless router stalls between two steps, so that locks last and finishes arrive apart. */
-function stall(seed: number, forMs: number): Untimed<Fault> {
+function stall(seed: number, forMs: number): Untimed {
   return { kind: "routerDelay", forMs, router: 0, afterPackets: 1 + (seed % 8) };
 }
 
@@ -76,11 +75,12 @@ function reshapes(
 
 export const withConflicts: Bias = focused({ clients: { randomCalls: 8 }, faults: shortStalls });
 
+/** Short timeouts free the readers that wait for a lock, so that some read between a decide and its finishes. */
 export const withBusyReaders: Bias = focused({
-  clients: { randomCalls: 3 },
-  store: { ...stalledWriters, readers: 2, burstEveryMs: 4, jitterMsMax: 1 },
-  plan: { ...fastNetwork, faultMs: 800 },
-  faults: (seed) => every(31, 10, 40, (i) => stall(seed + 3 * i, 25)),
+  clients: { randomCalls: 4 },
+  store: { ...stalledWriters, readers: 3, burstEveryMs: 20, jitterMsMax: 20, timeoutMs: 20 },
+  plan: { ...fastNetwork, faultMs: 1500 },
+  faults: (seed) => every(80, 10, 19, (i) => stall(seed + 3 * i, 60)),
 });
 
 export const withReadersBesideWriters: Bias = focused({
@@ -104,9 +104,9 @@ export const withDuplicateSteps: Bias = focused({
 
 export const withWatchers: Bias = focused({
   clients: { lists: 3, randomCalls: 3 },
-  store: { isWatched: true },
+  store: { isWatched: true, burstEveryMs: 30 },
   faults: shortStalls,
-  plan: { faultMs: 1500 },
+  plan: { faultMs: 1200 },
 });
 
 /** Decides arrive after their parts have been resolved. `meanwhile` runs between the resolve and the decide. */
@@ -146,17 +146,20 @@ export const withSplitsUnderCounts: Bias = focused({
 });
 
 /** The stalls outlast the half second for which a leader waits for its parts before it proposes a split or a freeze. */
-function reshapesUnderLocks(reshaping: readonly Fault[], hashShards: number): Bias {
+function reshapesUnderLocks(reshaping: readonly Fault[]): Bias {
+  const stalled = every(800, 99, 3, () => ({ kind: "routerDelay", forMs: 770, router: 0, afterPackets: 3 }));
   return focused({
     clients: { lists: 5, bank: 5 },
-    store: { shards: { hash: hashShards, range: 2 }, burstEveryMs: 100, timeoutMs: 600 },
-    plan: { faultMs: 2400 },
-    faults: (seed) => [...every(800, 100, 3, (i) => stall(seed + 2 + i, 780)), ...reshaping],
+    store: { ...stalledWriters, shards: { hash: 4, range: 1 }, burstEveryMs: 100, jitterMsMax: 1 },
+    plan: { faultMs: 2500 },
+    faults: () => [...stalled, ...reshaping],
   });
 }
 
-export const withSplitsUnderLocks: Bias = reshapesUnderLocks(reshapes("split", 250, 100, [1, 2, 3, 4, 5]), 3);
-export const withMergesUnderLocks: Bias = reshapesUnderLocks(reshapes("merge", 300, 100, [1, 3, 5]), 4);
+export const withSplitsUnderLocks: Bias = reshapesUnderLocks(
+  reshapes("split", 200, 110, [1, 2, 3, 4, 5, 1, 2, 3, 4, 5]),
+);
+export const withMergesUnderLocks: Bias = reshapesUnderLocks(reshapes("merge", 400, 110, [1, 3, 2, 1, 2]));
 
 /** Every disk fills up while a dead router holds locks, which must still be released (R56). */
 export const withFullDisks: Bias = focused({
@@ -218,9 +221,15 @@ export const withBusyLeases: Bias = focused({
   plan: { faultMs: 1500 },
 });
 
-/** All writes share one session, which keeps old sequence numbers valid while their duplicates arrive. */
+export const withBlockedLeases: Bias = focused({
+  clients: {},
+  plan: { faultMs: 100, leaseCleanup: "blocked" },
+});
+
+/** Writes give up on the locks of a stalled router, and their duplicates arrive after the release. */
 export const withDuplicateConflicts: Bias = focused({
-  clients: { randomCalls: 10 },
-  store: { ...stalledWriters, timeoutMs: 400 },
-  plan: { faultMs: 1500, network: { ...network, delayMsMax: 1, duplicate: 0.5, duplicateLateMs: 15 } },
+  clients: { randomCalls: 8 },
+  store: { statelessShares: { writers: 0.5, readers: 0 }, burstEveryMs: 50, timeoutMs: 100 },
+  plan: { faultMs: 900, network: { ...network, delayMsMax: 1, duplicate: 0.9, duplicateLateMs: 100 } },
+  faults: (seed) => stalls(seed, 110, 6),
 });

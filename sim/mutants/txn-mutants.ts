@@ -21,8 +21,9 @@ import type { StateMachine, TakeOver } from "#raft/host";
 import { decodeEntry, ShardStateMachine } from "#shard";
 import type { OverlayBatch } from "#storage";
 import { conditionHolds } from "../checker/history.ts";
+import { noCalls } from "../plan.ts";
 import { MachineWrapper } from "../probes/machine-wrapper.ts";
-import { withLostResponses, withTransactions } from "./biased-plans.ts";
+import { all, using, withLateDuplicates, withTransactions } from "./biased-plans.ts";
 import { CommandRewriter, underAnotherSession } from "./command-rewriter.ts";
 import { type Mutant, patching } from "./mutant.ts";
 import { withLargeResults } from "./store-plans.ts";
@@ -136,6 +137,7 @@ export const txnMutants: readonly Mutant[] = [
   {
     name: "ttl-without-end",
     about: "R26: expired keys stay visible",
+    stalls: "expired keys disappear",
     plan: withTransactions,
     machine: (machine) =>
       machine instanceof ShardStateMachine ? dropping(machine, expireTag, watermarkTag) : machine,
@@ -143,7 +145,7 @@ export const txnMutants: readonly Mutant[] = [
   {
     name: "watermark-cleared-early",
     about: "R26: the expiry watermark is cleared while it hides rows, and their keys reappear",
-    plan: withTransactions,
+    plan: using({ keys: 12, faultMs: 3000, mix: { ...noCalls, putWithTtl: 1, get: 8 } }),
     machine: clearsWatermarkEarly,
   },
   {
@@ -155,7 +157,7 @@ export const txnMutants: readonly Mutant[] = [
   {
     name: "ids-forgotten",
     about: "R22: a request sent twice with one idempotency key is applied twice",
-    plan: (plan) => ({ ...withTransactions(plan), idShare: 0.3, sessionShare: 0 }),
+    plan: all(withTransactions, using({ idShare: 1, callTimeoutMs: 100 })),
     machine: ignoresIdempotencyRecords,
   },
   {
@@ -170,17 +172,14 @@ export const txnMutants: readonly Mutant[] = [
   {
     name: "id-looked-up-after-conditions",
     about: "R22: a retry fails a condition because of its own earlier write",
-    plan: (plan) => {
-      const biased = withTransactions(plan);
-      return { ...biased, mix: { ...biased.mix, conditionalPut: 5 }, idShare: 1, sessionShare: 0 };
-    },
+    plan: using({ idShare: 1, callTimeoutMs: 100, mix: { ...noCalls, conditionalPut: 5, delete: 1 } }),
     machine: (machine) =>
       machine instanceof ShardStateMachine ? new ChecksConditionsFirst(machine) : machine,
   },
   {
     name: "increment-applied-twice",
     about: "R22: a router's retry of a transaction is applied as a new one",
-    plan: (plan) => withTransactions(withLostResponses(plan)),
+    plan: all(withTransactions, withLateDuplicates),
     machine: (machine, _group, { random }) =>
       machine instanceof ShardStateMachine
         ? new CommandRewriter(machine, (command) =>

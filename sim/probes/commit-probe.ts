@@ -17,11 +17,12 @@ import type { StateMachine, TakeOver } from "#raft/host";
 import { decodeEntry, type ShardStateMachine } from "#shard";
 import type { OverlayBatch } from "#storage";
 import { checkKeysStay, checkLockedRows } from "../checker/invariants/locked-rows.ts";
+import { checkOwnKeys } from "../checker/invariants/own-keys.ts";
 import { RecordedBatch } from "./engine-probe.ts";
 import { MachineWrapper } from "./machine-wrapper.ts";
 import type { Monitor } from "./monitor.ts";
 
-/** Reports the steps of two-phase commits, each when the first replica of its shard applies it. */
+/** Checks the keys that an entry changes, and reports its commit steps, when the first replica applies it. */
 export class CommitProbe extends MachineWrapper {
   readonly #shard: ShardStateMachine;
   readonly #group: GroupId;
@@ -37,14 +38,18 @@ export class CommitProbe extends MachineWrapper {
 
   override apply(entry: Entry, tx: OverlayBatch, takeOver: TakeOver): readonly unknown[] {
     const [held, from] = [[...this.#shard.transactions.locks.holders], tx.batch.size];
+    const { version } = this.#shard.currentDescriptor.epoch;
     const results = super.apply(entry, tx, takeOver);
     if (entry.data.length === 0 || !this.#monitor.isFirstApply(this.#group, entry.index)) return results;
     this.#monitor.check(() => {
       const stillHeld = held.filter((part) => this.#shard.transactions.locks.holders.has(part));
-      const changed = stillHeld.length === 0 ? [] : this.#changedKeys(tx, from);
+      const changed = this.#changedKeys(tx, from);
+      const { currentDescriptor } = this.#shard;
+      // An entry that splits or merges the shard has commands for both ranges.
+      if (currentDescriptor.epoch.version === version) checkOwnKeys(changed, currentDescriptor);
       for (const { prepare } of stillHeld) checkLockedRows(changed, prepare);
       for (const { prepare } of stillHeld)
-        checkKeysStay(this.#shard.currentDescriptor, this.#shard.frozen !== undefined, prepare);
+        checkKeysStay(currentDescriptor, this.#shard.frozen !== undefined, prepare);
       for (const [i, command] of decodeEntry(entry.data).commands.entries()) {
         if (commandTag(command) === operationTags.step)
           this.#observeStep(command, results[i] as WriteResponse);

@@ -1,17 +1,28 @@
 import type { GroupId } from "#proto";
 import type { ConfChange, ConfState, Core, CoreConfig, Input, Message, Ready, StepResult } from "#raft/core";
+import { entryOf } from "../checker/entry-of.ts";
 import { IndexOrder } from "../checker/invariants/index-order.ts";
 import { checkConfChange } from "../checker/invariants/membership.ts";
 import type { Monitor } from "./monitor.ts";
 
 export type CoreClass = new (config: CoreConfig) => Core;
 
-/** Subclasses `Base` to check the invariants at every step. A violation is thrown out of the host's turn. */
-export function probedCore(Base: CoreClass, group: GroupId, disk: string, monitor: Monitor): CoreClass {
+type ProbedClass = new (config: CoreConfig, group: GroupId, disk: string, monitor: Monitor) => Core;
+
+/** A class per core would give each core its own hidden class, and V8 could optimize no code that uses one. */
+const probedClasses = new Map<CoreClass, ProbedClass>();
+
+/** Returns the subclass of `Base` that checks the invariants at every step. */
+export function probedCore(Base: CoreClass): ProbedClass {
+  return entryOf(probedClasses, Base, () => withProbe(Base));
+}
+
+/** A violation is thrown out of the host's turn. */
+function withProbe(Base: CoreClass): ProbedClass {
   return class ProbedCore extends Base {
     readonly #probe: CoreProbe;
 
-    constructor(config: CoreConfig) {
+    constructor(config: CoreConfig, group: GroupId, disk: string, monitor: Monitor) {
       super(config);
       this.#probe = new CoreProbe(this, config, group, disk, monitor);
     }

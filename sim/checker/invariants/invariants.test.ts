@@ -9,6 +9,7 @@ import { checkRevisionOrder } from "./linearizable-history.ts";
 import { LogMatching } from "./log-matching.ts";
 import { checkConfChange } from "./membership.ts";
 import { OneLeaderPerTerm } from "./one-leader-per-term.ts";
+import { checkOwnKeys } from "./own-keys.ts";
 
 const entry = (index: number, term: number, text: string) => ({
   index,
@@ -19,6 +20,12 @@ const entry = (index: number, term: number, text: string) => ({
 const conf = { voters: [1, 2, 3], outgoing: [], learners: [], learnersNext: [], autoLeave: false };
 
 describe("every invariant check detects a violation", () => {
+  it("R6: a shard changes only its own keys", () => {
+    const shard = { id: 1, start: Uint8Array.of(2), end: Uint8Array.of(4) };
+    checkOwnKeys([Uint8Array.of(2), Uint8Array.of(3, 9)], shard);
+    expect(() => checkOwnKeys([Uint8Array.of(4)], shard)).toThrow(/shard 1 changed 04/);
+  });
+
   it("one leader per term", () => {
     const check = new OneLeaderPerTerm();
     check.leads(1, 5, 1);

@@ -1,0 +1,108 @@
+/**
+ * `npm run sim -- --mutants`: hunts the mutants in worker processes that share one queue.
+ * @module
+ */
+import { type ChildProcess, fork } from "node:child_process";
+import { fileURLToPath } from "node:url";
+import type { HuntOptions, HuntResult } from "./mutants/hunt.ts";
+
+/** A mutant's plan exposes it in at least one of eight seeds, which makes a miss less likely than 1 in 10^8. */
+export const huntSeedsMax = 150;
+/** At that rate, one hunt in 200 needs more seeds than this. A mutant that does so repeatedly needs a better plan. */
+const warnsAfterSeeds = 40;
+
+export interface HuntRequest extends HuntOptions {
+  readonly name: string;
+}
+
+export type WorkerMessage =
+  | { readonly kind: "running"; readonly seed: number }
+  | { readonly kind: "done"; readonly result: HuntResult; readonly cpuMs: number };
+
+export interface MutantsOptions {
+  readonly hunt: HuntOptions;
+  readonly workers: number;
+  readonly hangsAfterMs: number;
+  readonly verbose: boolean;
+  readonly print: (line: string) => void;
+}
+
+/** @returns the exit code */
+export async function huntAll(names: readonly string[], options: MutantsOptions): Promise<number> {
+  const { hunt, workers, hangsAfterMs, verbose, print } = options;
+  const queue = [...names];
+  const failed: string[] = [];
+  let totalCpuMs = 0;
+  const work = async (): Promise<void> => {
+    let worker: ChildProcess | undefined;
+    for (let name = queue.shift(); name !== undefined; name = queue.shift()) {
+      worker ??= fork(fileURLToPath(new URL("main-mutants-worker.js", import.meta.url)));
+      const response = await request(worker, { ...hunt, name }, hangsAfterMs);
+      if (response.kind === "exited") {
+        worker = undefined;
+        failed.push(name);
+        print(`mutant ${name}: FAILED: ${response.why}`);
+        continue;
+      }
+      const { result, cpuMs } = response;
+      totalCpuMs += cpuMs;
+      if (result.outcome !== "caught") failed.push(name);
+      if (result.first !== undefined && (verbose || result.outcome === "broken")) print(result.first.report);
+      print(`mutant ${name}: ${describe(result, cpuMs, hunt)}`);
+      for (const warning of warningsOf(result)) print(`  warning: ${warning}`);
+    }
+    worker?.disconnect();
+  };
+  await Promise.all(Array.from({ length: workers }, work));
+  if (failed.length > 0) print(`failed: ${failed.join(", ")}`);
+  print(`${Math.round(totalCpuMs / 1000)} s of CPU time`);
+  print(`${names.length - failed.length} passed, ${failed.length} failed`);
+  return failed.length === 0 ? 0 : 1;
+}
+
+type WorkerResponse =
+  | Extract<WorkerMessage, { kind: "done" }>
+  | { readonly kind: "exited"; readonly why: string };
+
+/** Kills a worker whose run hangs inside one event. */
+function request(worker: ChildProcess, job: HuntRequest, hangsAfterMs: number): Promise<WorkerResponse> {
+  return new Promise((resolve) => {
+    let seed = job.from;
+    const end = (response: WorkerResponse): void => {
+      clearTimeout(watchdog);
+      worker.off("message", onMessage).off("exit", onExit);
+      resolve(response);
+    };
+    const onMessage = (message: WorkerMessage): void => {
+      if (message.kind === "done") return end(message);
+      seed = message.seed;
+      watchdog.refresh();
+    };
+    const onExit = (code: number | null, signal: string | null): void =>
+      end({ kind: "exited", why: `its worker exited with ${signal ?? code} in seed ${seed}` });
+    const watchdog = setTimeout(() => {
+      end({ kind: "exited", why: `seed ${seed} is still running after ${hangsAfterMs / 1000} s` });
+      worker.kill("SIGKILL");
+    }, hangsAfterMs);
+    worker.on("message", onMessage).on("exit", onExit).send(job);
+  });
+}
+
+function describe({ outcome, tried, catches, first }: HuntResult, cpuMs: number, hunt: HuntOptions): string {
+  const cost = `${tried} tried, ${(cpuMs / 1000).toFixed(1)} s`;
+  if (first === undefined) return `missed (${cost}): FAILED: its patch has no effect, or no check sees it`;
+  if (outcome === "broken") return `broken (seed ${first.seed}, ${cost}): FAILED: ${first.violation}`;
+  const found = hunt.triesAll === true ? `${Math.round((100 * catches) / tried)} %` : `seed ${first.seed}`;
+  return `caught (${found}, ${cost}): ${first.violation}`;
+}
+
+/** A broken plan fails the same way in every seed. */
+const warningsMax = 3;
+
+function warningsOf({ outcome, tried, catches, warnings }: HuntResult): string[] {
+  const isRare = outcome === "caught" && tried > catches * warnsAfterSeeds;
+  return [
+    ...(isRare ? [`a catch took more than ${warnsAfterSeeds} seeds; measure the plan with --rate`] : []),
+    ...warnings.slice(0, warningsMax),
+  ];
+}

@@ -1,0 +1,19 @@
+import { expect, it } from "vitest";
+import { experiments, hunt } from "#sim";
+
+/** Quick mutants of different components. `npm run sim -- --mutants` runs all. */
+const sample = [
+  "vote-forgotten-on-restart",
+  "vote-within-the-lease",
+  "cut-behind-the-synced-mark",
+  "child-created-twice",
+  "ids-forgotten",
+  "id-not-checked",
+];
+
+it.each(sample)("the simulator catches the mutant %s", async (name) => {
+  const experiment = experiments.find((other) => other.name === name);
+  if (experiment === undefined) throw new Error(`there is no mutant named ${name}`);
+  const result = await hunt(experiment, { from: 1, seedsMax: 30 });
+  expect(result, result.first?.report).toMatchObject({ outcome: "caught" });
+});
