@@ -126,8 +126,14 @@ class Run {
       const endpoints = (): readonly Endpoint[] => this.#cluster.endpoints;
       const { clock } = world;
       return new Watcher({
-        name, keyspace: "default", partition: plan.partition,
-        textOf: valueOfBytes, clock, history: this.#history, endpoints, random: random.fork(name),
+        name,
+        keyspace: "default",
+        partition: plan.partition,
+        textOf: valueOfBytes,
+        clock,
+        history: this.#history,
+        endpoints,
+        random: random.fork(name),
       });
     });
     this.#tiers = plan.tiers && new TierPhases(plan.tiers, this.#cluster);

@@ -1,14 +1,16 @@
+import { invariant } from "#runtime";
 import { entryOf } from "./checker/entry-of.ts";
 import type { History } from "./checker/history.ts";
 import { Violation } from "./checker/violation.ts";
 import type { SimCluster } from "./cluster/cluster.ts";
 import { LeaseCleanupCheck } from "./lease-cleanup.ts";
 import type { Plan } from "./plan.ts";
+import { checkStalledCommits } from "./stalled-commits.ts";
 import { BusyReaders } from "./workload/store/busy-readers.ts";
 import { addressOf, scratchKeyspace, textOf } from "./workload/store/names.ts";
 import type { StorePlan } from "./workload/store/plan.ts";
 import { checkRecordRetention } from "./workload/store/record-retention.ts";
-import { runScript } from "./workload/store/script.ts";
+import { runScript, type Script } from "./workload/store/script.ts";
 import { StoreWorkload } from "./workload/store/store-workload.ts";
 
 /** Advances time until `pending` returns undefined. After `boundMs`, it fails the run with the text of `pending`. */
@@ -32,7 +34,10 @@ export class StorePhases {
     // A lease that was renewed under a clock that had jumped ahead lasts that much longer.
     this.#healMs = 12_000 + 10 * plan.timing.electionMaxMs;
     this.workload = new StoreWorkload({
-      plan: store, clock, history, random: random.fork("store"),
+      plan: store,
+      clock,
+      history,
+      random: random.fork("store"),
       endpoints: () => cluster.endpoints,
       shardOf: (name) => cluster.shardOf(textOf(addressOf(name).key), addressOf(name).keyspace),
     });
@@ -108,6 +113,7 @@ export class StorePhases {
   }
 
   #checkReaders(): void {
+    this.#run("stalled commits finish", checkStalledCommits(this.#cluster));
     const { clock, random } = this.#cluster.world;
     const readers = new BusyReaders(clock, random.fork("busy readers"), () => this.#cluster.endpoints);
     readers.start();
@@ -115,13 +121,18 @@ export class StorePhases {
   }
 
   #checkRetention(): void {
-    const endpoint = this.#cluster.endpoints.find(({ alive }) => alive);
+    const { endpoints, world } = this.#cluster;
+    const endpoint = endpoints.find(({ alive }) => alive);
+    invariant(endpoint !== undefined, "a healed cluster has a running process");
+    this.#run("a retry is replayed after large results", checkRecordRetention(world.clock, endpoint));
+  }
+
+  #run(what: string, script: Script): void {
     let pending: string | undefined = "a request is in flight";
-    if (endpoint !== undefined)
-      runScript(checkRecordRetention(this.#cluster.world.clock, endpoint), () => {
-        pending = undefined;
-      });
-    this.#await("a retry is replayed after large results", 2 * this.#healMs, () => pending);
+    runScript(script, () => {
+      pending = undefined;
+    });
+    this.#await(what, 2 * this.#healMs, () => pending);
   }
 
   #leftover(): string | undefined {

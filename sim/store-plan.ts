@@ -21,9 +21,15 @@ export function planStoreRun(seed: number): Plan {
   const small: Plan = {
     ...plan,
     nodes,
-      replicas: nodes === 5 ? plan.replicas : Math.min(plan.replicas, 3),
-      shards: pick(random, [1, 1, 2]),
-    clients: 1, keys: 1, counters: 0, pairs: 0, watchers: 0, valueBytesMax: 16, thinkMsMax: 500,
+    replicas: nodes === 5 ? plan.replicas : Math.min(plan.replicas, 3),
+    shards: pick(random, [1, 1, 2]),
+    clients: 1,
+    keys: 1,
+    counters: 0,
+    pairs: 0,
+    watchers: 0,
+    valueBytesMax: 16,
+    thinkMsMax: 500,
     // Heartbeats and ticks would otherwise be most of the run's cost.
     timing: plan.timing.tickMs < 25 ? slowed(plan.timing, 25 / plan.timing.tickMs) : plan.timing,
     statelessRouters: 1,
@@ -55,7 +61,9 @@ function withStore(plan: Plan): Plan {
     ["wipe", "duplicateProcess", "diskRolledBack"].includes(kind);
   const faultKinds = plan.faultKinds.filter((kind) => !(isUpgraded && startsMachine(kind)));
   const setting = {
-    ...plan, intensity: 1, windowBytes: plan.limits.windowBytes,
+    ...plan,
+    intensity: 1,
+    windowBytes: plan.limits.windowBytes,
     // The shards of the internal keyspace and of splits come after these.
     shards: plan.shards + store.shards.hash + store.shards.range + 3,
   };
@@ -68,10 +76,10 @@ function withStore(plan: Plan): Plan {
   ];
   return {
     ...plan,
-      store: isHealthy ? { ...store, lockMsMax: 3000 } : store,
-      faultKinds,
-      statelessRouters,
-      early: false,
+    store: isHealthy ? { ...store, lockMsMax: 3000 } : store,
+    faultKinds,
+    statelessRouters,
+    early: false,
     ...(isUpgraded ? { initialVersion: pick(random.fork("initial version"), [4, 5]) } : {}),
     faults: faults.map((fault) => nearBurst(fault, store, random)).sort((a, b) => a.atMs - b.atMs),
   };
@@ -128,6 +136,9 @@ export function withProgress({ initialVersion: _, ...plan }: Plan): Plan {
       reorder: 0,
       duplicate: 0,
     },
-    faultKinds: ["split"], faults: splits, downAfterMs: undefined, faultMs: 1000,
+    faultKinds: ["split"],
+    faults: splits,
+    downAfterMs: undefined,
+    faultMs: 1000,
   };
 }

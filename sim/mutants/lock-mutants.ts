@@ -18,7 +18,6 @@ import { MachineWrapper } from "../probes/machine-wrapper.ts";
 import { rewritingSteps } from "./commit-mutants.ts";
 import { type Mutant, shadow } from "./mutant.ts";
 import {
-  withBusyReaders,
   withConflicts,
   withMergesUnderLocks,
   withReadersBesideWriters,
@@ -129,13 +128,13 @@ export const lockMutants: readonly Mutant[] = [
   {
     name: "read-ignores-lock",
     about: "R45: a read returns a key that a decided transaction has yet to write",
-    plan: withBusyReaders,
+    plan: withReadersBesideWriters,
     machine: overlooking((_part, { wanted, isApplying }) => !isApplying && isOneKey(wanted, false)),
   },
   {
     name: "scan-ignores-lock",
     about: "R45: a scan returns keys that a decided transaction has yet to write",
-    plan: withBusyReaders,
+    plan: withReadersBesideWriters,
     machine: overlooking(
       (_part, { wanted, isApplying, isFiltered }) => !isApplying && isFiltered && wanted.keys.size === 0,
     ),

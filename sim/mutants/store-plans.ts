@@ -75,14 +75,6 @@ function reshapes(
 
 export const withConflicts: Bias = focused({ clients: { randomCalls: 8 }, faults: shortStalls });
 
-/** Short timeouts free the readers that wait for a lock, so that some read between a decide and its finishes. */
-export const withBusyReaders: Bias = focused({
-  clients: { randomCalls: 4 },
-  store: { ...stalledWriters, readers: 3, burstEveryMs: 20, jitterMsMax: 20, timeoutMs: 20 },
-  plan: { ...fastNetwork, faultMs: 1500 },
-  faults: (seed) => every(80, 10, 19, (i) => stall(seed + 3 * i, 60)),
-});
-
 export const withReadersBesideWriters: Bias = focused({
   clients: {},
   store: { hasBusyReaders: true },
