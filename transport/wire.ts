@@ -1,7 +1,7 @@
 /**
  * Called for each message of a subscription. `data` is a view that may pin a larger buffer.
  * @param noResponders - true if the server reports that a message with this reply subject had no subscriber;
- *   `data` is then empty
+ *   `data` is then empty. Every handler of one subscription subject receives the report.
  */
 export type WireHandler = (subject: string, data: Uint8Array, noResponders: boolean) => void;
 

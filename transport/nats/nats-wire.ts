@@ -136,6 +136,7 @@ class NatsWire implements Wire {
   readonly #logger: Logger;
   readonly #onDenied: () => void;
   #nextErrorLogMs = Number.NEGATIVE_INFINITY;
+  readonly #subscribers = new Set<{ readonly subject: string; readonly handler: WireHandler }>();
   readonly #statusHandlers = new Set<(connected: boolean) => void>();
 
   constructor(connection: NatsConnection, { logger, onDenied }: NatsOptions, maxPayloadBytes: number) {
@@ -175,18 +176,34 @@ class NatsWire implements Wire {
   }
 
   subscribe(subject: string, handler: WireHandler): () => void {
+    const own = { subject, handler };
     const subscription = this.#connection.subscribe(subject, {
       callback: (error, message) => {
-        // An escaping exception would silently stop the client's reader until its ping timer fires.
-        try {
-          if (error !== null) this.#logger.warn({ err: error, subject }, "a NATS subscription failed");
-          else handler(message.subject, message.data, message.headers?.code === 503);
-        } catch (thrown) {
-          this.#logger.error({ err: thrown, subject }, "a wire handler threw");
-        }
+        if (error !== null) this.#logger.warn({ err: error, subject }, "a NATS subscription failed");
+        else if (message.headers?.code !== 503) this.#deliver(handler, message.subject, message.data, false);
+        else this.#deliverNoResponders(subject, message.subject, message.data);
       },
     });
-    return () => subscription.unsubscribe();
+    this.#subscribers.add(own);
+    return () => {
+      this.#subscribers.delete(own);
+      subscription.unsubscribe();
+    };
+  }
+
+  /** The server reports to one arbitrary subscription, and several components of a node share its inbox (R21). */
+  #deliverNoResponders(inbox: string, reply: string, data: Uint8Array): void {
+    for (const { subject, handler } of [...this.#subscribers])
+      if (subject === inbox) this.#deliver(handler, reply, data, true);
+  }
+
+  /** An escaping exception would silently stop the client's reader until its ping timer fires. */
+  #deliver(handler: WireHandler, subject: string, data: Uint8Array, noResponders: boolean): void {
+    try {
+      handler(subject, data, noResponders);
+    } catch (thrown) {
+      this.#logger.error({ err: thrown, subject }, "a wire handler threw");
+    }
   }
 
   onStatus(handler: (connected: boolean) => void): () => void {

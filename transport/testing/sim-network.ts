@@ -250,7 +250,6 @@ export class SimNetwork {
       if (subscription.wire !== from) continue;
       this.stats.noResponders++;
       this.#route(from, { subscription, subject: reply, data: new Uint8Array(0), noResponders: true });
-      return;
     }
   }
 

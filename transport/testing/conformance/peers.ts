@@ -87,6 +87,17 @@ export const peerCases: Cases = {
     await fixture.until(() => boots().length === 2, "the new process");
     expect(boots()).toEqual(["b2", "b2-second"]);
   },
+  "R21: every handler of a shared inbox receives 'no responders'": async (fixture) => {
+    const { wire } = await fixture.node({ self: "1" });
+    const reports: string[] = [];
+    for (const name of ["a", "b", "c"])
+      wire.subscribe("shared.*", (subject, _data, noResponders) =>
+        reports.push(`${name} ${subject} ${noResponders}`),
+      );
+    wire.publish("nobody", bytes("x"), "shared.peer");
+    await fixture.until(() => reports.length >= 3, "the reports");
+    expect(reports).toEqual(["a shared.peer true", "b shared.peer true", "c shared.peer true"]);
+  },
   "R21: a server restart marks no peer absent": async (fixture) => {
     const absence = { leaseMs: 0, minConnectionAgeMs: 0 };
     const a = await fixture.node({ self: "1", heartbeatMs: 5, absence });
