@@ -1,6 +1,6 @@
 /**
- * Assembles a node or router from injected dependencies. The real server and the simulator both use this entry, so it
- * uses only callbacks and has no clock, randomness, disk or network of its own.
+ * Assembles a node or router from injected dependencies. The real server and the simulator both use this
+ * entry, so it uses only callbacks and has no clock, randomness, disk or network of its own.
  * @module
  */
 

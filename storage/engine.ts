@@ -18,8 +18,8 @@ export interface Range {
 }
 
 /**
- * Changes that become visible and durable atomically, in the order in which they were added. A batch is written only
- * once.
+ * Changes that become visible and durable atomically, in the order in which they were added. A batch is
+ * written only once.
  */
 export interface Batch {
   put(family: Family, key: Uint8Array, value: Uint8Array): void;
@@ -31,8 +31,8 @@ export interface Batch {
 }
 
 /**
- * Rows in key order, flattened: key, value, key, value… `finished` is false whenever `limit` or `maxBytes` is reached,
- * even if no row follows.
+ * Rows in key order, flattened: key, value, key, value… `finished` is false whenever `limit` or `maxBytes` is
+ * reached, even if no row follows.
  */
 export interface Rows {
   readonly rows: readonly Uint8Array[];
@@ -59,10 +59,10 @@ export interface CursorPage {
 /** One snapshot of several ranges, taken when the cursor is opened (R4), and read in the order given. */
 export interface RangeCursor {
   /**
-   * Returns up to `limit` rows, ending with the row that reaches `maxBytes`. A page is never empty and never spans two
-   * ranges. Returns undefined after the last range.
-   * @throws StorageError `closed` after the cursor or the engine was closed, so that an interrupted read cannot be
-   *   mistaken for a complete one
+   * Returns up to `limit` rows, ending with the row that reaches `maxBytes`. A page is never empty and never
+   * spans two ranges. Returns undefined after the last range.
+   * @throws StorageError `closed` after the cursor or the engine was closed, so that an interrupted read
+   *   cannot be mistaken for a complete one
    */
   next(limit: number, maxBytes: number): CursorPage | undefined;
   close(): void;
@@ -148,8 +148,8 @@ export interface SampledRow {
 }
 
 /**
- * The ordered, durable store of one node. Reads are synchronous and see every earlier `write`. Neither side may modify
- * a byte array after passing it to the other.
+ * The ordered, durable store of one node. Reads are synchronous and see every earlier `write`. Neither side
+ * may modify a byte array after passing it to the other.
  */
 export interface Engine {
   get(family: Family, key: Uint8Array): Uint8Array | undefined;
@@ -160,8 +160,8 @@ export interface Engine {
   /**
    * Writes `batch` atomically. Reads see it as soon as `write` returns.
    *
-   * With `sync: true`, `done` runs when this batch and all earlier ones will survive a power loss; with `sync: false`,
-   * when the batch is accepted. Callbacks run in write order, possibly before `write` returns.
+   * With `sync: true`, `done` runs when this batch and all earlier ones will survive a power loss; with
+   * `sync: false`, when the batch is accepted. Callbacks run in write order, possibly before `write` returns.
    *
    * After an error no further write succeeds, and the node must stop (R8). The error is a `StorageError`:
    * `write_failed` for the first affected write and `stopped` for all others.

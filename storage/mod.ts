@@ -1,6 +1,6 @@
 /**
- * A node's local store: the `Engine` interface and its production implementation, a journal in front of RocksDB. The
- * simulated disk is in `#storage/testing`.
+ * A node's local store: the `Engine` interface and its production implementation, a journal in front of
+ * RocksDB. The simulated disk is in `#storage/testing`.
  * @module
  */
 

@@ -14,8 +14,8 @@ export type AssembleResult =
   | { readonly ok: false; readonly rejection: string };
 
 /**
- * Starts a node with the identity in its data directory. With an empty directory the node joins the cluster of that
- * name or, with `bootstrap` or `founding`, creates it. `done` is called once.
+ * Starts a node with the identity in its data directory. With an empty directory the node joins the cluster
+ * of that name or, with `bootstrap` or `founding`, creates it. `done` is called once.
  * @returns a function that cancels the start, if `done` has not been called yet
  */
 export function assembleNode(options: AssembleOptions, done: (result: AssembleResult) => void): () => void {
@@ -59,7 +59,8 @@ export function assembleNode(options: AssembleOptions, done: (result: AssembleRe
 }
 
 /**
- * Runs the node after its lineage check has found no sign that the data directory is a copy or out of date (R1).
+ * Runs the node after its lineage check has found no sign that the data directory is a copy or out of date
+ * (R1).
  * @param entry.isNew - this process created the identity, so no copy of the directory can exist yet
  */
 function startMember(

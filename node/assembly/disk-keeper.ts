@@ -45,8 +45,8 @@ interface DiskKeeperParts extends Partial<DiskOptions> {
 }
 
 /**
- * Frees the space that only a busy node needs: Raft logs, journal, WAL and ballast (ADR 36). It also measures the disk,
- * and runs the compactions that an operator requests.
+ * Frees the space that only a busy node needs: Raft logs, journal, WAL and ballast (ADR 36). It also measures
+ * the disk, and runs the compactions that an operator requests.
  */
 export class DiskKeeper {
   readonly #parts: DiskKeeperParts;

@@ -157,7 +157,8 @@ export class Enrollment {
       if (outcome.kind === "refused") return this.#reject(outcome.detail);
       if (outcome.kind === "joined") {
         const { clusterId, nodeId, members, clusterVersion } = outcome;
-        // The node serves requests before its first report, and would reject what the cluster's version allows.
+        // The node serves requests before its first report, and would reject what the cluster's version
+        // allows.
         return this.#become({ clusterId, nodeId, clusterVersion }, members);
       }
       this.#wait(this.#whyNotAdmitted(outcome));

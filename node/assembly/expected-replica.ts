@@ -7,8 +7,8 @@ const unseenIdsMax = 4096;
 const manyShards = 500;
 
 /**
- * Whether placement can have assigned this replica to the node (R40). A replica of an unknown group, or with an
- * implausibly high ID, would stay on disk and block the real replica that may come later (R34).
+ * Whether placement can have assigned this replica to the node (R40). A replica of an unknown group, or with
+ * an implausibly high ID, would stay on disk and block the real replica that may come later (R34).
  */
 export function isExpectedReplica(
   routes: Pick<RouteCache, "shard" | "keyspaces">,
@@ -29,8 +29,9 @@ export function isExpectedReplica(
 }
 
 /**
- * Whether this is an initial replica of a large keyspace. Placement orders its creation until the node reports it. Were
- * a leader's message to create it first, it would need a snapshot, and hundreds of those would keep the node lagging.
+ * Whether this is an initial replica of a large keyspace. Placement orders its creation until the node
+ * reports it. Were a leader's message to create it first, it would need a snapshot, and hundreds of those
+ * would keep the node lagging.
  */
 function awaitsCreation(
   routes: Pick<RouteCache, "keyspaces">,

@@ -2,7 +2,10 @@ import { clusterView } from "#placement";
 import type { MetricValues } from "#router/http";
 import type { AssembledNode } from "./node.ts";
 
-/** The metrics that alerts need. Only placement's leader knows the cluster's health; other nodes export no sample of it. */
+/**
+ * The metrics that alerts need. Only placement's leader knows the cluster's health; other nodes export no
+ * sample of it.
+ */
 export function healthValues(node: AssembledNode): MetricValues {
   const { model } = node.placement;
   const own = { kvorum_node_ready: node.ready() ? 1 : 0 };

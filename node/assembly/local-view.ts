@@ -3,7 +3,10 @@ import { isQuorum } from "#raft/core";
 import type { Clock } from "#runtime";
 import type { AssembledNode } from "./node.ts";
 
-/** A node counts as up if it was seen within this time. Nodes that share a group exchange ten heartbeats per second. */
+/**
+ * A node counts as up if it was seen within this time. Nodes that share a group exchange ten heartbeats per
+ * second.
+ */
 const upMsMax = 2_000;
 
 type LocalView = ApiType<"LocalView">;

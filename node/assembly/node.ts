@@ -108,7 +108,8 @@ export class AssembledNode {
       lastSeenMs: (node) => this.mesh.lastSeenMs(addressOf(node)),
     });
     this.rpc.receive(relayMethod, (...request) => this.router.relay(...request));
-    // No request limits until the real settings arrive: the default could make shards drop idempotency records early.
+    // No request limits until the real settings arrive: the default could make shards drop idempotency
+    // records early.
     const settings = { ...shardSettings(defaultSettings), requestLimits: undefined };
     const { engine, rpc, clusterVersion } = this;
     this.shards = new ShardService({
@@ -336,8 +337,8 @@ export class AssembledNode {
   }
 
   /**
-   * A restarted node knows no peers if it has no replica of placement, or if that replica was replaced. It then
-   * discovers members as a new router does, until it has routes.
+   * A restarted node knows no peers if it has no replica of placement, or if that replica was replaced. It
+   * then discovers members as a new router does, until it has routes.
    */
   #findMembers(): void {
     const { clock } = this.#options;
@@ -408,8 +409,8 @@ export class AssembledNode {
   }
 
   /**
-   * Stops the node, with `handOver` after transferring leadership. Calls `done` when all activity has stopped. The
-   * caller closes the engine and the wires.
+   * Stops the node, with `handOver` after transferring leadership. Calls `done` when all activity has
+   * stopped. The caller closes the engine and the wires.
    */
   stop(options: { readonly handOver: boolean }, done: () => void): void {
     const end = (): void => {

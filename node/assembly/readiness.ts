@@ -40,9 +40,10 @@ interface Members {
 }
 
 /**
- * Decides whether this node has joined and caught up (R72). Once it has, only the loss of its own connection makes it
- * unready: an outage elsewhere would otherwise take every node out of a load balancer, and the working shards with them.
- * It uses only the routes and Raft, so it does not depend on placement's quorum or on the other nodes' builds.
+ * Decides whether this node has joined and caught up (R72). Once it has, only the loss of its own connection
+ * makes it unready: an outage elsewhere would otherwise take every node out of a load balancer, and the
+ * working shards with them. It uses only the routes and Raft, so it does not depend on placement's quorum or
+ * on the other nodes' builds.
  */
 export class Readiness {
   readonly #parts: ReadinessParts;
@@ -154,7 +155,10 @@ export class Readiness {
     return voters.filter(isUp).length * 2 <= voters.length;
   }
 
-  /** The row precedes the node's first shard on disk without a sync of its own. After an error, the host stops the node (R8). */
+  /**
+   * The row precedes the node's first shard on disk without a sync of its own. After an error, the host stops
+   * the node (R8).
+   */
   #setNew(isNew: boolean): void {
     const { engine } = this.#parts;
     this.#isNew = isNew;

@@ -12,8 +12,8 @@ export interface UndrainParts {
 }
 
 /**
- * Ends the drain in which a starting node finds itself (`--undrain`). It retries until placement has a quorum, and then
- * stops permanently, so that a later drain stays in force. A decommission is left alone.
+ * Ends the drain in which a starting node finds itself (`--undrain`). It retries until placement has a
+ * quorum, and then stops permanently, so that a later drain stays in force. A decommission is left alone.
  */
 export function undrainAtStart({ name, router, clock, logger }: UndrainParts): Cancel {
   let isCancelled = false;

@@ -16,7 +16,10 @@ export interface ServerOptions {
   readonly hosts: readonly string[];
   /** Absent: requests need no token. */
   readonly tokenFile?: string;
-  /** PEM files; absent for plain HTTP. With `clientCaFile`, clients must present a certificate signed by one of its CAs. */
+  /**
+   * PEM files; absent for plain HTTP. With `clientCaFile`, clients must present a certificate signed by one
+   * of its CAs.
+   */
   readonly tls?: { readonly certFile: string; readonly keyFile: string; readonly clientCaFile?: string };
   /** The legacy APIs reproduce the original responses exactly. */
   readonly hasStrictForms: boolean;

@@ -1,4 +1,7 @@
-/** Decides from one round of responses whether a cluster can be founded, and by which nodes. It does no I/O. @module */
+/**
+ * Decides from one round of responses whether a cluster can be founded, and by which nodes. It does no
+ * I/O. @module
+ */
 import type { Candidate, Charter, ClusterId, Founder, FoundingTerms } from "#proto";
 import { firstClusterId } from "../identity/cluster-ids.ts";
 
@@ -20,8 +23,8 @@ export function describeTerms(terms: FoundingTerms): string {
 }
 
 /**
- * Chooses the founders, if `self` is to propose them. The candidate with the lowest name proposes, which only avoids
- * conflicts: safety rests on the pledges.
+ * Chooses the founders, if `self` is to propose them. The candidate with the lowest name proposes, which only
+ * avoids conflicts: safety rests on the pledges.
  * @returns the founders, starting with `self`, or what the node waits for
  */
 export function chooseFounders(self: Candidate, responses: readonly Response[]): readonly Founder[] | string {

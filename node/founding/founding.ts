@@ -47,11 +47,13 @@ interface Round {
 }
 
 /**
- * Founds a cluster by a two-phase commit with presumed abort among N nodes that have empty data directories (R64).
+ * Founds a cluster by a two-phase commit with presumed abort among N nodes that have empty data directories
+ * (R64).
  *
- * The coordinator proposes a charter. Each other founder pledges to it durably, and is then bound: it neither proposes
- * nor pledges again until the charter is known to be dead. With all pledges, the coordinator decides by becoming a
- * member. The other founders learn of the decision when any member responds with the charter's cluster ID.
+ * The coordinator proposes a charter. Each other founder pledges to it durably, and is then bound: it neither
+ * proposes nor pledges again until the charter is known to be dead. With all pledges, the coordinator decides
+ * by becoming a member. The other founders learn of the decision when any member responds with the charter's
+ * cluster ID.
  */
 export class Founding {
   readonly #parts: FoundingParts;
@@ -155,7 +157,10 @@ export class Founding {
     this.#decideIfPledged(charter, this.#proposal.pledged);
   }
 
-  /** Releases the pledge if the round proves that the charter has no member and never will. A timeout proves nothing. */
+  /**
+   * Releases the pledge if the round proves that the charter has no member and never will. A timeout proves
+   * nothing.
+   */
   #reviewPledge(charter: Charter, { responses, isClosing }: Round): void {
     const { self, onWaiting } = this.#parts;
     const [coordinator, ...others] = charter.founders;
@@ -179,8 +184,8 @@ export class Founding {
 
   #onPoll({ round, proposal, isClosing }: FoundingPoll, reply: (body: Uint8Array) => void): void {
     if (this.#isStopped || this.#isSaving || this.#listenedRounds < listeningRounds) return;
-    // This response states that the node is no member, so a decision still in flight from the lost coordinator must
-    // not make it one. A node that is closing itself sent its current poll after the loss.
+    // This response states that the node is no member, so a decision still in flight from the lost
+    // coordinator must not make it one. A node that is closing itself sent its current poll after the loss.
     if (isClosing === true && this.#isBound && this.#round?.isClosing === false) this.#poll();
     const respond = (): void => {
       const bound = this.#isBound ? this.#pledge : this.#proposal?.charter;

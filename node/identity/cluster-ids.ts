@@ -2,11 +2,10 @@ import { createHash } from "node:crypto";
 import type { ClusterId } from "#proto";
 
 /**
- * Cluster IDs form a hash chain. A new cluster's ID is the last link, and each recovery reveals the preceding link
- * (R43). Any node with the old ID can verify the new one, but forging one takes the secret, which placement stores. A
- * packet with an invented ID therefore cannot stop a healthy node (R40).
- * A recovered ID also has a suffix that identifies the recovery, so that two recoveries of one cluster get different
- * IDs.
+ * Cluster IDs form a hash chain. A new cluster's ID is the last link, and each recovery reveals the preceding
+ * link (R43). Any node with the old ID can verify the new one, but forging one takes the secret, which
+ * placement stores. A packet with an invented ID therefore cannot stop a healthy node (R40). A recovered ID
+ * also has a suffix that identifies the recovery, so that two recoveries of one cluster get different IDs.
  * @module
  */
 const linksMax = 16;

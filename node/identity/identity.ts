@@ -19,8 +19,9 @@ export interface BootstrapSpec {
 }
 
 /**
- * The identity of a data directory. The node ID is stored nowhere else, so a node that loses its disk becomes a new
- * node (R1). In the state `joining` a join request is in flight, and the nonce makes a retry get the same response.
+ * The identity of a data directory. The node ID is stored nowhere else, so a node that loses its disk becomes
+ * a new node (R1). In the state `joining` a join request is in flight, and the nonce makes a retry get the
+ * same response.
  */
 export type Identity =
   | {
@@ -46,7 +47,10 @@ export type Identity =
       readonly bootstrap?: BootstrapSpec;
       /** On a founder: the input for creating its first replica of placement. */
       readonly charter?: Charter;
-      /** The cluster was recovered under this ID without the node, which must never run in the old cluster again (R43). */
+      /**
+       * The cluster was recovered under this ID without the node, which must never run in the old cluster
+       * again (R43).
+       */
       readonly leftBehindBy?: ClusterId;
     };
 
@@ -56,8 +60,8 @@ export type Member = Extract<Identity, { kind: "member" }>;
 const identityKey = Uint8Array.of(metaTags.node);
 
 /**
- * On-disk format. The release of cluster version 5 wraps the row, up to twice, in rows that name one of these as their
- * cluster (ADR 18). No valid name contains a space.
+ * On-disk format. The release of cluster version 5 wraps the row, up to twice, in rows that name one of these
+ * as their cluster (ADR 18). No valid name contains a space.
  */
 const wrapperNames: readonly unknown[] = [
   "version 4 or later (start a newer build)",

@@ -9,8 +9,8 @@ import { type Member, writeIdentity } from "./identity.ts";
 /** The probe interval of a node that has no contact with placement. */
 const probeMs = 1_000;
 /**
- * The probe interval of placement's leader, which probes for the whole cluster. It is long, because every node
- * responds.
+ * The probe interval of placement's leader, which probes for the whole cluster. It is long, because every
+ * node responds.
  */
 const leaderProbeMs = 10_000;
 /** The minimum interval between notices to nodes that a recovery excluded. */
@@ -30,9 +30,9 @@ export interface OtherClustersParts {
 }
 
 /**
- * Detects other clusters with the same name. An unrelated one stops a node that has not yet reached a quorum of its own
- * (R30). A recovered successor of the node's cluster always stops it, permanently: the data is kept, but never served
- * again (R43).
+ * Detects other clusters with the same name. An unrelated one stops a node that has not yet reached a quorum
+ * of its own (R30). A recovered successor of the node's cluster always stops it, permanently: the data is
+ * kept, but never served again (R43).
  */
 export class OtherClusters {
   readonly #parts: OtherClustersParts;

@@ -31,12 +31,13 @@ export interface FatalHandler {
 }
 
 /**
- * Keeps copied and rolled-back data directories out of the cluster (R1, ADR 17). Such a directory lacks votes and log entries
- * that its node has acknowledged, so a quorum that includes it can lose acknowledged writes.
+ * Keeps copied and rolled-back data directories out of the cluster (R1, ADR 17). Such a directory lacks votes
+ * and log entries that its node has acknowledged, so a quorum that includes it can lose acknowledged writes.
  *
- * Every node records the latest sync point of each peer. It drops the packets of a peer's new process until that process
- * confirms that its directory contains the point. A process whose directory does not contain it exits. Before a process serves,
- * it announces itself, so that the peers challenge it and another process of the same node can claim the node id.
+ * Every node records the latest sync point of each peer. It drops the packets of a peer's new process until
+ * that process confirms that its directory contains the point. A process whose directory does not contain it
+ * exits. Before a process serves, it announces itself, so that the peers challenge it and another process of
+ * the same node can claim the node id.
  */
 export class NodeLineageCheck implements LineageCheck {
   readonly boot: BootId;
@@ -144,7 +145,8 @@ export class NodeLineageCheck implements LineageCheck {
     }
     const message = { kind: "announce", boot: this.boot, sequence: this.history.latest.sequence } as const;
     const isSent = this.#notices.broadcast(encodeLineageMessage(identity.clusterId, message));
-    // Peers that restarted while this node was down are verified now, so that their first packets are not dropped.
+    // Peers that restarted while this node was down are verified now, so that their first packets are not
+    // dropped.
     for (const peer of this.#witnesses.peers()) this.#challenge(peer);
     this.#cancelRound = clock.after(roundMs, () => {
       // After a stall, the responses that wait in the socket are read first (R15).
@@ -178,13 +180,15 @@ export class NodeLineageCheck implements LineageCheck {
 
   #receiveFromOwnAddress(message: LineageMessage): void {
     if (message.kind === "announce" && message.boot !== this.boot) {
-      // Of two copies that start together, the one with more writes wins, and then the one with the lower boot id.
+      // Of two copies that start together, the one with more writes wins, and then the one with the lower
+      // boot id.
       const lead = this.history.latest.sequence - message.sequence;
       const wins = this.#state !== "announcing" || lead > 0 || (lead === 0 && this.boot < message.boot);
       if (wins) this.#send(this.#self, { kind: "occupied", boot: message.boot });
     } else if (message.kind === "occupied" && message.boot === this.boot) {
       if (this.#state === "announcing") this.#isOccupied = true;
-      // The other process was stalled. Where peers exist, their challenges decide which of the two is current.
+      // The other process was stalled. Where peers exist, their challenges decide which of the two is
+      // current.
       else if (!this.#hasWitness) this.#fail(new Error(duplicateText(this.#parts.identity)));
     }
   }
@@ -216,7 +220,8 @@ export class NodeLineageCheck implements LineageCheck {
 
   #onConfirm(from: Address, confirmed: RunPoint, latest: RunPoint): void {
     const witnessed = this.#witnesses.get(from);
-    // If the earlier process has advanced since the challenge, the confirmation does not cover its latest writes.
+    // If the earlier process has advanced since the challenge, the confirmation does not cover its latest
+    // writes.
     if (witnessed?.boot !== confirmed.boot || witnessed.sequence !== confirmed.sequence) return;
     if (latest.boot !== witnessed.boot) this.#witnesses.set(from, latest);
   }

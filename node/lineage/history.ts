@@ -16,9 +16,9 @@ interface Run {
 }
 
 /**
- * The history of a data directory: its runs and its number of synced writes. It adds the count to every synced
- * batch, so a sync point is durable together with the votes and log entries that it covers. Two copies of a directory share
- * the history up to the copy and differ after it, because each run has a random boot id.
+ * The history of a data directory: its runs and its number of synced writes. It adds the count to every
+ * synced batch, so a sync point is durable together with the votes and log entries that it covers. Two copies
+ * of a directory share the history up to the copy and differ after it, because each run has a random boot id.
  */
 export class DirectoryHistory {
   readonly #engine: Engine;
@@ -29,7 +29,8 @@ export class DirectoryHistory {
   #latest: RunPoint;
 
   /**
-   * @param secret - common to all copies of the directory within one cluster id; keys the checks of sync points
+   * @param secret - common to all copies of the directory within one cluster id; keys the checks of sync
+   *   points
    * @throws ProtocolError if the stored history cannot be read
    */
   constructor(engine: Engine, boot: BootId, secret: string) {

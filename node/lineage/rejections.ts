@@ -12,8 +12,8 @@ export function outdatedText({ name }: Member, witness: Address): string {
 }
 
 /**
- * The peer that proved the directory out of date. The row applies to one cluster id, so it does not affect a cluster that
- * `kvorum recover` creates from the directory (R43).
+ * The peer that proved the directory out of date. The row applies to one cluster id, so it does not affect a
+ * cluster that `kvorum recover` creates from the directory (R43).
  */
 export function readOutdatedBy(engine: Engine, { clusterId }: Member): Address | undefined {
   const value = engine.get("meta", outdatedRow);

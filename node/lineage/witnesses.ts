@@ -19,7 +19,8 @@ export class Witnesses {
   #cancelStore: Cancel | undefined;
 
   /**
-   * @param engine - must not count its syncs in the node's own history, or idle nodes would keep each other writing
+   * @param engine - must not count its syncs in the node's own history, or idle nodes would keep each other
+   *   writing
    * @throws ProtocolError if a stored point cannot be read
    */
   constructor(engine: Engine, clock: Clock, onError: (error: Error) => void) {

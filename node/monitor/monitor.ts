@@ -48,8 +48,8 @@ interface Gathered<T> {
 }
 
 /**
- * Collects the request rates and local views of all processes. A browser may reach only one node, so that node asks the
- * others. They send nothing unless they are asked.
+ * Collects the request rates and local views of all processes. A browser may reach only one node, so that
+ * node asks the others. They send nothing unless they are asked.
  */
 export class Monitor implements ClusterMonitor {
   readonly #options: MonitorOptions;

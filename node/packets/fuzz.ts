@@ -17,8 +17,9 @@ export interface FuzzResult {
 }
 
 /**
- * Replays a cluster's own packets to it: corrupted, duplicated, delayed and reordered (R40). The seed determines the
- * run. The cluster must then become healthy with every acknowledged write, both by itself and after a power failure.
+ * Replays a cluster's own packets to it: corrupted, duplicated, delayed and reordered (R40). The seed
+ * determines the run. The cluster must then become healthy with every acknowledged write, both by itself and
+ * after a power failure.
  * @throws Error if it does not
  */
 export function fuzzPackets(seed: number, rounds: number): FuzzResult {
@@ -30,7 +31,8 @@ export function fuzzPackets(seed: number, rounds: number): FuzzResult {
   const writes = new Writes(cluster);
   let packets = 0;
   for (let round = 0; round < rounds; round++) {
-    // A captured write may be corrupted into a different one, so no checked write may be in flight during the capture.
+    // A captured write may be corrupted into a different one, so no checked write may be in flight during the
+    // capture.
     cluster.until("no write is in flight", () => writes.inFlight === 0);
     tap.listen(200, () => generateTraffic(cluster, random));
     for (let i = 0; i < packetsPerRound; i++) {

@@ -22,7 +22,10 @@ export class Wiretap {
     cluster.until("the tap is connected", () => this.#wire.connected);
   }
 
-  /** Captures for `ms`. A permanent subscription would make a dead node look alive, because NATS would find a responder. */
+  /**
+   * Captures for `ms`. A permanent subscription would make a dead node look alive, because NATS would find a
+   * responder.
+   */
   listen(ms: number, meanwhile: () => void = () => {}): void {
     for (const { nodeId } of this.#cluster.nodes.values()) {
       const subject = inboxSubject("main", "test", addressOf(nodeId));

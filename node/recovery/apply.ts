@@ -7,8 +7,9 @@ import { putIdentity, readIdentity } from "../identity/identity.ts";
 import { nameOf, type Recovery, type ShardPlan } from "./plan.ts";
 
 /**
- * Applies this node's part of the plan atomically, in one synced batch. Every other surviving node must apply its part
- * too. No data is deleted: replicas that the plan does not use become orphans, which placement tracks.
+ * Applies this node's part of the plan atomically, in one synced batch. Every other surviving node must apply
+ * its part too. No data is deleted: replicas that the plan does not use become orphans, which placement
+ * tracks.
  */
 export function applyRecovery(
   engine: Engine,
@@ -42,8 +43,9 @@ export function applyRecovery(
 }
 
 /**
- * Raises the shard's clock to `recoveredMicros`, so that new revisions exceed those that lost replicas issued (R43). An entry
- * at the end of the log does that: the entries before it must be applied with the revisions that were acknowledged.
+ * Raises the shard's clock to `recoveredMicros`, so that new revisions exceed those that lost replicas issued
+ * (R43). An entry at the end of the log does that: the entries before it must be applied with the revisions
+ * that were acknowledged.
  */
 function writeShard(engine: Engine, batch: Batch, shard: ShardPlan, recoveredMicros: number): void {
   const { id: group, replica, fate, descriptor } = shard;
@@ -58,7 +60,10 @@ function writeShard(engine: Engine, batch: Batch, shard: ShardPlan, recoveredMic
   }
 }
 
-/** The record of the recovery that placement stores: a summary for the event log, and a decision for each changed shard. */
+/**
+ * The record of the recovery that placement stores: a summary for the event log, and a decision for each
+ * changed shard.
+ */
 function manifestOf({
   shards,
   left,

@@ -74,8 +74,8 @@ export function nameOf(left: Recovery["left"], id: NodeId): string {
 export class RecoveryError extends Error {}
 
 /**
- * The lost replicas of placement may have allocated IDs that the surviving one never saw. Skipping this many keeps any
- * ID from being allocated twice (R1, R5).
+ * The lost replicas of placement may have allocated IDs that the surviving one never saw. Skipping this many
+ * keeps any ID from being allocated twice (R1, R5).
  */
 const idsSkipped = 10_000;
 
@@ -117,8 +117,9 @@ export function planRecovery(surveys: readonly Survey[]): Recovery {
 }
 
 /**
- * Returns the latest timestamp of any shard. A node whose clock ran ahead wrote such timestamps to every shard that it led,
- * and some of those entries may be lost. Timestamps above the limit are ignored: their entries issue no revision (R25).
+ * Returns the latest timestamp of any shard. A node whose clock ran ahead wrote such timestamps to every
+ * shard that it led, and some of those entries may be lost. Timestamps above the limit are ignored: their
+ * entries issue no revision (R25).
  */
 function latestTimestampOf(surveys: readonly Survey[]): number {
   return surveys
@@ -175,8 +176,8 @@ function newestPlacement(surveys: readonly Survey[]): OwnReplica {
 }
 
 /**
- * The replica with the most up-to-date log, as in a Raft election. It has every entry that another of them knows to be
- * committed.
+ * The replica with the most up-to-date log, as in a Raft election. It has every entry that another of them
+ * knows to be committed.
  */
 function newest<Replica extends StoredReplica>(replicas: readonly Replica[]): Replica | undefined {
   return replicas.reduce<Replica | undefined>((best, replica) => {
@@ -194,7 +195,10 @@ function checkNotInstalling({ installing }: StoredReplica, what: string): void {
   );
 }
 
-/** Makes the replica the only voter. The new epoch is so high that no membership change in its log can match it (R6). */
+/**
+ * Makes the replica the only voter. The new epoch is so high that no membership change in its log can match
+ * it (R6).
+ */
 function asSoleVoter(
   descriptor: ShardDescriptor,
   { replica, last, applied }: StoredReplica,

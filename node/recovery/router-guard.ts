@@ -21,12 +21,12 @@ export interface RouterGuardParts {
 }
 
 /**
- * Detects that the cluster of a stateless router was replaced. While that cluster is silent, the guard probes for other
- * clusters of the same name.
- * - A recovered cluster proves its descent, and the router must stop: its routes, router sessions and shard clocks describe a
- *   history that no longer exists (R43).
- * - An unrelated cluster only makes the router unready. A restart would join that cluster, which is the operator's decision:
- *   the router's own cluster may merely be down (R30).
+ * Detects that the cluster of a stateless router was replaced. While that cluster is silent, the guard probes
+ * for other clusters of the same name.
+ * - A recovered cluster proves its descent, and the router must stop: its routes, router sessions and shard
+ *   clocks describe a history that no longer exists (R43).
+ * - An unrelated cluster only makes the router unready. A restart would join that cluster, which is the
+ *   operator's decision: the router's own cluster may merely be down (R30).
  */
 export class RouterGuard {
   readonly #parts: RouterGuardParts;

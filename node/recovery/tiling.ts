@@ -3,8 +3,9 @@ import { compareBytes, inRange, noBytes, type ShardDescriptor } from "#proto";
 export type KeyRange = Pick<ShardDescriptor, "start" | "end">;
 
 /**
- * Removes the overlaps between shard ranges that were recorded at different times. The newer of two overlapping ranges
- * is kept. A parent from before a split keeps the part before its children, as the split would have left it.
+ * Removes the overlaps between shard ranges that were recorded at different times. The newer of two
+ * overlapping ranges is kept. A parent from before a split keeps the part before its children, as the split
+ * would have left it.
  * @returns the remaining ranges in key order, and the gaps between them
  */
 export function tile<Shard extends ShardDescriptor>(

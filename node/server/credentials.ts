@@ -16,8 +16,8 @@ type Files = Pick<ServerOptions, "tokenFile" | "tls">;
 type TlsFiles = NonNullable<Files["tls"]>;
 
 /**
- * Reads the files at start-up. A certificate that clients will reject is only logged: the node's replicas still count
- * towards their quorums, and SIGHUP can replace it.
+ * Reads the files at start-up. A certificate that clients will reject is only logged: the node's replicas
+ * still count towards their quorums, and SIGHUP can replace it.
  * @throws Error that names the invalid file; the message never contains a secret
  */
 export async function readCredentials(
@@ -33,8 +33,8 @@ export async function readCredentials(
 }
 
 /**
- * Reads the files again, and passes on those that are usable. Tokens and certificates are independent, so that a bad
- * certificate cannot keep a revoked token valid.
+ * Reads the files again, and passes on those that are usable. Tokens and certificates are independent, so
+ * that a bad certificate cannot keep a revoked token valid.
  * @throws Error that says what was kept and why; the message never contains a secret
  */
 export async function reloadCredentials(

@@ -31,8 +31,8 @@ const connectTimeoutMs = 30_000;
 
 /**
  * Starts a node.
- * @throws Error with a message for the operator: for example, the join was rejected, the directory is locked, NATS is
- *   unreachable or the HTTP port is in use
+ * @throws Error with a message for the operator: for example, the join was rejected, the directory is locked,
+ *   NATS is unreachable or the HTTP port is in use
  */
 export async function startNode(options: NodeOptions): Promise<RunningNode> {
   const { logger, dataDir, memoryBytes } = options;
@@ -148,8 +148,8 @@ class Latch {
 }
 
 /**
- * Checks that the HTTP address is free, and resolves port 0. A node advertises the address when it joins, before it
- * listens.
+ * Checks that the HTTP address is free, and resolves port 0. A node advertises the address when it joins,
+ * before it listens.
  */
 async function reservePort({ http }: ServerOptions): Promise<{ host: string; port: number }> {
   const server = createServer();
@@ -195,7 +195,8 @@ const deniedText =
   "NATS restricts this login to another node ID or router name: pass it as --node-id, or as the router's --name";
 
 /**
- * Waits until the server has joined. Fails if NATS denies it permission, because it would otherwise wait forever.
+ * Waits until the server has joined. Fails if NATS denies it permission, because it would otherwise wait
+ * forever.
  * @param begin - starts joining, and returns a function that cancels it
  */
 function untilJoined<T>(

@@ -21,16 +21,16 @@ const markerName = "journaled";
 
 const formatName = "format";
 /**
- * The newest layout of a data directory that this build reads: 1 is RocksDB alone, 2 has the journal (ADR 18), and 3 has
- * the table and blob files of RocksDB 11.
+ * The newest layout of a data directory that this build reads: 1 is RocksDB alone, 2 has the journal (ADR
+ * 18), and 3 has the table and blob files of RocksDB 11.
  */
 const supportedFormat = 3;
 
 /**
  * Opens a node's data directory, creating it if necessary, and returns the stack over RocksDB. After it
  * resolves, older builds reject the directory.
- * @throws StorageError `locked` if another engine has it open, `truncated_recovery` if the node must be replaced,
- *   `unknown_format` as `checkFormat` does, and `open_failed` otherwise
+ * @throws StorageError `locked` if another engine has it open, `truncated_recovery` if the node must be
+ *   replaced, `unknown_format` as `checkFormat` does, and `open_failed` otherwise
  */
 export async function openDataDirectory(dir: string, options: RocksOptions): Promise<Engine> {
   // A build that cannot run here must not lock out the one that can.
@@ -70,7 +70,8 @@ export async function openDataDirectory(dir: string, options: RocksOptions): Pro
 /**
  * Checks that this build can read the data directory, without changing it (R11).
  * @returns the recorded format, or undefined if the directory is new or an earlier build wrote it
- * @throws StorageError `unknown_format` if the format is newer or unrecognized, `open_failed` if it cannot be read
+ * @throws StorageError `unknown_format` if the format is newer or unrecognized, `open_failed` if it cannot be
+ *   read
  */
 export async function checkFormat(dir: string): Promise<number | undefined> {
   const path = join(dir, formatName);

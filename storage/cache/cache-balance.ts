@@ -15,8 +15,9 @@ const missesMin = 64;
 /**
  * Returns the row cache's capacity for the next period; the block cache gets the rest of their sum.
  *
- * More memory helps only a cache that is full and misses. It takes a step from the other cache if that one does not
- * use the memory, or has clearly fewer hits per byte. If both are full, the capacities thus approach the ratio of the hits.
+ * More memory helps only a cache that is full and misses. It takes a step from the other cache if that one
+ * does not use the memory, or has clearly fewer hits per byte. If both are full, the capacities thus approach
+ * the ratio of the hits.
  * @param row - with the hits and misses of the last period, as `block`
  */
 export function nextRowCapacity(row: CacheUsage, block: CacheUsage): number {

@@ -32,8 +32,8 @@ export function rowCacheSize(bytes: number): CacheSize {
 }
 
 /**
- * Caches recently read user rows, because a hit is much cheaper than a call into RocksDB. All writes pass through this
- * engine and update the cache.
+ * Caches recently read user rows, because a hit is much cheaper than a call into RocksDB. All writes pass
+ * through this engine and update the cache.
  */
 export class CachedEngine extends EngineWrapper {
   readonly #rows: RowCache;

@@ -15,9 +15,9 @@ interface Segment {
 }
 
 /**
- * Cache of recently read rows: a queue of segments with FIFO eviction, indexed by a two-way set-associative table. It
- * keeps no object per row, so GC cost does not depend on the number of rows. Segments and table are allocated as the
- * cache fills, and both count against its capacity.
+ * Cache of recently read rows: a queue of segments with FIFO eviction, indexed by a two-way set-associative
+ * table. It keeps no object per row, so GC cost does not depend on the number of rows. Segments and table are
+ * allocated as the cache fills, and both count against its capacity.
  */
 export class RowCache {
   readonly #segmentBytes: number;
@@ -118,8 +118,8 @@ export class RowCache {
   }
 
   /**
-   * Doubles the table by repeating it, so no key is hashed again. Each row is then found in one half. Its copy in the
-   * other half is in a set that its key never selects, and is replaced in time.
+   * Doubles the table by repeating it, so no key is hashed again. Each row is then found in one half. Its
+   * copy in the other half is in a set that its key never selects, and is replaced in time.
    */
   #growTable(): void {
     const old = this.#slots;

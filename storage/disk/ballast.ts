@@ -27,8 +27,8 @@ interface BallastOptions {
 type BallastOutcome = "created" | "present" | "skipped";
 
 /**
- * Deletes the ballast file if less than its size is free, so that a node that a full disk has stopped can start,
- * transfer its leaderships and accept deletes (R36). Call it before opening the engine.
+ * Deletes the ballast file if less than its size is free, so that a node that a full disk has stopped can
+ * start, transfer its leaderships and accept deletes (R36). Call it before opening the engine.
  * @returns true if the file was deleted
  */
 export async function releaseBallast(dir: string, options: BallastOptions): Promise<boolean> {
@@ -46,8 +46,8 @@ export async function releaseBallast(dir: string, options: BallastOptions): Prom
 }
 
 /**
- * Creates or enlarges the ballast, a file of allocated blocks in the data directory (R36). Deleting it frees the space
- * that the engine needs to delete data on a full disk.
+ * Creates or enlarges the ballast, a file of allocated blocks in the data directory (R36). Deleting it frees
+ * the space that the engine needs to delete data on a full disk.
  * @throws the file system's error if the disk cannot be written
  */
 export async function createBallast(dir: string, options: BallastOptions): Promise<BallastOutcome> {
@@ -65,9 +65,10 @@ export async function createBallast(dir: string, options: BallastOptions): Promi
 }
 
 /**
- * Grows the ballast with the bytes written. Opening RocksDB flushes the memtables of the previous run, and the ballast
- * must free enough space for that. It grows in steps because test and trial nodes never write that much. A
- * flush empties the memtables, so the ballast then shrinks to what the writes since its start require.
+ * Grows the ballast with the bytes written. Opening RocksDB flushes the memtables of the previous run, and
+ * the ballast must free enough space for that. It grows in steps because test and trial nodes never write
+ * that much. A flush empties the memtables, so the ballast then shrinks to what the writes since its start
+ * require.
  */
 export class Ballast {
   readonly #dir: string;
@@ -117,8 +118,8 @@ export class Ballast {
 }
 
 /**
- * Allocates blocks without writing them. The ballast grows while a node is busiest, and journal syncs would queue
- * behind its writes. Node has no API for this, so it runs `fallocate` from util-linux or BusyBox.
+ * Allocates blocks without writing them. The ballast grows while a node is busiest, and journal syncs would
+ * queue behind its writes. Node has no API for this, so it runs `fallocate` from util-linux or BusyBox.
  * @returns false if the command is missing or the file system allocated no blocks
  */
 async function reserveBlocks(path: string, bytes: number): Promise<boolean> {

@@ -4,8 +4,8 @@ import type { Engine } from "../engine.ts";
 import { LogRows, readLogKey, writeLogKey } from "./log-rows.ts";
 
 /**
- * Finds the Raft log entries in the base: those that were moved there, or all entries of a directory that had no
- * journal. Reads only the first and last entry of each log.
+ * Finds the Raft log entries in the base: those that were moved there, or all entries of a directory that had
+ * no journal. Reads only the first and last entry of each log.
  */
 export function logsInBase(base: Engine): LogRows {
   const logs = new LogRows();
@@ -21,7 +21,8 @@ export function logsInBase(base: Engine): LogRows {
     const [last] = base.scan({ family: "raft", start: key, end }, { limit: 1, reverse: true }).rows;
     invariant(last !== undefined, "a range contains the row at its start");
     logs.markInBase(from);
-    // Another key with the same prefix may follow the entries. The last index is then unknown, so assume the maximum.
+    // Another key with the same prefix may follow the entries. The last index is then unknown, so assume the
+    // maximum.
     logs.markInBase(readLogKey(last, 0, last.length) ?? { log: from.log, counter: Number.MAX_SAFE_INTEGER });
     key = first(end);
   }

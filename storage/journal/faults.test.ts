@@ -68,7 +68,8 @@ describe.each(["failWrites", "failSyncs"] as const)("%s", (fault) => {
       const broken = open(disk);
       const outcomes = write(broken, 0, puts);
       const durable = outcomes.filter((word) => word === "durable").length;
-      // A waiting write gets the error; otherwise the next write does. Failing to prepare a spare file may be harmless.
+      // A waiting write gets the error; otherwise the next write does. Failing to prepare a spare file may be
+      // harmless.
       const [first, ...others] = outcomes.slice(durable);
       expect(["write_failed", "stopped", undefined], `operation ${nth}`).toContain(first);
       expect(others.every((word) => word === "stopped")).toBe(true);

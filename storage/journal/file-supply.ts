@@ -97,8 +97,9 @@ export class FileSupply {
   }
 
   /**
-   * Makes the next file one of the smallest size, after which files grow again. A file that was already prepared is
-   * given up only once the small one exists, so that a full disk cannot leave the journal without either.
+   * Makes the next file one of the smallest size, after which files grow again. A file that was already
+   * prepared is given up only once the small one exists, so that a full disk cannot leave the journal without
+   * either.
    */
   prepareSmall(done: (isReady: boolean) => void): void {
     if (this.#preparing) {

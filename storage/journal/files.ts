@@ -5,8 +5,8 @@ export interface JournalFile {
   /** The file's size. It grows with a write beyond the end. */
   readonly bytes: number;
   /**
-   * Writes all of `bytes`, which must not change before `done`. The data is durable only after a later `sync`. A file
-   * is written sequentially: a write may destroy the old content that follows it.
+   * Writes all of `bytes`, which must not change before `done`. The data is durable only after a later
+   * `sync`. A file is written sequentially: a write may destroy the old content that follows it.
    */
   write(bytes: Uint8Array, position: number, done: Done): void;
   /** Makes all earlier writes durable. */
@@ -16,8 +16,8 @@ export interface JournalFile {
 }
 
 /**
- * The journal's folder. Callbacks may run before the call returns. After an error the state of the written data is
- * unknown, so nothing is retried (R8).
+ * The journal's folder. Callbacks may run before the call returns. After an error the state of the written
+ * data is unknown, so nothing is retried (R8).
  */
 export interface JournalFiles {
   /** The names of the files that existed when the folder was opened. Their content is durable. */

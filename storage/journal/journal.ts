@@ -7,8 +7,8 @@ import { align, type FileId, fileName, recordHeaderBytes, writeRecordHeader } fr
 import { type Chunk, Tail } from "./tail.ts";
 
 /**
- * A file that is still needed. It holds the journal positions from `start` to `end`, both multiples of 8. `end` is
- * undefined while the file is being written.
+ * A file that is still needed. It holds the journal positions from `start` to `end`, both multiples of 8.
+ * `end` is undefined while the file is being written.
  */
 export interface LiveFile {
   readonly id: FileId;
@@ -47,16 +47,17 @@ interface Round {
 /** Limit of rounds in flight. */
 const roundsMax = 3;
 /**
- * A sync costs the same for one batch as for many. A round therefore waits for the previous one to complete, unless the
- * disk is slow and that round has been in flight for longer than this.
+ * A sync costs the same for one batch as for many. A round therefore waits for the previous one to complete,
+ * unless the disk is slow and that round has been in flight for longer than this.
  */
 const roundsApartMs = 1;
 /** After this idle time, an empty record is written whose sync point covers the last record (R7). */
 const syncPointAfterMs = 1000;
 
 /**
- * A write-ahead log with pipelined group commit. Rows are appended to the open record at `head` in the in-memory tail.
- * Each round writes and syncs one record, and several rounds may be in flight. `durable` tracks the synced prefix.
+ * A write-ahead log with pipelined group commit. Rows are appended to the open record at `head` in the
+ * in-memory tail. Each round writes and syncs one record, and several rounds may be in flight. `durable`
+ * tracks the synced prefix.
  */
 export class Journal {
   readonly tail: Tail;
@@ -195,7 +196,8 @@ export class Journal {
   }
 
   /**
-   * Makes the next record start a file of the smallest size. If none can be created, the current file continues.
+   * Makes the next record start a file of the smallest size. If none can be created, the current file
+   * continues.
    * @param done - receives the number of the file that the next record goes to
    */
   startSmallFile(done: (number: number) => void): void {

@@ -43,9 +43,9 @@ export interface JournaledOptions {
 }
 
 /**
- * An engine that makes writes durable in its own journal. Rows are written to `base` later, and only if they have not
- * been overwritten or deleted by then. ADR 5 explains why this is crash-safe. A base without a journal starts with an
- * empty one.
+ * An engine that makes writes durable in its own journal. Rows are written to `base` later, and only if they
+ * have not been overwritten or deleted by then. ADR 5 explains why this is crash-safe. A base without a
+ * journal starts with an empty one.
  */
 export class JournaledEngine extends EngineWrapper {
   override readonly maintenance: Maintenance = {

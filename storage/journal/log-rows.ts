@@ -1,7 +1,7 @@
 /**
- * The index of Raft log entries: rows of `raft` with the big-endian key `[group, 8 bytes][tag][counter, 8 bytes]`.
- * Entries are numerous, arrive in counter order, and are mostly deleted without being read. They therefore stay in the
- * journal, and this index holds only their positions.
+ * The index of Raft log entries: rows of `raft` with the big-endian key
+ * `[group, 8 bytes][tag][counter, 8 bytes]`. Entries are numerous, arrive in counter order, and are mostly
+ * deleted without being read. They therefore stay in the journal, and this index holds only their positions.
  * @module
  */
 import { ofWords, writeSorted } from "#proto";
@@ -41,8 +41,8 @@ export function writeLogKey({ log, counter }: LogKey): Buffer {
 }
 
 /**
- * Converts a bound of a key range to the lowest log key that is not below it. The counter is infinite if the bound lies
- * beyond all entries of the log.
+ * Converts a bound of a key range to the lowest log key that is not below it. The counter is infinite if the
+ * bound lies beyond all entries of the log.
  */
 function logBound(bound: Uint8Array): LogKey {
   const bytes = Buffer.alloc(logKeyBytes);

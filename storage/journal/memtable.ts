@@ -14,8 +14,8 @@ import { isStateKey, mayHaveStates } from "./state-keys.ts";
 export const deletionsMax = 256;
 
 /**
- * Indexes everything that is newer than the base: ordinary rows that still have to be written there, and log entries,
- * which stay in the journal. It stores only positions; the bytes are in the journal.
+ * Indexes everything that is newer than the base: ordinary rows that still have to be written there, and log
+ * entries, which stay in the journal. It stores only positions; the bytes are in the journal.
  */
 export class Memtable {
   readonly logs: LogRows;
@@ -81,8 +81,8 @@ export class Memtable {
   }
 
   /**
-   * Returns the changes that overlay the base in a range, in scan order, or undefined if there are none. Valid until
-   * the next write.
+   * Returns the changes that overlay the base in a range, in scan order, or undefined if there are none.
+   * Valid until the next write.
    */
   changes(range: Range, reverse: boolean): Iterable<Change> | undefined {
     const ordinary = this.ordinary(range);

@@ -13,7 +13,8 @@ const entrySamplesMax = 16;
 
 /**
  * Estimates the size of a range: the base's estimate, corrected by the memtable.
- * @param backlogBytes - an upper bound on the rows that have not reached the base, except log entries and state rows
+ * @param backlogBytes - an upper bound on the rows that have not reached the base, except log entries and
+ *   state rows
  */
 export function mergedSize(
   engine: Engine,
@@ -42,8 +43,8 @@ export function mergedSize(
     bytes += scale * (sizeOf(text, value) - sizeOf(text, old));
     keys += scale * ((value === undefined ? 0 : 1) - (old === undefined ? 0 : 1));
   }
-  // Count a range that seems small, or much smaller than its changes. A count walks over the base's tombstones, so it
-  // runs only with more than `deletionsMax` pending deletes, which an idle node never has.
+  // Count a range that seems small, or much smaller than its changes. A count walks over the base's
+  // tombstones, so it runs only with more than `deletionsMax` pending deletes, which an idle node never has.
   const seemsSmall = scale > 1 && keys < Math.max(countedRowsMax, changes.length / 8);
   if (seemsSmall && changes.filter(({ value }) => value === undefined).length > deletionsMax) {
     const { finished, ...counted } = countedSize(engine, range);

@@ -9,21 +9,22 @@ import { InFlight } from "./in-flight.ts";
 /** The suffix of a file that is being created. The file is renamed once it is complete. */
 const tempSuffix = ".new";
 /**
- * Writes up to this size are synchronous. Writing to the page cache is cheaper than a hand-off to the thread pool, and
- * the sync can start without waiting for the event loop, which under load is about half of a write's latency.
+ * Writes up to this size are synchronous. Writing to the page cache is cheaper than a hand-off to the thread
+ * pool, and the sync can start without waiting for the event loop, which under load is about half of a
+ * write's latency.
  */
 const directBytesMax = 64 * 1024;
 /** The page size of the page cache, and the block size of common file systems. */
 const pageBytes = 4096;
 /**
- * Kept small because Linux caches a file in folios as large as its writes, and each later write and sync walks a whole
- * folio.
+ * Kept small because Linux caches a file in folios as large as its writes, and each later write and sync
+ * walks a whole folio.
  */
 const zeros: Buffer = Buffer.alloc(64 * 1024);
 
 /**
- * Opens the journal folder, creating it if necessary. Existing files are synced first, because a crashed process may
- * have left data that is visible but not yet durable.
+ * Opens the journal folder, creating it if necessary. Existing files are synced first, because a crashed
+ * process may have left data that is visible but not yet durable.
  */
 export async function openJournalFiles(dir: string): Promise<JournalFiles> {
   await mkdir(dir, { recursive: true });
@@ -157,9 +158,9 @@ class NodeFile implements JournalFile {
   }
 
   /**
-   * Zeros that pad a write to the end of its page. Before a partial write to an uncached page the kernel reads the
-   * page, which would block the main thread. Writes in the thread pool are not padded: their zeros could overwrite a
-   * later record that was written first.
+   * Zeros that pad a write to the end of its page. Before a partial write to an uncached page the kernel
+   * reads the page, which would block the main thread. Writes in the thread pool are not padded: their zeros
+   * could overwrite a later record that was written first.
    */
   #pagePadding(end: number): Uint8Array {
     return zeros.subarray(0, Math.min(this.#bytes, Math.ceil(end / pageBytes) * pageBytes) - end);

@@ -13,8 +13,8 @@ export const recordHeaderBytes = 24;
 export interface RecordHeader {
   readonly contentBytes: number;
   /**
-   * The offset up to which this file was synced when the record was written. In the first record of a file, it is
-   * instead the offset at which the records of the previous file end.
+   * The offset up to which this file was synced when the record was written. In the first record of a file,
+   * it is instead the offset at which the records of the previous file end.
    */
   readonly syncPoint: number;
   /** Number of the oldest file that is still needed. */

@@ -34,8 +34,9 @@ interface Contents {
 export type Visit = (page: Page, at: number, position: number, inBase: boolean) => void;
 
 /**
- * Reads the journal and visits each row in write order. Records that were in flight at a crash may be torn, so
- * everything from the first invalid record on is dropped, unless a later record shows that it had been synced.
+ * Reads the journal and visits each row in write order. Records that were in flight at a crash may be torn,
+ * so everything from the first invalid record on is dropped, unless a later record shows that it had been
+ * synced.
  * @throws StorageError `truncated_recovery` if synced data is missing (R7)
  */
 export function recoverJournal(files: JournalFiles, visit: Visit): Recovered {
@@ -100,8 +101,8 @@ function readContents(found: Omit<FoundFile, "first">, end: number | undefined):
 }
 
 /**
- * Throws if a record at or after `from` shows that the file was synced beyond `from`. Otherwise the rest may be
- * dropped.
+ * Throws if a record at or after `from` shows that the file was synced beyond `from`. Otherwise the rest may
+ * be dropped.
  */
 function assertUnsynced(page: Page, from: number, id: FileId, name: string): void {
   for (let at = from; at + recordHeaderBytes <= page.bytes.length; at += 8) {

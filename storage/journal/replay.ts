@@ -9,8 +9,8 @@ import { familyOf, isDeletion, keyBytesAt, kindAt, rowEnd, rowHeaderBytes } from
 const batchBytesMax = 2 ** 20;
 
 /**
- * Replays the journal at startup. Ordinary rows that the base may lack are written to it in order, even over newer
- * values. Log entries are only indexed.
+ * Replays the journal at startup. Ordinary rows that the base may lack are written to it in order, even over
+ * newer values. Log entries are only indexed.
  * @throws StorageError as `recoverJournal` does, and `open_failed` if the base rejects a write
  */
 export function replay(base: Engine, files: JournalFiles, logs: LogRows): Recovered {
@@ -30,7 +30,8 @@ export function replay(base: Engine, files: JournalFiles, logs: LogRows): Recove
     const log = family === "raft" ? readLogKey(page.bytes, keyAt, keyBytes) : undefined;
     if (log !== undefined) {
       if (!isDeletion(kind)) return logs.put(log, position);
-      // The base may hold a later version of this entry. Deleting it is safe, because the journal still has that one.
+      // The base may hold a later version of this entry. Deleting it is safe, because the journal still has
+      // that one.
       if (!logs.delete(log)) return;
     } else if (inBase) return;
     const key = page.bytes.subarray(keyAt, keyAt + keyBytes);

@@ -7,8 +7,8 @@ import type { Tail } from "./tail.ts";
 const slotsMin = 1 << 10;
 
 /**
- * Maps each key to the position of its newest change in the tail. It is an open-addressing hash table with two numbers
- * per slot, because a string and an object per row would cost more than the rest of a write.
+ * Maps each key to the position of its newest change in the tail. It is an open-addressing hash table with
+ * two numbers per slot, because a string and an object per row would cost more than the rest of a write.
  */
 export class RowTable {
   readonly #tail: Tail;
@@ -70,7 +70,8 @@ export class RowTable {
   /** Hashes the key in the `length` bytes at `at`, together with the family in `kind`. */
   hash(kind: number, bytes: Uint8Array, at: number, length: number): number {
     const hash = hashOfKey(bytes, at, length, this.#basis);
-    // The low two bits hold the family, so equal keys of different families differ without reading their rows.
+    // The low two bits hold the family, so equal keys of different families differ without reading their
+    // rows.
     return (hash & ~3) | (kind & 3);
   }
 
@@ -105,7 +106,8 @@ export class RowTable {
     for (; slots[2 * gap + 1] !== position; gap = (gap + 1) & mask)
       if (slots[2 * gap + 1] === 0) return false;
     this.#size -= 1;
-    // Backward-shift deletion: later entries of the probe sequence move into the gap, but never before their home slot.
+    // Backward-shift deletion: later entries of the probe sequence move into the gap, but never before their
+    // home slot.
     for (let slot = (gap + 1) & mask; slots[2 * slot + 1] !== 0; slot = (slot + 1) & mask) {
       const home = ((slots[2 * slot] as number) >>> 2) & mask;
       if (((slot - home) & mask) < ((slot - gap) & mask)) continue;

@@ -72,8 +72,8 @@ export class RowWalk {
 }
 
 /**
- * Adds the rows of a slice to `batch`. They are copied, in one allocation, because the base may retain them and chunks
- * are reused.
+ * Adds the rows of a slice to `batch`. They are copied, in one allocation, because the base may retain them
+ * and chunks are reused.
  */
 export function fillBatch(batch: Batch, { chunk, rows }: Slice): Batch {
   const [first, last] = [rows[0], rows.at(-1)];

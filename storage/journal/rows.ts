@@ -3,8 +3,8 @@ import { type Family, families } from "../engine.ts";
 import type { Page } from "./records.ts";
 
 /**
- * The layout of a row in the journal: `[key bytes | kind << 29, 4][value bytes, 4][key][value]`, little-endian. `kind`
- * has two bits for the family and one for `deletion`.
+ * The layout of a row in the journal: `[key bytes | kind << 29, 4][value bytes, 4][key][value]`,
+ * little-endian. `kind` has two bits for the family and one for `deletion`.
  * @module
  */
 export const rowHeaderBytes = 8;

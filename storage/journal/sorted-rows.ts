@@ -11,9 +11,9 @@ const sortCostSlots = 64;
 const surplusKeysMax = 1024;
 
 /**
- * Finds the rows of a hash table by key range. A search of the table visits every slot, which makes opening thousands of
- * groups quadratic. While scans are frequent compared with writes, a sorted index is therefore kept. It is brought up to
- * date by the next scan, so a write only notes its position.
+ * Finds the rows of a hash table by key range. A search of the table visits every slot, which makes opening
+ * thousands of groups quadratic. While scans are frequent compared with writes, a sorted index is therefore
+ * kept. It is brought up to date by the next scan, so a write only notes its position.
  */
 export class SortedRows {
   readonly #table: RowTable;

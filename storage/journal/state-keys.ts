@@ -1,6 +1,6 @@
 /**
- * Group state rows: the few rows that record a group's progress and are rewritten with each entry. The classification
- * affects only when a row is written to the base, never what is read or what survives a crash.
+ * Group state rows: the few rows that record a group's progress and are rewritten with each entry. The
+ * classification affects only when a row is written to the base, never what is read or what survives a crash.
  * @module
  */
 import { metaTags } from "#proto";

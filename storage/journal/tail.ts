@@ -7,8 +7,8 @@ export interface Chunk extends Page {
 }
 
 /**
- * The in-memory end of the journal: bytes that are not written yet, and rows that have not reached the base. A position
- * is a byte offset in the journal, across all files; positions are reassigned at each startup.
+ * The in-memory end of the journal: bytes that are not written yet, and rows that have not reached the base.
+ * A position is a byte offset in the journal, across all files; positions are reassigned at each startup.
  */
 export class Tail {
   readonly #chunkBytes: number;
@@ -23,8 +23,8 @@ export class Tail {
   }
 
   /**
-   * Returns a chunk with `bytes` free bytes at `head`, contiguous with the open record that starts at `from`. If the
-   * last chunk is too small, the record moves to a new one.
+   * Returns a chunk with `bytes` free bytes at `head`, contiguous with the open record that starts at `from`.
+   * If the last chunk is too small, the record moves to a new one.
    */
   reserve(from: number, head: number, bytes: number): Chunk {
     const last = this.#chunks.at(-1);

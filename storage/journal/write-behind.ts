@@ -32,14 +32,15 @@ interface WriteBehindOptions {
 }
 
 /**
- * Writes rows from the journal to the base, a little after each sync, and retires files that are no longer needed.
+ * Writes rows from the journal to the base, a little after each sync, and retires files that are no longer
+ * needed.
  *
  * Two invariants make this crash-safe:
- * - Only rows that are durable in the journal are written, so the base never has a row that a crash removes from the
- *   journal.
- * - A file is retired only if each of its rows is synced in the base or superseded in the journal. The superseding
- *   change always survives the file: the record that retires the file comes after it, and recovery yields a prefix of
- *   the records.
+ * - Only rows that are durable in the journal are written, so the base never has a row that a crash removes
+ *   from the journal.
+ * - A file is retired only if each of its rows is synced in the base or superseded in the journal. The
+ *   superseding change always survives the file: the record that retires the file comes after it, and
+ *   recovery yields a prefix of the records.
  */
 export class WriteBehind {
   readonly #journal: Journal;
@@ -143,7 +144,10 @@ export class WriteBehind {
     return Math.min(this.#rows.position, this.#states.position);
   }
 
-  /** Writes rows before `target` to the base, faster than new rows arrive. Beyond `expediteTo`, it waits for a full slice. */
+  /**
+   * Writes rows before `target` to the base, faster than new rows arrive. Beyond `expediteTo`, it waits for a
+   * full slice.
+   */
   #advance(walk: RowWalk, target: number, expediteTo: number, newBytes: number): void {
     const sliceBytes = Math.ceil(this.#limits.lagBytes / 4);
     const upTo = Math.min(this.#durable, Math.max(target, expediteTo));
@@ -177,8 +181,9 @@ export class WriteBehind {
   }
 
   /**
-   * The journal's size limit. On a disk that has no space for the journal to grow to its usual limit, files are reused
-   * as early as possible, because failing to create one stops the node (R36). The disk is checked once per file.
+   * The journal's size limit. On a disk that has no space for the journal to grow to its usual limit, files
+   * are reused as early as possible, because failing to create one stops the node (R36). The disk is checked
+   * once per file.
    */
   #bytesMax(bytes: number): number {
     const { journalBytes, fileBytes } = this.#limits;
@@ -191,8 +196,8 @@ export class WriteBehind {
   }
 
   /**
-   * Moves live log entries of the oldest file to the base: those of idle groups, and those that slow followers still
-   * need.
+   * Moves live log entries of the oldest file to the base: those of idle groups, and those that slow
+   * followers still need.
    */
   #moveEntries(rowsMax: number): void {
     const { logs, reader } = this.#memtable;

@@ -41,9 +41,9 @@ export function planMemory(budgetBytes: number = 512 * mebibyte): MemoryPlan {
 }
 
 /**
- * The size of the write buffer for a store. Every fourth flush starts a compaction whose cost grows with the store, so
- * a buffer that grows in proportion keeps the cost of a write level. A small store keeps a small buffer, because RocksDB
- * reserves its size on disk for the WAL.
+ * The size of the write buffer for a store. Every fourth flush starts a compaction whose cost grows with the
+ * store, so a buffer that grows in proportion keeps the cost of a write level. A small store keeps a small
+ * buffer, because RocksDB reserves its size on disk for the WAL.
  */
 export function writeBufferBytesFor(storedBytes: number, limitBytes: number): number {
   return Math.min(limitBytes, Math.max(32 * mebibyte, wholeMebibytes(storedBytes / 12)));

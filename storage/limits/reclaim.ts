@@ -3,8 +3,8 @@ const mebibyte = 2 ** 20;
 /** When garbage is worth a compaction, and how large one may be. */
 export interface ReclaimLimits {
   /**
-   * The least garbage that starts a compaction is a sixteenth of the family's live bytes, within these bounds. Every
-   * compaction also rewrites the files at the ends of its range, however little it frees.
+   * The least garbage that starts a compaction is a sixteenth of the family's live bytes, within these
+   * bounds. Every compaction also rewrites the files at the ends of its range, however little it frees.
    */
   readonly garbageBytesMin: number;
   readonly garbageBytesMax: number;

@@ -58,8 +58,9 @@ export class Gaps {
   }
 
   /**
-   * Records tombstones of which only the span is known. They are attributed to its first and last key, so that a scan
-   * that enters the span from either side learns its gap, and the rows inside it do not each start one.
+   * Records tombstones of which only the span is known. They are attributed to its first and last key, so
+   * that a scan that enters the span from either side learns its gap, and the rows inside it do not each
+   * start one.
    */
   seed({ start, end }: Span, tombstones: number): void {
     for (const key of [start, end.endsWith("\0") ? end.slice(0, -1) : start])

@@ -40,8 +40,8 @@ export class GarbageMap {
   }
 
   /**
-   * Removes and returns the spans inside `span` that no cursor numbered `oldestCursor` or higher can see. A span that
-   * continues beyond the end is shortened, so that consecutive slices take it eventually.
+   * Removes and returns the spans inside `span` that no cursor numbered `oldestCursor` or higher can see. A
+   * span that continues beyond the end is shortened, so that consecutive slices take it eventually.
    */
   take(span: Span, oldestCursor: number): readonly Garbage[] {
     const isTaken = (garbage: Garbage): boolean => contains(span, garbage) && garbage.cursors <= oldestCursor;
@@ -57,8 +57,8 @@ export class GarbageMap {
   }
 
   /**
-   * Joins the pairs of neighbours that enclose the fewest live bytes, which keeps a range that was emptied distinct. A
-   * span joins both of its neighbours only if that encloses nothing, so spans grow evenly.
+   * Joins the pairs of neighbours that enclose the fewest live bytes, which keeps a range that was emptied
+   * distinct. A span joins both of its neighbours only if that encloses nothing, so spans grow evenly.
    */
   #coarsen(): void {
     const spans = this.#spans;

@@ -21,8 +21,8 @@ export function liveBytes(engine: Sizes, only: readonly Family[] = families): nu
 }
 
 /**
- * A compaction moves all blobs that its tables refer to, and one table can refer to gigabytes of them. Any compaction
- * is therefore assumed to move all blobs of the family.
+ * A compaction moves all blobs that its tables refer to, and one table can refer to gigabytes of them. Any
+ * compaction is therefore assumed to move all blobs of the family.
  */
 function liveBlobBytes(engine: Sizes, family: Family): number {
   const { total, garbage } = engine.maintenance.blobBytes(family);
@@ -30,8 +30,8 @@ function liveBlobBytes(engine: Sizes, family: Family): number {
 }
 
 /**
- * Returns the first run of spans whose garbage pays for rewriting the live rows among them. It prefers a run for which
- * the disk has space, so that a larger run does not hold up an emptied range inside it.
+ * Returns the first run of spans whose garbage pays for rewriting the live rows among them. It prefers a run
+ * for which the disk has space, so that a larger run does not hold up an emptied range inside it.
  */
 export function chooseSpan(
   engine: Sizes,
@@ -59,8 +59,8 @@ export function chooseSpan(
 }
 
 /**
- * Whether blob files are worth a compaction of the whole family. A blob file holds values in write order, so compacting
- * a range can leave its garbage in files that other ranges still refer to.
+ * Whether blob files are worth a compaction of the whole family. A blob file holds values in write order, so
+ * compacting a range can leave its garbage in files that other ranges still refer to.
  */
 export function hasBlobGarbage(engine: Sizes, family: Family, limits: ReclaimLimits): boolean {
   const { total, garbage } = engine.maintenance.blobBytes(family);
@@ -93,10 +93,11 @@ export function firstSlice(engine: Sizes, range: Range, limits: ReclaimLimits): 
   const end = sliceEnd(whole, bytesMax, (to) => sampledBytes(rangeOf(family, { ...whole, end: to })));
   const slice = rangeOf(family, { ...whole, end });
   const bytes = sampledBytes(slice);
-  // Old files are deleted only after the new ones are complete. Half a slice covers the write buffers and the range's ends.
+  // Old files are deleted only after the new ones are complete. Half a slice covers the write buffers and the
+  // range's ends.
   const writtenBytes = Math.min(liveBytes(engine), bytes + blobBytes + limits.sliceBytes / 2);
-  // A disk that is already low must get space back. An emptied range may therefore use all but the reserve, and a store
-  // that is almost empty may use that too (R36).
+  // A disk that is already low must get space back. An emptied range may therefore use all but the reserve,
+  // and a store that is almost empty may use that too (R36).
   const isEmptied = sampledBytes(range) <= limits.garbageBytesMin;
   const keptBytes = isEmptied ? reservedBytes(totalBytes) : lowBytes;
   const marginBytes = Math.max(

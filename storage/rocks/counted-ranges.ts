@@ -15,9 +15,9 @@ interface CountedSpan extends Span {
 }
 
 /**
- * Counts small ranges of one family, and remembers the rows it has read. RocksDB keeps a tombstone for each deleted row
- * until a compaction, which an idle node may never run, and a scan walks over all of them. A remembered span follows
- * every write, so it stays exact and is not scanned again.
+ * Counts small ranges of one family, and remembers the rows it has read. RocksDB keeps a tombstone for each
+ * deleted row until a compaction, which an idle node may never run, and a scan walks over all of them. A
+ * remembered span follows every write, so it stays exact and is not scanned again.
  */
 export class CountedRanges {
   readonly #engine: Pick<Engine, "scan">;

@@ -1,6 +1,6 @@
 /**
- * Loads the native library of `@harperfast/rocksdb-js`, and declares the calls that Kvorum uses. The library's
- * JavaScript layer is not used: it limits keys to 4,096 bytes and needs Node 22 (ADR 33).
+ * Loads the native library of `@harperfast/rocksdb-js`, and declares the calls that Kvorum uses. The
+ * library's JavaScript layer is not used: it limits keys to 4,096 bytes and needs Node 22 (ADR 33).
  * @module
  */
 import { createRequire } from "node:module";

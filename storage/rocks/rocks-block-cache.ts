@@ -6,8 +6,9 @@ import type { RocksDatabase } from "./rocks-database.ts";
 const blockBytesMin = 4 * 2 ** 20;
 
 /**
- * RocksDB's cache of uncompressed table blocks, which is one per process. RocksDB keeps the indexes and filters of open
- * tables outside it, and they grow with the data, so they are counted against its capacity here.
+ * RocksDB's cache of uncompressed table blocks, which is one per process. RocksDB keeps the indexes and
+ * filters of open tables outside it, and they grow with the data, so they are counted against its capacity
+ * here.
  */
 export class RocksBlockCache implements BlockCache {
   readonly #db: RocksDatabase;

@@ -10,10 +10,10 @@ const defaultOptions = `[Version]
 `;
 
 /**
- * Completes a database whose creation was interrupted. RocksDB writes `CURRENT` before its first `OPTIONS` file, and the
- * library rejects a database that has only the former. This adds the missing file and deletes nothing, so it is safe
- * without the database's lock. RocksDB supersedes the file while it opens. A database with rows has lost the file in
- * another way, and stays rejected.
+ * Completes a database whose creation was interrupted. RocksDB writes `CURRENT` before its first `OPTIONS`
+ * file, and the library rejects a database that has only the former. This adds the missing file and deletes
+ * nothing, so it is safe without the database's lock. RocksDB supersedes the file while it opens. A database
+ * with rows has lost the file in another way, and stays rejected.
  * @returns whether the file was added
  */
 export function completeCreation(path: string): boolean {

@@ -10,8 +10,9 @@ interface OpenRange {
 }
 
 /**
- * Holds one native iterator per range. The constructor opens them all, and writes run on the same thread, so together
- * they form one snapshot (R4). An open iterator pins old files and write buffers, so close the cursor promptly.
+ * Holds one native iterator per range. The constructor opens them all, and writes run on the same thread, so
+ * together they form one snapshot (R4). An open iterator pins old files and write buffers, so close the
+ * cursor promptly.
  */
 export class RocksCursor implements RangeCursor {
   readonly #columns: Readonly<Record<Family, RocksColumn>>;

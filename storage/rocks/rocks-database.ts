@@ -7,14 +7,16 @@ import { type Binding, loadBinding, type NativeColumn, type NativeOptions } from
 import { RocksColumn } from "./rocks-column.ts";
 
 /**
- * The name of an empty column family. RocksDB opens a database only if the caller lists all its families, so a build
- * that does not read the `format` file fails with this text before it replays or writes anything (R11, ADR 33).
+ * The name of an empty column family. RocksDB opens a database only if the caller lists all its families, so
+ * a build that does not read the `format` file fails with this text before it replays or writes anything
+ * (R11, ADR 33).
  */
 export const guardFamily = "data format 3 or later (start a newer build)";
 
 /**
- * The families of `Engine`, and `samples`, which has the size of every sampled row, keyed by family and key. A sample
- * is written in the same batch as its row, so opening the store restores the size estimates without reading all rows.
+ * The families of `Engine`, and `samples`, which has the size of every sampled row, keyed by family and key.
+ * A sample is written in the same batch as its row, so opening the store restores the size estimates without
+ * reading all rows.
  */
 export type ColumnName = Family | "samples";
 
@@ -74,8 +76,8 @@ export class RocksDatabase {
   }
 
   /**
-   * Writes atomically, into the page cache: RocksDB appends to its WAL before the call returns. The library has no
-   * batches, so this is a transaction.
+   * Writes atomically, into the page cache: RocksDB appends to its WAL before the call returns. The library
+   * has no batches, so this is a transaction.
    * @param fill - stages the changes under the transaction's ID
    */
   write(fill: (transaction: number) => void): void {
@@ -90,8 +92,8 @@ export class RocksDatabase {
   }
 
   /**
-   * The sequence number of the last write. The library has no call for it, but a new snapshot has that number, and no
-   * other snapshot exists: iterators do not register one.
+   * The sequence number of the last write. The library has no call for it, but a new snapshot has that
+   * number, and no other snapshot exists: iterators do not register one.
    */
   latestSequence(): number {
     const transaction = new this.#binding.Transaction(this.#any, { disableSnapshot: false });
@@ -112,7 +114,8 @@ export class RocksDatabase {
     const error = this.#any.getLastError();
     if (error === null) return;
     if (error.writesDisabled) throw error;
-    // The event of an earlier, worse error may still be queued. Two turns include a whole poll of the event loop.
+    // The event of an earlier, worse error may still be queued. Two turns include a whole poll of the event
+    // loop.
     await nextTurn();
     await nextTurn();
     if (this.#failure !== undefined) throw this.#failure;
@@ -134,7 +137,8 @@ export class RocksDatabase {
   }
 
   /**
-   * Flushes the write buffers and releases the lock. It cancels compactions. Iterators must be closed, and syncs finished.
+   * Flushes the write buffers and releases the lock. It cancels compactions. Iterators must be closed, and
+   * syncs finished.
    * @throws the library's error if the flush fails
    */
   close(): void {

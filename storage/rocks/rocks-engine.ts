@@ -45,8 +45,8 @@ interface Opened {
 }
 
 /**
- * The RocksDB engine. Batches are written on the main thread and synced in the thread pool with group commit: one sync
- * covers all earlier writes.
+ * The RocksDB engine. Batches are written on the main thread and synced in the thread pool with group commit:
+ * one sync covers all earlier writes.
  */
 export class RocksEngine implements Engine {
   /** The `CachedEngine` in front of this one reports `blockCache` together with its own cache. */

@@ -1,7 +1,7 @@
 /**
- * Installs the RocksDB library of this platform where npm has skipped its package, as it does before Node 22.18
- * (ADR 33). It runs as npm's `postinstall` hook, and can be run by hand. With `--copy`, an installed library is copied
- * into the build, so that a tarball works without that hook.
+ * Installs the RocksDB library of this platform where npm has skipped its package, as it does before Node
+ * 22.18 (ADR 33). It runs as npm's `postinstall` hook, and can be run by hand. With `--copy`, an installed
+ * library is copied into the build, so that a tarball works without that hook.
  * @module
  */
 import { execFileSync } from "node:child_process";

@@ -18,10 +18,10 @@ export interface RocksOptions {
 }
 
 /**
- * Opens RocksDB in `dir/rocksdb`, creating it if necessary. The guard against truncated recovery is `dir/sequence`
- * (R7).
- * @throws StorageError `locked` if another engine has it open, `truncated_recovery` if the node must be replaced, and
- *   `open_failed` otherwise
+ * Opens RocksDB in `dir/rocksdb`, creating it if necessary. The guard against truncated recovery is
+ * `dir/sequence` (R7).
+ * @throws StorageError `locked` if another engine has it open, `truncated_recovery` if the node must be
+ *   replaced, and `open_failed` otherwise
  */
 export function openRocks(dir: string, { logger, clock, memoryBytes }: RocksOptions): RocksEngine {
   const path = join(dir, "rocksdb");

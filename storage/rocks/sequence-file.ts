@@ -8,10 +8,10 @@ const fileName = "sequence";
 const recordEveryMs = 1000;
 
 /**
- * Detects a truncated recovery (R7). RocksDB silently drops everything after a damaged WAL record, including votes and
- * acknowledged entries. Within a second of a synced write, its sequence number is saved in a file next to the database.
- * A recovery that ends below that number has lost acknowledged data.
- * No write waits for the file, so it may lag but is never ahead.
+ * Detects a truncated recovery (R7). RocksDB silently drops everything after a damaged WAL record, including
+ * votes and acknowledged entries. Within a second of a synced write, its sequence number is saved in a file
+ * next to the database. A recovery that ends below that number has lost acknowledged data. No write waits for
+ * the file, so it may lag but is never ahead.
  */
 export class SequenceFile {
   readonly #path: string;
@@ -30,7 +30,8 @@ export class SequenceFile {
   }
 
   /**
-   * Compares the recovered sequence number with the recorded one. A missing or torn file only causes a warning.
+   * Compares the recovered sequence number with the recorded one. A missing or torn file only causes a
+   * warning.
    * @throws StorageError `truncated_recovery`
    */
   check(recovered: number): void {

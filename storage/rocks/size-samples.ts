@@ -25,8 +25,8 @@ interface Stratum {
 }
 
 /**
- * An in-memory sample of keys and row sizes, which estimates the size of any range without reading it. The binding does
- * not expose RocksDB's own estimate.
+ * An in-memory sample of keys and row sizes, which estimates the size of any range without reading it. The
+ * binding does not expose RocksDB's own estimate.
  *
  * As in FoundationDB's byte sample, a larger row is more likely to be sampled. A few large rows can outweigh
  * thousands of small ones, while each sample costs a string that every full garbage collection visits.

@@ -13,8 +13,8 @@ import { type Change, inOrder, overlaid, pageOf, scannedRows } from "./merged-ro
 type Changes = Map<string, Change>;
 
 /**
- * A batch with read-your-writes semantics. Code that applies several entries in one turn uses it to see the effects of
- * the earlier ones before anything is written. It is valid until its batch is written.
+ * A batch with read-your-writes semantics. Code that applies several entries in one turn uses it to see the
+ * effects of the earlier ones before anything is written. It is valid until its batch is written.
  */
 export class OverlayBatch implements Batch {
   /** The underlying batch, which is passed to `Engine.write`. */

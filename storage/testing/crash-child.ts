@@ -1,6 +1,6 @@
 /**
- * The child process of the crash tests. It writes `count` synced batches over three families, and prints the number of
- * each batch on stdout once it is durable.
+ * The child process of the crash tests. It writes `count` synced batches over three families, and prints the
+ * number of each batch on stdout once it is durable.
  * @module
  */
 import { writeSync } from "node:fs";

@@ -82,9 +82,9 @@ export class MemoryDisk {
   }
 
   /**
-   * Simulates a crash of the machine or the process. The engine dies at once: its pending callbacks never run, and its
-   * methods throw `closed`. The disk keeps every synced batch and a prefix of the others, each batch atomically. Any
-   * part of the unsynced file writes may survive.
+   * Simulates a crash of the machine or the process. The engine dies at once: its pending callbacks never
+   * run, and its methods throw `closed`. The disk keeps every synced batch and a prefix of the others, each
+   * batch atomically. Any part of the unsynced file writes may survive.
    */
   crash(random: Random, options: CrashOptions = {}): CrashOutcome {
     this.#user?.crashed();
@@ -94,7 +94,8 @@ export class MemoryDisk {
     const keep = options.keep ?? "random";
     const kept = keep === "all" ? count : keep === "none" ? 0 : random.below(count + 1);
     while (this.#unsynced.length > kept) this.#undo(this.#unsynced.pop() ?? []);
-    // After a power loss, the survivors are durable. After a process crash they stay unsynced until the next recovery.
+    // After a power loss, the survivors are durable. After a process crash they stay unsynced until the next
+    // recovery.
     if (keep !== "all") this.#unsynced.length = 0;
     this.folder.crash(random, keep);
     return { kept, lost: count - kept };

@@ -193,8 +193,8 @@ class MemoryEngine implements Engine {
   }
 
   /**
-   * Returns when a write completes, modelling group commit: one sync is in flight at a time, and the writes that arrive
-   * meanwhile share the next one. An unsynced write still waits for the writes before it.
+   * Returns when a write completes, modelling group commit: one sync is in flight at a time, and the writes
+   * that arrive meanwhile share the next one. An unsynced write still waits for the writes before it.
    */
   #completionMs(sync: boolean, delayMs: number): number {
     if (this.#clock === undefined) {

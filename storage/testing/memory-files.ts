@@ -6,8 +6,8 @@ import type { MemoryDisk } from "./memory-disk.ts";
 import { MemoryFile } from "./memory-folder.ts";
 
 /**
- * A journal folder on a simulated disk, subject to the disk's faults. Syncs run concurrently, each with its own delay,
- * so they may complete out of order. After a crash of the disk, no callback runs.
+ * A journal folder on a simulated disk, subject to the disk's faults. Syncs run concurrently, each with its
+ * own delay, so they may complete out of order. After a crash of the disk, no callback runs.
  */
 export class MemoryFiles implements JournalFiles {
   readonly #disk: MemoryDisk;

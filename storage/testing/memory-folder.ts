@@ -1,8 +1,8 @@
 import type { Random } from "#runtime";
 
 /**
- * How much unsynced data survives a crash. `random` is a power loss, and `none` is the worst-case power loss. With
- * `all`, only the process died and the page cache survives.
+ * How much unsynced data survives a crash. `random` is a power loss, and `none` is the worst-case power loss.
+ * With `all`, only the process died and the page cache survives.
  */
 export type Keep = "random" | "none" | "all";
 
@@ -52,7 +52,10 @@ export class MemoryFile {
     }
   }
 
-  /** After a power loss, each unsynced write is independently kept, lost or torn, because a disk may reorder writes. */
+  /**
+   * After a power loss, each unsynced write is independently kept, lost or torn, because a disk may reorder
+   * writes.
+   */
   crash(random: Random, keep: Keep): void {
     if (keep === "all") return;
     for (const { position, bytes } of this.#unsynced.splice(0)) {
@@ -89,7 +92,10 @@ export class MemoryFolder {
     return bytes;
   }
 
-  /** Starts a change of directory entries. The returned function completes it, unless a crash has already decided it. */
+  /**
+   * Starts a change of directory entries. The returned function completes it, unless a crash has already
+   * decided it.
+   */
   change(apply: () => void): () => void {
     this.#changes.add(apply);
     return () => {

@@ -1,5 +1,6 @@
 /**
- * The simulated disk and the in-memory engine, for tests and the simulator. Production code must not import them.
+ * The simulated disk and the in-memory engine, for tests and the simulator. Production code must not import
+ * them.
  * @module
  */
 export { type CrashOptions, MemoryDisk } from "./memory-disk.ts";
