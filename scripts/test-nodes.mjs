@@ -26,7 +26,7 @@ function provide(version) {
 function passes(node) {
   // Processes that the tests start must use this Node too.
   const env = { ...process.env, PATH: `${dirname(node)}:${process.env["PATH"]}` };
-  const args = [vitest, "run", "--project", "integration", ...files];
+  const args = [vitest, "run", ...files];
   return spawnSync(node, args, { cwd: root, env, stdio: "inherit" }).status === 0;
 }
 
