@@ -1,58 +1,67 @@
+import { availableParallelism } from "node:os";
 import { fileURLToPath } from "node:url";
-import type { TestProjectInlineConfiguration, ViteUserConfig } from "vitest/config";
+import type { TestProjectInlineConfiguration, ViteUserConfig, ViteUserConfigFnObject } from "vitest/config";
+import { builtModules } from "./test/support/built-modules.ts";
 import { filesByProject, type Project } from "./test/support/projects.ts";
 
 const pathOf = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
 
-/** Imports of `#module`, and of the package by its name, resolve to the sources and not to `dist/`. */
-const fromSources = {
-  ssr: { resolve: { conditions: ["source"] } },
-  resolve: {
-    alias: [
-      { find: /^kvorum$/, replacement: pathOf("client/mod.ts") },
-      { find: /^kvorum\/testing$/, replacement: pathOf("sim/kit/mod.ts") },
-      { find: /^kvorum\/(?=keyv|unstorage|express)/, replacement: pathOf("adapters/") },
-    ],
-  },
-};
+/** Imports of the package by its name resolve to the sources, like those by relative path. */
+const alias = [
+  { find: /^kvorum$/, replacement: pathOf("client/mod.ts") },
+  { find: /^kvorum\/testing$/, replacement: pathOf("sim/kit/mod.ts") },
+  { find: /^kvorum\/(?=keyv|unstorage|express)/, replacement: pathOf("adapters/") },
+];
 
-/** The files of a project share their workers, so that each module is loaded and compiled once per core. */
-const shared = { ...fromSources, test: { isolate: false } };
+const fromSources: ViteUserConfig = { ssr: { resolve: { conditions: ["source"] } } };
 
-/** `npm test` runs these projects at the lowest priority, beside the integration tests. */
-const background = { ...fromSources, test: { isolate: false, testTimeout: 600_000, hookTimeout: 600_000 } };
+/** `--mode=built`, which `npm test` passes after it has built. */
+const fromBuild: ViteUserConfig = { plugins: [builtModules(pathOf("."))] };
 
-const settings: Readonly<Record<Project, TestProjectInlineConfiguration>> = {
-  unit: shared,
+/** `npm test` runs these projects at the lowest priority, beside the tests that wait. */
+const background = { testTimeout: 600_000, hookTimeout: 600_000 };
+
+const realClusters = { testTimeout: 180_000, hookTimeout: 180_000 };
+
+const settings: Readonly<Record<Project, TestProjectInlineConfiguration["test"]>> = {
+  unit: {},
   fuzz: background,
   cluster: background,
-  system: fromSources,
+  system: {},
+  isolated: { isolate: true },
   scenarios: background,
-  // One file at a time: clusters of real processes would starve each other of CPU.
+  timing: { ...realClusters, maxWorkers: 1, sequence: { groupOrder: 1 } },
+  // One cluster works while the other waits. More would starve each other of CPU and disk.
   integration: {
-    ...fromSources,
-    test: { testTimeout: 180_000, hookTimeout: 180_000, fileParallelism: false },
+    ...realClusters,
+    maxWorkers: Math.min(2, availableParallelism()),
+    sequence: { groupOrder: 2 },
   },
 };
 
-const config: ViteUserConfig = {
+const config: ViteUserConfigFnObject = ({ mode }) => ({
   test: {
     projects: [...filesByProject(pathOf("."))].map(([name, files]) => ({
-      ...settings[name],
+      ...(mode === "built" ? fromBuild : fromSources),
+      resolve: { alias },
       test: {
         name,
         include: [...files],
         pool: "forks",
+        // The files of a project share their workers, so that each module is compiled once per core.
+        isolate: false,
+        // Node loads these itself.
+        server: { deps: { external: [/\/dist\/.*\.js$/] } },
         // By default vitest leaves one core idle, which is half of a two-core machine.
         maxWorkers: "100%",
         // Timeouts only end tests that hang. A slow machine is no reason to fail.
         testTimeout: 60_000,
         hookTimeout: 60_000,
         expect: { poll: { timeout: 30_000 } },
-        ...settings[name].test,
+        ...settings[name],
       },
     })),
   },
-};
+});
 
 export default config;

@@ -26,8 +26,8 @@ it.each<[unknown]>([[[]], [7401], [[7401]], [{ urls: [] }]])("%j is rejected as 
 });
 
 it("instanceof KvorumError holds across copies of the module, and a subclass stays distinct", async () => {
-  vi.resetModules();
-  const other = await import("./base/errors.ts");
+  // The query makes it a second instance of the module.
+  const other = await import("./base/errors.ts?copy");
   class Special extends KvorumError {}
   expect(other.KvorumError).not.toBe(KvorumError);
   const values = [new other.KvorumError("timeout", ""), new Special("timeout", ""), new Error(), null];

@@ -27,7 +27,9 @@ const isFast = process.argv[2] === "fast";
 function vitest(...projects) {
   const report = join(reports, projects.join("-"));
   const selection = projects.map((project) => `--project=${project}`);
-  const command = [bin("vitest"), "run", ...selection, "--silent=passed-only", ...reporterFlags(report)];
+  // The fast run builds nothing, so it tests the sources.
+  const flags = ["--silent=passed-only", ...(isFast ? [] : ["--mode=built"]), ...reporterFlags(report)];
+  const command = [bin("vitest"), "run", ...selection, ...flags];
   return { name: `${projects.join(", ")} tests`, command, report };
 }
 
@@ -41,14 +43,16 @@ const allStages = [
   { name: "type check of the dashboard", command: [bin("tsc"), "-p", "web/tsconfig.json"] },
   { name: "lint", command: [bin("biome"), "check", "--diagnostic-level=error", "."] },
   vitest("unit"),
-  vitest("system"),
-  // The integration tests mostly wait. Results under a virtual clock do not depend on real time, so those tests get what is left.
+  // Results under a virtual clock do not depend on real time, so these two stages use the CPU time that the
+  // later ones leave while they wait.
   { ...vitest("cluster", "fuzz", "scenarios"), isBackground: true },
   {
-    name: "simulation (beside the integration tests)",
+    name: "simulation",
     command: [process.execPath, "dist/sim/main.js", "--seeds", "10", "--fresh", "2"],
     isBackground: true,
   },
+  vitest("system", "isolated"),
+  vitest("timing"),
   vitest("integration"),
 ];
 

@@ -1,4 +1,4 @@
-// test project: system
+// test project: isolated
 // The counters patch built-in prototypes.
 import { readFileSync } from "node:fs";
 import { expect, it } from "vitest";
@@ -6,7 +6,7 @@ import { type Budgets, budgetsFor, excesses, measureBudgeted } from "./budgets.t
 
 const budgets = JSON.parse(readFileSync(new URL("budgets.json", import.meta.url), "utf8")) as Budgets;
 
-it("a request costs no more than its budget", () => {
+it("a request costs no more than its budget", { timeout: 600_000 }, () => {
   const measured = measureBudgeted();
   const above = excesses(budgets, measured);
   const advice =

@@ -1,3 +1,4 @@
+// test project: timing
 import { setTimeout as delay } from "node:timers/promises";
 import { beforeAll, expect, it } from "vitest";
 import { busiestLeader, leadersPerNode, nodesOf, type ShardView } from "../support/client/admin.ts";
@@ -26,6 +27,8 @@ beforeAll(async () => {
 const shortOutageMs = 350;
 /** Longer than every election timeout. */
 const longOutageMs = 3000;
+/** Of each client between its calls. These tests wait for seconds, and a saturated machine adds nothing to them. */
+const pauseMs = 60;
 
 function changed(before: readonly ShardView[], after: readonly ShardView[]): readonly number[] {
   return before
@@ -41,8 +44,8 @@ it("nats-server restarts under load: writes resume, leaders stay (R21), and fail
     cluster.clients[0]!,
     (await cluster.shards()).map(({ id }) => id),
   );
-  const load = new Workload({ servers: () => cluster.clients, prefix: "nats" });
-  const probes = new Probes({ keys, servers: () => cluster.clients, recorder: load.recorder });
+  const load = new Workload({ servers: () => cluster.clients, prefix: "nats", pauseMs });
+  const probes = new Probes({ keys, servers: () => cluster.clients, recorder: load.recorder, pauseMs });
   load.start();
   probes.start();
   scope.defer(() => Promise.all([load.stop(), probes.stop()]).then(() => {}));
@@ -50,7 +53,7 @@ it("nats-server restarts under load: writes resume, leaders stay (R21), and fail
   let short = 0;
   // A loaded machine may restart nats-server too slowly for a short outage. Leaders may then change, so the round is repeated.
   for (let round = 1; round <= 20 && short < 3; round++) {
-    await probes.untilEach("each shard takes writes", performance.now(), 20);
+    await probes.untilEach("each shard takes writes", performance.now(), 5);
     const before = await until("every shard has a leader", async () => {
       const shards = await cluster.shards();
       return shards.every(({ leader }) => leader !== null) && shards;
@@ -106,7 +109,12 @@ it("a stateless router serves the same API, and a node that gets SIGTERM transfe
   const leaving = cluster.member("n2");
   const servers = [cluster.member("n1").client, cluster.member("n3").client, router.client];
   // A generous timeout, so that a slow machine causes no failed request.
-  const load = new Workload({ servers: () => servers, prefix: "leaving", limits: { serverMs: 30_000 } });
+  const load = new Workload({
+    servers: () => servers,
+    prefix: "leaving",
+    pauseMs: 30,
+    limits: { serverMs: 30_000 },
+  });
   load.start();
   scope.defer(() => load.stop());
   await until("the load runs", () => load.succeeded() > 300);
@@ -141,13 +149,13 @@ it("SIGSTOP of one node for 10 s: the others keep serving, and it rejoins afterw
     others[0]!,
     shards.map(({ id }) => id),
   );
-  const load = new Workload({ servers: () => others, prefix: "stopped" });
-  const probes = new Probes({ keys, servers: () => others, recorder: load.recorder });
+  const load = new Workload({ servers: () => others, prefix: "stopped", pauseMs });
+  const probes = new Probes({ keys, servers: () => others, recorder: load.recorder, pauseMs });
   load.start();
   probes.start();
   scope.defer(() => Promise.all([load.stop(), probes.stop()]).then(() => {}));
   const calmMs = performance.now();
-  await probes.untilEach("each shard takes writes", 0, 20);
+  await probes.untilEach("each shard takes writes", 0, 10);
 
   const haltedMs = performance.now();
   victim.process.signal("SIGSTOP");

@@ -37,7 +37,7 @@ it.each([
   ["a/x.fuzz.test.ts", harness, "fuzz"],
   ["a/x.fuzz.test.ts", socket, "system"],
   ["a/x.test.ts", 'import { listen } from "./testing/fixture.ts";', "system"],
-  ["a/x.test.ts", ["vi", "stubEnv()"].join("."), "system"],
+  ["a/x.test.ts", ["vi", "stubEnv()"].join("."), "isolated"],
   ["a/x.test.ts", "// test project: cluster", "cluster"],
   ["test/integration/x.test.ts", socket, "integration"],
 ])("%s with %j belongs to %s", (file, source, project) => {

@@ -10,12 +10,23 @@ import { join, posix } from "node:path";
  * - `unit`: pure and quick. `npm run test:fast` runs these.
  * - `fuzz`: searches over seeds.
  * - `cluster`: several nodes in one process, under a virtual clock.
- * - `system`: uses sockets, child processes or temporary files, or changes global state.
+ * - `system`: uses sockets, child processes or temporary files.
+ * - `isolated`: changes global state, so each file has a process of its own.
  * - `scenarios`: the simulator's regression scenarios and mutants.
  * - `integration`: the built command, as real processes.
+ * - `timing`: integration tests with a limit in real time, which run while no other cluster does.
  */
 export type Project = (typeof projects)[number];
-export const projects = ["unit", "fuzz", "cluster", "system", "scenarios", "integration"] as const;
+export const projects = [
+  "unit",
+  "fuzz",
+  "cluster",
+  "system",
+  "isolated",
+  "scenarios",
+  "integration",
+  "timing",
+] as const;
 
 /** Returns the content of a file, given its path relative to the repository. */
 export type ReadFile = (path: string) => string;
@@ -38,8 +49,8 @@ export function projectOf(file: string, read: ReadFile): Project {
   if (file.startsWith("test/scenarios/")) return "scenarios";
   const sources = withSupport(file, read).map(read);
   const imports = sources.flatMap(valueImportsOf);
+  if (sources.some((source) => globalChange.test(source))) return "isolated";
   if (imports.some((name) => systemModule.test(name))) return "system";
-  if (sources.some((source) => globalChange.test(source))) return "system";
   if (/[/.-](fuzz|chaos|crash)\.test\.ts$/.test(file)) return "fuzz";
   // The Raft core's test cluster is a few pure state machines.
   if (file.startsWith("raft/core/")) return "unit";
