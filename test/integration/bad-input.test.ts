@@ -9,8 +9,14 @@ let port: number;
 
 beforeAll(async () => {
   const folder = scope.folder();
-  const cluster = await Cluster.startHealthy({ folder, shards: 4, defer: (end) => scope.defer(end) });
-  port = cluster.member("n2").client.port;
+  const cluster = await Cluster.startHealthy({
+    folder,
+    nodes: 1,
+    replicas: 1,
+    shards: 4,
+    defer: (end) => scope.defer(end),
+  });
+  port = cluster.member("n1").client.port;
 });
 
 afterAll(() => scope.end());

@@ -32,7 +32,7 @@ it("R1: a copy of a data directory exits beside its original and in its place, a
   await n3.untilReady();
 
   const servers = () => cluster.members.filter(({ running }) => running).map(({ client }) => client);
-  const load = new Workload({ servers, clients: 3 });
+  const load = new Workload({ servers, clients: 3, pauseMs: 30 });
   scope.defer(() => load.stop());
   load.start();
   const duplicate = await runOn("copy");

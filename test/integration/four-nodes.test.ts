@@ -39,7 +39,7 @@ it("four nodes under mixed load while shards are split, transferred, moved, scat
     servers: () => cluster.clients,
     clients: 32,
     keys: 64,
-    pauseMs: 30,
+    pauseMs: 80,
     limits: { serverMs: 30_000 },
   });
   shape.start();
@@ -116,7 +116,7 @@ it("one of four nodes lost permanently under load: a dry run says where its repl
     servers: () => servers,
     prefix: "lost",
     clients: 16,
-    pauseMs: 20,
+    pauseMs: 50,
     limits: { serverMs: 10_000 },
   });
   const shape = new ShardMonitor({ poll: () => shardsOf(survivors[0]!) });

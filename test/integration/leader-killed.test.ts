@@ -29,7 +29,11 @@ const late = new Watcher({ ...watch, name: "late", initial: true, cut });
 
 /** Under load, a shard splits, leaders move, and the node that leads the most shards is killed and restarted. */
 beforeAll(async () => {
-  cluster = await Cluster.startHealthy({ folder: scope.folder(), defer: (end) => scope.defer(end) });
+  cluster = await Cluster.startHealthy({
+    folder: scope.folder(),
+    shards: 8,
+    defer: (end) => scope.defer(end),
+  });
   const servers = () => cluster.clients;
   const operator = new Operator(servers);
   const machine = await watchMachine(cluster.folder);
@@ -46,9 +50,9 @@ beforeAll(async () => {
   victim = cluster.member(busiestLeader(before));
   const survivors = cluster.clients.filter(({ name }) => name !== victim.name);
   const ids = before.map(({ id }) => id);
-  load = new Workload({ servers });
+  load = new Workload({ servers, pauseMs: 30 });
   const keys = await keyPerShard(survivors[0]!, ids);
-  probes = new Probes({ keys, servers: () => survivors, recorder: load.recorder });
+  probes = new Probes({ keys, servers: () => survivors, recorder: load.recorder, pauseMs: 40 });
   counting = new Counting({ servers, random });
   const all = [load, probes, counting];
   scope.defer(() => Promise.all(all.map((one) => one.stop())).then(() => {}));

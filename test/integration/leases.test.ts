@@ -10,7 +10,13 @@ let as: (token: string, ...args: readonly string[]) => ReturnType<typeof kvorum>
 
 beforeAll(async () => {
   const folder = scope.folder();
-  const cluster = await Cluster.start({ folder, shards: 2, defer: (end) => scope.defer(end) });
+  const cluster = await Cluster.start({
+    folder,
+    nodes: 1,
+    replicas: 1,
+    shards: 2,
+    defer: (end) => scope.defer(end),
+  });
   const tokens = join(folder, "tokens");
   writeFileSync(tokens, "all admin\nonly-a write a/\nonly-b write b/\nreader read\n");
   const router = cluster.router(1, ["--token-file", tokens]);

@@ -26,6 +26,8 @@ export interface ClusterOptions {
   readonly folder: string;
   readonly nodes?: number;
   readonly shards?: number;
+  /** Of each shard; three by default. */
+  readonly replicas?: number;
   /** The built command of another version. Defaults to this build. */
   readonly main?: string;
   readonly environmentOf?: (name: string) => NodeEnvironment;
@@ -139,11 +141,10 @@ export class Cluster {
     this.#firstPort = firstPort;
     this.#environmentOf = options.environmentOf ?? (() => ({}));
     const count = options.nodes ?? 3;
+    const replicas = options.replicas === undefined ? [] : ["--replicas", `${options.replicas}`];
+    const bootstrap = ["--bootstrap", "--shards", `${this.#shards}`, ...replicas];
     this.members = Array.from({ length: count }, (_, i) =>
-      this.node(
-        `n${i + 1}`,
-        options.commonFlags ?? (i === 0 ? ["--bootstrap", "--shards", `${this.#shards}`] : []),
-      ),
+      this.node(`n${i + 1}`, options.commonFlags ?? (i === 0 ? bootstrap : [])),
     );
   }
 
