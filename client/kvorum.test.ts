@@ -27,7 +27,8 @@ it.each<[unknown]>([[[]], [7401], [[7401]], [{ urls: [] }]])("%j is rejected as 
 
 it("instanceof KvorumError holds across copies of the module, and a subclass stays distinct", async () => {
   // The query makes it a second instance of the module.
-  const other = await import("./base/errors.ts?copy");
+  const copy = "./base/errors.ts?copy";
+  const other: typeof import("./base/errors.ts") = await import(copy);
   class Special extends KvorumError {}
   expect(other.KvorumError).not.toBe(KvorumError);
   const values = [new other.KvorumError("timeout", ""), new Special("timeout", ""), new Error(), null];
