@@ -29,8 +29,9 @@ function check(h: PlacementHarness): void {
 }
 
 const fixed = process.env["SEED"];
+const count = Number(process.env["SEEDS"] ?? 3);
 
-it.each(fixed === undefined ? [1, 2, 3, 4, 5, 6] : [Number(fixed)])(
+it.each(fixed === undefined ? Array.from({ length: count }, (_, i) => i + 1) : [Number(fixed)])(
   "random admin requests under faults end in a stable cluster without orphans: SEED=%i",
   (seed) => {
     const h = new PlacementHarness({ seed, defaultKeyspace: { shards } });

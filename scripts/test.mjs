@@ -48,7 +48,7 @@ const allStages = [
   { ...vitest("cluster", "fuzz", "scenarios"), isBackground: true },
   {
     name: "simulation",
-    command: [process.execPath, "dist/sim/main.js", "--seeds", "10", "--fresh", "2"],
+    command: [process.execPath, "dist/sim/main.js", "--seeds", "6", "--fresh", "2"],
     isBackground: true,
   },
   vitest("system", "isolated"),

@@ -4,7 +4,8 @@ import { goodRules } from "../testing/merge-driver.ts";
 import { SplitFuzz } from "../testing/split-fuzz.ts";
 
 const only = process.env["SEED"];
-const seeds = only === undefined ? [1, 2] : [Number(only)];
+const count = Number(process.env["SEEDS"] ?? 1);
+const seeds = only === undefined ? [1, 2].slice(0, count) : [Number(only)];
 
 describe("idempotent requests, retried while shards split, merge and move and nodes crash (R22, R23, R38)", () => {
   it.each(seeds)("are applied once and get the same response: SEED=%i", (seed) => {

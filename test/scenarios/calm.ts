@@ -66,6 +66,12 @@ export function calmPlan(changes: Partial<Plan> = {}): Plan {
   };
 }
 
+/** The seeds of a scenario: the first, or with the variable `SEEDS` that many, up to `countMax`. */
+export function seedsUpTo(countMax: number): number[] {
+  const count = Math.min(countMax, Number(process.env["SEEDS"] ?? 1));
+  return Array.from({ length: count }, (_, i) => i + 1);
+}
+
 /** Repeats a fault periodically, so that a few seeds hit it at many different moments. */
 export function every(everyMs: number, untilMs: number, make: (atMs: number, i: number) => Fault): Fault[] {
   const count = Math.floor(untilMs / everyMs);

@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 import { planRun, productAssembly, runSeed } from "#sim";
 
 /** A seed with many kinds of fault, which gives nondeterminism the most chances to show. */
@@ -10,21 +10,21 @@ function busySeed(): number {
 }
 
 describe("a run is a function of its seed", () => {
+  const seed = busySeed();
+  const run = (seed: number, hashing: boolean) => runSeed(seed, { assembly: productAssembly, hashing });
+  let first: ReturnType<typeof run>;
+
+  beforeAll(() => {
+    first = run(seed, true);
+  });
+
   it("has the same trace hash each time, and another with another seed", () => {
-    const traceOf = (seed: number): string | undefined =>
-      runSeed(seed, { assembly: productAssembly, hashing: true }).trace;
-    const seed = busySeed();
-    const first = traceOf(seed);
-    expect(first).toMatch(/^[0-9a-f]{16}$/);
-    expect(traceOf(seed)).toBe(first);
-    expect(traceOf(seed + 1)).not.toBe(first);
+    expect(first.trace).toMatch(/^[0-9a-f]{16}$/);
+    expect(run(seed, true).trace).toBe(first.trace);
+    expect(run(seed + 1, true).trace).not.toBe(first.trace);
   });
 
   it("is not changed by computing the hash", () => {
-    const seed = busySeed();
-    const plain = runSeed(seed, { assembly: productAssembly });
-    const hashed = runSeed(seed, { assembly: productAssembly, hashing: true });
-    expect(hashed.events).toBe(plain.events);
-    expect(hashed.operations).toBe(plain.operations);
+    expect(run(seed, false)).toMatchObject({ events: first.events, operations: first.operations });
   });
 });

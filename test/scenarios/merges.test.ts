@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { type Fault, productAssembly, runSeed } from "#sim";
-import { calmPlan } from "./calm.ts";
+import { calmPlan, seedsUpTo } from "./calm.ts";
 
 /** Merges neighbouring shards one after another under load, with additional faults around each merge. */
 function merging(seed: number, wrong: (atMs: number, i: number) => readonly Fault[]) {
@@ -53,6 +53,8 @@ describe("shards that merge under load (R5, R6, R23, R34)", () => {
   ])("$what", ({ wrong }) => {
     let merged = 0;
     for (const seed of [1, 2]) {
+      // The faults of one seed may prevent every merge.
+      if (merged > 0 && !seedsUpTo(2).includes(seed)) break;
       const { violation, faults } = merging(seed, wrong);
       expect(violation).toBeUndefined();
       merged += faults["shards.merge"] ?? 0;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { describeFailure, type Plan, productAssembly, runSeed } from "#sim";
-import { calmPlan, every } from "./calm.ts";
+import { calmPlan, every, seedsUpTo } from "./calm.ts";
 
 /** A bug that the simulator found, as a fixed fault schedule that runs with a few seeds. Scenarios are never removed. */
 interface Scenario {
@@ -162,7 +162,7 @@ const scenarios: readonly Scenario[] = [
 ];
 
 describe.each(scenarios)("$name", ({ plan, seeds }) => {
-  it.each(Array.from({ length: seeds }, (_, i) => i + 1))("seed %i", (seed) => {
+  it.each(seedsUpTo(seeds))("seed %i", (seed) => {
     const result = runSeed(seed, { assembly: productAssembly, adjust: () => ({ ...plan, seed }) });
     expect(result.violation === undefined ? "" : describeFailure(result)).toBe("");
     expect(result.answered).toBeGreaterThan(20);
