@@ -5,6 +5,7 @@ import { HttpServer } from "#router/http";
 import type { TxnOutcome } from "#router/routing";
 import { seededRandom, silentLogger } from "#runtime";
 import { TestCluster } from "../testing/cluster.ts";
+import { settle } from "../testing/settle.ts";
 
 interface Reply {
   readonly status: number;
@@ -77,18 +78,8 @@ class Fixture extends TestCluster {
     return this;
   }
 
-  /** Advances virtual time until `work` has finished. */
-  async settle<T>(work: Promise<T>): Promise<T> {
-    let isSettled = false;
-    const end = (): void => {
-      isSettled = true;
-    };
-    work.then(end, end);
-    while (!isSettled) {
-      await new Promise(setImmediate);
-      this.clock.advance(1);
-    }
-    return await work;
+  settle<T>(work: Promise<T>): Promise<T> {
+    return settle(this.clock, work);
   }
 
   async send(method: string, path: string, body?: string, node = 0): Promise<Reply> {

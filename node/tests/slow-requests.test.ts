@@ -8,6 +8,7 @@ import { HttpServer, nodeNames, SlowLog } from "#router/http";
 import { seededRandom, silentLogger } from "#runtime";
 import type { AssembleOptions } from "../mod.ts";
 import { TestCluster } from "../testing/cluster.ts";
+import { settle } from "../testing/settle.ts";
 
 const traceOf = (digit: number): string => `00-${`${digit}`.repeat(32)}-00f067aa0ba902b7-01`;
 
@@ -68,18 +69,8 @@ class Fixture extends TestCluster {
     return this;
   }
 
-  /** Advances virtual time until `work` has finished. */
-  async settle<T>(work: Promise<T>): Promise<T> {
-    let isSettled = false;
-    const end = (): void => {
-      isSettled = true;
-    };
-    work.then(end, end);
-    while (!isSettled) {
-      await new Promise(setImmediate);
-      this.clock.advance(1);
-    }
-    return await work;
+  settle<T>(work: Promise<T>): Promise<T> {
+    return settle(this.clock, work);
   }
 
   async send(port: "http" | "consul", path: string, init: RequestInit = {}): Promise<Response> {
