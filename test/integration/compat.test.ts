@@ -18,9 +18,18 @@ let consulUrl: string;
 
 beforeAll(async () => {
   folder = scope.folder();
-  const ports = await devPorts();
+  const ports = await devPorts(1);
   const port = await freePorts(1);
-  const flags = ["--shards", "4", "--compat", "seeds-strict", "--consul-http", `127.0.0.1:${port}`];
+  const flags = [
+    "--nodes",
+    "1",
+    "--shards",
+    "4",
+    "--compat",
+    "seeds-strict",
+    "--consul-http",
+    `127.0.0.1:${port}`,
+  ];
   const dev = new Dev({ folder, ports, flags });
   scope.defer(async () => {
     dev.close();

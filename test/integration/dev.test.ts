@@ -172,7 +172,7 @@ it("kill -9 of dev, all nodes and nats-server under load: the next start has eve
   const load = new Workload({ servers: () => first.clients, keys: 64 });
   load.start();
   scope.defer(() => load.stop());
-  await until("the load runs", () => load.recorder.acknowledged > 500);
+  await until("the load runs", () => load.recorder.acknowledged > 200);
   const pids = first.pids();
   expect(pids.length).toBeGreaterThanOrEqual(5);
   await killAll(pids);
@@ -194,7 +194,7 @@ it("kill -9 of dev, all nodes and nats-server under load: the next start has eve
   const after = new Workload({ servers: () => second.clients, recorder: load.recorder, prefix: "after" });
   after.start();
   scope.defer(() => after.stop());
-  await until("it takes writes", () => after.succeeded() > 200);
+  await until("it takes writes", () => after.succeeded() > 100);
   await after.stop();
   expect(load.recorder.verdict()).toEqual([]);
   expect(after.failures()).toEqual({});

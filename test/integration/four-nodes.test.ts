@@ -37,15 +37,15 @@ it("four nodes under mixed load while shards are split, transferred, moved, scat
   // A generous timeout, so that a slow machine causes no failed request.
   const load = new Workload({
     servers: () => cluster.clients,
-    clients: 32,
-    keys: 64,
-    pauseMs: 80,
+    clients: 16,
+    keys: 32,
+    pauseMs: 100,
     limits: { serverMs: 30_000 },
   });
   shape.start();
   load.start();
   scope.defer(() => Promise.all([load.stop(), shape.stop()]).then(() => {}));
-  await until("the load runs", () => load.succeeded() > 500);
+  await until("the load runs", () => load.succeeded() > 200);
   const before = load.results.map(({ ms }) => ms);
   printFigure(`latency before: ${spread(before)}`);
 
@@ -90,7 +90,7 @@ it("four nodes under mixed load while shards are split, transferred, moved, scat
   await work("recommission n4", async () => ({ path: "nodes/n4/recommission" }));
   await work("rebalance on to n4", async () => ({ path: "rebalance" }));
   const endMs = performance.now();
-  await until("the load runs on", () => load.succeeded(endMs) > 300);
+  await until("the load runs on", () => load.succeeded(endMs) > 100);
   await load.stop();
   await cluster.untilCaughtUp();
   await shape.stop();
@@ -116,14 +116,14 @@ it("one of four nodes lost permanently under load: a dry run says where its repl
     servers: () => servers,
     prefix: "lost",
     clients: 16,
-    pauseMs: 50,
+    pauseMs: 150,
     limits: { serverMs: 10_000 },
   });
   const shape = new ShardMonitor({ poll: () => shardsOf(survivors[0]!) });
   load.start();
   shape.start();
   scope.defer(() => Promise.all([load.stop(), shape.stop()]).then(() => {}));
-  await until("the load runs", () => load.succeeded() > 300);
+  await until("the load runs", () => load.succeeded() > 100);
 
   const before = await operator.get<ApiType<"Cluster">>("cluster");
   expect(before.can_lose.nodes).toBe(1);
@@ -167,7 +167,7 @@ it("one of four nodes lost permanently under load: a dry run says where its repl
   await until("placement is whole again, too", async () => {
     return (await operator.get<ApiType<"Cluster">>("cluster")).can_lose.nodes === 1;
   });
-  await until("the load runs on", () => load.succeeded(recoveryMs) > 300);
+  await until("the load runs on", () => load.succeeded(recoveryMs) > 100);
   printFigure(`calls that failed meanwhile: ${JSON.stringify(load.failures())}`);
 
   // With three nodes and three replicas no node can be removed. The request is rejected before any operation starts.

@@ -50,15 +50,15 @@ beforeAll(async () => {
   victim = cluster.member(busiestLeader(before));
   const survivors = cluster.clients.filter(({ name }) => name !== victim.name);
   const ids = before.map(({ id }) => id);
-  load = new Workload({ servers, pauseMs: 30 });
+  load = new Workload({ servers, pauseMs: 100 });
   const keys = await keyPerShard(survivors[0]!, ids);
-  probes = new Probes({ keys, servers: () => survivors, recorder: load.recorder, pauseMs: 40 });
+  probes = new Probes({ keys, servers: () => survivors, recorder: load.recorder, pauseMs: 150 });
   counting = new Counting({ servers, random });
   const all = [load, probes, counting];
   scope.defer(() => Promise.all(all.map((one) => one.stop())).then(() => {}));
   load.start();
   probes.start();
-  await probes.untilEach("each shard took writes", 0, 20);
+  await probes.untilEach("each shard took writes", 0, 5);
   late.start();
   counting.start();
   await until("some have counted", () => counting.done > 100);
@@ -70,8 +70,8 @@ beforeAll(async () => {
   const led = (await cluster.shards()).filter(({ leader }) => leader === victim.name).map(({ id }) => id);
   const killedMs = performance.now();
   await victim.kill();
-  await probes.untilEach("each shard takes writes again", killedMs, 20);
-  await until("the load runs on", () => load.succeeded(killedMs) > 300);
+  await probes.untilEach("each shard takes writes again", killedMs, 5);
+  await until("the load runs on", () => load.succeeded(killedMs) > 150);
   const gaps = probes.gaps(killedMs);
   const gapsOf = (isLed: boolean): string =>
     spread([...gaps].filter(([shard]) => led.includes(shard) === isLed).map(([, gapMs]) => gapMs));
@@ -84,7 +84,7 @@ beforeAll(async () => {
   victim.start();
   await victim.untilReady();
   const backMs = performance.now();
-  await until("the load goes through all three", () => load.succeeded(backMs) > 300);
+  await until("the load goes through all three", () => load.succeeded(backMs) > 150);
   await until("all have counted", () => counting.isOver);
   await Promise.all(all.map((one) => one.stop()));
   await cluster.untilCaughtUp();

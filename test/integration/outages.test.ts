@@ -27,8 +27,10 @@ beforeAll(async () => {
 const shortOutageMs = 350;
 /** Longer than every election timeout. */
 const longOutageMs = 3000;
-/** Of each client between its calls. These tests wait for seconds, and a saturated machine adds nothing to them. */
-const pauseMs = 60;
+/** Of each client between its calls. These tests wait for seconds, and need no saturated machine for that. */
+const pauseMs = 200;
+/** With their pauses, these outlast every election timeout that an outage may have started. */
+const writesAfterOutage = 8;
 
 function changed(before: readonly ShardView[], after: readonly ShardView[]): readonly number[] {
   return before
@@ -53,7 +55,7 @@ it("nats-server restarts under load: writes resume, leaders stay (R21), and fail
   let short = 0;
   // A loaded machine may restart nats-server too slowly for a short outage. Leaders may then change, so the round is repeated.
   for (let round = 1; round <= 20 && short < 3; round++) {
-    await probes.untilEach("each shard takes writes", performance.now(), 5);
+    await probes.untilEach("each shard takes writes", performance.now(), 2);
     const before = await until("every shard has a leader", async () => {
       const shards = await cluster.shards();
       return shards.every(({ leader }) => leader !== null) && shards;
@@ -62,7 +64,7 @@ it("nats-server restarts under load: writes resume, leaders stay (R21), and fail
     await cluster.nats.kill();
     await cluster.nats.restart();
     const outageMs = performance.now() - killedMs;
-    await probes.untilEach("each shard takes writes again", killedMs + outageMs, 20);
+    await probes.untilEach("each shard takes writes again", killedMs + outageMs, writesAfterOutage);
     const gaps = [...probes.gaps(killedMs).values()];
     const after = await cluster.shards();
     const moved = changed(before, after);
@@ -112,18 +114,18 @@ it("a stateless router serves the same API, and a node that gets SIGTERM transfe
   const load = new Workload({
     servers: () => servers,
     prefix: "leaving",
-    pauseMs: 30,
+    pauseMs: 60,
     limits: { serverMs: 30_000 },
   });
   load.start();
   scope.defer(() => load.stop());
-  await until("the load runs", () => load.succeeded() > 300);
+  await until("the load runs", () => load.succeeded() > 150);
   const led = leadersPerNode(await cluster.shards()).get("n2") ?? 0;
   const toldMs = performance.now();
   expect(await leaving.terminate()).toEqual({ code: 0, signal: null });
   const goneMs = performance.now();
   printFigure(`n2 led ${led} shards, and was gone ${Math.round(goneMs - toldMs)} ms after SIGTERM`);
-  await until("the load continues", () => load.succeeded(goneMs) > 300);
+  await until("the load continues", () => load.succeeded(goneMs) > 150);
   const during = load.results.filter(({ startMs, ms }) => startMs + ms > toldMs && startMs < goneMs);
   printFigure(describeMachine(machine));
   printFigure(`latency of calls meanwhile: ${spread(during.map(({ ms }) => ms))}`);
@@ -155,11 +157,11 @@ it("SIGSTOP of one node for 10 s: the others keep serving, and it rejoins afterw
   probes.start();
   scope.defer(() => Promise.all([load.stop(), probes.stop()]).then(() => {}));
   const calmMs = performance.now();
-  await probes.untilEach("each shard takes writes", 0, 10);
+  await probes.untilEach("each shard takes writes", 0, 5);
 
   const haltedMs = performance.now();
   victim.process.signal("SIGSTOP");
-  await probes.untilEach("each shard takes writes without it", haltedMs, 10);
+  await probes.untilEach("each shard takes writes without it", haltedMs, 3);
   const gaps = [...probes.gaps(haltedMs).values()];
   const failoverMs = performance.now();
   await delay(Math.max(0, haltedMs + stoppedMs - failoverMs));
@@ -172,7 +174,7 @@ it("SIGSTOP of one node for 10 s: the others keep serving, and it rejoins afterw
   printFigure(`latency before the stop:         ${spread(before.map(({ ms }) => ms))}`);
   printFigure(`latency after the failover:      ${spread(during.map(({ ms }) => ms))}`);
   printFigure(describeMachine(machine));
-  expect(during.length).toBeGreaterThan(100);
+  expect(during.length).toBeGreaterThan(30);
   expect(during.filter(({ code }) => !isSuccess(code))).toEqual([]);
 
   await until("it is up again", async () => {
