@@ -18,13 +18,13 @@ let httpPort = 0;
 beforeAll(async () => {
   if (port !== 0) return;
   const folder = scope.folder();
-  const ports = await devPorts(1);
+  const ports = await devPorts(2);
   port = await freePorts(1);
   httpPort = ports.http;
   const dev = new Dev({
     folder,
     ports,
-    flags: ["--nodes", "1", "--shards", "4", "--redis", `127.0.0.1:${port}`],
+    flags: ["--nodes", "2", "--shards", "4", "--redis", `127.0.0.1:${port}`],
   });
   scope.defer(async () => {
     dev.close();
