@@ -20,6 +20,13 @@ export function listParts(options: Options): readonly Part[] {
     seedsPart("sim-transactions", "Simulate fresh seeds of transactions", ["sim", "--transactions"], options),
     seedsPart("sim-founding", "Simulate fresh seeds of a cluster's founding", ["sim", "--founding"], options),
     seedsPart("sim-packets", "Simulate fresh seeds of damaged packets", ["packets"], options),
+    commandPart({
+      name: "seeds",
+      summary: "Run the fuzzers and scenarios with the seeds that npm test leaves out",
+      needs: [],
+      limitMs: minutesMs(20),
+      argv: ["npm", "run", "test:seeds"],
+    }),
     ...timedParts(options),
     ...releases.map(upgradePart),
     installPart("tarball", "a tarball", []),
