@@ -1,5 +1,6 @@
-// `npm test` sets the machine up and runs every stage. `npm run test:fast` runs only the type check and the unit tests.
-// A failure does not stop later stages, so one run reports everything. The last line is `N passed, N failed`.
+// `npm test` sets the machine up and runs every stage. `npm run test:fast` runs only the type check and the
+// unit tests. A failure does not stop later stages, so one run reports everything. The last line is
+// `N passed, N failed`.
 import { spawn, spawnSync } from "node:child_process";
 import { mkdirSync, rmSync } from "node:fs";
 import { constants, setPriority } from "node:os";
@@ -17,7 +18,8 @@ const isFast = process.argv[2] === "fast";
  * @property {string} name
  * @property {string[]} command
  * @property {string} [report] - where vitest writes its counts; a stage without a report counts as one test
- * @property {boolean} [isBackground] - runs at low priority beside the stages after it, and prints its output at the end
+ * @property {boolean} [isBackground] - runs at low priority beside the stages after it, and prints its output
+ *   at the end
  */
 
 /**
@@ -69,7 +71,8 @@ for (const signal of /** @type {const} */ (["SIGINT", "SIGTERM", "SIGHUP"])) {
 
 /**
  * @param {Stage} stage
- * @returns {Promise<{ badExits: string[], output: string }>} how it exited if it failed, and the output of a background stage
+ * @returns {Promise<{ badExits: string[], output: string }>} how it exited if it failed, and the output of a
+ *   background stage
  */
 function run({ command: [program = "", ...args], isBackground = false }) {
   return new Promise((resolve) => {

@@ -2,8 +2,9 @@ import { writeFileSync } from "node:fs";
 import { relative } from "node:path";
 
 /**
- * A vitest reporter that records the errors which fail a run without failing a test, because vitest's JSON report
- * leaves them out. It writes a JSON array of one-line descriptions to the file that `--outputFile.outside` names.
+ * A vitest reporter that records the errors which fail a run without failing a test, because vitest's JSON
+ * report leaves them out. It writes a JSON array of one-line descriptions to the file that
+ * `--outputFile.outside` names.
  */
 // biome-ignore lint/style/noDefaultExport: vitest loads a reporter by its default export
 export default class OutsideErrorsReporter {

@@ -7,8 +7,8 @@ import { fileURLToPath } from "node:url";
 export const nothingRan = Object.freeze({ passed: 0, failed: 1 });
 
 /**
- * @param {{ numPassedTests: number, numFailedTests: number,
- *   testResults: ReadonlyArray<{ status: string, assertionResults: ReadonlyArray<{ status: string }> }> }} report
+ * @param {{ numPassedTests: number, numFailedTests: number, testResults: ReadonlyArray<{ status: string,
+ *   assertionResults: ReadonlyArray<{ status: string }> }> }} report
  * @param {boolean} ok - vitest exited with 0
  * @returns {Counts} a file that could not even be loaded counts as one failed test
  */
@@ -43,7 +43,7 @@ export function reporterFlags(report) {
   ];
 }
 
-/** @typedef {Counts & { causes: string[] }} Outcome - `causes` explains the failures that are not failed tests */
+/** @typedef {Counts & { causes: string[] }} Outcome - `causes` explains failures outside of tests */
 
 /**
  * @param {string | undefined} report - as given to `reporterFlags`; a stage without one counts as one test

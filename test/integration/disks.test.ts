@@ -108,8 +108,8 @@ it("an emptied directory under its old name is rejected (R1), as is a second boo
     expect(textOf(reply)).toBe("kept");
   }
 
-  // With its disk restored the node regains its identity. --bootstrap is ignored if the directory already holds a
-  // node.
+  // With its disk restored the node regains its identity. --bootstrap is ignored if the directory already
+  // holds a node.
   renameSync(join(folder, "n3"), join(folder, "n3-refused"));
   renameSync(join(folder, "n3-lost"), join(folder, "n3"));
   n3.start();

@@ -170,7 +170,8 @@ it("one of four nodes lost permanently under load: a dry run says where its repl
   await until("the load runs on", () => load.succeeded(recoveryMs) > 100);
   printFigure(`calls that failed meanwhile: ${JSON.stringify(load.failures())}`);
 
-  // With three nodes and three replicas no node can be removed. The request is rejected before any operation starts.
+  // With three nodes and three replicas no node can be removed. The request is rejected before any operation
+  // starts.
   const [first] = survivors;
   const dry = await operator.request<PlanView>("POST", `nodes/${first!.name}/decommission?dry_run=true`);
   expect(dry.blockers.map(({ reason }) => reason).join()).toMatch(/only 2 other nodes can hold them/);

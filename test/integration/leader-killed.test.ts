@@ -27,7 +27,7 @@ const steady = new Watcher({ ...watch, name: "steady" });
 const cutOff = new Watcher({ ...watch, name: "cut off", cut });
 const late = new Watcher({ ...watch, name: "late", initial: true, cut });
 
-/** Under load, a shard splits, leaders move, and the node that leads the most shards is killed and restarted. */
+/** Under load, a shard splits, leaders move, and the busiest leader is killed and restarted. */
 beforeAll(async () => {
   cluster = await Cluster.startHealthy({
     folder: scope.folder(),

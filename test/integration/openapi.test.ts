@@ -127,7 +127,7 @@ function exampleBody({ requestBody }: DocumentedOperation): readonly [string, st
 
 const long = "x".repeat(70_000);
 
-/** Builds a request that causes each error, or returns undefined if there is no simple one for the operation. */
+/** Builds a request that causes each error, or returns undefined if the operation has no simple one. */
 const provocations: Readonly<Record<string, (operation: DocumentedOperation) => Sent | undefined>> = {
   bad_request: (operation) => ({ ...example(operation), hasHost: false }),
   bad_parameter: (operation) => ({
@@ -194,7 +194,10 @@ const special: Readonly<Record<string, readonly Sent[]>> = {
   ],
 };
 
-/** These need a full disk, a silent leader, a server bug, an older node, a held lock or an hour of waiting. Unit tests cover them. */
+/**
+ * These need a full disk, a silent leader, a server bug, an older node, a held lock or an hour of waiting.
+ * Unit tests cover them.
+ */
 const unprovoked = [
   "compacted",
   "contention",

@@ -23,7 +23,7 @@ beforeAll(async () => {
   shared.defer(() => machine.stop());
 });
 
-/** Below the shortest election timeout even with the time to reconnect, so no replica has a reason to campaign. */
+/** Below the shortest election timeout even with the time to reconnect, so no replica needs to campaign. */
 const shortOutageMs = 350;
 /** Longer than every election timeout. */
 const longOutageMs = 3000;
@@ -53,7 +53,8 @@ it("nats-server restarts under load: writes resume, leaders stay (R21), and fail
   scope.defer(() => Promise.all([load.stop(), probes.stop()]).then(() => {}));
 
   let short = 0;
-  // A loaded machine may restart nats-server too slowly for a short outage. Leaders may then change, so the round is repeated.
+  // A loaded machine may restart nats-server too slowly for a short outage. Leaders may then change, so the
+  // round is repeated.
   for (let round = 1; round <= 20 && short < 3; round++) {
     await probes.untilEach("each shard takes writes", performance.now(), 2);
     const before = await until("every shard has a leader", async () => {

@@ -18,7 +18,7 @@ import { root } from "../support/launcher/root.ts";
 import { importsOf } from "../support/source.ts";
 import { until } from "../support/wait.ts";
 
-/** Inside the repository, so that the package's dependencies resolve from its node_modules without a network. */
+/** Inside the repository, so that the package's dependencies resolve from its node_modules, offline. */
 const folder = join(root, ".cache/test/package");
 const app = join(folder, "app");
 const installed = join(app, "node_modules/kvorum");

@@ -66,7 +66,8 @@ it("the placement API, over HTTP through any node and a router: responses, waiti
     );
   });
 
-  // A change returns 202 with a Location. With `wait` it returns 200 and the result, or 202 if the wait times out.
+  // A change returns 202 with a Location. With `wait` it returns 200 and the result, or 202 if the wait times
+  // out.
   const [first] = await shardsOf(n1);
   const shard = first!.id;
   const from = first!.replicas.find(({ node }) => node !== first!.leader)!.node;
@@ -85,7 +86,8 @@ it("the placement API, over HTTP through any node and a router: responses, waiti
   expect([200, 202]).toContain(late.status);
   await until("moved back", async () => (await isIdle()) && (await isHealthy(n1)));
 
-  // A repeat with an idempotency key replays the first response and says so. Without a key nothing is replayed.
+  // A repeat with an idempotency key replays the first response and says so. Without a key nothing is
+  // replayed.
   const keyed = { "Idempotency-Key": "scatter-1" };
   const answers: Awaited<ReturnType<typeof ask>>[] = [];
   for (const headers of [keyed, keyed, {}]) {

@@ -214,7 +214,10 @@ it("an INCR whose reply is lost: ioredis sends it again, and it counts twice; ou
   expect(await kv.increment("visits too")).toMatchObject({ value: 1 });
 });
 
-/** A proxy that cuts the connection instead of forwarding the first reply to a matching request. @returns its port */
+/**
+ * A proxy that cuts the connection instead of forwarding the first reply to a matching request.
+ * @returns its port
+ */
 async function cutAtFirst(request: RegExp, to: number): Promise<number> {
   let isDone = false;
   const server = createServer((client) => {

@@ -15,8 +15,8 @@ import { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
 
 /**
- * Three hosts on this machine, set up as in docs/guides/deployment.md: the output of `kvorum nats-config`, a certificate for
- * each host, and tokens. The tests check what clients without the right credentials can do.
+ * Three hosts on this machine, set up as in docs/guides/deployment.md: the output of `kvorum nats-config`, a
+ * certificate for each host, and tokens. The tests check what clients without the right credentials can do.
  */
 const scope = new Scope();
 const pem = (name: string): string => join(root, `transport/testing/${name}.pem`);

@@ -1,4 +1,6 @@
-/** `record.js NAME CHECKOUT`: records the release that is built in CHECKOUT as `test/releases/NAME/`. @module */
+/**
+ * `record.js NAME CHECKOUT`: records the release that is built in CHECKOUT as `test/releases/NAME/`. @module
+ */
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdirSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -36,7 +38,9 @@ async function record(scope: Scope, name: string, checkout: string): Promise<voi
   execFileSync(join(root, "node_modules/.bin/biome"), ["format", "--write", target], { cwd: root });
 }
 
-/** Writes before and after a crash, so that rows end up in RocksDB's tables, in its log and in the journal. */
+/**
+ * Writes before and after a crash, so that rows end up in RocksDB's tables, in its log and in the journal.
+ */
 async function fill({ cluster, client }: SingleNode, surface: string): Promise<Contents> {
   const has = (route: string): boolean => surface.includes(`route /v1/${route}:`);
   const workload = new Workload(client);

@@ -28,7 +28,7 @@ export async function startSingleNode(scope: Scope, options: SingleNodeOptions):
   return { cluster, client: cluster.member("n1").client };
 }
 
-/** Variables that set the wall clock of a Node process to `wallMs`, as of this call. The clock keeps running. */
+/** Variables that set a Node process's wall clock to `wallMs`, as of this call. The clock keeps running. */
 export function clockAt(wallMs: number): Record<string, string> {
   const preload = `const now = Date.now; Date.now = () => now() + ${wallMs - Date.now()};`;
   return { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(preload)}` };

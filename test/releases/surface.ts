@@ -1,4 +1,7 @@
-/** The names that programs and scripts depend on, collected from a built checkout and a running node of it. @module */
+/**
+ * The names that programs and scripts depend on, collected from a built checkout and a running node of
+ * it. @module
+ */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -21,7 +24,10 @@ export async function surfaceOf(checkout: string, client: HttpClient): Promise<s
     .join("");
 }
 
-/** @returns each name that `recorded` has and `current` lacks, as `SUBJECT: NAME`. Lines that start with `#` are comments. */
+/**
+ * @returns each name that `recorded` has and `current` lacks, as `SUBJECT: NAME`. Lines that start with `#`
+ *   are comments.
+ */
 export function missingFrom(current: string, recorded: string): string[] {
   const present = new Set(entriesOf(current));
   return entriesOf(recorded).filter((entry) => !present.has(entry));

@@ -4,7 +4,9 @@ import { type Contents, type Request, type Response, send, sha256 } from "./cont
 
 const json = { "content-type": "application/json" };
 
-/** Writes one example of everything that a release can store. Extend it when a release stores something new. */
+/**
+ * Writes one example of everything that a release can store. Extend it when a release stores something new.
+ */
 export class Workload {
   /** The digest of each key's value by its path; undefined for a deleted key. */
   readonly written: Map<string, string | undefined> = new Map();

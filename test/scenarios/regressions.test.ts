@@ -2,7 +2,10 @@ import { describe, expect, it } from "vitest";
 import { describeFailure, type Plan, productAssembly, runSeed } from "#sim";
 import { calmPlan, every, seedsUpTo } from "./calm.ts";
 
-/** A bug that the simulator found, as a fixed fault schedule that runs with a few seeds. Scenarios are never removed. */
+/**
+ * A bug that the simulator found, as a fixed fault schedule that runs with a few seeds. Scenarios are never
+ * removed.
+ */
 interface Scenario {
   readonly name: string;
   readonly plan: Plan;

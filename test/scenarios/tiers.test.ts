@@ -16,7 +16,8 @@ it("shards change tier under load while nodes lose power and placement's leader 
       coldSyncMs: 10,
       coldQps: 1,
       warmQps: 2,
-      // All keys are in one shard, which returns under `auto` because it is busy. It cools after the load has ended.
+      // All keys are in one shard, which returns under `auto` because it is busy. It cools after the load has
+      // ended.
       changes: [
         { atMs: 0, tier: "cold" },
         { atMs: 1500, tier: "auto" },

@@ -1,6 +1,6 @@
 /**
- * Finds the cycles of a graph as Tarjan's strongly connected components. A single node counts only if it has an edge
- * to itself.
+ * Finds the cycles of a graph as Tarjan's strongly connected components. A single node counts only if it has
+ * an edge to itself.
  * @module
  */
 export function cyclesOf(graph: ReadonlyMap<string, readonly string[]>): string[][] {

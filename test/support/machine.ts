@@ -2,7 +2,7 @@ import { open } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 
-/** The machine's own latencies during a test. Measurements on an overloaded machine say little about Kvorum. */
+/** The machine's own latencies during a test. Measurements on an overloaded machine say little. */
 export interface MachineWatch {
   /** The slowest small synced write to the same disk so far, ms. */
   readonly slowestSyncMs: number;

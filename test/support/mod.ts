@@ -1,4 +1,7 @@
-/** The launcher and the workload, for the benchmarks. Programs that the package ships must not import this. @module */
+/**
+ * The launcher and the workload, for the benchmarks. Programs that the package ships must not import
+ * this. @module
+ */
 export type { HttpClient } from "./client/http.ts";
 export { launchChromium } from "./launcher/chromium.ts";
 export { Cluster } from "./launcher/cluster.ts";

@@ -1,6 +1,6 @@
 /**
- * Assigns every test file to one vitest project. The rules read a file's name and imports, so a test that moves keeps its
- * project. A comment line `// test project: NAME` overrides them.
+ * Assigns every test file to one vitest project. The rules read a file's name and imports, so a test that
+ * moves keeps its project. A comment line `// test project: NAME` overrides them.
  * @module
  */
 import { readdirSync, readFileSync } from "node:fs";

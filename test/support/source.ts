@@ -1,7 +1,7 @@
 /**
- * A minimal TypeScript scanner for checks on the sources. It finds a file's imports, and its code without comments and
- * literals. Biome's cycle check does not follow `#module` imports, and a linter that matches no file passes silently.
- * With this scanner a test can assert how many files it has read.
+ * A minimal TypeScript scanner for checks on the sources. It finds a file's imports, and its code without
+ * comments and literals. Biome's cycle check does not follow `#module` imports, and a linter that matches no
+ * file passes silently. With this scanner a test can assert how many files it has read.
  * @module
  */
 

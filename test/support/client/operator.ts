@@ -56,8 +56,9 @@ export class Operator {
   }
 
   /**
-   * Starts an operation, and resends the request under one idempotency key until a node responds. If the shard is busy
-   * with another operation, which the balancer may have started, the request is built and sent again.
+   * Starts an operation, and resends the request under one idempotency key until a node responds. If the
+   * shard is busy with another operation, which the balancer may have started, the request is built and sent
+   * again.
    * @param make - builds the request from the cluster's current state
    * @returns the operation's id, or undefined if there is nothing to do
    * @throws Error if the request is rejected

@@ -7,7 +7,8 @@ export interface RawReply {
 }
 
 /**
- * Sends bytes unchanged, which no HTTP library would, and reads one response until the server closes the connection.
+ * Sends bytes unchanged, which no HTTP library would, and reads one response until the server closes the
+ * connection.
  * @param head - request line and headers, without `Connection` and the blank line
  */
 export function raw(

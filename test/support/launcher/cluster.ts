@@ -187,7 +187,7 @@ export class Cluster {
     return new Member(name, port, join(this.folder, `${folder}.log`), command, undefined, place);
   }
 
-  /** Starts the next node and waits until it is ready. Two ports are reserved, for added nodes or for routers. */
+  /** Starts the next node and waits until it is ready. Two ports are reserved for added nodes or routers. */
   async add(): Promise<Member> {
     const member = this.node(`n${this.members.length + 1}`);
     this.members.push(member);

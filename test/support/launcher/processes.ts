@@ -122,7 +122,10 @@ export function cleanEnvironment(): Record<string, string> {
   );
 }
 
-/** This process's environment without the `KVORUM_` variables, which would change the cluster that is measured. */
+/**
+ * This process's environment without the `KVORUM_` variables, which would change the cluster that is
+ * measured.
+ */
 export function inheritedEnvironment(): Record<string, string> {
   return Object.fromEntries(
     Object.entries(process.env).flatMap(([name, value]) =>
@@ -137,8 +140,8 @@ export interface Found {
 }
 
 /**
- * Finds the processes whose command line contains `folder`, a test's temporary folder. Those of nodes, `kvorum dev`
- * and nats-server all do. Finds nothing outside Linux.
+ * Finds the processes whose command line contains `folder`, a test's temporary folder. Those of nodes,
+ * `kvorum dev` and nats-server all do. Finds nothing outside Linux.
  */
 export function processesNaming(folder: string): readonly Found[] {
   const found: Found[] = [];

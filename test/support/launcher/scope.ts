@@ -4,7 +4,9 @@ import { basename, join } from "node:path";
 import { killAll, processesNaming } from "./processes.ts";
 import { reportFolder } from "./root.ts";
 
-/** Owns the processes and folders of a test or benchmark, and cleans them up in reverse order however it ends. */
+/**
+ * Owns the processes and folders of a test or benchmark, and cleans them up in reverse order however it ends.
+ */
 export class Scope {
   readonly #ends: (() => void | Promise<void>)[] = [];
   readonly #folders: string[] = [];

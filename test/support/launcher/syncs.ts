@@ -45,8 +45,8 @@ export async function traceSyncs(
 }
 
 /**
- * Parses lines such as `123 1795.25 fdatasync(20</d/000009.log>) = 0 <0.001>`. strace splits a line in two when
- * another thread interleaves.
+ * Parses lines such as `123 1795.25 fdatasync(20</d/000009.log>) = 0 <0.001>`. strace splits a line in two
+ * when another thread interleaves.
  */
 function parse(text: string): readonly Sync[] {
   const syncs: Sync[] = [];

@@ -13,8 +13,9 @@ type Account = { readonly balance: number /** The transfer that wrote it. */; re
 type Transfer = { readonly from: string; readonly to: string; readonly amount: number };
 
 /**
- * Transfers between accounts through `kv.transaction`, each with an entry in a ledger. Snapshots must show the opening sum
- * (R54). At the end the ledger must agree with the calls' outcomes (R48), the balances (R49) and a watcher (R52).
+ * Transfers between accounts through `kv.transaction`, each with an entry in a ledger. Snapshots must show
+ * the opening sum (R54). At the end the ledger must agree with the calls' outcomes (R48), the balances (R49)
+ * and a watcher (R52).
  */
 export class Bank {
   readonly counts = { committed: 0, notApplied: 0, unknown: 0, snapshots: 0, changes: 0 };

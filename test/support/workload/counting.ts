@@ -15,8 +15,8 @@ const counters = Array.from({ length: 7 }, (_, i) => `counter/${i}`);
 const pauseMs = 50;
 
 /**
- * Clients that increment counters, with one idempotency key per increment. Some time out early and retry, and some
- * repeat a request that has succeeded, each time through a random server.
+ * Clients that increment counters, with one idempotency key per increment. Some time out early and retry, and
+ * some repeat a request that has succeeded, each time through a random server.
  */
 export class Counting {
   /** Requests sent, and responses that were replayed from an idempotency record. */
@@ -56,7 +56,10 @@ export class Counting {
     await this.#running;
   }
 
-  /** Checks that each value of a counter was returned to exactly one request, and that the counter holds the last one. */
+  /**
+   * Checks that each value of a counter was returned to exactly one request, and that the counter holds the
+   * last one.
+   */
   async findViolations(): Promise<readonly string[]> {
     const found = [...this.#wrong];
     for (const [counter, values] of this.#values) {

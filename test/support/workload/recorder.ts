@@ -1,6 +1,6 @@
 /**
- * Makes calls to the data API and records them as a history for the linearizability checker. Each outcome is recorded
- * as the client saw it, so an unknown outcome stays unknown (R24).
+ * Makes calls to the data API and records them as a history for the linearizability checker. Each outcome is
+ * recorded as the client saw it, so an unknown outcome stays unknown (R24).
  * @module
  */
 import { type Call, type CallResponse, History, type HistoryCondition, isRead } from "#sim/history";
@@ -108,7 +108,10 @@ export class Recorder {
     return { kind: problemOf(reply)?.outcome === "not_applied" ? "notApplied" : "unknown" };
   }
 
-  /** Only the errors of an unavailable or overloaded cluster are allowed, and a failed write must state its outcome. */
+  /**
+   * Only the errors of an unavailable or overloaded cluster are allowed, and a failed write must state its
+   * outcome.
+   */
   #checkFailure(call: Call, reply: Reply): void {
     const problem = problemOf(reply);
     const what = `${call.kind}: ${reply.status} ${reply.body.toString().slice(0, 300)}`;

@@ -126,7 +126,9 @@ export class Watcher {
     if (this.#lately.push(what) > 5) this.#lately.shift();
   }
 
-  /** Describes a change that has not been delivered yet, or returns undefined if the watcher has caught up. */
+  /**
+   * Describes a change that has not been delivered yet, or returns undefined if the watcher has caught up.
+   */
   describeLag(done: ReadonlyMap<string, readonly AcknowledgedChange[]>): string | undefined {
     for (const [key, changes] of done) {
       const last = changes.reduce((a, b) => (a.revision > b.revision ? a : b));

@@ -6,10 +6,11 @@ import { type CallLimits, type CallResult, type PlainCall, Recorder } from "./re
 
 export interface WorkloadOptions {
   /**
-   * - `mixed`, the default: blind and conditional puts, deletes and all kinds of read on a few shared keys, through the
-   *   servers in turn. The contention gives the linearizability checker the most to find.
-   * - `readAfterWrite`: each client writes its own keys through one server and reads them through the next. The keys
-   *   reach every shard, and no request waits for another client's, so the latencies are the cluster's.
+   * - `mixed`, the default: blind and conditional puts, deletes and all kinds of read on a few shared keys,
+   *   through the servers in turn. The contention gives the linearizability checker the most to find.
+   * - `readAfterWrite`: each client writes its own keys through one server and reads them through the next.
+   *   The keys reach every shard, and no request waits for another client's, so the latencies are the
+   *   cluster's.
    */
   readonly pattern?: "mixed" | "readAfterWrite";
   /** Returns the servers that may be used now. Called before each request. */
@@ -87,7 +88,8 @@ export class Workload {
   }
 
   /**
-   * Reads every key again after `stop`, and counts what went wrong. Only for `readAfterWrite`, which never deletes.
+   * Reads every key again after `stop`, and counts what went wrong. Only for `readAfterWrite`, which never
+   * deletes.
    * @param report - receives the counts and every violation that the checker finds
    * @throws Error if a key cannot be read
    */
