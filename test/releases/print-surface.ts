@@ -1,6 +1,6 @@
 /**
  * `print-surface.js PORT`: prints the surface of this checkout, whose node serves on PORT. It is a process of
- * its own, because the test runner resolves imports to the sources and not to the build.
+ * its own, because the test runner may resolve imports to the sources and not to the build.
  * @module
  */
 import process from "node:process";
