@@ -8,7 +8,7 @@ import { afterEach, beforeEach, expect, it } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
 import { loadBinding, type NativeOptions } from "../rocks/rocks-binding.ts";
 import { crashChildren } from "../testing/crash-process.ts";
-import { type Step, stepsOf, traceCommand, writeFiles } from "../testing/crash-replay.ts";
+import { type Files, stepsOf, traceCommand, writeFiles } from "../testing/crash-replay.ts";
 import { openDataDirectory } from "./data-directory.ts";
 
 const startCrashChild = crashChildren();
@@ -35,19 +35,19 @@ function removeOptions(path: string): void {
 }
 
 /**
- * Keeps one of the steps that leave the same state for the next start. RocksDB never reads its text log or an
- * unfinished file, and the journal deletes one of its own whatever its length.
+ * What the next start can depend on. RocksDB reads only the manifest that `CURRENT` names, only the newest
+ * `OPTIONS` file, and never its text log. Unfinished files are deleted whatever their content.
  */
-function distinctSteps(steps: Iterable<Step>): Step[] {
-  const byState = new Map<string, Step>();
-  for (const step of steps) {
-    const files = [...step.files].filter(([path]) => !path.endsWith("LOG"));
-    const state = files.map(([path, content]) =>
-      content === undefined || /(journal\.new|\.dbtmp)$/.test(path) ? path : `${path} ${crc32(content)}`,
-    );
-    if (!byState.has(state.join())) byState.set(state.join(), step);
-  }
-  return [...byState.values()];
+function relevantState(files: Files): string {
+  const manifest = `rocksdb/${String(files.get("rocksdb/CURRENT")).trim()}`;
+  const newestOptions = [...files.keys()].findLast((path) => /OPTIONS-\d+$/.test(path));
+  const described = [...files].map(([path, content]) => {
+    const isOtherOptions = path.includes("OPTIONS") && (newestOptions ?? path) !== path;
+    if (path.endsWith("LOG") || isOtherOptions) return "";
+    const isUnread = /(journal\.new|\.dbtmp)$/.test(path) || (path.includes("MANIFEST") && path !== manifest);
+    return content === undefined || isUnread ? `${path};` : `${path} ${crc32(content)};`;
+  });
+  return described.join("");
 }
 
 it.skipIf(!strace)(
@@ -57,12 +57,13 @@ it.skipIf(!strace)(
     const child = startCrashChild("JournaledEngine", dir, 0, traceCommand(trace));
     child.stdout?.resume();
     expect(await once(child, "exit")).toEqual([0, null]);
-    const steps = distinctSteps(stepsOf(readFileSync(trace, "latin1"), dir));
+    const steps = [...stepsOf(readFileSync(trace, "latin1"), dir)];
+    const distinct = new Map(steps.map((step) => [relevantState(step.files), step]));
     expect(steps.map(({ path }) => path)).toEqual(
       expect.arrayContaining(["format.new", "rocksdb/MANIFEST-000001", "journaled"]),
     );
     const failures: string[] = [];
-    for (const [i, { name, path, files }] of steps.entries()) {
+    for (const [i, { name, path, files }] of [...distinct.values()].entries()) {
       const copy = join(folder, String(i));
       writeFiles(copy, files);
       await putKey(copy).catch((error: Error) => failures.push(`after ${name} ${path}: ${error.message}`));

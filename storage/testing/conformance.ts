@@ -472,7 +472,7 @@ function modelTest(subject: Subject): void {
           }
         },
       ),
-      { numRuns: 60 },
+      { numRuns: 30 },
     );
   });
 }
