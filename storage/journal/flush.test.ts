@@ -204,3 +204,18 @@ it("finds the log entries in the base if another key follows them, and none in a
   const range = { family: "raft", start: noBytes, end: beyondAllCounters } as const;
   expect(engine.scan(range, { limit: 9 }).rows).toHaveLength(2 * 3);
 });
+
+it.each([
+  { event: "has failed (R8)", results: [{ code: "write_failed" }] },
+  { event: "was closed", results: [] },
+])("a compaction that the base ends after the engine $event reports no success", async ({ results }) => {
+  const { disk, base, engine } = open();
+  const compact = vi.spyOn(base.maintenance, "compact").mockImplementation(() => {});
+  const seen: unknown[] = [];
+  engine.maintenance.compact({ family: "data", start: noBytes }, (error) => seen.push(error));
+  disk.faults.failSyncs = true;
+  if (results.length > 0) engine.write(engine.batch(), { sync: true }, () => {});
+  else await engine.close();
+  compact.mock.calls[0]![1]();
+  expect(seen).toMatchObject(results);
+});

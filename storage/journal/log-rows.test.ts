@@ -69,3 +69,12 @@ it("ignores keys that are not log keys or whose numbers are too large", () => {
   expect(readLogKey(key, 0, 9)).toBeUndefined();
   expect(readLogKey(Buffer.alloc(17, 0xff), 0, 17)).toBeUndefined();
 });
+
+it("skips a log that is emptied while the entries before a position are being visited", () => {
+  const rows = new LogRows();
+  for (const log of [1, 2]) rows.put({ log, counter: 1 }, 8 * log);
+  const visiting = rows.before(100);
+  expect(visiting.next().value).toMatchObject({ log: 1 });
+  rows.delete({ log: 2, counter: 1 });
+  expect([...visiting]).toEqual([]);
+});
