@@ -2,12 +2,14 @@ import {
   type CommitResponse,
   commandId,
   commandKey,
+  commandKeyspace,
   commandStep,
   type Decide,
   encodeCommitResponse,
   equalBytes,
   type SettleCommand,
 } from "#proto";
+import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import { idempotencyRowOf } from "../dedup/idempotency/record-row.ts";
 import type { Effect } from "../dedup/sessions/effect.ts";
@@ -27,6 +29,9 @@ export function evaluateStep(
   tx: OverlayBatch,
   wallMicros: number,
 ): Effect {
+  const key = commandKey(command);
+  invariant(shard.frozen === undefined, "a frozen shard runs no commit step (R53)");
+  invariant(shard.holds(commandKeyspace(command), key), "a commit step runs where its key is held (R47)");
   const step = commandStep(command);
   switch (step.kind) {
     case "prepare":
@@ -34,7 +39,7 @@ export function evaluateStep(
     case "decide":
       return decideOnce(shard, command, step, tx, wallMicros);
     case "finish":
-      return txnEffect(shard, finish(shard, { ...step, key: commandKey(command) }, tx), false);
+      return txnEffect(shard, finish(shard, { ...step, key }, tx), false);
     case "resolve":
       return effectOf(shard, { kind: "resolved", verdict: resolve(shard, step.txnId, step.ticket, tx) });
     default:

@@ -9,6 +9,7 @@ import {
   txnKeys,
   txnReadBytesMax,
 } from "#proto";
+import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import { KeyCounter } from "../store/count.ts";
 import { storedExpiryMs } from "../store/user-rows.ts";
@@ -81,7 +82,7 @@ export class PartEvaluator {
     const [ops, at] = [this.#part.txn[branch], this.#part.positions[branch]];
     const evaluator = this.#evaluator();
     const { results, readBytes, rejection } = evaluator.stage(ops, this.#isBestEffort(branch), readBefore);
-    const failure = rejection && { index: at[results.length] ?? 0, rejection };
+    const failure = rejection && { index: this.#positionOf(branch, results.length), rejection };
     return { receipt: { at, results }, failure, readBytes, commit: () => evaluator.commit() };
   }
 
@@ -95,7 +96,7 @@ export class PartEvaluator {
     const ops: TxnOp[] = [];
     for (const [i, op] of this.#part.txn[branch].entries()) {
       if (!this.#shard.holds(this.#keyspace, op.key)) continue;
-      at.push(this.#part.positions[branch][i] ?? 0);
+      at.push(this.#positionOf(branch, i));
       // The vote has settled each condition. One on a key that the branch itself writes would now see another
       // revision.
       ops.push("condition" in op && !isBestEffort ? { ...op, condition: {} } : op);
@@ -104,6 +105,12 @@ export class PartEvaluator {
     const { results } = evaluator.stage(ops, true, 0);
     evaluator.commit();
     return { at, results };
+  }
+
+  #positionOf(branch: Branch, index: number): number {
+    const position = this.#part.positions[branch][index];
+    invariant(position !== undefined, "a decoded part has one position per op");
+    return position;
   }
 
   #isBestEffort(branch: Branch): boolean {

@@ -1,4 +1,5 @@
 import { type ExpireCommand, type Expired, type GroupId, latin1Of, type WatermarkCommand } from "#proto";
+import { invariant } from "#runtime";
 import type { Engine, Range } from "#storage";
 import { isLocked } from "../apply/expiry.ts";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
@@ -144,7 +145,7 @@ export class ShardExpiry {
       return "more";
     }
     const { nextMs } = this.#upcoming;
-    if (nextMs <= dueMs) return "more";
+    invariant(nextMs > dueMs, "the watermark is cleared only after every due key is handled (R26)");
     if (watermarkMs === 0) return nextMs === Number.POSITIVE_INFINITY ? "nothing" : "later";
     if (dueMs < this.#postponedUntilMs || this.#mayFinishHidden()) return "later";
     // Every row was read and none is due, so the watermark hides nothing.

@@ -8,7 +8,7 @@ import {
   leaseRowKey,
   type ShardDescriptor,
 } from "#proto";
-import type { Cancel, Clock } from "#runtime";
+import { type Cancel, type Clock, invariant } from "#runtime";
 import type { Engine } from "#storage";
 import type { KeyRange } from "../store/owned-rows.ts";
 import { isStored, storedKeys } from "../store/user-rows.ts";
@@ -88,7 +88,8 @@ export class EndedLeases {
     this.#cancelTimer ??= this.#clock.after(pauseMs, () => {
       this.#cancelTimer = undefined;
       const [next] = this.#unread;
-      if (next !== undefined) this.#readSlice(...next);
+      invariant(next !== undefined, "the timer runs only while a shard remains to be searched");
+      this.#readSlice(...next);
       if (this.#unread.size > 0) this.#schedule();
     });
   }
@@ -106,7 +107,9 @@ export class EndedLeases {
       if (!isStored(this.#engine, shard.keyspace, concatBytes(slot, leaseRowKey("lease", lease))))
         this.#report(lease, false);
     }
+    if (finished) return;
     const last = keys.at(-1);
-    if (!finished && last !== undefined) this.#unread.set(group, { ...range, start: keyAfter(last) });
+    invariant(last !== undefined, "the search for ended leases advances with every slice (R62)");
+    this.#unread.set(group, { ...range, start: keyAfter(last) });
   }
 }

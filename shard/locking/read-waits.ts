@@ -1,5 +1,5 @@
 import type { ReadRejection } from "#proto";
-import type { Cancel, Clock } from "#runtime";
+import { type Cancel, type Clock, invariant } from "#runtime";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import type { Footprint } from "../transactions/footprint.ts";
 import { delaysExpiry } from "../transactions/lock-table.ts";
@@ -127,7 +127,7 @@ export class ReadWaits {
     this.#stats.waits += 1;
     return () => {
       cancel();
-      waiters.delete(waiter);
+      invariant(waiters.delete(waiter), "a read leaves its wait once");
       if (waiters.size === 0) this.#waiters.delete(machine);
       this.#count -= 1;
       this.#stats.waitedMs += this.#clock.nowMs() - sinceMs;

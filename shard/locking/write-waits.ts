@@ -8,7 +8,7 @@ import {
   operationTags,
   type WriteResult,
 } from "#proto";
-import type { Cancel, Clock } from "#runtime";
+import { type Cancel, type Clock, invariant } from "#runtime";
 import type { Engine } from "#storage";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import { hashOfKey } from "../dedup/sessions/page.ts";
@@ -84,7 +84,7 @@ export class WriteWaits {
     if (ruling !== "run" && isRecorded(machine, write.command)) write.propose(false);
     else if (ruling === "wait") this.#wait(queue, waiter);
     else this.#act(queue, waiter, ruling);
-    if (queue.isIdle) this.#queues.delete(machine);
+    this.#dropIfIdle(queue);
   }
 
   /** Runs `then` once the shard has no parts, or when waiting for that has become pointless. */
@@ -93,7 +93,7 @@ export class WriteWaits {
     const stalledBefore = this.#clock.wallMicros() - stalledMicros;
     const isStalled = [...machine.transactions.locks.holders].some((part) => part.wallMicros < stalledBefore);
     if (queue.isDrained || isStalled) {
-      if (queue.isIdle) this.#queues.delete(machine);
+      this.#dropIfIdle(queue);
       return then();
     }
     const end = (): void => {
@@ -138,7 +138,8 @@ export class WriteWaits {
     const scan = { txnId: "", priority, footprint, expiresMs: Number.POSITIVE_INFINITY };
     const release = (): void => {
       cancel();
-      queue.reserved.remove(scan);
+      // The scan also calls this after its reservation has lapsed.
+      if (queue.reserved.holders.has(scan)) queue.reserved.remove(scan);
       this.changed(machine);
     };
     const cancel = this.#clock.after(reserveMsMax, release);
@@ -162,7 +163,7 @@ export class WriteWaits {
   changed(machine: ShardStateMachine): void {
     const queue = this.#queues.get(machine);
     if (queue === undefined) return;
-    if (queue.isIdle) return void this.#queues.delete(machine);
+    this.#dropIfIdle(queue);
     if (queue.waiting.size === 0 && queue.drains.size === 0) return;
     if (this.#changed.size === 0) this.#clock.soon(() => this.#serveChanged());
     this.#changed.add(queue);
@@ -180,8 +181,13 @@ export class WriteWaits {
         const ruling = isLed ? queue.rule(waiter) : "fail";
         if (ruling !== "wait") this.#act(queue, waiter, ruling);
       }
-      if (queue.isIdle && this.#queues.get(machine) === queue) this.#queues.delete(machine);
+      this.#dropIfIdle(queue);
     }
+  }
+
+  /** A queue that was dropped earlier may have a successor, which stays. */
+  #dropIfIdle(queue: WriteQueue<Waiter>): void {
+    if (queue.isIdle && this.#queues.get(queue.machine) === queue) this.#queues.delete(queue.machine);
   }
 
   #wait(queue: WriteQueue<Waiter>, waiter: Waiter): void {
@@ -218,6 +224,7 @@ export class WriteWaits {
       const holder = this.holderAgainst(queue.machine, write.command);
       return write.reject({ kind: "locked", revision: queue.machine.clockMicros, holder });
     }
+    invariant(queue.drains.size === 0, "no prepare is proposed while the shard drains (R53, R54)");
     queue.proposed.add(waiter);
     write.propose(wait !== undefined, () => {
       queue.proposed.remove(waiter);

@@ -10,6 +10,7 @@ import {
   type StoredValue,
   valueRowOf,
 } from "#proto";
+import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import { expiryRow, expiryValue, indexedExpiryMs, markOf } from "./ttl-index.ts";
 import { storedExpiryMs } from "./user-rows.ts";
@@ -88,6 +89,7 @@ export class WriteSet {
   }
 
   put(key: Uint8Array, stored: StoredValue): void {
+    invariant(stored.expiresMs === undefined || stored.lease === undefined, "a leased key has no TTL (R61)");
     this.#stage({ kind: "put", key, revision: stored.revision, stored });
   }
 

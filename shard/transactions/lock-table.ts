@@ -1,3 +1,4 @@
+import { invariant } from "#runtime";
 import { covers, type Footprint, type LockedRange, mayOverlap } from "./footprint.ts";
 
 /** The owner of a set of locks. */
@@ -35,6 +36,7 @@ export class LockTable<H extends Holder> {
 
   add(holder: H): void {
     const { keys, ranges } = holder.footprint;
+    invariant(!this.#holders.has(holder), "a holder takes its locks once");
     this.#holders.add(holder);
     for (const name of keys.keys()) {
       const others = this.#byKey.get(name);
@@ -45,12 +47,12 @@ export class LockTable<H extends Holder> {
   }
 
   remove(holder: H): void {
-    if (!this.#holders.delete(holder)) return;
+    invariant(this.#holders.delete(holder), "a holder releases its locks once");
     const { keys, ranges } = holder.footprint;
     for (const name of keys.keys()) {
       const others = this.#byKey.get(name);
-      others?.delete(holder);
-      if (others?.size === 0) this.#byKey.delete(name);
+      invariant(others?.delete(holder) === true, "a holder is listed under each of its keys (R44)");
+      if (others.size === 0) this.#byKey.delete(name);
     }
     if (ranges.length > 0) this.#withRanges = this.#withRanges.filter((other) => other !== holder);
   }

@@ -1,4 +1,5 @@
 import { type GroupId, inRange, latin1Of, type ShardDescriptor } from "#proto";
+import { invariant } from "#runtime";
 import type { Engine } from "#storage";
 import type { RowsCopy, RowWriter } from "../store/state-rows.ts";
 import { footprintOf } from "./footprint.ts";
@@ -60,18 +61,21 @@ export class TransactionState {
   /** @param encoded - the prepare as it is in the log */
   addPart(part: StoredPart, encoded: Uint8Array, tx: RowWriter): void {
     putPart(tx, this.#group, part, encoded);
-    this.#lock(part);
+    const { txnId, footprint } = this.#lock(part);
+    const rival = this.#locks.conflict(footprint, 0, (holder) => holder.txnId !== txnId);
+    invariant(rival === undefined, "no two transactions hold conflicting locks (R44)");
     this.onChange();
   }
 
   removePart(part: Part, tx: RowWriter): void {
     deletePart(tx, this.#group, part);
-    this.#parts.delete(nameOf(part.txnId, part.key));
+    invariant(this.#parts.delete(nameOf(part.txnId, part.key)), "only a prepared part finishes (R49)");
     this.#locks.remove(part);
     this.onChange();
   }
 
   addCommit(commit: StoredCommit, tx: RowWriter): void {
+    invariant(commit.parts.length > 0, "a commit record names the parts that it waits for (R50)");
     putCommit(tx, this.#group, commit);
     this.#commits.set(commit.txnId, commit);
     this.onChange();
@@ -88,11 +92,11 @@ export class TransactionState {
   }
 
   /**
-   * Gives a split's child the commit records of its keys, and a copy of the fence (R47). A shard that splits has no
-   * parts (R53).
+   * Gives a split's child the commit records of its keys, and a copy of the fence (R47).
    * @returns a function that writes the child's rows
    */
   splitOff({ start, end }: ShardDescriptor, tx: RowWriter): RowsCopy {
+    invariant(this.#parts.size === 0, "a shard that splits has no parts (R53)");
     const { fence } = this;
     const moved = [...this.#commits.values()].filter(({ key }) => inRange(key, start, end));
     for (const { txnId } of moved) this.forget(txnId, tx);
@@ -102,8 +106,9 @@ export class TransactionState {
     };
   }
 
-  /** Takes over the commit records and the fence of a merge's source, which has no parts (R47, R53). */
+  /** Takes over the commit records and the fence of a merge's source (R47). */
   absorb(source: TransactionState, tx: RowWriter): void {
+    invariant(source.#parts.size === 0, "the source of a merge has no parts (R53)");
     this.raiseFence(source.#fence, tx);
     for (const commit of source.#commits.values()) this.addCommit(commit, tx);
   }
@@ -120,11 +125,14 @@ export class TransactionState {
     this.onChange();
   }
 
-  #lock(stored: StoredPart): void {
+  #lock(stored: StoredPart): Part {
     const { txnId, priority, part } = stored.prepare;
     const held = { ...stored, txnId, priority, footprint: footprintOf(part.txn, part.ranges) };
-    this.#parts.set(nameOf(txnId, stored.key), held);
+    const name = nameOf(txnId, stored.key);
+    invariant(!this.#parts.has(name), "a part is prepared once (R49)");
+    this.#parts.set(name, held);
     this.#locks.add(held);
+    return held;
   }
 }
 
