@@ -19,8 +19,9 @@ const retryMs = 100;
 const [healthy, frail] = ["hash", "frail"];
 
 /**
- * Liveness of R62, checked after the faults: when many leases end together, their keys are gone within three seconds, also
- * while other ended leases wait for a dead shard. Those are cleaned after the shard has returned.
+ * Liveness of R62, checked after the faults: when many leases end together, their keys are gone within three
+ * seconds, also while other ended leases wait for a dead shard. Those are cleaned after the shard has
+ * returned.
  */
 export class LeaseCleanupCheck {
   readonly #cluster: SimCluster;

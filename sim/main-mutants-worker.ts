@@ -1,5 +1,6 @@
 /**
- * A worker process of `main-mutants.ts`. It hunts one mutant per request, and exits when its parent disconnects.
+ * A worker process of `main-mutants.ts`. It hunts one mutant per request, and exits when its parent
+ * disconnects.
  * @module
  */
 import process from "node:process";

@@ -6,9 +6,9 @@ import { type ChildProcess, fork } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import type { HuntOptions, HuntResult } from "./mutants/hunt.ts";
 
-/** A mutant's plan exposes it in at least one of eight seeds, which makes a miss less likely than 1 in 10^8. */
+/** At least one of eight seeds exposes a mutant, which makes a miss less likely than 1 in 10^8. */
 export const huntSeedsMax = 150;
-/** At that rate, one hunt in 200 needs more seeds than this. A mutant that does so repeatedly needs a better plan. */
+/** At that rate, only one hunt in 200 needs more seeds than this. */
 const warnsAfterSeeds = 40;
 
 export interface HuntRequest extends HuntOptions {

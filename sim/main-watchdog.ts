@@ -1,8 +1,8 @@
 import { Worker } from "node:worker_threads";
 
 /**
- * An infinite loop inside one event never returns to the event counter, so a separate thread must detect it. The thread
- * cannot locate the loop; replay the seed under `node --cpu-prof` for that.
+ * An infinite loop inside one event never returns to the event counter, so a separate thread must detect it.
+ * The thread cannot locate the loop; replay the seed under `node --cpu-prof` for that.
  */
 const watching = `
 const { workerData } = require("node:worker_threads");

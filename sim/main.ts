@@ -161,7 +161,7 @@ async function searchFoundings(from: number, seeds: number): Promise<number> {
   return failed === 0 ? 0 : 1;
 }
 
-/** A stopped node leaves promise callbacks, which keep its whole run in memory until the event loop has run them. */
+/** A stopped node leaves promise callbacks, which keep its whole run in memory until they have run. */
 function releaseFinishedRuns(): Promise<void> {
   return setImmediate();
 }

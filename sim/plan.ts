@@ -133,9 +133,15 @@ export interface Plan extends MachinesPlan {
   readonly faultMs: number;
   /** If true, load and faults start together with the nodes, before the cluster is ready. */
   readonly early: boolean;
-  /** Placement replaces a node that has been silent for this long. If undefined, that does not happen within a run. */
+  /**
+   * Placement replaces a node that has been silent for this long. If undefined, that does not happen within a
+   * run.
+   */
   readonly downAfterMs: number | undefined;
-  /** Every call must succeed from this long after the start of the fault phase. If unset, faults may fail any call. */
+  /**
+   * Every call must succeed from this long after the start of the fault phase. If unset, faults may fail any
+   * call.
+   */
   readonly servesAfterMs?: number;
   /** Lowers the bound of every wait, for plans from which a correct cluster recovers quickly. */
   readonly waitMsMax?: number;
@@ -143,7 +149,7 @@ export interface Plan extends MachinesPlan {
   readonly faults: readonly Fault[];
   /** Transactions across shards, snapshots and leases, in keyspaces of their own. */
   readonly store?: StorePlan;
-  /** Skips the store workload's check of ended leases, or runs it with a dead shard. If unset, the seed decides. */
+  /** Skips the check of ended leases, or runs it with a dead shard. If unset, the seed decides. */
   readonly leaseCleanup?: "skipped" | "blocked";
 }
 
@@ -153,8 +159,8 @@ export function mayMerge({ faults }: Plan): boolean {
 }
 
 /**
- * Generates a plan by swarm testing (Groce et al., 2012): each run has its own subset of faults and its own extreme
- * settings, because enabling everything at once hides bugs that need an otherwise quiet cluster.
+ * Generates a plan by swarm testing (Groce et al., 2012): each run has its own subset of faults and its own
+ * extreme settings, because enabling everything at once hides bugs that need an otherwise quiet cluster.
  */
 export function planRun(seed: number, faultMs = 7000): Plan {
   const random = seededRandom(`plan/${seed}`);
@@ -267,7 +273,10 @@ function planJoined(random: Random): Pick<Plan, "counters" | "pairs"> {
   return { counters: pick(random, [0, 1, 1, 2]), pairs: pick(random, [0, 1, 1, 3]) };
 }
 
-/** Enables each kind with a probability of 15 to 50 %. One run in sixteen has no faults, to cover normal operation. */
+/**
+ * Enables each kind with a probability of 15 to 50 %. One run in sixteen has no faults, to cover normal
+ * operation.
+ */
 function planKinds(random: Random): FaultKind[] {
   if (random.chance(1 / 16)) return [];
   const chance = pick(random, [0.15, 0.3, 0.5]);

@@ -57,10 +57,13 @@ interface FinalCall {
 /** More events than this at a single virtual time indicate a livelock. */
 const eventsPerMomentMax = 200_000;
 
-/** Far above the event count of the busiest run. More indicates a livelock that advances time in tiny steps. */
+/** Far more than the busiest run has. More indicates a livelock that advances time in tiny steps. */
 const eventsMax = 3_000_000;
 
-/** Simulates the run that `seed` determines. A bug in production code is returned as `violation`, never thrown. */
+/**
+ * Simulates the run that `seed` determines. A bug in production code is returned as `violation`, never
+ * thrown.
+ */
 export function runSeed(seed: number, options: RunOptions): RunResult {
   const planned = planRun(seed);
   return new Run(options.adjust?.(planned) ?? planned, options).execute();
@@ -111,7 +114,8 @@ class Run {
       mutant: options.mutant,
     };
     this.#cluster = new SimCluster(world);
-    // Calls that must succeed also go to a node that has exited by itself, but not to one that the plan kills.
+    // Calls that must succeed also go to a node that has exited by itself, but not to one that the plan
+    // kills.
     const killsNodes = plan.faults.some(({ kind }) => kind === "crash");
     this.#workload = new Workload({
       plan,
@@ -197,8 +201,8 @@ class Run {
     const healedMs = this.#clock.nowMs();
     this.#note("faults end");
     cluster.heal();
-    // The healing limit below lets a replica that was replaced while offline query placement about itself (R34: a
-    // minute).
+    // The healing limit below lets a replica that was replaced while offline query placement about itself
+    // (R34: a minute).
     this.#advance(500);
     this.#workload.stop();
     this.#store?.stop();
@@ -250,8 +254,8 @@ class Run {
   }
 
   /**
-   * Identifies the clock that assigned a key's revisions. Merged shards used to have separate clocks, so after a merge
-   * only writes to the same key are comparable.
+   * Identifies the clock that assigned a key's revisions. Merged shards used to have separate clocks, so
+   * after a merge only writes to the same key are comparable.
    */
   #clockOf(key: string): number | undefined {
     return mayMerge(this.#plan) ? allOf(this.#workload.keys).indexOf(key) : this.#cluster.shardOf(key);
@@ -294,8 +298,8 @@ class Run {
   }
 
   /**
-   * Retries each call until it gets a definite response that `isAcceptable`. A call may still be rejected shortly after
-   * healing: the disk guard, for example, checks free space only periodically.
+   * Retries each call until it gets a definite response that `isAcceptable`. A call may still be rejected
+   * shortly after healing: the disk guard, for example, checks free space only periodically.
    */
   #runFinalCalls(
     what: string,
@@ -380,7 +384,10 @@ class Run {
     this.#clock.advance(endMs - this.#clock.nowMs());
   }
 
-  /** Advances time until `holds` returns true, polling every `everyMs`. Throws a liveness violation after `boundMs`. */
+  /**
+   * Advances time until `holds` returns true, polling every `everyMs`. Throws a liveness violation after
+   * `boundMs`.
+   */
   #until(
     what: string,
     boundMs: number,

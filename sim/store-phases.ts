@@ -13,7 +13,10 @@ import { checkRecordRetention } from "./workload/store/record-retention.ts";
 import { runScript, type Script } from "./workload/store/script.ts";
 import { StoreWorkload } from "./workload/store/store-workload.ts";
 
-/** Advances time until `pending` returns undefined. After `boundMs`, it fails the run with the text of `pending`. */
+/**
+ * Advances time until `pending` returns undefined. After `boundMs`, it fails the run with the text of
+ * `pending`.
+ */
 export type Await = (what: string, boundMs: number, pending: () => string | undefined) => void;
 
 /** The part that the store workload has in each phase of a run. */

@@ -43,14 +43,20 @@ function slowed(timing: TimingPlan, factor: number): TimingPlan {
   return { ...timing, ...Object.fromEntries(entries) };
 }
 
-/** Gives every fourth seed the store workload, in place of half its clients and half its duration, and some of the others cold nodes. */
+/**
+ * Gives every fourth seed the store workload, in place of half its clients and half its duration, and some of
+ * the others cold nodes.
+ */
 export function planMixedRun(seed: number): Plan {
   if (seed % 4 !== 0) return withTiers(planRun(seed));
   const plan = planRun(seed, storeFaultMs);
   return withStore({ ...plan, clients: Math.ceil(plan.clients / 2) });
 }
 
-/** Adds the store workload and its faults. The plan's faults are drawn again, so that they reach the new shards. */
+/**
+ * Adds the store workload and its faults. The plan's faults are drawn again, so that they reach the new
+ * shards.
+ */
 function withStore(plan: Plan): Plan {
   const random = seededRandom(`store/${plan.seed}`);
   const kinds = storeFaultKinds.filter((kind) => random.fork(kind).chance(kind === "upgrade" ? 0.1 : 0.35));
@@ -92,7 +98,7 @@ function nearBurst(fault: Fault, { burstEveryMs, jitterMsMax }: StorePlan, rando
   return { ...fault, atMs: burstMs - 2 + random.below(jitterMsMax + 12) };
 }
 
-/** Each run has leases and snapshots, and two of the other scenarios, so that their few keys are contended. */
+/** Each run has leases, snapshots and two of the other scenarios, so that their few keys are contended. */
 function planStore(random: Random, faultKinds: readonly StoreFaultKind[]): StorePlan {
   const first = pick(random, ["randomCalls", "randomCalls", "lists"] as const);
   const second = pick(random, ["lists", "bank", "reservations", "orderedWriter"] as const);
@@ -120,7 +126,7 @@ function planStore(random: Random, faultKinds: readonly StoreFaultKind[]): Store
   };
 }
 
-/** Replaces all faults by splits. Writers of hot keys, snapshots and the splits must then all make progress. */
+/** Replaces all faults by splits. Writers of hot keys, snapshots and the splits must all make progress. */
 export function withProgress({ initialVersion: _, ...plan }: Plan): Plan {
   const splits = [0, 1, 2].map(
     (i): Fault => ({ kind: "split", atMs: 100 + 50 * i, forMs: 1, shard: plan.shards + i, ways: 2 }),

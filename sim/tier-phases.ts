@@ -6,7 +6,10 @@ import type { TiersPlan } from "./plan.ts";
 /** Covers the cool-down after a failed move, and the decay of the last requests' rates. */
 const convergeMs = 150_000;
 
-/** What a run with cold nodes adds: it changes the default keyspace's tier under faults, and checks where replicas end up. */
+/**
+ * What a run with cold nodes adds: it changes the default keyspace's tier under faults, and checks where
+ * replicas end up.
+ */
 export class TierPhases {
   /** How many changes of a shard's tier, and moves to a tier, placement has made. */
   readonly counts: Record<string, number> = {};
@@ -39,7 +42,10 @@ export class TierPhases {
     );
   }
 
-  /** Liveness: without faults and load, every group has as many replicas in its tier as that tier has nodes (R65). */
+  /**
+   * Liveness: without faults and load, every group has as many replicas in its tier as that tier has nodes
+   * (R65).
+   */
   settle(wait: (what: string, boundMs: number, pending: () => string | undefined) => void): void {
     wait("replicas reach their tiers", convergeMs, () => {
       const view = this.#cluster.admin.placement();

@@ -7,8 +7,8 @@ import { type Plan, pick } from "./plan.ts";
 const shardsMax = 8;
 
 /**
- * Gives cold nodes to half of the plans that have nodes to spare. There may be too few of either tier for all replicas.
- * It draws from a generator of its own, so the rest of a seed's plan stays the same.
+ * Gives cold nodes to half of the plans that have nodes to spare. There may be too few of either tier for all
+ * replicas. It draws from a generator of its own, so the rest of a seed's plan stays the same.
  */
 export function withTiers(plan: Plan): Plan {
   const random = seededRandom(`tiers/${plan.seed}`);

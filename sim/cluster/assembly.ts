@@ -8,7 +8,7 @@ import type { Engine } from "#storage";
 import type { Wire } from "#transport";
 import type { LimitsPlan, TimingPlan } from "../plan.ts";
 
-/** Hooks through which probes observe a node's components and mutants alter them, without a flag in production code. */
+/** Lets probes observe a node's components and mutants alter them, without a flag in production code. */
 export interface NodeHooks {
   readonly makeCore: (config: CoreConfig, group: GroupId) => Core;
   readonly wrapMachine: (machine: StateMachine, group: GroupId) => StateMachine;

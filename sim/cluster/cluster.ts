@@ -20,7 +20,7 @@ import { SimNode } from "./sim-node.ts";
 import { SimRouter } from "./sim-router.ts";
 import type { World } from "./world.ts";
 
-/** The delay before a node that exited by itself is restarted. `kvorum dev` does the same, with a longer delay. */
+/** A node that exited by itself restarts after this delay. `kvorum dev` does the same, but later. */
 const restartAfterMs = 300;
 
 /** All machines of a run, with cluster-wide queries and checks. */
@@ -103,9 +103,9 @@ export class SimCluster {
   }
 
   /**
-   * Whether every group keeps a quorum without the disk of `lost`. A replica that lags behind a split gets the child
-   * shard only when the child's leader sends it (R5). Until then it counts as lost, and one more lost disk may break
-   * the quorum.
+   * Whether every group keeps a quorum without the disk of `lost`. A replica that lags behind a split gets
+   * the child shard only when the child's leader sends it (R5). Until then it counts as lost, and one more
+   * lost disk may break the quorum.
    */
   #canLose(lost: SimNode): boolean {
     const shards = this.nodes
@@ -123,7 +123,10 @@ export class SimCluster {
     });
   }
 
-  /** Whether the placement group, which is not a shard, has a quorum on these nodes. It starts with a single voter. */
+  /**
+   * Whether the placement group, which is not a shard, has a quorum on these nodes. It starts with a single
+   * voter.
+   */
   #placementKeepsQuorum(others: readonly SimNode[]): boolean {
     const conf = this.leaderOf(placementGroup)?.process?.host.view(placementGroup)?.conf;
     if (conf === undefined) return false;

@@ -7,7 +7,7 @@ export type RouterRequest<T> = (router: Router, done: (response: T) => void) => 
 export interface Endpoint {
   readonly name: string;
   readonly isStateless: boolean;
-  /** Increases whenever the process is killed, paused or resumed. Earlier requests may then get no response. */
+  /** Increases when the process is killed, paused or resumed. Earlier requests may then get no response. */
   readonly disturbances: number;
   readonly alive: boolean;
   /** While the process is paused, requests wait in its socket. */

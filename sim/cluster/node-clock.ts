@@ -20,9 +20,9 @@ interface Timer {
 }
 
 /**
- * The clock of one process, with its own origin, drift and wall time, derived from the world's virtual time. While the
- * process is paused, as by SIGSTOP, time passes and due callbacks are held; they run in order on resume. After a kill,
- * no callback runs.
+ * The clock of one process, with its own origin, drift and wall time, derived from the world's virtual time.
+ * While the process is paused, as by SIGSTOP, time passes and due callbacks are held; they run in order on
+ * resume. After a kill, no callback runs.
  */
 export class NodeClock implements Clock {
   readonly #world: VirtualClock;
@@ -115,7 +115,10 @@ export class NodeClock implements Clock {
     this.#pausedAtMs = this.nowMs();
   }
 
-  /** Runs the held timers. Node runs timers before it polls sockets (R15), so callers resume the network afterwards. */
+  /**
+   * Runs the held timers. Node runs timers before it polls sockets (R15), so callers resume the network
+   * afterwards.
+   */
   resume(): void {
     if (this.#state !== "paused") return;
     this.#state = "running";

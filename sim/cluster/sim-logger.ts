@@ -12,7 +12,7 @@ export interface SimLoggerOptions {
   readonly onBug: (violation: Violation) => void;
 }
 
-/** Adds log messages to the timeline, and reports any unexpected exception that production code logs as a bug. */
+/** Adds log messages to the timeline, and reports a logged unexpected exception as a bug. */
 export class SimLogger implements Logger {
   readonly #options: SimLoggerOptions;
 

@@ -23,7 +23,10 @@ import { SimLogger } from "./sim-logger.ts";
 import { openSimStorage } from "./sim-storage.ts";
 import { clusterName, type World } from "./world.ts";
 
-/** The time allowed for a pending poll or timer to finish after a stop. A repeating timer is still detected as a leak. */
+/**
+ * The time allowed for a pending poll or timer to finish after a stop. A repeating timer is still detected as
+ * a leak.
+ */
 export const stopGraceMs = 250;
 /** A sync that started on a slow disk may take this long, even after the disk has healed. */
 const lastSyncMs = 5_000;
@@ -42,7 +45,7 @@ export interface SimNodeOptions {
   readonly world: World;
   readonly name: string;
   readonly bootstrap: boolean;
-  /** Runs under another node's name, on a copy of its disk. The replica invariants are not checked on a copy. */
+  /** Runs under another node's name, on a copy of its disk. A copy has no checks of replica invariants. */
   readonly copy?: { readonly of: string; readonly disk: MemoryDisk };
   /** Called when the node exits by itself (R8) or its join request is rejected. */
   readonly onExit: (why: string) => void;
@@ -320,7 +323,7 @@ export class SimNode implements Endpoint {
     this.healDisk();
   }
 
-  /** Returns a copy of the disk and its count of synced writes, or undefined if the process is not running. */
+  /** Returns a copy of the disk and its count of synced writes, or undefined if the process is down. */
   image(): { readonly disk: MemoryDisk; readonly sequence: number } | undefined {
     if (this.#boot?.process === undefined) return undefined;
     const { engine } = this.#boot;

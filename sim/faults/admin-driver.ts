@@ -13,10 +13,10 @@ export interface ClusterView {
 }
 
 const adminTimeoutMs = 3000;
-/** Reactivation is repeated at this interval, because a drain request may arrive after the request that undoes it. */
+/** Reactivation is repeated, because a drain request may arrive after the request that undoes it. */
 const activateEveryMs = 500;
 
-/** Sends admin requests to placement through any node, as an operator would. A rejection is a valid outcome. */
+/** Sends admin requests to placement through any node, as an operator would. A rejection is valid. */
 export class AdminDriver {
   readonly counts: Record<string, number> = {};
   readonly #world: World;

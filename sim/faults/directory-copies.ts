@@ -15,10 +15,12 @@ export interface DirectoryCopiesParts {
 }
 
 /**
- * Starts processes on copies of data directories, beside the original process or in its place (R1). Clients call the copies too.
+ * Starts processes on copies of data directories, beside the original process or in its place (R1). Clients
+ * call the copies too.
  *
- * A copy starts only after every other node has durably recorded a later sync point of the original. Without that, no node could
- * distinguish the copy from the original, and a correct cluster could lose writes (ADR 17).
+ * A copy starts only after every other node has durably recorded a later sync point of the original. Without
+ * that, no node could distinguish the copy from the original, and a correct cluster could lose writes (ADR
+ * 17).
  */
 export class DirectoryCopies {
   /** The copies whose process has not exited yet. */
@@ -30,7 +32,10 @@ export class DirectoryCopies {
     this.#parts = parts;
   }
 
-  /** Copies the directory now and starts the copy once it is out of date, unless `isCancelled` returns true first. */
+  /**
+   * Copies the directory now and starts the copy once it is out of date, unless `isCancelled` returns true
+   * first.
+   */
   begin(original: SimNode, fault: CopyFault, isCancelled: () => boolean): void {
     const { world, nodes } = this.#parts;
     const { nodeId } = original;
@@ -80,7 +85,10 @@ export class DirectoryCopies {
     this.#checkNeverLeads(copy);
   }
 
-  /** A copy can only lead if other nodes have counted it, or if it has counted votes that were meant for the original. */
+  /**
+   * A copy can only lead if other nodes have counted it, or if it has counted votes that were meant for the
+   * original.
+   */
   #checkNeverLeads(copy: SimNode): void {
     const { clock, monitor } = this.#parts.world;
     if (!this.running.includes(copy)) return;

@@ -251,8 +251,8 @@ export class FaultInjector {
   }
 
   /**
-   * Restarts a machine with an empty disk under its old name, which the cluster must reject (R1), or with a damaged
-   * disk, from which it must refuse to start (R7). A new machine then replaces it.
+   * Restarts a machine with an empty disk under its old name, which the cluster must reject (R1), or with a
+   * damaged disk, from which it must refuse to start (R7). A new machine then replaces it.
    */
   #wipe(fault: Extract<Fault, { kind: "wipe" }>): (() => void) | undefined {
     const node = this.#context.nodes()[fault.node];

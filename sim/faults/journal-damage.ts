@@ -2,8 +2,8 @@ import { align, pageOf, readFileName, readRecordHeader, recordHeaderBytes } from
 import type { MemoryDisk } from "#storage/testing";
 
 /**
- * Simulates a lost sector: corrupts the last journal record that a later sync point covers. A node must refuse to
- * start from such a journal (R7).
+ * Simulates a lost sector: corrupts the last journal record that a later sync point covers. A node must
+ * refuse to start from such a journal (R7).
  * @returns false if there is no such record
  */
 export function damageJournal({ folder }: MemoryDisk): boolean {

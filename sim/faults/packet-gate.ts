@@ -5,7 +5,7 @@ export class PacketGate {
   #triggers: { left: number; readonly run: () => void }[] = [];
   #held: (() => void)[] | undefined;
 
-  /** Calls `run` right after `count` more packets have been sent. @returns a function that cancels the call */
+  /** Calls `run` right after `count` more packets are sent. @returns a function that cancels the call */
   after(count: number, run: () => void): () => void {
     const trigger = { left: count, run };
     this.#triggers.push(trigger);

@@ -13,7 +13,8 @@ export function injectRouterFault(
   let cancelLater = (): void => {};
   const cancel = gate.after(fault.afterPackets, () => {
     world.trace.note(world.clock.nowMs(), `FAULT ${fault.kind} on ${router.name}`);
-    // The gate stops the rest of this step at once. The process itself cannot be stopped from inside its own callback.
+    // The gate stops the rest of this step at once. The process itself cannot be stopped from inside its own
+    // callback.
     gate.close();
     if (fault.kind === "routerDelay") return;
     cancelLater = world.clock.after(0, () => (fault.kind === "routerCrash" ? router.kill() : router.pause()));

@@ -68,8 +68,8 @@ export type Fault = { readonly atMs: number; readonly forMs: number } & (
   | { readonly kind: "failingDisk"; readonly target: Target; readonly fails: "writes" | "syncs" }
   | { readonly kind: "fullDisk"; readonly target: Target; readonly freeBytes: number }
   /**
-   * The disk is lost, and the cluster must reject the node's name. With `damaged`, the disk is corrupt instead, and the
-   * node must refuse to start (R7). A new node then joins.
+   * The disk is lost, and the cluster must reject the node's name. With `damaged`, the disk is corrupt
+   * instead, and the node must refuse to start (R7). A new node then joins.
    */
   | { readonly kind: "wipe"; readonly node: number; readonly damaged: boolean }
   | { readonly kind: "disconnect"; readonly target: Target }
@@ -82,8 +82,8 @@ export type Fault = { readonly atMs: number; readonly forMs: number } & (
 );
 
 /**
- * A node's directory is copied, and a process later starts on the copy, either beside the original or in its place for
- * `forMs`. The copy must exit without ever counting towards a quorum (R1).
+ * A node's directory is copied, and a process later starts on the copy, either beside the original or in its
+ * place for `forMs`. The copy must exit without ever counting towards a quorum (R1).
  */
 interface Copy {
   readonly kind: "duplicateProcess" | "diskRolledBack";
@@ -97,8 +97,8 @@ interface Copy {
 export type CopyFault = Extract<Fault, Copy>;
 
 /**
- * An operator's request to placement. It is not a fault, but faults are most dangerous while it runs. Its inverse, if
- * it has one, ends it.
+ * An operator's request to placement. It is not a fault, but faults are most dangerous while it runs. Its
+ * inverse, if it has one, ends it.
  */
 export type AdminAction =
   | { readonly kind: "split"; readonly shard: number; readonly ways: number }
@@ -138,8 +138,8 @@ const wholeRunKinds: ReadonlySet<FaultKind> = new Set([
 const copyKinds: ReadonlySet<FaultKind> = new Set(["duplicateProcess", "diskRolledBack"]);
 
 /**
- * Generates a run's fault schedule. The more kinds are enabled, the fewer faults of each, so that the cluster makes
- * progress.
+ * Generates a run's fault schedule. The more kinds are enabled, the fewer faults of each, so that the cluster
+ * makes progress.
  */
 export function planFaults(random: Random, kinds: readonly FaultKind[], setting: FaultSetting): Fault[] {
   // A machine that replaces a wiped one has never seen the original, so it could admit a copy.
@@ -232,8 +232,8 @@ function planTarget(random: Random, { nodes, shards }: FaultSetting): Target {
 }
 
 /**
- * Splits the nodes in two. A bridge node reaches both sides. A one-way partition drops only the messages sent from
- * `side`.
+ * Splits the nodes in two. A bridge node reaches both sides. A one-way partition drops only the messages sent
+ * from `side`.
  */
 function planPartition(random: Random, base: { atMs: number; forMs: number }, nodes: number): Fault {
   const side: number[] = [];

@@ -10,8 +10,8 @@ export const storeFaultKinds = [
 export type StoreFaultKind = (typeof storeFaultKinds)[number];
 
 /**
- * A stateless router fails after it has sent `afterPackets` more packets, so that the fault can fall between any two
- * steps of a commit. It is killed, its packets are held back, or it is paused.
+ * A stateless router fails after it has sent `afterPackets` more packets, so that the fault can fall between
+ * any two steps of a commit. It is killed, its packets are held back, or it is paused.
  */
 export interface RouterFault {
   readonly kind: "routerCrash" | "routerDelay" | "routerPause";

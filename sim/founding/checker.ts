@@ -8,8 +8,8 @@ interface Membership {
 }
 
 /**
- * Checks R64 and R1 at each start of a member. A cluster may be followed by another only if it vanished with the
- * directory of its only member, because no other node can know that it existed.
+ * Checks R64 and R1 at each start of a member. A cluster may be followed by another only if it vanished with
+ * the directory of its only member, because no other node can know that it existed.
  */
 export class OneCluster {
   readonly #members: Membership[] = [];

@@ -109,7 +109,7 @@ const responseKind = 2;
 /** The forged responses end after this time, so that the node then sees the coordinator as absent. */
 const releaseAfterMs = 2_000;
 
-/** Wraps the handler of a node's first subscription, through which it receives responses until it is a member. */
+/** Wraps the handler of a node's first subscription, which receives responses until it is a member. */
 function withInbox(options: AssembleOptions, wrap: (handler: WireHandler) => WireHandler): AssembleOptions {
   const { wire, engine } = options;
   if (readIdentity(engine)?.kind === "member") return options;

@@ -1,4 +1,7 @@
-/** Simulates the first start of a cluster with `--bootstrap-expect`, under crashes, partitions and lost disks (R64). @module */
+/**
+ * Simulates the first start of a cluster with `--bootstrap-expect`, under crashes, partitions and lost disks
+ * (R64). @module
+ */
 import type { AssembleOptions } from "#node";
 import { type Random, seededRandom, VirtualClock } from "#runtime";
 import { calmLink, SimNetwork } from "#transport/testing";
@@ -26,8 +29,8 @@ export interface FoundingOptions {
   /** Applies a mutant to each process. */
   readonly adjust?: (options: AssembleOptions) => AssembleOptions;
   /**
-   * Replaces the random faults by the one that exposes the mutants. Of five nodes that expect three, the first founder
-   * is isolated as it writes its decision, and the others lose power.
+   * Replaces the random faults by the one that exposes the mutants. Of five nodes that expect three, the
+   * first founder is isolated as it writes its decision, and the others lose power.
    */
   readonly isolatesFounder?: boolean;
 }
@@ -148,7 +151,7 @@ class FoundingRun {
     return this.#machines.every(({ node }) => node?.isSettled === true);
   }
 
-  /** Aims faults at the moments just before and after the protocol's syncs, which random times would rarely hit. */
+  /** Aims faults just before and after the protocol's syncs, which random times would rarely hit. */
   #onStep(machine: Machine, step: string): void {
     if (this.#isolatesFounder) return step === "decision" ? this.#isolateFounder(machine) : undefined;
     if (this.#isCalm || !this.#chance(step === "pledge" ? 0.15 : 0.5)) return;

@@ -1,6 +1,6 @@
 /**
- * Transformations of the calm plan. Each adds only the load and the faults that its bugs need, so that a run is short
- * and most seeds expose the bug. None may make a correct cluster fail.
+ * Transformations of the calm plan. Each adds only the load and the faults that its bugs need, so that a run
+ * is short and most seeds expose the bug. None may make a correct cluster fail.
  * @module
  */
 import type { Fault } from "../faults/schedule.ts";
@@ -89,7 +89,10 @@ export function withSnapshots(atMs: number): Bias {
   );
 }
 
-/** A router writes and exits while the node is isolated, so no later write repairs the node's copy of its session. */
+/**
+ * A router writes and exits while the node is isolated, so no later write repairs the node's copy of its
+ * session.
+ */
 export const withSessionOnlyInSnapshot: Bias = all(
   withSnapshots(0),
   using({ statelessRouters: 1, clients: 6 }),
@@ -105,7 +108,10 @@ export const withDivergentLogs: Bias = all(
   withFaults(every(600, 100, 4, () => ({ kind: "isolate", forMs: 450, target: leader }))),
 );
 
-/** The next leader is isolated too, so that a third one finds a conflict before the end of the first one's log. */
+/**
+ * The next leader is isolated too, so that a third one finds a conflict before the end of the first one's
+ * log.
+ */
 export const withLeadersIsolatedInTurn: Bias = all(
   quickElections,
   withTiming({ electionMaxMs: 200 }),
@@ -113,7 +119,10 @@ export const withLeadersIsolatedInTurn: Bias = all(
   withFaults(every(220, 100, 10, () => ({ kind: "isolate", forMs: 215, target: leader }))),
 );
 
-/** The leader is killed while entries are in flight. Its successor sends them one by one to a follower that lags. */
+/**
+ * The leader is killed while entries are in flight. Its successor sends them one by one to a follower that
+ * lags.
+ */
 export const withOldEntriesResent: Bias = all(
   quickElections,
   withNetwork({ delayMsMin: 2, delayMsMax: 4 }),
@@ -132,8 +141,8 @@ export const withRestarts: Bias = all(
 );
 
 /**
- * Lets routers find the new leader while the old one still considers itself the leader. Routers try another replica
- * after a fixed timeout, which must be short relative to an election.
+ * Lets routers find the new leader while the old one still considers itself the leader. Routers try another
+ * replica after a fixed timeout, which must be short relative to an election.
  */
 export const withStaleLeaders: Bias = all(
   using({ clients: 8, keys: 1, thinkMsMax: 100, callTimeoutMs: 100 }),
@@ -155,8 +164,8 @@ export const withSplitVotes: Bias = all(
 );
 
 /**
- * The first and last nodes reach each other only through the middle one: the case that leases must handle. Without
- * writes, the log of a follower that is cut off from its leader stays good enough to win an election.
+ * The first and last nodes reach each other only through the middle one: the case that leases must handle.
+ * Without writes, the log of a follower that is cut off from its leader stays good enough to win an election.
  */
 function withBridge(forMs: number): Bias {
   return all(
@@ -168,7 +177,10 @@ function withBridge(forMs: number): Bias {
 
 export const withPartialPartition: Bias = withBridge(2500);
 
-/** The middle node restarts repeatedly. It forgets the leader's lease each time, while the others request its vote. */
+/**
+ * The middle node restarts repeatedly. It forgets the leader's lease each time, while the others request its
+ * vote.
+ */
 export const withBriefCrashes: Bias = all(
   withBridge(3000),
   // A start takes two heartbeats (R1), which must be much less than the lease.
@@ -207,8 +219,8 @@ export const withQuickFailover: Bias = all(
 );
 
 /**
- * Two nodes commit writes, but their responses are lost. Routers retry a second later, which tests whatever has
- * happened to the shards in the meantime.
+ * Two nodes commit writes, but their responses are lost. Routers retry a second later, which tests whatever
+ * has happened to the shards in the meantime.
  */
 export const withLostResponses: Bias = all(
   using({ statelessRouters: 1, clients: 24, thinkMsMax: 300, callTimeoutMs: 5000, faultMs: 1300 }),
@@ -267,10 +279,11 @@ export const withMerges: Bias = all(
   withFaults(every(10, 400, 2, (i) => ({ kind: "merge", forMs: 1, shard: 2 * i }))),
 );
 
-/** During the merges, a node is isolated too briefly for failure detection to notice. */
+/** During each merge, another node is isolated too briefly for failure detection to notice. */
 export const withMergesOfLaggingReplicas: Bias = all(
-  withMerges,
-  withFaults([{ kind: "isolate", atMs: 395, forMs: 450, target: { node: 2 } }]),
+  using({ shards: 6, keys: 24 }),
+  withFaults(every(600, 400, 3, (i) => ({ kind: "merge", forMs: 1, shard: 4 - 2 * i }))),
+  withFaults(every(600, 395, 3, (node) => ({ kind: "isolate", forMs: 450, target: { node } }))),
 );
 
 /** The wall clock of the leader is far ahead while it writes, and then another node leads. */
@@ -279,18 +292,18 @@ export const withClockJumps: Bias = all(
   withFaults([{ kind: "crash", atMs: 200, forMs: 200, target: leader }]),
 );
 
-/** A single fault lasts for the whole run and leaves two of three nodes healthy, so every call must succeed. */
+/** One fault lasts for the whole run and leaves two of three nodes healthy, so every call must succeed. */
 function withOnly(fault: Fault, changes: Partial<Plan>): Bias {
   return all(withTiming({ ...timingOf(0.25), slowWriteMs: 1000 }), withFaults([fault]), using(changes));
 }
 
-/** The node with the slow disk leads the shard. Writes only, because a read through that node waits for its disk. */
+/** The leader has a slow disk. Writes only, because a read through that node waits for its disk. */
 export const withOneSlowDisk: Bias = withOnly(
   { kind: "slowDisk", atMs: 10, forMs: 3500, target: leader, syncMsMax: 200 },
   { thinkMsMax: 100, callTimeoutMs: 100, servesAfterMs: 3000, mix: { ...noCalls, put: 1 } },
 );
 
-/** The load needs several times the disk's free space. Calls through its node would fail if that node exited. */
+/** The load needs several times the disk's free space. Calls through its node would fail if it exited. */
 export const withOneFullDisk: Bias = withOnly(
   { kind: "fullDisk", atMs: 10, forMs: 2000, target: leader, freeBytes: 200_000 },
   { callTimeoutMs: 5000, servesAfterMs: 0, keys: 24, valueBytesMax: 4000 },

@@ -17,8 +17,9 @@ export function timingOf(scale: number): TimingPlan {
 }
 
 /**
- * The plan from which every mutant starts: three nodes, one shard, light load and no faults. The seed changes only the
- * schedule, so all seeds are about equally likely to expose a mutant, whatever the generator of plans does.
+ * The plan from which every mutant starts: three nodes, one shard, light load and no faults. The seed changes
+ * only the schedule, so all seeds are about equally likely to expose a mutant, whatever the generator of
+ * plans does.
  */
 export function calmPlan(seed: number): Plan {
   return {

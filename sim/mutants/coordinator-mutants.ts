@@ -15,8 +15,8 @@ function sending(wrap: (send: Send) => Send): (node: NodeProcess) => void {
 }
 
 /**
- * Replaces the result of a decide whose outcome is unknown. Faults rarely hit that moment, so every tenth decide also
- * loses its response, which a correct coordinator tolerates.
+ * Replaces the result of a decide whose outcome is unknown. Faults rarely hit that moment, so every tenth
+ * decide also loses its response, which a correct coordinator tolerates.
  */
 function afterUnknownDecide(replacement: StepResult): (node: NodeProcess) => void {
   return sending((send) => {
@@ -35,7 +35,8 @@ export const coordinatorMutants: readonly Mutant[] = [
     name: "abort-after-unknown-decide",
     about: "R48: the router aborts the parts of a decide that got no response",
     plan: withRepeatedRequests,
-    // The one failure after which the coordinator aborts and still reports `unknown`, so only the abort is wrong.
+    // The one failure after which the coordinator aborts and still reports `unknown`, so only the abort is
+    // wrong.
     node: afterUnknownDecide({
       kind: "failed",
       code: "idempotency_expired",

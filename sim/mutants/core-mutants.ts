@@ -78,7 +78,7 @@ function injectingOutput(
   };
 }
 
-/** Returns a core that, as leader, commits up to the index from `choose` if that exceeds the correct commit index. */
+/** Returns a core that, as leader, commits up to the index from `choose` if that exceeds the correct one. */
 function committing(choose: (core: Core, config: CoreConfig) => number): CoreClass {
   return class extends Core {
     readonly #config: CoreConfig;

@@ -103,8 +103,8 @@ export function acceptsOldRecords(files: JournalFiles): JournalFiles {
 }
 
 /**
- * Rewrites a record header from file id `from` to `to`. Returns the next record's offset, or undefined if there is no
- * record at `at`.
+ * Rewrites a record header from file id `from` to `to`. Returns the next record's offset, or undefined if
+ * there is no record at `at`.
  */
 function sign(page: Page, at: number, from: FileId, to: FileId): number | undefined {
   const head = readRecordHeader(page, at, from);

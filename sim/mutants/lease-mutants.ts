@@ -6,7 +6,7 @@ import { withBlockedLeases, withBusyLeases } from "./store-plans.ts";
 
 type Op = TxnRequest["then"][number];
 
-/** Rewrites the operations of the transactions that the node's router sends, after leases have added theirs. */
+/** Rewrites the operations of the transactions of the node's router, after leases have added theirs. */
 function rewriteOps(
   { router: { transactions } }: NodeProcess,
   change: (op: Op, intent: TxnIntent) => Op,

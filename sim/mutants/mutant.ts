@@ -20,19 +20,20 @@ export interface MutantSite {
 }
 
 /**
- * A deliberate bug that shows that the checks would catch a real one. Each hook replaces or wraps one component. The
- * probes sit outside the mutant, next to the disk and around the core, and see only its effects.
+ * A deliberate bug that shows that the checks would catch a real one. Each hook replaces or wraps one
+ * component. The probes sit outside the mutant, next to the disk and around the core, and see only its
+ * effects.
  */
 export interface Mutant {
   readonly name: string;
   /** Describes the bug and the rule that it breaks. */
   readonly about: string;
   /**
-   * The wait of a run that the bug keeps from ending. Without it only safety checks count, because a patch that merely
-   * breaks the node would also stall the run.
+   * The wait of a run that the bug keeps from ending. Without it only safety checks count, because a patch
+   * that merely breaks the node would also stall the run.
    */
   readonly stalls?: string;
-  /** Turns the calm plan into one that exposes the bug in at least one of eight seeds, and passes without it. */
+  /** Changes the calm plan so that at least one of eight seeds exposes the bug, and all pass without it. */
   readonly plan?: (plan: Plan) => Plan;
   readonly engine?: (engine: Engine, site: MutantSite) => Engine;
   /** Wraps the engine beneath the journal. */
@@ -59,8 +60,8 @@ export function patching(patch: (shard: ShardStateMachine) => void): NonNullable
 }
 
 /**
- * Shadows a getter of `target`'s class until the returned function is called. The compiler checks the name, so a
- * rename cannot detach the patch.
+ * Shadows a getter of `target`'s class until the returned function is called. The compiler checks the name,
+ * so a rename cannot detach the patch.
  */
 export function shadow<T extends object, K extends keyof T>(target: T, key: K, get: () => T[K]): () => void {
   Object.defineProperty(target, key, { get, configurable: true });

@@ -24,7 +24,7 @@ import type { Mutant } from "./mutant.ts";
 
 const leave: ConfChange = { transition: "auto", changes: [], context: new Uint8Array(0) };
 
-/** Switches directly to the target configuration, skipping the joint phase in which both majorities must agree. */
+/** Switches to the target configuration without the joint phase in which both majorities must agree. */
 class SkipsJointPhase extends Core {
   override previewConfChange(change: ConfChange): ConfState {
     const next = super.previewConfChange(change);

@@ -4,7 +4,7 @@ import { type Mutant, patching } from "./mutant.ts";
 /** Every write belongs to a client session, and most are sent again later. */
 const withSessions = all(
   withTransactions,
-  using({ clients: 24, callTimeoutMs: 700, idShare: 1, sessionShare: 1 }),
+  using({ clients: 40, callTimeoutMs: 700, idShare: 1, sessionShare: 1 }),
 );
 
 export const sessionMutants: readonly Mutant[] = [

@@ -1,6 +1,6 @@
 /**
- * Plans that expose bugs in transactions, snapshots and leases. Each has a healthy cluster of three nodes, and only the
- * load and the faults that its bugs need. None may make a correct cluster fail.
+ * Plans that expose bugs in transactions, snapshots and leases. Each has a healthy cluster of three nodes,
+ * and only the load and the faults that its bugs need. None may make a correct cluster fail.
  * @module
  */
 import type { Fault } from "../faults/schedule.ts";
@@ -101,7 +101,7 @@ export const withWatchers: Bias = focused({
   plan: { faultMs: 1200 },
 });
 
-/** Decides arrive after their parts have been resolved. `meanwhile` runs between the resolve and the decide. */
+/** Decides arrive after their parts are resolved. `meanwhile` runs between the resolve and the decide. */
 function lateDecides(meanwhile: readonly Fault[], shards = 1): Bias {
   return focused({
     clients: { lists: 4, bank: 4 },
@@ -137,7 +137,10 @@ export const withSplitsUnderCounts: Bias = focused({
   ],
 });
 
-/** The stalls outlast the half second for which a leader waits for its parts before it proposes a split or a freeze. */
+/**
+ * The stalls outlast the half second for which a leader waits for its parts before it proposes a split or a
+ * freeze.
+ */
 function reshapesUnderLocks(reshaping: readonly Fault[]): Bias {
   const stalled = every(800, 99, 3, () => ({ kind: "routerDelay", forMs: 770, router: 0, afterPackets: 3 }));
   return focused({
@@ -190,7 +193,10 @@ export const withExpiryAfterSnapshots: Bias = focused({
   plan: { faultMs: 4000 },
 });
 
-/** One node's clock jumps ahead, which ends the cuts of the shards that it leads. Those shards can then be merged. */
+/**
+ * One node's clock jumps ahead, which ends the cuts of the shards that it leads. Those shards can then be
+ * merged.
+ */
 export const withMergesUnderSnapshots: Bias = focused({
   clients: { lists: 3 },
   store: { snapshotReaders: 1, snapshotPauseMsMax: 1800, burstEveryMs: 50, shards: { hash: 2, range: 2 } },

@@ -97,7 +97,7 @@ function ignoresIdempotencyRecords(machine: StateMachine): StateMachine {
   return machine;
 }
 
-/** Evaluates conditions before looking up the idempotency key, so that a retry can fail against its own write. */
+/** Evaluates conditions before looking up the idempotency key, so a retry can fail against its own write. */
 class ChecksConditionsFirst extends MachineWrapper {
   /** The commands of the entry being applied, by idempotency key. */
   readonly #commands = new Map<string, Uint8Array>();

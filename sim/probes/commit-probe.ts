@@ -59,7 +59,10 @@ export class CommitProbe extends MachineWrapper {
     return results;
   }
 
-  /** Leaves out deletions under an expiry watermark, because those may remove rows that were hidden already (R26). */
+  /**
+   * Leaves out deletions under an expiry watermark, because those may remove rows that were hidden already
+   * (R26).
+   */
   #changedKeys({ batch }: OverlayBatch, from: number): Uint8Array[] {
     if (!(batch instanceof RecordedBatch)) return [];
     const { watermarkMs, currentDescriptor } = this.#shard;

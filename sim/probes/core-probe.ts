@@ -9,7 +9,7 @@ export type CoreClass = new (config: CoreConfig) => Core;
 
 type ProbedClass = new (config: CoreConfig, group: GroupId, disk: string, monitor: Monitor) => Core;
 
-/** A class per core would give each core its own hidden class, and V8 could optimize no code that uses one. */
+/** All cores share a class, so that the code that uses them sees one hidden class. */
 const probedClasses = new Map<CoreClass, ProbedClass>();
 
 /** Returns the subclass of `Base` that checks the invariants at every step. */

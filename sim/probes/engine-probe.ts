@@ -46,8 +46,8 @@ interface Written {
 }
 
 /**
- * Reports what has become durable, and when. It sits next to the disk, beneath production wrappers and mutants. It
- * depends on the key layout of the host's log rows: `[group, 8 bytes][tag][index, 8 bytes]`.
+ * Reports what has become durable, and when. It sits next to the disk, beneath production wrappers and
+ * mutants. It depends on the key layout of the host's log rows: `[group, 8 bytes][tag][index, 8 bytes]`.
  */
 export class EngineProbe extends EngineWrapper {
   readonly #disk: string;
@@ -135,8 +135,8 @@ export class EngineProbe extends EngineWrapper {
   }
 
   /**
-   * Counts the initial state of a split's child as durable, although it is written unsynced. The parent's split entry
-   * is durable, and a restart that lost the child recreates it from that entry (R5).
+   * Counts the initial state of a split's child as durable, although it is written unsynced. The parent's
+   * split entry is durable, and a restart that lost the child recreates it from that entry (R5).
    */
   #noteSplitChildren(batch: RecordedBatch): void {
     for (let i = 0; i < batch.keys.length; i++) {

@@ -9,7 +9,10 @@ import { RecordedBatch } from "./engine-probe.ts";
 import { MachineWrapper } from "./machine-wrapper.ts";
 import type { Monitor } from "./monitor.ts";
 
-/** Compares the rows that each entry changes across replicas, and each entry's timestamp with the node's own clock. */
+/**
+ * Compares the rows that each entry changes across replicas, and each entry's timestamp with the node's own
+ * clock.
+ */
 export class MachineProbe extends MachineWrapper {
   readonly #group: GroupId;
   readonly #name: string;
@@ -35,7 +38,8 @@ export class MachineProbe extends MachineWrapper {
       foreign = { from, to: batch.size };
     });
     if (batch instanceof RecordedBatch) {
-      // The order of distinct rows means nothing, and differs after a reload. Of one row, the last value counts.
+      // The order of distinct rows means nothing, and differs after a reload. Of one row, the last value
+      // counts.
       const rows = new Map<number, number>();
       for (let i = before; i < batch.size; i++) {
         if (i >= foreign.from && i < foreign.to) continue;

@@ -10,8 +10,8 @@ import { Violation } from "../checker/violation.ts";
 import { Witnessed } from "./witnessed.ts";
 
 /**
- * Holds the invariant checks of a run. A check throws a `Violation`, but production code may catch it, so the first one
- * is also stored here, where the driver finds it after the event.
+ * Holds the invariant checks of a run. A check throws a `Violation`, but production code may catch it, so the
+ * first one is also stored here, where the driver finds it after the event.
  */
 export class Monitor {
   readonly leaders: OneLeaderPerTerm = new OneLeaderPerTerm();
