@@ -27,6 +27,7 @@ export type {
   Served,
   TxnOutcome,
 } from "./outcome.ts";
+export { all, type Procedure, run, sleep, wait } from "./procedure.ts";
 export {
   type DumpIntent,
   type ReadIntent,

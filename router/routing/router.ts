@@ -5,12 +5,11 @@ import {
   keyAfter,
   type NodeId,
   noBytes,
-  systemKeyspace,
   type TxnResolver,
 } from "#proto";
 import type { Clock, Logger, Random } from "#runtime";
 import type { RequestHandler, Rpc } from "#transport";
-import { AdminCall, type AdminOutcome } from "./calls/admin-call.ts";
+import { type Admin, AdminCall, type AdminOutcome } from "./calls/admin-call.ts";
 import type { Context } from "./calls/call.ts";
 import { defaultRouterLimits, InFlight, type RouterLimits } from "./calls/in-flight.ts";
 import { Peers } from "./calls/peers.ts";
@@ -34,9 +33,10 @@ import {
   type ScanOutcome,
   type TxnOutcome,
 } from "./outcome.ts";
+import { run } from "./procedure.ts";
+import { KeyspaceLookup } from "./routes/keyspace-lookup.ts";
 import type { RouteCache } from "./routes/route-cache.ts";
 import { encodedIn, type KeyRange, type KeyspaceRoutes } from "./routes/route-map.ts";
-import { SystemKeyspace } from "./routes/system-keyspace.ts";
 import { DumpCall, type DumpOutcome } from "./scan/dump-call.ts";
 import { type KeyspaceAccess, RangeDelete, type RangeDeleteIntent } from "./scan/range-delete.ts";
 import { Scan, type ScanParams } from "./scan/scan.ts";
@@ -44,7 +44,7 @@ import { openPartAtCut } from "./snapshots/backup-part.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { keyspacesOf } from "./transactions/request.ts";
 import { Resolver } from "./transactions/resolver.ts";
-import { type KeyspaceLookup, Transactions } from "./transactions/transactions.ts";
+import { Transactions } from "./transactions/transactions.ts";
 import { plainWriteOf, type TxnIntent, txnBytes } from "./txn.ts";
 import type { WatchListener } from "./watch/watch.ts";
 import { Watches, type WatchIntent } from "./watch/watches.ts";
@@ -52,8 +52,6 @@ import { compactOperation } from "./write-identity.ts";
 
 /** Approximate size of a command without its key and value. */
 const overheadBytes = 512;
-/** A keyspace that is missing from a route table at most this old is assumed not to exist. */
-const knownAbsentMs = 500;
 const noAttempts = { attempts: 0 };
 
 export interface RouterOptions {
@@ -111,7 +109,7 @@ export class Router {
   readonly #adminCalls = new Set<AdminCall>();
   readonly #watches: Watches;
   readonly #relay: Relay;
-  readonly #system: SystemKeyspace;
+  readonly #keyspaces: KeyspaceLookup;
 
   constructor(options: RouterOptions) {
     const { clock, random, logger, rpc, cache } = options;
@@ -134,19 +132,17 @@ export class Router {
     };
     this.#watches = new Watches(this.#context);
     this.#relay = new Relay(this.#context);
-    const lookUp: KeyspaceLookup = (request, start, reject) => {
-      const known = cache.keyspace(request.keyspace);
-      if (known === undefined) this.#resolveKeyspace(request, start, reject);
-      else start(known, request.timeoutMs);
-    };
+    const admin: Admin = (...request) => this.admin(...request);
+    const isClosed = (): boolean => this.#closed;
+    const keyspaces = new KeyspaceLookup(this.#context, admin, isClosed);
+    this.#keyspaces = keyspaces;
     this.snapshots = new Snapshots(this.#context, {
       clusterVersion: this.clusterVersion,
-      isClosed: () => this.#closed,
-      lookUp,
+      isClosed,
+      keyspaces,
     });
-    this.#system = new SystemKeyspace(this.#context, (...request) => this.admin(...request));
-    this.transactions = new Transactions(this.#context, this.clusterVersion, lookUp);
-    this.resolver = new Resolver(this.transactions.sender, (...request) => this.admin(...request));
+    this.transactions = new Transactions(this.#context, this.clusterVersion, keyspaces);
+    this.resolver = new Resolver(this.transactions.sender, admin);
     this.leases = new Leases({
       clock,
       random,
@@ -154,7 +150,7 @@ export class Router {
       execute: (intent, done) => this.#execute(intent, true, done),
       read: (intent, done) => this.read(intent, done),
       scan: (intent, done) => this.scan(intent, done),
-      admin: (...request) => this.admin(...request),
+      admin,
       shardOf: ({ keyspace, key }) => {
         const routes = cache.keyspace(keyspace);
         return `${keyspace}/${routes && cache.lookup(routes, encodedIn(routes, key))?.shard.id}`;
@@ -286,7 +282,7 @@ export class Router {
       scan: (params, timeoutMs, found) => this.scan({ ...params, keyspace, timeoutMs }, found),
       execute: (txn, timeoutMs, executed) => this.#execute({ keyspace, txn, timeoutMs }, false, executed),
     };
-    new RangeDelete(access, this.#context, intent, done).advance();
+    run(new RangeDelete(access, this.#context, intent).run(), done);
   }
 
   /** Streams changes to the listener until the listener closes the watch or the watch fails. */
@@ -296,7 +292,7 @@ export class Router {
       this.#watches.start(routes, { ...intent, timeoutMs }, listener);
     const keyspace = this.#closed ? undefined : this.#context.cache.keyspace(intent.keyspace);
     if (keyspace !== undefined) begin(keyspace, intent.timeoutMs);
-    else this.#resolveKeyspace(intent, begin, (code, detail) => listener.ended(code, detail));
+    else this.#lookUp(intent, begin, (code, detail) => listener.ended(code, detail));
   }
 
   /** Sends a request to the placement leader. A mutation is applied at most once, despite retries. */
@@ -345,7 +341,7 @@ export class Router {
       start(keyspace, intent.timeoutMs);
       return;
     }
-    this.#resolveKeyspace(intent, start, (code, detail) => {
+    this.#lookUp(intent, start, (code, detail) => {
       inFlight.leave(bytes);
       reject(failureOf(this.stats, code, detail, noAttempts));
     });
@@ -366,37 +362,17 @@ export class Router {
     return true;
   }
 
-  /** Resolves a keyspace that is not in the cache. It may exist nevertheless, because the cache can lag. */
-  #resolveKeyspace(
-    { keyspace: name, timeoutMs }: { readonly keyspace: string; readonly timeoutMs: number },
-    start: (keyspace: KeyspaceRoutes, timeoutMs: number) => void,
+  #lookUp(
+    { keyspace, timeoutMs }: { readonly keyspace: string; readonly timeoutMs: number },
+    start: (keyspace: KeyspaceRoutes, leftMs: number) => void,
     reject: (code: Code, detail: string) => void,
   ): void {
-    const { cache, clock } = this.#context;
-    if (this.#closed) {
-      reject("unavailable", "this node is shutting down");
-    } else if (!cache.loaded) {
-      cache.refresh();
-      reject("unavailable", "this node has not loaded the route table yet");
-    } else if (name === "default") {
-      // It may exist by now: the route delta that announced it can have been lost.
-      if (cache.ageMs >= knownAbsentMs) cache.refresh();
-      reject("unavailable", "the default keyspace does not exist yet: waiting for enough nodes to join");
-    } else if (name === systemKeyspace) {
-      this.#system.create(timeoutMs, start, reject);
-    } else if (cache.ageMs < knownAbsentMs) {
-      reject("no_such_keyspace", `keyspace ${name} does not exist`);
-    } else {
-      // It may just have been created through another node.
-      const startMs = clock.nowMs();
-      cache.afterRefresh(() => {
-        const created = cache.keyspace(name);
-        const leftMs = timeoutMs - (clock.nowMs() - startMs);
-        if (this.#closed || leftMs < 1)
-          reject("unavailable", "the deadline passed while the keyspace was being looked up");
-        else if (created === undefined) reject("no_such_keyspace", `keyspace ${name} does not exist`);
-        else start(created, leftMs);
-      }, timeoutMs);
-    }
+    const { clock } = this.#context;
+    const startMs = clock.nowMs();
+    run(this.#keyspaces.find(keyspace, startMs + timeoutMs), (found) =>
+      "code" in found
+        ? reject(found.code, found.detail)
+        : start(found, timeoutMs - (clock.nowMs() - startMs)),
+    );
   }
 }

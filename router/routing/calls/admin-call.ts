@@ -22,6 +22,9 @@ const backoffMinMs = 20;
 const backoffMaxMs = 500;
 const attemptsMax = 50;
 
+/** The type of `Router.admin`. */
+export type Admin = (request: AdminRequest, timeoutMs: number, done: (outcome: AdminOutcome) => void) => void;
+
 /**
  * Every failed mutation has an `outcome`. It is `not_applied` only if the mutation was not and never will be applied
  * (R24).

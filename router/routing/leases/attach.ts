@@ -10,11 +10,12 @@ import {
   txnOpsMax,
 } from "#proto";
 import type { TxnOutcome } from "../outcome.ts";
+import { all, type Procedure, rejection, wait } from "../procedure.ts";
 import type { TxnRequest } from "../transactions/request.ts";
 import type { TxnIntent } from "../txn.ts";
 import { derivedIdempotencyKey, derivedKeysSince, identityOf } from "../write-identity.ts";
+import type { Calls } from "./calls.ts";
 import { readMembers } from "./members.ts";
-import { all, type Calls, type Procedure, rejection, wait } from "./procedure.ts";
 import type { Pruner } from "./pruner.ts";
 
 type Ops = TxnRequest["then"];
@@ -105,28 +106,23 @@ export class Attacher {
   }
 
   /** Prunes whenever half of the space that the last pruning left is used, so a second try is rare. */
-  *#makeSpace(calls: Calls, lease: LeaseId, added: readonly Uint8Array[]): Procedure<object> {
+  *#makeSpace(calls: Calls, lease: LeaseId, added: readonly Uint8Array[]): Procedure {
     const list = yield* readMembers(calls, lease);
-    if (list === undefined) return {};
+    if (list === undefined) return;
     const count = new Set([...list.members, ...added].map(latin1Of)).size;
-    if (count === list.members.length || count <= (list.prunedTo + leaseKeysMax) / 2) return {};
-    return yield* this.#prune(calls, lease);
+    if (count !== list.members.length && count > (list.prunedTo + leaseKeysMax) / 2)
+      yield* this.#prune(calls, lease);
   }
 
   /** A failure or a delay is ignored, because the lease may have space nevertheless. */
-  *#prune(calls: Calls, lease: LeaseId): Procedure<object> {
-    yield* wait<void>((done) => {
-      let isWaiting = true;
-      const end = (): void => {
-        if (!isWaiting) return;
-        isWaiting = false;
+  #prune(calls: Calls, lease: LeaseId): Procedure {
+    return wait((done) => {
+      const cancel = calls.backend.clock.after(calls.leftMs * pruneShare, done);
+      this.#pruner.prune(lease, () => {
         cancel();
         done();
-      };
-      const cancel = calls.backend.clock.after(calls.leftMs * pruneShare, end);
-      this.#pruner.prune(lease, end);
+      });
     });
-    return {};
   }
 }
 

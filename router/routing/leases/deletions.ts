@@ -1,8 +1,10 @@
 import { type LeaseId, type LeaseMember, leaseKeysMax, leaseRowKey, noBytes, txnOpsMax } from "#proto";
+import { invariant } from "#runtime";
 import type { Failure } from "../outcome.ts";
+import { isFailure, run } from "../procedure.ts";
 import type { TxnRequest } from "../transactions/request.ts";
+import { Calls, type LeaseBackend } from "./calls.ts";
 import { Lanes } from "./lanes.ts";
-import { Calls, type LeaseBackend, run } from "./procedure.ts";
 import { lockDelayKey } from "./rows.ts";
 
 /** `superseded`: nothing was applied, because another router has deleted one of the transaction's leases. */
@@ -36,6 +38,7 @@ const repeatedPerShardMax = 16;
  */
 export class Deletions {
   readonly #backend: LeaseBackend;
+  readonly #pause: (resume: () => void) => void;
   /** One transaction per shard at a time, so that the leases which become ready meanwhile share the next. */
   readonly #first: Lanes<Deletion>;
   readonly #repeated: Lanes<Deletion>;
@@ -43,38 +46,36 @@ export class Deletions {
   /** @param pause - may delay a shard's next transaction, after one that had space for more leases */
   constructor(backend: LeaseBackend, pause: (resume: () => void) => void) {
     this.#backend = backend;
+    this.#pause = pause;
     const lanes = (perLaneMax: number): Lanes<Deletion> =>
       new Lanes(backend.clock, {
         perLaneMax,
         totalMax,
         take: countFitting,
-        run: (deletions, lane, done) =>
-          this.#execute(deletions, lane, isSmall(deletions) ? () => pause(done) : done),
+        run: (deletions, release) => this.#execute(deletions, release),
+        // Repeated transactions isolate the cause of a failure, so each of them is sent.
+        fail: perLaneMax === 1 ? ({ done }, failure) => done(failure, leasesPerTxnMax) : undefined,
       });
     this.#first = lanes(1);
     this.#repeated = lanes(repeatedPerShardMax);
   }
 
   add(deletion: Deletion): void {
+    invariant(deletion.withList || !startsDelay(deletion), "a lock delay starts only as the list is deleted");
     const [first] = deletion.keys;
     const shard = first === undefined ? "" : this.#backend.shardOf(first);
     const lanes = deletion.leasesMax === leasesPerTxnMax ? this.#first : this.#repeated;
     lanes.add(`${shard} ${deletion.leasesMax}`, deletion);
   }
 
-  #execute(deletions: readonly [Deletion, ...Deletion[]], lane: string, release: () => void): void {
+  #execute(deletions: readonly [Deletion, ...Deletion[]], release: (failure?: Failure) => void): void {
     const txn = { if: deletions.flatMap(conditionsOf), then: deletions.flatMap(opsOf) };
     run(new Calls(this.#backend, deletions[0].timeoutMs).execute(txn), (result) => {
-      // The queue of an unavailable shard would otherwise wait for one timeout after another, and fill the
-      // reaper's memory.
-      const others = "code" in result ? this.#first.takeWaiting(lane) : [];
-      release();
-      const outcome: DeletionOutcome =
-        "code" in result
-          ? result
-          : { kind: result.kind === "applied" && result.succeeded ? "deleted" : "superseded" };
-      for (const { done } of deletions) done(outcome, deletions.length);
-      for (const { done } of others) done(outcome, leasesPerTxnMax);
+      if (isFailure(result)) release(result);
+      else if (isSmall(deletions)) this.#pause(release);
+      else release();
+      const kind = result.kind === "applied" && result.succeeded ? "deleted" : "superseded";
+      for (const { done } of deletions) done(isFailure(result) ? result : { kind }, deletions.length);
     });
   }
 }

@@ -1,4 +1,5 @@
-import type { Clock } from "#runtime";
+import { type Clock, invariant } from "#runtime";
+import type { Failure } from "../outcome.ts";
 
 export interface LanesOptions<Job> {
   /** Limits of the runs in flight: in one lane, and in all. */
@@ -6,14 +7,22 @@ export interface LanesOptions<Job> {
   readonly totalMax: number;
   /** How many of a lane's waiting jobs share the next run; at least 1. Default: 1. */
   readonly take?: (waiting: readonly Job[]) => number;
-  /** Must call `done` once. */
-  readonly run: (jobs: readonly [Job, ...Job[]], lane: string, done: () => void) => void;
+  /** Must call `release` once. */
+  readonly run: (jobs: readonly [Job, ...Job[]], release: (failure?: Failure) => void) => void;
+  /**
+   * If a run fails and none of its lane has succeeded since its start, this receives the lane's waiting jobs.
+   * They would otherwise wait for one timeout after another, and fill the memory.
+   */
+  readonly fail?: ((job: Job, failure: Failure) => void) | undefined;
 }
 
 interface Lane<Job> {
   readonly name: string;
-  readonly waiting: Job[];
+  /** The jobs from the position `started` on are waiting. Removing each at its start would copy the rest. */
+  jobs: Job[];
+  started: number;
   running: number;
+  successes: number;
 }
 
 /**
@@ -35,15 +44,10 @@ export class Lanes<Job> {
   }
 
   add(name: string, job: Job): void {
-    const lane = this.#lanes.get(name) ?? { name, waiting: [], running: 0 };
+    const lane = this.#lanes.get(name) ?? { name, jobs: [], started: 0, running: 0, successes: 0 };
     this.#lanes.set(name, lane);
-    lane.waiting.push(job);
+    lane.jobs.push(job);
     this.#wake(lane);
-  }
-
-  /** Removes and returns the jobs of a lane that have not started. */
-  takeWaiting(name: string): Job[] {
-    return this.#lanes.get(name)?.waiting.splice(0) ?? [];
   }
 
   #wake(lane: Lane<Job>): void {
@@ -60,7 +64,7 @@ export class Lanes<Job> {
       if (this.#running >= totalMax) break;
       this.#ready.delete(lane);
       if (lane.running >= perLaneMax) continue;
-      const [first, ...others] = lane.waiting.splice(0, take?.(lane.waiting) ?? 1);
+      const [first, ...others] = dequeue(lane, take?.(lane.jobs.slice(lane.started)) ?? 1);
       if (first === undefined) {
         if (lane.running === 0) this.#lanes.delete(lane.name);
         continue;
@@ -68,12 +72,27 @@ export class Lanes<Job> {
       lane.running += 1;
       this.#running += 1;
       this.#ready.add(lane);
-      run([first, ...others], lane.name, () => {
-        lane.running -= 1;
-        this.#running -= 1;
-        this.#wake(lane);
-      });
+      const { successes } = lane;
+      run([first, ...others], (failure) => this.#release(lane, successes, failure));
     }
     this.#isScheduled = false;
   }
+
+  #release(lane: Lane<Job>, successesAtStart: number, failure: Failure | undefined): void {
+    invariant(lane.running > 0, "a run releases its lane once");
+    lane.running -= 1;
+    this.#running -= 1;
+    this.#wake(lane);
+    const { fail } = this.#options;
+    if (failure === undefined) lane.successes += 1;
+    else if (fail !== undefined && lane.successes === successesAtStart)
+      for (const job of dequeue(lane, lane.jobs.length)) fail(job, failure);
+  }
+}
+
+function dequeue<Job>(lane: Lane<Job>, count: number): Job[] {
+  const jobs = lane.jobs.slice(lane.started, lane.started + count);
+  lane.started += jobs.length;
+  if (2 * lane.started >= lane.jobs.length) [lane.jobs, lane.started] = [lane.jobs.slice(lane.started), 0];
+  return jobs;
 }

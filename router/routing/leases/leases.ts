@@ -13,10 +13,11 @@ import {
 } from "#proto";
 import type { Random } from "#runtime";
 import type { Failure, ScanOutcome, TxnOutcome } from "../outcome.ts";
+import { type Procedure, rejection, run, wait } from "../procedure.ts";
 import type { TxnIntent } from "../txn.ts";
 import { Attacher, noSuchLeaseText } from "./attach.ts";
+import { Calls, type LeaseBackend } from "./calls.ts";
 import { checkMembers, readMembers } from "./members.ts";
-import { Calls, type LeaseBackend, type Procedure, rejection, run, wait } from "./procedure.ts";
 import { Pruner } from "./pruner.ts";
 import { Reaper } from "./reaper.ts";
 import { decodeLease, encodeLease, type Lease, leaseRange } from "./rows.ts";
@@ -140,12 +141,9 @@ export class Leases {
     done: (outcome: Outcome | Failure) => void,
   ): void {
     if (this.#options.clusterVersion() >= leasesSince)
-      run<Outcome | Failure>(procedure(new Calls(this.#options, timeoutMs)), done);
-    else
-      done(
-        rejection("unavailable", `leases need cluster version ${leasesSince}: upgrade every node and router`)
-          .failure,
-      );
+      return run(procedure(new Calls(this.#options, timeoutMs)), done);
+    const detail = `leases need cluster version ${leasesSince}: upgrade every node and router`;
+    done(rejection("unavailable", detail).failure);
   }
 
   *#grant(calls: Calls, { ttlMs, session, lockDelayMs = 0, id }: GrantIntent): Procedure<GrantOutcome> {

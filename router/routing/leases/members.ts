@@ -7,7 +7,8 @@ import {
   leaseRowKey,
 } from "#proto";
 import type { Failure } from "../outcome.ts";
-import { all, type LeaseReads, type Procedure, ProcedureFailure, rejection } from "./procedure.ts";
+import { all, type Procedure, ProcedureFailure, rejection } from "../procedure.ts";
+import type { LeaseReads } from "./calls.ts";
 
 /** Concurrent reads of one lease's keys. */
 const readsMax = 32;

@@ -1,15 +1,9 @@
 import { decodeMember, encodeMember, type LeaseId, type LeaseMember, latin1Of, leaseRowKey } from "#proto";
+import { invariant } from "#runtime";
+import { all, type Procedure, ProcedureFailure, run } from "../procedure.ts";
+import { Calls, type LeaseBackend, type LeaseReads } from "./calls.ts";
 import { Lanes } from "./lanes.ts";
 import { type CheckedMember, checkMember, readMembers } from "./members.ts";
-import {
-  all,
-  Calls,
-  type LeaseBackend,
-  type LeaseReads,
-  type Procedure,
-  ProcedureFailure,
-  run,
-} from "./procedure.ts";
 import type { SharedReads } from "./shared-reads.ts";
 
 /** The members to check: one that is known to have left, or all of them for a caller that waits. */
@@ -42,7 +36,7 @@ export class Pruner {
         perLaneMax: 1,
         totalMax: runningMax,
         take: ({ length }) => length,
-        run: (requests, _, done) => this.#serve(requests, done),
+        run: (requests, release) => this.#serve(requests, release),
       });
     this.#lanes = { one: lanes(), all: lanes() };
   }
@@ -65,6 +59,7 @@ export class Pruner {
       one.kind === "one" ? latin1Of(encodeMember(one.member)) : [],
     );
     this.#reports -= reported.length;
+    invariant(this.#reports >= 0, "each reported member is served once");
     run(this.#prune(lease, kind === "one" ? new Set(reported) : undefined), () => {
       release();
       for (const request of requests) if (request.kind === "all") request.done();
@@ -76,7 +71,7 @@ export class Pruner {
    * (R61).
    * @param only - the members to check; default: all
    */
-  *#prune(lease: LeaseId, only: ReadonlySet<string> | undefined): Procedure<void> {
+  *#prune(lease: LeaseId, only: ReadonlySet<string> | undefined): Procedure {
     const key = leaseRowKey("members", lease);
     for (let tries = 0; tries < triesMax; tries++) {
       const list = yield* readMembers(this.#reads, lease);

@@ -1,10 +1,11 @@
 import { decodeMember, encodeMember, equalBytes, type LeaseId, type LeaseMember, leaseRowKey } from "#proto";
-import type { Cancel } from "#runtime";
+import { type Cancel, invariant } from "#runtime";
 import type { Failure } from "../outcome.ts";
+import { type Procedure, rejection, run, wait } from "../procedure.ts";
+import { Calls, type LeaseBackend } from "./calls.ts";
 import { type DeletionOutcome, Deletions, leasesPerTxnMax } from "./deletions.ts";
 import { Lanes } from "./lanes.ts";
 import { checkMember, checkMembers, type MemberFailure, type MemberList, readMembers } from "./members.ts";
-import { Calls, type LeaseBackend, type Procedure, rejection, run, wait } from "./procedure.ts";
 import type { SharedReads } from "./shared-reads.ts";
 
 /** Lets the router that revoked a lease delete its keys first, so that the two transactions rarely conflict. */
@@ -31,12 +32,10 @@ interface Cleanup {
   readonly lease: LeaseId;
   /** The revocations that wait for it. */
   readonly waiters: Set<(failure?: Failure) => void>;
-  /** A shard has reported the lease, so it is retried without a waiter too. */
-  isReported: boolean;
-  /** It was requested again after the current attempt had started, which may have found the lease alive. */
-  isRepeated: boolean;
-  /** The lease is known to have ended, which is permanent (R61). */
-  hasEnded: boolean;
+  /** `repeated`: requested again during the attempt, which may have found the lease alive. */
+  phase: "waiting" | "attempting" | "repeated";
+  /** What shards have reported. A reported lease is retried without a waiter too. `ended` is final (R61). */
+  report: "none" | "suspected" | "ended";
   leasesPerTxn: number;
   lastFailure?: Failure;
 }
@@ -52,9 +51,10 @@ export class Reaper {
   readonly #deletions: Deletions;
   readonly #blocked: Lanes<{ readonly cleanup: Cleanup; readonly member: LeaseMember }>;
   readonly #cleanups = new Map<LeaseId, Cleanup>();
-  /** The cleanups whose next attempt waits for the limits, in order, from the position `#started` on. */
-  #due: Cleanup[] = [];
-  #started = 0;
+  /** One lane of the cleanups whose next attempt waits for the limits. */
+  readonly #due: Lanes<Cleanup>;
+  /** The places in `#due` of attempts that have read their list. They stay taken above the memory limit. */
+  readonly #places: (() => void)[] = [];
   /** The actions that wait for each delay. One timer serves all that are added before it fires. */
   readonly #delayed = new Map<number, { readonly actions: (() => void)[]; readonly cancel: Cancel }>();
   #opening = 0;
@@ -67,9 +67,15 @@ export class Reaper {
     this.#deletions = new Deletions(backend, (resume) =>
       this.#opening > 0 ? this.#after(gatherMs, resume) : resume(),
     );
+    this.#due = new Lanes(backend.clock, {
+      perLaneMax: openingMax,
+      totalMax: openingMax,
+      run: ([cleanup], release) => this.#start(cleanup, release),
+    });
     this.#blocked = new Lanes(backend.clock, {
-      ...{ perLaneMax: probesPerShardMax, totalMax: probesMax },
-      run: ([{ cleanup, member }], _, done) => this.#probe(cleanup, member, done),
+      perLaneMax: probesPerShardMax,
+      totalMax: probesMax,
+      run: ([{ cleanup, member }], release) => this.#probe(cleanup, member, release),
     });
   }
 
@@ -84,17 +90,14 @@ export class Reaper {
    */
   add(lease: LeaseId, isCertain = false): void {
     if (this.#isClosed) return;
-    const cleanup = this.#cleanupOf(lease, (created) =>
-      this.#after(startDelayMs, () => this.#queue(created)),
-    );
-    cleanup.isReported = true;
-    cleanup.hasEnded ||= isCertain;
+    const cleanup = this.#cleanupOf(lease, (one) => this.#after(startDelayMs, () => this.#due.add("", one)));
+    if (cleanup.report !== "ended") cleanup.report = isCertain ? "ended" : "suspected";
   }
 
   /** Deletes the keys of a lease that has ended. `done` receives a failure if they may remain after the timeout. */
   clean(lease: LeaseId, timeoutMs: number, done: (failure?: Failure) => void): void {
     if (this.#isClosed) return done(shuttingDown());
-    const cleanup = this.#cleanupOf(lease, (created) => this.#queue(created));
+    const cleanup = this.#cleanupOf(lease, (created) => this.#due.add("", created));
     const end = (failure?: Failure): void => {
       cancel();
       cleanup.waiters.delete(end);
@@ -109,44 +112,41 @@ export class Reaper {
   close(): void {
     this.#isClosed = true;
     for (const { cancel } of this.#delayed.values()) cancel();
-    this.#due = [];
-    for (const cleanup of [...this.#cleanups.values()]) this.#end(cleanup, shuttingDown());
+    for (const cleanup of this.#cleanups.values()) this.#end(cleanup, shuttingDown());
   }
 
   #cleanupOf(lease: LeaseId, start: (created: Cleanup) => void): Cleanup {
     const known = this.#cleanups.get(lease);
-    if (known !== undefined) {
-      known.isRepeated = true;
-      return known;
-    }
-    const cleanup: Cleanup = {
-      ...{ lease, waiters: new Set(), isReported: false, isRepeated: false, hasEnded: false },
-      leasesPerTxn: leasesPerTxnMax,
-    };
+    if (known?.phase === "attempting") known.phase = "repeated";
+    if (known !== undefined) return known;
+    const leasesPerTxn = leasesPerTxnMax;
+    const cleanup: Cleanup = { lease, waiters: new Set(), phase: "waiting", report: "none", leasesPerTxn };
     this.#cleanups.set(lease, cleanup);
     start(cleanup);
     return cleanup;
   }
 
-  #queue(cleanup: Cleanup): void {
-    if (this.#isClosed) return;
-    this.#due.push(cleanup);
-    this.#startDue();
+  #start(cleanup: Cleanup, release: () => void): void {
+    if (this.#isClosed) return release();
+    invariant(cleanup.phase === "waiting", "a router makes one attempt at a time to clean a lease");
+    cleanup.phase = "attempting";
+    run(this.#attempt(cleanup, release), (outcome) => {
+      this.#releasePlaces();
+      if (this.#isClosed) return;
+      const isRepeated = cleanup.phase === "repeated";
+      cleanup.phase = "waiting";
+      if (outcome.kind === "failed") this.#retry(cleanup, outcome);
+      else if (outcome.kind === "superseded" || (outcome.kind === "alive" && isRepeated))
+        this.#due.add("", cleanup);
+      else this.#end(cleanup);
+    });
   }
 
-  #startDue(): void {
-    while (this.#opening < openingMax && this.#openBytes < openBytesMax) {
-      const cleanup = this.#due[this.#started];
-      if (cleanup === undefined) return;
-      this.#started += 1;
-      if (2 * this.#started >= this.#due.length)
-        [this.#due, this.#started] = [this.#due.slice(this.#started), 0];
-      cleanup.isRepeated = false;
-      run(this.#attempt(cleanup), (outcome) => this.#onAttempt(cleanup, outcome));
-    }
+  #releasePlaces(): void {
+    if (this.#openBytes < openBytesMax) for (const release of this.#places.splice(0)) release();
   }
 
-  *#attempt(cleanup: Cleanup): Procedure<DeletionOutcome | { readonly kind: "alive" }> {
+  *#attempt(cleanup: Cleanup, release: () => void): Procedure<DeletionOutcome | { readonly kind: "alive" }> {
     const { lease, lastFailure } = cleanup;
     const timeoutMs = lastFailure === undefined ? firstTimeoutMs : laterTimeoutMs;
     const reads = this.#reads.within(timeoutMs);
@@ -154,17 +154,18 @@ export class Reaper {
     this.#opening += 1;
     try {
       // No attach succeeds after the end, so a list that is read afterwards is complete.
-      if (!cleanup.hasEnded && (yield* reads.read(leaseRowKey("lease", lease))) !== undefined)
+      if (cleanup.report !== "ended" && (yield* reads.read(leaseRowKey("lease", lease))) !== undefined)
         return { kind: "alive" };
       list = yield* readMembers(reads, lease);
     } finally {
       this.#opening -= 1;
+      this.#places.push(release);
     }
     if (list === undefined) return { kind: "deleted" };
     const { lockDelayMs, members } = list;
     const bytes = members.reduce((sum, { length }) => sum + length, attemptBytes);
     this.#openBytes += bytes;
-    this.#startDue();
+    this.#releasePlaces();
     try {
       // A key that has left an ended lease cannot join it again, so the transaction need not lock it. A lease's only key
       // holds up no other, and `evict` spares it if it has left (R63), so a burst saves that read.
@@ -200,20 +201,12 @@ export class Reaper {
     this.#deletions.add({ lease, keys: [], lockDelayMs: 0, withList: true, ...limits, done });
   }
 
-  #onAttempt(cleanup: Cleanup, outcome: DeletionOutcome | { readonly kind: "alive" }): void {
-    if (outcome.kind === "failed") this.#retry(cleanup, outcome);
-    else if (outcome.kind === "superseded" || (outcome.kind === "alive" && cleanup.isRepeated))
-      this.#queue(cleanup);
-    else this.#end(cleanup);
-    this.#startDue();
-  }
-
   #retry(cleanup: Cleanup, failure: Failure | MemberFailure): void {
     cleanup.lastFailure = failure;
     this.#after(retryMs, () => {
       // The leader of the lease's shard remains responsible for a revocation that has timed out.
-      if (!cleanup.isReported && cleanup.waiters.size === 0) this.#end(cleanup);
-      else if (!("member" in failure)) this.#queue(cleanup);
+      if (cleanup.report === "none" && cleanup.waiters.size === 0) this.#end(cleanup);
+      else if (!("member" in failure)) this.#due.add("", cleanup);
       else this.#blocked.add(this.#backend.shardOf(failure.member), { cleanup, member: failure.member });
     });
   }
@@ -221,12 +214,14 @@ export class Reaper {
   #probe(cleanup: Cleanup, member: LeaseMember, release: () => void): void {
     run(readIfListed(new Calls(this.#backend, laterTimeoutMs), cleanup.lease, member), (failure) => {
       release();
-      if (failure === undefined) this.#queue(cleanup);
+      if (failure === undefined) this.#due.add("", cleanup);
       else this.#retry(cleanup, failure);
     });
   }
 
-  #end({ lease, waiters }: Cleanup, failure?: Failure): void {
+  #end(cleanup: Cleanup, failure?: Failure): void {
+    const { lease, waiters } = cleanup;
+    invariant(this.#cleanups.get(lease) === cleanup, "a cleanup ends once, and is the only one of its lease");
     this.#cleanups.delete(lease);
     for (const end of [...waiters]) end(failure);
   }
@@ -244,7 +239,7 @@ export class Reaper {
 }
 
 /** Succeeds once the member no longer blocks the lease: its key can be read, or it has been removed from the list. */
-function* readIfListed(calls: Calls, lease: LeaseId, member: LeaseMember): Procedure<void> {
+function* readIfListed(calls: Calls, lease: LeaseId, member: LeaseMember): Procedure {
   const encoded = encodeMember(member);
   const list = yield* readMembers(calls, lease);
   if (list?.members.some((listed) => equalBytes(listed, encoded)) === true)

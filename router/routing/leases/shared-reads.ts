@@ -1,16 +1,8 @@
 import { type StoredValue, systemKeyspace } from "#proto";
 import type { Failure, ReadOutcome } from "../outcome.ts";
+import { orFail, type Procedure, run, wait } from "../procedure.ts";
+import { Calls, type LeaseBackend, type LeaseReads, storedOf } from "./calls.ts";
 import { Lanes } from "./lanes.ts";
-import {
-  Calls,
-  isFailure,
-  type LeaseBackend,
-  type LeaseReads,
-  type Procedure,
-  ProcedureFailure,
-  run,
-  wait,
-} from "./procedure.ts";
 
 interface Read {
   readonly keyspace: string;
@@ -36,21 +28,27 @@ export class SharedReads {
   readonly #backend: LeaseBackend;
   readonly #reads: Lanes<Read>;
   readonly #listings: Lanes<Listing>;
-  /** The reads in flight in each lane since whose start no read of the lane has succeeded. */
-  readonly #stalled = new Map<string, Set<Read>>();
 
   constructor(backend: LeaseBackend) {
     this.#backend = backend;
     this.#reads = new Lanes(backend.clock, {
-      ...{ perLaneMax: perShardMax, totalMax },
-      run: ([read], lane, done) => this.#read(read, lane, done),
+      perLaneMax: perShardMax,
+      totalMax,
+      run: ([{ keyspace, key, timeoutMs, done }], release) =>
+        backend.read({ keyspace, key, timeoutMs, consistency: "linearizable" }, (outcome) => {
+          release(outcome.kind === "failed" ? outcome : undefined);
+          done(outcome);
+        }),
+      fail: ({ done }, failure) => done(failure),
     });
     this.#listings = new Lanes(backend.clock, {
-      ...{ perLaneMax: 1, totalMax: 1, take: ({ length }) => length },
-      run: (listings, _, done) =>
+      perLaneMax: 1,
+      totalMax: 1,
+      take: ({ length }) => length,
+      run: (listings, release) =>
         run(new Calls(backend, listings[0].timeoutMs).keyspaces(), (outcome) => {
-          done();
-          for (const listing of listings) listing.done(outcome);
+          release();
+          for (const { done } of listings) done(outcome);
         }),
     });
   }
@@ -65,32 +63,11 @@ export class SharedReads {
 
   *#queueRead(read: Omit<Read, "done">): Procedure<StoredValue | undefined> {
     const lane = this.#backend.shardOf(read);
-    const outcome = yield* wait<ReadOutcome>((done) => this.#reads.add(lane, { ...read, done }));
-    if (outcome.kind === "failed") throw new ProcedureFailure({ ...outcome, outcome: "not_applied" });
-    return outcome.kind === "found" ? outcome.stored : undefined;
+    return storedOf(yield* wait<ReadOutcome>((done) => this.#reads.add(lane, { ...read, done })));
   }
 
   *#queueListing(timeoutMs: number): Procedure<readonly string[]> {
-    const outcome = yield* wait<readonly string[] | Failure>((done) =>
-      this.#listings.add("", { timeoutMs, done }),
-    );
-    if (isFailure(outcome)) throw new ProcedureFailure(outcome);
-    return outcome;
-  }
-
-  #read(read: Read, lane: string, release: () => void): void {
-    const { keyspace, key, timeoutMs, done } = read;
-    const stalled = this.#stalled.get(lane) ?? new Set();
-    this.#stalled.set(lane, stalled.add(read));
-    this.#backend.read({ keyspace, key, timeoutMs, consistency: "linearizable" }, (outcome) => {
-      // The queue would otherwise wait for one timeout after another.
-      const isDown = stalled.delete(read) && outcome.kind === "failed";
-      const others = isDown ? this.#reads.takeWaiting(lane) : [];
-      if (outcome.kind !== "failed") stalled.clear();
-      if (stalled.size === 0 && this.#stalled.get(lane) === stalled) this.#stalled.delete(lane);
-      release();
-      done(outcome);
-      for (const other of others) other.done(outcome);
-    });
+    type Names = readonly string[];
+    return orFail<Names>(yield* wait<Names | Failure>((done) => this.#listings.add("", { timeoutMs, done })));
   }
 }

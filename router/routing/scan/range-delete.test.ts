@@ -3,6 +3,7 @@ import { noBytes, type Txn } from "#proto";
 import { VirtualClock } from "#runtime";
 import type { Context } from "../calls/call.ts";
 import type { Failure, RangeDeleteOutcome, ScanOutcome, TxnOutcome } from "../outcome.ts";
+import { run } from "../procedure.ts";
 import { type KeyspaceAccess, RangeDelete } from "./range-delete.ts";
 import type { ScanParams } from "./scan.ts";
 
@@ -54,10 +55,10 @@ class Keys implements KeyspaceAccess {
     let outcome: RangeDeleteOutcome | undefined;
     const context = { clock: this.clock, cache: { keyspace: () => undefined } } as unknown as Context;
     const intent = { keyspace: "default", range: { start: noBytes, end: noBytes }, timeoutMs: 1_000 };
-    new RangeDelete(this, context, intent, (answer) => {
+    run(new RangeDelete(this, context, intent).run(), (answer) => {
       expect(outcome).toBeUndefined();
       outcome = answer;
-    }).advance();
+    });
     return outcome;
   }
 }

@@ -1,8 +1,8 @@
 import { emptyTxn, type GroupId, type Txn } from "#proto";
 import type { Context } from "../calls/call.ts";
 import type { Failure, RangeDeleteOutcome, ScanOutcome, TxnOutcome } from "../outcome.ts";
-import type { KeyRange } from "../routes/route-map.ts";
-import { encodedIn } from "../routes/route-map.ts";
+import { all, type Procedure, wait } from "../procedure.ts";
+import { encodedIn, type KeyRange } from "../routes/route-map.ts";
 import { Contributions } from "./contributions.ts";
 import type { ScanParams } from "./scan.ts";
 
@@ -33,58 +33,42 @@ export interface KeyspaceAccess {
   execute(txn: Txn, timeoutMs: number, done: (outcome: TxnOutcome) => void): void;
 }
 
-/** Deletes a range in rounds: scans a page of keys and deletes them, until the range is empty or time runs out. */
+/** Scans a page of keys and deletes them, in rounds, until the range is empty or time runs out. */
 export class RangeDelete {
   readonly #access: KeyspaceAccess;
   readonly #context: Pick<Context, "clock" | "cache">;
   readonly #intent: RangeDeleteIntent;
-  readonly #done: (outcome: RangeDeleteOutcome) => void;
-  readonly #startMs: number;
+  readonly #deadlineMs: number;
   readonly #contributions = new Contributions();
-  #range: KeyRange;
   #deleted = 0;
-  /** The worst failure of the current round. An `unknown` outcome takes precedence. */
+  /** The worst failure. An `unknown` outcome takes precedence. */
   #failure: Failure | undefined;
-  #pendingTxns = 0;
 
-  constructor(
-    access: KeyspaceAccess,
-    context: Pick<Context, "clock" | "cache">,
-    intent: RangeDeleteIntent,
-    done: (outcome: RangeDeleteOutcome) => void,
-  ) {
+  constructor(access: KeyspaceAccess, context: Pick<Context, "clock" | "cache">, intent: RangeDeleteIntent) {
     this.#access = access;
     this.#context = context;
     this.#intent = intent;
-    this.#done = done;
-    this.#startMs = context.clock.nowMs();
-    this.#range = intent.range;
+    this.#deadlineMs = context.clock.nowMs() + intent.timeoutMs;
   }
 
-  advance(): void {
-    const { timeoutMs } = this.#intent;
-    if (this.#leftMs < (1 - workingShare) * timeoutMs) return this.#finish(this.#range.start);
-    const params = { ...page, range: this.#range };
-    this.#access.scan(params, this.#leftMs, (outcome) => this.#deleteAll(outcome));
+  *run(): Procedure<RangeDeleteOutcome> {
+    const { range: whole, timeoutMs } = this.#intent;
+    let range = whole;
+    while (this.#leftMs >= (1 - workingShare) * timeoutMs) {
+      const params = { ...page, range };
+      const found = yield* wait<ScanOutcome>((done) => this.#access.scan(params, this.#leftMs, done));
+      if (found.kind === "failed") return this.#failed({ ...found, outcome: "not_applied" }, range);
+      this.#contributions.addAll(found);
+      yield* all(this.#batchByShard(found.items.map(({ key }) => key)).map((keys) => this.#delete(keys)));
+      if (this.#failure !== undefined) return this.#failed(this.#failure, range);
+      if (found.rest === undefined) return this.#result({});
+      range = { ...whole, start: found.rest };
+    }
+    return this.#result({ rest: range.start });
   }
 
   get #leftMs(): number {
-    return this.#startMs + this.#intent.timeoutMs - this.#context.clock.nowMs();
-  }
-
-  #deleteAll(found: ScanOutcome): void {
-    if (found.kind === "failed") return this.#fail({ ...found, outcome: "not_applied" });
-    this.#contributions.addAll(found);
-    const settled = (): void => {
-      if (this.#failure !== undefined) return this.#fail(this.#failure);
-      if (found.rest === undefined) return this.#finish(undefined);
-      this.#range = { ...this.#range, start: found.rest };
-      this.advance();
-    };
-    const batches = this.#batchByShard(found.items.map(({ key }) => key));
-    this.#pendingTxns = batches.length;
-    if (batches.length === 0) settled();
-    for (const keys of batches) this.#delete(keys, settled);
+    return this.#deadlineMs - this.#context.clock.nowMs();
   }
 
   /** Groups keys by their cached shard, into batches that each fit one transaction. */
@@ -107,23 +91,15 @@ export class RangeDelete {
     return batches;
   }
 
-  #delete(keys: readonly Uint8Array[], settled: () => void): void {
+  *#delete(keys: readonly Uint8Array[]): Procedure {
     const txn: Txn = { ...emptyTxn, then: keys.map((key) => ({ kind: "delete", key })) };
-    this.#access.execute(txn, this.#leftMs, (outcome) => {
-      if (outcome.kind === "failed" && outcome.code === "cross_shard" && keys.length > 1) {
-        // A split has separated the keys.
-        this.#pendingTxns += 1;
-        const half = Math.ceil(keys.length / 2);
-        for (const part of [keys.slice(0, half), keys.slice(half)]) this.#delete(part, settled);
-        return;
-      }
-      this.#record(outcome);
-      this.#pendingTxns -= 1;
-      if (this.#pendingTxns === 0) settled();
-    });
-  }
-
-  #record(outcome: TxnOutcome): void {
+    const outcome = yield* wait<TxnOutcome>((done) => this.#access.execute(txn, this.#leftMs, done));
+    if (outcome.kind === "failed" && outcome.code === "cross_shard" && keys.length > 1) {
+      // A split has separated the keys.
+      const half = Math.ceil(keys.length / 2);
+      yield* all([this.#delete(keys.slice(0, half)), this.#delete(keys.slice(half))]);
+      return;
+    }
     this.#contributions.add(outcome);
     if (outcome.kind === "failed") {
       if (this.#failure?.outcome !== "unknown") this.#failure = outcome;
@@ -137,18 +113,12 @@ export class RangeDelete {
    * If there was progress and the failed part was certainly not applied, reports a partial result; the caller meets the
    * error when it continues. If the outcome is unknown, no count would be accurate, so the request fails (R24).
    */
-  #fail(failure: Failure): void {
-    const hasProgress = this.#deleted > 0 || this.#range !== this.#intent.range;
-    if (failure.outcome === "not_applied" && hasProgress) this.#finish(this.#range.start);
-    else this.#done(failure);
+  #failed(failure: Failure, left: KeyRange): RangeDeleteOutcome {
+    const hasProgress = this.#deleted > 0 || left !== this.#intent.range;
+    return failure.outcome === "not_applied" && hasProgress ? this.#result({ rest: left.start }) : failure;
   }
 
-  #finish(rest: Uint8Array | undefined): void {
-    this.#done({
-      kind: "range_deleted",
-      deleted: this.#deleted,
-      ...(rest === undefined ? {} : { rest }),
-      ...this.#contributions.all,
-    });
+  #result(partial: { readonly rest?: Uint8Array }): RangeDeleteOutcome {
+    return { kind: "range_deleted", deleted: this.#deleted, ...partial, ...this.#contributions.all };
   }
 }

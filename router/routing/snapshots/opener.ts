@@ -2,9 +2,10 @@ import type { Code, CutCount, CutStep, CutTtl } from "#proto";
 import type { Cancel } from "#runtime";
 import type { Context } from "../calls/call.ts";
 import { type Failure, failureOf } from "../outcome.ts";
+import { type Procedure, run, wait } from "../procedure.ts";
 import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
 import { cutNameOf, encodeSnapshotId } from "../routes/snapshot-id.ts";
-import { fanOut, type Span, type SpanResult, type SpanStep, spansOf } from "./fan-out.ts";
+import { type FanOutOutcome, fanOut, type Span, type SpanResult, type SpanStep, spansOf } from "./fan-out.ts";
 
 export type OpenOutcome =
   /** `expiresMs` is wall clock in ms since 1970. */
@@ -52,7 +53,6 @@ export class Opener {
   /** In order of arrival. */
   readonly #callers = new Set<Caller>();
   #isRunning = false;
-  #barrier = "";
   #cancelWait: Cancel | undefined;
   #lastError = "a shard's leader is not responding";
 
@@ -74,7 +74,7 @@ export class Opener {
     this.#callers.add(caller);
     if (this.#isRunning) return;
     this.#isRunning = true;
-    this.#probe();
+    run(this.#serve(), this.#options.onIdle);
   }
 
   /** Fails every caller now. */
@@ -88,70 +88,62 @@ export class Opener {
     return keyspaces.flatMap((keyspace) => spansOf(keyspace, range));
   }
 
-  #probe(): void {
-    if (this.#callers.size === 0) return this.#options.onIdle();
-    const spans = this.#spans();
-    const callers = [...this.#callers];
+  *#serve(): Procedure {
     const { backupOf } = this.#options;
-    this.#run(each(spans, { kind: "probe", shards: spans.length, backupOf }), this.#leftMs(), (results) => {
-      if (results === undefined) return this.#probeAfter(retryMs);
-      const probed = results.flatMap(({ result }) => (result.kind === "probed" ? [result] : []));
+    while (this.#callers.size > 0) {
+      const spans = this.#spans();
+      const callers = [...this.#callers];
+      const probe = { kind: "probe", shards: spans.length, backupOf } as const;
+      const results = yield* this.#take(each(spans, probe), this.#leftMs());
+      const probed = results?.flatMap(({ result }) => (result.kind === "probed" ? [result] : [])) ?? [];
       const fullest = fullestOf(probed);
-      if (fullest.open >= fullest.openMax) {
-        this.#reject(callers, fullest);
-        return this.#probe();
+      if (results === undefined) yield* this.#sleep(retryMs);
+      else if (fullest.open >= fullest.openMax) this.#reject(callers, fullest);
+      else {
+        const waitMs = probed.reduce((most, one) => Math.max(most, one.waitMs), 0);
+        const stepMs = probed.reduce((most, one) => Math.max(most, one.stepMs), 0);
+        if (waitMs > 0) {
+          this.#lastError = "another snapshot has just paused the shards";
+          yield* this.#sleep(waitMs);
+        }
+        if (this.#callers.size > 0) yield* this.#runBarrier(stepMs);
       }
-      const waitMs = probed.reduce((most, one) => Math.max(most, one.waitMs), 0);
-      const stepMs = probed.reduce((most, one) => Math.max(most, one.stepMs), 0);
-      if (waitMs === 0) return this.#drain(stepMs);
-      this.#lastError = "another snapshot has just paused the shards";
-      this.#after(waitMs, () => this.#drain(stepMs));
-    });
+    }
   }
 
-  #drain(stepMs: number): void {
-    if (this.#callers.size === 0) return this.#options.onIdle();
-    this.#barrier = this.#context.random.hex(8);
-    const barrier = this.#barrier;
+  *#runBarrier(stepMs: number): Procedure {
+    const barrier = this.#context.random.hex(8);
     const spans = this.#spans();
-    this.#run(each(spans, { kind: "drain", barrier, shards: spans.length }), stepMs, (drained) => {
-      if (drained === undefined) return this.#abort();
-      const drainedSpans = drained.map(({ span }) => span);
-      this.#run(
-        each(drainedSpans, { kind: "hold", barrier, backupOf: this.#options.backupOf }),
-        stepMs,
-        (held) => {
-          if (held === undefined) this.#abort();
-          else this.#release(held);
-        },
-      );
-    });
+    const drained = yield* this.#take(each(spans, { kind: "drain", barrier, shards: spans.length }), stepMs);
+    const hold = { kind: "hold", barrier, backupOf: this.#options.backupOf } as const;
+    const holds = drained?.map(({ span }): SpanStep => ({ span, step: hold }));
+    const held = holds && (yield* this.#take(holds, stepMs));
+    if (held !== undefined && (yield* this.#release(barrier, held))) return;
+    this.#cleanUp({ kind: "cancel", barrier });
+    yield* this.#sleep(retryMs);
   }
 
-  #release(results: readonly SpanResult[]): void {
+  /** @returns whether every shard has opened the cuts */
+  *#release(barrier: string, results: readonly SpanResult[]): Procedure<boolean> {
     const held = results.flatMap(({ span, result }) => (result.kind === "held" ? [{ span, ...result }] : []));
     const fullest = fullestOf(held);
     const waiting = [...this.#callers];
     const room = Math.max(0, fullest.openMax - fullest.open);
     const snapshots = waiting.slice(0, room).map((caller) => ({ caller, ...this.#newSnapshot(caller) }));
-    if (snapshots.length === 0 || held.length < results.length) this.#abort();
-    else {
-      const cuts = snapshots.map(({ cut }) => cut);
-      const barrier = this.#barrier;
-      const steps = held.map(
-        ({ span, heldMicros }): SpanStep => ({ span, step: { kind: "release", barrier, heldMicros, cuts } }),
-      );
-      this.#run(steps, this.#leftMs(), (released) => {
-        // Some shards may have the cuts of a failed barrier, and all have those of a caller that has timed out.
-        const unused = snapshots.filter(({ caller }) => released === undefined || !this.#callers.has(caller));
-        if (unused.length > 0) this.#cleanUp({ kind: "close", names: unused.map(({ cut }) => cut.name) });
-        if (released === undefined) return this.#abort();
-        for (const { caller, id, expiresMs } of snapshots)
-          this.#settle(caller, { kind: "opened", id, expiresMs });
-        this.#probe();
-      });
-    }
     this.#reject(waiting.slice(room), fullest);
+    if (snapshots.length === 0 || held.length < results.length) return false;
+    const cuts = snapshots.map(({ cut }) => cut);
+    const steps = held.map(
+      ({ span, heldMicros }): SpanStep => ({ span, step: { kind: "release", barrier, heldMicros, cuts } }),
+    );
+    const isReleased = (yield* this.#take(steps, this.#leftMs())) !== undefined;
+    // Some shards may have the cuts of a failed barrier, and all have those of a caller that has timed out.
+    const unused = snapshots.filter(({ caller }) => !isReleased || !this.#callers.has(caller));
+    if (unused.length > 0) this.#cleanUp({ kind: "close", names: unused.map(({ cut }) => cut.name) });
+    if (!isReleased) return false;
+    for (const { caller, id, expiresMs } of snapshots)
+      this.#settle(caller, { kind: "opened", id, expiresMs });
+    return true;
   }
 
   #newSnapshot({ ttlMs }: Caller): { id: string; cut: CutTtl; expiresMs: number } {
@@ -167,18 +159,11 @@ export class Opener {
     return { id, cut: { name: cutNameOf(cluster, id), ttlMs, label }, expiresMs };
   }
 
-  #abort(): void {
-    this.#cleanUp({ kind: "cancel", barrier: this.#barrier });
-    this.#probeAfter(retryMs);
-  }
-
-  #probeAfter(ms: number): void {
-    this.#after(ms, () => this.#probe());
-  }
-
-  /** A wait may outlast every caller, and must not keep a process alive that is shutting down. */
-  #after(ms: number, run: () => void): void {
-    if (!this.#options.isClosed()) this.#cancelWait = this.#context.clock.after(ms, run);
+  /** Never ends once the router is closed: a wait may outlast every caller, and must not delay a shutdown. */
+  #sleep(ms: number): Procedure {
+    return wait((done) => {
+      if (!this.#options.isClosed()) this.#cancelWait = this.#context.clock.after(ms, done);
+    });
   }
 
   #cleanUp(step: CutStep): void {
@@ -188,22 +173,16 @@ export class Opener {
     fanOut(this.#context, each(this.#spans(), step), { deadlineMs, stopsIfVoid: false, isClosed }, () => {});
   }
 
-  /** @param done - receives undefined unless the steps succeeded in every shard */
-  #run(
-    steps: readonly SpanStep[],
-    timeoutMs: number,
-    done: (results: readonly SpanResult[] | undefined) => void,
-  ): void {
-    const { isClosed } = this.#options;
+  /** @returns undefined unless the steps succeeded in every shard */
+  *#take(steps: readonly SpanStep[], timeoutMs: number): Procedure<readonly SpanResult[] | undefined> {
     const deadlineMs = this.#context.clock.nowMs() + timeoutMs;
-    fanOut(this.#context, steps, { deadlineMs, stopsIfVoid: true, isClosed }, (outcome) => {
-      const last = outcome.kind === "served" ? outcome.results.at(-1)?.result : undefined;
-      if (outcome.kind === "failed")
-        this.#lastError = `shard ${outcome.shard ?? "unknown"}: ${outcome.detail}`;
-      else if (last?.kind === "void") this.#lastError = last.reason;
-      else return done(outcome.results);
-      done(undefined);
-    });
+    const options = { deadlineMs, stopsIfVoid: true, isClosed: this.#options.isClosed };
+    const outcome = yield* wait<FanOutOutcome>((done) => fanOut(this.#context, steps, options, done));
+    const last = outcome.kind === "served" ? outcome.results.at(-1)?.result : undefined;
+    if (outcome.kind === "failed") this.#lastError = `shard ${outcome.shard ?? "unknown"}: ${outcome.detail}`;
+    else if (last?.kind === "void") this.#lastError = last.reason;
+    else return outcome.results;
+    return undefined;
   }
 
   /** The time until the last caller's deadline. */

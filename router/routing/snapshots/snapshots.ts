@@ -11,10 +11,11 @@ import {
 } from "#proto";
 import type { Context } from "../calls/call.ts";
 import { type Failure, failureOf, snapshotGoneText } from "../outcome.ts";
+import { type Procedure, ProcedureFailure, run, wait } from "../procedure.ts";
+import type { KeyspaceLookup } from "../routes/keyspace-lookup.ts";
 import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
 import { cutNameOf, decodeSnapshotId, type SnapshotId, scopeError } from "../routes/snapshot-id.ts";
-import type { KeyspaceLookup } from "../transactions/transactions.ts";
-import { fanOut, type SpanResult, spansOf } from "./fan-out.ts";
+import { type FanOutOutcome, fanOut, type SpanResult, spansOf } from "./fan-out.ts";
 import { type ListedSnapshot, snapshotsIn } from "./listing.ts";
 import { Opener, type OpenOutcome } from "./opener.ts";
 
@@ -44,8 +45,10 @@ export type ListOutcome =
 export interface SnapshotsOptions {
   readonly clusterVersion: () => number;
   readonly isClosed: () => boolean;
-  readonly lookUp: KeyspaceLookup;
+  readonly keyspaces: KeyspaceLookup;
 }
+
+type Results = Procedure<readonly SpanResult[]>;
 
 const allKeys: KeyRange = { start: noBytes, end: noBytes };
 const malformed = "this is not the id of a snapshot";
@@ -67,38 +70,33 @@ export class Snapshots {
 
   /** The snapshot shows the state at an instant between this call and `done`. */
   open(intent: OpenIntent, done: (outcome: OpenOutcome) => void): void {
-    const { range = allKeys, ttlMs, timeoutMs } = intent;
-    const names = [...new Set(intent.keyspaces)];
+    const { range = allKeys, ttlMs } = intent;
+    const keyspaces = [...new Set(intent.keyspaces)];
     const isTtlValid = Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= snapshotTtlMsMax;
-    const invalid = isTtlValid ? scopeError(names.length, range) : "the TTL of a snapshot is at most 1h";
+    const invalid = isTtlValid ? scopeError(keyspaces.length, range) : "the TTL of a snapshot is at most 1h";
     if (invalid !== undefined) return done(this.#failure("bad_parameter", invalid));
-    const respond = this.#admit(done);
     const backupOf = this.#hasLabels() ? intent.backupOf : undefined;
-    if (respond !== undefined)
-      this.#resolveAndOpen(names, [], { range, ttlMs, backupOf, timeoutMs }, respond);
+    this.#run(this.#open({ ...intent, keyspaces, range, backupOf }), done);
   }
 
   /** Keeps a snapshot open for its TTL from now. */
   renew(request: SnapshotRequest, done: (outcome: RenewOutcome) => void): void {
-    const nowMs = Math.floor(this.#context.clock.wallMicros() / 1000);
-    const stepOf = (name: string, { ttlMs }: SnapshotId): CutStep => ({ kind: "renew", name, ttlMs });
-    this.#inAllShards<RenewOutcome>(request, stepOf, done, (results, { ttlMs }) =>
-      results.length > 0 && results.every(({ result }) => result.kind === "done")
-        ? { kind: "renewed", expiresMs: nowMs + ttlMs }
-        : this.#failure("snapshot_gone", snapshotGoneText),
-    );
+    const decoded = decodeSnapshotId(request.id);
+    if (decoded === undefined) done(this.#failure("bad_parameter", malformed));
+    else this.#run(this.#renew(request, decoded), done);
   }
 
   close(request: SnapshotRequest, done: (outcome: CloseOutcome) => void): void {
-    this.#inAllShards<CloseOutcome>(request, (name) => ({ kind: "close", names: [name] }), done, closedOf);
+    const decoded = decodeSnapshotId(request.id);
+    if (decoded === undefined) return done(this.#failure("bad_parameter", malformed));
+    this.#run(closed(this.#inScope(request, decoded, (name) => ({ kind: "close", names: [name] }))), done);
   }
 
-  /** Closes the snapshot that `list` returned with this name. Only an id tells its shards, so all are asked. */
+  /** Closes the snapshot that `list` returned with this name. A name has no scope, so all shards get it. */
   closeNamed(name: string, timeoutMs: number, done: (outcome: CloseOutcome) => void): void {
-    const respond = this.#admit(done);
-    if (respond === undefined) return;
+    const { cache, clock } = this.#context;
     const step = { kind: "close", names: [name] } as const;
-    this.#fanOut(this.#context.cache.keyspaces(), allKeys, step, timeoutMs, respond, closedOf);
+    this.#run(closed(this.#fanOut(cache.keyspaces(), allKeys, step, clock.nowMs() + timeoutMs)), done);
   }
 
   /** Lists the snapshots that the leaders of all shards, or of one keyspace's, have open. */
@@ -106,19 +104,7 @@ export class Snapshots {
     { keyspace, timeoutMs }: { readonly keyspace?: string | undefined; readonly timeoutMs: number },
     done: (outcome: ListOutcome) => void,
   ): void {
-    const respond = this.#admit(done, cutLabelsSince, "lists of snapshots");
-    if (respond === undefined) return;
-    const listIn = (keyspaces: readonly KeyspaceRoutes[], leftMs: number): void =>
-      this.#fanOut<ListOutcome>(keyspaces, allKeys, { kind: "list" }, leftMs, respond, (results) => ({
-        kind: "listed",
-        snapshots: snapshotsIn(results),
-      }));
-    if (keyspace === undefined) return listIn(this.#context.cache.keyspaces(), timeoutMs);
-    this.#options.lookUp(
-      { keyspace, timeoutMs },
-      (routes, leftMs) => listIn([routes], leftMs),
-      (code, detail) => respond(this.#failure(code, detail)),
-    );
+    this.#run(this.#list(keyspace, timeoutMs), done, cutLabelsSince, "lists of snapshots");
   }
 
   /** The names of a snapshot's keyspaces, with undefined for each unknown one, and its range; undefined for an invalid id. */
@@ -149,18 +135,35 @@ export class Snapshots {
     for (const opener of [...this.#openers.values()]) opener.expire(detail);
   }
 
-  #resolveAndOpen(
-    names: readonly string[],
-    found: readonly KeyspaceRoutes[],
-    intent: Required<Omit<OpenIntent, "keyspaces">>,
-    done: (outcome: OpenOutcome) => void,
-  ): void {
-    const keyspace = names[found.length];
-    if (keyspace === undefined)
-      return this.#openerOf(found, intent.range, intent.backupOf).add(intent.ttlMs, intent.timeoutMs, done);
-    const next = (routes: KeyspaceRoutes, timeoutMs: number): void =>
-      this.#resolveAndOpen(names, [...found, routes], { ...intent, timeoutMs }, done);
-    this.#options.lookUp({ ...intent, keyspace }, next, (code, detail) => done(this.#failure(code, detail)));
+  *#open({ keyspaces, range, ttlMs, backupOf, timeoutMs }: Required<OpenIntent>): Procedure<OpenOutcome> {
+    const { clock } = this.#context;
+    const deadlineMs = clock.nowMs() + timeoutMs;
+    const found: KeyspaceRoutes[] = [];
+    for (const name of keyspaces) found.push(yield* this.#find(name, deadlineMs));
+    const opener = this.#openerOf(found, range, backupOf);
+    return yield* wait<OpenOutcome>((done) => opener.add(ttlMs, deadlineMs - clock.nowMs(), done));
+  }
+
+  *#renew(request: SnapshotRequest, decoded: SnapshotId): Procedure<RenewOutcome> {
+    const { ttlMs } = decoded;
+    const expiresMs = Math.floor(this.#context.clock.wallMicros() / 1000) + ttlMs;
+    const results = yield* this.#inScope(request, decoded, (name) => ({ kind: "renew", name, ttlMs }));
+    const isOpen = results.length > 0 && results.every(({ result }) => result.kind === "done");
+    return isOpen ? { kind: "renewed", expiresMs } : this.#failure("snapshot_gone", snapshotGoneText);
+  }
+
+  *#list(name: string | undefined, timeoutMs: number): Procedure<ListOutcome> {
+    const { cache, clock } = this.#context;
+    const deadlineMs = clock.nowMs() + timeoutMs;
+    const keyspaces = name === undefined ? cache.keyspaces() : [yield* this.#find(name, deadlineMs)];
+    const results = yield* this.#fanOut(keyspaces, allKeys, { kind: "list" }, deadlineMs);
+    return { kind: "listed", snapshots: snapshotsIn(results) };
+  }
+
+  *#find(name: string, deadlineMs: number): Procedure<KeyspaceRoutes> {
+    const found = yield* this.#options.keyspaces.find(name, deadlineMs);
+    if ("code" in found) throw new ProcedureFailure(this.#failure(found.code, found.detail));
+    return found;
   }
 
   #openerOf(unsorted: readonly KeyspaceRoutes[], range: KeyRange, backupOf: string | undefined): Opener {
@@ -178,79 +181,60 @@ export class Snapshots {
   }
 
   /** Takes a step in every shard of the snapshot. It skips keyspaces that have been deleted. */
-  #inAllShards<Outcome>(
+  *#inScope(
     { id, timeoutMs }: SnapshotRequest,
-    stepOf: (name: string, id: SnapshotId) => CutStep,
-    done: (outcome: Outcome | Failure) => void,
-    outcomeOf: (results: readonly SpanResult[], id: SnapshotId) => Outcome,
-  ): void {
-    const decoded = decodeSnapshotId(id);
-    if (decoded === undefined) return done(this.#failure("bad_parameter", malformed));
-    const respond = this.#admit(done);
-    if (respond === undefined) return;
+    scope: SnapshotId,
+    stepOf: (name: string) => CutStep,
+  ): Results {
     const { cache, clock } = this.#context;
     const deadlineMs = clock.nowMs() + timeoutMs;
-    const run = (): void => {
-      const step = stepOf(cutNameOf(cache.clusterId, id), decoded);
-      this.#fanOut(
-        this.#routesOf(decoded),
-        decoded.range,
-        step,
-        deadlineMs - clock.nowMs(),
-        respond,
-        (results) => outcomeOf(results, decoded),
-      );
-    };
+    const known = (): KeyspaceRoutes[] =>
+      cache.keyspaces().filter(({ descriptor }) => scope.keyspaces.includes(descriptor.id));
     // A keyspace may just have been created through another node.
-    if (this.#routesOf(decoded).length < decoded.keyspaces.length) cache.afterRefresh(run, timeoutMs);
-    else run();
+    if (known().length < scope.keyspaces.length) yield* wait((done) => cache.afterRefresh(done, timeoutMs));
+    return yield* this.#fanOut(known(), scope.range, stepOf(cutNameOf(cache.clusterId, id)), deadlineMs);
   }
 
-  #fanOut<Outcome>(
+  *#fanOut(
     keyspaces: readonly KeyspaceRoutes[],
     range: KeyRange,
     step: CutStep,
-    timeoutMs: number,
-    done: (outcome: Outcome | Failure) => void,
-    outcomeOf: (results: readonly SpanResult[]) => Outcome,
-  ): void {
-    const { cache, clock } = this.#context;
+    deadlineMs: number,
+  ): Results {
     const { isClosed } = this.#options;
-    if (isClosed() || !cache.loaded) return done(this.#failure("unavailable", "this node has no routes"));
+    if (isClosed() || !this.#context.cache.loaded)
+      throw new ProcedureFailure(this.#failure("unavailable", "this node has no routes"));
     const steps = keyspaces
       .filter(({ descriptor }) => descriptor.name !== systemKeyspace)
       .flatMap((keyspace) => spansOf(keyspace, range).map((span) => ({ span, step })));
-    if (steps.length === 0) return done(outcomeOf([]));
-    const options = { deadlineMs: clock.nowMs() + timeoutMs, stopsIfVoid: step.kind === "renew", isClosed };
-    fanOut(this.#context, steps, options, (outcome) =>
-      done(outcome.kind === "failed" ? outcome : outcomeOf(outcome.results)),
-    );
+    if (steps.length === 0) return [];
+    const options = { deadlineMs, stopsIfVoid: step.kind === "renew", isClosed };
+    const outcome = yield* wait<FanOutOutcome>((done) => fanOut(this.#context, steps, options, done));
+    if (outcome.kind === "failed") throw new ProcedureFailure(outcome);
+    return outcome.results;
   }
 
   readonly #hasLabels = (): boolean => this.#options.clusterVersion() >= cutLabelsSince;
 
-  #routesOf({ keyspaces }: SnapshotId): KeyspaceRoutes[] {
-    return this.#context.cache.keyspaces().filter(({ descriptor }) => keyspaces.includes(descriptor.id));
-  }
-
-  /** @returns `done`, wrapped to end the request's admission; undefined if the request was rejected */
-  #admit<Outcome>(
+  /** Admits a request, and runs its procedure. */
+  #run<Outcome>(
+    procedure: Procedure<Outcome | Failure>,
     done: (outcome: Outcome | Failure) => void,
     since?: number,
     what?: string,
-  ): typeof done | undefined {
+  ): void {
     const { inFlight } = this.#context;
     const failure = this.#options.isClosed()
       ? this.#failure("unavailable", "this node is shutting down")
       : this.#versionFailure(since, what);
-    if (failure !== undefined || !inFlight.enter(0)) {
-      done(failure ?? this.#failure("too_busy", "this router has too many requests or bytes in flight"));
-      return undefined;
-    }
-    return (outcome) => {
+    if (failure !== undefined || !inFlight.enter(0))
+      return done(
+        failure ?? this.#failure("too_busy", "this router has too many requests or bytes in flight"),
+      );
+    run(procedure, (outcome) => {
       inFlight.leave(0);
       done(outcome);
-    };
+    });
   }
 
   /** An older node would not know the steps, and would read its live rows in place of a cut (R11). */
@@ -266,6 +250,6 @@ export class Snapshots {
   }
 }
 
-function closedOf(results: readonly SpanResult[]): Exclude<CloseOutcome, Failure> {
-  return { kind: "closed", existed: results.some(({ result }) => result.kind === "done") };
+function* closed(results: Results): Procedure<CloseOutcome> {
+  return { kind: "closed", existed: (yield* results).some(({ result }) => result.kind === "done") };
 }

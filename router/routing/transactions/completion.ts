@@ -1,4 +1,5 @@
 import type { Decided, Receipt, TxnOpResult } from "#proto";
+import { invariant } from "#runtime";
 import type { Context } from "../calls/call.ts";
 import { failureOf, type Served, type TxnOutcome } from "../outcome.ts";
 import type { Target } from "./plan.ts";
@@ -59,6 +60,7 @@ export class Completion {
   }
 
   #onFinished(result: StepResult | undefined): void {
+    invariant(this.#pendingParts > 0, "each finish has one result, so no record is forgotten early (R50)");
     this.#pendingParts -= 1;
     this.#attempts += result?.attempts ?? 0;
     if (result?.kind === "responded" && result.response.kind === "finished")
@@ -71,8 +73,12 @@ export class Completion {
 
   #take(receipt: Receipt | undefined): void {
     if (receipt === undefined || this.#missingResults === 0) return;
-    for (const [i, result] of receipt.results.entries()) this.#results[receipt.at[i] ?? 0] = result;
-    this.#missingResults -= receipt.results.length;
+    for (const [i, result] of receipt.results.entries()) {
+      const at = receipt.at[i];
+      if (at === undefined) return;
+      this.#results[at] = result;
+      this.#missingResults -= 1;
+    }
   }
 
   /** Parts without an operation in the chosen branch are not waited for. */

@@ -167,8 +167,8 @@ function placeRange(
 ): boolean {
   if (range.end.length > 0 && compareBytes(range.start, range.end) >= 0) return true;
   const whole = encodedRange(keyspace, range);
+  if (whole.end.length > 0 && compareBytes(whole.start, whole.end) >= 0) return true;
   for (let { start } = whole; ; ) {
-    if (whole.end.length > 0 && compareBytes(start, whole.end) >= 0) return true;
     const part = partAt(start);
     if (part === undefined) return false;
     const { end } = part.route.shard;

@@ -1,8 +1,7 @@
-import type { AdminRequest, CommitRecord, PartAddress, TxnResolver, Verdict } from "#proto";
-import type { AdminOutcome } from "../calls/admin-call.ts";
+import type { CommitRecord, PartAddress, TxnResolver, Verdict } from "#proto";
+import type { Admin, AdminOutcome } from "../calls/admin-call.ts";
+import { all, isFailure, type Procedure, run, wait } from "../procedure.ts";
 import { backgroundMs, type StepSender } from "./step-sender.ts";
-
-type Admin = (request: AdminRequest, timeoutMs: number, done: (outcome: AdminOutcome) => void) => void;
 
 /** Sends the steps with which a shard's leader settles a transaction whose coordinator has failed. */
 export class Resolver implements TxnResolver {
@@ -19,42 +18,26 @@ export class Resolver implements TxnResolver {
     // A home in a keyspace that can be deleted has all its parts there, so they are deleted with it.
     if (target === undefined) return done(undefined);
     this.#sender.send(target, { kind: "resolve", txnId, ticket }, backgroundMs, (result) => {
-      done(
-        result.kind === "responded" && result.response.kind === "resolved"
-          ? result.response.verdict
-          : undefined,
-      );
+      const response = result.kind === "responded" ? result.response : undefined;
+      done(response?.kind === "resolved" ? response.verdict : undefined);
     });
   }
 
   finishParts({ txnId, verdict, parts }: CommitRecord, done: (areFinished: boolean) => void): void {
-    let pending = parts.length;
-    let areFinished = true;
-    if (pending === 0) done(true);
-    for (const part of parts) {
-      this.#finish(part, txnId, verdict, (isFinished) => {
-        areFinished &&= isFinished;
-        pending -= 1;
-        if (pending === 0) done(areFinished);
-      });
-    }
+    const finishes = parts.map((part) => this.#finish(part, txnId, verdict));
+    run(all(finishes), (finished) => done(!isFailure(finished) && finished.every(Boolean)));
   }
 
-  #finish(part: PartAddress, txnId: string, verdict: Verdict, done: (isFinished: boolean) => void): void {
+  /** @returns whether the part is known to hold no lock */
+  *#finish(part: PartAddress, txnId: string, verdict: Verdict): Procedure<boolean> {
     const target = this.#sender.targetOf(part);
     if (target !== undefined) {
-      this.#sender.send(target, { kind: "finish", txnId, verdict }, backgroundMs, (result) => {
-        done(result.kind === "responded" && result.response.kind === "finished");
-      });
-      return;
+      const result = yield* this.#sender.call(target, { kind: "finish", txnId, verdict }, backgroundMs);
+      return result.kind === "responded" && result.response.kind === "finished";
     }
     // R50: the route cache may not know the keyspace yet, so only placement can say that it is deleted.
-    this.#admin(
-      { operation: "keyspaces.exists", parameters: { id: part.keyspace } },
-      backgroundMs,
-      (outcome) => {
-        done(outcome.kind === "ok" && outcome.body === false);
-      },
-    );
+    const request = { operation: "keyspaces.exists", parameters: { id: part.keyspace } };
+    const outcome = yield* wait<AdminOutcome>((done) => this.#admin(request, backgroundMs, done));
+    return outcome.kind === "ok" && outcome.body === false;
   }
 }

@@ -9,6 +9,7 @@ import {
 } from "#proto";
 import type { Context } from "../calls/call.ts";
 import type { Failure, TxnOutcome } from "../outcome.ts";
+import type { Procedure } from "../procedure.ts";
 import { derivedIdempotencyKey, derivedKeysSince } from "../write-identity.ts";
 import { Coordinator, type CoordinatorSpec, undecided } from "./coordinator.ts";
 import { fingerprintOfRequest, homeOf, scopeOf, type Target } from "./plan.ts";
@@ -31,16 +32,12 @@ export interface Coordination {
 }
 
 /** Runs a transaction by two-phase commit, at most once per idempotency key and first data key (R70). */
-export function coordinate(
-  through: Coordination,
-  spec: CoordinatorSpec,
-  done: (outcome: TxnOutcome) => void,
-): void {
+export function coordinate(through: Coordination, spec: CoordinatorSpec): Procedure<TxnOutcome> {
   const id = spec.identity?.id;
   const scope = id === undefined ? undefined : scopeOf(spec.txn);
   if (id === undefined || scope === undefined || isSame(scope, homeOf(spec.txn)))
-    new Coordinator(through.context, through.sender, spec, done).start();
-  else new ClaimedTransaction(through, spec, { id, scope }, done).start();
+    return new Coordinator(through.context, through.sender, spec).run();
+  return new ClaimedTransaction(through, spec, id, scope).run();
 }
 
 function isConflict(result: StepResult): boolean {
@@ -62,21 +59,14 @@ class ClaimedTransaction {
   readonly #spec: CoordinatorSpec;
   readonly #id: string;
   readonly #scope: Target;
-  readonly #done: (outcome: TxnOutcome) => void;
   readonly #fingerprint: Fingerprint;
   #attempts = 0;
 
-  constructor(
-    through: Coordination,
-    spec: CoordinatorSpec,
-    { id, scope }: { readonly id: string; readonly scope: Target },
-    done: (outcome: TxnOutcome) => void,
-  ) {
+  constructor(through: Coordination, spec: CoordinatorSpec, id: string, scope: Target) {
     this.#through = through;
     this.#spec = spec;
     this.#id = id;
     this.#scope = scope;
-    this.#done = done;
     this.#fingerprint = fingerprintOfRequest(spec.txn);
   }
 
@@ -85,48 +75,41 @@ class ClaimedTransaction {
    * keys there. The claim therefore records the choice. A UUIDv7 needs none, because the home rejects it
    * after it has dropped such a record.
    */
-  start(): void {
-    if (timeOfId(Buffer.from(this.#id)) !== undefined) return this.#claim(ownKeyClaim);
-    this.#lookUp(this.#id, (result) => {
-      if (result.kind !== "failed") this.#claim(ownKeyClaim);
-      else if (!isConflict(result)) this.#fail(result);
-      else if (this.#mayDerive) this.#claim(derivedKeyClaim);
-      // Another router may already know of the version.
-      else this.#replayDerivedOr(() => this.#fail(result));
-    });
+  *run(): Procedure<TxnOutcome> {
+    const own = timeOfId(Buffer.from(this.#id)) === undefined ? yield* this.#lookUp(this.#id) : undefined;
+    if (own?.kind !== "failed") return yield* this.#claim(ownKeyClaim);
+    if (!isConflict(own)) return this.#failed(own);
+    if (this.#mayDerive) return yield* this.#claim(derivedKeyClaim);
+    // Another router may already know of the version.
+    return (yield* this.#replayDerived()) ?? this.#failed(own);
   }
 
   get #mayDerive(): boolean {
     return this.#through.clusterVersion() >= derivedKeysSince;
   }
 
-  #claim(txnId: string): void {
-    this.#decideNothing(this.#scope, this.#id, { txnId, votes: claimVote }, (result) => {
-      if (result.kind === "failed") return this.#fail(result);
-      const recorded = result.kind === "responded" ? result.response : undefined;
-      if (recorded?.kind === "decided" && recorded.txnId === derivedKeyClaim)
-        this.#run(this.#derivedKey(), this.#done);
-      // A record that made an earlier attempt use the derived key after its claim may have been dropped
-      // since.
-      else if (result.replayed === true) this.#replayDerivedOr(() => this.#runUnderOwnKey());
-      else this.#runUnderOwnKey();
-    });
+  *#claim(txnId: string): Procedure<TxnOutcome> {
+    const claim = yield* this.#decideNothing(this.#scope, this.#id, { txnId, votes: claimVote });
+    if (claim.kind === "failed") return this.#failed(claim);
+    if (
+      claim.kind === "responded" &&
+      claim.response.kind === "decided" &&
+      claim.response.txnId === derivedKeyClaim
+    )
+      return yield* this.#runAs(this.#derivedKey());
+    // A record that made an earlier attempt use the derived key after its claim may have been dropped since.
+    const replay = claim.replayed === true ? yield* this.#replayDerived() : undefined;
+    if (replay !== undefined) return replay;
+    const outcome = yield* this.#runAs(this.#id);
+    return isConflict(outcome) && this.#mayDerive ? yield* this.#runAs(this.#derivedKey()) : outcome;
   }
 
-  #replayDerivedOr(otherwise: () => void): void {
+  /** @returns undefined if the home has no record under the derived key */
+  *#replayDerived(): Procedure<TxnOutcome | undefined> {
     const derived = this.#derivedKey();
-    this.#lookUp(derived, (result) => {
-      if (result.kind === "failed") this.#fail(result);
-      else if (result.replayed === true) this.#run(derived, this.#done);
-      else otherwise();
-    });
-  }
-
-  #runUnderOwnKey(): void {
-    this.#run(this.#id, (outcome) => {
-      if (isConflict(outcome) && this.#mayDerive) this.#run(this.#derivedKey(), this.#done);
-      else this.#done(outcome);
-    });
+    const result = yield* this.#lookUp(derived);
+    if (result.kind === "failed") return this.#failed(result);
+    return result.replayed === true ? yield* this.#runAs(derived) : undefined;
   }
 
   #derivedKey(): string {
@@ -134,26 +117,24 @@ class ClaimedTransaction {
     return derivedIdempotencyKey(this.#id, encodeMember({ keyspace: keyspace.descriptor.name, key }));
   }
 
-  #run(id: string, done: (outcome: TxnOutcome) => void): void {
+  *#runAs(id: string): Procedure<TxnOutcome> {
     const { context, sender } = this.#through;
-    new Coordinator(context, sender, { ...this.#spec, identity: { id } }, (outcome) => {
-      this.#attempts += outcome.attempts;
-      done({ ...outcome, attempts: this.#attempts });
-    }).start();
+    const outcome = yield* new Coordinator(context, sender, { ...this.#spec, identity: { id } }).run();
+    this.#attempts += outcome.attempts;
+    return { ...outcome, attempts: this.#attempts };
   }
 
-  /** @param then - receives a replay if the home has recorded this request as `id`; a conflict if another */
-  #lookUp(id: string, then: (result: StepResult) => void): void {
-    this.#decideNothing(homeOf(this.#spec.txn), id, { txnId: "look-up", votes: lookUpVote }, then);
+  /** @returns a replay if the home has recorded this request as `id`; a conflict if another */
+  #lookUp(id: string): Procedure<StepResult> {
+    return this.#decideNothing(homeOf(this.#spec.txn), id, { txnId: "look-up", votes: lookUpVote });
   }
 
   /** Sends a decide that changes no key. */
-  #decideNothing(
+  *#decideNothing(
     target: Target,
     id: string,
     fields: Pick<Decide, "txnId" | "votes">,
-    then: (result: StepResult) => void,
-  ): void {
+  ): Procedure<StepResult> {
     const { context, sender } = this.#through;
     const step: Decide = {
       kind: "decide",
@@ -165,15 +146,13 @@ class ClaimedTransaction {
       parts: [],
       fingerprint: this.#fingerprint,
     };
-    const onResult = (result: StepResult): void => {
-      this.#attempts += result.attempts;
-      then(result);
-    };
-    sender.send(target, step, this.#spec.deadlineMs - context.clock.nowMs(), onResult, { id });
+    const result = yield* sender.call(target, step, this.#spec.deadlineMs - context.clock.nowMs(), { id });
+    this.#attempts += result.attempts;
+    return result;
   }
 
-  #fail(failure: Failure): void {
+  #failed(failure: Failure): Failure {
     const known = failure.code === "idempotency_expired" ? failure : undecided(failure);
-    this.#done({ ...known, attempts: this.#attempts });
+    return { ...known, attempts: this.#attempts };
   }
 }

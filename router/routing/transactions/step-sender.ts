@@ -3,6 +3,7 @@ import type { Cancel } from "#runtime";
 import type { Context } from "../calls/call.ts";
 import { type Responded, WriteCall } from "../calls/write-call.ts";
 import { type Failure, failureOf, type TxnOutcome } from "../outcome.ts";
+import { type Procedure, wait } from "../procedure.ts";
 import type { WriteIdentity } from "../write-identity.ts";
 import type { Target } from "./plan.ts";
 
@@ -36,13 +37,15 @@ export class StepSender {
     identity?: WriteIdentity,
   ): void {
     const context = this.#context;
-    if (this.#isClosed) {
-      done(this.shuttingDown());
-      return;
-    }
+    if (this.#isClosed) return done(this.shuttingDown());
     const operation = { kind: "step", body: encodeCommitStep(step), ...identity } as const;
     context.inFlight.join();
     new WriteCall(context, keyspace, key, operation, timeoutMs, 0, done, done).advance();
+  }
+
+  /** `send` for a procedure. */
+  call(target: Target, step: CommitStep, timeoutMs: number, identity?: WriteIdentity): Procedure<StepResult> {
+    return wait((done) => this.send(target, step, timeoutMs, done, identity));
   }
 
   /** @returns undefined if the route cache does not know the keyspace */
@@ -69,10 +72,7 @@ export class StepSender {
 
   /** Runs `run` after the delay, or as soon as the router closes. */
   after(delayMs: number, run: () => void): void {
-    if (this.#isClosed) {
-      run();
-      return;
-    }
+    if (this.#isClosed) return run();
     const cancel = this.#context.clock.after(delayMs, () => {
       this.#timers.delete(cancel);
       run();

@@ -1,4 +1,5 @@
 import { type BranchTrial, type CountedRange, firstFailure, type Vote, type Voted } from "#proto";
+import { invariant } from "#runtime";
 import type { Part } from "./plan.ts";
 import type { RangeCount } from "./request.ts";
 
@@ -23,21 +24,25 @@ export class Tally {
       then: combined(vote.then, voted.then),
       else: combined(vote.else, voted.else),
     };
-    for (const [i, at] of rangesAt.entries())
-      this.#remaining[at] = (this.#remaining[at] ?? 0) - (voted.counts[i] ?? 0);
+    for (const [i, at] of rangesAt.entries()) this.#remaining[at] = this.#left(at) - (voted.counts[i] ?? 0);
   }
 
   /** The home judges each range of which it has a piece: that must hold the keys that the others lack. */
   close(home: Part): { readonly votes: Vote; readonly ranges: readonly CountedRange[] } {
-    const remaining = this.#remaining;
     const ranges = home.ranges.map((range, i) => ({
       ...range,
-      count: Math.max(0, remaining[home.rangesAt[i] ?? 0] ?? 0),
+      count: Math.max(0, this.#left(home.rangesAt[i])),
     }));
-    const areCountsPossible = remaining.every(
+    const areCountsPossible = this.#remaining.every(
       (left, at) => left === 0 || (left > 0 && home.rangesAt.includes(at)),
     );
     return { votes: areCountsPossible ? this.#vote : { ...this.#vote, holds: false }, ranges };
+  }
+
+  #left(at = -1): number {
+    const left = this.#remaining[at];
+    invariant(left !== undefined, "every planned range is a piece of a counted range");
+    return left;
   }
 }
 

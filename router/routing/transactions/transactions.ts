@@ -10,7 +10,9 @@ import {
 import { invariant } from "#runtime";
 import type { Context } from "../calls/call.ts";
 import { type Responded, WriteCall } from "../calls/write-call.ts";
-import { failureOf, type TxnOutcome, unexpectedResponse } from "../outcome.ts";
+import { type Failure, failureOf, type TxnOutcome, unexpectedResponse } from "../outcome.ts";
+import { type Procedure, run } from "../procedure.ts";
+import type { KeyspaceLookup } from "../routes/keyspace-lookup.ts";
 import { encodedIn, type KeyspaceRoutes } from "../routes/route-map.ts";
 import { crossShardDetail, type TxnIntent } from "../txn.ts";
 import { entryIdentityOf, identityOf } from "../write-identity.ts";
@@ -19,13 +21,6 @@ import { neutralKeyspace } from "./plan.ts";
 import { isReadOnly } from "./request.ts";
 import { coordinate } from "./scope.ts";
 import { StepSender } from "./step-sender.ts";
-
-/** Looks a keyspace up, and asks placement if the cache lacks it. */
-export type KeyspaceLookup = (
-  request: { readonly keyspace: string; readonly timeoutMs: number },
-  start: (keyspace: KeyspaceRoutes, leftMs: number) => void,
-  reject: (code: Code, detail: string) => void,
-) => void;
 
 /** A transaction that the router has admitted. The code that holds it must release its bytes. */
 export interface Admitted {
@@ -45,13 +40,13 @@ export class Transactions {
   readonly sender: StepSender;
   readonly #context: Context;
   readonly #clusterVersion: () => number;
-  readonly #lookUp: KeyspaceLookup;
+  readonly #keyspaces: KeyspaceLookup;
 
-  constructor(context: Context, clusterVersion: () => number, lookUp: KeyspaceLookup) {
+  constructor(context: Context, clusterVersion: () => number, keyspaces: KeyspaceLookup) {
     this.sender = new StepSender(context);
     this.#context = context;
     this.#clusterVersion = clusterVersion;
-    this.#lookUp = lookUp;
+    this.#keyspaces = keyspaces;
   }
 
   run(given: Admitted): void {
@@ -107,45 +102,41 @@ export class Transactions {
   }
 
   #coordinate(admitted: Admitted, deadlineMs: number): void {
-    const { intent, names, bytes } = admitted;
-    const { clock, inFlight, stats } = this.#context;
-    const done = (outcome: TxnOutcome): void => {
-      inFlight.leave(bytes);
+    run(this.#runTwoPhase(admitted, deadlineMs), (outcome) => {
+      this.#context.inFlight.leave(admitted.bytes);
       admitted.done(outcome);
-    };
-    const reject = (code: Code, detail: string): void =>
-      done({ ...failureOf(stats, code, detail, { attempts: 0 }), outcome: "not_applied" });
+    });
+  }
+
+  *#runTwoPhase(admitted: Admitted, deadlineMs: number): Procedure<TxnOutcome> {
+    const { intent, names } = admitted;
+    const { stats } = this.#context;
+    const rejected = (code: Code, detail: string): Failure => ({
+      ...failureOf(stats, code, detail, { attempts: 0 }),
+      outcome: "not_applied",
+    });
     if (!this.#canSpan(admitted)) {
       const needed = `cluster version ${commitStepsSince}: upgrade every node and router`;
-      return reject("cross_shard", `a transaction over ranges or several keyspaces needs ${needed}`);
+      return rejected("cross_shard", `a transaction over ranges or several keyspaces needs ${needed}`);
     }
     stats.crossShardTxns++;
+    const needsNeutral =
+      names.length > 1 && !names.includes(systemKeyspace) && !names.includes(neutralKeyspace);
     const found = new Map<string, KeyspaceRoutes>();
+    for (const name of needsNeutral ? [...names, neutralKeyspace] : names) {
+      const routes = yield* this.#keyspaces.find(name, deadlineMs);
+      if ("code" in routes) return rejected(routes.code, routes.detail);
+      found.set(name, routes);
+    }
     const routesOf = (name = intent.keyspace): KeyspaceRoutes => {
       const routes = found.get(name);
       invariant(routes !== undefined, "all keyspaces have been looked up");
       return routes;
     };
-    const needsNeutral =
-      names.length > 1 && !names.includes(systemKeyspace) && !names.includes(neutralKeyspace);
-    const wanted = needsNeutral ? [...names, neutralKeyspace] : names;
-    const next = (): void => {
-      const keyspace = wanted[found.size];
-      if (keyspace === undefined) {
-        const txn = { request: intent.txn, names, routesOf };
-        const hasOptions = this.#clusterVersion() >= stepOptionsSince;
-        const spec = { txn, identity: identityOf(intent), deadlineMs, hasOptions };
-        const through = { context: this.#context, sender: this.sender, clusterVersion: this.#clusterVersion };
-        coordinate(through, spec, done);
-        return;
-      }
-      const take = (routes: KeyspaceRoutes): void => {
-        found.set(keyspace, routes);
-        next();
-      };
-      this.#lookUp({ keyspace, timeoutMs: deadlineMs - clock.nowMs() }, take, reject);
-    };
-    next();
+    const txn = { request: intent.txn, names, routesOf };
+    const hasOptions = this.#clusterVersion() >= stepOptionsSince;
+    const through = { context: this.#context, sender: this.sender, clusterVersion: this.#clusterVersion };
+    return yield* coordinate(through, { txn, identity: identityOf(intent), deadlineMs, hasOptions });
   }
 }
 

@@ -7,7 +7,10 @@ import {
   type TxnPart,
   type TxnTry,
   type Vote,
+  type Voted,
 } from "#proto";
+import { invariant } from "#runtime";
+import { type Procedure, wait } from "../procedure.ts";
 import type { WriteIdentity } from "../write-identity.ts";
 import type { Part, Plan } from "./plan.ts";
 import type { TxnRequest } from "./request.ts";
@@ -41,36 +44,56 @@ export class Try {
   attempts = 0;
   readonly #sender: StepSender;
   readonly #spec: TrySpec;
-  readonly #onEnd: (end: TryEnd) => void;
   readonly #tally: Tally;
   /** The parts that may hold locks, and to which no abort has been sent. */
   readonly #locked: Part[] = [];
-  #missingVotes: number;
+  /** `deciding`: a decide that can commit is in flight. `aborted` is final. */
+  #state: "preparing" | "deciding" | "decided" | "aborted" = "preparing";
   /** Prepares and aborts in flight. */
   #pending = 0;
-  #isAborted = false;
   #onReleased: (() => void) | undefined;
 
-  constructor(sender: StepSender, spec: TrySpec, onEnd: (end: TryEnd) => void) {
+  constructor(sender: StepSender, spec: TrySpec) {
     this.#sender = sender;
     this.#spec = spec;
-    this.#onEnd = onEnd;
     this.#tally = new Tally(spec.request.counts ?? []);
-    this.#missingVotes = spec.plan.others.length;
   }
 
-  start(): void {
+  *run(): Procedure<TryEnd> {
+    const { plan, identity } = this.#spec;
+    const result = plan.others.length === 0 ? undefined : yield* this.#prepare();
+    if (result !== undefined) {
+      if (votedIn(result) === undefined) return { kind: "unprepared", result };
+      if (identity === undefined) return { kind: "condition_failed", result };
+      // Only the home knows whether an earlier request with this idempotency key failed the condition (R22).
+      return yield* this.#decide(emptyPart, failedVote, []);
+    }
+    const isPrepared = this.#state === "preparing" && this.#pending === 0;
+    invariant(isPrepared, "a try asks to commit only after every part has voted and is locked (R48)");
+    const { votes, ranges } = this.#tally.close(plan.home);
+    this.#state = "deciding";
+    const end = yield* this.#decide(this.#encoded(plan.home, ranges), votes, plan.others.map(addressOf));
+    this.#state = "decided";
+    return end;
+  }
+
+  /** @returns the first result that is no vote under locks, which aborts the try; undefined if none is */
+  #prepare(): Procedure<StepResult | undefined> {
     const { plan, leftMs } = this.#spec;
-    if (plan.others.length === 0) this.#decideByVotes();
     const home = addressOf(plan.home);
     const isSole = plan.others.length === 1;
-    for (const part of plan.others) {
-      if (this.#isAborted) return;
-      this.#pending += 1;
-      const fields = this.#fields(this.#encoded(part, part.ranges));
-      const step = { kind: "prepare", ...fields, home, isSole } as const;
-      this.#sender.send(part, step, leftMs(), (result) => this.#onPrepared(part, result));
-    }
+    return wait((done) => {
+      for (const part of plan.others) {
+        if (this.#state === "aborted") return;
+        this.#pending += 1;
+        const fields = this.#fields(this.#encoded(part, part.ranges));
+        this.#sender.send(part, { kind: "prepare", ...fields, home, isSole }, leftMs(), (result) => {
+          this.#onPrepared(part, result);
+          if (this.#state === "aborted") done(result);
+          else if (this.#locked.length === plan.others.length) done(undefined);
+        });
+      }
+    });
   }
 
   /**
@@ -80,7 +103,8 @@ export class Try {
    *   these locks
    */
   abort(onReleased?: () => void): void {
-    this.#isAborted = true;
+    invariant(this.#state !== "deciding", "no part is aborted while the decide may commit (R48)");
+    this.#state = "aborted";
     this.#onReleased = onReleased ?? this.#onReleased;
     const step = { kind: "finish", txnId: this.#spec.txnId, verdict: "abort" } as const;
     const parts = this.#locked.splice(0);
@@ -90,6 +114,7 @@ export class Try {
   }
 
   #settled(): void {
+    invariant(this.#pending > 0, "each step of a try has one result");
     this.#pending -= 1;
     const onReleased = this.#onReleased;
     if (this.#pending > 0 || onReleased === undefined) return;
@@ -99,40 +124,21 @@ export class Try {
 
   #onPrepared(part: Part, result: StepResult): void {
     this.attempts += result.attempts;
-    const voted =
-      result.kind === "responded" && result.response.kind === "voted" ? result.response : undefined;
+    const voted = votedIn(result);
     // An attempt that got no response may have taken the locks.
     if (voted?.isLocked ?? (result.kind === "failed" ? result.outcome === "unknown" : result.attempts > 1))
       this.#locked.push(part);
-    const wasAborted = this.#isAborted;
-    if (wasAborted || voted?.isLocked !== true) this.abort();
+    if (this.#state === "aborted" || voted?.isLocked !== true) this.abort();
+    else this.#tally.add(part, voted);
     this.#settled();
-    if (wasAborted) return;
-    if (voted === undefined) this.#onEnd({ kind: "unprepared", result });
-    else if (voted.isLocked) {
-      this.#tally.add(part, voted);
-      this.#missingVotes -= 1;
-      if (this.#missingVotes === 0) this.#decideByVotes();
-    } else if (this.#spec.identity === undefined) this.#onEnd({ kind: "condition_failed", result });
-    // An earlier request with this idempotency key may be what made the condition fail. Only the home knows
-    // (R22).
-    else this.#decide(emptyPart, failedVote, []);
   }
 
-  #decideByVotes(): void {
-    const { home, others } = this.#spec.plan;
-    const { votes, ranges } = this.#tally.close(home);
-    this.#decide(this.#encoded(home, ranges), votes, others.map(addressOf));
-  }
-
-  #decide(part: TxnPart, votes: Vote, parts: readonly PartAddress[]): void {
+  *#decide(part: TxnPart, votes: Vote, parts: readonly PartAddress[]): Procedure<TryEnd> {
     const { plan, fingerprint, identity, leftMs } = this.#spec;
     const step: Decide = { kind: "decide", ...this.#fields(part), votes, parts, fingerprint };
-    const done = (result: StepResult): void => {
-      this.attempts += result.attempts;
-      this.#onEnd({ kind: "decide", result });
-    };
-    this.#sender.send(plan.home, step, leftMs(), done, identity);
+    const result = yield* this.#sender.call(plan.home, step, leftMs(), identity);
+    this.attempts += result.attempts;
+    return { kind: "decide", result };
   }
 
   #fields(part: TxnPart): TxnTry {
@@ -147,6 +153,10 @@ export class Try {
     );
     return { txn: { ...txn, mode: this.#spec.request.mode }, ranges, positions };
   }
+}
+
+function votedIn(result: StepResult): Voted | undefined {
+  return result.kind === "responded" && result.response.kind === "voted" ? result.response : undefined;
 }
 
 function addressOf({ keyspace, key }: Part): PartAddress {

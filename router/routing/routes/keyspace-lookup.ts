@@ -1,0 +1,91 @@
+import { type AdminRequest, type Code, systemKeyspace } from "#proto";
+import type { Admin } from "../calls/admin-call.ts";
+import type { Context } from "../calls/call.ts";
+import { type Procedure, sleep, wait } from "../procedure.ts";
+import type { KeyspaceRoutes } from "./route-map.ts";
+
+/** The routes of a keyspace, or the reason why there are none. */
+type Found = KeyspaceRoutes | { readonly code: Code; readonly detail: string };
+
+/** A keyspace that is missing from a route table at most this old is assumed not to exist. */
+const knownAbsentMs = 500;
+/** How often the route cache is checked for the new internal keyspace. */
+const pollMs = 20;
+const ensureSystem: AdminRequest = { operation: "keyspaces.ensureSystem", parameters: {} };
+
+/** Finds a keyspace. One that is not in the route cache may exist nevertheless, because the cache can lag. */
+export class KeyspaceLookup {
+  readonly #context: Context;
+  readonly #admin: Admin;
+  readonly #isClosed: () => boolean;
+  #isRequesting = false;
+  /** Why the last request to placement failed. A new object for each failure. */
+  #failure: Found | undefined;
+
+  constructor(context: Context, admin: Admin, isClosed: () => boolean) {
+    this.#context = context;
+    this.#admin = admin;
+    this.#isClosed = isClosed;
+  }
+
+  *find(name: string, deadlineMs: number): Procedure<Found> {
+    const { cache, clock } = this.#context;
+    if (this.#isClosed()) return unavailable("this node is shutting down");
+    const known = cache.keyspace(name);
+    if (known !== undefined) return known;
+    if (!cache.loaded) {
+      cache.refresh();
+      return unavailable("this node has not loaded the route table yet");
+    }
+    if (name === systemKeyspace) return yield* this.#createSystem(deadlineMs);
+    const mayBeNew = cache.ageMs >= knownAbsentMs;
+    if (name === "default") {
+      // It may exist by now: the route delta that announced it can have been lost.
+      if (mayBeNew) cache.refresh();
+      return unavailable("the default keyspace does not exist yet: waiting for enough nodes to join");
+    }
+    if (mayBeNew) {
+      // It may just have been created through another node.
+      yield* wait((done) => cache.afterRefresh(done, deadlineMs - clock.nowMs()));
+      if (this.#isClosed() || deadlineMs - clock.nowMs() < 1)
+        return unavailable("the deadline passed while the keyspace was being looked up");
+    }
+    return cache.keyspace(name) ?? { code: "no_such_keyspace", detail: `keyspace ${name} does not exist` };
+  }
+
+  /**
+   * Has placement create the internal keyspace on first use, so that a cluster that needs none has no shard
+   * for it. Concurrent callers share one request.
+   */
+  *#createSystem(deadlineMs: number): Procedure<Found> {
+    const { cache, clock } = this.#context;
+    const earlier = this.#failure;
+    while (this.#failure === undefined || this.#failure === earlier) {
+      const leftMs = deadlineMs - clock.nowMs();
+      if (leftMs <= 0) return unavailable("the internal keyspace is being created");
+      const routes = cache.keyspace(systemKeyspace);
+      if (routes !== undefined) return routes;
+      this.#request(leftMs);
+      yield* sleep(clock, Math.min(pollMs, leftMs));
+    }
+    return this.#failure;
+  }
+
+  #request(timeoutMs: number): void {
+    if (this.#isRequesting) return;
+    this.#isRequesting = true;
+    const end = (): void => {
+      this.#isRequesting = false;
+    };
+    this.#admin(ensureSystem, timeoutMs, (outcome) => {
+      // A conflict means that another router's request came first.
+      if (outcome.kind === "ok" || outcome.code === "conflict") return this.#context.cache.afterRefresh(end);
+      this.#failure = unavailable(outcome.detail);
+      end();
+    });
+  }
+}
+
+function unavailable(detail: string): Found {
+  return { code: "unavailable", detail };
+}
