@@ -21,7 +21,6 @@ export type { ClusterMonitor } from "./handlers/dashboard.ts";
 export { type NodeName, nodeNames, problemOf, servedHead } from "./handlers/failures.ts";
 export { sandboxHead } from "./handlers/key.ts";
 export { deletableBy } from "./handlers/leases.ts";
-export type { Readiness } from "./handlers/pages.ts";
 export { KeyScheduler, readsMaxOf, type Task } from "./handlers/sequence.ts";
 export { base64OfBytes, bufferOf, bytesIn, jsonOfBytes, textIn } from "./request/byte-values.ts";
 export { checkKey, defaultContentType, readContentType } from "./request/data-request.ts";

@@ -5,7 +5,6 @@
  * @module
  */
 export type { AdminOutcome } from "./calls/admin-call.ts";
-export type { RouterLimits } from "./calls/in-flight.ts";
 export type { ReadSpec } from "./calls/replica-read-call.ts";
 export type { CallTiming } from "./calls/timing.ts";
 export type { GrantIntent, LeaseApi } from "./leases/leases.ts";
@@ -21,7 +20,6 @@ export type {
   Failure,
   RangeDeleteOutcome,
   ReadOutcome,
-  RouterStats,
   ScannedItem,
   ScanOutcome,
   Served,
@@ -32,17 +30,11 @@ export {
   type DumpIntent,
   type ReadIntent,
   Router,
-  type RouterOptions,
   type ScanIntent,
 } from "./router.ts";
-export { Registration, type RegistrationOptions } from "./routes/registration.ts";
-export {
-  RouteCache,
-  type RouteCacheOptions,
-  type RouteStats,
-} from "./routes/route-cache.ts";
-export type { KeyRange } from "./routes/route-map.ts";
-export { encodedIn, type KeyspaceRoutes, type RouteEntry } from "./routes/route-map.ts";
+export { Registration } from "./routes/registration.ts";
+export { RouteCache } from "./routes/route-cache.ts";
+export { encodedIn, type KeyRange } from "./routes/route-map.ts";
 export { Contributions } from "./scan/contributions.ts";
 export type { DumpOutcome } from "./scan/dump-call.ts";
 export type { DumpPage, DumpReader } from "./scan/dump-reader.ts";

@@ -51,7 +51,7 @@ function areInseparable(keys: readonly Uint8Array[], keyspace: KeyspaceRoutes): 
   return units.every((unit) => compareBytes(unit, units[0] as Uint8Array) === 0);
 }
 
-/** Adds the intent's idempotency key or session to `plain`, which is its only operation. */
+/** Adds the intent's idempotency key or client session to `plain`, which is its only operation. */
 export function compactOperation(
   plain: PlainOperation,
   intent: TxnIntent,

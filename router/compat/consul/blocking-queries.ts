@@ -4,7 +4,7 @@ import type { CompatRequest } from "../service.ts";
 
 const waitsMax = 5_000;
 
-/** The keys that a query waits on, and the state that its client knows: all changes up to the revision `after`. */
+/** The keys that a query waits on. Its client knows all changes up to the revision `after`. */
 export type WaitTarget = { readonly keyspace: string; readonly range: KeyRange } & (
   | { readonly after: number }
   /** Called once the watch has started, to find a change that came before. */

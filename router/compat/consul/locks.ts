@@ -1,7 +1,7 @@
 import { consulKeyspace as keyspace, latin1Of, systemKeyspace } from "#proto";
 import { lockDelayKey } from "#router/routing";
 import type { CompatRequest } from "../service.ts";
-import { type Session, sessionOf } from "./session-format.ts";
+import { type ConsulSession, sessionOf } from "./session-format.ts";
 import { findLease } from "./sessions.ts";
 import type { ConsulOperation, LockFacts } from "./txn-builder.ts";
 
@@ -18,7 +18,7 @@ export async function lockFactsFor(
   const locks = operations.flatMap((operation) => (operation.verb === "lock" ? [operation] : []));
   const ids = new Set(operations.flatMap((operation) => ("session" in operation ? [operation.session] : [])));
   const live = new Set<string>();
-  const behaviors = new Map<string, Session["Behavior"]>();
+  const behaviors = new Map<string, ConsulSession["Behavior"]>();
   const delayed = new Set<string>();
   await Promise.all([
     ...[...ids].map(async (id) => {

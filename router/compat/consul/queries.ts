@@ -65,7 +65,7 @@ interface QueryResult {
   readonly index: number;
 }
 
-/** Reads the selection. If the client passed an index, first blocks until a later change or the end of the wait. */
+/** Reads the selection. With an index, first blocks until a later change or the end of the wait. */
 async function runQuery(
   request: CompatRequest,
   selection: Selection,
@@ -160,7 +160,7 @@ function separatorOf({ parameters }: CompatRequest): Uint8Array {
   return parameters.bytes("separator") ?? parameters.bytes("seperator") ?? new Uint8Array();
 }
 
-/** Lists the key names. Keys with a separator after the prefix collapse into one name that ends with the separator. */
+/** Lists the key names. Each is cut after the first separator behind the prefix, and is listed once. */
 function keyNames({ items }: State, prefix: Uint8Array, separator: Uint8Array): readonly string[] {
   const names = items.map(({ key }) => {
     const at = separator.length === 0 ? -1 : Buffer.from(key).indexOf(separator, prefix.length);

@@ -17,7 +17,7 @@ import { WriteTurns } from "./write-turns.ts";
 
 const createTimeoutMs = 10_000;
 const createRetryMs = 500;
-/** Limit of requests in flight, excluding blocked queries. Each holds memory even after its client disconnects (R41). */
+/** Limit of requests in flight, except blocked queries. Each holds memory even after a disconnect (R41). */
 const defaultRequestsMax = 2_000;
 /** After this many conflicts, `DELETE ?recurse` deletes in batches, which no writer can delay. */
 const treeDeleteTriesMax = 16;
@@ -77,7 +77,7 @@ export class ConsulService extends CompatService {
     return token === undefined ? undefined : `Bearer ${token}`;
   }
 
-  /** Consul reports an outage as 500, and its clients retry no other status. On any other, Patroni demotes its primary. */
+  /** Consul's clients retry only 500, its status for an outage. On any other, Patroni demotes its primary. */
   readonly statusOf = (code: Code): number => (errorCodes[code].retryable ? 500 : errorCodes[code].status);
 
   close(): void {

@@ -3,8 +3,8 @@ import type { GrantIntent, Lease } from "#router/routing";
 import { parseGoDurationMs } from "./duration.ts";
 import { fieldsOf } from "./operations.ts";
 
-/** The attributes of a session, with Consul's names. They are stored with its lease, as JSON. */
-export interface Session {
+/** The attributes of a Consul session, with its names. They are stored with its lease, as JSON. */
+export interface ConsulSession {
   readonly Name: string;
   readonly Node: string;
   /** In ns. */
@@ -46,7 +46,7 @@ export function readSession(body: Uint8Array, ownNode: string): Omit<GrantIntent
   if (behavior !== "release" && behavior !== "delete") return fail('Behavior must be "release" or "delete"');
   const lockDelayMs = readLockDelayMs(fields.get("lockdelay"));
   const ttlMs = readTtlMs(text("TTL"));
-  const session: Session = {
+  const session: ConsulSession = {
     Name: text("Name"),
     Node: text("Node") || ownNode,
     LockDelay: Math.round(lockDelayMs * 1e6),
@@ -64,7 +64,7 @@ function readTtlMs(text: string): number | undefined {
   return fail("TTL must be a duration from 1s to 24h");
 }
 
-/** As in Consul, a number below 1,000 counts seconds and any other nanoseconds, and a longer delay is cut to the maximum. */
+/** As in Consul, a number below 1,000 counts seconds and any other nanoseconds. The delay is capped. */
 function readLockDelayMs(field: unknown): number {
   if (field == null) return lockDelayMsDefault;
   const ofNumber = typeof field === "number" ? (field < 1_000 ? field * 1_000 : field / 1e6) : undefined;
@@ -74,7 +74,7 @@ function readLockDelayMs(field: unknown): number {
 }
 
 /** @returns undefined if the lease was not created as a session */
-export function sessionOf(lease: Lease | undefined): Session | undefined {
+export function sessionOf(lease: Lease | undefined): ConsulSession | undefined {
   return lease?.session === undefined ? undefined : JSON.parse(lease.session);
 }
 

@@ -86,7 +86,7 @@ async function list(request: CompatRequest, blocking: BlockingQueries): Promise<
   });
 }
 
-/** Responds with the sessions. If the client's index describes them, first blocks until a lease starts or ends. */
+/** Lists the sessions. If the client's index describes them, first blocks until a lease starts or ends. */
 async function serveQuery(
   request: CompatRequest,
   blocking: BlockingQueries,

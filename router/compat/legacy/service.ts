@@ -6,11 +6,11 @@ import { stcacheGet, stcacheSet } from "./stcache.ts";
 import { keyRoute, rastoreRoute } from "./text-maps.ts";
 
 export interface LegacyOptions {
-  /** Reports absent keys as the original systems do, and adds the generic paths `/get`, `/set` and `/status`. */
+  /** Reports absent keys as the original systems do, and adds the paths `/get`, `/set` and `/status`. */
   readonly isStrict: boolean;
 }
 
-/** Creates the service for the legacy APIs (`/key`, `/rastore`, `/riot`), which share the port of the main API. */
+/** Creates the service for the legacy APIs (`/key`, `/rastore`, `/riot`), which share the main port. */
 export function legacyService({ isStrict }: LegacyOptions): (backend: Backend) => Service {
   const routes = {
     textKey: keyRoute(isStrict),

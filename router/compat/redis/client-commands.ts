@@ -18,7 +18,7 @@ export interface ClientContext {
   readonly commands: ReadonlyMap<string, CommandSpec>;
 }
 
-/** A command about the connection or the server. It executes immediately, regardless of commands in flight. */
+/** A command about the connection or the server. It executes at once, regardless of commands in flight. */
 export interface ClientCommand extends CommandSpec {
   /** The command is allowed before authentication. */
   readonly allowsAnonymous?: true;

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { fullGrant, type Grant, ruleOfToken, type TokenRule } from "#router/http";
 import type { Protocol } from "./reply.ts";
 
-/** The current token rules, replaceable while clients are connected. `rules` is undefined if authentication is disabled. */
+/** The token rules, replaceable while clients are connected. Undefined if authentication is disabled. */
 export interface TokenStore {
   rules: readonly TokenRule[] | undefined;
 }

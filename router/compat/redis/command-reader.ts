@@ -42,7 +42,7 @@ export class CommandReader {
   #missing = 0;
   #pieces: Buffer[] = [];
 
-  /** @param commandBytesMax - limit on the total size of a command's arguments; called at the start of each command */
+  /** @param commandBytesMax - limit on the total size of a command's arguments; called as each starts */
   constructor(commandBytesMax: () => number) {
     this.#commandBytesMax = commandBytesMax;
   }
@@ -84,7 +84,7 @@ export class CommandReader {
     return undefined;
   }
 
-  /** Reads the first line of a command. @returns a command without arguments for an array header or an empty line */
+  /** Reads a command's first line. An array header or an empty line yields a command without arguments. */
   #begin(): Command | undefined {
     if (this.#buffer[this.#at] === star) {
       this.#bytesBefore = this.#at;

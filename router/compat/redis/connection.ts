@@ -106,7 +106,7 @@ export class Connection {
     this.#reportMemory();
   }
 
-  /** Destroys the socket after the last write. Otherwise a client that keeps its side open would keep the socket alive. */
+  /** Destroys the socket after the last write, or a client that keeps its side open would keep it alive. */
   #endIfDone(): void {
     if (this.#isEnding && this.#slots.length === 0) this.#socket.destroySoon();
   }
@@ -195,7 +195,7 @@ export class Connection {
     const socket = this.#socket;
     const { queuedBytes } = this.#session;
     const bytes = this.#reader.heldBytes + this.#slotBytes + queuedBytes + socket.writableLength;
-    // Count the bytes only above the high-water mark: below it, no `drain` event signals that they were sent.
+    // Count the bytes only above `writableHighWaterMark`: below it, no `drain` event signals that they were sent.
     const isLarge = bytes > Math.max(smallBytesMax, socket.writableHighWaterMark);
     const reported = isLarge && !socket.destroyed ? bytes : 0;
     const hasTimeout = reported > 0 || this.#session.client.grant === undefined;

@@ -38,7 +38,7 @@ export interface RedisServerOptions {
   readonly slowLog?: SessionOptions["slowLog"];
 }
 
-/** A listener for the Redis protocol. Databases map to keyspaces, and each command is routed to the shards of its keys. */
+/** A listener for the Redis protocol. Databases map to keyspaces, and commands go to their keys' shards. */
 export class RedisServer {
   readonly #tokens: TokenStore;
   readonly #server: Server;
@@ -111,12 +111,12 @@ export class RedisServer {
     this.#tokens.rules = tokens;
   }
 
-  /** Replaces the certificate for new connections. @throws Error if it or its key is invalid, or they do not match */
+  /** Replaces the certificate for new connections. @throws Error if it and its key are no valid pair */
   replaceTls(tls: TlsIdentity): void {
     renewIdentity(this.#server, tls);
   }
 
-  /** Stops listening, and closes each connection after its pending replies or at the end of the grace period. */
+  /** Stops listening, and closes each connection after its pending replies or the grace period. */
   async close(): Promise<void> {
     const closed = new Promise((resolve) => this.#server.close(resolve));
     for (const connection of this.#connections.values()) connection.end();

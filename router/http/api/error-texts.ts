@@ -1,6 +1,6 @@
 import { type Code, errorCodes } from "#proto";
 
-/** The meaning of each error and what to do about it. The error reference and /docs/errors are generated from this. */
+/** The meaning of each error and what to do about it: the source of the error reference and /docs/errors. */
 export const errorTexts: Readonly<Record<Code, string>> = {
   bad_request:
     "The request is malformed: for example a badly escaped path, an unquoted condition or an unexpected body. `detail` names the part.",

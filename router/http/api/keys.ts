@@ -1,4 +1,4 @@
-/** The resource for a single key. It is also served under `/v1/ks/{keyspace}/…`, and with the key in the query. */
+/** The resource for one key. It is also served under `/v1/ks/{keyspace}/…`, and with the key in the query. */
 export const keyResources = {
   key: {
     path: "/v1/kv/{key}",

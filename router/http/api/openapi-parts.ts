@@ -12,7 +12,7 @@ import {
 
 export type Json = Readonly<Record<string, unknown>>;
 
-/** The document's `components`, except for `responses`, which are collected while the operations are described. */
+/** The document's `components`, except `responses`, which are collected from the operations. */
 export function components(): Json {
   return {
     securitySchemes: { token: { type: "http", scheme: "bearer" } },

@@ -1,7 +1,7 @@
 /** The type of a query parameter. `Query` parses by it, and the OpenAPI document describes it. */
 export type QueryKind = {
   readonly description: string;
-  /** Marks the parameter as required, except where it may be repeated. */
+  /** The parameter is required, except where it may be repeated. */
   readonly example?: string;
 } & (
   | { readonly kind: "bytes" | "text" | "boolean" }

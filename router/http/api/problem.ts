@@ -18,7 +18,7 @@ export class Problem extends Error {
 }
 
 export interface ProblemMore {
-  /** The outcome of a failed write. Default: `not_applied`, which is true of every request that this layer rejects. */
+  /** The outcome of a failed write. Default: `not_applied`, as for every request that this layer rejects. */
   readonly outcome?: Outcome;
   readonly retryAfterMs?: number;
   /** Additional header lines, each ending in CRLF. */

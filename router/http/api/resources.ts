@@ -39,7 +39,7 @@ export interface Registered extends Resource {
 
 const order: readonly Method[] = ["GET", "PUT", "DELETE", "POST", "PATCH"];
 
-/** All resources. Routes, `Allow` headers, parameter checks and the OpenAPI document are derived from them. */
+/** All resources. Routes, `Allow` headers, parameter checks and the OpenAPI document derive from them. */
 export const resources: Readonly<Record<ResourceName, Registered>> = Object.fromEntries(
   Object.entries(kinds).flatMap(([kind, table]) =>
     Object.entries(table).map(([name, resource]) => [name, register(kind as Kind, resource)]),

@@ -9,7 +9,7 @@ export interface TokenRule {
   /** SHA-256 of the token. The token itself is not kept. */
   readonly digest: Buffer;
   readonly level: AccessLevel;
-  /** Restricts the token to this keyspace. If absent, it covers all keyspaces and the resources that are not keys. */
+  /** Restricts the token to this keyspace. If absent, it covers all keyspaces and all other resources. */
   readonly keyspace?: string;
   /** Restricts the token to keys with this prefix. */
   readonly prefix?: Buffer;

@@ -67,7 +67,7 @@ export class OriginGuard {
   }
 }
 
-/** Normalises a host: lower case, with an IPv6 address in its shortest form and in brackets only before a port. */
+/** Normalises a host: lower case, an IPv6 address in its shortest form and bracketed only before a port. */
 function canonical(host: string): string {
   const [, literal = host, port] = /^\[([^\]]*)\](:\d*)?$/.exec(host) ?? [];
   if (isIP(literal) !== 6) return host.toLowerCase();

@@ -166,7 +166,7 @@ export class FastConnection implements Receiver {
     return this.#isAdmitted(fields) ? target : undefined;
   }
 
-  /** The checks depend only on the headers and the connection, so their result is cached until the headers change. */
+  /** The checks depend only on the headers and the connection, so they are cached until those change. */
   #isAdmitted(fields: ParsedFields): boolean {
     if (fields === this.#admitted) return true;
     try {

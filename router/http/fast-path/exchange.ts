@@ -6,7 +6,7 @@ import type { ParsedFields } from "./head-parser.ts";
 
 /** How long a connection may be idle between requests. */
 export const keepAliveMs: number = 75_000;
-/** A body up to this size is copied into one write with its head. For a larger one, a second write is cheaper. */
+/** A body up to this size is copied into one write with its head. Above it, a second write is cheaper. */
 const smallBytesMax = 8 * 1024;
 
 /** An exchange on the fast path. It serialises its own response, to the same bytes as node:http would. */
@@ -16,7 +16,7 @@ export class FastExchange extends Exchange {
   /** A large body, which is sent separately from `text`. */
   body: Uint8Array | undefined = undefined;
   isLast = false;
-  /** The request failed from overload or a timeout, so the size of its response does not predict later ones. */
+  /** The request failed from overload or a timeout, so its response's size does not predict later ones. */
   isOverload = false;
 
   /** The size of the response, once it is ready. */

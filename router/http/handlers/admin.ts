@@ -78,7 +78,7 @@ export class AdminHandlers {
     });
   }
 
-  /** Polls an operation until it finishes. At the deadline, sends the response with which the operation started. */
+  /** Polls an operation until it finishes. At the deadline, sends the response with which it started. */
   #wait(exchange: ServerExchange, waiting: Waiting): void {
     const { id, outcome, deadlineMs, pauseMs } = waiting;
     exchange.isLongPoll = true;
@@ -230,7 +230,7 @@ function segment(raw: string): string {
   return text;
 }
 
-/** The query parameters to forward: all except `timeout` and `wait`, which are handled here. @throws Problem */
+/** The query parameters to forward: all but `timeout` and `wait`, which are handled here. @throws Problem */
 function queryParameters(names: readonly QueryName[], query: Query): Record<string, unknown> {
   const parameters: Record<string, unknown> = {};
   for (const name of names) {

@@ -35,7 +35,9 @@ function respondWith(fixture: HttpFixture, pages: DumpPage[]): { closed: number 
         seen.closed += 1;
       },
     },
-    ...{ shard: 7, servedBy: 2, attempts: 1 },
+    shard: 7,
+    servedBy: 2,
+    attempts: 1,
   });
   return seen;
 }
@@ -52,11 +54,21 @@ it("streams a shard as a header, its keys with their metadata, and a checksum", 
   const lines = body.split("\n");
   expect(lines.slice(0, 3).map((line) => JSON.parse(line))).toEqual([
     {
-      ...{ backup: 1, keyspace: "default", partition: "hash", slots: 256, start: "0040", end: "0080" },
-      ...{ origin: 77, revision: 1_795_251_623_667_083, at: expect.stringMatching(/^\d{4}-.*Z$/) },
+      backup: 1,
+      keyspace: "default",
+      partition: "hash",
+      slots: 256,
+      start: "0040",
+      end: "0080",
+      origin: 77,
+      revision: 1_795_251_623_667_083,
+      at: expect.stringMatching(/^\d{4}-.*Z$/),
     },
     {
-      ...{ key: "a", value: "1", revision: 5, content_type: "text/plain" },
+      key: "a",
+      value: "1",
+      revision: 5,
+      content_type: "text/plain",
       expires: "2030-03-17T17:46:40.000Z",
     },
     { key: "b", value: { base64: "/w==" }, revision: 5, content_type: "text/plain" },

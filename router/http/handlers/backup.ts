@@ -54,7 +54,7 @@ export class BackupHandler {
   }
 }
 
-/** Streams one part. It applies backpressure: the next page is read only after the previous one has been written. */
+/** Streams one part, with backpressure: the next page is read only after the previous one was written. */
 class BackupLines {
   readonly #exchange: ServerExchange;
   readonly #opened: Opened;

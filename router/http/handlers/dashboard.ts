@@ -7,7 +7,7 @@ import { authorise, fullGrant } from "../auth/access.ts";
 import { negotiate, weightOfCoding } from "../request/accept.ts";
 import type { Exchange } from "../server/exchange.ts";
 
-/** Collects from all processes of the cluster. It calls `done` within about two seconds, with what has arrived. */
+/** Collects from all processes of the cluster. Calls `done` within about 2 s, with what has arrived. */
 export interface ClusterMonitor {
   /** @param afterMs - omits the samples up to this wall-clock time */
   activity(afterMs: number, done: (activity: ApiType<"Activity">) => void): void;
@@ -49,7 +49,7 @@ const types: ReadonlyMap<string, string> = new Map([
 const fileName = /^[\w-]{1,64}\.([a-z]+)$/;
 const noStore = "Cache-Control: no-store\r\n";
 
-/** The dashboard's files, which are read from disk for each request, and its own API. All methods can throw `Problem`. */
+/** The dashboard's files, read from disk for each request, and its API. All methods can throw `Problem`. */
 export class DashboardHandlers {
   readonly #options: DashboardOptions;
 

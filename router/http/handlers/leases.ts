@@ -108,7 +108,7 @@ export function deletableBy(grant: Grant): ((member: LeaseMember) => boolean) | 
   return (member) => allows(grant, "write", member);
 }
 
-/** Checks the token's level and the parts that all requests share. @returns the timeout in ms @throws Problem */
+/** Checks the token's level and the requests' common parts. @returns the timeout in ms @throws Problem */
 function begin(exchange: Exchange, wanted: AccessLevel): number {
   authorise({ level: exchange.grant.level }, wanted);
   requireType(exchange, "application/json");

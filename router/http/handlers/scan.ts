@@ -112,7 +112,7 @@ function checkSelector(query: Query): void {
     );
 }
 
-/** Bounds in a body would be ignored. Some libraries send `{}` or `null` in place of no body. @throws Problem */
+/** Bounds in a body would be ignored. Some libraries send `{}` or `null` for no body. @throws Problem */
 function rejectBody({ headers }: Exchange): void {
   if (Number(headers["content-length"] ?? 0) > "null".length)
     throw new Problem("bad_request", "a range delete takes no body: put prefix, start and end in the query");

@@ -167,7 +167,7 @@ function readHead(exchange: ServerExchange): number {
   return exchange.timeoutMs;
 }
 
-/** @param scope.keyspaces - undefined stands for a keyspace that is not known here, which no restricted token covers */
+/** @param scope.keyspaces - undefined for a keyspace not known here, which no restricted token covers */
 function authoriseScope(
   grant: Grant,
   { keyspaces, range }: { readonly keyspaces: readonly (string | undefined)[]; readonly range: KeyRange },

@@ -47,7 +47,8 @@ describe("selecting keys", () => {
       query: "?start=a&end=b&values=false&timeout=1s",
       intent: {
         ...basic,
-        ...{ values: false, timeoutMs: 1_000 },
+        values: false,
+        timeoutMs: 1_000,
         ranges: [{ start: bytes("a"), end: bytes("b") }],
       },
     },

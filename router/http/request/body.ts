@@ -11,7 +11,7 @@ export interface Holder {
 
 /** A holder whose body is still arriving. */
 export interface Receiver extends Holder {
-  /** Called after the reservation was revoked in favour of other requests. The partial body must be dropped. */
+  /** Called after the reservation was revoked for other requests. The partial body must be dropped. */
   evict(): void;
 }
 
@@ -23,7 +23,7 @@ interface BodyOwner extends Holder {
 /** A receiver is not evicted during this initial period. */
 const graceMs = 1_000;
 const largeBytesMin = 64 * 1024;
-/** The share of the limit that large bodies may use. The rest is reserved so that they cannot starve small ones. */
+/** The share of the limit that large bodies may use, so that they cannot starve small ones. */
 const largeShare = 7 / 8;
 
 /** Limits the memory of request bodies that are being received or served, across all connections. */

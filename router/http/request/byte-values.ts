@@ -16,7 +16,7 @@ export function bytesIn(value: unknown): Uint8Array | undefined {
   return Buffer.from(base64, "base64");
 }
 
-/** Decodes a string from a request body. MessagePack strings arrive as bytes. @returns undefined if it is not text */
+/** Decodes a string of a request body, which MessagePack yields as bytes. Undefined if it is not text. */
 export function textIn(value: unknown): string | undefined {
   if (!(value instanceof Uint8Array)) return typeof value === "string" ? value : undefined;
   return isUtf8(value) ? Buffer.from(value).toString("utf8") : undefined;

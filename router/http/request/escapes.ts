@@ -39,7 +39,7 @@ const plus = 0x2b;
 const space = 0x20;
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** The value of a hex digit's character code, or -1 for any other code, including the NaN past the end of a string. */
+/** The value of a hex digit's character code; -1 for any other, including the NaN past a string's end. */
 function hexValue(code: number): number {
   if (code >= 0x30 && code <= 0x39) return code - 0x30;
   const lower = code | 0x20;

@@ -9,7 +9,7 @@ export function isObject(value: unknown): value is Readonly<Record<string, unkno
   return typeof value === "object" && value !== null && !Array.isArray(value) && !ArrayBuffer.isView(value);
 }
 
-/** Reads the fields of one operation or condition. Each method throws a `Problem` that names the invalid field. */
+/** Reads the fields of one operation or condition. Each method throws a `Problem` that names the field. */
 export class OperationFields {
   readonly #fields: Readonly<Record<string, unknown>>;
 

@@ -8,7 +8,7 @@ export interface RouteName {
   readonly compatRoute?: string;
 }
 
-/** The route that a request matched, with the raw parts of its URL. Nothing is decoded yet, because keys are bytes. */
+/** The route that a request matched, with the parts of its URL. They stay encoded, because keys are bytes. */
 export interface Target extends RouteName {
   /** Path parameters. A key request without `key` names its key in the query. */
   readonly captured: Readonly<Record<string, string>>;
@@ -38,9 +38,9 @@ export function keyTarget(url: string): Target | undefined {
 
 /** Splits a raw URL into path and query, without decoding either. */
 export function splitUrl(url: string): { readonly path: string; readonly query: string } {
-  const mark = url.indexOf("?");
-  const path = originForm(mark < 0 ? url : url.slice(0, mark));
-  return { path, query: mark < 0 ? "" : url.slice(mark + 1) };
+  const queryAt = url.indexOf("?");
+  const path = originForm(queryAt < 0 ? url : url.slice(0, queryAt));
+  return { path, query: queryAt < 0 ? "" : url.slice(queryAt + 1) };
 }
 
 /** A server must also accept the absolute form that clients send to proxies (RFC 9112, 3.2.2). */

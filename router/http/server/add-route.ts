@@ -19,7 +19,7 @@ export interface Endpoint<Body = Uint8Array> extends RouteShorthandOptions {
   readonly serve: Handler<Body>;
 }
 
-/** Any other method is routed as TRACE. Registering all 35 that node:http parses would add 80 ms to start-up. */
+/** Any other method is routed as TRACE. Registering all 35 of node:http would add 80 ms to start-up. */
 const routedMethods = ["GET", "HEAD", "PUT", "DELETE", "POST", "PATCH", "OPTIONS", "TRACE"];
 /** The list is echoed in the response, whose head must stay below 4 KiB. */
 const requestedHeadersBytesMax = 2_048;
@@ -47,7 +47,7 @@ export function exchangeOf(request: FastifyRequest): ServerExchange {
   return request.getDecorator<ServerExchange>("exchange");
 }
 
-/** Handlers respond through the exchange instead of fastify's reply, so that they can also run on the fast path. */
+/** Handlers respond through the exchange, not fastify's reply, so that they also run on the fast path. */
 function handlerOf<Body>(serve: Handler<Body>): RouteHandlerMethod {
   return (request, reply) => {
     reply.hijack();

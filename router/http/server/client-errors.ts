@@ -19,7 +19,7 @@ export interface ClientErrorOptions {
   readonly requestId: () => string;
 }
 
-/** Responds to input that node:http rejects. There is no request object then, so the response goes to the socket. */
+/** Responds to input that node:http rejects. There is no request object then, so it writes to the socket. */
 export class ClientErrors {
   readonly #options: ClientErrorOptions;
   /** The most recent request on each socket. */

@@ -123,7 +123,7 @@ export abstract class Exchange {
     return Query.parse(this.target.query, more.length === 0 ? query : [...more, ...query], repeats);
   }
 
-  /** Whether the request changes data or the cluster. The error response to such a request includes an `outcome`. */
+  /** Whether the request changes data or the cluster. Its error response then includes an `outcome`. */
   get isWrite(): boolean {
     const { method, target } = this;
     const kind = this.resource?.kind;
@@ -164,7 +164,7 @@ export abstract class Exchange {
     this.respond(status, head, JSON.stringify({ ...fields, status }));
   }
 
-  /** Responds with a thrown `Problem`. Any other error is a bug: it is logged, and the response is `internal`. */
+  /** Responds with a thrown `Problem`. Any other error is a bug, which is logged and sent as `internal`. */
   failWith(error: unknown): void {
     if (error instanceof Problem) return this.fail(error);
     this.#options.logger.error({ err: error, request_id: this.requestId }, "request handler failed");
@@ -188,7 +188,7 @@ export abstract class Exchange {
     return false;
   }
 
-  /** Reserves memory for partial results until the response is sent. @returns false if the bytes do not fit */
+  /** Reserves memory for partial results until the response is sent. @returns false if they do not fit */
   reserve(bytes: number, limitBytes: number): boolean {
     // Nothing would release a reservation made after the response.
     return !this.#ended && this.#options.budget.reserve(this, bytes, limitBytes);
@@ -199,7 +199,7 @@ export abstract class Exchange {
     if (this.reservedBytes > 0) this.#options.budget.release(this);
   }
 
-  /** Keeps the call that has just ended for the log of slow requests. Needed only if the response is sent after its callback. */
+  /** Keeps the call that has just ended for the slow log, if the response is sent after its callback. */
   keepEndedCall(): void {
     this.#lastCall = this.#options.slowLog?.endedCall();
   }
@@ -213,7 +213,7 @@ export abstract class Exchange {
   }
 
   /**
-   * Marks the request as responded to and records its metrics. Called once, when the head is sent.
+   * Records that the request has its response, and its metrics. Called once, when the head is sent.
    * @returns `head` plus the headers that every response has
    */
   protected completeResponseHead(status: number, head: string): string {
@@ -261,7 +261,7 @@ export abstract class Exchange {
     return this.method === "GET" && kind !== "page" && kind !== "admin";
   }
 
-  /** Only failed writes have an outcome. A write that was rejected before it reached the router was not applied. */
+  /** Only failed writes have an outcome. One that was rejected before the router was not applied. */
   #outcomeOf(problem: Problem): Outcome | undefined {
     if (!this.isWrite) return problem.more.outcome;
     return problem.more.outcome ?? (problem.code === "internal" ? "unknown" : "not_applied");
@@ -270,7 +270,7 @@ export abstract class Exchange {
 
 const never = (): boolean => false;
 
-/** Guards against header injection. @throws Error if the text has a character that is invalid in a header value */
+/** Guards against header injection. @throws Error if a character is invalid in a header value */
 export function fieldValue(text: string): string {
   if (/[^\t\x20-\x7e\x80-\xff]/.test(text)) throw new Error("invalid character in a header value");
   return text;

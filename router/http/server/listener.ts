@@ -30,7 +30,7 @@ import type { HttpLimits, Service } from "./service.ts";
 import { renewIdentity, secureServer, type TlsIdentity } from "./tls.ts";
 import { stalledMs, type UnreadResponses } from "./unread.ts";
 
-/** The limit of node:http's parser. It exceeds `partBytesMax` so that the error can usually name the oversized part. */
+/** The limit of node:http's parser. Above `partBytesMax`, so an error can usually name the oversized part. */
 const headBytesMax = 256 * 1024;
 /** The body of a rejected request is drained up to this size, so that the connection can be reused. */
 const discardedBytesMax = 4 * 1024 * 1024;
@@ -44,7 +44,7 @@ export const backlog = 4_096;
 export interface ListenerOptions {
   readonly gate: RequestGate;
   readonly shared: ExchangeOptions;
-  /** Requests that wait for earlier ones. Not part of `shared.unread`, where they would defer the very reads they wait for. */
+  /** Requests that wait for earlier ones. In `shared.unread`, they would defer the reads they wait for. */
   readonly pipelined: UnreadResponses;
   readonly clientErrors: ClientErrors;
   /** Called for each request, because these settings can change at run time. */
@@ -64,7 +64,7 @@ export class HttpListener {
   readonly #options: ListenerOptions;
   readonly #app: FastifyInstance;
   readonly #pipeline: PipelineQueue;
-  /** Requests with `Expect: 100-continue`, whose clients wait for the interim response before they send the body. */
+  /** Requests with `Expect: 100-continue`, whose clients send the body only after the interim response. */
   readonly #expectsContinue = new WeakSet<IncomingMessage>();
   /** Requests that fastify has routed although a path parameter is empty. */
   readonly #unmatched = new WeakSet<ServerExchange>();
@@ -195,7 +195,7 @@ export class HttpListener {
     });
   }
 
-  /** Creates the exchange, and calls `done` once all earlier requests on the connection have their responses. */
+  /** Creates the exchange, and calls `done` once the connection's earlier requests have their responses. */
   #receive(request: FastifyRequest, reply: FastifyReply, done: HookHandlerDoneFunction): void {
     const { clientErrors, requestId, shared } = this.#options;
     const { headers } = request.raw;
@@ -262,7 +262,7 @@ function tlsServerFactory(tls: TlsIdentity, options: ServerOptions): FastifyServ
   return (handler) => secureServer(tls, options, handler).setTimeout(stalledMs);
 }
 
-/** A compatibility API takes both values and JSON, so it gets the larger limit and its handlers check the exact one. */
+/** A compatibility API takes values and JSON, so it gets the larger limit. Handlers check the exact one. */
 function bodyBytesMax(
   { resource, target }: Pick<Exchange, "resource" | "target">,
   maxValueBytes: number,
@@ -275,7 +275,7 @@ function bodyBytesMax(
   return (resource && ownBytes[resource.kind]) ?? maxValueBytes;
 }
 
-/** Whether the route uses a body. Any other body is not buffered or awaited, so it uses none of the budget (R41). */
+/** Whether the route uses a body. Any other body is not buffered or awaited, so it uses no budget (R41). */
 function takesBody({ headers, target, resource, operation }: ServerExchange): boolean {
   if (!announcesBody(headers)) return false;
   if (target.compatRoute !== undefined) return true;

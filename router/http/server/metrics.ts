@@ -52,7 +52,7 @@ export class HttpMetrics {
     }
   }
 
-  /** Adds up the histograms of some resources. The counts are not cumulative, and the last bucket is unbounded. */
+  /** Adds up the histograms of some resources. Counts are not cumulative; the last bucket is unbounded. */
   latencies(resources: readonly string[]): number[] {
     const all = resources.flatMap((resource) => this.#durations.get(resource) ?? []);
     const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);

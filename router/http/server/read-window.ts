@@ -1,4 +1,4 @@
-/** The number of reads that a new connection may have in flight. Any of its values may have the maximum size. */
+/** The number of reads that a new connection may have in flight. Each value may have the maximum size. */
 export const firstReadWindow = 1;
 const windowBytes = 1024 * 1024;
 

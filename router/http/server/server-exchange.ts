@@ -73,7 +73,7 @@ export class ServerExchange extends Exchange implements OpenStream {
     return true;
   }
 
-  /** Registers a long-lived request, so that it is disconnected if its token's permissions change, and is not logged as slow. */
+  /** Registers a long-lived request. It ends if its token's permissions change, and is not logged as slow. */
   disconnectOnRevocation(): void {
     this.isLongPoll = true;
     if (this.response.destroyed) return;

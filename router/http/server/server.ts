@@ -96,7 +96,7 @@ export class HttpServer {
     return this.#shared.unread;
   }
 
-  /** The number of data requests so far in each bucket of `latencyBoundsMs`, and then above the last bound. */
+  /** The data requests so far in each bucket of `latencyBoundsMs`, and then above the last bound. */
   get dataLatencies(): readonly number[] {
     return this.#shared.metrics.latencies(["key", "batch", "txn", "scan"]);
   }
@@ -106,7 +106,7 @@ export class HttpServer {
     return this.#listener.listen(host, port);
   }
 
-  /** Serves another service on its own port. Tokens, origin rules and memory limits are shared with the main port. */
+  /** Serves another service on its own port, with the main port's tokens, origin rules and memory limits. */
   async listenFor(
     serviceOf: (backend: Backend) => Service,
     host: string,
@@ -131,13 +131,13 @@ export class HttpServer {
     for (const listener of this.#listeners) listener.replaceTls(tls);
   }
 
-  /** Rejects new requests with 503, except for /healthz, and ends streams. Other requests in flight continue. */
+  /** Rejects new requests with 503, except /healthz, and ends streams. Other requests in flight continue. */
   drain(): void {
     this.#shared.closing = true;
     for (const listener of this.#listeners) listener.drain();
   }
 
-  /** Stops listening, waits up to `graceMs` for requests in flight, and then destroys the remaining connections. */
+  /** Stops listening, waits up to `graceMs` for requests in flight, and then destroys all connections. */
   async close(graceMs = 2_000): Promise<void> {
     this.drain();
     this.#fastPath.close();

@@ -15,7 +15,7 @@ export interface SlowLogOptions {
   readonly endedCall: () => CallTiming | undefined;
 }
 
-/** The log of slow requests, which all listeners of a process share. It never contains a key, a value or a token. */
+/** The log of slow requests, shared by all listeners of a process. It never holds a key, value or token. */
 export class SlowLog {
   readonly thresholdMs: number;
   readonly endedCall: () => CallTiming | undefined;

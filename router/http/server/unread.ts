@@ -6,9 +6,9 @@ import { type DeferredRead, DeferredReads } from "./deferred-reads.ts";
 export const unreadBytesSoftMax: number = 32 * 1024 * 1024;
 /** Above this total the connection that holds most is closed. It fits the largest Redis reply. */
 export const unreadBytesMax: number = 96 * 1024 * 1024;
-/** A connection with a request in flight is closed after this long without traffic. No request takes longer. */
+/** A connection with a request in flight is closed after this long without traffic. None takes longer. */
 export const stalledMs = 90_000;
-/** A smaller backlog is not counted, since any connection has one briefly. A smaller response is never deferred. */
+/** Any connection briefly has a smaller backlog, so it is not counted. A smaller response is not deferred. */
 export const countedBytesMin: number = 16 * 1024;
 /** A larger response needs only this much free memory, so that it is not starved. */
 const admittedBytesMax = unreadBytesSoftMax / 2;
@@ -70,7 +70,7 @@ export class UnreadResponses {
     this.#deferred.add({ ...read, bytes: Math.min(read.bytes, admittedBytesMax) });
   }
 
-  /** Closes stalled connections, the largest first, if that brings the total with `bytes` below the soft limit. */
+  /** Closes stalled connections, largest first, if that takes the total with `bytes` below the soft limit. */
   #makeSpace(bytes: number): boolean {
     const allowedBytes = unreadBytesSoftMax - bytes;
     if (this.#bytes <= allowedBytes) return true;

@@ -21,7 +21,7 @@ import { type CallsByShard, ShardCall, type ShardCalls } from "./shard-calls.ts"
 import type { TimerWheel } from "./timer-wheel.ts";
 import type { CallTiming, EndedCall } from "./timing.ts";
 
-/** How long a call waits for a response before it hedges or probes. Well below the duration of a failover (R21). */
+/** How long a call waits for a response before it hedges or probes. Much shorter than a failover (R21). */
 const retryTimeoutMinMs = 300;
 /** Jitter on that timeout, so that requests sent together are not retried together. */
 const retrySpreadMs = 150;
@@ -154,7 +154,7 @@ export abstract class Call extends ShardCall {
   /** @internal Serializes the request of an attempt. */
   abstract append(attempt: Attempt, to: ByteWriter): void;
 
-  /** Sends the next attempt or sets the timer. Called only before the deadline, with a route and no backoff pending. */
+  /** Sends the next attempt or sets the timer. Called only before the deadline and outside a backoff. */
   protected abstract decide(route: RouteEntry, nowMs: number): void;
   /** @throws ProtocolError if the response is malformed */
   protected abstract handleResponse(attempt: Attempt, message: Uint8Array, start: number, end: number): void;

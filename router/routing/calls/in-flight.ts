@@ -17,7 +17,7 @@ export class InFlight {
     this.limits = limits;
   }
 
-  /** @returns false if a limit is reached. An oversized request is admitted when nothing else is in flight. */
+  /** @returns false if a limit is reached. An oversized request is admitted if nothing else is in flight. */
   enter(bytes: number): boolean {
     const { limits } = this;
     const fits = this.bytes + bytes <= limits.bytes || this.requests === 0;

@@ -1,7 +1,7 @@
 import type { LockHolder } from "#proto";
 import type { RouteCache } from "../routes/route-cache.ts";
 
-/** Explains a lock that has outlasted a request. The shard at fault is the transaction's home, not that of the key. */
+/** Explains a lock that has outlasted a request. The shard at fault is the holder's home, not the key's. */
 export function lockCause(cache: RouteCache, holder: LockHolder | undefined): string {
   const locked = "a transaction holds a lock on the key";
   if (holder === undefined) return locked;

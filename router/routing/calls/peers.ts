@@ -75,14 +75,14 @@ export class Peers {
     if (peer !== undefined) peer.relay = undefined;
   }
 
-  /** The node itself or, while it is suspect, its relay. Undefined if it is suspect and has no usable relay. */
+  /** The node itself or, while it is suspect, its relay. Undefined if it then has no usable relay. */
   nextHop(node: NodeId): NodeId | undefined {
     if (!this.isSuspect(node)) return node;
     const relay = this.#peers.get(node)?.relay;
     return relay === undefined || this.isSuspect(relay) ? undefined : relay;
   }
 
-  /** A request sent at `sinceMs` has no response. The node becomes suspect unless it has sent anything since (R42). */
+  /** A request sent at `sinceMs` has no response. A node that has been silent since becomes suspect (R42). */
   recordTimeout(node: NodeId, sinceMs: number): void {
     const peer = this.#peer(node);
     if (peer.lastResponseMs <= sinceMs && (this.#lastSeenMs(node) ?? 0) <= sinceMs) this.#suspect(node, peer);

@@ -1,6 +1,6 @@
 import type { GroupId } from "#proto";
 import type { Random } from "#runtime";
-import { Session } from "./session.ts";
+import { RouterSession } from "./router-session.ts";
 import { WheelTimer } from "./timer-wheel.ts";
 
 /** Bounds of the interval between leader probes, across all calls to a shard. */
@@ -20,12 +20,12 @@ export abstract class ShardCall extends WheelTimer {
   abstract expire(detail: string): void;
 }
 
-/** The calls in flight to one shard, with their shared session and leader-probe state. */
+/** The calls in flight to one shard, with their router session and leader-probe state. */
 export class ShardCalls {
   readonly shard: GroupId;
   readonly #random: Random;
   #first: ShardCall | undefined;
-  #session: Session | undefined;
+  #session: RouterSession | undefined;
   #nextProbeMs = 0;
   #lastProbeMs = 0;
   #stepMs = probeMinMs;
@@ -37,11 +37,9 @@ export class ShardCalls {
     this.#random = random;
   }
 
-  /**
-   * Each shard has its own session, so a write stuck in one shard does not hold back the others' low watermarks (R23).
-   */
-  get session(): Session {
-    this.#session ??= new Session(this.#random);
+  /** One per shard, so that a write stuck in one shard does not hold back the others' watermarks (R23). */
+  get session(): RouterSession {
+    this.#session ??= new RouterSession(this.#random);
     return this.#session;
   }
 

@@ -20,7 +20,7 @@ import type { KeyspaceRoutes, RouteEntry } from "../routes/route-map.ts";
 import { idRejections } from "../txn.ts";
 import { Attempt, Call, type Context } from "./call.ts";
 import { lockCause } from "./lock-cause.ts";
-import type { Session } from "./session.ts";
+import type { RouterSession } from "./router-session.ts";
 
 /** Time without a response after which the command is resent to the presumed leader. Doubles each time. */
 const resendMs = 1_000;
@@ -43,7 +43,7 @@ export interface Responded extends Served {
 }
 
 /**
- * One write. All attempts carry the same session and sequence number, so the write is applied at most once
+ * One write. All attempts carry the same router session and sequence number, so the write is applied at most once
  * (R23). The session is that of the shard to which the write was first sent. If any attempt may have been
  * applied, a failure's outcome is `unknown` (R24).
  *
@@ -59,7 +59,7 @@ export class WriteCall extends Call {
   readonly #done: (outcome: TxnOutcome) => void;
   readonly #onResponded: ((responded: Responded) => void) | undefined;
   /** Undefined until the first attempt is sent. */
-  #session: Session | undefined;
+  #session: RouterSession | undefined;
   #sequence = 0;
   #deadlineMicros = 0;
   #lastCode: Code = "unavailable";

@@ -8,14 +8,14 @@ import { Lanes } from "./lanes.ts";
 import { checkMember, checkMembers, type MemberFailure, type MemberList, readMembers } from "./members.ts";
 import type { SharedReads } from "./shared-reads.ts";
 
-/** Lets the router that revoked a lease delete its keys first, so that the two transactions rarely conflict. */
+/** Lets the router that revoked a lease delete its keys first, so that the two rarely conflict. */
 const startDelayMs = 50;
 const retryMs = 500;
 /** No user waits for the deletion of a list, so it follows the keys of a whole burst. */
 const listDelayMs = 3_000;
 /** While more leases are being read, a shard's next transaction waits this long for them. */
 const gatherMs = 100;
-/** The timeout of each call. The first is short, because other leases may share the queue or the transaction. */
+/** The timeout of each call. The first is short, because other leases may share its queue or transaction. */
 const firstTimeoutMs = 1_000;
 const laterTimeoutMs = 3_000;
 /** Limits of the attempts in progress: those that read their list, and the memory of all. */
@@ -25,7 +25,7 @@ const attemptBytes = 4_096;
 /** Blocked leases that read their blocking key at once: for one shard, and in all. */
 const probesPerShardMax = 32;
 const probesMax = 1_024;
-/** The leases of a failed transaction are repeated in groups of this size, and then alone, to isolate the cause. */
+/** A failed transaction's leases are repeated in groups of this size, then alone, to isolate the cause. */
 const leasesPerRetryMax = 16;
 
 interface Cleanup {
@@ -94,7 +94,7 @@ export class Reaper {
     if (cleanup.report !== "ended") cleanup.report = isCertain ? "ended" : "suspected";
   }
 
-  /** Deletes the keys of a lease that has ended. `done` receives a failure if they may remain after the timeout. */
+  /** Deletes the keys of an ended lease. `done` receives a failure if they may remain after the timeout. */
   clean(lease: LeaseId, timeoutMs: number, done: (failure?: Failure) => void): void {
     if (this.#isClosed) return done(shuttingDown());
     const cleanup = this.#cleanupOf(lease, (created) => this.#due.add("", created));
@@ -192,7 +192,7 @@ export class Reaper {
     }
   }
 
-  /** Deletes the list of a lease whose keys are gone. If this node fails first, the next leader finds the list (R62). */
+  /** Deletes a list whose keys are gone. If this node fails first, the next leader finds the list (R62). */
   #deleteList(lease: LeaseId): void {
     const done = ({ kind }: DeletionOutcome): void => {
       if (kind !== "deleted") this.add(lease);
@@ -238,7 +238,7 @@ export class Reaper {
   }
 }
 
-/** Succeeds once the member no longer blocks the lease: its key can be read, or it has been removed from the list. */
+/** Succeeds once the member does not block the lease: its key can be read, or it has left the list. */
 function* readIfListed(calls: Calls, lease: LeaseId, member: LeaseMember): Procedure {
   const encoded = encodeMember(member);
   const list = yield* readMembers(calls, lease);

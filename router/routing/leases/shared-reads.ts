@@ -16,7 +16,7 @@ interface Listing {
   readonly done: (outcome: readonly string[] | Failure) => void;
 }
 
-/** Reads in flight to one shard, and to all. The total leaves most of the router's limit to users' requests. */
+/** Reads in flight to one shard, and to all. The total leaves most of the router's limit to users. */
 const perShardMax = 64;
 const totalMax = 4_096;
 

@@ -24,7 +24,7 @@ const fetchTimeoutMs = 1_000;
 /** Bounds of the exponential backoff after a failed fetch. */
 const fetchBackoffMinMs = 50;
 const fetchBackoffMaxMs = 1_000;
-/** Deltas are sent only once. If the last one before a quiet period is lost, only this periodic fetch notices. */
+/** Deltas are sent once. If the last one before a quiet period is lost, only this periodic fetch notices. */
 const refreshEveryMs = 30_000;
 /** The interval grows with the table, so that the load of an idle process does not. */
 const refreshEveryMsPerShard = 30;
@@ -34,7 +34,7 @@ export interface RouteCacheOptions {
   readonly random: Random;
   readonly rpc: Pick<Rpc, "call" | "serve">;
   readonly logger: Logger;
-  /** Nodes to fetch from before any table is known: the members met while joining. Called before each fetch. */
+  /** Nodes to fetch from before any table is known: the members met while joining. Called for each fetch. */
   readonly seeds: () => readonly Address[];
   /** This process's own address, which is never fetched from. */
   readonly self: Address;
@@ -364,7 +364,7 @@ export class RouteCache {
     for (const done of this.#waiting.splice(0)) done();
   }
 
-  /** Nodes to fetch from, most current first: the placement leader, the placement members, then all others. */
+  /** Nodes to fetch from, most current first: the placement leader, its members, then all others. */
   #candidates(): Address[] {
     const nodes = [...this.#members, ...this.#nodes.keys()].map(addressOf);
     const leader = this.#placementLeader === undefined ? [] : [addressOf(this.#placementLeader)];

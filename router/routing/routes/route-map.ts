@@ -22,7 +22,7 @@ export interface RouteEntry {
   shard: ShardDescriptor;
   /** The presumed leader's node. */
   leader: NodeId | undefined;
-  /** The leader that placement last reported. Only a change of this value overrides what replicas have said since. */
+  /** The leader that placement last reported. Only a change of it overrides what replicas have said since. */
   placementLeader: NodeId | undefined;
   /** The highest shard clock seen in a response; 0 before the first (R23). */
   clockMicros: number;

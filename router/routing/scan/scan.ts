@@ -92,7 +92,7 @@ export class Scan {
     if (this.#calls.size === 0) this.advance();
   }
 
-  /** Returns the rows that are already final as a short page, provided that the caller makes progress with it. */
+  /** Returns the rows that are already final as a short page, if the caller makes progress with it. */
   #fail(failure: Failure): void {
     this.#merge.take(this.#pages);
     const { range, reverse } = this.#params;

@@ -17,7 +17,7 @@ import { ReplicaReadCall } from "../calls/replica-read-call.ts";
 import type { Failure } from "../outcome.ts";
 import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
 
-/** A call never repeats its request to the same node, so a lost one is made up for by a new call after this long. */
+/** A call never repeats its request to the same node, so a new call replaces a lost one after this long. */
 const callMsMax = 1_000;
 
 /** A range of encoded keys, usually those of one shard. */

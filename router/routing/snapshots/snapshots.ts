@@ -107,7 +107,7 @@ export class Snapshots {
     this.#run(this.#list(keyspace, timeoutMs), done, cutLabelsSince, "lists of snapshots");
   }
 
-  /** The names of a snapshot's keyspaces, with undefined for each unknown one, and its range; undefined for an invalid id. */
+  /** A snapshot's range and keyspace names (undefined for each unknown one); undefined for an invalid id. */
   scopeOf(
     id: string,
   ): { readonly keyspaces: readonly (string | undefined)[]; readonly range: KeyRange } | undefined {
@@ -117,7 +117,7 @@ export class Snapshots {
     return { keyspaces, range: decoded.range };
   }
 
-  /** Returns the reason why the user keys from `start` to `end` cannot be read in the snapshot, if there is one. */
+  /** Returns the reason, if any, why the user keys from `start` to `end` cannot be read in the snapshot. */
   checkRead(id: string, { descriptor }: KeyspaceRoutes, { start, end }: KeyRange): Failure | undefined {
     const decoded = decodeSnapshotId(id);
     if (decoded === undefined) return this.#failure("bad_parameter", malformed);

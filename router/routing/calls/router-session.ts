@@ -4,7 +4,7 @@ import type { Random } from "#runtime";
  * Allocates the sequence numbers by which shards deduplicate a router's retries (R23). A number is unanswered until the
  * caller has received an outcome. After that, the router never sends it again.
  */
-export class Session {
+export class RouterSession {
   /** 16 random hex digits. */
   readonly id: string;
   #next = 1;
