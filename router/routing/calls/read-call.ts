@@ -8,9 +8,8 @@ type Success = Exclude<ReadOutcome, Failure>;
 type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 
 /** Reads one key. */
-export class ReadCall extends ReplicaReadCall {
+export class ReadCall extends ReplicaReadCall<ReadOutcome> {
   readonly method: number = kvMethods.read;
-  readonly #done: (outcome: ReadOutcome) => void;
 
   constructor(
     context: Context,
@@ -21,8 +20,7 @@ export class ReadCall extends ReplicaReadCall {
     bytes: number,
     done: (outcome: ReadOutcome) => void,
   ) {
-    super(context, keyspace, encodedIn(keyspace, key), spec, timeoutMs, bytes);
-    this.#done = done;
+    super(context, keyspace, encodedIn(keyspace, key), spec, timeoutMs, bytes, done);
   }
 
   override append(attempt: Attempt, to: ByteWriter): void {
@@ -43,10 +41,6 @@ export class ReadCall extends ReplicaReadCall {
     // A stale read that fell back to linearizable has no staleness.
     if (this.spec.consistency === "stale") outcome.stalenessMs = result.stalenessMs ?? 0;
     this.end();
-    this.#done(outcome);
-  }
-
-  protected override onFailed(failure: Failure): void {
-    this.#done(failure);
+    this.done(outcome);
   }
 }

@@ -23,8 +23,9 @@ export interface ReadSpec {
  * ReadIndex (R18). If a replica does not respond in time, the read is hedged to another, and the first response wins.
  * Subclasses define what is read.
  */
-export abstract class ReplicaReadCall extends Call {
+export abstract class ReplicaReadCall<Outcome> extends Call {
   protected readonly spec: ReadSpec;
+  protected readonly done: (outcome: Outcome | Failure) => void;
   #consistency: Consistency;
   /** Replicas that rejected the read. Reset when none is left to try. */
   #rejectedBy: readonly NodeId[] = noNodes;
@@ -38,13 +39,18 @@ export abstract class ReplicaReadCall extends Call {
     spec: ReadSpec,
     timeoutMs: number,
     bytes: number,
+    done: (outcome: Outcome | Failure) => void,
   ) {
     super(context, keyspace, key, timeoutMs, bytes);
     this.spec = spec;
+    this.done = done;
     this.#consistency = spec.consistency;
   }
 
-  protected abstract onFailed(failure: Failure): void;
+  /** Abandons the call. `done` is not called. */
+  cancel(): void {
+    if (!this.finished) this.end();
+  }
 
   override expire(detail: string): void {
     // The first call of a scan to fail cancels the others.
@@ -178,7 +184,7 @@ export abstract class ReplicaReadCall extends Call {
   #fail(code: Code, detail: string): void {
     const failure = failureOf(this.context.stats, code, detail, this.served());
     this.end();
-    this.onFailed(failure);
+    this.done(failure);
   }
 }
 

@@ -27,9 +27,8 @@ export type DumpOutcome =
   | Failure;
 
 /** Opens a dump on one replica of a shard, starting at an encoded key. */
-export class DumpCall extends ReplicaReadCall {
+export class DumpCall extends ReplicaReadCall<DumpOutcome> {
   readonly method: number = dumpMethods.open;
-  readonly #done: (outcome: DumpOutcome) => void;
 
   constructor(
     context: Context,
@@ -39,8 +38,7 @@ export class DumpCall extends ReplicaReadCall {
     bytes: number,
     done: (outcome: DumpOutcome) => void,
   ) {
-    super(context, keyspace, start, { consistency: "linearizable" }, timeoutMs, bytes);
-    this.#done = done;
+    super(context, keyspace, start, { consistency: "linearizable" }, timeoutMs, bytes, done);
   }
 
   override append(attempt: Attempt, to: ByteWriter): void {
@@ -53,7 +51,7 @@ export class DumpCall extends ReplicaReadCall {
     if ("result" in response) return this.onRejection(attempt, response.result);
     this.context.hedges.recordResponse();
     this.end();
-    this.#done({
+    this.done({
       kind: "opened",
       keyspace: this.keyspace.descriptor,
       origin: originOf(this.context.cache.clusterId, this.keyspace.descriptor),
@@ -62,9 +60,5 @@ export class DumpCall extends ReplicaReadCall {
       dump: new DumpReader(this.context, attempt.node, response.view),
       ...this.served(attempt),
     });
-  }
-
-  protected override onFailed(failure: Failure): void {
-    this.#done(failure);
   }
 }

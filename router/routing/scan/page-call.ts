@@ -1,7 +1,7 @@
 import { type ByteWriter, encodeScanRequest, kvMethods, readScanResponse } from "#proto";
 import type { Attempt, Context } from "../calls/call.ts";
 import { type ReadSpec, ReplicaReadCall } from "../calls/replica-read-call.ts";
-import type { Failure, PageOutcome } from "../outcome.ts";
+import type { PageOutcome } from "../outcome.ts";
 import type { KeyspaceRoutes } from "../routes/route-map.ts";
 import type { PageParams } from "./scan-merge.ts";
 
@@ -12,11 +12,10 @@ export interface ScanSpec extends ReadSpec {
 }
 
 /** Reads one page from the shard that holds the page's start key. */
-export class PageCall extends ReplicaReadCall {
+export class PageCall extends ReplicaReadCall<PageOutcome> {
   readonly method: number = kvMethods.scan;
   readonly #scan: ScanSpec;
   readonly #params: PageParams;
-  readonly #done: (outcome: PageOutcome) => void;
 
   constructor(
     context: Context,
@@ -26,15 +25,9 @@ export class PageCall extends ReplicaReadCall {
     timeoutMs: number,
     done: (outcome: PageOutcome) => void,
   ) {
-    super(context, keyspace, params.start, scan, timeoutMs, 0);
+    super(context, keyspace, params.start, scan, timeoutMs, 0, done);
     this.#scan = scan;
     this.#params = params;
-    this.#done = done;
-  }
-
-  /** Abandons the call. `done` is not called. */
-  cancel(): void {
-    if (!this.finished) this.end();
   }
 
   override append(attempt: Attempt, to: ByteWriter): void {
@@ -48,10 +41,6 @@ export class PageCall extends ReplicaReadCall {
     if (result.kind !== "page") return this.onRejection(attempt, result);
     this.context.hedges.recordResponse();
     this.end();
-    this.#done({ ...result, clockMicros, ...this.served(attempt) });
-  }
-
-  protected override onFailed(failure: Failure): void {
-    this.#done(failure);
+    this.done({ ...result, clockMicros, ...this.served(attempt) });
   }
 }

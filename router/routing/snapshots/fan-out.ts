@@ -101,10 +101,9 @@ export function fanOut(
 }
 
 /** Takes one step at the leader of the shard that holds the start of a span. */
-class CutCall extends ReplicaReadCall {
+class CutCall extends ReplicaReadCall<CutResponse> {
   readonly method: number = cutMethod;
   readonly #step: CutStep;
-  readonly #done: (outcome: CutResponse | Failure) => void;
 
   constructor(
     context: Context,
@@ -113,14 +112,8 @@ class CutCall extends ReplicaReadCall {
     timeoutMs: number,
     done: (outcome: CutResponse | Failure) => void,
   ) {
-    super(context, keyspace, start, { consistency: "leader" }, timeoutMs, 0);
+    super(context, keyspace, start, { consistency: "leader" }, timeoutMs, 0, done);
     this.#step = step;
-    this.#done = done;
-  }
-
-  /** Abandons the call. `done` is not called. */
-  cancel(): void {
-    if (!this.finished) this.end();
   }
 
   override append(attempt: Attempt, to: ByteWriter): void {
@@ -133,10 +126,6 @@ class CutCall extends ReplicaReadCall {
     if (!("end" in response)) return this.onRejection(attempt, response.result);
     if (attempt.route.leader !== attempt.node) this.context.cache.setLeader(attempt.shard, attempt.node);
     this.end();
-    this.#done(response);
-  }
-
-  protected override onFailed(failure: Failure): void {
-    this.#done(failure);
+    this.done(response);
   }
 }
