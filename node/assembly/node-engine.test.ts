@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { silentLogger, VirtualClock } from "#runtime";
 import { Ballast } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
@@ -52,4 +52,15 @@ it("R36: a flush shrinks the ballast to what the writes since its start require"
   expect(await sizeAfterFlush(33 * mebibyte)).toBe(128);
   disk.faults.failSyncs = true;
   expect(await sizeAfterFlush(0), "after a failed flush").toBe(128);
+});
+
+it("R36: every write tells the ballast how many bytes no flush has covered", async () => {
+  const ballast = new Ballast(join(tmpdir(), "kvorum-no-ballast"), silentLogger);
+  const grow = vi.spyOn(ballast, "grow");
+  const { engine, write } = open(ballast);
+  write(10);
+  write(20, true);
+  await new Promise((resolve) => engine.maintenance.flush(resolve));
+  write(5);
+  expect(grow.mock.calls).toEqual([[10], [30], [5]]);
 });
