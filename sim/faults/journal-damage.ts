@@ -2,7 +2,7 @@ import { align, pageOf, readFileName, readRecordHeader, recordHeaderBytes } from
 import type { MemoryDisk } from "#storage/testing";
 
 /**
- * Simulates a lost sector: corrupts the last journal record that a later sync point covers. A node must
+ * Simulates a lost sector: corrupts the last journal record that a later synced offset covers. A node must
  * refuse to start from such a journal (R7).
  * @returns false if there is no such record
  */
@@ -19,8 +19,8 @@ export function damageJournal({ folder }: MemoryDisk): boolean {
       head !== undefined;
       head = readRecordHeader(page, at, id)
     ) {
-      // The sync point in a file's first record refers to the previous file.
-      if (at > 0) synced = head.syncPoint;
+      // The synced offset in a file's first record refers to the previous file.
+      if (at > 0) synced = head.syncedOffset;
       records.push(at);
       at = align(at + recordHeaderBytes + head.contentBytes);
     }

@@ -113,13 +113,13 @@ function sign(page: Page, at: number, from: FileId, to: FileId): number | undefi
   return align(at + recordHeaderBytes + head.contentBytes);
 }
 
-/** Clears the sync point of every record except the first, in which it refers to the previous file. */
+/** Clears the synced offset of every record except the first, in which it refers to the previous file. */
 export function truncatesAnywhere(files: JournalFiles): JournalFiles {
   return mutated(files, {
     finds: (page, id) => {
       for (let at = 8; at + recordHeaderBytes <= page.bytes.length; at += 8) {
         const head = readRecordHeader(page, at, id);
-        if (head !== undefined) writeRecordHeader(page, at, id, { ...head, syncPoint: 0 });
+        if (head !== undefined) writeRecordHeader(page, at, id, { ...head, syncedOffset: 0 });
       }
     },
   });

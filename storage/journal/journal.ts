@@ -51,8 +51,8 @@ const roundsMax = 3;
  * unless the disk is slow and that round has been in flight for longer than this.
  */
 const roundsApartMs = 1;
-/** After this idle time, an empty record is written whose sync point covers the last record (R7). */
-const syncPointAfterMs = 1000;
+/** After this idle time, an empty record is written whose synced offset covers the last record (R7). */
+const syncedOffsetAfterMs = 1000;
 
 /**
  * A write-ahead log with pipelined group commit. Rows are appended to the open record at `head` in the
@@ -83,9 +83,9 @@ export class Journal {
   #isStartingRounds = false;
   #durable: number;
   #state: "open" | "failed" | "closed" = "open";
-  /** True if the last record has rows and no later sync point covers it. */
-  #needsSyncPoint = false;
-  #syncPointTimer: Cancel | undefined;
+  /** True if the last record has rows and no later synced offset covers it. */
+  #needsSyncedOffset = false;
+  #syncedOffsetTimer: Cancel | undefined;
 
   #syncs = 0;
 
@@ -255,14 +255,14 @@ export class Journal {
     const chunk = this.tail.at(begin);
     const round: Round = { end, oldest: (this.#live[0] as LiveFile).id.number, done: false };
     // The previous file, if there is one, ends where this one starts.
-    const syncPoint = this.#durable - (at > 0 ? live.start : (this.#live.at(-2)?.start ?? begin));
-    const header = { contentBytes, syncPoint, oldest: round.oldest, settled: this.#settled };
+    const syncedOffset = this.#durable - (at > 0 ? live.start : (this.#live.at(-2)?.start ?? begin));
+    const header = { contentBytes, syncedOffset, oldest: round.oldest, settled: this.#settled };
     writeRecordHeader(chunk, begin - chunk.start, live.id, header);
     this.#rounds.push(round);
     this.#lastRoundMs = this.#options.clock.nowMs();
     this.#begin = align(end);
     this.#head = this.#begin;
-    this.#needsSyncPoint = contentBytes > 0;
+    this.#needsSyncedOffset = contentBytes > 0;
     const synced: Done = (error) => (error === undefined ? this.#onSynced(round) : this.#fail(error));
     const record = chunk.bytes.subarray(begin - chunk.start, end - chunk.start);
     live.file.write(record, at, (error) =>
@@ -285,7 +285,7 @@ export class Journal {
       invariant(id.number < last.oldest, "a file is reused only after a durable record declares it obsolete");
       this.#supply.add({ name: fileName(id), file });
     }
-    this.#writeSyncPointLater();
+    this.#writeSyncedOffsetLater();
     this.#options.onDurable();
     this.#startRounds();
   }
@@ -312,11 +312,11 @@ export class Journal {
     return this.#current;
   }
 
-  #writeSyncPointLater(): void {
-    if (!this.#needsSyncPoint || this.#syncPointTimer !== undefined) return;
-    this.#syncPointTimer = this.#options.clock.after(syncPointAfterMs, () => {
-      this.#syncPointTimer = undefined;
-      if (this.#needsSyncPoint && this.#rounds.length === 0) this.flush();
+  #writeSyncedOffsetLater(): void {
+    if (!this.#needsSyncedOffset || this.#syncedOffsetTimer !== undefined) return;
+    this.#syncedOffsetTimer = this.#options.clock.after(syncedOffsetAfterMs, () => {
+      this.#syncedOffsetTimer = undefined;
+      if (this.#needsSyncedOffset && this.#rounds.length === 0) this.flush();
     });
   }
 
@@ -329,7 +329,7 @@ export class Journal {
   #stop(state: "failed" | "closed"): void {
     this.#state = state;
     this.#supply.stop();
-    this.#syncPointTimer?.();
+    this.#syncedOffsetTimer?.();
     this.#roundTimer?.();
   }
 }

@@ -2,7 +2,7 @@ import { crc32 } from "node:zlib";
 
 /**
  * A journal file is a sequence of records, each aligned to 8 bytes. A record is a little-endian header,
- * `[content bytes, 4][CRC-32, 4][file number, 4][sync point, 4][oldest, 4][settled, 4]`, and the rows of
+ * `[content bytes, 4][CRC-32, 4][file number, 4][synced offset, 4][oldest, 4][settled, 4]`, and the rows of
  * whole batches. The checksum covers everything after it and is seeded with the file's salt, so stale records
  * in a reused file fail it.
  * @module
@@ -16,7 +16,7 @@ export interface RecordHeader {
    * The offset up to which this file was synced when the record was written. In the first record of a file,
    * it is instead the offset at which the records of the previous file end.
    */
-  readonly syncPoint: number;
+  readonly syncedOffset: number;
   /** Number of the oldest file that is still needed. */
   readonly oldest: number;
   /** The base has synced the ordinary rows of all files numbered below this. */
@@ -61,7 +61,7 @@ export function pageOf({ buffer, byteOffset, byteLength }: Uint8Array): Page {
 export function writeRecordHeader({ bytes, view }: Page, at: number, id: FileId, head: RecordHeader): void {
   view.setUint32(at, head.contentBytes, true);
   view.setUint32(at + 8, id.number, true);
-  view.setUint32(at + 12, head.syncPoint, true);
+  view.setUint32(at + 12, head.syncedOffset, true);
   view.setUint32(at + 16, head.oldest, true);
   view.setUint32(at + 20, head.settled, true);
   view.setUint32(at + 4, checksum(bytes, at, id, head.contentBytes), true);
@@ -80,7 +80,7 @@ export function readRecordHeader({ bytes, view }: Page, at: number, id: FileId):
   if (view.getUint32(at + 4, true) !== checksum(bytes, at, id, contentBytes)) return undefined;
   return {
     contentBytes,
-    syncPoint: view.getUint32(at + 12, true),
+    syncedOffset: view.getUint32(at + 12, true),
     oldest: view.getUint32(at + 16, true),
     settled: view.getUint32(at + 20, true),
   };

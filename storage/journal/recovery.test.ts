@@ -111,7 +111,7 @@ describe("a journal of several files", () => {
     const id = readFileName(files[newest]![0])!;
     const changed = withFile(files, newest, (content) => {
       const page = pageOf(content);
-      writeRecordHeader(page, 0, id, { ...readRecordHeader(page, 0, id)!, syncPoint: 0 });
+      writeRecordHeader(page, 0, id, { ...readRecordHeader(page, 0, id)!, syncedOffset: 0 });
       return content;
     });
     expect(outcome(changed)).toBe("truncated_recovery");
@@ -139,7 +139,7 @@ describe("a journal of several files", () => {
       const found = outcome(withFile(files, newest, (content) => flipped(content, at)));
       outcomes.set(found, (outcomes.get(found) ?? 0) + 1);
     }
-    // No sync point covers the last record, and the padding between records holds no data.
+    // No synced offset covers the last record, and the padding between records holds no data.
     expect([...outcomes.keys()].sort()).toEqual([puts - 1, puts, "truncated_recovery"]);
     expect(outcomes.get(puts - 1)).toBeLessThan(100);
   });

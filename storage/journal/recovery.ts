@@ -57,7 +57,7 @@ export function recoverJournal(files: JournalFiles, visit: Visit): Recovered {
       throw truncatedRecovery(`a journal file before ${name} is missing`);
     const next = used[i + 1];
     const contents =
-      next === undefined ? newestContents : readContents({ id, name, file }, next.first?.syncPoint);
+      next === undefined ? newestContents : readContents({ id, name, file }, next.first?.syncedOffset);
     const start = live.at(-1)?.end ?? 0;
     live.push({ id, file, start, end: start + contents.end });
     visitRows(contents, (page, at) => visit(page, at, start + at, id.number < settled));
@@ -107,8 +107,8 @@ function readContents(found: Omit<FoundFile, "first">, end: number | undefined):
 function assertUnsynced(page: Page, from: number, id: FileId, name: string): void {
   for (let at = from; at + recordHeaderBytes <= page.bytes.length; at += 8) {
     const head = readRecordHeader(page, at, id);
-    if (head !== undefined && head.syncPoint > from) {
-      throw truncatedRecovery(`${name} is damaged at ${from}, but was synced up to ${head.syncPoint}`);
+    if (head !== undefined && head.syncedOffset > from) {
+      throw truncatedRecovery(`${name} is damaged at ${from}, but was synced up to ${head.syncedOffset}`);
     }
   }
 }
