@@ -291,6 +291,7 @@ export {
   decodeTxnResponse,
   encodeTxnResponse,
   type IdempotencyRejection,
+  isOfOtherMode,
   type TxnOpFailure,
   type TxnOpRejection,
   type TxnOpResult,

@@ -117,6 +117,32 @@ describe("R70: the scope of an idempotency key is the first data key", () => {
     expect(cluster.counter("by-session")).toBe(1);
   });
 
+  const alone = (op: Op): Partial<TxnRequest> => ({ then: [op], mode: "independent" });
+  const writes = {
+    put: (key: string) => alone(put(key)),
+    increment: (key: string) => alone(increment(key)),
+    transaction: (key: string) => ({ then: [put(key)] }),
+    "aborted transaction": (key: string) => ({ then: [put(key, { condition: { match: "any" } })] }),
+  };
+
+  it.each([
+    ["put", "transaction", 1],
+    ["transaction", "put", 2],
+    ["transaction", "increment", 3],
+    ["aborted transaction", "put", 4],
+  ] as const)("R59: a reused sequence number is a conflict: %s, then %s", (first, second, sequence) => {
+    const startedMs = Math.floor(cluster.clock.wallMicros() / 1000);
+    const client = { session: "00000000000000aa", sequence, lowestUnanswered: 1, startedMs };
+    const send = (name: keyof typeof writes): TxnOutcome =>
+      cluster.request(writes[name](`reused-${sequence}`), { client });
+    const { kind } = send(first);
+    expect(kind).toBe(first === "aborted transaction" ? "aborted" : "applied");
+    expect([send(second), send(first)]).toMatchObject([
+      { ...conflict, replayed: false },
+      { kind, replayed: true },
+    ]);
+  });
+
   it.each([
     ["a lease", (key: Op): Partial<TxnRequest> => ({ then: [key, put("worker", { lease: a })] })],
     ["a lease condition", (key: Op): Partial<TxnRequest> => ({ if: [leaseCondition(a)], then: [key] })],

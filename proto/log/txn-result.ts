@@ -113,6 +113,13 @@ export function decodeTxnResponse(bytes: Uint8Array): TxnResponse {
   }
 }
 
+/** Whether an encoded response shows that its transaction did not have this mode. */
+export function isOfOtherMode(response: Uint8Array, mode: TxnMode): boolean {
+  const tag = response[1];
+  if (mode === "atomic") return tag === responseTags.nonAtomic;
+  return mode === "independent" && (tag === responseTags.applied || tag === responseTags.aborted);
+}
+
 export function failureFields({ index, rejection }: BranchFailure): readonly unknown[] {
   return [index, rejection.reason, rejection.revision];
 }

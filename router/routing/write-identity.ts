@@ -2,9 +2,11 @@
 import { createHash } from "node:crypto";
 import {
   compareBytes,
+  decodeTxn,
   encodeTxn,
   fingerprintOf,
   idempotencyKeyOf,
+  isOfOtherMode,
   type KvOperation,
   type PlainOperation,
   slotBytes,
@@ -49,6 +51,15 @@ function areInseparable(keys: readonly Uint8Array[], keyspace: KeyspaceRoutes): 
   const unitBytes = keyspace.descriptor.partition === "hash" ? slotBytes : undefined;
   const units = keys.map((key) => encodedIn(keyspace, key).subarray(0, unitBytes));
   return units.every((unit) => compareBytes(unit, units[0] as Uint8Array) === 0);
+}
+
+/**
+ * Whether a replayed response is certainly that of another request. A client session's record has no
+ * fingerprint, so the shard replays it for every write with the same sequence number and key (R59).
+ */
+export function isReplayOfOther(operation: KvOperation, response: Uint8Array): boolean {
+  if (operation.client === undefined) return false;
+  return isOfOtherMode(response, operation.kind === "txn" ? decodeTxn(operation.body).mode : "independent");
 }
 
 /** Adds the intent's idempotency key or client session to `plain`, which is its only operation. */

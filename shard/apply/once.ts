@@ -126,5 +126,5 @@ function rejection(shard: ShardState, reason: IdempotencyRejection): Effect {
 }
 
 export function txnEffect(shard: ShardState, response: Uint8Array, replayed: boolean): Effect {
-  return { kind: "evaluated", revision: shard.clockMicros, response: response, replayed };
+  return { kind: "evaluated", revision: shard.clockMicros, response, replayed };
 }

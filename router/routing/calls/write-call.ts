@@ -18,6 +18,7 @@ import type { RpcFailure } from "#transport";
 import { failureOf, type Served, type TxnOutcome } from "../outcome.ts";
 import type { KeyspaceRoutes, RouteEntry } from "../routes/route-map.ts";
 import { idRejections } from "../txn.ts";
+import { isReplayOfOther } from "../write-identity.ts";
 import { Attempt, Call, type Context } from "./call.ts";
 import { lockCause } from "./lock-cause.ts";
 import type { RouterSession } from "./router-session.ts";
@@ -249,7 +250,9 @@ export class WriteCall extends Call {
         if (result.kind !== "rejected") this.#succeeded(attempt);
         return;
       case "evaluated":
-        this.#applied(attempt, decodeCommitResponse(result.response), result.replayed);
+        if (result.replayed && isReplayOfOther(this.#operation, result.response))
+          this.#applied(attempt, { kind: "id_rejected", reason: "conflict" }, false);
+        else this.#applied(attempt, decodeCommitResponse(result.response), result.replayed);
         this.#succeeded(attempt);
         return;
       case "locked":
