@@ -6,6 +6,7 @@ import {
   encodeCommitResponse,
   noBytes,
   type Route,
+  systemKeyspace,
 } from "#proto";
 import type { Responded } from "../calls/write-call.ts";
 import type { Failure, TxnOutcome } from "../outcome.ts";
@@ -201,6 +202,17 @@ describe("R70: the claim of an idempotency key", () => {
   it("fails as not applied if the home cannot be checked for a record", () => {
     const c = claiming().respond("decide", lost);
     expect([c.outcome, c.waiting]).toMatchObject([{ code: "unavailable", outcome: "not_applied" }, []]);
+  });
+
+  it("is not needed without a data key", () => {
+    const c = new Coordination();
+    const internal = { ...ordered, name: systemKeyspace };
+    c.cache.applyTable(table(2, routes, { keyspaces: [keyspace, internal] }));
+    c.router.execute(
+      { keyspace: systemKeyspace, txn: deletes("a", "k"), id: "once", timeoutMs: 100 },
+      () => {},
+    );
+    expect(c.waiting).toMatchObject([{ kind: "prepare" }]);
   });
 
   it("does not run after a replayed claim until the derived key has been checked", () => {
