@@ -17,8 +17,8 @@ interface Peers {
 }
 
 /**
- * Lists the nodes. These APIs assume one leader per cluster, but each shard has its own, so the placement leader is
- * reported.
+ * Lists the nodes. These APIs assume one leader per cluster, but each shard has its own, so the placement
+ * leader is reported.
  */
 function peersOf({ name, cache }: Pick<Backend, "name" | "cache">): Peers {
   const peers = cache.nodes.map((node) => ({ number: node.id, id: node.name, address: node.http }));

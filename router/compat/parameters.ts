@@ -1,8 +1,8 @@
 import { badParameter, decodeBytes, decodeText, Query } from "#router/http";
 
 /**
- * The query parameters of a request to a compatibility API. As in the original systems, unknown parameters are ignored
- * and the first occurrence of a repeated parameter wins.
+ * The query parameters of a request to a compatibility API. As in the original systems, unknown parameters
+ * are ignored and the first occurrence of a repeated parameter wins.
  */
 export class Parameters {
   readonly #raw = new Map<string, string>();

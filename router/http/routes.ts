@@ -1,7 +1,8 @@
 /**
- * The routes of Kvorum's own API. To add one, describe it in a table of `api/` (`data.ts`, `admin.ts` or `pages.ts`)
- * and name its handler below; the compiler reports a missing one. Admin routes need no handler: they are forwarded to
- * placement. Method checks, parameter checks and the OpenAPI document all follow from the table.
+ * The routes of Kvorum's own API. To add one, describe it in a table of `api/` (`data.ts`, `admin.ts` or
+ * `pages.ts`) and name its handler below; the compiler reports a missing one. Admin routes need no handler:
+ * they are forwarded to placement. Method checks, parameter checks and the OpenAPI document all follow from
+ * the table.
  * @module
  */
 import type { FastifyInstance } from "fastify";

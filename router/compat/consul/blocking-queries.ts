@@ -26,8 +26,8 @@ export class BlockingQueries {
 
   /**
    * Waits for a change that the client does not know.
-   * @returns true if the range has changed, or may have because the watch failed; false if the wait timed out, the
-   * server is stopping or the client has disconnected
+   * @returns true if the range has changed, or may have because the watch failed; false if the wait timed
+   * out, the server is stopping or the client has disconnected
    * @throws Problem too_busy
    */
   async changed(request: CompatRequest, target: WaitTarget, waitMs: number): Promise<boolean> {

@@ -14,8 +14,8 @@ const unitsMs: ReadonlyMap<string, number> = new Map([
 const lengthMax = 128;
 
 /**
- * Parses a duration in the syntax of Go's `time.ParseDuration`, such as `1m30s` or `-1.5s`. An integer without a unit
- * counts nanoseconds, as some Consul clients send it.
+ * Parses a duration in the syntax of Go's `time.ParseDuration`, such as `1m30s` or `-1.5s`. An integer
+ * without a unit counts nanoseconds, as some Consul clients send it.
  * @returns milliseconds, possibly fractional or negative; undefined if the text is not a duration
  */
 export function parseGoDurationMs(text: string): number | undefined {

@@ -19,8 +19,8 @@ export interface Entry {
 }
 
 /**
- * Encodes Consul's flags, creation index and lock index as parameters of the content type. They are stored with the value, and
- * other APIs still read the value unchanged.
+ * Encodes Consul's flags, creation index and lock index as parameters of the content type. They are stored
+ * with the value, and other APIs still read the value unchanged.
  */
 export function contentTypeOf({
   flags,

@@ -6,9 +6,9 @@ import { findLease } from "./sessions.ts";
 import type { ConsulOperation, LockFacts } from "./txn-builder.ts";
 
 /**
- * Reads what the operations on locks depend on, besides their keys. Call it after the keys were read. A key is released and
- * its delay starts in one transaction, so a key that was seen free cannot hide a delay. And an ended session never comes
- * back (R61), so one that is live now was live when its key was read.
+ * Reads what the operations on locks depend on, besides their keys. Call it after the keys were read. A key
+ * is released and its delay starts in one transaction, so a key that was seen free cannot hide a delay. And
+ * an ended session never comes back (R61), so one that is live now was live when its key was read.
  * @throws Problem
  */
 export async function lockFactsFor(

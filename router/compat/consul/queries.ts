@@ -91,7 +91,8 @@ async function runQuery(
   );
   request.calls.restart();
   const state = await read("linearizable");
-  // A present key always reports its own revision: `known` may come from another cluster, and must not vouch for the value.
+  // A present key always reports its own revision: `known` may come from another cluster, and must not vouch
+  // for the value.
   const isSame = !isChanged && !hasNewerItem(state, known) && !isPresentKey(state, selection);
   return { state, index: isSame ? known : indexOf(state, selection) };
 }
@@ -107,7 +108,8 @@ async function readIfChanged(
   const index = indexOf(state, selection);
   if (known === 0 || hasNewerItem(state, known)) return { state, index };
   if (known !== index && mayBeLost(request, state, known)) return { state, index };
-  // A key with an unchanged revision cannot have been deleted in between, so the watch needs no older history.
+  // A key with an unchanged revision cannot have been deleted in between, so the watch needs no older
+  // history.
   return isPresentKey(state, selection) ? state.clockMicros : known;
 }
 
@@ -116,8 +118,9 @@ function isPresentKey({ items }: State, { isSingle }: Selection): boolean {
 }
 
 /**
- * Whether the index may describe a state that a recovery has undone (R43). The shard's clock bounds the comparison: an idle
- * shard's can stay below the time of the recovery, and the index that it issues must block.
+ * Whether the index may describe a state that a recovery has undone (R43). The shard's clock bounds the
+ * comparison: an idle shard's can stay below the time of the recovery, and the index that it issues must
+ * block.
  */
 function mayBeLost({ backend }: CompatRequest, { clockMicros }: State, known: number): boolean {
   const recoveredMicros = backend.cache.keyspace(keyspace)?.descriptor.recoveredMicros ?? 0;
@@ -129,8 +132,8 @@ function hasNewerItem({ items }: State, known: number): boolean {
 }
 
 /**
- * Returns the index to report: for a single existing key its revision, as in Consul, otherwise the shard's clock. A
- * deleted key has no revision, and an index that stayed the same would hide the deletion.
+ * Returns the index to report: for a single existing key its revision, as in Consul, otherwise the shard's
+ * clock. A deleted key has no revision, and an index that stayed the same would hide the deletion.
  */
 function indexOf({ items: [first], clockMicros }: State, { isSingle }: Selection): number {
   return isSingle && first !== undefined ? first.stored.revision : clockMicros;

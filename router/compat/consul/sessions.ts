@@ -112,8 +112,8 @@ async function serveQuery(
 }
 
 /**
- * Sessions are in several shards and leave no trace when they end, so the index is derived from the list itself. It
- * changes with the list, but can decrease, which Consul's clients must tolerate.
+ * Sessions are in several shards and leave no trace when they end, so the index is derived from the list
+ * itself. It changes with the list, but can decrease, which Consul's clients must tolerate.
  */
 function indexOf(sessions: readonly Lease[]): number {
   return sessions.reduce((newest, { revision }) => Math.max(newest, revision), 1) + sessions.length;

@@ -13,9 +13,9 @@ interface Group {
 }
 
 /**
- * Opens snapshots of Consul's keyspace, one at a time. All requests that arrive while one is being opened share the next,
- * which therefore shows an instant after each of them began. One write can wake thousands of blocking queries, and a
- * snapshot for each would exceed `max_open_snapshots`.
+ * Opens snapshots of Consul's keyspace, one at a time. All requests that arrive while one is being opened
+ * share the next, which therefore shows an instant after each of them began. One write can wake thousands of
+ * blocking queries, and a snapshot for each would exceed `max_open_snapshots`.
  */
 export class SharedSnapshots {
   readonly #snapshots: Backend["router"]["snapshots"];

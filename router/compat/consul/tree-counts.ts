@@ -9,9 +9,9 @@ const countedBytesMax = (txnReadBytesMax * 3) / 4;
 const rowOverheadBytes = contentTypeBytesMax + 96;
 
 /**
- * The conditions that the trees have no keys besides `present` (R73). An equal count proves that only if the counted keys
- * still exist, so a key is counted only if the transaction requires it to. Any other key is cut out of the counted
- * ranges. So are the largest values, because a count reads its rows and has a limit.
+ * The conditions that the trees have no keys besides `present` (R73). An equal count proves that only if the
+ * counted keys still exist, so a key is counted only if the transaction requires it to. Any other key is cut
+ * out of the counted ranges. So are the largest values, because a count reads its rows and has a limit.
  * @param present - the entries that were read, each key once
  * @param isRequired - whether the transaction fails if this key is absent
  */

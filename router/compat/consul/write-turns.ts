@@ -19,9 +19,10 @@ export interface Turn {
 }
 
 /**
- * Lets a transaction that has conflicted go before later Consul writes to its keys: first those of this node, and then
- * those of all nodes. An optimistic transaction over a tree would otherwise never commit while clients keep adding keys to
- * it. Correctness does not depend on the order: the conditions of each commit alone make it serializable.
+ * Lets a transaction that has conflicted go before later Consul writes to its keys: first those of this node,
+ * and then those of all nodes. An optimistic transaction over a tree would otherwise never commit while
+ * clients keep adding keys to it. Correctness does not depend on the order: the conditions of each commit
+ * alone make it serializable.
  */
 export class WriteTurns {
   readonly #clock: Clock;
@@ -58,7 +59,8 @@ export class WriteTurns {
   }
 
   /**
-   * Waits for the last overlapping turn before `own`. A write without a turn waits for the last of all, and for the notice.
+   * Waits for the last overlapping turn before `own`. A write without a turn waits for the last of all, and
+   * for the notice.
    * @param leftMs - the request's remaining time, of which the wait takes at most half
    */
   async wait(ranges: readonly KeyRange[], own: Turn | undefined, leftMs: number): Promise<void> {

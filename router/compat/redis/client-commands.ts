@@ -81,8 +81,8 @@ function hasArity({ length }: Arguments, arity: number): boolean {
 }
 
 /**
- * `AUTH [user] token`. With tokens, the user name is ignored. Without, there is only the user `default`, which accepts any
- * password, as in Redis.
+ * `AUTH [user] token`. With tokens, the user name is ignored. Without, there is only the user `default`,
+ * which accepts any password, as in Redis.
  */
 function auth([, ...words]: Arguments, { client, requiresAuth }: ClientContext): Reply {
   if (words.length > 2) throw syntaxError();

@@ -23,8 +23,9 @@ export interface Command {
 }
 
 /**
- * Incremental parser of commands, both RESP arrays of bulk strings and inline commands. The result does not depend on
- * how the input is split into chunks. Memory is allocated as bytes arrive, never for an announced length (R41).
+ * Incremental parser of commands, both RESP arrays of bulk strings and inline commands. The result does not
+ * depend on how the input is split into chunks. Memory is allocated as bytes arrive, never for an announced
+ * length (R41).
  */
 export class CommandReader {
   readonly #commandBytesMax: () => number;
@@ -65,8 +66,8 @@ export class CommandReader {
   }
 
   /**
-   * @returns undefined if more input is needed @throws ReplyError on a protocol error, after which parsing cannot
-   * resume
+   * @returns undefined if more input is needed @throws ReplyError on a protocol error, after which parsing
+   * cannot resume
    */
   next(): Command | undefined {
     while (this.#at < this.#buffer.length) {

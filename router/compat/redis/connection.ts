@@ -25,8 +25,8 @@ interface Slot {
 }
 
 /**
- * One client connection. Reads commands as long as there is memory for their replies (backpressure), and writes the
- * replies in command order, batched per tick.
+ * One client connection. Reads commands as long as there is memory for their replies (backpressure), and
+ * writes the replies in command order, batched per tick.
  */
 export class Connection {
   readonly #socket: Socket;
@@ -125,7 +125,8 @@ export class Connection {
     if (command === undefined || !this.#session.mayStart(command)) return false;
     this.#next = undefined;
     const name = nameOf(command.args[0]);
-    // Cross-protocol attack: a web page can send an HTTP request to this port, with commands as its body lines.
+    // Cross-protocol attack: a web page can send an HTTP request to this port, with commands as its body
+    // lines.
     if (name === "POST" || name === "HOST:") {
       this.#socket.destroy();
       return false;
@@ -195,7 +196,8 @@ export class Connection {
     const socket = this.#socket;
     const { queuedBytes } = this.#session;
     const bytes = this.#reader.heldBytes + this.#slotBytes + queuedBytes + socket.writableLength;
-    // Count the bytes only above `writableHighWaterMark`: below it, no `drain` event signals that they were sent.
+    // Count the bytes only above `writableHighWaterMark`: below it, no `drain` event signals that they were
+    // sent.
     const isLarge = bytes > Math.max(smallBytesMax, socket.writableHighWaterMark);
     const reported = isLarge && !socket.destroyed ? bytes : 0;
     const hasTimeout = reported > 0 || this.#session.client.grant === undefined;
@@ -207,7 +209,8 @@ export class Connection {
   }
 }
 
-// All sockets share these listeners, because a closure per socket adds up over thousands of connections (R41).
+// All sockets share these listeners, because a closure per socket adds up over thousands of connections
+// (R41).
 function destroySocket(this: Socket): void {
   this.destroy();
 }

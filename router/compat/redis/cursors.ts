@@ -13,9 +13,9 @@ interface Position {
 }
 
 /**
- * Maps `SCAN` cursors, which must be numbers, to scan positions, which are keys. Keeps the last two cursors of each
- * scan and evicts the oldest beyond a limit. Cursors are random, so that a node does not mistake another node's for its
- * own.
+ * Maps `SCAN` cursors, which must be numbers, to scan positions, which are keys. Keeps the last two cursors
+ * of each scan and evicts the oldest beyond a limit. Cursors are random, so that a node does not mistake
+ * another node's for its own.
  */
 export class Cursors {
   readonly #random: Pick<Random, "below">;

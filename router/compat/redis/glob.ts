@@ -59,7 +59,10 @@ function matches(parts: readonly (Part | typeof star)[], key: Uint8Array): boole
   return part === parts.length;
 }
 
-/** @param start - the index after `[` @returns the matcher, and the index of `]` or of the end of the pattern */
+/**
+ * @param start - the index after `[`
+ * @returns the matcher, and the index of `]` or of the end of the pattern
+ */
 function readSet(pattern: Uint8Array, start: number): { readonly fits: Part; readonly end: number } {
   const isInverted = pattern[start] === caret;
   const ranges: [from: number, to: number][] = [];

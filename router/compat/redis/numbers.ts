@@ -22,8 +22,8 @@ const int64Min = -(2n ** 63n);
 const int64Max = 2n ** 63n - 1n;
 
 /**
- * Parses a time as Redis does: any integer is valid as long as it and the resulting time in ms fit into 64 bits. A time
- * after the last date (`dateMsMax`, in the year 275760) becomes that date.
+ * Parses a time as Redis does: any integer is valid as long as it and the resulting time in ms fit into 64
+ * bits. A time after the last date (`dateMsMax`, in the year 275760) becomes that date.
  * @returns `until` 0 for an argument of 0 or less
  * @throws ReplyError
  */

@@ -1,5 +1,6 @@
 /**
- * Resources for several keys at once. Each is also served under `/v1/ks/{keyspace}/…`. routes.ts names their handlers.
+ * Resources for several keys at once. Each is also served under `/v1/ks/{keyspace}/…`. routes.ts names their
+ * handlers.
  */
 export const dataResources = {
   batch: {

@@ -377,5 +377,8 @@ export const nodeMetrics = {
 
 export type MetricName = keyof typeof commonMetrics | keyof typeof nodeMetrics;
 
-/** Current values by metric name. A metric with one label has a value for each value of that label. A histogram has a cumulative count for each upper bound, and its `sum`. */
+/**
+ * Current values by metric name. A metric with one label has a value for each value of that label. A
+ * histogram has a cumulative count for each upper bound, and its `sum`.
+ */
 export type MetricValues = { readonly [Name in MetricName]?: number | Readonly<Record<string, number>> };

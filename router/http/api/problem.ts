@@ -7,7 +7,8 @@ export class Problem extends Error {
   readonly more: ProblemMore;
 
   constructor(code: Code, detail: string, more: ProblemMore = {}) {
-    // This is an expected response and not a bug. Capturing a stack trace would add a tenth to the cost of a GET.
+    // This is an expected response and not a bug. Capturing a stack trace would add a tenth to the cost of a
+    // GET.
     const { stackTraceLimit } = Error;
     Error.stackTraceLimit = 0;
     super(detail);

@@ -8,8 +8,8 @@ import { pageResources } from "./pages.ts";
 import { snapshotResources } from "./snapshots.ts";
 
 /**
- * `key` is a single key with its raw value; `data` is several keys in JSON. Reads need `read` access, writes to either
- * of these kinds need `write` access, and all other changes need `admin` access.
+ * `key` is a single key with its raw value; `data` is several keys in JSON. Reads need `read` access, writes
+ * to either of these kinds need `write` access, and all other changes need `admin` access.
  */
 export type Kind = "key" | "data" | "admin" | "page";
 

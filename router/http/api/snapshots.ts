@@ -1,6 +1,6 @@
 /**
- * The resources of snapshots. A snapshot may span keyspaces, so they are not served per keyspace. Placement knows nothing of
- * snapshots, so the router also serves those for administrators.
+ * The resources of snapshots. A snapshot may span keyspaces, so they are not served per keyspace. Placement
+ * knows nothing of snapshots, so the router also serves those for administrators.
  */
 export const snapshotResources = {
   snapshots: {

@@ -70,8 +70,9 @@ export function ruleOfToken(rules: readonly TokenRule[], token: string | undefin
 }
 
 /**
- * Narrows a grant for a request that touches only keys of `keyspace`. A grant that is restricted to a keyspace allows
- * nothing until it has passed through this function, so a handler that forgets to call it fails closed.
+ * Narrows a grant for a request that touches only keys of `keyspace`. A grant that is restricted to a
+ * keyspace allows nothing until it has passed through this function, so a handler that forgets to call it
+ * fails closed.
  * @throws Problem forbidden
  */
 export function grantWithin(grant: Grant, keyspace: string): Grant {

@@ -14,8 +14,8 @@ const cachedHostsMax = 256;
 const originBytesMax = 300;
 
 /**
- * Protects a server on a private address from foreign web pages. An unknown `Host` indicates DNS rebinding, and an
- * unknown `Origin` a cross-site request.
+ * Protects a server on a private address from foreign web pages. An unknown `Host` indicates DNS rebinding,
+ * and an unknown `Origin` a cross-site request.
  */
 export class OriginGuard {
   readonly #hosts: Set<string>;
@@ -34,7 +34,8 @@ export class OriginGuard {
   }
 
   /**
-   * @param localAddress - the address on which the connection was accepted; using it as `Host` is not rebinding
+   * @param localAddress - the address on which the connection was accepted; using it as `Host` is not
+   *   rebinding
    * @throws Problem forbidden
    */
   checkHost(host: string, localAddress: string | undefined): void {

@@ -11,8 +11,8 @@ const sweepMs = 5_000;
 const requestMs = 5_000;
 
 /**
- * Intercepts an HTTP server's new connections and puts them on the fast path. A connection is handed over to node:http
- * at its first request that is not a plain key request (ADR 6).
+ * Intercepts an HTTP server's new connections and puts them on the fast path. A connection is handed over to
+ * node:http at its first request that is not a plain key request (ADR 6).
  */
 export class FastPathAcceptor {
   readonly #connections = new Set<FastConnection>();

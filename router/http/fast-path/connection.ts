@@ -32,9 +32,10 @@ export interface Admission {
 }
 
 /**
- * A connection on the fast path. Parses plain key requests and writes their responses directly, without the objects and
- * events that node:http creates per request. At any other request it sends the outstanding responses and then hands the
- * socket over to node:http permanently, so no request is interpreted by two parsers that could disagree.
+ * A connection on the fast path. Parses plain key requests and writes their responses directly, without the
+ * objects and events that node:http creates per request. At any other request it sends the outstanding
+ * responses and then hands the socket over to node:http permanently, so no request is interpreted by two
+ * parsers that could disagree.
  */
 export class FastConnection implements Receiver {
   /** Bytes reserved in the body budget for a partially received request. */
@@ -87,7 +88,8 @@ export class FastConnection implements Receiver {
   /**
    * Enforces timeouts. Called periodically.
    * @param idleSweepsMax - a connection that is idle for more sweeps than this is closed
-   * @param partialSweepsMax - a request that is incomplete for more sweeps than this is handed over to node:http
+   * @param partialSweepsMax - a request that is incomplete for more sweeps than this is handed over to
+   *   node:http
    */
   sweep(idleSweepsMax: number, partialSweepsMax: number): void {
     this.#quietSweeps += 1;
@@ -129,7 +131,8 @@ export class FastConnection implements Receiver {
       }
       const parsed = head.read(bytes, at);
       const target = parsed === "complete" ? this.#target() : undefined;
-      // Hand over a head that is still incomplete after one join: joining it repeatedly would take quadratic time.
+      // Hand over a head that is still incomplete after one join: joining it repeatedly would take quadratic
+      // time.
       if (target === undefined && (parsed !== "partial" || (isJoined && at === 0))) {
         this.#startHandOver(bytes.subarray(at));
         return;
@@ -233,7 +236,8 @@ export class FastConnection implements Receiver {
     } else if (this.#pending.length < this.#window) {
       this.#held = undefined;
       this.#socket.resume();
-      // A request that is rejected at once is flushed from within `#read`, while later ones are still unparsed.
+      // A request that is rejected at once is flushed from within `#read`, while later ones are still
+      // unparsed.
       this.#isReading = true;
       this.#read(held, false);
       this.#isReading = false;

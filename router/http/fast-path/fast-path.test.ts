@@ -55,7 +55,10 @@ const get = `GET /v1/kv/k HTTP/1.1\r\n${host}\r\n`;
 /** The response to this request shows that all earlier responses have arrived. */
 const last = `GET /v1/kv/last HTTP/1.1\r\n${host}X-Request-Id: last\r\n\r\n`;
 
-/** Sends the pieces in order, then optionally a FIN. @returns all bytes up to the response to `last`, or to the end */
+/**
+ * Sends the pieces in order, then optionally a FIN.
+ * @returns all bytes up to the response to `last`, or to the end
+ */
 type Talk = (pieces: readonly (string | Buffer)[], ends?: boolean) => Promise<string>;
 
 async function talkOver(socket: Socket, pieces: readonly (string | Buffer)[], ends = false): Promise<string> {
@@ -293,7 +296,8 @@ describe.each(ways)("the fast path over $over responds exactly as node:http and 
   });
 });
 
-// node:http discards bytes that arrive in the same chunk as such a request, so the next response cannot be compared.
+// node:http discards bytes that arrive in the same chunk as such a request, so the next response cannot be
+// compared.
 it("an upgrade to HTTP/2 is ignored", async () => {
   const { fixture, talk } = await serve();
   const offer = "Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAAQ\r\n";

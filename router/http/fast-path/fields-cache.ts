@@ -4,8 +4,8 @@ import type { RequestFields } from "../server/exchange.ts";
 const varyingHeader = /\r\n(idempotency-key|kvorum-session): *(?=[!-~]+\r\n)/i;
 
 /**
- * The last headers of a connection, as bytes and parsed. Clients usually repeat them, except for the value that
- * identifies a write, which keeps its length.
+ * The last headers of a connection, as bytes and parsed. Clients usually repeat them, except for the value
+ * that identifies a write, which keeps its length.
  */
 export class FieldsCache<Fields extends RequestFields> {
   readonly #bytes: Buffer;

@@ -20,8 +20,9 @@ export interface ParsedFields extends RequestFields {
 }
 
 /**
- * Parses the heads of plain requests: a strict subset of HTTP/1.1 on which all parsers agree. Anything unusual or
- * invalid, or anything that changes the state of the connection, is `unsupported`; this parser never rejects a request.
+ * Parses the heads of plain requests: a strict subset of HTTP/1.1 on which all parsers agree. Anything
+ * unusual or invalid, or anything that changes the state of the connection, is `unsupported`; this parser
+ * never rejects a request.
  */
 export class HeadParser {
   method = "";

@@ -23,9 +23,9 @@ export interface BackupOptions {
 type Opened = Exclude<DumpOutcome, { kind: "failed" }>;
 
 /**
- * `GET /v1/backup`: the contents of one shard at a single revision, as NDJSON. The first line describes the part and
- * says where the next one begins. Each key takes one line. The last line has the number of keys and the SHA-256 of all
- * preceding lines.
+ * `GET /v1/backup`: the contents of one shard at a single revision, as NDJSON. The first line describes the
+ * part and says where the next one begins. Each key takes one line. The last line has the number of keys and
+ * the SHA-256 of all preceding lines.
  */
 export class BackupHandler {
   readonly #options: BackupOptions;
@@ -85,8 +85,8 @@ class BackupLines {
     const shape = {
       slots: partition === "hash" ? keyspace.slots : undefined,
       shards: shards === 0 ? undefined : shards,
-      // A keyspace that inherits the cluster's `replicas` must also inherit it in the cluster into which it is
-      // restored.
+      // A keyspace that inherits the cluster's `replicas` must also inherit it in the cluster into which it
+      // is restored.
       replicas: keyspace.ownReplicas === true ? keyspace.replicas : undefined,
       tier: keyspace.tier,
     };
@@ -116,7 +116,8 @@ class BackupLines {
       return;
     }
     const { partition } = this.#opened.keyspace;
-    // Leases are not restored, so a key that would end with its lease is omitted, and any other loses the lease.
+    // Leases are not restored, so a key that would end with its lease is omitted, and any other loses the
+    // lease.
     const rows = page.rows.filter(
       ({ stored }) => stored.lease === undefined || stored.outlivesLease === true,
     );

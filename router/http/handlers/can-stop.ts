@@ -2,8 +2,8 @@ import type { AdminRequest, ApiType } from "#proto";
 import type { AdminOutcome, Router } from "#router/routing";
 
 /**
- * Forwards the check whether a node can be stopped. During an upgrade, placement's leader may be of a release without
- * it. The node can then be stopped if any one node may fail.
+ * Forwards the check whether a node can be stopped. During an upgrade, placement's leader may be of a release
+ * without it. The node can then be stopped if any one node may fail.
  */
 export function checkCanStop(
   router: Pick<Router, "admin">,

@@ -28,8 +28,8 @@ interface Stream {
 }
 
 /**
- * Streams cluster events as server-sent events. All streams share one poll of the placement leader. A stream survives
- * leader changes, because event ids keep increasing across them.
+ * Streams cluster events as server-sent events. All streams share one poll of the placement leader. A stream
+ * survives leader changes, because event ids keep increasing across them.
  */
 export class EventStreams {
   readonly #router: Pick<Router, "admin">;

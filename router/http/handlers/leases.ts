@@ -19,8 +19,8 @@ const pageItems = 100;
 const noStore = "Cache-Control: no-store\r\n";
 
 /**
- * `/v1/leases`. A lease belongs to no keyspace, so a token that is restricted to some keys may use it: its random id is
- * the permission. Only the list, which reveals ids, needs an unrestricted token.
+ * `/v1/leases`. A lease belongs to no keyspace, so a token that is restricted to some keys may use it: its
+ * random id is the permission. Only the list, which reveals ids, needs an unrestricted token.
  */
 export class LeaseHandlers {
   readonly #router: { readonly leases: LeaseApi };
@@ -143,8 +143,8 @@ function fail(exchange: Exchange, failure: Failure): void {
 }
 
 /**
- * The idempotency key of a grant. A lease's id is the permission to use it, so a restricted token must not get the lease of
- * another scope by sending the same key.
+ * The idempotency key of a grant. A lease's id is the permission to use it, so a restricted token must not
+ * get the lease of another scope by sending the same key.
  */
 function scopedKey(exchange: Exchange): string | undefined {
   const key = idempotencyKey(exchange);

@@ -28,8 +28,8 @@ interface InnerRequest extends RequestFields {
 }
 
 /**
- * `POST /v1/multiplex`: several requests in one (ADR 24). Each runs through its ordinary handler with the outer request's
- * token, and each response is sent when it is ready.
+ * `POST /v1/multiplex`: several requests in one (ADR 24). Each runs through its ordinary handler with the
+ * outer request's token, and each response is sent when it is ready.
  */
 export class MultiplexHandler {
   readonly #options: MultiplexOptions;
@@ -149,7 +149,8 @@ class ResponseStream {
     this.#frames.push(frame);
     this.#bodyBytes += frame.body.length;
     this.#remaining -= 1;
-    // Only written bytes count towards the limit on unread responses, by which later reads are deferred (R41).
+    // Only written bytes count towards the limit on unread responses, by which later reads are deferred
+    // (R41).
     if (this.#remaining === 0 || this.#bodyBytes >= countedBytesMin) this.#flush();
     else if (this.#frames.length === 1) this.#shared.clock.soon(this.#flush);
   }

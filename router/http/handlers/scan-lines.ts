@@ -19,8 +19,8 @@ export interface LinesOptions {
 }
 
 /**
- * Streams a scan as NDJSON. It applies backpressure: the next chunk is read only after the previous one has been
- * written, and only a key is kept in between.
+ * Streams a scan as NDJSON. It applies backpressure: the next chunk is read only after the previous one has
+ * been written, and only a key is kept in between.
  */
 export class ScanLines {
   readonly #options: LinesOptions;

@@ -13,7 +13,10 @@ const ids = {
   unknown: "lgHEAQDN6mCRCcQAxAA",
 };
 
-/** The fixture's router is at cluster version 1, so it responds with 503 to every request that passes the checks. */
+/**
+ * The fixture's router is at cluster version 1, so it responds with 503 to every request that passes the
+ * checks.
+ */
 it.each<[string, "POST" | "DELETE", string, object | undefined, number]>([
   ["all", "POST", "", undefined, 503],
   ["prefixed", "POST", "", { prefix: "a/b" }, 503],

@@ -13,8 +13,8 @@ export function requireType({ headers }: Exchange, ...offered: readonly string[]
 }
 
 /**
- * Chooses the offered type to which an `Accept` header gives the highest weight (RFC 9110, 12.5.1). Ties go to the
- * earlier type. Parameters other than `q` are ignored.
+ * Chooses the offered type to which an `Accept` header gives the highest weight (RFC 9110, 12.5.1). Ties go
+ * to the earlier type. Parameters other than `q` are ignored.
  * @returns undefined if no type is acceptable
  */
 export function negotiate(accept: string | undefined, offered: readonly string[]): string | undefined {

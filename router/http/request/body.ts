@@ -75,8 +75,8 @@ export class BodyBudget {
   }
 
   /**
-   * Evicts the slowest receivers until the bytes fit, so that a client cannot hold memory by sending most of a body and
-   * then stalling (R41).
+   * Evicts the slowest receivers until the bytes fit, so that a client cannot hold memory by sending most of
+   * a body and then stalling (R41).
    * @param requester - may evict only receivers that are slower than itself
    * @returns whether the bytes fit now
    */
@@ -134,8 +134,8 @@ export function overBudget(): Problem {
 }
 
 /**
- * Collects a body, reserving memory for each chunk, and transfers the reservation to `request`. Calls `done` once. A
- * body of one chunk is not copied, because a received buffer is never reused.
+ * Collects a body, reserving memory for each chunk, and transfers the reservation to `request`. Calls `done`
+ * once. A body of one chunk is not copied, because a received buffer is never reused.
  */
 export function collectBody(
   stream: Readable,

@@ -40,8 +40,8 @@ export function bufferOf(bytes: Uint8Array): Buffer {
 const stringLengthMax = 16 * 1024;
 
 /**
- * Encodes a long string that is about to wait in memory (R41). The heap grows to a multiple of the strings that it holds,
- * and a socket would keep an encoded copy as well.
+ * Encodes a long string that is about to wait in memory (R41). The heap grows to a multiple of the strings
+ * that it holds, and a socket would keep an encoded copy as well.
  */
 export function chunkOf(body: Uint8Array | string): Uint8Array | string {
   return typeof body === "string" && body.length > stringLengthMax ? Buffer.from(body) : body;

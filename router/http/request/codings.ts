@@ -2,8 +2,8 @@ import type { IncomingHttpHeaders } from "node:http";
 import { Problem } from "../api/problem.ts";
 
 /**
- * Rejects every transfer coding but `chunked` (RFC 9112, 6.1). node:http removes only the chunking, so the body would
- * otherwise be stored in its coded form.
+ * Rejects every transfer coding but `chunked` (RFC 9112, 6.1). node:http removes only the chunking, so the
+ * body would otherwise be stored in its coded form.
  * @throws Problem not_implemented
  */
 export function checkTransferEncoding(headers: IncomingHttpHeaders): void {

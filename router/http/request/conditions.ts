@@ -3,9 +3,9 @@ import { type Condition, conditionRevisionsMax } from "#proto";
 import { Problem } from "../api/problem.ts";
 
 /**
- * Parses `If-Match` and `If-None-Match` (RFC 9110, 13.1): `*`, or a list of quoted revisions. A `W/` prefix is ignored,
- * since revisions are exact. An entity tag that is not a revision is allowed and matches nothing. Revision 0 means
- * "absent", as everywhere in the API.
+ * Parses `If-Match` and `If-None-Match` (RFC 9110, 13.1): `*`, or a list of quoted revisions. A `W/` prefix
+ * is ignored, since revisions are exact. An entity tag that is not a revision is allowed and matches nothing.
+ * Revision 0 means "absent", as everywhere in the API.
  * @throws Problem bad_request if a tag is unquoted or the list is malformed
  */
 export function parseConditions(headers: IncomingHttpHeaders): Condition | undefined {
@@ -19,8 +19,8 @@ export function parseConditions(headers: IncomingHttpHeaders): Condition | undef
 }
 
 /**
- * The condition of a write. An `If-None-Match` without any revision, such as a quoted `*`, would always hold, and so
- * overwrite the key that it was meant to protect.
+ * The condition of a write. An `If-None-Match` without any revision, such as a quoted `*`, would always hold,
+ * and so overwrite the key that it was meant to protect.
  * @throws Problem bad_request
  */
 export function parseWriteConditions(headers: IncomingHttpHeaders): Condition | undefined {

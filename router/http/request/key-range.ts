@@ -37,8 +37,8 @@ export function readKeyRange(query: Query, reverse: boolean): KeyRange {
 }
 
 /**
- * Encodes a cursor. It holds only a position between keys, so it never expires. A leading checksum detects a cursor
- * that was altered or truncated.
+ * Encodes a cursor. It holds only a position between keys, so it never expires. A leading checksum detects a
+ * cursor that was altered or truncated.
  */
 export function cursorOf(position: Uint8Array | undefined): string | null {
   return position === undefined

@@ -10,8 +10,8 @@ import { Problem } from "../api/problem.ts";
 import { decodeBytes, decodeText } from "./escapes.ts";
 
 /**
- * A parsed query string. A parameter may appear only once unless its operation allows repeats. Values are decoded on
- * access, by their declared type: keys as bytes, everything else as text.
+ * A parsed query string. A parameter may appear only once unless its operation allows repeats. Values are
+ * decoded on access, by their declared type: keys as bytes, everything else as text.
  */
 export class Query {
   readonly #raw: ReadonlyMap<string, readonly string[]>;

@@ -15,9 +15,9 @@ const anonymous: WriteIdentity = {};
 const sessionHeader = /^([\da-f]{16})\.(\d{1,15})\.(\d{1,15})\.(\d{1,14})$/;
 
 /**
- * Parses `Idempotency-Key`, or `Kvorum-Session` with `session=true`. The header keeps the session's id out of access logs.
- * The parameter makes an older server, or one whose proxy drops the header, reject the write instead of applying it
- * without deduplication (R59).
+ * Parses `Idempotency-Key`, or `Kvorum-Session` with `session=true`. The header keeps the session's id out of
+ * access logs. The parameter makes an older server, or one whose proxy drops the header, reject the write
+ * instead of applying it without deduplication (R59).
  * @throws Problem bad_parameter
  */
 export function readWriteIdentity(exchange: Exchange, query: Query): WriteIdentity {

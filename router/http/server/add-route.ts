@@ -81,9 +81,9 @@ function serveOtherMethod(exchange: Exchange, methods: readonly string[]): void 
 type Masked = IncomingMessage & { originalMethod?: string | undefined };
 
 /**
- * fastify's `rewriteUrl`. Its router decodes `%` escapes as UTF-8 and ends the path at `#`, but a key may contain any
- * byte. Both characters are therefore replaced by their full-width forms, which cannot occur in a URL: node:http
- * delivers it as Latin-1.
+ * fastify's `rewriteUrl`. Its router decodes `%` escapes as UTF-8 and ends the path at `#`, but a key may
+ * contain any byte. Both characters are therefore replaced by their full-width forms, which cannot occur in a
+ * URL: node:http delivers it as Latin-1.
  */
 export function maskForRouting(request: Masked): string {
   request.originalMethod = request.method;
@@ -97,7 +97,8 @@ export function maskForRouting(request: Masked): string {
 
 /**
  * Undoes `maskForRouting` once fastify has chosen the route.
- * @returns the target, or undefined if a parameter is empty: fastify counts that as a match, but the API does not
+ * @returns the target, or undefined if a parameter is empty: fastify counts that as a match, but the API does
+ *   not
  */
 export function unmaskTarget(request: FastifyRequest): Target | undefined {
   const raw: Masked = request.raw;

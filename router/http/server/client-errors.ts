@@ -85,7 +85,8 @@ function problemOf(error: ClientError): Problem {
   if (error.code !== "HPE_HEADER_OVERFLOW")
     return new Problem("bad_request", "the request is not valid HTTP/1.1");
   const { rawPacket } = error;
-  // `rawPacket` is the last chunk read. If it has no newline, the overflow is most likely in the request line.
+  // `rawPacket` is the last chunk read. If it has no newline, the overflow is most likely in the request
+  // line.
   return rawPacket instanceof Uint8Array && rawPacket.includes(0x0a)
     ? new Problem("headers_too_large", `the headers have more than ${partBytesMax} bytes`)
     : new Problem("uri_too_long", `the request line has more than ${partBytesMax} bytes`);

@@ -3,8 +3,8 @@ import type { Clock } from "#runtime";
 const pollMs = 100;
 
 /**
- * A read whose response was dropped because it did not fit the memory limit. Either `retry` or `reject` is called,
- * once.
+ * A read whose response was dropped because it did not fit the memory limit. Either `retry` or `reject` is
+ * called, once.
  */
 export interface DeferredRead {
   /** Size of the dropped response. */
@@ -12,8 +12,8 @@ export interface DeferredRead {
   /** On the monotonic clock. */
   readonly deadlineMs: number;
   /**
-   * Whether finished responses on its connection wait for an earlier one. Such a read is admitted regardless of the
-   * limit, because the memory that it would wait for may be held by those responses.
+   * Whether finished responses on its connection wait for an earlier one. Such a read is admitted regardless
+   * of the limit, because the memory that it would wait for may be held by those responses.
    */
   isBlocking(): boolean;
   /** Performs the read again. */
@@ -23,8 +23,9 @@ export interface DeferredRead {
 }
 
 /**
- * Reads that wait for memory without holding their responses (R41). The newest and the oldest are retried alternately,
- * so that a burst from clients that read nothing does not keep later clients waiting until their deadlines.
+ * Reads that wait for memory without holding their responses (R41). The newest and the oldest are retried
+ * alternately, so that a burst from clients that read nothing does not keep later clients waiting until their
+ * deadlines.
  */
 export class DeferredReads {
   readonly #clock: Clock;

@@ -46,8 +46,8 @@ export interface RequestFields {
 }
 
 /**
- * One request and its response. Handlers respond only through this class, so they work alike under fastify and on the
- * fast path.
+ * One request and its response. Handlers respond only through this class, so they work alike under fastify
+ * and on the fast path.
  *
  * A `head` is a string of header lines in wire format, each ending in CRLF. Untrusted text must pass through
  * `fieldValue` before it is added to one.
@@ -172,9 +172,9 @@ export abstract class Exchange {
   }
 
   /**
-   * Checks that a response of this size fits the limit on unread responses (R41). If it does not, the request is served
-   * again later, or fails with `too_busy` after its timeout. `respond` checks this itself; a handler calls it earlier
-   * to avoid building a response in vain.
+   * Checks that a response of this size fits the limit on unread responses (R41). If it does not, the request
+   * is served again later, or fails with `too_busy` after its timeout. `respond` checks this itself; a
+   * handler calls it earlier to avoid building a response in vain.
    * @returns false if the caller must drop its response
    */
   admitRead(bytes: number): boolean {

@@ -16,8 +16,8 @@ export function isBodyPending(request: IncomingMessage): boolean {
 }
 
 /**
- * Lingering close: sends the response at once, but ends it only after the body has been drained. Closing a socket with
- * unread input resets the connection, and the client would lose the response.
+ * Lingering close: sends the response at once, but ends it only after the body has been drained. Closing a
+ * socket with unread input resets the connection, and the client would lose the response.
  */
 export function respondAndLinger(
   request: IncomingMessage,

@@ -56,8 +56,8 @@ export interface ListenerOptions {
 }
 
 /**
- * One port, served by one fastify instance. Each request passes the `onRequest` hooks (pipelining order, limits, origin,
- * token) and the body parser before it reaches a route of the service.
+ * One port, served by one fastify instance. Each request passes the `onRequest` hooks (pipelining order,
+ * limits, origin, token) and the body parser before it reaches a route of the service.
  */
 export class HttpListener {
   readonly #service: Service;
@@ -157,14 +157,16 @@ export class HttpListener {
       this.#expectsContinue.add(request);
       app.server.emit("request", request, response);
     });
-    // node:http would reject an unknown expectation in its own format. Ignoring it is allowed (RFC 9110, 10.1.1).
+    // node:http would reject an unknown expectation in its own format. Ignoring it is allowed (RFC 9110,
+    // 10.1.1).
     app.server.on("checkExpectation", (request, response) => app.server.emit("request", request, response));
     app.server.on("connect", (_request, socket) => {
       // node:http has removed its own listener, so a reset by the client would end the process.
       socket.on("error", () => {});
       clientErrors.respond(Object.assign(new Error(), { code: connectCode }), socket as Socket);
     });
-    // By default node:http closes a connection at the client's FIN, and drops the responses that are still due.
+    // By default node:http closes a connection at the client's FIN, and drops the responses that are still
+    // due.
     Object.assign(app.server, { httpAllowHalfOpen: true });
     app.server.maxHeadersCount = 0;
     app.server.maxConnections = connectionsMax;
@@ -207,7 +209,8 @@ export class HttpListener {
     exchange.statusOf = this.#service.statusOf;
     if (matched === undefined) this.#unmatched.add(exchange);
     request.setDecorator("exchange", exchange);
-    // fastify would reject a malformed Content-Type, but a value may have any. The exchange keeps the real one.
+    // fastify would reject a malformed Content-Type, but a value may have any. The exchange keeps the real
+    // one.
     request.headers = { "content-type": "application/octet-stream" };
     clientErrors.follow(exchange);
     this.#pipeline.enqueue(request.raw, reply.raw, done);

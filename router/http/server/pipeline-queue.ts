@@ -6,8 +6,8 @@ import type { UnreadResponses } from "./unread.ts";
 const requestBytes = 16 * 1024;
 
 /**
- * Serves the pipelined requests of a connection one at a time, because a request after a write may depend on it (RFC
- * 9112, 9.3.2).
+ * Serves the pipelined requests of a connection one at a time, because a request after a write may depend on
+ * it (RFC 9112, 9.3.2).
  */
 export class PipelineQueue {
   readonly #last = new WeakMap<Socket, ServerResponse>();
@@ -19,8 +19,8 @@ export class PipelineQueue {
   }
 
   /**
-   * Calls `serve` after all earlier responses on the connection have been sent, or never if the connection closes
-   * first.
+   * Calls `serve` after all earlier responses on the connection have been sent, or never if the connection
+   * closes first.
    */
   enqueue({ socket }: IncomingMessage, response: ServerResponse, serve: () => void): void {
     const before = this.#last.get(socket);

@@ -82,8 +82,9 @@ export class ServerExchange extends Exchange implements OpenStream {
   }
 
   /**
-   * Calls `stop` once the client has closed its side, unless the response is complete by then. Streams and long polls
-   * need this: a half-close is indistinguishable from a client that has gone, which must not keep its slot.
+   * Calls `stop` once the client has closed its side, unless the response is complete by then. Streams and
+   * long polls need this: a half-close is indistinguishable from a client that has gone, which must not keep
+   * its slot.
    */
   whenClientEnds(stop: () => void): void {
     const { socket } = this.request;
@@ -96,8 +97,8 @@ export class ServerExchange extends Exchange implements OpenStream {
   }
 
   /**
-   * Replaces request and response with closed ones after the connection was lost. A call that is still in flight would
-   * otherwise keep alive, through them, every request that the client had pipelined (R41).
+   * Replaces request and response with closed ones after the connection was lost. A call that is still in
+   * flight would otherwise keep alive, through them, every request that the client had pipelined (R41).
    */
   #detach(): void {
     if (this.ended) return;

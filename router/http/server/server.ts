@@ -31,8 +31,8 @@ export interface HttpServerOptions
 }
 
 /**
- * The HTTP server of a node or stateless router. It assembles the listeners, the routes (routes.ts) and the fast path
- * for plain key requests (ADR 6).
+ * The HTTP server of a node or stateless router. It assembles the listeners, the routes (routes.ts) and the
+ * fast path for plain key requests (ADR 6).
  */
 export class HttpServer {
   readonly #options: HttpServerOptions;
@@ -125,7 +125,8 @@ export class HttpServer {
   }
 
   /**
-   * Applies to new connections on all ports. @throws Error if the certificate or key is invalid, or they do not match
+   * Applies to new connections on all ports. @throws Error if the certificate or key is invalid, or they do
+   * not match
    */
   replaceTls(tls: TlsIdentity): void {
     for (const listener of this.#listeners) listener.replaceTls(tls);

@@ -27,7 +27,8 @@ export function secureServer(
     sockets.add(socket);
     socket.once("close", () => sockets.delete(socket));
   });
-  // node:http tracks only connections that have completed the handshake, and `close` would wait for the others.
+  // node:http tracks only connections that have completed the handshake, and `close` would wait for the
+  // others.
   server.closeAllConnections = () => {
     for (const socket of sockets) socket.destroy();
   };

@@ -26,9 +26,10 @@ interface Backlog {
 /**
  * Accounts for the memory that waits for clients to read it, over all listeners of a process (R41).
  *
- * The soft limit defers a large read before its response is queued. Closing connections alone would not bound the process:
- * a queued response outlives the young generation, and a stream of such responses outruns the full collections that free
- * them. The hard limit covers what cannot be deferred: results of writes, and streams.
+ * The soft limit defers a large read before its response is queued. Closing connections alone would not bound
+ * the process: a queued response outlives the young generation, and a stream of such responses outruns the
+ * full collections that free them. The hard limit covers what cannot be deferred: results of writes, and
+ * streams.
  */
 export class UnreadResponses {
   readonly #clock: Clock;
@@ -140,8 +141,9 @@ export class UnreadResponses {
 }
 
 /**
- * What the operating system has not yet taken of the write in progress. Node's public counters change only after a complete
- * write, so they would show a slow reader of one large response as stalled. Node's own socket timeout reads this field too.
+ * What the operating system has not yet taken of the write in progress. Node's public counters change only
+ * after a complete write, so they would show a slow reader of one large response as stalled. Node's own
+ * socket timeout reads this field too.
  */
 function queuedBytesOf(socket: Socket): number {
   return (socket as { _handle?: { writeQueueSize?: number } | null })._handle?.writeQueueSize ?? 0;

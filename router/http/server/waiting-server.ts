@@ -17,8 +17,9 @@ export interface WaitingServerOptions extends OriginRules {
 }
 
 /**
- * Serves the HTTP port of a node that has no cluster yet, so that an orchestrator does not restart it: `/healthz`
- * succeeds, and every other request gets `unavailable` with the reason, which `/readyz` makes public anyway.
+ * Serves the HTTP port of a node that has no cluster yet, so that an orchestrator does not restart it:
+ * `/healthz` succeeds, and every other request gets `unavailable` with the reason, which `/readyz` makes
+ * public anyway.
  * @returns a function that frees the port
  * @throws Error if the address cannot be bound
  */

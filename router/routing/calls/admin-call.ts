@@ -26,8 +26,8 @@ const attemptsMax = 50;
 export type Admin = (request: AdminRequest, timeoutMs: number, done: (outcome: AdminOutcome) => void) => void;
 
 /**
- * Every failed mutation has an `outcome`. It is `not_applied` only if the mutation was not and never will be applied
- * (R24).
+ * Every failed mutation has an `outcome`. It is `not_applied` only if the mutation was not and never will be
+ * applied (R24).
  */
 export type AdminOutcome = Exclude<AdminResponse, { kind: "not_leader" | "pending" }> & {
   readonly servedBy?: NodeId;
@@ -40,8 +40,8 @@ function isReadOnly({ operation, parameters }: AdminRequest): boolean {
 }
 
 /**
- * One request to the placement leader. A node that did not respond may still have proposed the mutation, so all retries
- * carry the same idempotency key and placement applies it at most once.
+ * One request to the placement leader. A node that did not respond may still have proposed the mutation, so
+ * all retries carry the same idempotency key and placement applies it at most once.
  */
 export class AdminCall {
   readonly #context: Context;

@@ -113,9 +113,9 @@ export class Attempt extends Request {
 }
 
 /**
- * Base class of requests to a shard. Tracks the route, the deadline and the attempts in flight. Every event (a
- * response, a timeout, a leader change) ends in `advance`, which derives the next action from the current state. The
- * call is its own timer, which saves an allocation.
+ * Base class of requests to a shard. Tracks the route, the deadline and the attempts in flight. Every event
+ * (a response, a timeout, a leader change) ends in `advance`, which derives the next action from the current
+ * state. The call is its own timer, which saves an allocation.
  */
 export abstract class Call extends ShardCall {
   protected readonly context: Context;

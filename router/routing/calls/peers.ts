@@ -6,8 +6,8 @@ const suspectMs = 1_000;
 /** How long a round-trip measurement stays valid. After that, the node is tried again. */
 const roundTripFreshMs = 10_000;
 /**
- * A leader is contacted through a relay only after this long without a packet from it. Had it failed, an election would
- * have replaced it by then, and its followers would no longer name it.
+ * A leader is contacted through a relay only after this long without a packet from it. Had it failed, an
+ * election would have replaced it by then, and its followers would no longer name it.
  */
 const lostMs = 1_500;
 /** How long a relay is used before the direct path is tried again. */
@@ -28,7 +28,8 @@ interface Peer {
 }
 
 /**
- * Tracks which nodes are unresponsive and which are near. These are routing hints: correctness never depends on them.
+ * Tracks which nodes are unresponsive and which are near. These are routing hints: correctness never depends
+ * on them.
  */
 export class Peers {
   readonly #clock: Clock;

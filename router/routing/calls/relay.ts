@@ -18,8 +18,8 @@ import type { RouterStats } from "../outcome.ts";
 import type { InFlight } from "./in-flight.ts";
 
 /**
- * Reads need no relay: they find a replica that reaches the leader. Relay requests are excluded because they could
- * loop.
+ * Reads need no relay: they find a replica that reaches the leader. Relay requests are excluded because they
+ * could loop.
  */
 const relayedMethods: ReadonlySet<number> = new Set([kvMethods.write, adminMethod]);
 

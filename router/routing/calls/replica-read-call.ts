@@ -19,9 +19,9 @@ export interface ReadSpec {
 }
 
 /**
- * Base class of calls that read from a replica chosen by `chooseReplica`. A follower serves a linearizable read through
- * ReadIndex (R18). If a replica does not respond in time, the read is hedged to another, and the first response wins.
- * Subclasses define what is read.
+ * Base class of calls that read from a replica chosen by `chooseReplica`. A follower serves a linearizable
+ * read through ReadIndex (R18). If a replica does not respond in time, the read is hedged to another, and the
+ * first response wins. Subclasses define what is read.
  */
 export abstract class ReplicaReadCall<Outcome> extends Call {
   protected readonly spec: ReadSpec;

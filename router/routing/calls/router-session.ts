@@ -1,8 +1,8 @@
 import type { Random } from "#runtime";
 
 /**
- * Allocates the sequence numbers by which shards deduplicate a router's retries (R23). A number is unanswered until the
- * caller has received an outcome. After that, the router never sends it again.
+ * Allocates the sequence numbers by which shards deduplicate a router's retries (R23). A number is unanswered
+ * until the caller has received an outcome. After that, the router never sends it again.
  */
 export class RouterSession {
   /** 16 random hex digits. */

@@ -24,9 +24,9 @@ class Head extends WheelTimer {
 }
 
 /**
- * Hashed timing wheel (Varghese and Lauck 1987, scheme 6) that multiplexes many timers onto one clock timer. Every
- * request has a deadline, and nearly all are cleared long before they fire. Set and clear are O(1), and a tick scans
- * one slot. A timer that is more than one revolution away stays in its slot until it is due.
+ * Hashed timing wheel (Varghese and Lauck 1987, scheme 6) that multiplexes many timers onto one clock timer.
+ * Every request has a deadline, and nearly all are cleared long before they fire. Set and clear are O(1), and
+ * a tick scans one slot. A timer that is more than one revolution away stays in its slot until it is due.
  */
 export class TimerWheel {
   readonly #clock: Clock;

@@ -44,9 +44,9 @@ export interface Responded extends Served {
 }
 
 /**
- * One write. All attempts carry the same router session and sequence number, so the write is applied at most once
- * (R23). The session is that of the shard to which the write was first sent. If any attempt may have been
- * applied, a failure's outcome is `unknown` (R24).
+ * One write. All attempts carry the same router session and sequence number, so the write is applied at most
+ * once (R23). The session is that of the shard to which the write was first sent. If any attempt may have
+ * been applied, a failure's outcome is `unknown` (R24).
  *
  * All attempts that can still be applied carry the same deadline. The deadline is renewed only after a shard
  * has rejected it: that shard's clock has passed it, so the older attempts are rejected permanently. With two

@@ -26,8 +26,9 @@ interface Lane<Job> {
 }
 
 /**
- * Named queues with separate limits of concurrency, so that jobs which wait for an unavailable shard delay only their own
- * lane. A run starts after the jobs that it serves were added, and never within `add`, so jobs of one turn can share it.
+ * Named queues with separate limits of concurrency, so that jobs which wait for an unavailable shard delay
+ * only their own lane. A run starts after the jobs that it serves were added, and never within `add`, so jobs
+ * of one turn can share it.
  */
 export class Lanes<Job> {
   readonly #clock: Clock;

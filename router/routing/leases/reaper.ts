@@ -41,9 +41,10 @@ interface Cleanup {
 }
 
 /**
- * Deletes the keys of ended leases, and retries until they are gone (R62). An attempt reads a lease's list and keys, and
- * then joins a transaction with other leases. A lease with an unreadable key leaves the attempts, and waits in the lane of
- * that key's shard, so any number of blocked leases delay no other. Any number of routers may clean one lease at once.
+ * Deletes the keys of ended leases, and retries until they are gone (R62). An attempt reads a lease's list
+ * and keys, and then joins a transaction with other leases. A lease with an unreadable key leaves the
+ * attempts, and waits in the lane of that key's shard, so any number of blocked leases delay no other. Any
+ * number of routers may clean one lease at once.
  */
 export class Reaper {
   readonly #backend: LeaseBackend;
@@ -167,15 +168,16 @@ export class Reaper {
     this.#openBytes += bytes;
     this.#releasePlaces();
     try {
-      // A key that has left an ended lease cannot join it again, so the transaction need not lock it. A lease's only key
-      // holds up no other, and `evict` spares it if it has left (R63), so a burst saves that read.
+      // A key that has left an ended lease cannot join it again, so the transaction need not lock it. A
+      // lease's only key holds up no other, and `evict` spares it if it has left (R63), so a burst saves that
+      // read.
       const isBurst = this.backlog > leasesPerTxnMax && lastFailure === undefined;
       const keys =
         isBurst && members.length === 1 && lockDelayMs === 0
           ? members.map(decodeMember)
           : (yield* checkMembers(reads, lease, list)).filter(({ state }) => state === "attached");
-      // A lock delay must start with the release, and only once. Other keys go first and without the list, which takes
-      // one entry and no lock if they share a shard.
+      // A lock delay must start with the release, and only once. Other keys go first and without the list,
+      // which takes one entry and no lock if they share a shard.
       const withList = lockDelayMs > 0 || keys.length === 0;
       return yield* wait<DeletionOutcome>((resume) => {
         const done = (outcome: DeletionOutcome, leases: number): void => {

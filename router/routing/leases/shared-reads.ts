@@ -21,8 +21,8 @@ const perShardMax = 64;
 const totalMax = 4_096;
 
 /**
- * The reads of all cleanups and prunings of a router, queued by shard. The reads that start together share one ReadIndex
- * request per shard, and those of an unavailable shard delay no other.
+ * The reads of all cleanups and prunings of a router, queued by shard. The reads that start together share
+ * one ReadIndex request per shard, and those of an unavailable shard delay no other.
  */
 export class SharedReads {
   readonly #backend: LeaseBackend;

@@ -31,8 +31,8 @@ export interface RegistrationOptions {
 }
 
 /**
- * Periodically registers a stateless router with the placement leader, so that it receives route deltas and settings.
- * Nodes do not register: their reports serve the same purpose.
+ * Periodically registers a stateless router with the placement leader, so that it receives route deltas and
+ * settings. Nodes do not register: their reports serve the same purpose.
  */
 export class Registration {
   readonly #options: RegistrationOptions;
@@ -112,7 +112,8 @@ export class Registration {
   }
 
   /**
-   * Also refreshes the routes, because the cached placement leader or members may be stale. @returns the delay in ms
+   * Also refreshes the routes, because the cached placement leader or members may be stale. @returns the
+   * delay in ms
    */
   #tryNextMember(): number {
     this.#rotation += 1;

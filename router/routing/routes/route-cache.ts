@@ -55,9 +55,9 @@ export interface RouteStats {
 const noVersion: RouteVersion = { term: 0, sequence: 0 };
 
 /**
- * This process's view of which nodes hold which shards. It combines placement's route table, its deltas, and the
- * descriptors in replicas' rejections. The cache may be stale: a replica rejects a request for another epoch, and the
- * rejection corrects the cache.
+ * This process's view of which nodes hold which shards. It combines placement's route table, its deltas, and
+ * the descriptors in replicas' rejections. The cache may be stale: a replica rejects a request for another
+ * epoch, and the rejection corrects the cache.
  */
 export class RouteCache {
   readonly stats: RouteStats = {
@@ -241,7 +241,8 @@ export class RouteCache {
   }
 
   /**
-   * Records a leader that a replica named or that the local node knows. Ignores a node without a replica of the shard.
+   * Records a leader that a replica named or that the local node knows. Ignores a node without a replica of
+   * the shard.
    * @returns true if the leader changed
    */
   setLeader(shard: GroupId, leader: NodeId): boolean {

@@ -40,9 +40,9 @@ export function encodedIn({ descriptor }: KeyspaceRoutes, key: Uint8Array): Uint
 }
 
 /**
- * Maps keys to shards with one sorted list per keyspace. The map only moves forward, like TiKV's region cache. For one
- * shard, the newer epoch wins. Between overlapping shards, the higher version wins, because splits and merges only
- * raise the version at any key.
+ * Maps keys to shards with one sorted list per keyspace. The map only moves forward, like TiKV's region
+ * cache. For one shard, the newer epoch wins. Between overlapping shards, the higher version wins, because
+ * splits and merges only raise the version at any key.
  */
 export class RouteMap {
   readonly #shards = new Map<GroupId, RouteEntry>();

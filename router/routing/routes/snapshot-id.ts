@@ -59,8 +59,9 @@ export function scopeError(keyspaces: number, { start, end }: KeyRange): string 
 }
 
 /**
- * The name under which shards know the snapshot. It depends on the whole id, so an id with an altered scope names nothing.
- * It also depends on the cluster, so no snapshot outlives a recovery, which may have lost some of its rows (R43).
+ * The name under which shards know the snapshot. It depends on the whole id, so an id with an altered scope
+ * names nothing. It also depends on the cluster, so no snapshot outlives a recovery, which may have lost some
+ * of its rows (R43).
  */
 export function cutNameOf(cluster: ClusterId, id: string): string {
   return createHash("sha256").update(`${cluster}/${id}`).digest("hex").slice(0, cutNameLength);

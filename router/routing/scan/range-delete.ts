@@ -110,8 +110,9 @@ export class RangeDelete {
   }
 
   /**
-   * If there was progress and the failed part was certainly not applied, reports a partial result; the caller meets the
-   * error when it continues. If the outcome is unknown, no count would be accurate, so the request fails (R24).
+   * If there was progress and the failed part was certainly not applied, reports a partial result; the caller
+   * meets the error when it continues. If the outcome is unknown, no count would be accurate, so the request
+   * fails (R24).
    */
   #failed(failure: Failure, left: KeyRange): RangeDeleteOutcome {
     const hasProgress = this.#deleted > 0 || left !== this.#intent.range;

@@ -45,9 +45,9 @@ const shareBytesMin = 16 * 1024;
 const itemOverheadBytes = 64;
 
 /**
- * K-way merge of shards' pages into user-key order. In a range keyspace, shards are consecutive; in a hash keyspace,
- * every shard holds some keys of any range. In both cases, a row is final once no part can contain an earlier key,
- * whichever shards hold the parts by then.
+ * K-way merge of shards' pages into user-key order. In a range keyspace, shards are consecutive; in a hash
+ * keyspace, every shard holds some keys of any range. In both cases, a row is final once no part can contain
+ * an earlier key, whichever shards hold the parts by then.
  */
 export class ScanMerge {
   readonly #keyspace: KeyspaceDescriptor;
@@ -80,7 +80,8 @@ export class ScanMerge {
     // With consecutive shards, the first may fill the page, so the next is not read yet.
     const selected = blocking.filter((part, i) => i === 0 || (isHashed && !part.isLarge));
     const share = Math.max(1, size.limit + 1 - this.#found.length) / selected.length;
-    // Hashing spreads keys almost evenly. A part with more than its share is read again, with a doubled limit.
+    // Hashing spreads keys almost evenly. A part with more than its share is read again, with a doubled
+    // limit.
     const spare = selected.length === 1 ? 0 : 3 * Math.sqrt(share);
     const growth = ({ pages }: Part): number => (isHashed ? 2 ** Math.min(pages, 10) : 1);
     const maxBytes = Math.max(shareBytesMin, Math.ceil(size.maxBytes / selected.length));
@@ -170,7 +171,8 @@ function partsOf(
     const end = slot + 1 < slots ? slotBoundary(slot + 1) : all.end;
     return [{ keys, slots: { start: slotBoundary(slot), end }, ...fresh }];
   }
-  // A response says where the next shard starts, but not the previous one. A reverse scan therefore splits up front.
+  // A response says where the next shard starts, but not the previous one. A reverse scan therefore splits up
+  // front.
   return reverse ? split({ keys, ...fresh }, boundaries) : [{ keys, ...fresh }];
 }
 

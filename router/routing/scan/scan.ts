@@ -13,9 +13,9 @@ export interface ScanParams extends ScanSpec, PageSize {
 }
 
 /**
- * Reads one page across shards by scatter-gather. Each round requests, in parallel, a share of the page from every part
- * that could still contribute to it. A split, move or leader change affects only one request, or divides one part in
- * two.
+ * Reads one page across shards by scatter-gather. Each round requests, in parallel, a share of the page from
+ * every part that could still contribute to it. A split, move or leader change affects only one request, or
+ * divides one part in two.
  */
 export class Scan {
   readonly #context: Context;

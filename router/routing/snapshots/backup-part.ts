@@ -14,8 +14,9 @@ const pageMs = 15_000;
 type Page = Exclude<PageOutcome, Failure>;
 
 /**
- * Reads one part of a backup from a snapshot: the keys from `start` to the end of their shard, in encoded order. Each page is
- * an ordinary scan at the cut, so the part continues through an election, a move or a split.
+ * Reads one part of a backup from a snapshot: the keys from `start` to the end of their shard, in encoded
+ * order. Each page is an ordinary scan at the cut, so the part continues through an election, a move or a
+ * split.
  */
 export function openPartAtCut(
   context: Context,

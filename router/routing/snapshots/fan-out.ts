@@ -64,8 +64,9 @@ function encodedRange({ descriptor: { partition, slots } }: KeyspaceRoutes, rang
 }
 
 /**
- * Takes steps at the leaders of many shards in parallel. Each response says which keys it covers, and the remainder of a span
- * is requested again. The results therefore tile the spans, however stale the route cache is (R54).
+ * Takes steps at the leaders of many shards in parallel. Each response says which keys it covers, and the
+ * remainder of a span is requested again. The results therefore tile the spans, however stale the route cache
+ * is (R54).
  */
 export function fanOut(
   context: Context,

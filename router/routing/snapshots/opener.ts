@@ -44,8 +44,8 @@ export interface OpenerOptions {
  * 3. `hold` pauses writes.
  * 4. `release` opens the cuts and resumes writes. It is void if the shard has changed since its hold.
  *
- * The snapshot shows the instant between the last response to a hold and the first release, so a caller may join until
- * then. A failed barrier is repeated while callers remain.
+ * The snapshot shows the instant between the last response to a hold and the first release, so a caller may
+ * join until then. A failed barrier is repeated while callers remain.
  */
 export class Opener {
   readonly #context: Context;

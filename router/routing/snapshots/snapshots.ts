@@ -54,8 +54,8 @@ const allKeys: KeyRange = { start: noBytes, end: noBytes };
 const malformed = "this is not the id of a snapshot";
 
 /**
- * Opens, renews, lists and closes snapshots: the state of many shards at one instant. The router keeps nothing about an open
- * snapshot, because the id describes it. `done` is called exactly once per request.
+ * Opens, renews, lists and closes snapshots: the state of many shards at one instant. The router keeps
+ * nothing about an open snapshot, because the id describes it. `done` is called exactly once per request.
  */
 export class Snapshots {
   readonly #context: Context;
