@@ -82,6 +82,7 @@ const idsSkipped = 10_000;
 /** @throws RecoveryError */
 export function planRecovery(surveys: readonly Survey[]): Recovery {
   checkOneCluster(surveys);
+  for (const survey of surveys) checkNotInstalling(survey);
   const placement = newestPlacement(surveys);
   const { state } = placement;
   const left = surveys.map(({ node }) => node);
@@ -171,7 +172,6 @@ function newestPlacement(surveys: readonly Survey[]): OwnReplica {
     throw new RecoveryError(
       "none of these nodes has a replica of placement, so the cluster's shards are unknown: create a new cluster and restore a backup",
     );
-  checkNotInstalling(best, "placement");
   return best;
 }
 
@@ -188,10 +188,12 @@ function newest<Replica extends StoredReplica>(replicas: readonly Replica[]): Re
   }, undefined);
 }
 
-function checkNotInstalling({ installing }: StoredReplica, what: string): void {
-  if (!installing) return;
+/** A node completes an interrupted install when it starts, even without a quorum (R4). */
+function checkNotInstalling({ node, isInstalling, shards, placement }: Survey): void {
+  // The survey of an earlier release may list such a replica instead.
+  if (isInstalling !== true && ![...shards, placement].some((replica) => replica?.installing)) return;
   throw new RecoveryError(
-    `the newest replica of ${what} was being replaced when its node stopped: start that node for a minute, stop it, and plan again`,
+    `a replica on ${node.name} was being replaced when that node stopped: start it for a minute, stop it, and plan again`,
   );
 }
 
@@ -235,7 +237,6 @@ function planKeyspace(
     const known = state.shards.find((record) => record.id === shard.id);
     const wasCut = replica.descriptor.end !== shard.end;
     const isIntact = hasQuorum && !wasCut;
-    if (!isIntact) checkNotInstalling(replica, `shard ${shard.id}`);
     const isOutdated = known !== undefined && isNewerEpoch(known.epoch, shard.epoch);
     return {
       id: shard.id,

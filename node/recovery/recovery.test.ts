@@ -154,6 +154,34 @@ describe("two of three nodes permanently lost", () => {
     expect(planRecovery([{ ...survey, shards }]).shards.map(({ id }) => id)).not.toContain(2);
   });
 
+  it("R4: a survivor that stopped during a snapshot install is recovered after it has run once more", () => {
+    const c = new Cluster(three, { ...spec, shards: 1 });
+    c.put("k");
+    c.start("n4");
+    c.until("n4 has joined", () => c.nodes.size === 4 && c.isHealthy);
+    const { host } = c.node("n4");
+    c.any.router.admin(
+      { operation: "shards.move", parameters: { id: 1, from: "n1", to: "n4" } },
+      5_000,
+      () => {},
+    );
+    while (host.view(1)?.installing !== true && c.clock.nowMs() < 120_000) c.clock.step();
+    for (const name of three) c.crash(name);
+    c.node("n4").kill();
+    c.nodes.delete("n4");
+    c.disks.get("n4")?.crash(c.random, { keep: "all" });
+    expect(() => c.plan("n3", "n4")).toThrow(/a replica on n4 was being replaced/);
+
+    c.start("n4");
+    c.clock.advance(10_000);
+    c.stop("n4");
+    expect(c.survey("n4").shards).toMatchObject([{ group: 1, installing: false }]);
+    c.recover(c.plan("n3", "n4"), "n3", "n4");
+    for (const name of ["n3", "n4"]) c.start(name);
+    c.until("n3 serves", () => c.node("n3").ready());
+    expect(c.get("k")).toMatchObject({ kind: "found" });
+  });
+
   it("a recovery is rejected if no node is lost", () => {
     const c = new Cluster(three, spec);
     for (const name of three) c.crash(name);

@@ -15,6 +15,10 @@ export interface Survey {
   readonly shards: readonly SurveyedShard[];
   /** The node's replica of placement, with its state. */
   readonly placement: (StoredReplica & { readonly state: StoredPlacement }) | null;
+  /**
+   * The survey lacks a replica whose rows are incomplete, because the node stopped during an install (R4).
+   */
+  readonly isInstalling?: true;
 }
 
 export interface SurveyedShard extends StoredReplica {
@@ -33,7 +37,8 @@ export function surveyOf(engine: Engine): Survey | undefined {
   if (identity?.kind !== "member") return undefined;
   const { cluster, clusterId, leftBehindBy = null, nodeId: id, name, nonce } = identity;
   // A replica without a configuration was contacted by a leader, but has received no data yet.
-  const replicas = storedReplicas(engine).filter(({ conf }) => conf.voters.length > 0);
+  const stored = storedReplicas(engine).filter(({ conf }) => conf.voters.length > 0);
+  const replicas = stored.filter(({ installing }) => !installing);
   const own = replicas.find(({ group }) => group === placementGroup);
   return {
     cluster,
@@ -42,6 +47,7 @@ export function surveyOf(engine: Engine): Survey | undefined {
     node: { id, name, nonce },
     shards: replicas.flatMap((replica) => shardOf(engine, replica) ?? []),
     placement: own === undefined ? null : { ...own, state: storedPlacement(engine) },
+    ...(replicas.length < stored.length ? { isInstalling: true } : {}),
   };
 }
 

@@ -4,6 +4,7 @@ import { type Batch, type Engine, OverlayBatch } from "#storage";
 import { LogStore, writeInitialState } from "../log/log-store.ts";
 import { appliedRow, appliedValue, readReplica, replicaRow, replicaValue } from "../log/rows.ts";
 import { installMarkerRow } from "../snapshots/rows.ts";
+import { decodeEnd } from "../snapshots/wire.ts";
 import type { ReplicaInit } from "../types.ts";
 import { replicaRecords } from "./records.ts";
 
@@ -35,6 +36,14 @@ export function storedReplicas(engine: Engine): readonly StoredReplica[] {
     const { replica, state } = readReplica(rows[i + 1] ?? new Uint8Array(0));
     if (state !== "live") continue;
     const group = groupOfRow(rows[i] ?? new Uint8Array(0));
+    const marker = engine.get("meta", installMarkerRow(group));
+    if (marker !== undefined) {
+      // The log starts at the snapshot, but the applied row is still the old one, so the log cannot be
+      // opened.
+      const { index, term, conf } = decodeEnd(marker).meta;
+      found.push({ group, replica, conf, applied: index, last: { index, term }, installing: true });
+      continue;
+    }
     const log = new LogStore(engine, group);
     const index = log.lastIndex();
     found.push({
@@ -43,7 +52,7 @@ export function storedReplicas(engine: Engine): readonly StoredReplica[] {
       conf: log.applied.conf,
       applied: log.applied.index,
       last: { index, term: log.term(index) ?? 0 },
-      installing: engine.get("meta", installMarkerRow(group)) !== undefined,
+      installing: false,
     });
   }
   return found;
