@@ -114,6 +114,7 @@ function planStore(random: Random, faultKinds: readonly StoreFaultKind[]): Store
     isWatched: random.chance(0.5),
     hasScratch: faultKinds.includes("deleteKeyspace"),
     idShare: pick(random, [0, 0.2, 0.6]),
+    sessionShare: pick(random.fork("client sessions"), [0, 0.5, 1]),
     burstEveryMs: pick(random, [200, 300, 400]),
     startsAtOnce: true,
     jitterMsMax: pick(random, [2, 8, 20]),

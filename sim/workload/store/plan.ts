@@ -17,6 +17,8 @@ export interface StorePlan {
   readonly hasScratch: boolean;
   /** The fraction of transactions that have an idempotency key. */
   readonly idShare: number;
+  /** The fraction of those that have a sequence number of a client session instead (R59). Default: 0. */
+  readonly sessionShare?: number;
   /** All clients start an action at this interval, so that few operations suffice for many conflicts. */
   readonly burstEveryMs: number;
   /** The first burst comes at once, before most faults, so that the run has leases and snapshots whatever follows. */

@@ -1,4 +1,4 @@
-import type { Failure, ReadOutcome, ScanOutcome, TxnOutcome } from "#router/routing";
+import type { Failure, ReadOutcome, ScanOutcome, TxnIntent, TxnOutcome } from "#router/routing";
 import type { Random, VirtualClock } from "#runtime";
 import type { History, KeyResponse, Moment } from "../../checker/history.ts";
 import {
@@ -11,6 +11,7 @@ import {
 import { Violation } from "../../checker/violation.ts";
 import type { Endpoint, RouterRequest } from "../../cluster/endpoint.ts";
 import { pickOne } from "../choices.ts";
+import type { SharedSession } from "../client-session.ts";
 import type { Requests } from "../requests.ts";
 import { coveredRange } from "../scans.ts";
 import { addressOf, isWithin, type NameRange, nameOf, scratchKeyspace } from "./names.ts";
@@ -24,6 +25,7 @@ export interface StoreContext {
   readonly clock: VirtualClock;
   readonly history: Pick<History, "moment">;
   readonly requests: Requests;
+  readonly clientSession: SharedSession;
   readonly endpoints: () => readonly Endpoint[];
   readonly shardOf: (name: string) => number | undefined;
   /** Counts an event for the run's summary. */
@@ -101,37 +103,47 @@ export class StoreClient {
   }
 
   /**
-   * Runs a transaction. Some are sent several times with one idempotency key, concurrently or after a
-   * failure. All copies together must have one effect and, unless they only read, the same response (R22,
-   * R69).
+   * Runs a transaction. Some are sent several times with one idempotency key or sequence number,
+   * concurrently or after a failure. All copies together must have one effect and, unless they only read, the
+   * same response (R22, R59, R69).
    */
   *run(scenario: KeyHistory, call: StoreCall): Script<StoreOutcome> {
-    const { plan } = this.context;
+    const { plan, clock, clientSession } = this.context;
     const called = this.now();
     const operation: StoreOperation = { id: called.order, client: this.name, call, called };
     scenario.operations.push(operation);
-    const id = this.random.chance(plan.idShare) ? { id: this.unique() } : {};
+    const { idShare, sessionShare = 0 } = plan;
+    const id = this.random.chance(idShare) ? this.unique() : undefined;
+    const isNumbered = id !== undefined && sessionShare > 0 && this.random.chance(sessionShare);
+    const write = isNumbered ? clientSession.begin(clock.wallMicros()) : undefined;
     const sent = this.#withScratch(call);
-    const intent = { ...requestOf(sent), ...id, timeoutMs: plan.timeoutMs };
-    const copy = (afterMs: number): Script => this.#sendCopy(operation, intent, afterMs);
-    const isRepeated = "id" in id && this.random.chance(0.3);
+    const intent = { ...requestOf(sent), timeoutMs: plan.timeoutMs };
+    const copy = (afterMs: number): Script =>
+      this.#sendCopy(
+        operation,
+        { ...intent, ...(write === undefined ? { id } : { client: write.attempt() }) },
+        afterMs,
+      );
+    const isRepeated = id !== undefined && this.random.chance(0.3);
     yield* together(isRepeated ? [copy(0), copy(this.random.below(20))] : [copy(0)]);
-    if ("id" in id && (operation.outcome?.kind === "unknown" || this.random.chance(0.2))) yield* copy(0);
+    if (id !== undefined && (operation.outcome?.kind === "unknown" || this.random.chance(0.2)))
+      yield* copy(0);
+    write?.end();
     const outcome = operation.outcome ?? { kind: "unknown" };
     this.#countTransaction(call, outcome);
     return outcome;
   }
 
-  *#sendCopy(
-    operation: StoreOperation,
-    intent: ReturnType<typeof requestOf> & { readonly id?: string; readonly timeoutMs: number },
-    afterMs: number,
-  ): Script {
+  *#sendCopy(operation: StoreOperation, intent: TxnIntent, afterMs: number): Script {
     if (afterMs > 0) yield* this.sleep(afterMs);
     const what = describeStoreOperation(operation);
     const response = yield* this.send<TxnOutcome>(what, (router, done) => router.execute(intent, done));
     const [outcome, earlier] = [outcomeOf(response), operation.outcome];
-    if (response?.kind === "applied" && response.replayed) this.context.count("replayed responses");
+    if (response?.kind === "applied" && response.replayed) {
+      this.context.count("replayed responses");
+      if (intent.client !== undefined && this.#spansShards(operation.call))
+        this.context.count("replays across shards in a client session");
+    }
     if (earlier?.kind === "applied" || earlier?.kind === "stopped") {
       const isCertain = outcome.kind === "applied" || outcome.kind === "stopped";
       const isRead = [...intent.txn.then, ...intent.txn.else].every(({ kind }) => kind === "get");
@@ -154,14 +166,17 @@ export class StoreClient {
     return { ...call, then: [...call.then, put] };
   }
 
-  #countTransaction({ if: conditions, then: ops, else: elseOps }: StoreCall, outcome: StoreOutcome): void {
-    const { count, shardOf } = this.context;
-    const parts = [...conditions, ...ops, ...elseOps];
-    const shards = new Set(parts.map((part) => shardOf("key" in part ? part.key : part.start)));
+  #spansShards(call: StoreCall): boolean {
+    const parts = [...call.if, ...call.then, ...call.else];
+    return new Set(parts.map((part) => this.context.shardOf("key" in part ? part.key : part.start))).size > 1;
+  }
+
+  #countTransaction(call: StoreCall, outcome: StoreOutcome): void {
+    const { count } = this.context;
     if (outcome.kind === "unknown") count("unknown outcomes");
     if (outcome.kind !== "applied") return;
-    count(shards.size > 1 ? "transactions across shards" : "writes to one shard");
-    if (outcome.held && conditions.some(({ kind }) => kind === "count")) count("range counts that held");
+    count(this.#spansShards(call) ? "transactions across shards" : "writes to one shard");
+    if (outcome.held && call.if.some(({ kind }) => kind === "count")) count("range counts that held");
   }
 
   /**

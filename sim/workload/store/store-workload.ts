@@ -4,6 +4,7 @@ import type { Random } from "#runtime";
 import { violationOf } from "../../checker/invariants/serializable-history.ts";
 import { appliedOps } from "../../checker/store/history.ts";
 import { Violation } from "../../checker/violation.ts";
+import { SharedSession } from "../client-session.ts";
 import { Requests } from "../requests.ts";
 import { Bank, Lists, OrderedWriter, Reservations } from "./applications.ts";
 import { Leases } from "./leases.ts";
@@ -29,7 +30,8 @@ const faultCodes: ReadonlySet<string> = new Set([
 ]);
 const oldVersionCodes: ReadonlySet<string> = new Set(["cross_shard", "not_implemented"]);
 
-export interface StoreWorkloadOptions extends Omit<StoreContext, "requests" | "count" | "onFailure"> {
+export interface StoreWorkloadOptions
+  extends Omit<StoreContext, "requests" | "clientSession" | "count" | "onFailure"> {
   readonly random: Random;
 }
 
@@ -59,6 +61,7 @@ export class StoreWorkload {
     this.#context = {
       ...shared,
       requests: new Requests(shared.clock),
+      clientSession: new SharedSession(),
       count: (what, times = 1) => {
         this.counts[what] = (this.counts[what] ?? 0) + times;
       },
