@@ -114,7 +114,7 @@ it("every page that a comment or README names exists", () => {
 describe("the safety rules", () => {
   const rules = read("docs/rules.md").split(/^### /m).slice(1);
   const mutants = files
-    .filter((file) => file.startsWith("sim/mutants/"))
+    .filter((file) => /^sim\/(mutants|focused)\//.test(file))
     .flatMap((file) => captures(read(file), /^\s*name: "([\w-]+)",$/gm));
 
   it("are numbered consecutively", () => {

@@ -8,6 +8,8 @@ import { setImmediate } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { cryptoRandom, realClock } from "#runtime";
 import { productAssembly } from "./cluster/product-assembly.ts";
+import { focuses } from "./focused/mod.ts";
+import { type Focus, runFocused } from "./focused/run.ts";
 import { foundingExperiments } from "./founding/mutants.ts";
 import { runFounding } from "./founding/run.ts";
 import { huntAll, huntSeedsMax } from "./main-mutants.ts";
@@ -23,6 +25,7 @@ const hangsAfterMs = 240_000;
 const rateSeeds = 40;
 
 const usage = `usage: npm run sim -- [--transactions] [--seeds N] [--from S] [--minutes M] [--fresh N] [--verbose]
+       npm run sim -- --focus NAME [--seeds N] [--from S] [--minutes M] [--fresh N]
        npm run sim -- --mutants [--only NAME,...] [--seeds N] [--from S] [--rate] [--workers N] [--verbose]
        npm run sim -- --founding [--mutants] [--seeds N] [--from S]`;
 
@@ -34,6 +37,7 @@ function main(): Promise<number> {
       minutes: { type: "string" },
       fresh: { type: "string" },
       transactions: { type: "boolean" },
+      focus: { type: "string" },
       founding: { type: "boolean" },
       mutants: { type: "boolean" },
       only: { type: "string" },
@@ -56,7 +60,14 @@ function main(): Promise<number> {
   const fresh = values.fresh === undefined ? 0 : positiveInteger(values.fresh, "--fresh");
   const untimed = fresh > 0 ? 0 : 10;
   const fixed = seeds ?? (minutes === undefined ? untimed : Number.POSITIVE_INFINITY);
-  return search(chooseSeeds(from, fixed, fresh), { hashing: seeds === 1, minutes, transactions, verbose });
+  const focus = values.focus === undefined ? undefined : chooseFocus(values.focus);
+  return search(chooseSeeds(from, fixed, fresh), {
+    hashing: seeds === 1,
+    minutes,
+    transactions,
+    focus,
+    verbose,
+  });
 }
 
 /** Yields `count` consecutive seeds starting at `from`, then `fresh` random ones. */
@@ -71,11 +82,12 @@ interface SearchOptions {
   readonly minutes: number | undefined;
   /** Every seed has transactions across shards, snapshots and leases. */
   readonly transactions: boolean;
+  readonly focus: Focus | undefined;
   readonly verbose: boolean;
 }
 
 async function search(seeds: Iterable<number>, options: SearchOptions): Promise<number> {
-  const { hashing, minutes, transactions, verbose } = options;
+  const { hashing, minutes, transactions, focus, verbose } = options;
   const planOf = transactions ? planStoreRun : planMixedRun;
   const clock = realClock();
   const endMs = minutes === undefined ? Number.POSITIVE_INFINITY : clock.nowMs() + minutes * 60_000;
@@ -85,6 +97,13 @@ async function search(seeds: Iterable<number>, options: SearchOptions): Promise<
     if (clock.nowMs() >= endMs) break;
     await releaseFinishedRuns();
     onRunStart(seed);
+    if (focus !== undefined) {
+      const result = await runFocused(focus, seed, { hashing });
+      total.add(result);
+      if (result.violation !== undefined) print(result.report);
+      if (result.trace !== undefined) print(`trace ${result.trace}`);
+      continue;
+    }
     const startMs = clock.nowMs();
     const result = runSeed(seed, { assembly: productAssembly, hashing, adjust: () => planOf(seed) });
     total.add(result);
@@ -97,7 +116,7 @@ async function search(seeds: Iterable<number>, options: SearchOptions): Promise<
     if (result.trace !== undefined) print(`trace ${result.trace}`);
   }
   if (verbose) print(`faults: ${JSON.stringify(total.faults)}`);
-  if (transactions || verbose) print(total.describeExercised());
+  if (transactions || focus !== undefined || verbose) print(total.describeExercised());
   if (total.failed > 0) print(`${total.failed} seeds failed`);
   print(total.describe());
   return total.failed === 0 ? 0 : 1;
@@ -111,7 +130,7 @@ class Totals {
   operations = 0;
   failed = 0;
 
-  add(result: RunResult): void {
+  add(result: Pick<RunResult, "operations" | "violation" | "faults" | "exercised">): void {
     this.run += 1;
     this.operations += result.operations;
     if (result.violation !== undefined) this.failed += 1;
@@ -135,6 +154,12 @@ class Totals {
     const faults = Object.values(this.faults).reduce((sum, count) => sum + count, 0);
     return `${this.run} seeds run, ${faults} faults injected, ${this.operations} operations checked`;
   }
+}
+
+function chooseFocus(name: string): Focus {
+  const focus = focuses.find((other) => other.name === name);
+  if (focus !== undefined) return focus;
+  throw new Error(`--focus: expected one of ${focuses.map((other) => other.name).join(", ")}`);
 }
 
 /** @param only - names, separated by commas */

@@ -19,7 +19,7 @@ export interface FailedRun {
 /** A mutant, with the runs that expose it. */
 export interface Experiment extends Pick<Mutant, "name" | "stalls"> {
   /** @returns undefined if the run passed. The control run is the one that is not mutated. */
-  run(seed: number, isMutated: boolean): FailedRun | undefined;
+  run(seed: number, isMutated: boolean): FailedRun | undefined | Promise<FailedRun | undefined>;
 }
 
 /** Replaces bounds of up to 90 s, which a stalled run would otherwise have to simulate. */
@@ -76,11 +76,11 @@ export async function hunt(
   while (tried < seedsMax && (triesAll || first === undefined)) {
     const seed = from + tried++;
     await beforeRun(seed);
-    const failed = experiment.run(seed, true);
+    const failed = await experiment.run(seed, true);
     if (failed === undefined) continue;
     const found = { seed, violation: summaryOf(failed.violation), report: failed.report };
     const reason = reasonOf(failed.violation, experiment);
-    const control = first === undefined || reason === "crash" ? experiment.run(seed, false) : undefined;
+    const control = first === undefined || reason === "crash" ? await experiment.run(seed, false) : undefined;
     if (control !== undefined)
       warnings.push(`seed ${seed} also fails without the mutant: ${summaryOf(control.violation)}`);
     else if (reason === "crash") return { outcome: "broken", tried, catches, first: found, warnings };

@@ -2,10 +2,12 @@
  * Mutants, which are deliberate bugs, and the search that shows that the checks catch them.
  * @module
  */
+import { focusedExperiments } from "../focused/mod.ts";
 import { foundingExperiments } from "../founding/mutants.ts";
 import { commitMutants } from "./commit-mutants.ts";
 import { coordinatorMutants } from "./coordinator-mutants.ts";
 import { coreMutants } from "./core-mutants.ts";
+import { crossShardSessionMutants } from "./cross-shard-session-mutants.ts";
 import { diskHealthMutants } from "./disk-health-mutants.ts";
 import { historyMutants } from "./history-mutants.ts";
 import { type Experiment, experimentOf } from "./hunt.ts";
@@ -38,6 +40,7 @@ export const mutants: readonly Mutant[] = [
   ...commitMutants,
   ...coordinatorMutants,
   ...sessionMutants,
+  ...crossShardSessionMutants,
   ...snapshotMutants,
   ...leaseMutants,
   ...historyMutants,
@@ -46,5 +49,9 @@ export const mutants: readonly Mutant[] = [
   ...lineageMutants,
 ];
 
-/** Every mutant, including those of the first start. */
-export const experiments: readonly Experiment[] = [...mutants.map(experimentOf), ...foundingExperiments];
+/** Every mutant, including those of focused runs and of the first start. */
+export const experiments: readonly Experiment[] = [
+  ...mutants.map(experimentOf),
+  ...focusedExperiments,
+  ...foundingExperiments,
+];

@@ -14,11 +14,21 @@ const node = process.execPath;
 const root: Need = { kind: "root" };
 const { natsServer } = programs;
 
+const focusedRuns = {
+  recovery: "a recovery under transactions",
+  "old-routers": "an upgrade beside an old router",
+  "lock-delay": "Consul's lock delay",
+  "redis-watch": "Redis's WATCH",
+};
+
 export function listParts(options: Options): readonly Part[] {
   return [
     seedsPart("sim-mixed", "Simulate fresh seeds of all features", ["sim"], options),
     seedsPart("sim-transactions", "Simulate fresh seeds of transactions", ["sim", "--transactions"], options),
     seedsPart("sim-founding", "Simulate fresh seeds of a cluster's founding", ["sim", "--founding"], options),
+    ...Object.entries(focusedRuns).map(([name, what]) =>
+      seedsPart(`sim-${name}`, `Simulate fresh seeds of ${what}`, ["sim", "--focus", name], options),
+    ),
     seedsPart("sim-packets", "Simulate fresh seeds of damaged packets", ["packets"], options),
     commandPart({
       name: "seeds",

@@ -1,0 +1,67 @@
+// test project: cluster
+import { expect, it } from "vitest";
+import { productAssembly } from "../cluster/product-assembly.ts";
+import { calmPlan } from "../mutants/calm-plan.ts";
+import { withSessionsAcrossShards } from "../mutants/cross-shard-session-mutants.ts";
+import { describeFailure } from "../report.ts";
+import { runSeed } from "../run.ts";
+import { lockDelay } from "./lock-delay.ts";
+import { oldRouters } from "./old-routers.ts";
+import { recovery } from "./recovery.ts";
+import { redisWatch } from "./redis-watch.ts";
+import { type Focus, runFocused } from "./run.ts";
+
+/** A change of the product changes every schedule, so a seed that misses a case is followed by the next. */
+async function expectExercised(focus: Focus, cases: readonly string[]): Promise<void> {
+  const missing = new Set(cases);
+  for (let seed = 1; seed <= 12 && missing.size > 0; seed++) {
+    const { violation, report, exercised } = await runFocused(focus, seed);
+    expect(violation, report).toBeUndefined();
+    for (const what of Object.keys(exercised)) missing.delete(what);
+  }
+  expect([...missing]).toEqual([]);
+}
+
+it("R57: a recovery resolves every part, and a transaction without a lost step stays atomic", () =>
+  expectExercised(recovery, [
+    "parts resolved after a recovery",
+    "transactions in flight that a recovery aborted",
+  ]));
+
+it("R58: the version waits for an old router, which later cannot join and breaks no lock", () =>
+  expectExercised(oldRouters, [
+    "upgrades that waited for an old router",
+    "old routers that could not join",
+    "transactions across shards beside an old router",
+    "responses with leased keys that an old router could not decode",
+  ]));
+
+it("R62: a Consul lock can be acquired after its lock delay, and not before", () =>
+  expectExercised(lockDelay, [
+    "acquires rejected after the holder's end",
+    "locks acquired after the delay of a destroyed holder",
+  ]));
+
+it("EXEC never commits after a watched key was modified", () =>
+  expectExercised(redisWatch, [
+    "EXECs aborted after a write",
+    "EXECs aborted after a deletion",
+    "EXECs committed with watched keys in several shards",
+  ]));
+
+it("R59: a client session's transaction across shards applies once, through whichever routers", () => {
+  const adjust = () => ({ ...withSessionsAcrossShards(calmPlan(1)), faultMs: 300 });
+  const result = runSeed(1, { assembly: productAssembly, adjust });
+  expect(result.violation, describeFailure(result)).toBeUndefined();
+  expect(result.exercised["replays across shards in a client session"]).toBeGreaterThan(0);
+});
+
+it("R37: the seed determines a run whose requests pass through promises and HTTP", async () => {
+  const short: Focus = {
+    ...lockDelay,
+    plan: (seed) => ({ ...lockDelay.plan(seed), faultMs: 200, faults: [] }),
+  };
+  const first = await runFocused(short, 1, { hashing: true });
+  expect(first).toMatchObject({ violation: undefined, trace: expect.any(String) });
+  expect(await runFocused(short, 1, { hashing: true })).toEqual(first);
+});

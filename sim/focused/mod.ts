@@ -1,0 +1,25 @@
+/**
+ * Focused runs: one feature each, with its own clients, checks and mutants.
+ * @module
+ */
+import type { Experiment } from "../mutants/hunt.ts";
+import { lockDelay } from "./lock-delay.ts";
+import { oldRouters } from "./old-routers.ts";
+import { recovery } from "./recovery.ts";
+import { redisWatch } from "./redis-watch.ts";
+import { type Focus, runFocused } from "./run.ts";
+
+export const focuses: readonly Focus[] = [recovery, oldRouters, lockDelay, redisWatch];
+
+export const focusedExperiments: readonly Experiment[] = focuses.flatMap((focus) =>
+  focus.mutants.map(
+    (mutant): Experiment => ({
+      name: mutant.name,
+      ...(mutant.stalls === undefined ? {} : { stalls: mutant.stalls }),
+      async run(seed, isMutated) {
+        const { violation, report } = await runFocused(focus, seed, isMutated ? { mutant } : {});
+        return violation && { violation, report };
+      },
+    }),
+  ),
+);

@@ -1,0 +1,71 @@
+import { Cursors, Databases, ReplyWriter, Session } from "#router/compat";
+import { UnreadResponses } from "#router/http";
+import type { Router } from "#router/routing";
+import type { Random } from "#runtime";
+import type { Endpoint } from "../cluster/endpoint.ts";
+import { SimNode } from "../cluster/sim-node.ts";
+import type { FocusedRun } from "./run.ts";
+
+/** The timeout of the Redis API's requests to shards. */
+const timeoutMs = 5000;
+
+/** One connection to the Redis command layer of a random process, without a socket. */
+export class RedisClient {
+  readonly #run: FocusedRun;
+  readonly #random: Random;
+  readonly #endpoint: Endpoint;
+  #connection: { readonly router: Router; readonly state: Session } | undefined;
+  #isBroken = false;
+
+  constructor(run: FocusedRun, random: Random) {
+    this.#run = run;
+    this.#random = random;
+    this.#endpoint = run.pick(random, run.cluster.endpoints);
+  }
+
+  /** @returns the reply in RESP2 with spaces for line ends, or undefined once the connection is broken */
+  async call(...words: readonly string[]): Promise<string | undefined> {
+    if (this.#isBroken) return undefined;
+    const reply = await this.#run.send<string | undefined>(
+      this.#endpoint,
+      words.join(" "),
+      timeoutMs,
+      (router, done) => {
+        this.#connection ??= { router, state: this.#connect(router) };
+        // A connection ends with its process.
+        if (this.#connection.router !== router) return done(undefined);
+        const { state } = this.#connection;
+        const command = { args: words.map((word) => Buffer.from(word)), bytes: 0, isTooLarge: false };
+        state.serve(command, {
+          respond: (given) => {
+            const writer = new ReplyWriter();
+            writer.write(given, 2);
+            done(writer.take().join("").replaceAll("\r\n", " ").trim());
+          },
+          reserve: () => {},
+          isBlocking: () => false,
+        });
+        state.dispatch(true);
+      },
+    );
+    this.#isBroken = reply === undefined;
+    return reply;
+  }
+
+  #connect(router: Router): Session {
+    const clock = (this.#endpoint instanceof SimNode && this.#endpoint.clock) || this.#run.world.clock;
+    const socket = { destroyed: false };
+    return new Session(1, socket, {
+      router,
+      clock,
+      random: this.#random,
+      version: "test",
+      clusterVersion: router.clusterVersion,
+      tokens: { rules: undefined },
+      limits: () => ({ maxValueBytes: 2 ** 20, maxInflightBytes: 2 ** 28 }),
+      databases: new Databases(router),
+      cursors: new Cursors(this.#random),
+      unread: new UnreadResponses(clock),
+    });
+  }
+}
