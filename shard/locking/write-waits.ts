@@ -29,7 +29,7 @@ export const reserveMsMax = 2_000;
 const stalledMicros = 3_000_000;
 
 /** A validated command at the leader. Exactly one of its methods is called, once. */
-export interface PendingWrite {
+export interface ContendingWrite {
   readonly command: Uint8Array;
   /** How long it may wait. */
   readonly timeoutMs: number;
@@ -42,7 +42,7 @@ export interface PendingWrite {
 }
 
 interface Waiter extends Contender {
-  readonly write: PendingWrite;
+  readonly write: ContendingWrite;
   /** Set while it waits. */
   wait?: { readonly sinceMs: number; readonly cancel: Cancel };
 }
@@ -75,7 +75,7 @@ export class WriteWaits {
     return this.#queues.size > 0 && this.#queues.has(machine);
   }
 
-  enter(machine: ShardStateMachine, write: PendingWrite): void {
+  enter(machine: ShardStateMachine, write: ContendingWrite): void {
     const waiter = this.#waiterOf(write);
     if (waiter === undefined) return write.propose(false);
     const queue = this.#queueOf(machine);
@@ -238,7 +238,7 @@ export class WriteWaits {
     return queue;
   }
 
-  #waiterOf(write: PendingWrite): Waiter | undefined {
+  #waiterOf(write: ContendingWrite): Waiter | undefined {
     const access = accessOf(write.command);
     if (access === undefined) return undefined;
     const step = commandTag(write.command) === operationTags.step ? commandStep(write.command) : undefined;

@@ -196,11 +196,8 @@ export class ChangesHandler {
     else respond(poll, notNow("too many watchers on this node"));
   }
 
-  /** Names the shard that now holds the keys. A merge target is on the same nodes as its source. */
   #redirect({ request }: Poll): ChangesResult {
-    const { version, keyspace, start: key } = request;
-    const holder = this.#shards.newHolderOf({ version, keyspace, key });
-    return holder === undefined ? { kind: "no_replica" } : { kind: "epoch_mismatch", current: [holder] };
+    return this.#shards.redirect(request.version, request.keyspace, request.start);
   }
 
   #readIndexFailed(poll: Poll, rejected: Extract<ReadOutcome, { kind: "refused" }>): ChangesResult {

@@ -90,9 +90,7 @@ export class CutHandler {
     const { step, shard: group, version, keyspace, key } = request;
     const machine = shards.get(group)?.machine;
     if (machine === undefined) {
-      const holder = shards.newHolderOf(request);
-      const result: ReadRejection =
-        holder === undefined ? { kind: "no_replica" } : { kind: "epoch_mismatch", current: [holder] };
+      const result = shards.redirect(version, keyspace, key);
       responder.respond(number, { clockMicros: 0, result }, appendReadRejection);
       return;
     }

@@ -15,6 +15,8 @@ import { LeasedKeys } from "../leases/leased-keys.ts";
 import { ShardLoad } from "../stats/load.ts";
 import { ShardSize } from "../stats/size.ts";
 
+type Redirect = { kind: "no_replica" } | { kind: "epoch_mismatch"; current: readonly ShardDescriptor[] };
+
 /** A local replica and its statistics. */
 export interface LocalShard {
   readonly machine: ShardStateMachine;
@@ -100,7 +102,7 @@ export class LocalShards implements StateMachineFactory {
         watermarkRaised: (changed) => this.#expiry.watermarkRaised(changed),
         changesReady: (changed) => this.onChanges(changed.group),
       },
-      locate: (keyspace, key) => this.locate(keyspace, key),
+      locate: (keyspace, key) => this.#locate(keyspace, key),
       sibling: (other) => this.#shards.get(other)?.machine,
       commands: this.#commands,
     });
@@ -145,7 +147,7 @@ export class LocalShards implements StateMachineFactory {
   }
 
   /** The local shard that holds an encoded key. A linear search, so use it only for rejections. */
-  locate(keyspace: number, key: Uint8Array): ShardDescriptor | undefined {
+  #locate(keyspace: number, key: Uint8Array): ShardDescriptor | undefined {
     for (const { machine } of this.#shards.values()) {
       const shard = machine.descriptor;
       if (shard?.keyspace === keyspace && inRange(key, shard.start, shard.end)) return shard;
@@ -153,18 +155,14 @@ export class LocalShards implements StateMachineFactory {
     return undefined;
   }
 
-  /** Like `locate`, but only if the descriptor is newer than the caller's `version`. */
-  newHolderOf({
-    version,
-    keyspace,
-    key,
-  }: {
-    readonly version: number;
-    readonly keyspace: number;
-    readonly key: Uint8Array;
-  }): ShardDescriptor | undefined {
-    const holder = this.locate(keyspace, key);
-    return holder !== undefined && holder.epoch.version > version ? holder : undefined;
+  /**
+   * Rejects a request for a shard that is not on this node. It names the key's holder if that is newer than
+   * the caller's `version`: a merge's target is on the same nodes as its source.
+   */
+  redirect(version: number, keyspace: number, key: Uint8Array): Redirect {
+    const holder = this.#locate(keyspace, key);
+    const isNewer = holder !== undefined && holder.epoch.version > version;
+    return isNewer ? { kind: "epoch_mismatch", current: [holder] } : { kind: "no_replica" };
   }
 
   /** The shards that this node leads, ascending. */

@@ -76,11 +76,7 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     const shard = this.#shards.find(request.shard);
     const descriptor = shard?.machine.descriptor;
     if (shard === undefined || descriptor === undefined) {
-      // If the shard was merged, name the target.
-      const { version, keyspace } = request;
-      const holder = this.#shards.newHolderOf({ version, keyspace, key: this.keyOf(request) });
-      const result: ReadRejection =
-        holder === undefined ? { kind: "no_replica" } : { kind: "epoch_mismatch", current: [holder] };
+      const result = this.#shards.redirect(request.version, request.keyspace, this.keyOf(request));
       responder.respond(number, { clockMicros: 0, result }, appendReadRejection);
       return;
     }

@@ -29,7 +29,7 @@ import type { Clock } from "#runtime";
 import type { Responder } from "#transport";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
 import type { Locking } from "../locking/locking.ts";
-import { WriteAdmission } from "./admission.ts";
+import { type Lane, WriteAdmission } from "./admission.ts";
 import type { SnapshotSettings } from "./cut-handler.ts";
 import type { LocalShard, LocalShards } from "./local-shards.ts";
 import { notLeader } from "./not-leader.ts";
@@ -71,7 +71,17 @@ export interface WriteGate {
   readonly pauses: Pick<WritePauses, "queueOf">;
 }
 
-/** Validates, admits and proposes routers' writes on the leader (R12). `apply/write.ts` applies them once committed. */
+/** A write request and the destination of its response. */
+interface PendingWrite {
+  readonly command: Uint8Array;
+  readonly shard: LocalShard;
+  readonly responder: Responder;
+  readonly number: number;
+  /** Undefined until it has waited. */
+  waits: Waits | undefined;
+}
+
+/** Validates, admits and proposes routers' writes on the leader (R12). `apply/write.ts` applies them. */
 export class WriteHandler {
   readonly #host: GroupHost;
   readonly #shards: LocalShards;
@@ -96,121 +106,92 @@ export class WriteHandler {
   handle(responder: Responder, number: number, message: Uint8Array, start: number, end: number): void {
     if (end - start <= requestHeaderBytes) throw new ProtocolError("write request: too short");
     if (this.#rejected.has(responder, number)) return;
-    const group = requestedShard(message, start);
     const command = message.subarray(start + requestHeaderBytes, end);
-    const shard = this.#shards.find(group);
-    const descriptor = shard?.machine.descriptor;
-    if (shard === undefined || descriptor === undefined) {
-      this.#reject(undefined, responder, number, this.#redirect(command));
-      return;
-    }
-    const result = this.#validate(command, shard, descriptor);
-    if (result !== undefined) this.#reject(shard, responder, number, result);
-    else if (releasesLocks(command)) this.#propose(group, command, shard, responder, number);
-    else this.#admit(group, command, shard, responder, number);
+    const shard = this.#shards.find(requestedShard(message, start));
+    if (shard?.machine.descriptor === undefined)
+      return this.#reject({ responder, number }, this.#redirect(command));
+    const write = { command, shard, responder, number, waits: undefined };
+    const result = this.#validate(write);
+    if (result !== undefined) this.#reject(write, result);
+    else if (releasesLocks(command)) this.#propose(write);
+    else this.#admit(write);
   }
 
-  #admit(
-    group: GroupId,
-    command: Uint8Array,
-    shard: LocalShard,
-    responder: Responder,
-    number: number,
-    waits?: Waits,
-  ): void {
-    if (this.#admission.laneOf(command.length).isOpen(this.#gate.settings().maxInflightBytes))
-      this.#proposeUnlocked(group, command, shard, responder, number, waits);
-    else this.#enqueue(group, command, shard, responder, number, waits);
+  #admit(write: PendingWrite): void {
+    const lane = this.#admission.laneOf(write.command.length);
+    if (lane.isOpen(this.#gate.settings().maxInflightBytes)) this.#proposeUnlocked(write);
+    else this.#enqueue(write, lane);
   }
 
   /** Queues the write, within the configured limit, so that the router need not send it again. */
-  #enqueue(
-    group: GroupId,
-    command: Uint8Array,
-    shard: LocalShard,
-    responder: Responder,
-    number: number,
-    waits: Waits | undefined,
-  ): void {
-    const waited = this.#timing.wait("queueMs", waits);
+  #enqueue(write: PendingWrite, lane: Lane): void {
+    const endWait = this.#beginWait(write, "queueMs");
     const timeOut = (): void =>
-      this.#reject(shard, responder, number, {
+      this.#reject(write, {
         kind: "too_busy",
         detail: "too many bytes of writes are in flight on this node",
       });
     const enter = (): void => {
-      if (this.#isStillValid(command, shard, responder, number))
-        this.#proposeUnlocked(group, command, shard, responder, number, waited());
+      if (endWait()) this.#proposeUnlocked(write);
     };
-    const queued = { bytes: command.length, enter, timeOut };
-    const lane = this.#admission.laneOf(command.length);
-    if (!lane.wait(queued, this.#gate.settings().maxInflightBytes, this.#queueTimeoutMs(command, shard)))
-      timeOut();
+    const queued = { bytes: write.command.length, enter, timeOut };
+    if (!lane.wait(queued, this.#gate.settings().maxInflightBytes, this.#queueTimeoutMs(write))) timeOut();
+  }
+
+  /** @returns a function that ends the wait. It returns false if the write has been rejected. */
+  #beginWait(write: PendingWrite, kind: keyof Waits): () => boolean {
+    const waited = this.#timing.wait(kind, write.waits);
+    return () => {
+      if (!this.#isStillValid(write)) return false;
+      write.waits = waited();
+      return true;
+    };
   }
 
   /** Validates a write again, because the state may have changed while it waited. Rejects it if necessary. */
-  #isStillValid(command: Uint8Array, shard: LocalShard, responder: Responder, number: number): boolean {
-    if (this.#rejected.has(responder, number)) return false;
-    const descriptor = this.#shards.isOpen(shard.machine) ? shard.machine.descriptor : undefined;
-    const result =
-      descriptor === undefined ? this.#redirect(command) : this.#validate(command, shard, descriptor);
-    if (result !== undefined) this.#reject(shard, responder, number, result);
+  #isStillValid(write: PendingWrite): boolean {
+    if (this.#rejected.has(write.responder, write.number)) return false;
+    const { machine } = write.shard;
+    const isReady = this.#shards.isOpen(machine) && machine.descriptor !== undefined;
+    const result = isReady ? this.#validate(write) : this.#redirect(write.command);
+    if (result !== undefined) this.#reject(write, result);
     return result === undefined;
   }
 
   /** Proposes the write once no snapshot's pause and no transaction's lock is in its way. */
-  #proposeUnlocked(
-    group: GroupId,
-    command: Uint8Array,
-    shard: LocalShard,
-    responder: Responder,
-    number: number,
-    waits: Waits | undefined,
-  ): void {
-    const paused = this.#gate.pauses.queueOf(group);
+  #proposeUnlocked(write: PendingWrite): void {
+    const { machine } = write.shard;
+    const paused = this.#gate.pauses.queueOf(machine.group);
     if (paused !== undefined) {
-      const waited = this.#timing.wait("snapshotMs", waits);
+      const endWait = this.#beginWait(write, "snapshotMs");
       paused.push(() => {
-        if (this.#isStillValid(command, shard, responder, number))
-          this.#admit(group, command, shard, responder, number, waited());
+        if (endWait()) this.#admit(write);
       });
-    } else if (this.#locking.writes.concerns(shard.machine, command))
-      this.#contend(command, shard, responder, number, waits);
-    else this.#propose(group, command, shard, responder, number, waits);
+    } else if (this.#locking.writes.concerns(machine, write.command)) this.#contend(write);
+    else this.#propose(write);
   }
 
-  #contend(
-    command: Uint8Array,
-    shard: LocalShard,
-    responder: Responder,
-    number: number,
-    waits: Waits | undefined,
-  ): void {
-    const { machine } = shard;
-    const waited = this.#timing.wait("lockMs", waits);
-    this.#locking.writes.enter(machine, {
-      command,
-      timeoutMs: this.#queueTimeoutMs(command, shard),
+  #contend(write: PendingWrite): void {
+    const endWait = this.#beginWait(write, "lockMs");
+    this.#locking.writes.enter(write.shard.machine, {
+      command: write.command,
+      timeoutMs: this.#queueTimeoutMs(write),
       propose: (hasWaited, done) => {
-        if (hasWaited && !this.#isStillValid(command, shard, responder, number)) done?.();
-        else
-          this.#propose(machine.group, command, shard, responder, number, hasWaited ? waited() : waits, done);
+        if (!hasWaited || endWait()) this.#propose(write, done);
+        else done?.();
       },
-      reject: (result) => this.#reject(shard, responder, number, result),
+      reject: (result) => this.#reject(write, result),
     });
   }
 
-  /** Ends shortly before the caller's deadline, so that the caller learns that the write was not applied (R24). */
-  #queueTimeoutMs(command: Uint8Array, { machine }: LocalShard): number {
-    const nowMicros = Math.max(machine.clockMicros, this.#clock.wallMicros());
+  /** Ends shortly before the caller's deadline, so that it learns that the write was not applied (R24). */
+  #queueTimeoutMs({ command, shard }: PendingWrite): number {
+    const nowMicros = Math.max(shard.machine.clockMicros, this.#clock.wallMicros());
     return Math.min((commandDeadline(command) - nowMicros) / 1000 - rejectionMarginMs, queueTimeoutMsMax);
   }
 
-  /**
-   * Replicas must retain the same records, so changed limits go through the log, ahead of the write that needs them.
-   */
-  #proposeLimits(group: GroupId, { machine }: LocalShard): void {
-    const { limits } = machine.idempotency;
+  /** Replicas must retain the same records, so changed limits go through the log, ahead of the write. */
+  #proposeLimits({ group, idempotency: { limits } }: ShardStateMachine): void {
     const { keepMs, keepPerShard } = this.#gate.settings().requestLimits ?? limits;
     const separatesResults = this.#gate.clusterVersion() >= separateResultsSince;
     const isSame = keepMs === limits.keepMs && keepPerShard === limits.keepPerShard;
@@ -218,56 +199,56 @@ export class WriteHandler {
     this.#host.propose(group, encodeIdempotencyLimits({ keepMs, keepPerShard, separatesResults }), () => {});
   }
 
-  #reject(shard: LocalShard | undefined, responder: Responder, number: number, result: WriteResult): void {
+  #reject(
+    { responder, number, shard }: Pick<PendingWrite, "responder" | "number"> & Partial<PendingWrite>,
+    result: WriteResult,
+  ): void {
     this.#rejected.add(responder, number);
     responder.respond(number, { clockMicros: shard?.machine.clockMicros ?? 0, result }, appendWriteResponse);
   }
 
-  /** Names the shard that now holds the key. A merge target is on the same nodes as its source. */
   #redirect(command: Uint8Array): WriteResult {
-    const version = malformedReason(command) === undefined ? commandVersion(command) : undefined;
-    if (version === undefined) return { kind: "no_replica" };
-    const [keyspace, key] = [commandKeyspace(command), commandKey(command)];
-    const holder = this.#shards.newHolderOf({ version, keyspace, key });
-    return holder === undefined ? { kind: "no_replica" } : { kind: "epoch_mismatch", current: [holder] };
+    if (malformedReason(command) !== undefined) return { kind: "no_replica" };
+    return this.#shards.redirect(commandVersion(command), commandKeyspace(command), commandKey(command));
   }
 
   /** Proposes the command's bytes unchanged. */
-  #propose(
-    group: GroupId,
-    command: Uint8Array,
-    shard: LocalShard,
-    responder: Responder,
-    number: number,
-    waits?: Waits,
-    done?: () => void,
-  ): void {
+  #propose(write: PendingWrite, done?: () => void): void {
+    const { command, shard } = write;
+    const { group } = shard.machine;
     // A step may store a receipt, and the transaction of a client session may overflow into a record.
-    if (command[0] === operationTags.step || commandId(command).length > 0 || isSessionTxn(command))
-      this.#proposeLimits(group, shard);
+    if (command[0] === operationTags.step || commandId(command).length > 0 || isClientSessionTxn(command))
+      this.#proposeLimits(shard.machine);
     this.#gate.beforeWrite(group);
     const lane = this.#admission.laneOf(command.length);
     const enteredAtMs = lane.enter(command.length);
     this.#host.propose(group, command, (outcome) => {
       done?.();
       lane.leave(command.length, enteredAtMs);
-      if (outcome.kind === "applied") {
-        shard.load.addWrite();
-        let response = outcome.result as WriteResponse;
-        if (response.result.kind === "locked") {
-          this.#locking.stats.conflicts += 1;
-          const holder = this.#locking.writes.holderAgainst(shard.machine, command);
-          response = { ...response, result: { ...response.result, holder } };
-        }
-        const bytes = response.result.kind === "evaluated" ? response.result.response.length : 0;
-        const timed = this.#timing.annotate(response, group, outcome.index, waits);
-        responder.respond(number, timed, appendWriteResponse, bytes);
-      } else this.#reject(shard, responder, number, resultOf(outcome));
+      if (outcome.kind === "applied") this.#respond(write, outcome.result as WriteResponse, outcome.index);
+      else this.#reject(write, resultOf(outcome));
     });
   }
 
-  #validate(command: Uint8Array, shard: LocalShard, descriptor: ShardDescriptor): WriteResult | undefined {
+  /** @param index - of the entry that has applied the write */
+  #respond(write: PendingWrite, applied: WriteResponse, index: number): void {
+    const { machine, load } = write.shard;
+    const { result } = applied;
+    let response = applied;
+    load.addWrite();
+    if (result.kind === "locked") {
+      this.#locking.stats.conflicts += 1;
+      const holder = this.#locking.writes.holderAgainst(machine, write.command);
+      response = { ...applied, result: { ...result, holder } };
+    }
+    const bytes = result.kind === "evaluated" ? result.response.length : 0;
+    const timed = this.#timing.annotate(response, machine.group, index, write.waits);
+    write.responder.respond(write.number, timed, appendWriteResponse, bytes);
+  }
+
+  #validate({ command, shard }: PendingWrite): WriteResult | undefined {
     const { machine } = shard;
+    const descriptor = machine.currentDescriptor;
     if (!machine.leadership.isLeader) return notLeader(machine.leadership.leaderNode);
     const malformed = malformedReason(command);
     if (malformed !== undefined) return { kind: "bad_command", detail: malformed };
@@ -275,7 +256,7 @@ export class WriteHandler {
     shard.load.sample.add(key);
     const version = commandVersion(command);
     const current = machine.mismatch(version, commandKeyspace(command), key);
-    // Reject only a version that is certainly stale. A newer one may be a split that is logged but not yet applied.
+    // Reject only a version that is certainly stale. A newer one may be from a split that awaits apply.
     if (current !== undefined && version <= descriptor.epoch.version)
       return { kind: "epoch_mismatch", current };
     const tooNew = machine.checkClusterVersion(command, this.#gate.clusterVersion());
@@ -313,7 +294,7 @@ function releasesLocks(command: Uint8Array): boolean {
   return command[0] === operationTags.step && !("part" in commandStep(command));
 }
 
-function isSessionTxn(command: Uint8Array): boolean {
+function isClientSessionTxn(command: Uint8Array): boolean {
   return command[0] === operationTags.txn && hasClientIdentity(command);
 }
 
