@@ -117,7 +117,6 @@ export class AssembledNode {
       keyOrder: engine.keyOrder,
       rpc,
       clock,
-      logger,
       settings,
       clusterVersion,
       origin: {

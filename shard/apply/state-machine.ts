@@ -257,8 +257,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
 
   /** Estimates the bytes and the number of user keys. */
   approximateSize(): { readonly bytes: number; readonly keys: number } {
-    if (this.descriptor === undefined) return { bytes: 0, keys: 0 };
-    return estimateSize(this.#engine, this.descriptor);
+    return estimateSize(this.#engine, this.currentDescriptor);
   }
 
   #rememberNodes(before: ShardDescriptor, after: ShardDescriptor): void {

@@ -37,7 +37,7 @@ export class EndedLeases {
   readonly #clock: Clock;
   readonly #led: LedShards;
   #keyspace: number | undefined;
-  #report: ReportLease = () => {};
+  #report: ReportLease | undefined;
   /** The rows that remain to be searched. */
   readonly #unread = new Map<GroupId, KeyRange>();
   #cancelTimer: Cancel | undefined;
@@ -68,7 +68,7 @@ export class EndedLeases {
   /** @param key - an encoded key that was deleted or has expired */
   keyRemoved(group: GroupId, key: Uint8Array): void {
     const lease = this.#ledSystemShard(group) && leaseOfRowKey("lease", decodeKey(key, "hash"));
-    if (lease !== undefined) this.#report(lease, true);
+    if (lease !== undefined) this.#report?.(lease, true);
   }
 
   /** Searches a shard from its start, after an election or a merge. */
@@ -105,7 +105,7 @@ export class EndedLeases {
       if (lease === undefined) continue;
       const slot = encoded.subarray(0, encoded.length - key.length);
       if (!isStored(this.#engine, shard.keyspace, concatBytes(slot, leaseRowKey("lease", lease))))
-        this.#report(lease, false);
+        this.#report?.(lease, false);
     }
     if (finished) return;
     const last = keys.at(-1);

@@ -38,26 +38,31 @@ export interface ShardReport {
   readonly keys: number;
 }
 
-/** The registry of this node's shards. It creates their state machines and tracks which of them the node leads. */
+/** What the registry reports to the service. Most events occur while an entry is applied. */
+export interface ShardEvents {
+  /** A local replica has served a read. */
+  read(missedMemory: boolean): void;
+  /** An encoded key of a shard led here may have left its lease. */
+  leaseLeft(lease: LeaseId, keyspace: number, key: Uint8Array): void;
+  /** A shard has something new for watchers, or is closed. */
+  changesReady(group: GroupId): void;
+  /** A shard's transactions or its leader have changed, or it is closed. */
+  locksChanged(machine: ShardStateMachine): void;
+  /** A shard has open cuts or undo rows. */
+  cutsRemain(group: GroupId): void;
+}
+
+/** The registry of this node's shards. It creates their state machines and tracks which are led here. */
 export class LocalShards implements StateMachineFactory {
   readonly endedLeases: EndedLeases;
-  /** Called for each read that a local replica serves. */
-  onRead: (missedMemory: boolean) => void = () => {};
-  /** Called while an entry is applied, when an encoded key of a shard led here may have left its lease. */
-  onLeaseLeft: (lease: LeaseId, keyspace: number, key: Uint8Array) => void = () => {};
   readonly #leasedKeys = new LeasedKeys();
   readonly #engine: Engine;
   readonly #clock: Clock;
   readonly #expiry: ShardObserver;
+  readonly #events: ShardEvents;
   readonly #commands: CommandTable;
   readonly #shards: Map<GroupId, LocalShard> = new Map();
   readonly #led: Set<GroupId> = new Set();
-  /** Called when a shard has something new for watchers, or is closed. */
-  onChanges: (group: GroupId) => void = () => {};
-  /** Called when a shard's transactions or its leader have changed, or it is closed. */
-  onLocks: (machine: ShardStateMachine) => void = () => {};
-  /** Called when a shard has open cuts or undo rows. */
-  onCuts: (group: GroupId) => void = () => {};
 
   /**
    * @param expiry - receives the events of all state machines
@@ -67,11 +72,13 @@ export class LocalShards implements StateMachineFactory {
     engine: Engine,
     clock: Clock,
     expiry: ShardObserver,
+    events: ShardEvents,
     commands: readonly LogCommand[] = logCommands,
   ) {
     this.#engine = engine;
     this.#clock = clock;
     this.#expiry = expiry;
+    this.#events = events;
     this.#commands = commandsByTag(commands);
     this.endedLeases = new EndedLeases(engine, clock, {
       groups: () => this.led(),
@@ -92,7 +99,7 @@ export class LocalShards implements StateMachineFactory {
         keyRemoved: (changed, key) => this.endedLeases.keyRemoved(changed, key),
         keyWritten: (changed, keyspace, key, lease) => {
           const left = this.#leasedKeys.written(keyspace, key, lease);
-          if (left !== undefined && this.#led.has(changed)) this.onLeaseLeft(left, keyspace, key);
+          if (left !== undefined && this.#led.has(changed)) this.#events.leaseLeft(left, keyspace, key);
         },
         keyEvicted: (keyspace, key) => this.#leasedKeys.written(keyspace, key, undefined),
         keysMerged: (changed) => {
@@ -100,19 +107,19 @@ export class LocalShards implements StateMachineFactory {
           this.endedLeases.search(changed);
         },
         watermarkRaised: (changed) => this.#expiry.watermarkRaised(changed),
-        changesReady: (changed) => this.onChanges(changed.group),
+        changesReady: (changed) => this.#events.changesReady(changed.group),
       },
       locate: (keyspace, key) => this.#locate(keyspace, key),
       sibling: (other) => this.#shards.get(other)?.machine,
       commands: this.#commands,
     });
-    machine.transactions.onChange = () => this.onLocks(machine);
+    machine.transactions.onChange = () => this.#events.locksChanged(machine);
     machine.cuts.onChange(() => {
-      if (!machine.cuts.isClean) this.onCuts(group);
+      if (!machine.cuts.isClean) this.#events.cutsRemain(group);
     });
     const shard = {
       machine,
-      load: new ShardLoad(this.#clock, machine, (missedMemory) => this.onRead(missedMemory)),
+      load: new ShardLoad(this.#clock, machine, (missedMemory) => this.#events.read(missedMemory)),
       size: new ShardSize(machine),
     };
     this.#shards.set(group, shard);
@@ -138,10 +145,10 @@ export class LocalShards implements StateMachineFactory {
   /** The parts and commit records in the shards that this node leads. */
   openTransactions(): { readonly parts: number; readonly commitRecords: number } {
     const open = { parts: 0, commitRecords: 0 };
-    for (const group of this.#led) {
-      const transactions = this.#shards.get(group)?.machine.transactions;
-      open.parts += transactions?.locks.size ?? 0;
-      open.commitRecords += transactions?.commits.size ?? 0;
+    for (const [group, { machine }] of this.#shards) {
+      if (!this.#led.has(group)) continue;
+      open.parts += machine.transactions.locks.size;
+      open.commitRecords += machine.transactions.commits.size;
     }
     return open;
   }
@@ -197,16 +204,16 @@ export class LocalShards implements StateMachineFactory {
     else this.#led.delete(group);
     this.#expiry.leadershipChanged(machine, view);
     this.endedLeases.search(group);
-    this.onLocks(machine);
+    this.#events.locksChanged(machine);
   }
 
   #closed(machine: ShardStateMachine): void {
-    this.onLocks(machine);
+    this.#events.locksChanged(machine);
     // A newer replica of the same group may already be registered.
     if (!this.isOpen(machine)) return;
     this.#shards.delete(machine.group);
     this.#led.delete(machine.group);
     this.#expiry.closed(machine);
-    this.onChanges(machine.group);
+    this.#events.changesReady(machine.group);
   }
 }

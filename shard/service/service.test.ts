@@ -26,7 +26,7 @@ import type {
   ReadOutcome,
   StateMachine,
 } from "#raft/host";
-import { silentLogger, VirtualClock } from "#runtime";
+import { VirtualClock } from "#runtime";
 import { type Engine, OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { initialRows } from "../store/state-rows.ts";
@@ -111,7 +111,6 @@ beforeEach(() => {
   service = new ShardService({
     engine,
     clock,
-    logger: silentLogger,
     rpc: caller,
     clusterVersion: () => supportedClusterVersion,
     settings: { maxValueBytes: 1024, maxInflightBytes: 1500, watch: { keepMs: 1_000, keepBytes: 2 ** 20 } },

@@ -6,7 +6,6 @@ import {
   type GroupId,
   initialIdempotencyLimits,
   kvMethods,
-  type LeaseId,
   type MergeStep,
   placementGroup,
   type ReplicaId,
@@ -17,7 +16,7 @@ import {
   type TxnResolver,
 } from "#proto";
 import type { GroupHost, StateMachine, StateMachineFactory } from "#raft/host";
-import type { Clock, Logger } from "#runtime";
+import type { Clock } from "#runtime";
 import type { Engine } from "#storage";
 import type { Rpc } from "#transport";
 import type { ClockResult, LogCommand } from "../apply/command.ts";
@@ -37,7 +36,7 @@ import { CutHandler, cutProposal, snapshotSettingsOf } from "./cut-handler.ts";
 import type { CutOrigin } from "./cut-places.ts";
 import { DumpHandler } from "./dump-handler.ts";
 import { GetHandler } from "./get-handler.ts";
-import { LocalShards, type ShardReport } from "./local-shards.ts";
+import { LocalShards, type ShardEvents, type ShardReport } from "./local-shards.ts";
 import {
   expireProposal,
   type MergeOutcome,
@@ -61,10 +60,9 @@ export interface ShardServiceOptions {
   readonly keyOrder?: KeyOrder;
   readonly rpc: Pick<Rpc, "receive">;
   readonly clock: Clock;
-  readonly logger: Logger;
   readonly settings: ShardSettings;
-  /** The version that all nodes support (R11). Defaults to 1. */
-  readonly clusterVersion?: () => number;
+  /** The version that all nodes support (R11). */
+  readonly clusterVersion: () => number;
   /** Without it, cuts from before a recovery stay until their TTL ends. */
   readonly origin?: CutOrigin;
   /** This node's tier. Defaults to warm. */
@@ -89,6 +87,7 @@ export class ShardService implements StateMachineFactory {
   #proposer: Proposer | undefined;
   #changes: ChangesHandler | undefined;
   #dumps: DumpHandler | undefined;
+  #reportDetached: ShardEvents["leaseLeft"] | undefined;
   #clockBad = false;
   #draining = false;
 
@@ -100,17 +99,22 @@ export class ShardService implements StateMachineFactory {
       expire: (group, command, done) => this.#proposeExpiry(group, expireProposal(command), done),
       watermark: (group, command, done) => this.#proposeExpiry(group, watermarkProposal(command), done),
     });
-    this.#shards = new LocalShards(engine, clock, this.#expiry, commands);
-    this.#shards.onRead = (missedMemory) => {
-      this.readCounts[missedMemory ? (options.tier?.() ?? "warm") : "hot"] += 1;
+    const events: ShardEvents = {
+      read: (missedMemory) => {
+        this.readCounts[missedMemory ? (options.tier?.() ?? "warm") : "hot"] += 1;
+      },
+      leaseLeft: (lease, keyspace, key) => this.#reportDetached?.(lease, keyspace, key),
+      changesReady: (group) => this.#changes?.changesReady(group),
+      locksChanged: (machine) => this.locking.changed(machine),
+      cutsRemain: (group) => this.#cutCleaner.watch(group),
     };
+    this.#shards = new LocalShards(engine, clock, this.#expiry, events, commands);
     this.pauses = new WritePauses(clock);
     this.#cutCleaner = new CutCleaner(this.#shards, clock, options.origin, (group, names, done) =>
       this.#proposeMaintenance(group, cutProposal({ kind: "close", names }), (applied) =>
         done(applied !== undefined),
       ),
     );
-    this.#shards.onCuts = (group) => this.#cutCleaner.watch(group);
     this.locking = new Locking(
       engine,
       clock,
@@ -120,12 +124,11 @@ export class ShardService implements StateMachineFactory {
         ),
       (machine) => this.#shards.isOpen(machine),
     );
-    this.#shards.onLocks = (machine) => this.locking.changed(machine);
   }
 
   /** Registers the handlers. It is separate from the constructor because the host needs this object as its factory. */
   start(host: GroupHost): void {
-    const { rpc, engine, clock, clusterVersion = () => 1 } = this.#options;
+    const { rpc, engine, clock, clusterVersion } = this.#options;
     const proposer = new Proposer(host, this.#shards, clusterVersion);
     this.#proposer = proposer;
     const gate: WriteGate = {
@@ -150,7 +153,6 @@ export class ShardService implements StateMachineFactory {
       clockBad: () => this.#clockBad,
     });
     this.#changes = changes;
-    this.#shards.onChanges = (group) => changes.changesReady(group);
     const cuts = new CutHandler({
       shards: this.#shards,
       locks: this.locking.writes,
@@ -189,8 +191,8 @@ export class ShardService implements StateMachineFactory {
   }
 
   /** Starts to report the encoded keys that leave a lease in the shards led here. `report` must copy the key. */
-  reportDetachedKeys(report: (lease: LeaseId, keyspace: number, key: Uint8Array) => void): void {
-    this.#shards.onLeaseLeft = report;
+  reportDetachedKeys(report: ShardEvents["leaseLeft"]): void {
+    this.#reportDetached = report;
   }
 
   /** Updates live settings. */

@@ -40,7 +40,7 @@ export function hashRows(engine: Engine, ranges: readonly Range[]): string {
 function mixIn(lanes: { a: number; b: number }, bytes: Uint8Array): void {
   let { a, b } = lanes;
   for (let i = 0; i < bytes.length; i++) {
-    const byte = bytes[i] ?? 0;
+    const byte = bytes[i] as number;
     a = Math.imul(a ^ byte, 0x01000193);
     b = Math.imul(b + byte + 1, 0x85ebca6b) ^ (b >>> 15);
   }

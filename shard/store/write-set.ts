@@ -77,8 +77,8 @@ export class WriteSet {
       const row = this.#batch.get("data", dataKey(this.#keyspace, key));
       return row === undefined ? undefined : decodeValueRow(row);
     }
-    if (change.kind === "put") return change.stored;
-    return change.kind === "encodedPut" ? decodeValueRow(change.value) : undefined;
+    invariant(change.kind !== "encodedPut", "a compact put is the only op of its command");
+    return change.kind === "put" ? change.stored : undefined;
   }
 
   /** Returns the command's own timestamp first and a new one on each later call, so no revision is issued twice. */

@@ -85,7 +85,6 @@ export class ShardCluster extends HostCluster<ClusterOptions> {
     const service = new ShardService({
       engine,
       clock,
-      logger: silentLogger,
       rpc: caller,
       settings: {
         maxValueBytes: 2 ** 20,

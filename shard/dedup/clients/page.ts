@@ -1,9 +1,9 @@
 import { ByteReader, ByteWriter, type GroupId, ProtocolError } from "#proto";
 import { stateParts } from "../../store/state-rows.ts";
-import { effectOf, kindOf } from "../sessions/effect.ts";
-import { pageRow, readPageRow, type SessionRecord } from "../sessions/page.ts";
+import { appendRecorded, type RecordedWrite, readRecorded } from "../sessions/effect.ts";
+import { pageRow, readPageRow } from "../sessions/page.ts";
 
-export interface ClientRecord extends SessionRecord {
+export interface ClientRecord extends RecordedWrite {
   readonly sequence: number;
 }
 
@@ -42,23 +42,17 @@ const format = 1;
 const writer = new ByteWriter();
 
 /**
- * `u8 format | u64 low watermark | u64 latest start | u64 rows below`, then for each record
- * `u64 sequence | u8 kind | u32 key hash | u64 revision`, followed for a transaction by
- * `u32 length | response`.
+ * `u8 format | u64 low watermark | u64 latest start | u64 rows below`, then for each record `u64 sequence`
+ * and the fields of `appendRecorded`.
  */
 export function encodeClientPage({ lowWatermark, latestMs, rowsBelow, records }: ClientPage): Uint8Array {
   writer.u8(format);
   writer.u64(lowWatermark);
   writer.u64(latestMs);
   writer.u64(rowsBelow);
-  for (const { sequence, effect, keyHash } of records) {
-    writer.u64(sequence);
-    writer.u8(kindOf(effect));
-    writer.u32(keyHash);
-    writer.u64(effect.revision);
-    if (effect.kind !== "evaluated") continue;
-    writer.u32(effect.response.length);
-    writer.bytes(effect.response);
+  for (const record of records) {
+    writer.u64(record.sequence);
+    appendRecorded(writer, record);
   }
   return writer.take();
 }
@@ -75,10 +69,6 @@ export function decodeClientPage(
   page.lowWatermark = r.u64();
   page.latestMs = r.u64();
   page.rowsBelow = r.u64();
-  while (r.remaining > 0) {
-    const [sequence, kind, keyHash] = [r.u64(), r.u8(), r.u32()];
-    const effect = effectOf(kind, r.u64(), () => new Uint8Array(r.bytes(r.u32())));
-    page.records.push({ sequence, effect, keyHash });
-  }
+  while (r.remaining > 0) page.records.push({ sequence: r.u64(), ...readRecorded(r) });
   return { session, page };
 }

@@ -39,7 +39,7 @@ export class ClientSession implements Progress {
   advance(lowWatermark: number, latestMs: number, rowsBelow: number): void {
     if (latestMs > this.latestMs) this.latestMs = latestMs;
     if (rowsBelow > this.rowsBelow) this.rowsBelow = rowsBelow;
-    const last = this.pages.at(-1) ?? this.#addPage(0);
+    const last = this.#lastPage();
     if (lowWatermark > this.lowWatermark) {
       this.lowWatermark = lowWatermark;
       this.#dropAcknowledged(last);
@@ -48,7 +48,7 @@ export class ClientSession implements Progress {
   }
 
   add(record: ClientRecord): void {
-    let last = this.pages.at(-1) ?? this.#addPage(0);
+    let last = this.#lastPage();
     if (last.records.length >= pageRecordsMax) last = this.#addPage(last.number + 1);
     last.records.push(record);
     this.#count(record);
@@ -85,6 +85,10 @@ export class ClientSession implements Progress {
       pages.splice(at, 1);
       this.#delete(page);
     }
+  }
+
+  #lastPage(): ClientPage {
+    return this.pages.at(-1) ?? this.#addPage(0);
   }
 
   #addPage(number: number): ClientPage {

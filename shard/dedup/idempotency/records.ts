@@ -165,7 +165,7 @@ export class IdempotencyRecords {
     const start = this.#sweepRow.length === 0 ? range.start : this.#sweepRow;
     const { rows, finished } = tx.scan({ ...range, start }, { limit, maxBytes: sliceBytes });
     for (let i = 0; i < rows.length; i += 2)
-      this.#deleteIfExpired(tx, rows[i] ?? noBytes, rows[i + 1] ?? noBytes);
+      this.#deleteIfExpired(tx, rows[i] as Uint8Array, rows[i + 1] as Uint8Array);
     const last = rows.at(-2);
     this.#sweepRow = finished || last === undefined ? noBytes : keyAfter(last);
     if (this.#sweepRow.length > 0) return;

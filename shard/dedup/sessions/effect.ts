@@ -1,7 +1,13 @@
-import { ProtocolError, type WriteResult } from "#proto";
+import { type ByteReader, type ByteWriter, ProtocolError, type WriteResult } from "#proto";
 
 /** The result of an evaluated write. It is recorded, and a retry receives it again. */
 export type Effect = Extract<WriteResult, { kind: "put" | "deleted" | "rejected" | "evaluated" | "locked" }>;
+
+/** What the session of a router or of a client keeps of a write. */
+export interface RecordedWrite {
+  readonly effect: Effect;
+  readonly keyHash: number;
+}
 
 /** These numbers are stored and must never change. */
 const kinds = {
@@ -50,4 +56,20 @@ export function effectOf(kind: number, revision: number, readResponse: () => Uin
     default:
       throw new ProtocolError(`session record: unknown kind ${kind}`);
   }
+}
+
+/** `u8 kind | u32 key hash | u64 revision`, followed for a transaction by `u32 length | response`. */
+export function appendRecorded(to: ByteWriter, { effect, keyHash }: RecordedWrite): void {
+  to.u8(kindOf(effect));
+  to.u32(keyHash);
+  to.u64(effect.revision);
+  if (effect.kind !== "evaluated") return;
+  to.u32(effect.response.length);
+  to.bytes(effect.response);
+}
+
+/** @throws ProtocolError */
+export function readRecorded(r: ByteReader): RecordedWrite {
+  const [kind, keyHash] = [r.u8(), r.u32()];
+  return { effect: effectOf(kind, r.u64(), () => new Uint8Array(r.bytes(r.u32()))), keyHash };
 }

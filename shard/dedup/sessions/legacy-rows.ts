@@ -1,7 +1,6 @@
 import { ProtocolError, unescapeKey } from "#proto";
 import type { OverlayBatch, Range } from "#storage";
-import { effectOf } from "./effect.ts";
-import type { SessionRecord } from "./page.ts";
+import { effectOf, type RecordedWrite } from "./effect.ts";
 import { hashOfKey } from "./page.ts";
 
 /**
@@ -22,7 +21,7 @@ export interface LegacyRow {
   readonly session: string;
   readonly sequence: number;
   readonly deadlineMicros: number;
-  readonly recorded: SessionRecord;
+  readonly recorded: RecordedWrite;
 }
 
 /** @throws ProtocolError */

@@ -1,15 +1,10 @@
-import { ByteReader, ByteWriter, bytesOfHex, type GroupId, hexOf, noBytes, ProtocolError } from "#proto";
+import { ByteReader, ByteWriter, type GroupId, hexOf, ProtocolError } from "#proto";
 import { invariant } from "#runtime";
 import { stateParts, stateRow } from "../../store/state-rows.ts";
-import { type Effect, effectOf, kindOf } from "./effect.ts";
+import { appendRecorded, effectOf, kindOf, type RecordedWrite, readRecorded } from "./effect.ts";
 
 /** Sequence numbers per page. It bounds the records that are rewritten when one is added. */
 export const pageSequences = 128;
-
-export interface SessionRecord {
-  readonly effect: Effect;
-  readonly keyHash: number;
-}
 
 /**
  * The records of `pageSequences` consecutive sequence numbers of a session, stored in one row. A page holds
@@ -40,7 +35,7 @@ export class Page {
     this.number = number;
   }
 
-  get(sequence: number): SessionRecord | undefined {
+  get(sequence: number): RecordedWrite | undefined {
     const at = 2 * (sequence - this.number * pageSequences);
     const revision = this.#records[at];
     const packed = this.#records[at + 1];
@@ -55,7 +50,7 @@ export class Page {
     return response;
   }
 
-  set(sequence: number, { effect, keyHash }: SessionRecord): void {
+  set(sequence: number, { effect, keyHash }: RecordedWrite): void {
     const at = 2 * (sequence - this.number * pageSequences);
     this.#records[at] = effect.revision;
     this.#records[at + 1] = kindOf(effect) * hashes + keyHash;
@@ -74,7 +69,7 @@ export class Page {
   }
 
   /** Visits the records at or above the low watermark, in order. */
-  forEach(run: (sequence: number, recorded: SessionRecord) => void): void {
+  forEach(run: (sequence: number, recorded: RecordedWrite) => void): void {
     const first = this.number * pageSequences;
     const end = first + this.#records.length / 2;
     for (let sequence = Math.max(first, this.lowWatermark); sequence < end; sequence++) {
@@ -99,7 +94,7 @@ export function pageRow(
   const part = stateRow(group, statePart);
   const row = Buffer.allocUnsafe(part.length + sessionBytes + numberBytes);
   row.set(part, 0);
-  row.set(bytesOfHex(session) ?? noBytes, part.length);
+  row.write(session, part.length, sessionBytes, "hex");
   row.writeUIntBE(number, part.length + sessionBytes, numberBytes);
   return row;
 }
@@ -114,23 +109,17 @@ const format = 1;
 const writer = new ByteWriter();
 
 /**
- * `u8 format | u64 low watermark | u64 latest deadline`, then for each record
- * `u8 offset in the page | u8 kind | u32 key hash | u64 revision`, followed for a transaction by
- * `u32 length | response`.
+ * `u8 format | u64 low watermark | u64 latest deadline`, then for each record `u8 offset in the page` and the
+ * fields of `appendRecorded`.
  */
 export function encodePage(page: Page): Uint8Array {
   const first = page.number * pageSequences;
   writer.u8(format);
   writer.u64(page.lowWatermark);
   writer.u64(page.latestMicros);
-  page.forEach((sequence, { effect, keyHash }) => {
+  page.forEach((sequence, recorded) => {
     writer.u8(sequence - first);
-    writer.u8(kindOf(effect));
-    writer.u32(keyHash);
-    writer.u64(effect.revision);
-    if (effect.kind !== "evaluated") return;
-    writer.u32(effect.response.length);
-    writer.bytes(effect.response);
+    appendRecorded(writer, recorded);
   });
   return writer.takeCopy();
 }
@@ -146,18 +135,13 @@ export function decodePage(
   if (r.u8() !== format) throw new ProtocolError("session page: unknown format");
   page.lowWatermark = r.u64();
   page.latestMicros = r.u64();
-  while (r.remaining > 0) {
-    const sequence = number * pageSequences + r.u8();
-    const kind = r.u8();
-    const keyHash = r.u32();
-    page.set(sequence, { effect: effectOf(kind, r.u64(), () => r.bytes(r.u32()).slice()), keyHash });
-  }
+  while (r.remaining > 0) page.set(number * pageSequences + r.u8(), readRecorded(r));
   return { session, page };
 }
 
 /** FNV-1a hash of a key. It detects a faulty router that uses one sequence number for two keys. */
 export function hashOfKey(keyspace: number, key: Uint8Array): number {
   let hash = 0x811c9dc5 ^ keyspace;
-  for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ (key[i] ?? 0), 0x01000193);
+  for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ (key[i] as number), 0x01000193);
   return hash >>> 0;
 }

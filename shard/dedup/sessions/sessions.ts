@@ -4,9 +4,9 @@ import type { Engine, OverlayBatch } from "#storage";
 import { legacySessionsRange } from "../../store/owned-rows.ts";
 import { allRows } from "../../store/ranges.ts";
 import { type RowsCopy, sessionsRange } from "../../store/state-rows.ts";
-import type { Effect } from "./effect.ts";
+import type { Effect, RecordedWrite } from "./effect.ts";
 import { clearLegacyRows, readLegacyRow } from "./legacy-rows.ts";
-import { decodePage, encodePage, Page, pageRow, pageSequences, type SessionRecord } from "./page.ts";
+import { decodePage, encodePage, Page, pageRow, pageSequences } from "./page.ts";
 
 /** An unacknowledged record is kept for 10 min after its deadline, in µs (R23, R24). */
 export const keepMicros = 600_000_000;
@@ -158,7 +158,7 @@ export class SessionTable {
     return known;
   }
 
-  #store(session: Session, sequence: number, recorded: SessionRecord): void {
+  #store(session: Session, sequence: number, recorded: RecordedWrite): void {
     if (sequence < session.lowWatermark) return;
     const page = pageOf(session, sequence) ?? this.#addPage(session, Math.floor(sequence / pageSequences));
     page.set(sequence, recorded);
@@ -167,9 +167,7 @@ export class SessionTable {
 
   #addPage({ name, pages }: Session, number: number): Page {
     const page = new Page(pageRow(this.#group, name, number), number);
-    let at = pages.length;
-    while (at > 0 && (pages[at - 1]?.number ?? 0) > number) at -= 1;
-    pages.splice(at, 0, page);
+    pages.splice(pages.findLastIndex((other) => other.number < number) + 1, 0, page);
     return page;
   }
 
