@@ -7,7 +7,7 @@ export type Tier = (typeof tiers)[number];
 export const keyspaceTiers = ["warm", "cold", "auto"] as const;
 export type KeyspaceTier = (typeof keyspaceTiers)[number];
 
-/** The node label whose value `cold` marks a cold node. Any other value, or none, means warm. */
+/** The node label whose value `cold` denotes a cold node. Any other value, or none, means warm. */
 export const tierLabel = "tier";
 
 /** The cluster version from which tiers exist. Below it, every node is warm. */

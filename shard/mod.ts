@@ -9,5 +9,5 @@ export { snapshotSettingsOf } from "./service/cut-handler.ts";
 export { ShardService } from "./service/service.ts";
 export type { ShardSettings } from "./service/write-handler.ts";
 export { KeyOrder } from "./store/key-order.ts";
-export { initialRows, putDescriptor, sessionsRange } from "./store/state-rows.ts";
+export { initialRows, putDescriptor, routerSessionsRange } from "./store/state-rows.ts";
 export { readExpiryRow } from "./store/ttl-index.ts";

@@ -69,7 +69,7 @@ describe("a transaction over two shards", () => {
     },
   );
 
-  it("R47: a decide that arrives after its part was resolved is fenced, and the next try commits", () => {
+  it("R47: a decide that arrives after its part was resolved is rejected, and the next try commits", () => {
     const cluster = new TxnCluster();
     let decides = 0;
     cluster.onStep("decide", (send) => cluster.clock.after(decides++ === 0 ? 3_000 : 0, send));

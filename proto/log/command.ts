@@ -12,7 +12,7 @@ import { type Fingerprint, fingerprintOf, idempotencyKeyBytesMax, isCommandId } 
 import { decodeTxn, type TxnOp } from "./txn.ts";
 
 /**
- * Identifies a write for session deduplication (R23): the router's session, the write's sequence number, and
+ * Identifies a write for deduplication (R23): the router's session, the write's sequence number, and
  * the lowest sequence number that still awaits a response.
  */
 export interface Attempt {
@@ -410,19 +410,19 @@ function revisionsOf(side: Side): readonly number[] {
 }
 
 function appendCondition(to: ByteWriter, { match, noneMatch }: Condition): void {
-  to.u16(markOf(match));
-  to.u16(markOf(noneMatch));
+  to.u16(headerOf(match));
+  to.u16(headerOf(noneMatch));
   for (const revision of revisionsOf(match)) to.u64(revision);
   for (const revision of revisionsOf(noneMatch)) to.u64(revision);
 }
 
-function markOf(side: Side): number {
+function headerOf(side: Side): number {
   if (side === undefined) return sideAbsent;
   return side === "any" ? sideAny : Math.min(side.length, sideAbsent - 1);
 }
 
-function listed(mark: number): number {
-  return mark >= sideAbsent ? 0 : mark;
+function listed(header: number): number {
+  return header >= sideAbsent ? 0 : header;
 }
 
 function checkCondition(bytes: Uint8Array, at: number): number {
@@ -438,43 +438,40 @@ function checkCondition(bytes: Uint8Array, at: number): number {
 }
 
 function readCondition(bytes: Uint8Array, at: number): Condition {
-  const matchMark = readU16(bytes, at);
-  const match = readSide(bytes, at + 4, matchMark);
-  const noneMatch = readSide(bytes, at + 4 + 8 * listed(matchMark), readU16(bytes, at + 2));
+  const matchHeader = readU16(bytes, at);
+  const match = readSide(bytes, at + 4, matchHeader);
+  const noneMatch = readSide(bytes, at + 4 + 8 * listed(matchHeader), readU16(bytes, at + 2));
   return { ...(match === undefined ? {} : { match }), ...(noneMatch === undefined ? {} : { noneMatch }) };
 }
 
-function readSide(bytes: Uint8Array, at: number, mark: number): Side {
-  if (mark === sideAbsent) return undefined;
-  if (mark === sideAny) return "any";
-  return Array.from({ length: mark }, (_, i) => readU64(bytes, at + 8 * i));
+function readSide(bytes: Uint8Array, at: number, header: number): Side {
+  if (header === sideAbsent) return undefined;
+  if (header === sideAny) return "any";
+  return Array.from({ length: header }, (_, i) => readU64(bytes, at + 8 * i));
 }
 
-interface KnownSession {
+interface InternedName {
   readonly high: number;
   readonly low: number;
   readonly name: string;
 }
 
-const knownSessionsBits = 15;
+const internedBits = 15;
 /**
  * Interns session names, indexed by their last bytes. A router has one session per shard and sends thousands
  * of commands in it.
  */
-const knownSessions: (KnownSession | undefined)[] = Array.from(
-  { length: 2 ** knownSessionsBits },
-  () => undefined,
-);
+const interned: (InternedName | undefined)[] = Array.from({ length: 2 ** internedBits }, () => undefined);
 
 function sessionName(bytes: Uint8Array, at: number): string {
   // Signed values are small integers to V8 and need no boxing.
   const high = readU32(bytes, at) | 0;
   const low = readU32(bytes, at + 4) | 0;
-  const slot = low >>> (32 - knownSessionsBits);
-  const known = knownSessions[slot];
+  const slot = low >>> (32 - internedBits);
+  const known = interned[slot];
   if (known !== undefined && known.high === high && known.low === low) return known.name;
   const name = Buffer.from(bytes.buffer, bytes.byteOffset + at, 8).toString("hex");
-  knownSessions[slot] = { high, low, name };
+  interned[slot] = { high, low, name };
   return name;
 }
 

@@ -66,8 +66,8 @@ export type CommitResponse =
   | TxnResponse
   | Voted
   | Decided
-  /** The decide was rejected, because its ticket is not above `fence` (R47). */
-  | { readonly kind: "fenced"; readonly fence: number }
+  /** The decide was rejected, because its ticket is not above `abortedThrough` (R47). */
+  | { readonly kind: "stale_ticket"; readonly abortedThrough: number }
   /** The prepare or decide was rejected, because counting its ranges exceeds `txnReadBytesMax`. */
   | { readonly kind: "read_limit" }
   /** The part holds no lock any more. There is no receipt after an abort, or if it has aged out. */
@@ -79,7 +79,7 @@ export type CommitResponse =
 const tags = {
   voted: 16,
   decided: 17,
-  fenced: 18,
+  stale_ticket: 18,
   read_limit: 19,
   finished: 20,
   resolved: 21,
@@ -100,8 +100,8 @@ export function encodeCommitResponse(response: CommitResponse): Uint8Array {
         response.parts.map(addressFields),
         receiptFields(response.receipt),
       ]);
-    case "fenced":
-      return encode([tags.fenced, response.fence]);
+    case "stale_ticket":
+      return encode([tags.stale_ticket, response.abortedThrough]);
     case "finished":
       return encode([tags.finished, response.receipt === undefined ? null : receiptFields(response.receipt)]);
     case "resolved":
@@ -132,8 +132,8 @@ export function decodeCommitResponse(bytes: Uint8Array): CommitResponse {
         parts: f.list(readAddress),
         receipt: readReceipt(f),
       };
-    case tags.fenced:
-      return { kind: "fenced", fence: f.integer() };
+    case tags.stale_ticket:
+      return { kind: "stale_ticket", abortedThrough: f.integer() };
     case tags.finished: {
       const receipt = f.optional(readReceipt);
       return receipt === undefined ? { kind: "finished" } : { kind: "finished", receipt };

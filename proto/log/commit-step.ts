@@ -1,6 +1,6 @@
 /**
  * The steps of the two-phase commit of a transaction over several shards (ADR 28). A router sends each as an
- * ordinary write, addressed by a key, so sessions deduplicate it (R23, R49). All keys and bounds are encoded
+ * ordinary write, addressed by a key, so router sessions deduplicate it (R23, R49). All keys and bounds are encoded
  * keys.
  * @module
  */
@@ -120,7 +120,7 @@ export interface Finish {
   readonly skipsReceipt?: true;
 }
 
-/** Asks the home for the verdict. Without a commit record, the home fences the ticket (R47). */
+/** Asks the home for the verdict. Without a commit record, the home aborts the ticket (R47). */
 export interface Resolve {
   readonly kind: "resolve";
   readonly txnId: string;

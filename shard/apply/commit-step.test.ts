@@ -290,7 +290,7 @@ describe("a home", () => {
       kind: "resolved",
       verdict: "then",
     });
-    expect(shard.replica.machine.transactions.fence).toBe(0);
+    expect(shard.replica.machine.transactions.abortedThrough).toBe(0);
     shard.step({ kind: "forget", txnIds: ["t", "unknown"] });
     expect(shard.replica.machine.transactions.isSettled).toBe(true);
   });
@@ -318,14 +318,14 @@ describe("a home", () => {
     const shard = new Shard();
     expect(shard.step({ kind: "resolve", txnId: "t", ticket: 50 })).toMatchObject({ verdict: "abort" });
     expect(shard.step(decideStep("t", write, { ticket: 50 }), "k", "id")).toEqual({
-      kind: "fenced",
-      fence: 50,
+      kind: "stale_ticket",
+      abortedThrough: 50,
     });
     expect(shard.stored("k")).toBeUndefined();
     expect(shard.step(decideStep("u", write, { ticket: 51 }), "k", "id")).toMatchObject({ verdict: "then" });
   });
 
-  it("R47: a split copies the fence and divides the commit records, and a merge joins them", () => {
+  it("R47: a split copies `abortedThrough` and divides the commit records, and a merge joins them", () => {
     const shard = new Shard();
     const { replica } = shard;
     shard.step(decideStep("left", {}), "k");
@@ -334,13 +334,16 @@ describe("a home", () => {
     shard.internal(splitAtM);
     for (const { rows } of replica.machine.takeChildren()) writeRows(replica.engine, rows);
     const [parent, child] = [replica.reload(), replica.open(8, 21)];
-    const stateOf = ({ transactions }: typeof parent) => [transactions.fence, ...transactions.commits.keys()];
+    const stateOf = ({ transactions }: typeof parent) => [
+      transactions.abortedThrough,
+      ...transactions.commits.keys(),
+    ];
     expect([stateOf(parent), stateOf(child)]).toEqual([
       [50, "left"],
       [50, "right"],
     ]);
     writeRows(replica.engine, (tx) => {
-      child.transactions.raiseFence(60, tx);
+      child.transactions.abortThrough(60, tx);
       parent.absorb(child, testDescriptor, tx);
     });
     expect(stateOf(replica.reload())).toEqual([60, "left", "right"]);

@@ -39,8 +39,8 @@ export function decide(
   };
   if (!votes.holds && !hasElse) return aborted;
   // A participant may have aborted already (R47).
-  if (parts.length > 0 && step.ticket <= transactions.fence)
-    return { kind: "fenced", fence: transactions.fence };
+  if (parts.length > 0 && step.ticket <= transactions.abortedThrough)
+    return { kind: "stale_ticket", abortedThrough: transactions.abortedThrough };
   const part = new PartEvaluator(shard, step.part, tx, wallMicros);
   if (!part.isHeld) return { kind: "cross_shard" };
   const status = lockStatus(shard, command, tx);
@@ -61,7 +61,7 @@ export function decide(
   return { kind: "decided", txnId, succeeded, verdict, parts, receipt: staged.receipt };
 }
 
-/** Without a commit record, this entry fences the ticket, so that a delayed decide cannot commit (R47). */
+/** Without a commit record, this entry aborts the ticket, so that a delayed decide cannot commit (R47). */
 export function resolve(
   { transactions }: ShardState,
   txnId: string,
@@ -70,6 +70,6 @@ export function resolve(
 ): Verdict {
   const commit = transactions.commits.get(txnId);
   if (commit !== undefined) return commit.verdict;
-  transactions.raiseFence(ticket, tx);
+  transactions.abortThrough(ticket, tx);
   return "abort";
 }

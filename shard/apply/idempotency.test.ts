@@ -120,7 +120,7 @@ describe("a request with an idempotency key", () => {
     expect(countAt(replica, k)).toBe(5);
   });
 
-  it("is not marked as a replay when its own router resends it", () => {
+  it("is not reported as a replay when its own router resends it", () => {
     const replica = new ReplicaFixture();
     const command = request("x", increment(k));
     const first = replica.one(10, command);

@@ -249,7 +249,7 @@ it("R12, R38: no sequence of commands trips an assertion, and a replica that rel
       expect(reloading.shard(group).stateHash(), `seed ${seed}`).toBe(shard.stateHash());
     merges += steady.shard(parent).takenOver().length;
   }
-  const reached = ["voted", "decided", "fenced", "finished", "locked", "cross_shard", "split split"];
+  const reached = ["voted", "decided", "stale_ticket", "finished", "locked", "cross_shard", "split split"];
   expect([...outcomes]).toEqual(expect.arrayContaining([...reached, "split void", "merge void"]));
   expect(merges).toBeGreaterThan(0);
 });

@@ -36,7 +36,7 @@ export function evaluateOnce(
   wallMicros: number,
 ): Effect {
   const client = commandClientWrite(command);
-  if (client !== undefined) return evaluateInSession(shard, command, tx, wallMicros, client);
+  if (client !== undefined) return evaluateInClientSession(shard, command, tx, wallMicros, client);
   const id = commandId(command);
   if (id.length === 0) return evaluate(shard, command, tx, wallMicros);
   const request = requestOf(command, id);
@@ -47,8 +47,8 @@ export function evaluateOnce(
   return effect;
 }
 
-/** The record of a write is in its session or, if that was full, in an idempotency row (R59). */
-function evaluateInSession(
+/** The record of a write is in its client session or, if that was full, in an idempotency row (R59). */
+function evaluateInClientSession(
   shard: ShardState,
   command: Uint8Array,
   tx: OverlayBatch,

@@ -9,10 +9,10 @@ import {
 } from "#proto";
 import { invariant } from "#runtime";
 import type { Engine, OverlayBatch } from "#storage";
-import { ClientTable } from "../dedup/clients/clients.ts";
+import { ClientSessionTable } from "../dedup/clients/clients.ts";
 import { IdempotencyRecords } from "../dedup/idempotency/records.ts";
 import type { Effect } from "../dedup/sessions/effect.ts";
-import { SessionTable } from "../dedup/sessions/sessions.ts";
+import { RouterSessionTable } from "../dedup/sessions/sessions.ts";
 import { History } from "../history/history.ts";
 import {
   loadClock,
@@ -58,12 +58,12 @@ export interface TtlObserver {
 
 /**
  * A shard's replicated state, apart from user rows. Only log entries change it, identically on every replica (R38). The
- * clock and the sessions change with almost every entry and are written by `checkpoint`; the rest is written at once.
+ * clock and the router sessions change with almost every entry and are written by `checkpoint`; the rest is written at once.
  */
 export class ShardState {
   readonly group: GroupId;
-  readonly sessions: SessionTable;
-  readonly clients: ClientTable;
+  readonly routerSessions: RouterSessionTable;
+  readonly clients: ClientSessionTable;
   readonly idempotency: IdempotencyRecords;
   readonly ttls: TtlObserver | undefined;
   readonly history: History;
@@ -80,7 +80,7 @@ export class ShardState {
   #watermarkMs = 0;
   #clockMicros = 0;
   /**
-   * Whether the clock equals a revision in a session record. On load the clock is the maximum of those revisions and
+   * Whether the clock equals a revision in the record of a router session. On load the clock is the maximum of those revisions and
    * the clock row, so the row is written only when the clock has moved without such a record.
    */
   #isClockRecorded = true;
@@ -95,8 +95,8 @@ export class ShardState {
   ) {
     this.group = group;
     this.ttls = ttls;
-    this.sessions = new SessionTable(group);
-    this.clients = new ClientTable(group);
+    this.routerSessions = new RouterSessionTable(group);
+    this.clients = new ClientSessionTable(group);
     this.history = new History(group, engine);
     this.cuts = new CutTable(group);
     this.idempotency = new IdempotencyRecords(group);
@@ -183,7 +183,7 @@ export class ShardState {
 
   /** Records the result of an evaluated write, for retries (R22). */
   record(attempt: Attempt, keyHash: number, effect: Effect): void {
-    this.sessions.record(attempt, keyHash, effect);
+    this.routerSessions.record(attempt, keyHash, effect);
     this.#isClockRecorded = effect.revision === this.#clockMicros;
   }
 
@@ -223,7 +223,7 @@ export class ShardState {
   /** Becomes `merged` and takes over the state of `source`, whose user rows are already in place (R23, R25). */
   absorb(source: ShardState, merged: ShardDescriptor, tx: OverlayBatch): void {
     this.setDescriptor(merged, tx);
-    this.sessions.absorb(source.sessions);
+    this.routerSessions.absorb(source.routerSessions);
     this.cuts.absorb(source.cuts);
     this.clients.absorb(source.clients);
     this.idempotency.absorb(source.idempotency);
@@ -243,7 +243,7 @@ export class ShardState {
       putClock(tx, this.#clockRow, this.#unrecordedMicros);
       this.#writtenMicros = this.#unrecordedMicros;
     }
-    if (this.#descriptor !== undefined) this.sessions.checkpoint(tx, this.#descriptor);
+    if (this.#descriptor !== undefined) this.routerSessions.checkpoint(tx, this.#descriptor);
     this.history.checkpoint(this.#clockMicros, tx);
     this.clients.checkpoint(tx);
     this.idempotency.checkpoint(tx);
@@ -261,7 +261,7 @@ export class ShardState {
     this.#children = [];
     this.#writtenMicros = loadClock(engine, group);
     this.#unrecordedMicros = this.#writtenMicros;
-    this.#clockMicros = Math.max(this.#writtenMicros, this.sessions.load(engine, this.#descriptor));
+    this.#clockMicros = Math.max(this.#writtenMicros, this.routerSessions.load(engine, this.#descriptor));
     this.#isClockRecorded = true;
     this.history.load(this.#clockMicros);
     this.clients.load(engine);
@@ -273,7 +273,7 @@ export class ShardState {
   #advanceClock(micros: number): void {
     this.#noteUnrecorded();
     if (Math.floor(micros / pruneEveryMicros) > Math.floor(this.#clockMicros / pruneEveryMicros)) {
-      this.sessions.prune(micros);
+      this.routerSessions.prune(micros);
       this.clients.prune(micros / 1_000);
       this.idempotency.age(micros);
     }

@@ -86,7 +86,12 @@ function split(
   if (reason !== undefined) return { kind: "void", reason, current };
   const { parent, children } = splitDescriptors(command, current);
   const history = shard.split(parent, children, tx);
-  const copies = [shard.sessions.copy(), shard.clients.copy(), shard.idempotency.copy(), shard.cuts.split()];
+  const copies = [
+    shard.routerSessions.copy(),
+    shard.clients.copy(),
+    shard.idempotency.copy(),
+    shard.cuts.split(),
+  ];
   const { watermarkMs } = shard;
   // The children take over hidden rows, which must stay hidden (R26).
   if (watermarkMs > 0) copies.push((group, rows) => putWatermark(rows, group, watermarkMs));

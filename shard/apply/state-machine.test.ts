@@ -15,7 +15,7 @@ import { InvariantError } from "#runtime";
 import { OverlayBatch, type Range } from "#storage";
 import { dataRange } from "../store/owned-rows.ts";
 import { allRows } from "../store/ranges.ts";
-import { sessionsRange } from "../store/state-rows.ts";
+import { routerSessionsRange } from "../store/state-rows.ts";
 import { ReplicaFixture, testCommand, testDescriptor, testSession } from "../testing/replica-fixture.ts";
 import { encodeEntry, stampMicrosMax } from "./entry.ts";
 
@@ -31,7 +31,8 @@ const remove = (condition?: Condition): KvOperation => ({
 });
 const countRows = (replica: ReplicaFixture, range: Range): number =>
   [...allRows(replica.engine, range)].length;
-const attemptRows = (replica: ReplicaFixture): number => countRows(replica, sessionsRange(testDescriptor.id));
+const attemptRows = (replica: ReplicaFixture): number =>
+  countRows(replica, routerSessionsRange(testDescriptor.id));
 const revisionOf = (replica: ReplicaFixture, key: string): number =>
   revisionOfRow(replica.engine.get("data", dataKey(testDescriptor.keyspace, Buffer.from(key))));
 

@@ -36,7 +36,7 @@ export function applyWrite(shard: ShardState, command: Uint8Array, at: ApplyCont
   return { clockMicros: shard.clockMicros, result };
 }
 
-/** Checks the session record, range, deadline and epoch, in that order, then evaluates (R22, R23). */
+/** Checks the router session, range, deadline and epoch, in that order, then evaluates (R22, R23). */
 function checkAndEvaluate(
   shard: ShardState,
   command: Uint8Array,
@@ -46,12 +46,12 @@ function checkAndEvaluate(
   const keyspace = commandKeyspace(command);
   const key = commandKey(command);
   const keyHash = hashOfKey(keyspace, key);
-  const known = shard.sessions.find(attempt, keyHash);
+  const known = shard.routerSessions.find(attempt, keyHash);
   if (known !== undefined) return resultOfDuplicate(known);
   if (shard.frozen !== undefined) return { kind: "epoch_mismatch", current: [shard.currentDescriptor] };
   const current = shard.mismatch(commandVersion(command), keyspace, key);
   // `deadline` promises that no duplicate was or will be applied (R24). For a key that has moved, only the
-  // shard that now holds its session records can promise that.
+  // shard that now holds the records of its router sessions can promise that.
   if (current !== undefined && !shard.holds(keyspace, key)) return { kind: "epoch_mismatch", current };
   if (shard.clockMicros > attempt.deadlineMicros) return { kind: "deadline" };
   if (current !== undefined) return { kind: "epoch_mismatch", current };

@@ -19,7 +19,7 @@ export type SettleLog = (group: GroupId, command: SettleCommand, done: (isApplie
 
 /**
  * Completes the transactions of failed coordinators, for all shards that this node leads. It resolves old parts at
- * their homes, and finishes the parts of old commit records. Its timer affects only liveness: the fence keeps a slow
+ * their homes, and finishes the parts of old commit records. Its timer affects only liveness: `abortedThrough` keeps a slow
  * coordinator from contradicting it (R47). There is no timer while no such shard has a transaction.
  */
 export class Settler {

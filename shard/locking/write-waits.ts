@@ -253,7 +253,7 @@ export class WriteWaits {
   }
 }
 
-function isRecorded({ sessions }: ShardStateMachine, command: Uint8Array): boolean {
+function isRecorded({ routerSessions }: ShardStateMachine, command: Uint8Array): boolean {
   const keyHash = hashOfKey(commandKeyspace(command), commandKey(command));
-  return sessions.find(commandAttempt(command), keyHash) !== undefined;
+  return routerSessions.find(commandAttempt(command), keyHash) !== undefined;
 }

@@ -50,7 +50,7 @@ export interface ShardSettings {
 }
 
 /**
- * Limits a session's sequence numbers after its lowest unacknowledged one. One stalled write keeps all later records
+ * Limits a router session's sequence numbers after its lowest unacknowledged one. One stalled write keeps all later records
  * alive, so the router must back off before they fill memory or have to be dropped at once (R13).
  */
 const windowMax = 2 ** 18;

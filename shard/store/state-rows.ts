@@ -23,11 +23,11 @@ export const stateParts = {
   clock: 1,
   frozen: 2,
   takenOver: 3,
-  sessions: 4,
+  routerSessions: 4,
   idempotency: 5,
   history: 6,
   watermark: 7,
-  fence: 8,
+  abortedThrough: 8,
   parts: 9,
   commits: 10,
   clients: 13,
@@ -53,10 +53,10 @@ export function stateRange(group: GroupId): Range {
   };
 }
 
-/** The session pages; see `dedup/sessions/page.ts`. */
-export function sessionsRange(group: GroupId): Range {
-  const { sessions } = stateParts;
-  return { family: "meta", start: stateRow(group, sessions), end: stateRow(group, sessions + 1) };
+/** The pages of router sessions; see `dedup/sessions/page.ts`. */
+export function routerSessionsRange(group: GroupId): Range {
+  const part = stateParts.routerSessions;
+  return { family: "meta", start: stateRow(group, part), end: stateRow(group, part + 1) };
 }
 
 export function putDescriptor(tx: RowWriter, descriptor: ShardDescriptor): void {

@@ -218,7 +218,7 @@ describe("a split on three nodes", () => {
     expect(core.step({ kind: "campaign", nowMs: cluster.clock.nowMs() })).toBe("ignored");
   });
 
-  it("respects a tombstone: the child's rows are deleted and the parent's stay (R5, R34)", () => {
+  it("respects a destruction record: the child's rows are deleted and the parent's stay (R5, R34)", () => {
     const fixture = new SplitFixture();
     fixture.splitBehindNode3();
     fixture.move(child, 3, 4);

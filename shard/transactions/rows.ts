@@ -1,5 +1,5 @@
 /**
- * The rows of transactions in a shard's own state: the fence, the prepared parts and the commit records.
+ * The rows of transactions in a shard's own state: `abortedThrough`, the prepared parts and the commit records.
  * @module
  */
 import {
@@ -37,7 +37,7 @@ export interface StoredCommit extends CommitRecord {
 }
 
 export interface TransactionRows {
-  fence: number;
+  abortedThrough: number;
   readonly parts: StoredPart[];
   readonly commits: StoredCommit[];
 }
@@ -82,21 +82,21 @@ export function deleteCommit(tx: RowWriter, group: GroupId, txnId: string): void
   tx.delete("meta", commitRow(group, txnId));
 }
 
-export function putFence(tx: RowWriter, group: GroupId, fence: number): void {
-  tx.put("meta", stateRow(group, stateParts.fence), encode([format, fence]));
+export function putAbortedThrough(tx: RowWriter, group: GroupId, abortedThrough: number): void {
+  tx.put("meta", stateRow(group, stateParts.abortedThrough), encode([format, abortedThrough]));
 }
 
 /** Reads all three kinds with one scan; their numbers are adjacent. @throws ProtocolError */
 export function loadTransactionRows(engine: Pick<Engine, "scan">, group: GroupId): TransactionRows {
-  const start = stateRow(group, stateParts.fence);
+  const start = stateRow(group, stateParts.abortedThrough);
   const end = stateRow(group, stateParts.commits + 1);
-  const found: TransactionRows = { fence: 0, parts: [], commits: [] };
+  const found: TransactionRows = { abortedThrough: 0, parts: [], commits: [] };
   for (const [row, value] of allRows(engine, { family: "meta", start, end })) {
     // The fields are views that outlive the scan.
     const f = FieldReader.of(Uint8Array.from(value), "transaction state");
     f.choice([format]);
     const kind = row[start.length - 1];
-    if (kind === stateParts.fence) found.fence = f.integer();
+    if (kind === stateParts.abortedThrough) found.abortedThrough = f.integer();
     else if (kind === stateParts.parts) found.parts.push(readPart(f));
     else
       found.commits.push({

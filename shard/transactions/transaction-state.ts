@@ -8,8 +8,8 @@ import {
   deleteCommit,
   deletePart,
   loadTransactionRows,
+  putAbortedThrough,
   putCommit,
-  putFence,
   putPart,
   type StoredCommit,
   type StoredPart,
@@ -20,14 +20,14 @@ export interface Part extends StoredPart, Holder {}
 
 /**
  * A shard's replicated state of two-phase commits (ADR 28): its parts with their locks and, as a home, its commit
- * records and its fence. Every change is written at once, and memory mirrors the rows.
+ * records and `abortedThrough`. Every change is written at once, and memory mirrors the rows.
  */
 export class TransactionState {
   readonly #group: GroupId;
   readonly #parts = new Map<string, Part>();
   readonly #commits = new Map<string, StoredCommit>();
   #locks = new LockTable<Part>();
-  #fence = 0;
+  #abortedThrough = 0;
   /** Called during apply when a part or a commit record was added, or a part removed. It must only schedule work. */
   onChange: () => void = ignore;
 
@@ -45,8 +45,8 @@ export class TransactionState {
   }
 
   /** The highest ticket that was resolved as aborted. No decide at or below it may commit (R47). */
-  get fence(): number {
-    return this.#fence;
+  get abortedThrough(): number {
+    return this.#abortedThrough;
   }
 
   /** Whether the shard has neither parts nor commit records. */
@@ -85,38 +85,38 @@ export class TransactionState {
     if (this.#commits.delete(txnId)) deleteCommit(tx, this.#group, txnId);
   }
 
-  raiseFence(ticket: number, tx: RowWriter): void {
-    if (ticket <= this.#fence) return;
-    this.#fence = ticket;
-    putFence(tx, this.#group, ticket);
+  abortThrough(ticket: number, tx: RowWriter): void {
+    if (ticket <= this.#abortedThrough) return;
+    this.#abortedThrough = ticket;
+    putAbortedThrough(tx, this.#group, ticket);
   }
 
   /**
-   * Gives a split's child the commit records of its keys, and a copy of the fence (R47).
+   * Gives a split's child the commit records of its keys, and a copy of `abortedThrough` (R47).
    * @returns a function that writes the child's rows
    */
   splitOff({ start, end }: ShardDescriptor, tx: RowWriter): RowsCopy {
     invariant(this.#parts.size === 0, "a shard that splits has no parts (R53)");
-    const { fence } = this;
+    const { abortedThrough } = this;
     const moved = [...this.#commits.values()].filter(({ key }) => inRange(key, start, end));
     for (const { txnId } of moved) this.forget(txnId, tx);
     return (id, rows) => {
-      if (fence > 0) putFence(rows, id, fence);
+      if (abortedThrough > 0) putAbortedThrough(rows, id, abortedThrough);
       for (const commit of moved) putCommit(rows, id, commit);
     };
   }
 
-  /** Takes over the commit records and the fence of a merge's source (R47). */
+  /** Takes over the commit records and `abortedThrough` of a merge's source (R47). */
   absorb(source: TransactionState, tx: RowWriter): void {
     invariant(source.#parts.size === 0, "the source of a merge has no parts (R53)");
-    this.raiseFence(source.#fence, tx);
+    this.abortThrough(source.#abortedThrough, tx);
     for (const commit of source.#commits.values()) this.addCommit(commit, tx);
   }
 
   /** @throws ProtocolError */
   load(engine: Pick<Engine, "scan">): void {
-    const { fence, parts, commits } = loadTransactionRows(engine, this.#group);
-    this.#fence = fence;
+    const { abortedThrough, parts, commits } = loadTransactionRows(engine, this.#group);
+    this.#abortedThrough = abortedThrough;
     this.#parts.clear();
     this.#commits.clear();
     this.#locks = new LockTable();

@@ -44,13 +44,13 @@ export function rewritingSteps(
   });
 }
 
-/** Runs `run` while the fence reads as 0 and cannot be raised. */
-function withoutFence<T>({ transactions }: ShardStateMachine, run: () => T): T {
-  const { raiseFence } = transactions;
-  transactions.raiseFence = () => {};
-  const restore = shadow(transactions, "fence", () => 0);
+/** Runs `run` while `abortedThrough` reads as 0 and cannot be raised. */
+function withoutAbortedThrough<T>({ transactions }: ShardStateMachine, run: () => T): T {
+  const { abortThrough } = transactions;
+  transactions.abortThrough = () => {};
+  const restore = shadow(transactions, "abortedThrough", () => 0);
   const result = run();
-  transactions.raiseFence = raiseFence;
+  transactions.abortThrough = abortThrough;
   restore();
   return result;
 }
@@ -93,29 +93,29 @@ function withoutId(bytes: Uint8Array): Uint8Array {
 
 export const commitMutants: readonly Mutant[] = [
   {
-    name: "no-fence",
+    name: "ticket-not-aborted",
     about: "R47: a delayed decide commits after a participant has aborted",
     plan: withLateDecides,
     machine: patching(({ transactions }) => {
-      transactions.raiseFence = () => {};
+      transactions.abortThrough = () => {};
     }),
   },
   {
-    name: "fence-lost-on-split",
-    about: "R47: a split's child accepts a decide that its parent has fenced",
+    name: "aborted-ticket-lost-on-split",
+    about: "R47: a split's child accepts a decide that its parent has aborted",
     plan: withSplitsBeforeDecides,
     machine: patching((shard) => {
       const splitOff = shard.transactions.splitOff.bind(shard.transactions);
-      shard.transactions.splitOff = (child, tx) => withoutFence(shard, () => splitOff(child, tx));
+      shard.transactions.splitOff = (child, tx) => withoutAbortedThrough(shard, () => splitOff(child, tx));
     }),
   },
   {
-    name: "fence-lost-on-merge",
-    about: "R47: a merge's target accepts a decide that the source has fenced",
+    name: "aborted-ticket-lost-on-merge",
+    about: "R47: a merge's target accepts a decide that the source has aborted",
     plan: withMergesBeforeDecides,
     machine: patching((shard) => {
       const absorb = shard.transactions.absorb.bind(shard.transactions);
-      shard.transactions.absorb = (source, tx) => withoutFence(shard, () => absorb(source, tx));
+      shard.transactions.absorb = (source, tx) => withoutAbortedThrough(shard, () => absorb(source, tx));
     }),
   },
   {

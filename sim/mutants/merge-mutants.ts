@@ -21,7 +21,7 @@ function assumesFreezeReplicated({ host, shards }: NodeProcess): void {
 
 /** A merge takes over the neighbour's rows but not its deduplication sessions. */
 function dropsMergedSessions(machine: StateMachine): StateMachine {
-  if (machine instanceof ShardStateMachine) machine.sessions.absorb = () => {};
+  if (machine instanceof ShardStateMachine) machine.routerSessions.absorb = () => {};
   return machine;
 }
 

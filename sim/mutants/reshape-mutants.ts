@@ -9,7 +9,7 @@ import {
   type StateMachine,
   type TakeOver,
 } from "#raft/host";
-import { ShardStateMachine, sessionsRange } from "#shard";
+import { routerSessionsRange, ShardStateMachine } from "#shard";
 import type { OverlayBatch } from "#storage";
 import { MachineWrapper } from "../probes/machine-wrapper.ts";
 import {
@@ -80,7 +80,7 @@ class DropsChildSessions extends MachineWrapper {
       ...child,
       rows: (tx) => {
         child.rows(tx);
-        const { rows } = tx.scan(sessionsRange(child.group), { limit: Number.MAX_SAFE_INTEGER });
+        const { rows } = tx.scan(routerSessionsRange(child.group), { limit: Number.MAX_SAFE_INTEGER });
         for (let i = 0; i < rows.length; i += 2) tx.delete("meta", rows[i] ?? none);
       },
     }));
@@ -94,7 +94,7 @@ class DropsParentSessions extends MachineWrapper {
   override takeChildren(): readonly ChildInit[] {
     const children = super.takeChildren();
     if (children.length > 0 && this.inner instanceof ShardStateMachine)
-      this.inner.sessions.prune(Number.MAX_SAFE_INTEGER);
+      this.inner.routerSessions.prune(Number.MAX_SAFE_INTEGER);
     return children;
   }
 }

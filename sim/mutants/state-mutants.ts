@@ -1,20 +1,20 @@
 import { commandTag, type GroupId, internalTagMin, placementGroup } from "#proto";
 import type { Entry } from "#raft/core";
 import type { StateMachine, TakeOver } from "#raft/host";
-import { decodeEntry, encodeEntry, ShardStateMachine, sessionsRange } from "#shard";
+import { decodeEntry, encodeEntry, routerSessionsRange, ShardStateMachine } from "#shard";
 import type { OverlayBatch, Range } from "#storage";
 import { MachineWrapper } from "../probes/machine-wrapper.ts";
 import { withClockJumps, withLateDuplicates, withSessionOnlyInSnapshot } from "./biased-plans.ts";
 import { CommandRewriter, underAnotherSession } from "./command-rewriter.ts";
 import type { Mutant } from "./mutant.ts";
 
-/** Omits sessions from snapshots. They are the last rows under the shard's own id. */
+/** Omits router sessions from snapshots. They are the last rows under the shard's own id. */
 class OmitsSessions extends MachineWrapper {
   readonly #attempts: Range;
 
   constructor(inner: StateMachine, group: GroupId) {
     super(inner);
-    this.#attempts = sessionsRange(group);
+    this.#attempts = routerSessionsRange(group);
   }
 
   override snapshotRanges(): readonly Range[] {
@@ -32,9 +32,9 @@ function isInside(row: Uint8Array, { start, end }: Range): boolean {
 /** Forgets completed attempts together with the low watermark that represents them. */
 function ignoresWatermarks(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
-  const { sessions } = machine;
-  const find = sessions.find.bind(sessions);
-  sessions.find = (...what) => {
+  const { routerSessions } = machine;
+  const find = routerSessions.find.bind(routerSessions);
+  routerSessions.find = (...what) => {
     const known = find(...what);
     return known?.kind === "answered" ? undefined : known;
   };

@@ -1,5 +1,5 @@
 import { groupOfRow, metaTags, prefixEnd } from "#proto";
-import { sessionsRange } from "#shard";
+import { routerSessionsRange } from "#shard";
 import type { Batch, Family, Range, RangeCursor, Rows, ScanOptions } from "#storage";
 import { EngineWrapper } from "#storage";
 import { withoutLineageCheck } from "#transport/testing/forgery";
@@ -143,7 +143,7 @@ class ForgetsSessions extends EngineWrapper {
     const isOfAttempts =
       family === "meta" &&
       start[0] === metaTags.shardState &&
-      Buffer.compare(start, sessionsRange(groupOfRow(start)).start) === 0;
+      Buffer.compare(start, routerSessionsRange(groupOfRow(start)).start) === 0;
     return isOfAttempts ? { rows: [], finished: true } : super.scan(range, options);
   }
 }

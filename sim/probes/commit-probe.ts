@@ -84,7 +84,7 @@ export class CommitProbe extends MachineWrapper {
     if (step.kind === "finish") commits.finished(step.txnId, part, step.verdict, "router");
     if (step.kind !== "decide") return;
     const response = decodeCommitResponse(result.response);
-    if (response.kind === "fenced") commits.count("decides that met the fence");
+    if (response.kind === "stale_ticket") commits.count("decides with a stale ticket");
     if (response.kind === "decided" && response.verdict !== "abort")
       commits.committed(response.txnId, response.verdict, response.parts);
   }

@@ -29,7 +29,7 @@ const noFingerprint: Fingerprint = { length: 0, checksum: 0 };
 /** Why a try must be repeated, as the error for a request that has no time for another. */
 const setbacks = {
   locked: ["contention", "other transactions held locks on the keys until the timeout"],
-  fenced: ["contention", "the transaction waited so long that its locks were released"],
+  stale_ticket: ["contention", "the transaction waited so long that its locks were released"],
   cross_shard: ["unavailable", "a shard of the transaction is being split or merged"],
 } as const;
 
@@ -153,8 +153,8 @@ export class Coordinator {
           new Completion(this.#context, this.#sender, decision, done).start(),
         );
       }
-      case "fenced":
-        this.#abortedThrough = Math.max(this.#abortedThrough, response.fence);
+      case "stale_ticket":
+        this.#abortedThrough = Math.max(this.#abortedThrough, response.abortedThrough);
         return yield* this.#backOff(response, ended);
       case "locked":
       case "cross_shard":

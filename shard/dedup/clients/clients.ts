@@ -31,7 +31,7 @@ const format = 1;
  * write, and a write up to that time is never evaluated. No session is evicted for another, so clients cannot
  * affect each other's guarantee.
  */
-export class ClientTable {
+export class ClientSessionTable {
   readonly #group: GroupId;
   readonly #sessions: Map<string, ClientSession> = new Map();
   readonly #changed: Set<ClientPage> = new Set();
@@ -108,7 +108,7 @@ export class ClientTable {
   }
 
   /** Merges another shard's table: the higher of each number, and all unacknowledged records. */
-  absorb(other: ClientTable): void {
+  absorb(other: ClientSessionTable): void {
     this.#raiseTimes(other.#forgottenMs, other.#rowsBeforeMs);
     for (const [name, { lowWatermark, latestMs, rowsBelow, pages }] of other.#sessions) {
       const session = this.#sessions.get(name) ?? this.#add(name);

@@ -7,7 +7,7 @@ import { appendRecorded, effectOf, kindOf, type RecordedWrite, readRecorded } fr
 export const pageSequences = 128;
 
 /**
- * The records of `pageSequences` consecutive sequence numbers of a session, stored in one row. A page holds
+ * The records of `pageSequences` consecutive sequence numbers of a router session, stored in one row. A page holds
  * the session's state as of its last change, not its last write, so rows depend only on the applied entries
  * (R38).
  */
@@ -89,7 +89,7 @@ export function pageRow(
   group: GroupId,
   session: string,
   number: number,
-  statePart: number = stateParts.sessions,
+  statePart: number = stateParts.routerSessions,
 ): Uint8Array {
   const part = stateRow(group, statePart);
   const row = Buffer.allocUnsafe(part.length + sessionBytes + numberBytes);

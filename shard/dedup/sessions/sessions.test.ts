@@ -5,11 +5,11 @@ import type { Engine, OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { legacySessionsRange } from "../../store/owned-rows.ts";
 import { allRows } from "../../store/ranges.ts";
-import { sessionsRange } from "../../store/state-rows.ts";
+import { routerSessionsRange } from "../../store/state-rows.ts";
 import { testDescriptor, writeRows } from "../../testing/replica-fixture.ts";
 import type { Effect } from "./effect.ts";
 import { hashOfKey, pageSequences } from "./page.ts";
-import { keepMicros, SessionTable } from "./sessions.ts";
+import { keepMicros, RouterSessionTable } from "./sessions.ts";
 
 const sessions = ["00000000000000a1", "00000000000000b2"] as const;
 const group = testDescriptor.id;
@@ -18,7 +18,7 @@ const keyHash = 77;
 /** A session table over its own engine. */
 class Replica {
   readonly engine: Engine = openMemory(new MemoryDisk());
-  attempts: SessionTable = new SessionTable(group);
+  attempts: RouterSessionTable = new RouterSessionTable(group);
 
   write(run: (tx: OverlayBatch) => void): void {
     writeRows(this.engine, run);
@@ -29,12 +29,12 @@ class Replica {
   }
 
   reload(): void {
-    this.attempts = new SessionTable(group);
+    this.attempts = new RouterSessionTable(group);
     this.attempts.load(this.engine, testDescriptor);
   }
 
   rows(): string[] {
-    return [...allRows(this.engine, sessionsRange(group))].map((pair) =>
+    return [...allRows(this.engine, routerSessionsRange(group))].map((pair) =>
       pair.map((bytes) => Buffer.from(bytes).toString("hex")).join(),
     );
   }
@@ -71,7 +71,7 @@ describe("a session record", () => {
       r.attempts.record(attempt({ sequence: i + 1, lowestUnanswered: i }), keyHash, effect);
     r.checkpoint();
     r.reload();
-    const other = new SessionTable(group + 1);
+    const other = new RouterSessionTable(group + 1);
     other.absorb(r.attempts);
     for (const attempts of [r.attempts, other]) {
       expect(attempts.find(attempt({ sequence: 1 }), keyHash)).toEqual({ kind: "answered" });
@@ -125,7 +125,7 @@ describe("two merged shards", () => {
   it("have the same state after a restart, even if the merge changed only a deadline (R38)", () => {
     const rows = [false, true].map((restarts) => {
       const r = new Replica();
-      const source = new SessionTable(group + 1);
+      const source = new RouterSessionTable(group + 1);
       source.record(attempt({ sequence: 5, deadlineMicros: 500 }), keyHash, put(1));
       r.attempts.record(
         attempt({ sequence: 10, lowestUnanswered: 10, deadlineMicros: 100 }),
@@ -190,9 +190,9 @@ it("rows depend only on the entries, and a duplicate is never applied (R22, R23,
     fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
       const steady = new Replica();
       const other = new Replica();
-      const neighbour = new SessionTable(group + 1);
+      const neighbour = new RouterSessionTable(group + 1);
       const applied = new Map<string, { readonly attempt: Attempt; readonly effect: Effect }>();
-      const marks = [0, 0];
+      const watermarks = [0, 0];
       const next = [1, 1];
       let clockMicros = 1;
       for (const now of steps) {
@@ -201,15 +201,18 @@ it("rows depend only on the entries, and a duplicate is never applied (R22, R23,
           const sequence = next[session]! + now.ahead;
           // A skipped sequence number may be sent late.
           next[session] = now.ahead % 2 === 0 ? sequence + 1 : next[session]! + 1;
-          marks[session] = Math.max(marks[session]!, Math.min(marks[session]! + now.answers, sequence));
+          watermarks[session] = Math.max(
+            watermarks[session]!,
+            Math.min(watermarks[session]! + now.answers, sequence),
+          );
           const made = attempt({
             session: sessions[session]!,
             sequence,
-            lowestUnanswered: marks[session]!,
+            lowestUnanswered: watermarks[session]!,
             deadlineMicros: clockMicros + now.timeMicros,
           });
           const holders = now.isNext ? [neighbour] : [steady.attempts, other.attempts];
-          if (sequence < marks[session]! || applied.has(`${made.session}/${sequence}`)) continue;
+          if (sequence < watermarks[session]! || applied.has(`${made.session}/${sequence}`)) continue;
           clockMicros += 1;
           const effect = put(clockMicros);
           applied.set(`${made.session}/${sequence}`, { attempt: made, effect });
@@ -231,7 +234,8 @@ it("rows depend only on the entries, and a duplicate is never applied (R22, R23,
       for (const { attempt: made, effect } of applied.values()) {
         for (const { attempts } of [steady, other]) {
           const known = attempts.find(made, keyHash);
-          const isAnswered = made.sequence < marks[sessions.indexOf(made.session as (typeof sessions)[0])]!;
+          const isAnswered =
+            made.sequence < watermarks[sessions.indexOf(made.session as (typeof sessions)[0])]!;
           const isOld = clockMicros > made.deadlineMicros;
           if (known === undefined) expect(isOld).toBe(true);
           if (known === undefined && !isAnswered)

@@ -3,7 +3,7 @@ import { pushed } from "#runtime";
 import type { Engine, OverlayBatch } from "#storage";
 import { legacySessionsRange } from "../../store/owned-rows.ts";
 import { allRows } from "../../store/ranges.ts";
-import { type RowsCopy, sessionsRange } from "../../store/state-rows.ts";
+import { type RowsCopy, routerSessionsRange } from "../../store/state-rows.ts";
 import type { Effect, RecordedWrite } from "./effect.ts";
 import { clearLegacyRows, readLegacyRow } from "./legacy-rows.ts";
 import { decodePage, encodePage, Page, pageRow, pageSequences } from "./page.ts";
@@ -12,7 +12,7 @@ import { decodePage, encodePage, Page, pageRow, pageSequences } from "./page.ts"
 export const keepMicros = 600_000_000;
 
 /** The writes of one router session to this shard. */
-interface Session {
+interface RouterSession {
   readonly name: string;
   /** The highest `lowestUnanswered` received. The callers of all lower sequence numbers have an outcome. */
   lowWatermark: number;
@@ -41,9 +41,9 @@ const reused: KnownWrite = { kind: "reused" };
  * The state lives in memory, and `checkpoint` writes the changed pages. It depends only on the applied entries, never
  * on when rows were written or loaded (R38).
  */
-export class SessionTable {
+export class RouterSessionTable {
   readonly #group: GroupId;
-  readonly #sessions: Map<string, Session> = new Map();
+  readonly #sessions: Map<string, RouterSession> = new Map();
   #dirty: Page[] = [];
   /** Rows in the legacy format remain to be deleted. */
   #hasLegacyRows = false;
@@ -69,7 +69,7 @@ export class SessionTable {
   }
 
   /** Merges another shard's sessions: the higher low watermark of each, and all records from there on. */
-  absorb(other: SessionTable): void {
+  absorb(other: RouterSessionTable): void {
     for (const { name, lowWatermark, latestMicros, pages } of other.#sessions.values()) {
       const session = this.#upsertSession(name, lowWatermark, latestMicros);
       for (const page of pages)
@@ -125,7 +125,7 @@ export class SessionTable {
     this.#sessions.clear();
     this.#dirty = [];
     let highest = 0;
-    for (const [row, value] of allRows(engine, sessionsRange(this.#group))) {
+    for (const [row, value] of allRows(engine, routerSessionsRange(this.#group))) {
       const { session: name, page } = decodePage(row, value);
       const session = this.#upsertSession(name, page.lowWatermark, page.latestMicros);
       session.pages.push(page);
@@ -146,7 +146,7 @@ export class SessionTable {
     }
   }
 
-  #upsertSession(name: string, lowWatermark: number, latestMicros: number): Session {
+  #upsertSession(name: string, lowWatermark: number, latestMicros: number): RouterSession {
     const known = this.#sessions.get(name);
     if (known === undefined) {
       const session = { name, lowWatermark, latestMicros, pages: [] };
@@ -158,26 +158,26 @@ export class SessionTable {
     return known;
   }
 
-  #store(session: Session, sequence: number, recorded: RecordedWrite): void {
+  #store(session: RouterSession, sequence: number, recorded: RecordedWrite): void {
     if (sequence < session.lowWatermark) return;
     const page = pageOf(session, sequence) ?? this.#addPage(session, Math.floor(sequence / pageSequences));
     page.set(sequence, recorded);
     this.#update(session, page);
   }
 
-  #addPage({ name, pages }: Session, number: number): Page {
+  #addPage({ name, pages }: RouterSession, number: number): Page {
     const page = new Page(pageRow(this.#group, name, number), number);
     pages.splice(pages.findLastIndex((other) => other.number < number) + 1, 0, page);
     return page;
   }
 
-  #update(session: Session, page: Page): void {
+  #update(session: RouterSession, page: Page): void {
     page.update(session.lowWatermark, session.latestMicros);
-    this.#markDirty(page);
+    this.#setDirty(page);
   }
 
   /** The page with the newest watermark is kept, because it has a record at or above it. */
-  #dropAcknowledged({ pages, lowWatermark }: Session): void {
+  #dropAcknowledged({ pages, lowWatermark }: RouterSession): void {
     let count = 0;
     for (const page of pages) {
       if ((page.number + 1) * pageSequences > lowWatermark) break;
@@ -189,17 +189,17 @@ export class SessionTable {
 
   #drop(page: Page): void {
     page.isDeleted = true;
-    this.#markDirty(page);
+    this.#setDirty(page);
   }
 
-  #markDirty(page: Page): void {
+  #setDirty(page: Page): void {
     if (page.isDirty) return;
     page.isDirty = true;
     this.#dirty = pushed(this.#dirty, page);
   }
 }
 
-function pageOf({ pages }: Session, sequence: number): Page | undefined {
+function pageOf({ pages }: RouterSession, sequence: number): Page | undefined {
   const number = Math.floor(sequence / pageSequences);
   const last = pages.at(-1);
   return last?.number === number ? last : pages.findLast((page) => page.number === number);
