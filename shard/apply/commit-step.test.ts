@@ -6,6 +6,8 @@ import {
   emptyTxn,
   encodeCommitStep,
   encodeExpire,
+  encodeIdempotencyLimits,
+  encodeKeepHistory,
   encodeMergeStep,
   encodeSettle,
   encodeSplit,
@@ -170,8 +172,10 @@ describe("a part", () => {
       { then: [putOp("k", "1"), putOp("z", "1")] },
       { ranges: [between("k", "u")] },
       { ranges: [between("k", "")] },
+      { ranges: [between("A", "k")] },
     ])
-      expect(shard.step(prepareStep("t", spec))).toEqual({ kind: "cross_shard" });
+      for (const step of [prepareStep("t", spec), decideStep("t", spec)])
+        expect(shard.step(step)).toEqual({ kind: "cross_shard" });
     expect(shard.replica.machine.transactions.isSettled).toBe(true);
   });
 
@@ -251,6 +255,23 @@ describe("a counted range", () => {
     expect(shard.put("\x07\x07b4", "outside")).toMatchObject({ kind: "put" });
   });
 
+  it("R26, R44: omits hidden keys, and excludes overlapping ranges once a counted key is hidden", () => {
+    const shard = new Shard({ ...testDescriptor, end: noBytes });
+    const count = (txnId: string, start: string, end: string) =>
+      shard.step(prepareStep(txnId, { ranges: [between(start, end)] }));
+    shard.run({ then: [putOp("k", "short", 100), putOp("m", "long")] });
+    expect(count("t", "j", "n")).toMatchObject({ counts: [2] });
+    shard.internal(encodeWatermark({ kind: "raise", ms: shard.nowMs + 100 }));
+    expect(count("u", "l", "")).toMatchObject(locked);
+    for (const [start, end] of [
+      ["a", "j"],
+      ["n", ""],
+    ] as const)
+      expect(count(start, start, end)).toMatchObject({ counts: [0] });
+    shard.finish("t");
+    expect(count("u", "j", "n")).toMatchObject({ counts: [1] });
+  });
+
   it("is a condition of a decide without other parts, and sees the writes of its own entry", () => {
     const shard = new Shard();
     const step = decideStep(
@@ -269,7 +290,8 @@ describe("a counted range", () => {
   it("is rejected beyond the read limit, which all shards share", () => {
     const shard = new Shard();
     for (const key of ["k1", "k2"]) shard.put(key, "v".repeat(txnReadBytesMax / 2));
-    expect(shard.step(prepareStep("t", { ranges: [between("k", "l")] }))).toEqual({ kind: "read_limit" });
+    for (const stepOf of [prepareStep, decideStep])
+      expect(shard.step(stepOf("t", { ranges: [between("k", "l")] }))).toEqual({ kind: "read_limit" });
     const votes = { holds: true, then: { readBytes: txnReadBytesMax / 2 + 1 }, else: { readBytes: 0 } };
     expect(shard.step(decideStep("t", { then: [getOp("k1")] }, { votes }))).toMatchObject({
       failure: { rejection: { reason: "request_too_large" } },
@@ -380,4 +402,34 @@ it("R12: a malformed step does not decode", () => {
   ];
   for (const fields of broken)
     expect(() => decodeCommitStep(encodeCommitStep({ ...step, ...fields }))).toThrow(ProtocolError);
+});
+
+it("R6: a frozen shard ignores the commands of its leader", () => {
+  const shard = new Shard();
+  shard.run({ then: [putOp("k", "v", 100)] });
+  shard.step(decideStep("t", {}));
+  shard.internal(
+    encodeMergeStep({ kind: "freeze", operation: 1, target: 8, expected: testDescriptor.epoch }),
+  );
+  const before = shard.replica.machine.stateHash();
+  shard.nowMs += 200;
+  for (const command of [
+    encodeSettle({ kind: "forget", txnId: "t" }),
+    encodeExpire({ keyspace: 1, keys: [{ key: bytes("k"), expiresMs: 1_100 }] }),
+    encodeIdempotencyLimits({ keepMs: 1, keepPerShard: 1 }),
+    encodeKeepHistory({ keepMs: 1_000, keepBytes: 1_000 }),
+  ])
+    shard.internal(command);
+  expect(shard.internal(splitAtM)).toMatchObject({ split: { reason: "the shard is being merged" } });
+  expect(shard.replica.machine.stateHash()).toBe(before);
+});
+
+it("R26: a transaction that reaches beyond the shard deletes no hidden row of another shard", () => {
+  const shard = new Shard();
+  shard.run({ then: [putOp("p", "v", 100)] });
+  writeRows(shard.replica.engine, (tx) => putDescriptor(tx, { ...testDescriptor, end: bytes("m") }));
+  shard.replica.reload();
+  shard.internal(encodeWatermark({ kind: "raise", ms: 2_000 }));
+  expect(shard.run({ then: [getOp("k"), getOp("p")] })).toEqual({ kind: "cross_shard" });
+  expect(shard.text("p")).toBe("v");
 });

@@ -18,6 +18,7 @@ import { undoRange } from "../store/owned-rows.ts";
 import { allRows } from "../store/ranges.ts";
 import { readPage } from "../store/scan.ts";
 import { readKey } from "../store/user-rows.ts";
+import { prepareStep, putOp, stepOperation } from "../testing/commit-steps.ts";
 import { ReplicaFixture, testCommand, testDescriptor, writeRows } from "../testing/replica-fixture.ts";
 import type { CutApplied } from "./cut.ts";
 import { stateAtCut } from "./read-state.ts";
@@ -53,15 +54,15 @@ class Replica extends ReplicaFixture {
     return this.step({ kind: "close", names: [nameOf(n)] })?.kind;
   }
 
-  write(op: TxnOp): void {
+  write(op: TxnOp, ...more: readonly TxnOp[]): void {
     this.#sequence += 1;
-    const txn = encodeTxn({ ...emptyTxn, then: [op] }, (key) => key);
+    const txn = encodeTxn({ ...emptyTxn, then: [op, ...more] }, (key) => key);
     const attempt = { sequence: this.#sequence, lowestUnanswered: this.#sequence };
     this.one(this.nowMs * 1000, testCommand({ key: op.key, attempt, operation: { kind: "txn", body: txn } }));
   }
 
   put(key: string, value: string, ttl: { ttlMs?: number } = {}): void {
-    this.write({ kind: "put", key: bytes(key), value: bytes(value), contentType: "", ...ttl });
+    this.write(putOp(key, value, ttl.ttlMs));
   }
 
   stateAt(n: number, shard: ShardState = this.machine): ReturnType<typeof stateAtCut> {
@@ -243,5 +244,50 @@ describe("a cut closes", () => {
     expect(renew()).toBe("void");
     const left = [0, 1].map(() => r.step({ kind: "close", names: [] }) && r.undoRows);
     expect([...left, r.machine.cuts.isClean, r.machine.cuts.isActive]).toEqual([88, 0, true, false]);
+  });
+});
+
+it("R54: an exclusive lock voids a hold, and a release", () => {
+  const replica = new Replica();
+  const heldMicros = replica.hold();
+  replica.one(1, testCommand({ operation: stepOperation(prepareStep("t", { then: [putOp("k", "1")] })) }));
+  expect(replica.release(1, heldMicros)).toBe("void");
+  expect(replica.step({ kind: "hold" })).toEqual({ kind: "void", reason: "a transaction holds a lock" });
+});
+
+describe("a sweep of several slices", () => {
+  /** Two cuts need the same 1,100 undo rows. The first has closed, and its sweep has passed one slice. */
+  function sweeping(): Replica {
+    const replica = new Replica();
+    for (const n of [1, 2]) replica.release(n);
+    for (const prefix of ["b", "c"])
+      replica.write(
+        putOp(prefix, "v"),
+        ...Array.from({ length: 549 }, (_, i) => putOp(`${prefix}${i}`, "v")),
+      );
+    replica.close(1);
+    replica.reload();
+    return replica;
+  }
+
+  it("R55: is repeated for a cut that closes while it runs", () => {
+    const replica = sweeping();
+    for (let slices = 0; slices < 10; slices++) replica.close(2);
+    expect([replica.undoRows, replica.machine.cuts.isClean]).toEqual([0, true]);
+  });
+
+  it("R55: starts again after a split, so that the child's sweep stays within its own rows", () => {
+    const replica = sweeping();
+    const replicas = [11, 12, 13].map((parent) => ({ parent, child: parent + 10 }));
+    const split = {
+      expected: testDescriptor.epoch,
+      boundaries: [bytes("c")],
+      children: [{ id: 8, replicas }],
+    };
+    replica.run(encodeSplit({ ...split, partition: "range" }));
+    for (const { rows } of replica.machine.takeChildren()) writeRows(replica.engine, rows);
+    replica.machine = replica.open(8, 21);
+    for (let slices = 0; slices < 10; slices++) replica.close(2);
+    expect(replica.undoRows).toBe(550);
   });
 });

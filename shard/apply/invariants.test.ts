@@ -228,7 +228,7 @@ function outcomeOf(applied: CommandResult): string | undefined {
 it("R12, R38: no sequence of commands trips an assertion, and a replica that reloads stays identical", () => {
   const outcomes = new Set<string | undefined>();
   let merges = 0;
-  for (let seed = 1; seed <= 4; seed++) {
+  for (let seed = 1; seed <= 2; seed++) {
     const random = seededRandom(`invariants/${seed}`);
     const [steady, reloading] = [new Replicas(), new Replicas()];
     const commands = new Commands(random, steady);

@@ -275,3 +275,27 @@ describe("a compact command with an idempotency key", () => {
       expect(() => checkCommand(bytes.subarray(0, length))).toThrow(/^(command|invalid MessagePack)/);
   });
 });
+
+it("R36: a write of a client session needs no disk space once it has a record", () => {
+  const replica = new ReplicaFixture();
+  const isRecorded = (sequence: number): boolean =>
+    replica.machine.hasIdempotencyRecord(encodeCommand(sent({ ...increment, client: write(1, sequence) })));
+  add(replica, write(1, 1));
+  Object.assign(clientLimits, { records: 1 });
+  add(replica, write(1, 2));
+  expect(rowsOf(replica)).toHaveLength(1);
+  expect([1, 2, 3].map(isRecorded)).toEqual([true, true, false]);
+});
+
+it("R59: a merge keeps one copy of a record that both shards have", () => {
+  const [target, source] = [new ReplicaFixture(), new ReplicaFixture()];
+  for (const replica of [target, source]) add(replica, write(1, 1));
+  target.machine.clients.absorb(source.machine.clients);
+  expect(target.machine.clients.size).toEqual({ sessions: 1, records: 1 });
+});
+
+it("a value that is longer than any safe integer is not a number", () => {
+  const replica = new ReplicaFixture();
+  send(replica, { kind: "put", value: Buffer.from("1".repeat(18)), contentType: "" });
+  expect(send(replica, increment).response).toMatchObject({ results: [{ reason: "not_a_number" }] });
+});

@@ -5,7 +5,9 @@ import {
   decodeValueRow,
   encode,
   encodeConfContext,
+  encodeIdempotencyLimits,
   encodeNoop,
+  hexOf,
   type KvCommand,
   type KvOperation,
   revisionOfRow,
@@ -17,7 +19,8 @@ import { dataRange } from "../store/owned-rows.ts";
 import { allRows } from "../store/ranges.ts";
 import { routerSessionsRange } from "../store/state-rows.ts";
 import { ReplicaFixture, testCommand, testDescriptor, testSession } from "../testing/replica-fixture.ts";
-import { encodeEntry, stampMicrosMax } from "./entry.ts";
+import { decodeEntry, encodeEntry, stampMicrosMax } from "./entry.ts";
+import { validateSplit } from "./split.ts";
 
 const put = (value: string, condition?: Condition): KvOperation => ({
   kind: "put",
@@ -365,6 +368,16 @@ describe("configuration changes", () => {
   };
   const joint = conf({ voters: [11, 12, 14], outgoing: [11, 12, 13], learnersNext: [13] });
 
+  it("keep the nodes of the last 16 removed replicas (R10)", () => {
+    const replica = new ReplicaFixture();
+    for (let i = 0; i < 18; i++) {
+      const replicas = [{ replicaId: 20 + i, nodeId: 4 }];
+      const context = encodeConfContext({ expectedConfVersion: 5 + i, replicas });
+      expect(change(replica, conf({ voters: [11, 12, 13], learners: [20 + i] }), context)).toBe(true);
+    }
+    expect([20, 21, 37].map((id) => replica.machine.nodeOf(id))).toEqual([undefined, 4, 4]);
+  });
+
   it("enter and leave a joint state, with nodes and roles in the descriptor", () => {
     const replica = new ReplicaFixture();
     const context = encodeConfContext({ expectedConfVersion: 5, replicas: [{ replicaId: 14, nodeId: 4 }] });
@@ -442,4 +455,33 @@ describe("rows", () => {
         revision: sequence,
       });
   });
+});
+
+it("R11: a truncated entry does not decode, and one of cluster version 1 does", () => {
+  const commands = [encodeNoop()];
+  const { machine } = new ReplicaFixture();
+  expect(machine.canDecode(encodeEntry({ stampMicros: 5, commands }).subarray(0, -1))).toBe(false);
+  const legacy = decodeEntry(encode([1, 5, commands]));
+  expect([legacy.stampMicros, ...legacy.commands.map(hexOf)]).toEqual([5, ...commands.map(hexOf)]);
+});
+
+it("R11: a command is not proposed below the cluster version of its content, nor if it is unknown", () => {
+  const { machine } = new ReplicaFixture();
+  const limits = (separatesResults: boolean) =>
+    encodeIdempotencyLimits({ keepMs: 1, keepPerShard: 1, separatesResults });
+  expect(machine.checkClusterVersion(limits(false), 5)).toBeUndefined();
+  expect(machine.checkClusterVersion(limits(true), 5)).toContain("needs cluster version 6");
+  expect(machine.checkClusterVersion(encode([127]), 5)).toContain("needs a later cluster version");
+});
+
+it("R12: a split without a child for each boundary is void before it is proposed", () => {
+  const split = { expected: testDescriptor.epoch, boundaries: [Buffer.from("m")], children: [] };
+  expect(validateSplit({ ...split, partition: "range" }, testDescriptor)).toBe("0 children for 1 boundaries");
+});
+
+it("an uninitialised replica writes no row at a checkpoint", () => {
+  const replica = new ReplicaFixture();
+  const tx = new OverlayBatch(replica.engine);
+  replica.open(8, 21).checkpoint(tx);
+  expect(tx.size).toBe(0);
 });

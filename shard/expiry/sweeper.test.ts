@@ -7,6 +7,7 @@ import type { ExpireApplied } from "../apply/command.ts";
 import { ttlIndexRange } from "../store/owned-rows.ts";
 import { allRows } from "../store/ranges.ts";
 import { ReplicaFixture, testCommand, testDescriptor } from "../testing/replica-fixture.ts";
+import { ShardExpiry } from "./led-shard.ts";
 import { ExpirySweeper } from "./sweeper.ts";
 
 const leader = { role: "leader" } as GroupView;
@@ -190,4 +191,34 @@ it("R25: nothing is deleted while the node may not propose, or by a clock jump t
   s.closed = false;
   s.time.advance(300);
   expect(s.left).toEqual([0, 0]);
+});
+
+it("R26: a key that is listed too early is deleted at the time in the index", () => {
+  const s = new Scene();
+  s.put("k", 5_000);
+  s.time.advance(0);
+  s.sweeper.ttlSet(s.group, Buffer.from("k"), 1);
+  s.time.advance(4_000);
+  expect([s.left, s.commands]).toEqual([[1, 1], []]);
+  s.time.advance(2_000);
+  expect(s.left).toEqual([0, 0]);
+});
+
+it("R26: reads that need the watermark together share one entry, and its outcome", () => {
+  const pending: ((clockMicros: number | undefined) => void)[] = [];
+  const { machine, engine } = new ReplicaFixture();
+  const shard = new ShardExpiry(
+    machine,
+    engine,
+    { expire: () => {}, watermark: (_group, _command, done) => pending.push(done) },
+    false,
+  );
+  const outcomes: string[] = [];
+  const raise = (nowMs: number) => shard.raise(nowMs, (isApplied) => outcomes.push(`${nowMs} ${isApplied}`));
+  for (const nowMs of [1_000, 1_001, 2_000]) raise(nowMs);
+  // The failure of the first entry must not detach later reads from the second.
+  pending[0]?.(undefined);
+  raise(2_001);
+  pending[1]?.(1);
+  expect([pending.length, ...outcomes]).toEqual([2, "1000 false", "1001 false", "2000 true", "2001 true"]);
 });

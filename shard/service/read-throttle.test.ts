@@ -27,3 +27,13 @@ it("R13: one large value is read per event loop iteration, alternating between t
   expect(read).toEqual(["large 0", "small", "large 1", "large 2", "large 4", "large 3"]);
   expect(perPoll).toEqual([3, 4, 5, 6, 6]);
 });
+
+it("R41: a full queue drops its oldest read", () => {
+  const clock = new VirtualClock();
+  const throttle = new ReadThrottle(clock);
+  const served = new Set<number>();
+  throttle.spend(largeBytes);
+  for (let i = 0; i <= 10_000; i++) throttle.enqueue(1_000, () => served.add(i));
+  clock.advance(0);
+  expect([served.size, served.has(0)]).toEqual([10_000, false]);
+});

@@ -1,9 +1,21 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import {
+  appendReadRequest,
+  ByteWriter,
+  type CommitStep,
+  type CutRequest,
+  type CutStep,
   commandTag,
+  cutMethod,
+  defaultSettings,
+  dumpMethods,
   emptyTxn,
   encodeCommand,
+  encodeCutRequest,
+  encodeDumpPageRequest,
+  encodeMergeStep,
   encodeNoop,
+  encodeSplit,
   encodeTxn,
   idempotencyLimitsTag,
   initialIdempotencyLimits,
@@ -13,6 +25,9 @@ import {
   ProtocolError,
   type ReadRequest,
   type ReadResponse,
+  readCutResponse,
+  readOpenedDump,
+  readScanResponse,
   type ScanRequest,
   type ScanResponse,
   supportedClusterVersion,
@@ -31,7 +46,9 @@ import { type Engine, OverlayBatch } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { initialRows } from "../store/state-rows.ts";
 import { ServiceCaller } from "../testing/caller.ts";
+import { prepareStep, putOp, stepOperation } from "../testing/commit-steps.ts";
 import { testCommand, testDescriptor } from "../testing/replica-fixture.ts";
+import { snapshotSettingsOf } from "./cut-handler.ts";
 import { ShardService } from "./service.ts";
 
 /** A host of one replica that commits at once, unless set to hold or reject proposals. */
@@ -99,11 +116,13 @@ let engine: Engine;
 let host: FakeHost;
 let service: ShardService;
 let caller: ServiceCaller;
+let clusterVersion: number;
 
 const lead = (role: GroupView["role"], leaderNode?: number): void =>
   host.machine!.leadershipChanged({ role, term: 2, leaderNode } as GroupView);
 
 beforeEach(() => {
+  clusterVersion = supportedClusterVersion;
   clock = new VirtualClock();
   disk = new MemoryDisk(2 ** 40);
   engine = openMemory(disk);
@@ -112,7 +131,7 @@ beforeEach(() => {
     engine,
     clock,
     rpc: caller,
-    clusterVersion: () => supportedClusterVersion,
+    clusterVersion: () => clusterVersion,
     settings: { maxValueBytes: 1024, maxInflightBytes: 1500, watch: { keepMs: 1_000, keepBytes: 2 ** 20 } },
   });
   host = new FakeHost(engine);
@@ -253,6 +272,28 @@ describe("writes", () => {
     const txn = encodeTxn({ ...emptyTxn, then: ops }, (key) => key);
     return command({ operation: { kind: "txn", body: txn, id } });
   };
+
+  it("that need a later cluster version are rejected before the log (R11)", () => {
+    clusterVersion = 1;
+    expect(write(once("x"))?.result).toMatchObject({ kind: "not_now" });
+  });
+
+  it("that are queued are validated again when they are admitted", () => {
+    const value = Buffer.alloc(4 * 2 ** 20);
+    const large = () => command({ operation: { kind: "put", value, contentType: "" } });
+    service.configure({ maxValueBytes: value.length, maxInflightBytes: 2 ** 26 });
+    // A slow write lowers the lane's limit to the size of one such write.
+    host.holding = true;
+    write(large());
+    clock.advance(1_001);
+    host.release();
+    host.holding = true;
+    const results: string[] = [];
+    for (let i = 0; i < 2; i++) caller.write(group, large(), ({ result }) => results.push(result.kind));
+    lead("follower", 2);
+    host.release();
+    expect(results).toEqual(["not_leader", "put"]);
+  });
 
   it("with a known idempotency key are replayed even on a full disk (R36)", () => {
     expect(write(once("x"))?.result).toMatchObject({ kind: "evaluated", replayed: false });
@@ -489,6 +530,33 @@ describe("scans", () => {
     expect(new Set(answers)).toEqual(new Set(["page"]));
   });
 
+  it("count the time in the throttle's queue as staleness (R19)", () => {
+    const kinds = Array.from({ length: 16 }, () => scan()?.result.kind);
+    expect(new Set(kinds)).toEqual(new Set(["page"]));
+    const results: string[] = [];
+    const stale = request({ consistency: "stale", maxStalenessMs: 35 });
+    caller.scan(stale, ({ result }) => results.push(result.kind));
+    const laterMs = clock.nowMs() + 10;
+    clock.nowMs = () => laterMs;
+    clock.advance(0);
+    expect(results).toEqual(["too_stale"]);
+  });
+
+  it("that have waited for a lock pass the throttle again (R13)", () => {
+    const step = (step: CommitStep) => write(command({ operation: stepOperation(step) }));
+    step(prepareStep("t", { then: [putOp("k", "1")] }));
+    const results: string[] = [];
+    for (let i = 0; i < 20; i++) {
+      caller.scan(request({}), ({ result }) => results.push(result.kind));
+      clock.advance(0);
+    }
+    step({ kind: "finish", txnId: "t", verdict: "then" });
+    const counts: number[] = [];
+    clock.soon(() => counts.push(results.length));
+    clock.advance(0);
+    expect([...counts, results.length, ...new Set(results)]).toEqual([16, 20, "page"]);
+  });
+
   it("follow the same rules as reads (R17, R18, R19)", () => {
     expect(scan({ consistency: "stale" })?.result).toMatchObject({ kind: "page", stalenessMs: 30 });
     expect(scan({ consistency: "stale", maxStalenessMs: 29 })?.result.kind).toBe("too_stale");
@@ -501,7 +569,154 @@ describe("scans", () => {
   });
 });
 
+const shardParams = { shard: group, version: 3, keyspace: 1, key: Buffer.from("k") };
+
+describe("the steps of snapshots", () => {
+  const name = "0".repeat(32);
+  const drain = { kind: "drain", barrier: "b", shards: 1 } as const;
+  const hold = { kind: "hold", barrier: "b" } as const;
+
+  function send(step: CutStep, part: Partial<CutRequest> = {}): { result?: { kind: string } } {
+    const pending = {};
+    caller.call(cutMethod, encodeCutRequest({ ...shardParams, step, ...part }), (bytes) =>
+      Object.assign(pending, readCutResponse(bytes, 0, bytes.length)),
+    );
+    return pending;
+  }
+
+  function openCut(ttlMs: number): void {
+    send(drain);
+    const { heldMicros } = send(hold).result as unknown as { heldMicros: number };
+    send({ kind: "release", barrier: "b", heldMicros, cuts: [{ name, ttlMs }] });
+  }
+
+  it("are redirected like reads", () => {
+    expect(send(drain, { shard: 99 }).result).toEqual({ kind: "no_replica" });
+    for (const shard of [99, group])
+      expect(send(drain, { shard, version: 2 }).result).toMatchObject({ current: [{ id: group }] });
+  });
+
+  it("do not hold without a barrier (R54)", () => {
+    expect(send(hold).result?.kind).toBe("void");
+  });
+
+  it("fail if their entry may not have been applied", () => {
+    host.proposeRefusal = { kind: "unknown" };
+    for (const step of [drain, hold]) expect(send(step).result).toEqual({ kind: "not_leader" });
+  });
+
+  it.each([
+    {
+      name: "freeze",
+      command: encodeMergeStep({ kind: "freeze", operation: 1, target: 8, expected: testDescriptor.epoch }),
+    },
+    {
+      name: "split",
+      command: encodeSplit({
+        expected: testDescriptor.epoch,
+        partition: "range",
+        boundaries: [Buffer.from("c")],
+        children: [{ id: 8, replicas: [11, 12, 13].map((parent) => ({ parent, child: parent + 10 })) }],
+      }),
+    },
+  ])("are rejected if a $name precedes them in the log", ({ command }) => {
+    host.holding = true;
+    const pending = send({ kind: "close", names: [] });
+    host.apply(command);
+    host.release();
+    expect(pending.result?.kind).toBe("epoch_mismatch");
+  });
+
+  it("list a cut that has no label, and close it after its TTL despite a failed attempt", () => {
+    openCut(1_000);
+    expect(send({ kind: "list" }).result).toMatchObject({ cuts: [{ name, id: "" }] });
+    host.proposeRefusal = { kind: "unknown" };
+    clock.advance(2_000);
+    expect(service.snapshotStats.open).toBe(1);
+    host.proposeRefusal = undefined;
+    clock.advance(500);
+    expect(service.snapshotStats.open).toBe(0);
+  });
+
+  it("count no cut of a replica that was closed", () => {
+    openCut(1_000);
+    host.machine!.closed();
+    expect(service.snapshotStats.open).toBe(0);
+  });
+
+  it("do not prolong a pause by repeating its hold, nor let a late barrier join it", () => {
+    send(drain);
+    const { pauseMs } = snapshotSettingsOf(defaultSettings);
+    send(hold);
+    clock.advance(pauseMs / 2);
+    send(hold);
+    expect(send({ ...drain, barrier: "late" }).result?.kind).toBe("void");
+    clock.advance(pauseMs / 2);
+    expect(service.snapshotStats.lapsed).toBe(1);
+  });
+
+  it("pause a write, which is rejected once if its replica is closed meanwhile (R24)", () => {
+    send(drain);
+    send(hold);
+    const results: string[] = [];
+    const duplicate = caller.write(group, command(), ({ result }) => results.push(result.kind));
+    duplicate();
+    host.machine!.closed();
+    expect(results).toEqual([]);
+    service.pauses.end(group, "b");
+    expect(results).toEqual(["no_replica"]);
+  });
+});
+
+describe("dumps", () => {
+  const open = () =>
+    syncResponse<ReturnType<typeof readOpenedDump>>((done) => {
+      const request = new ByteWriter();
+      appendReadRequest(request, { ...shardParams, consistency: "leader", minRevision: 0, timeoutMs: 1_000 });
+      caller.call(dumpMethods.open, request.take(), (bytes) => done(readOpenedDump(bytes, 0, bytes.length)));
+    });
+  const pageOf = (page: number) =>
+    syncResponse<ScanResponse>((done) =>
+      caller.call(dumpMethods.next, encodeDumpPageRequest({ view: 1, page }), (bytes) =>
+        done(readScanResponse(bytes, 0, bytes.length)),
+      ),
+    )?.result;
+
+  it("repeat their last page for a retry, and end when a page is skipped", () => {
+    write(command());
+    open();
+    for (const page of [0, 0]) expect(pageOf(page)).toMatchObject({ rows: [{}] });
+    for (const page of [2, 1]) expect(pageOf(page)).toEqual({ kind: "no_replica" });
+  });
+
+  it("are limited in number, and released when the service closes (R41)", () => {
+    for (let view = 1; view <= 8; view++) expect(open()).toMatchObject({ view });
+    expect(open()).toMatchObject({ result: { kind: "too_busy" } });
+    service.close();
+    expect(clock.pending).toBe(0);
+  });
+});
+
 describe("for placement", () => {
+  it("has no statistics of a shard without requests, and no split keys of a missing one", () => {
+    service.make(8, 21);
+    expect(service.ratesOf(8)).toBeUndefined();
+    expect(service.idempotencyWindowMs).toBe(initialIdempotencyLimits.keepMs);
+    expect(service.suggestSplit(8, { by: "size", ways: 2, partition: "range", slots: 0 }).kind).toBe(
+      "blocked",
+    );
+  });
+
+  it("distinguishes a step that is in no log from one that may still be applied", () => {
+    const seal = { kind: "seal", operation: 1, version: 3 } as const;
+    const outcomes: string[] = [];
+    const settings = { maxValueBytes: 1, maxInflightBytes: 1, watch: { keepMs: 1, keepBytes: 1 } };
+    const starting = new ShardService({ engine, clock, rpc: caller, clusterVersion: () => 1, settings });
+    host.proposeRefusal = { kind: "unknown" };
+    for (const on of [starting, service]) on.merge(group, seal, ({ kind }) => outcomes.push(kind));
+    expect(outcomes).toEqual(["refused", "unknown"]);
+  });
+
   it("reports the shards that it leads, with rates, sizes and clock", () => {
     expect(service.ledShards()).toEqual([group]);
     for (let i = 0; i < 100; i++) write(command({ key: Buffer.from(`k${i}`) }));

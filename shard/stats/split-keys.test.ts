@@ -119,3 +119,8 @@ it("a sample holds the latest keys, and no more than a fixed number", () => {
   expect(sample.keys).toHaveLength(256);
   expect(sample.keys.every((key) => Number(Buffer.from(key).toString().slice(1)) > 7_900)).toBe(true);
 });
+
+it("a shard of one slot cannot be split by load", () => {
+  const suggested = splitByLoad([slotKey(0, "a")], { ...whole, end: slotBoundary(1) }, hash(2));
+  expect(text(suggested)).toEqual(["the shard has only one slot"]);
+});

@@ -15,6 +15,7 @@ import { EngineWrapper, type Family, keyText, type Range, type Rows, type ScanOp
 import { MemoryDisk, openMemory } from "#storage/testing";
 import { testDescriptor } from "../testing/replica-fixture.ts";
 import { KeyOrder } from "./key-order.ts";
+import { KnownKeys } from "./known-keys.ts";
 import { readPage } from "./scan.ts";
 
 const slots = 16;
@@ -68,8 +69,19 @@ class Fixture {
   } {
     const bounds = { start: firstSlot === 0 ? noBytes : slotBoundary(firstSlot), end: noBytes };
     const request: ScanRequest = {
-      ...{ shard: 7, version: 3, keyspace: 1, consistency: "linearizable", minRevision: 0, timeoutMs: 1 },
-      ...{ ...bounds, keys: { start, end, slots }, reverse, limit, maxBytes, strict: false, keysOnly: false },
+      shard: 7,
+      version: 3,
+      keyspace: 1,
+      consistency: "linearizable",
+      minRevision: 0,
+      timeoutMs: 1,
+      ...bounds,
+      keys: { start, end, slots },
+      reverse,
+      limit,
+      maxBytes,
+      strict: false,
+      keysOnly: false,
     };
     const { rows, rest } = readPage(this.counts, request, { ...testDescriptor, ...bounds }, 0, this.order);
     return { keys: rows.filter((_, i) => i % 2 === 0).map((key) => keyText(decodeKey(key, "hash"))), rest };
@@ -134,8 +146,12 @@ it("returns exactly the stored keys, across writes, deletes, evictions and chang
     keys: fc.array(key, { maxLength: 40, size: "max" }),
     exists: fc.boolean(),
     scan: fc.record({
-      ...{ start: bound, end: bound, reverse: fc.boolean(), limit: fc.integer({ min: 1, max: 12 }) },
-      ...{ maxBytes: fc.integer({ min: 1, max: 300 }), firstSlot: fc.constantFrom(0, 0, 0, 0, 0, 0, 12) },
+      start: bound,
+      end: bound,
+      reverse: fc.boolean(),
+      limit: fc.integer({ min: 1, max: 12 }),
+      maxBytes: fc.integer({ min: 1, max: 300 }),
+      firstSlot: fc.constantFrom(0, 0, 0, 0, 0, 0, 12),
     }),
   });
   const initial = fc.array(key, { minLength: 600, maxLength: 600 });
@@ -163,4 +179,23 @@ it("returns exactly the stored keys, across writes, deletes, evictions and chang
     }),
     { numRuns: 60 },
   );
+});
+
+it("ignores the row of a range keyspace's key that is shorter than a slot", () => {
+  const fixture = new Fixture();
+  fixture.page({ start: noBytes, end: noBytes, limit: 8 });
+  const { bytes } = fixture.order;
+  const batch = fixture.counts.batch();
+  batch.put("data", dataKey(2, Uint8Array.of(1)), noBytes);
+  fixture.order.noteWrite(batch);
+  expect(fixture.order.bytes).toBe(bytes);
+});
+
+it("forgets an interval that has grown too long for cheap insertions", () => {
+  const known = new KnownKeys();
+  const keys = Array.from({ length: 16_384 }, (_, at) => keyText(numbered(at)));
+  known.learn({ from: "", to: "z", keys });
+  expect(known.first("", "z", 1, false)?.keys).toEqual(["k00000"]);
+  known.change("l", true);
+  expect([known.first("", "z", 1, false), known.bytes]).toEqual([undefined, 0]);
 });

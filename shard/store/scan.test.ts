@@ -6,6 +6,7 @@ import {
   decodeKey,
   encodeKey,
   encodeValueRow,
+  hexOf,
   inRange,
   noBytes,
   type ScanRequest,
@@ -14,7 +15,7 @@ import {
 } from "#proto";
 import type { Engine } from "#storage";
 import { MemoryDisk, openMemory } from "#storage/testing";
-import { testDescriptor } from "../testing/replica-fixture.ts";
+import { testDescriptor, writeRows } from "../testing/replica-fixture.ts";
 import { readPage } from "./scan.ts";
 
 const whole: ShardDescriptor = { ...testDescriptor, start: noBytes, end: noBytes };
@@ -205,3 +206,13 @@ it.each([false, true])(
     expect(Buffer.from(decodeKey(rows[0]!, "hash")).toString()).toBe("k450");
   },
 );
+
+it("reads the last slot of the last keyspace, which no row follows", () => {
+  const engine = openMemory(new MemoryDisk());
+  const [keyspace, start] = [2 ** 32 - 1, slotBoundary(0xffff)];
+  const key = Buffer.concat([start, Buffer.from("k")]);
+  const row = encodeValueRow({ revision: 1, contentType: "", value: noBytes });
+  writeRows(engine, (tx) => tx.put("data", dataKey(keyspace, key), row));
+  const request = { ...plain, keyspace, start, keys: { start: noBytes, end: noBytes, slots: 65_536 } };
+  expect(readPage(engine, request, { ...whole, keyspace }).rows.map(hexOf)).toEqual([key, row].map(hexOf));
+});
