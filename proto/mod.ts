@@ -10,7 +10,6 @@ export { buildTooOldError, supportedClusterVersion } from "./cluster-version.ts"
 export { ByteReader } from "./codec/byte-reader.ts";
 export { ByteWriter } from "./codec/byte-writer.ts";
 export {
-  bytesOfHex,
   compareBytes,
   concatBytes,
   equalBytes,
@@ -26,8 +25,6 @@ export { shortText } from "./codec/short-text.ts";
 export { type DiskCondition, diskConditions } from "./disk-condition.ts";
 export {
   type Code,
-  type CodePolicy,
-  type ErrorFacts,
   errorCodes,
   KvorumError,
   type Outcome,
@@ -82,14 +79,10 @@ export {
 export {
   consulKeyspace,
   descriptorFields,
-  type Epoch,
   isNewerEpoch,
   type KeyspaceDescriptor,
-  keyspaceFields,
   type ReplicaDescriptor,
-  type ReplicaRole,
   readDescriptor,
-  readKeyspace,
   type ShardDescriptor,
   tiles,
 } from "./keys/shards.ts";
@@ -388,12 +381,10 @@ export {
 } from "./rpc/cut.ts";
 export {
   appendOpenedDump,
-  type DumpPageRequest,
   decodeDumpPageRequest,
   dumpIdleMs,
   dumpMethods,
   encodeDumpPageRequest,
-  type OpenedDump,
   readOpenedDump,
 } from "./rpc/dump.ts";
 export {
@@ -477,10 +468,8 @@ export {
 export {
   changeSettings,
   defaultSettings,
-  isSettingName,
   knownSettings,
   type Settings,
-  storedSettings,
   valueBytesMax,
 } from "./settings.ts";
 export { type KeyspaceTier, keyspaceTiers, type Tier, tierLabel, tiers, tiersSince } from "./tiers.ts";

@@ -138,7 +138,7 @@ export const defaultSettings: Settings = Object.fromEntries(
   Object.entries(rules).map(([name, { defaultValue }]) => [name, defaultValue]),
 ) as unknown as Settings;
 
-export function isSettingName(name: string): name is SettingName {
+function isSettingName(name: string): name is SettingName {
   return Object.hasOwn(rules, name);
 }
 

@@ -26,11 +26,6 @@ export function hexOf(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("hex");
 }
 
-/** Decodes lower-case or upper-case hex. Returns undefined for invalid input. */
-export function bytesOfHex(hex: string): Uint8Array | undefined {
-  return /^([0-9a-fA-F]{2})*$/.test(hex) ? Buffer.from(hex, "hex") : undefined;
-}
-
 /** The smallest key that sorts after `key`. */
 export function keyAfter(key: Uint8Array): Uint8Array {
   return Buffer.concat([key, Buffer.of(0)]);

@@ -1,6 +1,5 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { bytesOfHex, hexOf } from "./bytes.ts";
 import { decode, encode, FieldReader, ProtocolError } from "./msgpack.ts";
 import { isSafeToDecode } from "./msgpack-limits.ts";
 
@@ -172,19 +171,5 @@ describe("MessagePack", () => {
     const first = encode("first");
     encode("other");
     expect(decode(first)).toBe("first");
-  });
-});
-
-describe("hex", () => {
-  it("round-trips", () => {
-    fc.assert(
-      fc.property(fc.uint8Array(), (bytes) => {
-        expect(bytesOfHex(hexOf(bytes))).toEqual(Buffer.from(bytes));
-      }),
-    );
-  });
-
-  it.each(["0", "0g", "00 ", "0x00"])("'%s' is invalid", (text) => {
-    expect(bytesOfHex(text)).toBeUndefined();
   });
 });

@@ -71,7 +71,8 @@ export function evict(
 
 /**
  * Only Consul's locks outlive their lease. Their creation index is a parameter of the content type, or else
- * the revision, which is about to change.
+ * the revision, which is about to change. This is apply's only knowledge of Consul. It decides stored bytes,
+ * so it is part of the log's meaning and must never change (R38).
  */
 function withCreateIndex({ contentType, revision }: StoredValue): string {
   const extended = `${contentType}; created=${revision}`;
