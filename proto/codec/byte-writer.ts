@@ -22,7 +22,7 @@ export class ByteWriter {
     return body;
   }
 
-  /** Like `take`, but returns a copy. Use it for a long-lived body, which would otherwise pin the whole slab. */
+  /** Like `take`, but returns a copy. For a long-lived body, which would otherwise pin the whole slab. */
   takeCopy(): Uint8Array {
     const body = Uint8Array.prototype.slice.call(this.#slab, this.#start, this.#at);
     this.#at = this.#start;
@@ -86,7 +86,7 @@ export class ByteWriter {
     this.#at += value.length;
   }
 
-  /** Overwrites a number at offset `at` of the current body, such as a count that is known only at the end. */
+  /** Overwrites a number at offset `at` of the current body, such as a count known only at the end. */
   setU8(at: number, value: number): void {
     this.#view.setUint8(this.#start + at, value);
   }

@@ -1,6 +1,6 @@
 export const noBytes: Uint8Array = new Uint8Array(0);
 
-/** Leading bytes that are compared in JavaScript. A native call costs about as much as comparing this many. */
+/** Leading bytes that are compared in JavaScript. A native call costs about as much as this many. */
 const inlineCompareBytes = 24;
 
 /** Compares in the storage engine's bytewise order. Returns a negative number, zero or a positive number. */

@@ -59,7 +59,7 @@ export function encodeValueRow(stored: StoredValue): Uint8Array {
   return row;
 }
 
-/** Builds the row of a put. `stored` is the end of its command: content type and value, already in row layout. */
+/** Builds the row of a put. `stored` is the end of its command: content type and value, in row layout. */
 export function valueRowOf(revision: number, stored: Uint8Array): Uint8Array {
   const row = Buffer.allocUnsafe(expiresAt + stored.length);
   row[0] = formatPlain;

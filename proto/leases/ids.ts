@@ -1,6 +1,6 @@
 import { hexOf, latin1Of } from "../codec/bytes.ts";
 
-/** A lease's id: 16 bytes, written as a UUID in lower case. Consul clients expect that form of a session id. */
+/** A lease's id: 16 bytes, written as a UUID in lower case. Consul expects that form of a session id. */
 export type LeaseId = string;
 
 export const leaseIdBytes = 16;

@@ -101,7 +101,14 @@ export function decodeScanRequest(bytes: Uint8Array): ScanRequest {
   const [start, end] = [f.bytes(), f.bytes()];
   const keys = f.optional((r) => readKeys(r.any()));
   return {
-    ...{ shard, version, keyspace, consistency, minRevision, timeoutMs, start, end },
+    shard,
+    version,
+    keyspace,
+    consistency,
+    minRevision,
+    timeoutMs,
+    start,
+    end,
     ...(maxStalenessMs === undefined ? {} : { maxStalenessMs }),
     ...(keys === undefined ? {} : { keys }),
     reverse: f.boolean(),

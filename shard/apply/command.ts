@@ -6,7 +6,7 @@ import type { ShardState } from "./shard-state.ts";
 
 /** How one kind of log command is decoded and applied. */
 export interface LogCommand<Content = unknown> {
-  /** The command's leading tag (`commandTag`). Tags are permanent: a new format or meaning needs a new tag. */
+  /** The leading tag (`commandTag`). Tags are permanent: a new format or meaning needs a new one. */
   readonly tag: number;
   readonly name: string;
   /**

@@ -45,7 +45,7 @@ type Release = Extract<CutCommand, { kind: "release" }>;
  * pauses writes so that the hold lasts, but safety does not depend on the leader or on its timers (R54).
  */
 export class CutTable {
-  /** Whether a change of user rows must be reported to `beforeChange`. This is all that a write tests otherwise. */
+  /** Whether a change of user rows must be reported to `beforeChange`. A write tests nothing else. */
   isActive = false;
   readonly #group: GroupId;
   /** The clock at the hold, or 0. */

@@ -4,7 +4,7 @@ import type { ApplyContext, ClockResult, ExpireApplied } from "./command.ts";
 import type { ShardState } from "./shard-state.ts";
 import { TxnEvaluator } from "./txn.ts";
 
-/** Deletes keys whose TTL has ended (R26). Skips keys that are locked (R44) or now belong to another shard. */
+/** Deletes keys whose TTL has ended (R26). Skips keys that are locked (R44) or belong to another shard. */
 export function applyExpire(
   shard: ShardState,
   { keyspace, keys }: ExpireCommand,

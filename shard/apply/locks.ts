@@ -20,12 +20,12 @@ export function lockStatus(shard: ShardState, command: Uint8Array, tx: OverlayBa
   return isOutdated(access, tx, shard.clockMicros) ? "outdated" : "locked";
 }
 
-/** It is recorded for the sequence number and never under an idempotency key, so that a later retry can run (R51). */
+/** Recorded for the sequence number and never under an idempotency key, so that a retry can run (R51). */
 export function lockedEffect(shard: ShardState): Effect {
   return { kind: "locked", revision: shard.clockMicros };
 }
 
-/** The reason why the shard's keys cannot move to another shard now, if any: they would leave their locks behind (R53). */
+/** The reason why the keys cannot change shards now, if any: they would leave their locks behind (R53). */
 export function lockedReason({ transactions }: ShardState): string | undefined {
   return transactions.locks.size === 0 ? undefined : "transactions hold locks in the shard";
 }

@@ -127,7 +127,7 @@ export class ShardState {
     return this.#frozen;
   }
 
-  /** Keys whose TTL ends at or before this are absent (R26). Wall clock in ms since 1970; 0 while no row is hidden. */
+  /** Keys whose TTL ends at or before this are absent (R26). In ms since 1970; 0 if no row is hidden. */
   get watermarkMs(): number {
     return this.#watermarkMs;
   }
@@ -156,7 +156,7 @@ export class ShardState {
     return keyspace === shard.keyspace && inRange(key, shard.start, shard.end);
   }
 
-  /** Returns undefined if this shard serves the key at `version`; otherwise the descriptors that the caller needs. */
+  /** Undefined if this shard serves the key at `version`; otherwise the descriptors that the caller needs. */
   mismatch(version: number, keyspace: number, key: Uint8Array): readonly ShardDescriptor[] | undefined {
     const shard = this.currentDescriptor;
     if (!this.holds(keyspace, key)) return [shard, ...this.#holderOf(keyspace, key)];
@@ -220,7 +220,7 @@ export class ShardState {
     this.history.wakeWatchers();
   }
 
-  /** Becomes `merged` and takes over the state of `source`, whose user rows are already in place (R23, R25). */
+  /** Becomes `merged` and takes over the state of `source`, whose user rows are in place (R23, R25). */
   absorb(source: ShardState, merged: ShardDescriptor, tx: OverlayBatch): void {
     this.setDescriptor(merged, tx);
     this.routerSessions.absorb(source.routerSessions);

@@ -113,7 +113,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     return encodeEntry({ stampMicros: this.#clock.wallMicros(), commands });
   }
 
-  /** @throws InvariantError if the entry does not decode; skipping it would make this replica diverge (R11) */
+  /** @throws InvariantError if the entry does not decode; skipping it would make replicas diverge (R11) */
   apply(entry: Entry, tx: OverlayBatch, takeOver?: TakeOver): readonly CommandResult[] {
     this.#appliedBytes += entry.data.length;
     try {
@@ -151,7 +151,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     }
   }
 
-  /** Whether the command's idempotency key or client session has a record of it. Replaying it needs no disk space. */
+  /** Whether the command's idempotency key or client session has a record. A replay needs no disk space. */
   hasIdempotencyRecord(command: Uint8Array): boolean {
     return hasRecord(this, command, (row) => this.#engine.get("meta", row) !== undefined);
   }
@@ -247,7 +247,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     this.#observer?.closed(this);
   }
 
-  /** Hashes all rows except the change log. Replicas that have applied the same entries have the same hash (R38). */
+  /** Hashes all rows except the change log. The same entries give every replica the same hash (R38). */
   stateHash(): string {
     return hashRows(
       this.#engine,

@@ -19,7 +19,7 @@ const raiseEveryMs = 200;
 /** How long the deletion of a locked key is postponed. */
 const lockedRetryMs = 200;
 
-/** Proposes commands to the log of a shard led here. `done` receives undefined if a command may not have been applied. */
+/** Proposes commands in a shard led here. `done` receives undefined if one may not have been applied. */
 export interface ExpiryLog {
   /** `done` receives the number of deleted keys. */
   expire(group: GroupId, command: ExpireCommand, done: (expired: number | undefined) => void): void;
@@ -52,7 +52,7 @@ export class ShardExpiry {
   /** Until this time, `#upcoming` may list a locked key later than it is due. */
   #postponedUntilMs = 0;
   #lastRaise: Raise | undefined;
-  /** Entries of earlier leaders were not applied at the election. They may set TTLs that have ended already. */
+  /** Entries of earlier leaders were not applied at the election. They may set TTLs that have ended. */
   #hasInheritedEntries: boolean;
 
   constructor(

@@ -7,7 +7,7 @@ import { type ExpiryLog, ShardExpiry } from "./led-shard.ts";
 
 /** The polling period. It bounds how late a deletion starts, and how long a clock jump goes unnoticed. */
 const pollEveryMs = 250;
-/** Length of one work slice (R13). Three times as much idle time follows, so expiry uses a quarter of the thread. */
+/** One work slice (R13). Three times as much idle time follows, so expiry uses a quarter of the thread. */
 const sliceMs = 2;
 const idleRatio = 3;
 /** The wall clock has jumped if it gains this much on the monotonic clock between two readings. */
@@ -85,7 +85,7 @@ export class ExpirySweeper implements ShardObserver {
     if (shard !== undefined) this.#activate(shard);
   }
 
-  /** Runs before a write is proposed, so that its conditions meet no overdue key even if the timer is late. */
+  /** Runs before a write is proposed, so that its conditions meet no overdue key if the timer is late. */
   beforeWrite(group: GroupId): void {
     const shard = this.#led.get(group);
     if (shard?.mayHaveTtls === true) shard.beforeWrite(this.#trustedWallMs());

@@ -17,7 +17,7 @@ import { isStored, storedKeys } from "../store/user-rows.ts";
 const slice = { limit: 1_024, maxBytes: 2 ** 20 };
 const pauseMs = 10;
 
-/** @param isCertain - a committed entry has removed the lease's row. Otherwise the receiver checks that it has ended. */
+/** @param isCertain - a committed entry has removed the lease's row. Otherwise the receiver must check. */
 export type ReportLease = (lease: LeaseId, isCertain: boolean) => void;
 
 /** The shards that this node leads. */

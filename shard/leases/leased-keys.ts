@@ -1,7 +1,7 @@
 import type { LeaseId } from "#proto";
 import { hashOfKey } from "../dedup/sessions/page.ts";
 
-/** The keys that one node remembers, about 8 MiB. Beyond that, it forgets the quarter that was attached first. */
+/** The keys that one node remembers, about 8 MiB. Beyond that, it forgets the oldest quarter. */
 export const leasedKeysMax = 65_536;
 
 /**

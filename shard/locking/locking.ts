@@ -6,7 +6,7 @@ import { type SettleLog, Settler } from "./settler.ts";
 import type { LockStats } from "./stats.ts";
 import { WriteWaits } from "./write-waits.ts";
 
-/** A node's unreplicated side of locks: the requests that wait for them, and the release of abandoned ones. */
+/** A node's unreplicated side of locks: requests that wait for them, and the release of abandoned ones. */
 export class Locking {
   readonly stats: LockStats = { waits: 0, waitedMs: 0, conflicts: 0, settled: 0 };
   readonly writes: WriteWaits;

@@ -33,7 +33,7 @@ export class WriteQueue<Waiter extends Contender> {
   readonly proposed: LockTable<Contender> = new LockTable();
   /** The ranges of scans that wait for an instant without exclusive locks (R68). */
   readonly reserved: LockTable<Holder> = new LockTable();
-  /** Splits, freezes and snapshots that need the shard to have no parts (R53, R54). While there is one, no prepare runs. */
+  /** Splits, freezes and snapshots that need a shard without parts (R53, R54). Each blocks prepares. */
   readonly drains: Set<() => void> = new Set();
   readonly #rows: Pick<Engine, "get">;
 
@@ -50,7 +50,7 @@ export class WriteQueue<Waiter extends Contender> {
     return this.proposed.size === 0 && this.machine.transactions.locks.size === 0;
   }
 
-  /** The waiters in the order in which they are served. Commands that keep no lock delay no other, and go first. */
+  /** The waiters in serving order. Commands that keep no lock delay no other, and go first. */
   inOrder(): Waiter[] {
     return [...this.waiting.holders].sort(
       (a, b) => Number(a.isPrepare) - Number(b.isPrepare) || compareAge(a, b),

@@ -23,9 +23,9 @@ const waitersMax = 4_096;
 const waitingBytesMax = 64 * 2 ** 20;
 /** How long a split or a freeze keeps new prepares out. Placement repeats the order. */
 const drainMsMax = 500;
-/** How long a scan keeps new prepares out, so that a part whose home fails meanwhile cannot block the whole range. */
+/** How long a scan keeps new prepares out, so that a part whose home fails cannot block the whole range. */
 export const reserveMsMax = 2_000;
-/** A part of this age waits for a home that does not respond, so draining would only delay other transactions. */
+/** A part of this age waits for an unresponsive home, so draining would only delay other transactions. */
 const stalledMicros = 3_000_000;
 
 /** A validated command at the leader. Exactly one of its methods is called, once. */

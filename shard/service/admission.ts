@@ -18,7 +18,7 @@ export interface QueuedWrite {
   timeOut(): void;
 }
 
-/** Admission control for a node's writes. Large and small writes have separate lanes, so neither delays the other. */
+/** Admission control for a node's writes. Large and small ones have a lane each, so as not to interfere. */
 export class WriteAdmission {
   readonly #small: Lane;
   readonly #large: Lane;
@@ -77,7 +77,7 @@ export class Lane {
     return true;
   }
 
-  /** Counts a proposed write. @returns the time to pass to `leave`; undefined if the lane is too empty to measure */
+  /** Counts a proposed write. @returns the time for `leave`; undefined if the lane is too empty to measure */
   enter(bytes: number): number | undefined {
     this.#proposedBytes += bytes;
     return this.#proposedBytes > limitBytesMin / 2 ? this.#clock.nowMs() : undefined;

@@ -75,7 +75,7 @@ export function cutProposal(command: CutCommand): Proposal<CutApplied> {
   };
 }
 
-/** Serves the steps with which routers open, renew, list and close snapshots. Its entries bypass admission control (R56). */
+/** Opens, renews, lists and closes snapshots for routers. Its entries bypass admission control (R56). */
 export class CutHandler {
   readonly #options: CutHandlerOptions;
 
@@ -137,7 +137,7 @@ export class CutHandler {
     }
   }
 
-  /** Responds after the shard has no parts. If the barrier lapses first, the router's step times out as well. */
+  /** Responds after the shard has no parts. If the barrier lapses first, the router's step times out too. */
   #drain(pending: PendingStep, barrier: string): void {
     const { pauses, locks, propose } = this.#options;
     const { machine } = pending;

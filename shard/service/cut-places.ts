@@ -12,7 +12,7 @@ export interface CutOrigin {
   readonly recoveredMicros: (keyspace: number) => number | undefined;
 }
 
-/** A shard's cuts as its leader counts them. This decides only what the leader proposes, so apply does not depend on it. */
+/** A shard's cuts as its leader counts them. This decides only what it proposes, and never affects apply. */
 export interface CutPlaces {
   readonly usable: readonly Readonly<Cut>[];
   /** The names of the cuts from before a recovery. No id names them any more (R43), so they take no place. */

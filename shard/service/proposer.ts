@@ -85,7 +85,7 @@ export function watermarkProposal(command: WatermarkCommand): Proposal<number> {
   return { ...noopProposal, encode: () => encodeWatermark(command) };
 }
 
-/** Finishes a part or deletes a commit record in place of their coordinator. The result is the shard's clock. */
+/** Finishes a part or deletes a commit record for their coordinator. The result is the shard's clock. */
 export function settleProposal(command: SettleCommand): Proposal<number> {
   return { ...noopProposal, encode: () => encodeSettle(command) };
 }

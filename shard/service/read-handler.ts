@@ -139,7 +139,11 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     else if (reserves !== undefined && !isLeader) reject(read, notLeader(leaderNode));
     else {
       const blocked: BlockedRead = {
-        ...{ machine, footprint, reserves, timeoutMs: read.request.timeoutMs, earlier: read.lockWait },
+        machine,
+        footprint,
+        reserves,
+        timeoutMs: read.request.timeoutMs,
+        earlier: read.lockWait,
         resume: (lockWait, release) => this.#resume({ ...read, lockWait }, release),
         reject: (result) => reject(read, result),
       };
@@ -148,7 +152,7 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     return true;
   }
 
-  /** Reads again after a wait. A reservation lasts until then, or new parts would arrive while the read is throttled. */
+  /** Reads again after a wait. Its reservation lasts until then, so no part arrives while it is throttled. */
   #resume(read: PendingRead<Request>, release: Cancel): void {
     if (this.throttle.isSpent)
       return this.throttle.enqueue(read.request.timeoutMs, () => this.#resume(read, release));

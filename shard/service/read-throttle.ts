@@ -1,6 +1,6 @@
 import type { Clock } from "#runtime";
 
-/** The byte budget per event loop iteration. It bounds both the delay of other work and the memory used (R13). */
+/** The byte budget per event loop iteration. It bounds the delay of other work and the memory used (R13). */
 const bytesPerIteration = 1024 * 1024;
 /** Limits the queue. Reads beyond this would time out before they ran. */
 const queuedMax = 10_000;

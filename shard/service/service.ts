@@ -126,7 +126,7 @@ export class ShardService implements StateMachineFactory {
     );
   }
 
-  /** Registers the handlers. It is separate from the constructor because the host needs this object as its factory. */
+  /** Registers the handlers. The constructor cannot, because the host needs this object as its factory. */
   start(host: GroupHost): void {
     const { rpc, engine, clock, clusterVersion } = this.#options;
     const proposer = new Proposer(host, this.#shards, clusterVersion);
@@ -185,12 +185,12 @@ export class ShardService implements StateMachineFactory {
     return group === placementGroup ? undefined : this.#shards.make(group, replica);
   }
 
-  /** Starts to report the ended leases of the shards led here. @param keyspace - the id of the internal keyspace */
+  /** Starts to report the ended leases of the shards led here. @param keyspace - the internal one's id */
   reportEndedLeases(keyspace: number, report: ReportLease): void {
     this.#shards.endedLeases.start(keyspace, report);
   }
 
-  /** Starts to report the encoded keys that leave a lease in the shards led here. `report` must copy the key. */
+  /** Starts to report the encoded keys that leave a lease in the shards led here. `report` must copy them. */
   reportDetachedKeys(report: ShardEvents["leaseLeft"]): void {
     this.#reportDetached = report;
   }
@@ -271,7 +271,7 @@ export class ShardService implements StateMachineFactory {
     else this.#propose(group, mergeProposal(step), done);
   }
 
-  /** Proposes a command that is void while the shard has parts (R53). New prepares wait, so that it cannot starve. */
+  /** Proposes a command that is void while the shard has parts (R53). New prepares cannot starve it. */
   #proposeDrained<Result>(
     group: GroupId,
     proposal: Proposal<Result>,

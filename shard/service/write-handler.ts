@@ -289,7 +289,7 @@ export class WriteHandler {
   }
 }
 
-/** Finish, resolve and forget pass all admission limits: the writes that fill the queues may be waiting for them (R56). */
+/** Finish, resolve and forget pass all admission limits: the queued writes may be waiting for them (R56). */
 function releasesLocks(command: Uint8Array): boolean {
   return command[0] === operationTags.step && !("part" in commandStep(command));
 }

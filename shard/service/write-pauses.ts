@@ -1,11 +1,11 @@
 import type { GroupId } from "#proto";
 import type { Cancel, Clock } from "#runtime";
 
-/** After a barrier, a shard accepts no other for this many times as long, so barriers take a tenth of its time. */
+/** After a barrier, a shard rests for this many times as long, so barriers take a tenth of its time. */
 const restRatio = 9;
 const restMsMin = 200;
 const restMsMax = 2_000;
-/** The barriers of other routers may join for this share of a step's time limit, because all have waited for the same rest. */
+/** Other routers' barriers may join for this share of a step's time limit: all waited for the same rest. */
 const joinShare = 1 / 5;
 /** Upper bounds of the histogram's buckets, in seconds. */
 const buckets = [0.001, 0.0025, 0.005, 0.01, 0.02, 0.03, 0.05, 0.1, 0.25, 0.5, 1, 10];

@@ -13,7 +13,7 @@ interface Second {
   misses: number;
 }
 
-/** The reads that a node has served since it started: from memory, and from its disk while it was in each tier. */
+/** The reads that a node has served since it started: from memory, and from its disk in each tier. */
 export type ReadCounts = Record<"hot" | Tier, number>;
 
 /**

@@ -41,7 +41,7 @@ export function chunkRow(group: GroupId, from: number): Uint8Array {
   return row;
 }
 
-/** The row that lists the logs which `group` took over by merges. Group 0 has no change log, so its keys are free. */
+/** The row that lists the logs which `group` took over by merges. Group 0 has no log, so its keys are free. */
 export function adoptedLogsRow(group: GroupId): Uint8Array {
   return chunkRow(0, group);
 }

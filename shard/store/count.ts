@@ -22,13 +22,13 @@ const pageRowsMin = 2;
 const pageBytes = 256 * 1024;
 /** Every row counts as at least this many bytes, so that the limit also bounds the time of a count (R13). */
 const rowBytesMin = 64;
-/** What an occupied slot counts as in a range without `countsSlots`. It is part of the log's meaning (R11). */
+/** What an occupied slot counts as in a range without `countsSlots`. Part of the log's meaning (R11). */
 const slotCostBytes = 128;
 /** A seek costs about as much as reading this many rows. */
 const rowsPerSeek = 8;
 const slotMax = 0xffff;
 
-/** Counts the keys of ranges, within limits of bytes and slots. The result does not depend on paging (R38). */
+/** Counts the keys of ranges, within limits of bytes and slots. The result is independent of paging (R38). */
 export class KeyCounter {
   readonly #rows: Pick<Engine, "scan">;
   readonly #keyspace: number;

@@ -2,7 +2,7 @@ import { type Batch, changesOf, keyText } from "#storage";
 import { type FirstKeys, type Interval, KnownKeys } from "./known-keys.ts";
 
 const defaultBytesMax = 16 * 1024 * 1024;
-/** After this many writes without a scan, a shard's keys are forgotten, and its writes stop paying for them. */
+/** After this many writes without a scan, a shard's keys are forgotten, so that writes stop updating them. */
 const writesUnscannedMax = 10_000;
 /** One miss in this many reads ahead. Were all to do so, a burst of scans on a cold cache would time out. */
 const missesPerReadAhead = 4;

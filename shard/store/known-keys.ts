@@ -21,7 +21,7 @@ export interface Interval {
 /** The first keys of a range, in scan order. */
 export interface FirstKeys {
   readonly keys: readonly string[];
-  /** Where to resume: the next start, or the next end in reverse. Undefined if the range has no further key. */
+  /** Where to resume: the next start, or the next end in reverse. Undefined if no further key exists. */
   readonly rest: string | undefined;
 }
 
@@ -34,7 +34,7 @@ export class KnownKeys {
     return this.#bytes;
   }
 
-  /** @returns up to `limit` keys of [from, to); undefined unless the known intervals prove that they are the first */
+  /** @returns up to `limit` keys of [from, to); undefined unless they are known to be the first */
   first(from: string, to: string, limit: number, reverse: boolean): FirstKeys | undefined {
     return reverse ? this.#descending(from, to, limit) : this.#ascending(from, to, limit);
   }

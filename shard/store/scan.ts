@@ -145,7 +145,7 @@ function boundsOf({ keys }: ByKeys): Omit<Interval, "keys"> {
   return { from: keyText(keys.start), to: keys.end.length === 0 ? unbounded : keyText(keys.end) };
 }
 
-/** The interval whose keys the runs of all slots contain completely. It ends with the first unfinished run. */
+/** The interval whose keys the runs of all slots contain completely. It ends at the first unfinished run. */
 function intervalOf(runs: readonly Rows[], request: ByKeys): Interval {
   let { from, to } = boundsOf(request);
   const keys: string[] = [];

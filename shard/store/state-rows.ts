@@ -121,7 +121,7 @@ export function loadWatermark(engine: Engine, group: GroupId): number {
   return loadPart(engine, group, stateParts.watermark)?.integer() ?? 0;
 }
 
-/** Returns a reader positioned after the format field, or undefined if the part is absent. @throws ProtocolError */
+/** Returns a reader after the format field, or undefined if the part is absent. @throws ProtocolError */
 export function loadPart(engine: Engine, group: GroupId, part: number): FieldReader | undefined {
   const bytes = engine.get("meta", stateRow(group, part));
   if (bytes === undefined) return undefined;

@@ -25,7 +25,7 @@ import type { RowSource } from "./ranges.ts";
  * @module
  */
 
-/** Stands for a key that did not exist. Its TTL ended in 1970, so every read omits it as it omits an expired row. */
+/** Stands for a key that did not exist. Its TTL ended in 1970, so every read omits it as expired. */
 const absentRow = encodeValueRow({ revision: 0, contentType: "", expiresMs: 0, value: noBytes });
 const keyAt = 5;
 const cutBytes = 8;

@@ -31,7 +31,7 @@ export function readKey(
   return { row: undefined, expiresMs: Number.POSITIVE_INFINITY, bytesRead };
 }
 
-/** When the stored value's TTL ends, hidden or not; infinite without a TTL or a value. @throws ProtocolError */
+/** When the stored value's TTL ends, hidden or not; infinite without a TTL or value. @throws ProtocolError */
 export function storedExpiryMs(rows: Pick<Engine, "get">, keyspace: number, key: Uint8Array): number {
   return expiryOfRow(rows.get("data", dataKey(keyspace, key)));
 }

@@ -81,7 +81,7 @@ export class WriteSet {
     return change.kind === "put" ? change.stored : undefined;
   }
 
-  /** Returns the command's own timestamp first and a new one on each later call, so no revision is issued twice. */
+  /** Returns the command's own timestamp first and a new one on each later call, so no revision repeats. */
   nextRevision(): number {
     if (this.#hasIssuedRevision) this.#shard.nextTimestamp(0);
     this.#hasIssuedRevision = true;
@@ -93,7 +93,7 @@ export class WriteSet {
     this.#stage({ kind: "put", key, revision: stored.revision, stored });
   }
 
-  /** Puts a value without a TTL. `body` is its content type and value, encoded as in a compact put command. */
+  /** Puts a value without a TTL. `body` is its content type and value, encoded as in a compact put. */
   putEncoded(key: Uint8Array, revision: number, body: Uint8Array): void {
     this.#stage({ kind: "encodedPut", key, revision, value: valueRowOf(revision, body) });
   }

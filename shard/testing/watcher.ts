@@ -86,10 +86,17 @@ export class TestWatcher {
     const [before] = earlier;
     const shard = before?.group ?? holder.id;
     const result = this.#send({
-      ...{ shard, version: holder.epoch.version, keyspace: 1, start, end },
+      shard,
+      version: holder.epoch.version,
+      keyspace: 1,
+      start,
+      end,
       ...(position === undefined ? {} : { after: position }),
       ...(before === undefined ? {} : { until: before.until }),
-      ...{ values: true, floor: false, waitMs: 0, maxBytes: 1_000 },
+      values: true,
+      floor: false,
+      waitMs: 0,
+      maxBytes: 1_000,
       ...this.#part,
     });
     switch (result.kind) {

@@ -19,7 +19,7 @@ export function delaysExpiry(holder: Holder, watermarkMs: number): boolean {
   return holder.expiresMs <= watermarkMs;
 }
 
-/** Shared and exclusive locks on keys, and shared locks on ranges. It finds conflicts and leaves the policy to callers. */
+/** Finds conflicts among shared and exclusive key locks and shared range locks. Callers set the policy. */
 export class LockTable<H extends Holder> {
   readonly #holders = new Set<H>();
   readonly #byKey = new Map<string, Set<H>>();

@@ -28,7 +28,7 @@ export class TransactionState {
   readonly #commits = new Map<string, StoredCommit>();
   #locks = new LockTable<Part>();
   #abortedThrough = 0;
-  /** Called during apply when a part or a commit record was added, or a part removed. It must only schedule work. */
+  /** Called in apply when a part or commit record is added, or a part removed. Must only schedule work. */
   onChange: () => void = ignore;
 
   constructor(group: GroupId) {

@@ -18,7 +18,7 @@ import {
  */
 export interface IdempotencyRecord {
   readonly atMicros: number;
-  /** Detects a different request under the same key. The encoding of a transaction must therefore never change. */
+  /** Detects a different request under the same key. A transaction's encoding must thus never change. */
   readonly fingerprint: Fingerprint;
   /** The encoded response of the transaction. */
   readonly response: Uint8Array;

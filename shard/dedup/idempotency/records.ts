@@ -132,7 +132,7 @@ export class IdempotencyRecords {
     this.#shrink(clockMicros);
   }
 
-  /** Called about once a minute of the shard's clock, so that records also expire while no new ones arrive. */
+  /** Called about once a minute of the shard's clock, so that records expire even if no new ones arrive. */
   age(clockMicros: number): void {
     if (this.#window.buckets.length === 0 && !this.#hasExpiredRows) return;
     this.#dueRows += rowsPerMinute;
@@ -173,7 +173,7 @@ export class IdempotencyRecords {
     this.#large.endPass();
   }
 
-  /** Keeps the row of an id from the future longer, so that the low watermark never overtakes the clients' clocks. */
+  /** Keeps an id from the future longer, so that the low watermark never overtakes the clients' clocks. */
   #deleteIfExpired(tx: RowWriter, row: Uint8Array, value: Uint8Array): void {
     const { cutoffMicros } = this.#window;
     const createdMs = timeOfId(idOfRow(row)) ?? 0;
@@ -196,7 +196,7 @@ export class IdempotencyRecords {
     this.#isDirty = true;
   }
 
-  /** Merges the state of another shard, whose rows are in place. What has expired in either has expired in both. */
+  /** Merges another shard's state; its rows are in place. What has expired in either has in both. */
   absorb(other: IdempotencyRecords): void {
     this.#window.absorb(other.#window);
     this.#large.absorb(other.#large);
