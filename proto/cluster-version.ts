@@ -1,9 +1,9 @@
 import type { FieldReader } from "./codec/msgpack.ts";
 
 /**
- * The cluster version that this build supports. A build that adds something that earlier builds cannot read or apply,
- * such as a log command, increments it and proposes the addition only from that version on. A cluster's version is the
- * minimum over its nodes and never decreases (R11).
+ * The cluster version that this build supports. A build that adds something that earlier builds cannot read
+ * or apply, such as a log command, increments it and proposes the addition only from that version on. A
+ * cluster's version is the minimum over its nodes and never decreases (R11).
  */
 export const supportedClusterVersion = 6;
 

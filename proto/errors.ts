@@ -1,4 +1,7 @@
-/** The outcome of a failed write. It is `not_applied` only if the write was not and never will be applied (R24). */
+/**
+ * The outcome of a failed write. It is `not_applied` only if the write was not and never will be applied
+ * (R24).
+ */
 export type Outcome = "not_applied" | "unknown";
 
 export interface CodePolicy {

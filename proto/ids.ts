@@ -9,8 +9,8 @@ export type ClusterId = string;
 /** 12 random lower-case hex digits, chosen at each process start. */
 export type BootId = string;
 /**
- * A packet's source or destination: a node id in decimal, or `x` and hex digits for a joining node or a stateless
- * router.
+ * A packet's source or destination: a node id in decimal, or `x` and hex digits for a joining node or a
+ * stateless router.
  */
 export type Address = string;
 
@@ -31,12 +31,14 @@ export function isName(text: string): boolean {
 }
 
 /**
- * The internal keyspace, which placement creates on first use. `isName` rejects this name, so no request of a user
- * can name it.
+ * The internal keyspace, which placement creates on first use. `isName` rejects this name, so no request of a
+ * user can name it.
  */
 export const systemKeyspace = "_system";
 /** The cluster version from which the internal keyspace may be created. */
 export const systemKeyspaceSince = 5;
 
-/** The label that `kvorum host` gives its nodes. With it, placement never puts two replicas on one host (R60). */
+/**
+ * The label that `kvorum host` gives its nodes. With it, placement never puts two replicas on one host (R60).
+ */
 export const coreLabel = "kvorum/core";

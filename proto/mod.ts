@@ -1,6 +1,6 @@
 /**
- * Formats that are sent over the network or stored on disk, with their codecs: ids, keys, log commands, RPC messages,
- * settings and error codes. Every module may import it.
+ * Formats that are sent over the network or stored on disk, with their codecs: ids, keys, log commands, RPC
+ * messages, settings and error codes. Every module may import it.
  * @module
  */
 

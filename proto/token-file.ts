@@ -17,8 +17,8 @@ export interface TokenLine {
 }
 
 /**
- * Parses lines of `TOKEN read|write|admin[@KEYSPACE] [PREFIX] [# comment]`. A prefix without a keyspace belongs to the
- * keyspace `default`.
+ * Parses lines of `TOKEN read|write|admin[@KEYSPACE] [PREFIX] [# comment]`. A prefix without a keyspace
+ * belongs to the keyspace `default`.
  * @returns the tokens, or a message that names the bad line and never the token
  */
 export function parseTokenLines(text: string): TokenLine[] | string {

@@ -15,8 +15,8 @@ type Schemas = typeof adminSchemas &
   typeof requestSchemas;
 
 /**
- * Every JSON object of the HTTP API, as a JSON Schema (2020-12). The server validates requests against these schemas,
- * handlers and clients derive their types from them, and the OpenAPI document includes them.
+ * Every JSON object of the HTTP API, as a JSON Schema (2020-12). The server validates requests against these
+ * schemas, handlers and clients derive their types from them, and the OpenAPI document includes them.
  */
 export const apiSchemas: Schemas = {
   ...dataSchemas,

@@ -1,8 +1,8 @@
 const slabBytes = 64 * 1024;
 
 /**
- * Writes consecutive message bodies into shared slabs, so that a body needs no allocation of its own. `take` returns
- * the bytes written since the previous `take`; they are never overwritten. Numbers are little-endian.
+ * Writes consecutive message bodies into shared slabs, so that a body needs no allocation of its own. `take`
+ * returns the bytes written since the previous `take`; they are never overwritten. Numbers are little-endian.
  */
 export class ByteWriter {
   #slab: Buffer = noSlab;

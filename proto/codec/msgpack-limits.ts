@@ -1,14 +1,15 @@
 /**
- * Limits of values per message and keys per map. No valid message comes close, and decoding more would stall the node
- * (R40).
+ * Limits of values per message and keys per map. No valid message comes close, and decoding more would stall
+ * the node (R40).
  */
 const valuesMax = 2 ** 20;
 const mapKeysMax = 2 ** 16;
 
 /**
- * Checks that `bytes` contain as many values as their MessagePack headers declare, within the limits above. The decoder
- * allocates a declared array before it reads the elements, so a few nested headers with false lengths could exhaust
- * memory (R12). Each value takes at least one byte, so a count above the remaining bytes is rejected.
+ * Checks that `bytes` contain as many values as their MessagePack headers declare, within the limits above.
+ * The decoder allocates a declared array before it reads the elements, so a few nested headers with false
+ * lengths could exhaust memory (R12). Each value takes at least one byte, so a count above the remaining
+ * bytes is rejected.
  */
 export function isSafeToDecode(bytes: Uint8Array): boolean {
   let at = 0;
@@ -53,8 +54,8 @@ function bodyBytesAt(bytes: Uint8Array, at: number, head: number): number {
 }
 
 /**
- * For the header bytes 0xc0 to 0xdf: the number of fixed bytes that follow, and how many of those encode a payload
- * length.
+ * For the header bytes 0xc0 to 0xdf: the number of fixed bytes that follow, and how many of those encode a
+ * payload length.
  */
 const bodies: readonly (readonly [number, number])[] = [
   ...([

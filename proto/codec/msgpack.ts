@@ -24,8 +24,8 @@ export function decode(bytes: Uint8Array): unknown {
 }
 
 /**
- * Like `decode`, but returns string values as bytes, which preserves byte order marks and invalid UTF-8. Map keys
- * remain strings.
+ * Like `decode`, but returns string values as bytes, which preserves byte order marks and invalid UTF-8. Map
+ * keys remain strings.
  */
 export function decodeRaw(bytes: Uint8Array): unknown {
   return decodeWith(rawDecoder, bytes);
@@ -43,8 +43,8 @@ function decodeWith(by: Decoder, bytes: Uint8Array): unknown {
 }
 
 /**
- * Reads the fields of a decoded array in order, and validates the type of each. Extra fields from a newer sender are
- * ignored. A missing field is an error unless it is read with `optional`.
+ * Reads the fields of a decoded array in order, and validates the type of each. Extra fields from a newer
+ * sender are ignored. A missing field is an error unless it is read with `optional`.
  */
 export class FieldReader {
   readonly #fields: readonly unknown[];

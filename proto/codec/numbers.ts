@@ -1,6 +1,7 @@
 /**
- * These functions read little-endian numbers at fixed offsets. On a plain `Uint8Array` they are several times faster
- * than creating a `DataView` or a `Buffer`. Bytes beyond the end read as zeros, so check lengths first.
+ * These functions read little-endian numbers at fixed offsets. On a plain `Uint8Array` they are several times
+ * faster than creating a `DataView` or a `Buffer`. Bytes beyond the end read as zeros, so check lengths
+ * first.
  */
 export function readU16(bytes: Uint8Array, at: number): number {
   return (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8);
@@ -22,9 +23,9 @@ export function readU64(bytes: Uint8Array, at: number): number {
 /**
  * Combines the low and high 32 bits of a number.
  *
- * V8 keeps the result of float arithmetic as a boxed float, even if it is small. Ids, terms and indexes would then
- * change the hidden class of every object that stores them and deoptimize the code, so small numbers skip the
- * arithmetic.
+ * V8 keeps the result of float arithmetic as a boxed float, even if it is small. Ids, terms and indexes would
+ * then change the hidden class of every object that stores them and deoptimize the code, so small numbers
+ * skip the arithmetic.
  */
 export function ofWords(low: number, high: number): number {
   return high === 0 ? low : low + high * 2 ** 32;

@@ -1,8 +1,8 @@
 const cache: string[] = new Array<string>(64).fill("");
 
 /**
- * Decodes the UTF-8 text from `start` to `end`, with a small intern cache. It suits a few strings that recur often,
- * such as content types: a cache hit costs a comparison and no allocation.
+ * Decodes the UTF-8 text from `start` to `end`, with a small intern cache. It suits a few strings that recur
+ * often, such as content types: a cache hit costs a comparison and no allocation.
  */
 export function shortText(bytes: Uint8Array, start: number, end: number): string {
   const slot = (end - start + 7 * (bytes[end - 1] ?? 0)) & 63;

@@ -1,7 +1,10 @@
 import { fnv1a } from "#runtime";
 import { compareBytes } from "../codec/bytes.ts";
 
-/** How a keyspace distributes keys over shards. A `hash` keyspace has a number of slots, a power of two up to 65,536. */
+/**
+ * How a keyspace distributes keys over shards. A `hash` keyspace has a number of slots, a power of two up to
+ * 65,536.
+ */
 export type Partition = "hash" | "range";
 
 export const keyBytesMax = 4096;
@@ -13,8 +16,9 @@ export const slotBytes = 2;
 export const encodedKeyBytesMax: number = keyBytesMax + slotBytes;
 
 /**
- * Encodes a user key in the form that shards sort: two bytes of slot and then the key for `hash`, the key itself for
- * `range`. An encoded key is never empty. In a hash keyspace, a shard boundary is the two bytes of a slot.
+ * Encodes a user key in the form that shards sort: two bytes of slot and then the key for `hash`, the key
+ * itself for `range`. An encoded key is never empty. In a hash keyspace, a shard boundary is the two bytes of
+ * a slot.
  */
 export function encodeKey(key: Uint8Array, partition: Partition, slots: number): Uint8Array {
   if (partition === "range") return key;
@@ -37,8 +41,8 @@ export function slotBoundary(slot: number): Uint8Array {
 }
 
 /**
- * The slot of a key. If the key has a hash tag, the bytes between its first `{` and the next `}`, only the tag is
- * hashed.
+ * The slot of a key. If the key has a hash tag, the bytes between its first `{` and the next `}`, only the
+ * tag is hashed.
  */
 export function slotOf(key: Uint8Array, slots: number): number {
   const tag = tagOf(key);
@@ -94,7 +98,10 @@ export function rangesOverlap(
   );
 }
 
-/** Divides `slots` slots into `parts` even ranges. Returns `parts + 1` boundaries; the first and last are empty. */
+/**
+ * Divides `slots` slots into `parts` even ranges. Returns `parts + 1` boundaries; the first and last are
+ * empty.
+ */
 export function evenBoundaries(slots: number, parts: number): Uint8Array[] {
   const inner = Array.from({ length: parts - 1 }, (_, i) =>
     slotBoundary(Math.floor(((i + 1) * slots) / parts)),
@@ -123,9 +130,9 @@ export function encodedKeyOf(row: Uint8Array): Uint8Array {
 }
 
 /**
- * Encodes `key` so that it sorts correctly whatever follows it: 0x00 becomes 0x00 0xff, and 0x00 0x01 terminates it.
- * Row keys with a suffix after the user key need this; otherwise a split at a longer key could separate them from their
- * key (R23).
+ * Encodes `key` so that it sorts correctly whatever follows it: 0x00 becomes 0x00 0xff, and 0x00 0x01
+ * terminates it. Row keys with a suffix after the user key need this; otherwise a split at a longer key could
+ * separate them from their key (R23).
  */
 export function escapeKey(key: Uint8Array): Uint8Array {
   let zeros = 0;
@@ -143,8 +150,8 @@ export function escapeKey(key: Uint8Array): Uint8Array {
 }
 
 /**
- * Decodes the escaped key at the start of `escaped` and returns it with its escaped length; undefined if it is
- * malformed.
+ * Decodes the escaped key at the start of `escaped` and returns it with its escaped length; undefined if it
+ * is malformed.
  */
 export function unescapeKey(escaped: Uint8Array): { key: Uint8Array; length: number } | undefined {
   const key = Buffer.allocUnsafe(escaped.length);

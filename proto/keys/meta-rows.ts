@@ -2,8 +2,8 @@ import { writeSorted } from "../codec/numbers.ts";
 import type { GroupId } from "../ids.ts";
 
 /**
- * The first byte of a key in the `meta` family identifies the owning module. All tags are listed here so that they
- * cannot collide. The `raft` family belongs to the Raft host, and `data` to the shards.
+ * The first byte of a key in the `meta` family identifies the owning module. All tags are listed here so that
+ * they cannot collide. The `raft` family belongs to the Raft host, and `data` to the shards.
  */
 export const metaTags = {
   node: 0x01,

@@ -4,7 +4,8 @@ import { slotBoundary } from "./keys.ts";
 import type { Epoch, ShardDescriptor } from "./shards.ts";
 
 /**
- * How splits and merges change ranges. Shards and placement share this code, so that they compute the same descriptors.
+ * How splits and merges change ranges. Shards and placement share this code, so that they compute the same
+ * descriptors.
  * @module
  */
 
@@ -37,15 +38,18 @@ export function slotAt(key: Uint8Array): number {
   return ((key[0] ?? 0) << 8) | (key[1] ?? 0);
 }
 
-/** The boundary inside the shard that is closest to the start of `slot`; undefined if the shard has only one slot. */
+/**
+ * The boundary inside the shard that is closest to the start of `slot`; undefined if the shard has only one
+ * slot.
+ */
 export function boundaryNear(slot: number, shard: KeyRange, slots: number): Uint8Array | undefined {
   const { first, end } = slotsOf(shard, slots);
   return end - first < 2 ? undefined : slotBoundary(Math.min(Math.max(slot, first + 1), end - 1));
 }
 
 /**
- * The descriptors after a split: the shrunken parent, and the children in key order. All have the same new epoch
- * version.
+ * The descriptors after a split: the shrunken parent, and the children in key order. All have the same new
+ * epoch version.
  */
 export function splitDescriptors(
   { boundaries, children }: Pick<SplitCommand, "boundaries" | "children">,
@@ -85,7 +89,9 @@ export function areOnSameNodes(a: ShardDescriptor, b: ShardDescriptor): boolean 
   return nodes.size === b.replicas.length && b.replicas.every((r) => nodes.has(r.nodeId));
 }
 
-/** The target's descriptor after a merge: it has both ranges, and a higher epoch version than either shard. */
+/**
+ * The target's descriptor after a merge: it has both ranges, and a higher epoch version than either shard.
+ */
 export function mergedDescriptor(source: ShardDescriptor, target: ShardDescriptor): ShardDescriptor {
   const sourceFirst = compareBytes(source.start, target.start) < 0;
   const version = Math.max(source.epoch.version, target.epoch.version) + 1;

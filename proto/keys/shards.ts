@@ -4,7 +4,10 @@ import type { GroupId, NodeId, ReplicaId } from "../ids.ts";
 import type { KeyspaceTier } from "../tiers.ts";
 import type { Partition } from "./keys.ts";
 
-/** Like TiKV's region epoch: splits and merges increment `version`, and membership changes increment `confVersion`. */
+/**
+ * Like TiKV's region epoch: splits and merges increment `version`, and membership changes increment
+ * `confVersion`.
+ */
 export interface Epoch {
   readonly version: number;
   readonly confVersion: number;
@@ -31,8 +34,8 @@ export interface ShardDescriptor {
 }
 
 /**
- * The keyspace that backs the Consul API. While it is a single shard, its revisions form one sequence and any keys can
- * share a transaction, as in Consul. Placement therefore never splits it automatically.
+ * The keyspace that backs the Consul API. While it is a single shard, its revisions form one sequence and any
+ * keys can share a transaction, as in Consul. Placement therefore never splits it automatically.
  */
 export const consulKeyspace = "consul";
 
@@ -46,8 +49,8 @@ export interface KeyspaceDescriptor {
   /** True if `replicas` was given explicitly at creation. The `replicas` setting then does not change it. */
   readonly ownReplicas?: true;
   /**
-   * Set by the latest recovery without a quorum, µs. Revisions below it may belong to writes that were lost, and a client
-   * that holds one may have seen a state that no longer exists (R43).
+   * Set by the latest recovery without a quorum, µs. Revisions below it may belong to writes that were lost,
+   * and a client that holds one may have seen a state that no longer exists (R43).
    */
   readonly recoveredMicros?: number;
   /** Absent means `warm`. */

@@ -19,9 +19,10 @@ export interface StoredValue {
 }
 
 /**
- * The layout of a row in the `data` family, which is also the wire format of a read result: `u8 format | f64 revision |
- * [f64 expiresMs, or 16 bytes of lease id] | u8 length, content type | value`, big-endian. It is encoded by hand because
- * every put and get handles one. A double represents every safe integer exactly.
+ * The layout of a row in the `data` family, which is also the wire format of a read result:
+ * `u8 format | f64 revision | [f64 expiresMs, or 16 bytes of lease id] | u8 length, content type | value`,
+ * big-endian. It is encoded by hand because every put and get handles one. A double represents every safe
+ * integer exactly.
  */
 const formatPlain = 1;
 const formatExpiring = 2;

@@ -29,8 +29,8 @@ export function bytesOfLeaseId(lease: LeaseId): Uint8Array {
 }
 
 /**
- * The two rows of a lease in the internal keyspace. The `lease` row has the TTL, and the lease is alive while it exists.
- * The `members` row lists the attached keys, and remains until they are deleted (R62).
+ * The two rows of a lease in the internal keyspace. The `lease` row has the TTL, and the lease is alive while
+ * it exists. The `members` row lists the attached keys, and remains until they are deleted (R62).
  */
 export type LeaseRow = "lease" | "members";
 

@@ -5,8 +5,8 @@ import { encode, FieldReader } from "../codec/msgpack.ts";
 export const leaseKeysMax = 256;
 
 /**
- * The value of a lease's `members` row. It lists every key that names the lease (R61), and may list keys that were
- * overwritten or deleted since.
+ * The value of a lease's `members` row. It lists every key that names the lease (R61), and may list keys that
+ * were overwritten or deleted since.
  */
 export interface LeaseMembers {
   /** For a Consul session: how long its keys cannot be acquired after it has ended. */

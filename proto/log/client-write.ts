@@ -1,6 +1,6 @@
 /**
- * Identifies a write of a client session (R59, ADR 25). Every attempt of the write carries the same session, sequence
- * number and start time, whichever router receives it.
+ * Identifies a write of a client session (R59, ADR 25). Every attempt of the write carries the same session,
+ * sequence number and start time, whichever router receives it.
  */
 export interface ClientWrite {
   /** 16 lower-case hex digits, chosen at random by the client. It is a secret: never log or return it. */
@@ -16,8 +16,8 @@ export interface ClientWrite {
 export const clientSessionsSince = 5;
 
 /**
- * The idempotency key of a write that its session cannot record. It is a UUIDv7 of the start time, so a retry is rejected
- * once the record has expired. Records are stored under it, so it must never change.
+ * The idempotency key of a write that its session cannot record. It is a UUIDv7 of the start time, so a retry
+ * is rejected once the record has expired. Records are stored under it, so it must never change.
  */
 export function idempotencyKeyOf({ session, sequence, startedMs }: ClientWrite): string {
   const time = startedMs.toString(16).padStart(12, "0");

@@ -1,7 +1,7 @@
 /**
  * The steps of the two-phase commit of a transaction over several shards (ADR 28). A router sends each as an
- * ordinary write, addressed by a key, so router sessions deduplicate it (R23, R49). All keys and bounds are encoded
- * keys.
+ * ordinary write, addressed by a key, so router sessions deduplicate it (R23, R49). All keys and bounds are
+ * encoded keys.
  * @module
  */
 import { encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";

@@ -18,7 +18,10 @@ export function conditionField(condition: Condition | undefined): unknown {
   return condition === undefined ? null : [condition.match ?? null, condition.noneMatch ?? null];
 }
 
-/** Reads an optional condition. Never make it stricter, because it reads existing logs. @throws ProtocolError */
+/**
+ * Reads an optional condition. Never make it stricter, because it reads existing logs.
+ * @throws ProtocolError
+ */
 export function optionalCondition(f: FieldReader): { condition?: Condition } {
   const sides = f.optional((r) => r.list(readSide));
   if (sides === undefined) return {};

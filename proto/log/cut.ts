@@ -1,8 +1,8 @@
 import { encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 
 /**
- * The log commands of snapshots over several shards. A *cut* is one shard's share of such a snapshot: the shard's state at
- * one reading of its clock.
+ * The log commands of snapshots over several shards. A *cut* is one shard's share of such a snapshot: the
+ * shard's state at one reading of its clock.
  * @module
  */
 export const cutTag = 90;
@@ -45,7 +45,10 @@ export type CutCommand =
   /** Opens the cuts, provided that nothing has changed since the hold at `heldMicros` (R54). */
   | ({ readonly kind: "release"; readonly heldMicros: number; readonly cuts: readonly CutTtl[] } & CutLimits)
   | ({ readonly kind: "renew" } & CutTtl)
-  /** Closes the named cuts, which may be none, and the expired ones. It also deletes a slice of unneeded undo rows. */
+  /**
+   * Closes the named cuts, which may be none, and the expired ones. It also deletes a slice of unneeded undo
+   * rows.
+   */
   | { readonly kind: "close"; readonly names: readonly string[] };
 
 export function encodeCutCommand(command: CutCommand): Uint8Array {

@@ -40,8 +40,8 @@ export type WatermarkCommand =
   /** Every key whose TTL ends at or before `ms` is absent from here on. */
   | { readonly kind: "raise"; readonly ms: number }
   /**
-   * All hidden rows have been deleted. Ignored unless the watermark is still `ms` and the epoch version is still
-   * `version`.
+   * All hidden rows have been deleted. Ignored unless the watermark is still `ms` and the epoch version is
+   * still `version`.
    */
   | { readonly kind: "clear"; readonly ms: number; readonly version: number };
 

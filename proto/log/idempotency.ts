@@ -1,6 +1,6 @@
 /**
- * Idempotency keys (`Idempotency-Key`), under which a write is applied once however often it is sent. A shard stores
- * the record with the first key of the write.
+ * Idempotency keys (`Idempotency-Key`), under which a write is applied once however often it is sent. A shard
+ * stores the record with the first key of the write.
  * @module
  */
 import { crc32 } from "node:zlib";
@@ -12,7 +12,10 @@ export function isIdempotencyKey(text: string): boolean {
   return /^[\x21-\x7e]{1,128}$/.test(text);
 }
 
-/** The idempotency key of one operation in a batch. It contains a space, so it cannot collide with a client's key. */
+/**
+ * The idempotency key of one operation in a batch. It contains a space, so it cannot collide with a client's
+ * key.
+ */
 export function batchIdempotencyKey(id: string, index: number): string {
   return `${id} ${index}`;
 }
@@ -25,7 +28,9 @@ export function isCommandId(text: string): boolean {
   return text.length <= idempotencyKeyBytesMax && /^[\x21-\x7e]+(?: \d+)?$/.test(text);
 }
 
-/** The time in a UUIDv7, which may be followed by a batch index, in ms since 1970. Undefined for any other id. */
+/**
+ * The time in a UUIDv7, which may be followed by a batch index, in ms since 1970. Undefined for any other id.
+ */
 export function timeOfId(id: Uint8Array): number | undefined {
   // The version digit excludes most other ids without a string.
   if (id[14] !== 0x37) return undefined;
@@ -48,11 +53,17 @@ export function fingerprintOf(txn: Uint8Array): Fingerprint {
 
 export const idempotencyLimitsTag = 71;
 
-/** How long a shard retains idempotency records, and how many. A record is dropped when either limit is reached. */
+/**
+ * How long a shard retains idempotency records, and how many. A record is dropped when either limit is
+ * reached.
+ */
 export interface IdempotencyLimits {
   readonly keepMs: number;
   readonly keepPerShard: number;
-  /** Large responses count against a limit of their own, so that they evict no record (R69). It is never undone. */
+  /**
+   * Large responses count against a limit of their own, so that they evict no record (R69). It is never
+   * undone.
+   */
   readonly separatesResults?: boolean;
 }
 
@@ -60,8 +71,8 @@ export interface IdempotencyLimits {
 export const separateResultsSince = 6;
 
 /**
- * The limits of a shard whose log has not set any. They must never change, because replicas of different builds must
- * retain the same records (R38). New defaults of the settings reach a shard through its log.
+ * The limits of a shard whose log has not set any. They must never change, because replicas of different
+ * builds must retain the same records (R38). New defaults of the settings reach a shard through its log.
  */
 export const initialIdempotencyLimits: IdempotencyLimits = { keepMs: 86_400_000, keepPerShard: 100_000 };
 

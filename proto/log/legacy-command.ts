@@ -12,8 +12,8 @@ import {
 import { optionalCondition } from "./condition.ts";
 
 /**
- * Reads the fields after the tag of a command in the legacy MessagePack format. Old logs contain it, but no build
- * writes it any more. Never make it stricter (R11).
+ * Reads the fields after the tag of a command in the legacy MessagePack format. Old logs contain it, but no
+ * build writes it any more. Never make it stricter (R11).
  * @returns undefined if the tag is not that of a router's command
  * @throws ProtocolError
  */

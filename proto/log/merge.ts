@@ -18,8 +18,8 @@ export interface Frozen {
 }
 
 /**
- * The log commands of a merge. `freeze` and `thaw` go into the source's log, `merge` and `seal` into the target's.
- * Apply ignores each of them unless its expected epoch still holds (R6).
+ * The log commands of a merge. `freeze` and `thaw` go into the source's log, `merge` and `seal` into the
+ * target's. Apply ignores each of them unless its expected epoch still holds (R6).
  */
 export type MergeStep =
   /** Freezes the source: later writes have no effect. */

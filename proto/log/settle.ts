@@ -1,7 +1,7 @@
 /**
- * How a shard's leader settles the transactions of a coordinator that has failed (ADR 28). It reaches other shards
- * through its node's router, and changes its own shard with an internal command: after a recovery, the shard may no
- * longer hold the key by which a router would address it (R57).
+ * How a shard's leader settles the transactions of a coordinator that has failed (ADR 28). It reaches other
+ * shards through its node's router, and changes its own shard with an internal command: after a recovery, the
+ * shard may no longer hold the key by which a router would address it (R57).
  * @module
  */
 import { encode, FieldReader } from "../codec/msgpack.ts";
@@ -21,7 +21,10 @@ export interface TxnResolver {
     txn: { readonly txnId: string; readonly ticket: number; readonly home: PartAddress },
     done: (verdict: Verdict | undefined) => void,
   ): void;
-  /** Sends `finish` to every part. `done` receives true if each has finished, or its keyspace is deleted (R50). */
+  /**
+   * Sends `finish` to every part. `done` receives true if each has finished, or its keyspace is deleted
+   * (R50).
+   */
   finishParts(record: CommitRecord, done: (areFinished: boolean) => void): void;
 }
 

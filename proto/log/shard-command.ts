@@ -3,9 +3,9 @@ import { checkCommand, encodeCommand, type KvCommand, readCommand } from "./comm
 import { readLegacyCommand } from "./legacy-command.ts";
 
 /**
- * Every command in a shard's log starts with a tag that identifies its type. Tags never change and stay below 128.
- * Those from `internalTagMin` on are internal commands, which a router must not propose. The table in
- * `shard/apply/command-table.ts` lists them all.
+ * Every command in a shard's log starts with a tag that identifies its type. Tags never change and stay
+ * below 128. Those from `internalTagMin` on are internal commands, which a router must not propose. The table
+ * in `shard/apply/command-table.ts` lists them all.
  * @module
  */
 export const internalTagMin = 64;

@@ -6,8 +6,8 @@ import type { Epoch } from "../keys/shards.ts";
 export const splitTag = 65;
 
 /**
- * The log of every new group starts after this fixed index and term, as in TiKV (R5). An uninitialized replica
- * therefore cannot appear caught up.
+ * The log of every new group starts after this fixed index and term, as in TiKV (R5). An uninitialized
+ * replica therefore cannot appear caught up.
  */
 export const firstLogIndex = 10;
 export const firstLogTerm = 5;

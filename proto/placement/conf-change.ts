@@ -29,7 +29,8 @@ interface ConfSets {
 }
 
 /**
- * Lists the replicas of a group whose configuration has become `conf`. Their nodes are looked up in `known` and `added`.
+ * Lists the replicas of a group whose configuration has become `conf`. Their nodes are looked up in `known`
+ * and `added`.
  * @returns undefined if the node of a member is unknown, in which case the change must be a no-op
  */
 export function replicasOfConf(

@@ -4,7 +4,10 @@ import { type Codec, codecOf, type TypeOf } from "./schema.ts";
 /** The records with which nodes that have empty data directories agree on a new cluster (R64). @module */
 
 const records = {
-  /** What all founders must agree on. The build is included because each founder writes placement's first rows itself. */
+  /**
+   * What all founders must agree on. The build is included because each founder writes placement's first rows
+   * itself.
+   */
   FoundingTerms: {
     expect: "positive",
     shards: "positive",

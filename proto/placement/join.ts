@@ -9,7 +9,10 @@ const records = {
   JoinRequest: {
     tag: "kind",
     variants: {
-      /** Checks before a bootstrap whether the cluster already exists (R30). Only candidates read `poll` (R64). */
+      /**
+       * Checks before a bootstrap whether the cluster already exists (R30). Only candidates read `poll`
+       * (R64).
+       */
       probe: { poll: "FoundingPoll?" },
       /** Requests a node id for an empty data directory. A retry with the same nonce gets the same id. */
       node: {
@@ -48,7 +51,10 @@ const records = {
       },
       /** The reply to a request with `replaces` that cannot be granted yet. */
       waiting: { clusterId: "string", detail: "string" },
-      /** A candidate's reply to a poll. `boundTo` is the cluster id of the charter that it has pledged to or proposes. */
+      /**
+       * A candidate's reply to a poll. `boundTo` is the cluster id of the charter that it has pledged to or
+       * proposes.
+       */
       candidate: { round: "string", candidate: "Candidate", boundTo: "string?" },
     },
   },

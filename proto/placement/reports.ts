@@ -45,7 +45,10 @@ const records = {
     splitHint: "SplitHint?",
     /** Present while the shard is frozen for a merge. */
     frozen: "FrozenReport?",
-    /** Every replica has acknowledged an entry, so each has its initial state durably and awaits no split (R5). */
+    /**
+     * Every replica has acknowledged an entry, so each has its initial state durably and awaits no split
+     * (R5).
+     */
     rooted: "BooleanOrFalse",
   },
   /** The requests that one replica serves, whether it is the leader or not. */
@@ -87,8 +90,8 @@ const records = {
     supports: "ClusterVersion",
   },
   /**
-   * A full report has `info` and all replicas. A delta has the replicas that changed since the last acknowledged report.
-   * Both are built from memory and wake no quiesced group (R33).
+   * A full report has `info` and all replicas. A delta has the replicas that changed since the last
+   * acknowledged report. Both are built from memory and wake no quiesced group (R33).
    */
   NodeReport: {
     /** Increases with each report of a process. */
@@ -145,8 +148,8 @@ const records = {
       /** Proposes one step of a merge to a shard that the node leads. */
       merge: { group: "positive", step: "MergeStep" },
       /**
-       * Destroys an orphaned replica (R34). With `into`, the node keeps the replica until its own replica of the merge
-       * target has applied the merge.
+       * Destroys an orphaned replica (R34). With `into`, the node keeps the replica until its own replica of
+       * the merge target has applied the merge.
        */
       destroy: { group: "uint", replicaId: "positive", reason: "string", into: "MergedInto?" },
     },
@@ -168,7 +171,9 @@ const records = {
         clusterVersion: "uint",
         /** Present if the report had a different settings version. */
         settings: "VersionedSettings?",
-        /** Nodes that have stopped reporting. The next report lists those that this node cannot reach either. */
+        /**
+         * Nodes that have stopped reporting. The next report lists those that this node cannot reach either.
+         */
         ask: "uint[]",
         /** The nodes of the placement group. */
         members: "uint[]",
@@ -179,7 +184,9 @@ const records = {
         wantTemperatures: "flag",
       },
       not_leader: { leader: "positive?" },
-      /** The node must stop: its id was deleted or never assigned, or its build is too old for the cluster. */
+      /**
+       * The node must stop: its id was deleted or never assigned, or its build is too old for the cluster.
+       */
       not_a_member: { detail: "string" },
     },
   },

@@ -1,20 +1,24 @@
 import { decode, encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 
 /**
- * Declarative codecs for placement's records. One declaration gives a record's type, its encoder and its decoder.
+ * Declarative codecs for placement's records. One declaration gives a record's type, its encoder and its
+ * decoder.
  *
- * A record is encoded as a MessagePack array of its fields in declaration order. Names are not encoded: a field may be
- * renamed, but never moved or removed. A decoder ignores extra trailing fields, so a new optional field goes last.
+ * A record is encoded as a MessagePack array of its fields in declaration order. Names are not encoded: a
+ * field may be renamed, but never moved or removed. A decoder ignores extra trailing fields, so a new
+ * optional field goes last.
  *
  * A schema maps type names to declarations:
  * - `{ id: "positive", reason: "string" }` is a record.
  * - `["hash", "range"]` is an enum. It may also be written in place of a field's type.
- * - `{ tag: "kind", variants: { … } }` is a union of records. The variant's name is encoded as the first field.
+ * - `{ tag: "kind", variants: { … } }` is a union of records. The variant's name is encoded as the first
+ *   field.
  * - A `Field` is a hand-written codec.
  *
  * A field's type is the name of a primitive or of a declaration, with these modifiers:
  * - `"T[]"`: a list.
- * - `"T?"`: optional. An absent value is written as null; null and a missing trailing field are read as absent.
+ * - `"T?"`: optional. An absent value is written as null; null and a missing trailing field are read as
+ *   absent.
  * - `"...T"`: the fields of record T are inlined into the enclosing array.
  *
  * Types are named by strings because `isolatedDeclarations` can only export the type of a literal.

@@ -12,12 +12,12 @@ export interface AdminRequest {
 }
 
 /**
- * - `ok`: the HTTP status and JSON body of the response. `replayed` is true if an earlier request with the same
- *   `idempotency_key` did the work.
+ * - `ok`: the HTTP status and JSON body of the response. `replayed` is true if an earlier request with the
+ *   same `idempotency_key` did the work.
  * - `error`: the request failed.
  * - `not_leader`: retry at `leader`.
- * - `pending`: the change was made but has not taken effect yet. Repeat the request with the same `idempotency_key` to
- *   keep waiting.
+ * - `pending`: the change was made but has not taken effect yet. Repeat the request with the same
+ *   `idempotency_key` to keep waiting.
  */
 export type AdminResponse =
   | {

@@ -4,14 +4,19 @@ import { type CutTtl, cutTtlFields, readCutName, readCutTtl } from "../log/cut.t
 import { type ReadRequest, type RejectedRead, readReadRejection } from "./kv.ts";
 
 /**
- * The RPC with which a router opens, renews and closes a snapshot at the leader of each shard. Every step is idempotent.
- * A rejection has the same format as for a read.
+ * The RPC with which a router opens, renews and closes a snapshot at the leader of each shard. Every step is
+ * idempotent. A rejection has the same format as for a read.
  */
 export const cutMethod = 40;
 
-/** A *barrier* is one try to open snapshots. It takes the first four steps in order, or ends with `cancel`. */
+/**
+ * A *barrier* is one try to open snapshots. It takes the first four steps in order, or ends with `cancel`.
+ */
 export type CutStep =
-  /** Changes nothing. `shards` is the number of shards in the barrier. `backupOf` is as in the labels of its cuts. */
+  /**
+   * Changes nothing. `shards` is the number of shards in the barrier. `backupOf` is as in the labels of its
+   * cuts.
+   */
   | { readonly kind: "probe"; readonly shards: number; readonly backupOf?: string | undefined }
   /** Stops new transactions from locking keys, and waits until the present ones have finished. */
   | { readonly kind: "drain"; readonly barrier: string; readonly shards: number }
@@ -63,7 +68,10 @@ export type CutResult =
 
 export interface CutResponse {
   readonly clockMicros: number;
-  /** The step covered the keys from the request's key to this encoded boundary; empty for the end of the keyspace. */
+  /**
+   * The step covered the keys from the request's key to this encoded boundary; empty for the end of the
+   * keyspace.
+   */
   readonly end: Uint8Array;
   readonly result: CutResult;
 }

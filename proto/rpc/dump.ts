@@ -3,10 +3,10 @@ import { decode, encode, FieldReader } from "../codec/msgpack.ts";
 import { type ReadRejection, readReadRejection } from "./kv.ts";
 
 /**
- * The RPC methods that read a *dump*: all keys of one shard at one revision, for a backup. `open` has the format of a read request and goes to any
- * replica; it pins the state from that encoded key to the end of the shard. `next` requests the pages from the same
- * node. Its responses are scan responses: an empty `rest` means that more pages follow, and `no_replica` that the
- * dump has been released.
+ * The RPC methods that read a *dump*: all keys of one shard at one revision, for a backup. `open` has the
+ * format of a read request and goes to any replica; it pins the state from that encoded key to the end of the
+ * shard. `next` requests the pages from the same node. Its responses are scan responses: an empty `rest`
+ * means that more pages follow, and `no_replica` that the dump has been released.
  */
 export const dumpMethods = { open: 21, next: 22 } as const;
 
@@ -40,8 +40,8 @@ export function readOpenedDump(
 }
 
 /**
- * `page` counts from 0, and can be requested again until the next page is. A request without `page` releases the
- * dump.
+ * `page` counts from 0, and can be requested again until the next page is. A request without `page` releases
+ * the dump.
  */
 export interface DumpPageRequest {
   readonly view: number;

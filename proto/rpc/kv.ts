@@ -11,8 +11,8 @@ import { cutNameLength } from "../log/cut.ts";
 import type { TxnOpRejection } from "../log/txn-result.ts";
 
 /**
- * The RPC methods between routers and shards. Common requests and results have a fixed little-endian layout that is
- * read in place. Rare results are a zero byte followed by MessagePack.
+ * The RPC methods between routers and shards. Common requests and results have a fixed little-endian layout
+ * that is read in place. Rare results are a zero byte followed by MessagePack.
  *
  * ```
  * write request:  u64 shard | command
@@ -58,8 +58,9 @@ export interface LockHolder {
 /**
  * The result of one write attempt.
  * - `put`, `deleted` and `rejected` are the final result of a compact command, and `evaluated` of any other.
- * - `locked`: a transaction's lock is in the way. No attempt with this sequence number was or will be applied, so the
- *   write may be sent again under a new one (R51). A prepare has no such promise: its try must be given up.
+ * - `locked`: a transaction's lock is in the way. No attempt with this sequence number was or will be
+ *   applied, so the write may be sent again under a new one (R51). A prepare has no such promise: its try
+ *   must be given up.
  * - `deadline`: rejected at apply.
  * - `dropped`: appended to the log but overwritten, so this attempt will never be applied.
  * - `unknown`: leadership was lost before the result was known.
@@ -93,7 +94,9 @@ export type WriteResult =
   | { readonly kind: "dropped" }
   | { readonly kind: "unknown" };
 
-/** Every response carries the shard's clock, which is its last timestamp; 0 if the node has no replica (R23). */
+/**
+ * Every response carries the shard's clock, which is its last timestamp; 0 if the node has no replica (R23).
+ */
 export interface WriteResponse {
   readonly clockMicros: number;
   readonly result: WriteResult;
@@ -218,7 +221,9 @@ export interface ShardReadParams {
   readonly consistency: Consistency;
   /** For stale reads: reject with `too_stale` beyond this staleness. Unlimited if absent. */
   readonly maxStalenessMs?: number | undefined;
-  /** For stale reads: reject with `too_stale` if the replica has not reached this revision. 0 sets no minimum. */
+  /**
+   * For stale reads: reject with `too_stale` if the replica has not reached this revision. 0 sets no minimum.
+   */
   readonly minRevision: number;
   /** The time left until the request's deadline. */
   readonly timeoutMs: number;

@@ -1,4 +1,6 @@
-/** What nodes and routers report to each other for `/v1/activity` and `/v1/views`. It needs no quorum. @module */
+/**
+ * What nodes and routers report to each other for `/v1/activity` and `/v1/views`. It needs no quorum. @module
+ */
 import { encode, FieldReader } from "../codec/msgpack.ts";
 
 export const monitorMethod = 50;
@@ -9,7 +11,10 @@ export type MonitorRequest =
   | { readonly kind: "activity"; readonly afterMs: number }
   | { readonly kind: "view" };
 
-/** The work of one process in one interval. All values are per second, so those of several processes can be added. */
+/**
+ * The work of one process in one interval. All values are per second, so those of several processes can be
+ * added.
+ */
 export interface ActivitySample {
   /** The end of the interval, in ms since 1970. */
   readonly atMs: number;

@@ -28,7 +28,7 @@ export function readRelayHeader(message: Uint8Array, start: number, end: number)
 }
 
 /**
- * The first byte of the response. `answered` is followed by the destination's response. `refused` means that the
- * request was never forwarded, and `lost` that its outcome is unknown.
+ * The first byte of the response. `answered` is followed by the destination's response. `refused` means that
+ * the request was never forwarded, and `lost` that its outcome is unknown.
  */
 export const relayStatus = { answered: 0, refused: 1, lost: 2 } as const;

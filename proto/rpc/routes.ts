@@ -43,9 +43,9 @@ export interface RouteTable {
 }
 
 /**
- * The changes from `base` to `table.version`: all nodes and keyspaces, but only the changed routes. It applies only to
- * exactly `base`; after a gap, the receiver fetches the whole table. Deltas are pushed on the transport's `event`
- * channel.
+ * The changes from `base` to `table.version`: all nodes and keyspaces, but only the changed routes. It
+ * applies only to exactly `base`; after a gap, the receiver fetches the whole table. Deltas are pushed on the
+ * transport's `event` channel.
  */
 export interface RouteDelta {
   readonly base: RouteVersion;

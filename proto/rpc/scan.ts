@@ -5,8 +5,8 @@ import { decodeValueRow, type StoredValue } from "../keys/value-row.ts";
 import { consistencies, type ReadRejection, readReadRejection, type ShardReadParams } from "./kv.ts";
 
 /**
- * Requests one page of a shard's keys, in either direction. The order is by encoded key or, in a hash keyspace,
- * optionally by user key. A page is a snapshot of its range at the clock that it reports.
+ * Requests one page of a shard's keys, in either direction. The order is by encoded key or, in a hash
+ * keyspace, optionally by user key. A page is a snapshot of its range at the clock that it reports.
  *
  * ```
  * response: u8 kind | u64 clock | u32 staleness in ms | u32 length | MessagePack of `rest` and `upTo` | rows
@@ -17,14 +17,14 @@ import { consistencies, type ReadRejection, readReadRejection, type ShardReadPar
  */
 export interface ScanRequest extends ShardReadParams {
   /**
-   * Encoded keys; an empty `end` is unbounded. The shard must own `start`. Keys beyond the shard are not read; see
-   * `upTo`.
+   * Encoded keys; an empty `end` is unbounded. The shard must own `start`. Keys beyond the shard are not
+   * read; see `upTo`.
    */
   readonly start: Uint8Array;
   readonly end: Uint8Array;
   /**
-   * For a hash keyspace: returns only the user keys in these bounds, in user key order, from all slots between `start`
-   * and `end`, which must be slot boundaries. If absent, the order is by encoded key.
+   * For a hash keyspace: returns only the user keys in these bounds, in user key order, from all slots
+   * between `start` and `end`, which must be slot boundaries. If absent, the order is by encoded key.
    */
   readonly keys?: {
     readonly start: Uint8Array;
@@ -36,7 +36,10 @@ export interface ScanRequest extends ShardReadParams {
   readonly reverse: boolean;
   /** Maximum number of rows. A shard may return fewer, but at least one if there are any. */
   readonly limit: number;
-  /** Size limit of the rows. An oversized first row is still returned, unless `strict` is set; `rest` then points to it. */
+  /**
+   * Size limit of the rows. An oversized first row is still returned, unless `strict` is set; `rest` then
+   * points to it.
+   */
   readonly maxBytes: number;
   readonly strict: boolean;
   /** Omits the values. Revision, content type and expiry are still returned. */
@@ -54,11 +57,14 @@ export interface ScanPage {
   /** In the requested order. */
   readonly rows: readonly ScannedRow[];
   /**
-   * Where to resume: the next `start`, or the next `end` in reverse. It is a bound of `keys` if the request had them.
-   * Absent on the last page.
+   * Where to resume: the next `start`, or the next `end` in reverse. It is a bound of `keys` if the request
+   * had them. Absent on the last page.
    */
   readonly rest?: Uint8Array;
-  /** Nothing was read from this encoded boundary on, because another shard owns it or it was too much for one page. */
+  /**
+   * Nothing was read from this encoded boundary on, because another shard owns it or it was too much for one
+   * page.
+   */
   readonly upTo?: Uint8Array;
   /** An upper bound, on stale reads only. */
   readonly stalenessMs?: number;

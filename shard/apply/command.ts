@@ -10,8 +10,8 @@ export interface LogCommand<Content = unknown> {
   readonly tag: number;
   readonly name: string;
   /**
-   * The lowest cluster version at which the command may be proposed. Below it, a node might not support the command and
-   * would have to stop (R11).
+   * The lowest cluster version at which the command may be proposed. Below it, a node might not support the
+   * command and would have to stop (R11).
    */
   readonly since: number;
   /** Refines `since` for commands whose version depends on their content. @throws ProtocolError */

@@ -41,8 +41,9 @@ type Release = Extract<CutCommand, { kind: "release" }>;
 /**
  * A shard's hold and open cuts, as replicated state.
  *
- * A hold blocks nothing at apply. It only records that no data has changed since, and any change ends it. The leader
- * pauses writes so that the hold lasts, but safety does not depend on the leader or on its timers (R54).
+ * A hold blocks nothing at apply. It only records that no data has changed since, and any change ends it. The
+ * leader pauses writes so that the hold lasts, but safety does not depend on the leader or on its timers
+ * (R54).
  */
 export class CutTable {
   /** Whether a change of user rows must be reported to `beforeChange`. A write tests nothing else. */
@@ -53,8 +54,8 @@ export class CutTable {
   /** Oldest first. */
   #open: Cut[] = [];
   /**
-   * The newest cut, under which undo rows are saved even after it has closed. A row saved under an older cut would take
-   * precedence over the one that this cut saved earlier.
+   * The newest cut, under which undo rows are saved even after it has closed. A row saved under an older cut
+   * would take precedence over the one that this cut saved earlier.
    */
   #newestMicros = 0;
   /** Where the running sweep continues; empty at its start. */

@@ -50,8 +50,8 @@ function hasExclusiveLock({ transactions, watermarkMs }: ShardState): boolean {
 }
 
 /**
- * The router sends a release only after every shard is held. If no shard has changed between its hold and its release, all
- * cuts show the same instant (R54).
+ * The router sends a release only after every shard is held. If no shard has changed between its hold and its
+ * release, all cuts show the same instant (R54).
  */
 function release(
   shard: ShardState,

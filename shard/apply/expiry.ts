@@ -24,11 +24,11 @@ export function isLocked({ transactions: { locks } }: ShardState, key: Uint8Arra
 }
 
 /**
- * Raises or clears the expiry watermark. A key whose TTL ends at or before the watermark is absent even while its row
- * exists, so one entry expires any number of keys, identically on every replica (R26).
+ * Raises or clears the expiry watermark. A key whose TTL ends at or before the watermark is absent even while
+ * its row exists, so one entry expires any number of keys, identically on every replica (R26).
  *
- * The leader clears the watermark after it has deleted every hidden row. That command is void if a later raise or a merge
- * may have hidden more rows since.
+ * The leader clears the watermark after it has deleted every hidden row. That command is void if a later
+ * raise or a merge may have hidden more rows since.
  */
 export function applyWatermark(
   shard: ShardState,

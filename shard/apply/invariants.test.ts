@@ -1,6 +1,6 @@
 /**
- * The assertions of apply. One that a log entry could trip would stop every replica permanently, so no sequence
- * of decodable commands may reach it (R12).
+ * The assertions of apply. One that a log entry could trip would stop every replica permanently, so no
+ * sequence of decodable commands may reach it (R12).
  * @module
  */
 import { describe, expect, it } from "vitest";

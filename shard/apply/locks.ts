@@ -7,7 +7,8 @@ import type { ShardState } from "./shard-state.ts";
  * How a command relates to the shard's locks (R44).
  * - `free`: no lock is in its way.
  * - `locked`: it must not run.
- * - `outdated`: a lock is in its way, but its conditions certainly fail. It may report that, and must change no row.
+ * - `outdated`: a lock is in its way, but its conditions certainly fail. It may report that, and must change
+ *   no row.
  */
 export type LockStatus = "free" | "locked" | "outdated";
 

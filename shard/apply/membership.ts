@@ -2,9 +2,9 @@ import { decodeConfContext, replicasOfConf, type ShardDescriptor } from "#proto"
 import type { ConfChange, ConfState } from "#raft/core";
 
 /**
- * Returns the descriptor under the new configuration, or undefined if the change is void: it expects another epoch
- * (R6), or adds a replica whose node is unknown. Leaving a joint configuration has no expected epoch, because Raft
- * proposes it.
+ * Returns the descriptor under the new configuration, or undefined if the change is void: it expects another
+ * epoch (R6), or adds a replica whose node is unknown. Leaving a joint configuration has no expected epoch,
+ * because Raft proposes it.
  * @throws ProtocolError if the change's context does not decode (R11)
  */
 export function withConfiguration(

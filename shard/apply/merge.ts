@@ -16,8 +16,8 @@ import type { ShardState } from "./shard-state.ts";
 type StepOf<K extends MergeStep["kind"]> = Extract<MergeStep, { kind: K }>;
 
 /**
- * Returns the reason why a merge step is void, or undefined if it takes effect. The result depends only on the
- * arguments, so it is the same on every replica (R6).
+ * Returns the reason why a merge step is void, or undefined if it takes effect. The result depends only on
+ * the arguments, so it is the same on every replica (R6).
  */
 export function validateMergeStep(
   step: MergeStep,

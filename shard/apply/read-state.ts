@@ -14,7 +14,8 @@ export interface ReadState {
 export function stateAtCut(engine: RowSource, keyspace: number, cut: Readonly<Cut>): ReadState {
   const { micros: clockMicros, watermarkMs, savedBytes } = cut;
   if (savedBytes === 0) return { rows: engine, watermarkMs, clockMicros };
-  // A scan expects hidden rows only under a watermark, and keys that were created after the cut are such rows.
+  // A scan expects hidden rows only under a watermark, and keys that were created after the cut are such
+  // rows.
   return {
     rows: new RowsAtCut(engine, keyspace, clockMicros),
     watermarkMs: Math.max(watermarkMs, 1),

@@ -57,8 +57,9 @@ export interface TtlObserver {
 }
 
 /**
- * A shard's replicated state, apart from user rows. Only log entries change it, identically on every replica (R38). The
- * clock and the router sessions change with almost every entry and are written by `checkpoint`; the rest is written at once.
+ * A shard's replicated state, apart from user rows. Only log entries change it, identically on every replica
+ * (R38). The clock and the router sessions change with almost every entry and are written by `checkpoint`;
+ * the rest is written at once.
  */
 export class ShardState {
   readonly group: GroupId;
@@ -80,8 +81,9 @@ export class ShardState {
   #watermarkMs = 0;
   #clockMicros = 0;
   /**
-   * Whether the clock equals a revision in the record of a router session. On load the clock is the maximum of those revisions and
-   * the clock row, so the row is written only when the clock has moved without such a record.
+   * Whether the clock equals a revision in the record of a router session. On load the clock is the maximum
+   * of those revisions and the clock row, so the row is written only when the clock has moved without such a
+   * record.
    */
   #isClockRecorded = true;
   #unrecordedMicros = 0;
@@ -165,7 +167,10 @@ export class ShardState {
     return version === shard.epoch.version ? undefined : [shard];
   }
 
-  /** Names the key's holder, so that a router corrects its cache in one step. An open replica has the newest data. */
+  /**
+   * Names the key's holder, so that a router corrects its cache in one step. An open replica has the newest
+   * data.
+   */
   #holderOf(keyspace: number, key: Uint8Array): readonly ShardDescriptor[] {
     const holder =
       this.#locate(keyspace, key) ??
@@ -174,8 +179,8 @@ export class ShardState {
   }
 
   /**
-   * Advances the clock strictly, to at least the entry's timestamp (R25). Every command does so, even a rejected one. A
-   * frozen shard's clock stops, because the merge target continues from it.
+   * Advances the clock strictly, to at least the entry's timestamp (R25). Every command does so, even a
+   * rejected one. A frozen shard's clock stops, because the merge target continues from it.
    */
   nextTimestamp(entryMicros: number): void {
     if (this.#frozen === undefined) this.#advanceClock(Math.max(entryMicros, this.#clockMicros + 1));
@@ -193,7 +198,8 @@ export class ShardState {
   }
 
   /**
-   * Shrinks this shard to `parent`. The rows of the other keys stay in place and now belong to `children` (R23).
+   * Shrinks this shard to `parent`. The rows of the other keys stay in place and now belong to `children`
+   * (R23).
    * @returns a function that writes a child's initial history state
    */
   split(

@@ -23,8 +23,8 @@ import type { ShardState } from "./shard-state.ts";
 const childrenMax = 64;
 
 /**
- * Returns the reason why the split is void, or undefined if it is valid. Called before proposing and again at apply.
- * The result depends only on the arguments, so it is the same on every replica (R6).
+ * Returns the reason why the split is void, or undefined if it is valid. Called before proposing and again at
+ * apply. The result depends only on the arguments, so it is the same on every replica (R6).
  */
 export function validateSplit(command: SplitCommand, parent: ShardDescriptor): string | undefined {
   const { expected, boundaries, children } = command;
@@ -108,9 +108,9 @@ function localReplicaOf(child: SplitChild | undefined, localReplica: ReplicaId):
 }
 
 /**
- * Builds a child's initial state, which the host writes in the parent's batch (R5). The child's clock continues from
- * the parent's, so revisions and deadlines never go back (R25). It inherits all of the parent's deduplication state,
- * which is not kept by key (R23).
+ * Builds a child's initial state, which the host writes in the parent's batch (R5). The child's clock
+ * continues from the parent's, so revisions and deadlines never go back (R25). It inherits all of the
+ * parent's deduplication state, which is not kept by key (R23).
  */
 function childInitOf(
   child: ShardDescriptor,

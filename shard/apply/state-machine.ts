@@ -72,8 +72,8 @@ export interface Leadership {
 }
 
 /**
- * The Raft state machine of one shard. It decodes entries, dispatches their commands through `logCommands`, and tracks
- * the leader and the nodes of the replicas.
+ * The Raft state machine of one shard. It decodes entries, dispatches their commands through `logCommands`,
+ * and tracks the leader and the nodes of the replicas.
  */
 export class ShardStateMachine extends ShardState implements StateMachine {
   readonly #replica: ReplicaId;

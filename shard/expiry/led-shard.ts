@@ -37,8 +37,8 @@ interface Raise {
 }
 
 /**
- * Expires the keys of a shard led here (R26). Deletes the keys that are due, raises the watermark while deletion lags,
- * and clears it after deletion has caught up. All times are wall clock in ms since 1970.
+ * Expires the keys of a shard led here (R26). Deletes the keys that are due, raises the watermark while
+ * deletion lags, and clears it after deletion has caught up. All times are wall clock in ms since 1970.
  */
 export class ShardExpiry {
   readonly #machine: ShardStateMachine;
@@ -161,8 +161,8 @@ export class ShardExpiry {
   }
 
   /**
-   * Checks candidates against the TTL index. A key leaves memory only when its entry is deleted or has another time, so
-   * the outcome of a proposal need not be known.
+   * Checks candidates against the TTL index. A key leaves memory only when its entry is deleted or has
+   * another time, so the outcome of a proposal need not be known.
    */
   #stillDue(names: readonly string[], keyspace: number, nowMs: number): readonly Expired[] {
     const due: Expired[] = [];
@@ -179,8 +179,8 @@ export class ShardExpiry {
   }
 
   /**
-   * A locked key cannot be deleted (R44). The watermark makes its locks exclusive, so that a stream of shared locks
-   * cannot keep it alive, and hides it as soon as they are released.
+   * A locked key cannot be deleted (R44). The watermark makes its locks exclusive, so that a stream of shared
+   * locks cannot keep it alive, and hides it as soon as they are released.
    */
   #postpone(name: string, nowMs: number): void {
     this.#postponedUntilMs = nowMs + lockedRetryMs;

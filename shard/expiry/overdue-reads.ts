@@ -3,14 +3,14 @@ import type { Clock } from "#runtime";
 import type { ExpirySweeper } from "./sweeper.ts";
 
 /**
- * How far two nodes' clocks are assumed to differ, ms. It is also half of the second by which a key may outlive its TTL:
- * the other half is for a reading node whose clock is behind.
+ * How far two nodes' clocks are assumed to differ, ms. It is also half of the second by which a key may
+ * outlive its TTL: the other half is for a reading node whose clock is behind.
  */
 const skewMs = 500;
 
 /**
- * Decides whether a read may return a key whose TTL has ended, or is about to end, by this node's clock. The clock never
- * makes a key absent: only the log does, so a key that was seen absent cannot reappear (R26).
+ * Decides whether a read may return a key whose TTL has ended, or is about to end, by this node's clock. The
+ * clock never makes a key absent: only the log does, so a key that was seen absent cannot reappear (R26).
  */
 export class OverdueReads {
   readonly #clock: Clock;

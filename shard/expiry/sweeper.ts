@@ -16,8 +16,8 @@ const jumpMs = 500;
 const jumpIgnoredMs = 3_000;
 
 /**
- * Proposes the deletion of expired keys for all shards that this node leads (R26). It uses one timer, and none while no
- * such shard has a TTL. Shards stay quiesced until a key is due.
+ * Proposes the deletion of expired keys for all shards that this node leads (R26). It uses one timer, and
+ * none while no such shard has a TTL. Shards stay quiesced until a key is due.
  */
 export class ExpirySweeper implements ShardObserver {
   readonly #engine: Pick<Engine, "get" | "scan">;
@@ -138,7 +138,8 @@ export class ExpirySweeper implements ShardObserver {
   }
 
   /**
-   * The wall clock, ignoring a forward jump until placement has judged it. A jump would end TTLs, and so locks, early.
+   * The wall clock, ignoring a forward jump until placement has judged it. A jump would end TTLs, and so
+   * locks, early.
    */
   #trustedWallMs(): number {
     const nowMs = this.#clock.nowMs();

@@ -4,8 +4,8 @@ const bytesMax = 2 ** 20;
 const entryBytes = 64;
 
 /**
- * A bounded cache of a shard's earliest expiries. For evicted keys it keeps only the earliest time, at which the TTL
- * index must be read again. Times are wall clock in ms since 1970.
+ * A bounded cache of a shard's earliest expiries. For evicted keys it keeps only the earliest time, at which
+ * the TTL index must be read again. Times are wall clock in ms since 1970.
  */
 export class UpcomingExpiries {
   /** Keys are latin1 strings, which retain no larger buffer. */

@@ -28,9 +28,9 @@ export interface LedShards {
 }
 
 /**
- * Finds the leases that have ended and still have a list of members, in the shards that this node leads (R62). An end is
- * reported as its entry is applied. A new leader searches its rows, because the previous one may have failed before the
- * keys were deleted. A lease may be reported more than once.
+ * Finds the leases that have ended and still have a list of members, in the shards that this node leads
+ * (R62). An end is reported as its entry is applied. A new leader searches its rows, because the previous one
+ * may have failed before the keys were deleted. A lease may be reported more than once.
  */
 export class EndedLeases {
   readonly #engine: Pick<Engine, "get" | "scan">;

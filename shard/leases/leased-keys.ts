@@ -5,9 +5,9 @@ import { hashOfKey } from "../dedup/sessions/page.ts";
 export const leasedKeysMax = 65_536;
 
 /**
- * Remembers the lease of each key that was attached while this node held a replica of it, so that a blind write can be
- * found to detach its key without a read. It is a hint and no replicated state: it is lost at a restart, and it holds only
- * hashes. The receiver of a report reads the key before it acts (R61).
+ * Remembers the lease of each key that was attached while this node held a replica of it, so that a blind
+ * write can be found to detach its key without a read. It is a hint and no replicated state: it is lost at a
+ * restart, and it holds only hashes. The receiver of a report reads the key before it acts (R61).
  */
 export class LeasedKeys {
   readonly #leases = new Map<number, LeaseId>();

@@ -42,8 +42,9 @@ interface Waiter {
 }
 
 /**
- * Returns a part that a read must wait for (R45). A part that was prepared after the read's first check is decided after
- * the read began, so the read may precede it; this keeps a stream of transactions from starving reads.
+ * Returns a part that a read must wait for (R45). A part that was prepared after the read's first check is
+ * decided after the read began, so the read may precede it; this keeps a stream of transactions from starving
+ * reads.
  * @param checkedMicros - the shard's clock at the read's first check; undefined to count every part
  */
 export function blockerOfRead(

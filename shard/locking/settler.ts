@@ -7,8 +7,8 @@ import type { LockStats } from "./stats.ts";
 
 const pollEveryMs = 250;
 /**
- * How long after the first poll that finds it an item is left to its coordinator. A commit record holds no lock. If it
- * were settled as early as a part, an overloaded cluster would finish most transactions twice.
+ * How long after the first poll that finds it an item is left to its coordinator. A commit record holds no
+ * lock. If it were settled as early as a part, an overloaded cluster would finish most transactions twice.
  */
 const graceMs = { parts: 750, commits: 4_000 } as const;
 /** Limit of the parts, and of the commit records, that the node settles at once. */
@@ -18,9 +18,10 @@ const inFlightMax = 1_024;
 export type SettleLog = (group: GroupId, command: SettleCommand, done: (isApplied: boolean) => void) => void;
 
 /**
- * Completes the transactions of failed coordinators, for all shards that this node leads. It resolves old parts at
- * their homes, and finishes the parts of old commit records. Its timer affects only liveness: `abortedThrough` keeps a slow
- * coordinator from contradicting it (R47). There is no timer while no such shard has a transaction.
+ * Completes the transactions of failed coordinators, for all shards that this node leads. It resolves old
+ * parts at their homes, and finishes the parts of old commit records. Its timer affects only liveness:
+ * `abortedThrough` keeps a slow coordinator from contradicting it (R47). There is no timer while no such
+ * shard has a transaction.
  */
 export class Settler {
   readonly #clock: Clock;

@@ -19,12 +19,12 @@ export interface Contender extends Access, Holder {
 export type Ruling = "run" | "fail" | "wait" | "die";
 
 /**
- * The order in which the leader of one shard lets contending commands into the log: wait-die. It affects only liveness,
- * because apply enforces the locks (R44).
+ * The order in which the leader of one shard lets contending commands into the log: wait-die. It affects only
+ * liveness, because apply enforces the locks (R44).
  *
- * A command whose transaction holds locks waits only for younger holders, so no cycle can form, and the oldest
- * transaction never dies. A prepare does not overtake an older waiter, so shared locks cannot starve a write, nor a
- * stream of transactions a scan.
+ * A command whose transaction holds locks waits only for younger holders, so no cycle can form, and the
+ * oldest transaction never dies. A prepare does not overtake an older waiter, so shared locks cannot starve a
+ * write, nor a stream of transactions a scan.
  */
 export class WriteQueue<Waiter extends Contender> {
   readonly machine: ShardStateMachine;

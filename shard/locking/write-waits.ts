@@ -127,9 +127,10 @@ export class WriteWaits {
   }
 
   /**
-   * Keeps out the prepares that write in a scan's range, until the returned function is called or `reserveMsMax` has
-   * passed (R68). Those that are older than every part still pass, so scans cannot starve a transaction. The scan takes
-   * its age from the parts, because the clocks of their routers may lag behind this node's.
+   * Keeps out the prepares that write in a scan's range, until the returned function is called or
+   * `reserveMsMax` has passed (R68). Those that are older than every part still pass, so scans cannot starve
+   * a transaction. The scan takes its age from the parts, because the clocks of their routers may lag behind
+   * this node's.
    */
   reserve(machine: ShardStateMachine, footprint: Footprint): Cancel {
     let priority = Number.POSITIVE_INFINITY;
@@ -206,9 +207,9 @@ export class WriteWaits {
   }
 
   /**
-   * A command that gives up goes through the log, where `locked` is recorded against its duplicates (R51). A prepare is
-   * rejected here instead, because it would overtake the waiters. A duplicate of it can only leave a part that is
-   * resolved as aborted (R49).
+   * A command that gives up goes through the log, where `locked` is recorded against its duplicates (R51). A
+   * prepare is rejected here instead, because it would overtake the waiters. A duplicate of it can only leave
+   * a part that is resolved as aborted (R49).
    */
   #act(queue: WriteQueue<Waiter>, waiter: Waiter, ruling: Exclude<Ruling, "wait">): void {
     const { write, wait, isPrepare } = waiter;

@@ -34,9 +34,9 @@ export class WriteAdmission {
 }
 
 /**
- * Limits the bytes that are proposed but not yet applied; further writes queue in FIFO order. The limit is adjusted by
- * AIMD: it halves when a write takes over 1 s, and grows while writes take under 500 ms. Without it, queueing delay
- * under overload would make every write time out (R42).
+ * Limits the bytes that are proposed but not yet applied; further writes queue in FIFO order. The limit is
+ * adjusted by AIMD: it halves when a write takes over 1 s, and grows while writes take under 500 ms. Without
+ * it, queueing delay under overload would make every write time out (R42).
  *
  * The limits are soft: one write of any size may exceed them, so small writes cannot starve a large one.
  */

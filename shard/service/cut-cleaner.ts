@@ -14,8 +14,8 @@ const sliceEveryMs = 10;
 const inFlightMax = 8;
 
 /**
- * Proposes the entries that close expired and inherited cuts and delete undo rows, in the shards that this node leads. It has no timer
- * while every local shard is clean.
+ * Proposes the entries that close expired and inherited cuts and delete undo rows, in the shards that this
+ * node leads. It has no timer while every local shard is clean.
  */
 export class CutCleaner {
   readonly #shards: LocalShards;

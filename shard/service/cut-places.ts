@@ -32,8 +32,8 @@ export function placesOf({ cuts, currentDescriptor }: ShardStateMachine, origin?
 }
 
 /**
- * How many usable cuts the shard may have after it has opened further ones. The places for backups belong to one token each,
- * so no other token can take them.
+ * How many usable cuts the shard may have after it has opened further ones. The places for backups belong to
+ * one token each, so no other token can take them.
  * @param backupOf - the token, if the further cuts are for a backup
  */
 export function limitOf({ usable }: CutPlaces, openMax: number, backupOf: string | undefined): number {

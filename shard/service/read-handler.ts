@@ -30,8 +30,8 @@ export interface ReadDelays {
 }
 
 /**
- * Base class of read handlers. Waits until the local replica satisfies the requested consistency level, then calls the
- * subclass to read the data (R17–R19).
+ * Base class of read handlers. Waits until the local replica satisfies the requested consistency level, then
+ * calls the subclass to read the data (R17–R19).
  * - `linearizable`: ReadIndex, on the leader or a follower.
  * - `leader`: the leader's lease.
  * - `stale`: no wait; the response carries an upper bound on staleness.
@@ -87,8 +87,9 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
   }
 
   /**
-   * Keeps a read from returning a key past its TTL, however far deletion or this replica lags (R26). A stale read falls
-   * back to a confirmed one, a follower redirects to the leader, and the leader raises the watermark and reads again.
+   * Keeps a read from returning a key past its TTL, however far deletion or this replica lags (R26). A stale
+   * read falls back to a confirmed one, a follower redirects to the leader, and the leader raises the
+   * watermark and reads again.
    * @param expiresMs - the earliest expiry among the rows to be returned
    * @returns true if the request was taken over, and the caller must not respond
    */
@@ -115,10 +116,11 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
   }
 
   /**
-   * Keeps a read from returning a key that a decided transaction has yet to write (R45). A stale read falls back to a
-   * confirmed one, which waits for the parts that it meets and reads again. Callers skip this while the shard has no locks.
-   * @param range - set for a read that must not precede later parts either. If it meets one, the leader reserves this
-   *   range for it, and a follower redirects it (R68).
+   * Keeps a read from returning a key that a decided transaction has yet to write (R45). A stale read falls
+   * back to a confirmed one, which waits for the parts that it meets and reads again. Callers skip this while
+   * the shard has no locks.
+   * @param range - set for a read that must not precede later parts either. If it meets one, the leader
+   *   reserves this range for it, and a follower redirects it (R68).
    * @returns true if the request was taken over, and the caller must not respond
    */
   protected waitsForLocks(

@@ -12,9 +12,9 @@ interface QueuedRead {
 }
 
 /**
- * Spreads large reads over event loop iterations. Once the budget is spent, further reads queue. The queue is served
- * alternately from its newest and oldest end, so a small read does not wait for hundreds of large ones, and those do
- * not starve.
+ * Spreads large reads over event loop iterations. Once the budget is spent, further reads queue. The queue is
+ * served alternately from its newest and oldest end, so a small read does not wait for hundreds of large
+ * ones, and those do not starve.
  */
 export class ReadThrottle {
   readonly #clock: Clock;

@@ -4,8 +4,9 @@ import type { Responder } from "#transport";
 const numbersMax = 256;
 
 /**
- * Remembers writes that were rejected before the log. The network may duplicate a request, and a write reported as not
- * applied must not be applied by its duplicate (R24). Router sessions deduplicate the writes that were applied (R23).
+ * Remembers writes that were rejected before the log. The network may duplicate a request, and a write
+ * reported as not applied must not be applied by its duplicate (R24). Router sessions deduplicate the writes
+ * that were applied (R23).
  */
 export class RejectedWrites {
   readonly #numbers = new WeakMap<Responder, Uint32Array>();

@@ -44,7 +44,8 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     const bytes = page.rows.reduce((sum, { length }) => sum + length, 0);
     this.throttle.spend(bytes + pageCostBytes);
     if (shard.machine.transactions.locks.size > 0) {
-      // A page waits for later parts too: it could show a write that followed such a transaction without it (R45).
+      // A page waits for later parts too: it could show a write that followed such a transaction without it
+      // (R45).
       const range = footprintOfPage(request, { rest: undefined, upTo: page.upTo });
       if (this.waitsForLocks(read, footprintOfPage(request, page), stalenessMs, range)) return;
     }

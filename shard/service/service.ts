@@ -72,8 +72,8 @@ export interface ShardServiceOptions {
 }
 
 /**
- * Creates the state machines of a node's shards and serves routers' requests for them. Routers enforce their own
- * deadlines; a request waits here only as long as the host makes it.
+ * Creates the state machines of a node's shards and serves routers' requests for them. Routers enforce their
+ * own deadlines; a request waits here only as long as the host makes it.
  */
 export class ShardService implements StateMachineFactory {
   readonly locking: Locking;
@@ -258,8 +258,8 @@ export class ShardService implements StateMachineFactory {
   }
 
   /**
-   * Splits a shard that this node leads. A retry after `unknown` is safe, because a split changes the epoch that it
-   * expects (R6).
+   * Splits a shard that this node leads. A retry after `unknown` is safe, because a split changes the epoch
+   * that it expects (R6).
    */
   split(group: GroupId, request: SplitCommand, done: (outcome: SplitOutcome) => void): void {
     this.#proposeDrained(group, splitProposal(request), done);

@@ -50,8 +50,9 @@ export interface ShardSettings {
 }
 
 /**
- * Limits a router session's sequence numbers after its lowest unacknowledged one. One stalled write keeps all later records
- * alive, so the router must back off before they fill memory or have to be dropped at once (R13).
+ * Limits a router session's sequence numbers after its lowest unacknowledged one. One stalled write keeps all
+ * later records alive, so the router must back off before they fill memory or have to be dropped at once
+ * (R13).
  */
 const windowMax = 2 ** 18;
 /** The time allowed for a rejection to reach the router. */

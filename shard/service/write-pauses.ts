@@ -30,9 +30,9 @@ interface PausedShard {
 }
 
 /**
- * The leader's side of the barriers that open snapshots. It queues the writes of a held shard before the log, ends a barrier
- * whose router is gone, and limits how often a shard pauses. It affects only liveness: a write that passes it voids the hold
- * at apply (R54).
+ * The leader's side of the barriers that open snapshots. It queues the writes of a held shard before the log,
+ * ends a barrier whose router is gone, and limits how often a shard pauses. It affects only liveness: a write
+ * that passes it voids the hold at apply (R54).
  */
 export class WritePauses {
   /** A histogram of the pauses: how many took at most each number of seconds, and their `sum`. */

@@ -27,8 +27,8 @@ export class WriteTiming {
   }
 
   /**
-   * Adds the timing to the response of a slow write. The entry's timestamp tells when it was proposed, so the clock is
-   * read only once per entry.
+   * Adds the timing to the response of a slow write. The entry's timestamp tells when it was proposed, so the
+   * clock is read only once per entry.
    * @param index - of the entry that has just been applied
    */
   annotate(response: WriteResponse, group: GroupId, index: number, waits: Waits | undefined): WriteResponse {

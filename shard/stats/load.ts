@@ -17,8 +17,9 @@ interface Second {
 export type ReadCounts = Record<"hot" | Tier, number>;
 
 /**
- * The requests that this replica has served for its shard's present range. A split or merge discards them: they were
- * for other keys, and would make placement split the shard again. Plain arithmetic, since placement decides by it (R37).
+ * The requests that this replica has served for its shard's present range. A split or merge discards them:
+ * they were for other keys, and would make placement split the shard again. Plain arithmetic, since placement
+ * decides by it (R37).
  */
 export class ShardLoad {
   readonly #clock: Clock;

@@ -15,14 +15,14 @@ interface Measurable {
 /** After this many applied bytes the size is measured again; applying them cost far more than measuring. */
 const remeasureBytes = 64 * 1024;
 /**
- * Otherwise a node measures one shard per interval. That includes unchanged shards, because an estimate may have missed
- * rows that had not reached RocksDB.
+ * Otherwise a node measures one shard per interval. That includes unchanged shards, because an estimate may
+ * have missed rows that had not reached RocksDB.
  */
 const intervalMs = 50;
 
 /**
- * Caches a shard's size. A small shard is counted row by row, and doing that for every report would cost a node with
- * hundreds of shards more than applying their writes.
+ * Caches a shard's size. A small shard is counted row by row, and doing that for every report would cost a
+ * node with hundreds of shards more than applying their writes.
  */
 export class ShardSize {
   readonly #machine: Measurable;

@@ -11,9 +11,9 @@ import {
 import type { Range } from "#storage";
 
 /**
- * The format of the change log. Changes are stored in the `history` family in chunks, keyed by `shard | revision`. A
- * chunk holds every change after its revision, up to the next chunk's. Chunk boundaries differ between replicas, so the
- * state hash omits them (R38).
+ * The format of the change log. Changes are stored in the `history` family in chunks, keyed by
+ * `shard | revision`. A chunk holds every change after its revision, up to the next chunk's. Chunk boundaries
+ * differ between replicas, so the state hash omits them (R38).
  * @module
  */
 
@@ -41,7 +41,9 @@ export function chunkRow(group: GroupId, from: number): Uint8Array {
   return row;
 }
 
-/** The row that lists the logs which `group` took over by merges. Group 0 has no log, so its keys are free. */
+/**
+ * The row that lists the logs which `group` took over by merges. Group 0 has no log, so its keys are free.
+ */
 export function adoptedLogsRow(group: GroupId): Uint8Array {
   return chunkRow(0, group);
 }
@@ -55,8 +57,9 @@ export function revisionOf(change: LoggedChange): number {
 }
 
 /**
- * `u8 format | f64 bytes before`, then for each change `u8 kind | u16 key length | u32 value length | row key`,
- * followed by the value row for a put and `f64 revision` otherwise; little-endian.
+ * `u8 format | f64 bytes before`, then for each change
+ * `u8 kind | u16 key length | u32 value length | row key`, followed by the value row for a put and
+ * `f64 revision` otherwise; little-endian.
  * @param bytesBefore - the total of all earlier chunks, so that the log's size needs no scan
  */
 export function encodeChunk(bytesBefore: number, changes: readonly LoggedChange[]): Uint8Array {
@@ -67,7 +70,8 @@ export function encodeChunk(bytesBefore: number, changes: readonly LoggedChange[
 }
 
 /**
- * Returns a copy of `chunk` with `changes` appended. Encoded by hand, because every write to a watched shard calls it.
+ * Returns a copy of `chunk` with `changes` appended. Encoded by hand, because every write to a watched shard
+ * calls it.
  */
 export function extendChunk(chunk: Uint8Array, changes: readonly LoggedChange[]): Uint8Array {
   let length = chunk.length;

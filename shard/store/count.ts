@@ -73,9 +73,9 @@ export class KeyCounter {
   }
 
   /**
-   * Counts the user keys in `keys`, in every slot of a hash keyspace. Where slots have few other keys, it reads through
-   * them in long pages. Where they have many, it seeks past them. It ignores the rows that a seek would have passed, so
-   * both ways have the same result.
+   * Counts the user keys in `keys`, in every slot of a hash keyspace. Where slots have few other keys, it
+   * reads through them in long pages. Where they have many, it seeks past them. It ignores the rows that a
+   * seek would have passed, so both ways have the same result.
    */
   #countSlots(range: KeyRange, keys: KeyBounds, countsSlots: boolean): number {
     // Without `countsSlots`, every occupied slot must be found, which takes a second seek.

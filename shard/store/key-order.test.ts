@@ -108,7 +108,8 @@ it("reads little more than the rows of short pages, and hardly seeks, once their
   fixture.write(manyKeys.slice(0, 1_000));
   counts.seeks = counts.rows = 0;
   scanAll();
-  // A few pages miss again until one of them reads ahead. Without the cache, each of the 499 seeks in every slot.
+  // A few pages miss again until one of them reads ahead. Without the cache, each of the 499 seeks in every
+  // slot.
   expect(counts.seeks).toBeLessThanOrEqual(4 * slots);
   expect(counts.rows).toBeLessThan(499 * 12);
 });

@@ -23,9 +23,10 @@ interface Entry extends Slots {
 }
 
 /**
- * Caches the order of the keys of hash shards. Rows are stored by slot, so without it even the shortest page costs one
- * seek per slot. The node reports every write to it, including snapshots and range deletions, so a known
- * interval always lists exactly the keys that are stored. Shards are evicted in least recently scanned order.
+ * Caches the order of the keys of hash shards. Rows are stored by slot, so without it even the shortest page
+ * costs one seek per slot. The node reports every write to it, including snapshots and range deletions, so a
+ * known interval always lists exactly the keys that are stored. Shards are evicted in least recently scanned
+ * order.
  */
 export class KeyOrder {
   readonly #bytesMax: number;
@@ -46,8 +47,8 @@ export class KeyOrder {
   }
 
   /**
-   * Whether the page that was just missed should read ahead. Never while the scanned keys do not fit in the cache,
-   * because keys read ahead would be evicted unused.
+   * Whether the page that was just missed should read ahead. Never while the scanned keys do not fit in the
+   * cache, because keys read ahead would be evicted unused.
    */
   readsAhead(slots: Slots): boolean {
     if (this.#credit !== undefined && this.#credit <= 0) return false;

@@ -1,6 +1,6 @@
 /**
- * Keys are user keys with one character per byte, which compare natively in byte order. `unbounded` sorts after all of
- * them.
+ * Keys are user keys with one character per byte, which compare natively in byte order. `unbounded` sorts
+ * after all of them.
  * @module
  */
 export const unbounded = "\u0100";

@@ -14,8 +14,8 @@ import { historyRange } from "./change-log.ts";
 import { stateRange } from "./state-rows.ts";
 
 /**
- * Defines which rows a shard owns. A new kind of row is added here; snapshots, splits, merges, removal and the state
- * hash then cover it.
+ * Defines which rows a shard owns. A new kind of row is added here; snapshots, splits, merges, removal and
+ * the state hash then cover it.
  * @module
  */
 

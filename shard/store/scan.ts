@@ -21,8 +21,8 @@ import { dataRange, type KeyRange } from "./owned-rows.ts";
 import type { RowSource } from "./ranges.ts";
 
 /**
- * Reads one page of a scan. A page is read without yielding, so it shows one state of the shard. The limits keep that
- * to a few milliseconds (R13), and the caller requests the rest.
+ * Reads one page of a scan. A page is read without yielding, so it shows one state of the shard. The limits
+ * keep that to a few milliseconds (R13), and the caller requests the rest.
  * @module
  */
 const rowsMax = 1_000;
@@ -201,9 +201,9 @@ function readSlots(
 }
 
 /**
- * The rows to read per slot so that a page of `wanted` rows is usually full. By the birthday problem, some slot has r
- * rows after about (r! · slots^(r - 1))^(1/r) rows. That overestimates for large shares, which are capped at three
- * standard deviations above the mean.
+ * The rows to read per slot so that a page of `wanted` rows is usually full. By the birthday problem, some
+ * slot has r rows after about (r! · slots^(r - 1))^(1/r) rows. That overestimates for large shares, which are
+ * capped at three standard deviations above the mean.
  */
 function rowsOfSlot(wanted: number, slots: number): number {
   const share = wanted / slots;

@@ -15,8 +15,8 @@ import {
 import type { Batch, Engine, Range } from "#storage";
 
 /**
- * The parts of a shard's own state. Each is stored in `meta` under `shardState | group | part`, and deleted with the
- * shard.
+ * The parts of a shard's own state. Each is stored in `meta` under `shardState | group | part`, and deleted
+ * with the shard.
  */
 export const stateParts = {
   descriptor: 0,

@@ -2,12 +2,13 @@ import { escapeKey, keyAfter, keyspaceRow, metaTags, ProtocolError, unescapeKey 
 import type { Engine, Range } from "#storage";
 
 /**
- * The TTL index: `tag | keyspace | escaped key` → `f64 expiry, ms since 1970`. Entries are ordered by user key, so a split
- * divides them without rewriting any (R23). A blind put leaves the key's old entry, which is deleted at its time (R26).
+ * The TTL index: `tag | keyspace | escaped key` → `f64 expiry, ms since 1970`. Entries are ordered by user
+ * key, so a split divides them without rewriting any (R23). A blind put leaves the key's old entry, which is
+ * deleted at its time (R26).
  *
- * An optional second `f64` is a mark: the revision since which the key has not been deleted, nor its TTL changed (ADR 22).
- * Those modifications leave no new revision, so each of them deletes or overwrites the entry, and the mark with it. The
- * entry of a marked key without a TTL holds the time at which the mark ends.
+ * An optional second `f64` is a mark: the revision since which the key has not been deleted, nor its TTL
+ * changed (ADR 22). Those modifications leave no new revision, so each of them deletes or overwrites the
+ * entry, and the mark with it. The entry of a marked key without a TTL holds the time at which the mark ends.
  * @module
  */
 

@@ -19,9 +19,9 @@ import { type KeyRange, undoRange } from "./owned-rows.ts";
 import type { RowSource } from "./ranges.ts";
 
 /**
- * Undo rows: `tag | keyspace | escaped key | f64 cut` → the user row that the key's first change after that cut replaced
- * (R55). They are ordered by user key, so a split divides them without rewriting any. At a cut, a key has the content of its
- * first undo row at or after the cut, or else of its live row.
+ * Undo rows: `tag | keyspace | escaped key | f64 cut` → the user row that the key's first change after that
+ * cut replaced (R55). They are ordered by user key, so a split divides them without rewriting any. At a cut,
+ * a key has the content of its first undo row at or after the cut, or else of its live row.
  * @module
  */
 
@@ -84,8 +84,8 @@ export function sweepUndoRows(
 }
 
 /**
- * The user rows of one keyspace as they were at a cut, in place of the engine. A key that was created later appears as an
- * expired row, so a scan makes progress through any number of them.
+ * The user rows of one keyspace as they were at a cut, in place of the engine. A key that was created later
+ * appears as an expired row, so a scan makes progress through any number of them.
  */
 export class RowsAtCut implements RowSource {
   readonly #engine: RowSource;

@@ -3,8 +3,9 @@ import type { Engine, RangeCursor } from "#storage";
 import { dataRange, type KeyRange } from "./owned-rows.ts";
 
 /**
- * Point reads, dumps and sizes of user rows. Keys are encoded keys. A returned row is opaque to the caller, which
- * sends it to the router as it is. Reads omit rows whose TTL ends at or before the expiry watermark (R26).
+ * Point reads, dumps and sizes of user rows. Keys are encoded keys. A returned row is opaque to the caller,
+ * which sends it to the router as it is. Reads omit rows whose TTL ends at or before the expiry watermark
+ * (R26).
  * @module
  */
 

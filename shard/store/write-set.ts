@@ -50,8 +50,8 @@ type StagedChange = { readonly key: Uint8Array; readonly revision: number } & (
 );
 
 /**
- * The only writer of user rows. It stages changes, which its own reads see, and `commit` writes them to the rows, the
- * TTL index and the change log together. A transaction aborts by not committing.
+ * The only writer of user rows. It stages changes, which its own reads see, and `commit` writes them to the
+ * rows, the TTL index and the change log together. A transaction aborts by not committing.
  */
 export class WriteSet {
   readonly #shard: WriteTarget;
@@ -129,8 +129,8 @@ export class WriteSet {
   }
 
   /**
-   * Marks a key at `revision`. An existing mark keeps its revision and is prolonged. Takes effect at once, because
-   * readers cannot see a mark.
+   * Marks a key at `revision`. An existing mark keeps its revision and is prolonged. Takes effect at once,
+   * because readers cannot see a mark.
    */
   mark(key: Uint8Array, revision: number, nowMs: number): void {
     const expiresMs = storedExpiryMs(this.#batch, this.#keyspace, key);

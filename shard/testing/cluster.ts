@@ -29,8 +29,8 @@ import { initialRows } from "../store/state-rows.ts";
 import { ServiceCaller } from "./caller.ts";
 
 /**
- * Nodes with Raft hosts and shard services under a virtual clock. There is no placement and no router: tests call the
- * services directly.
+ * Nodes with Raft hosts and shard services under a virtual clock. There is no placement and no router: tests
+ * call the services directly.
  * @module
  */
 

@@ -26,8 +26,8 @@ interface Call {
 const statesMax = 40;
 
 /**
- * Increments its own key with idempotency keys, and retries earlier requests, some while they are still in flight. Each
- * idempotency key must count once and always get the same response.
+ * Increments its own key with idempotency keys, and retries earlier requests, some while they are still in
+ * flight. Each idempotency key must count once and always get the same response.
  */
 export class Requester {
   readonly key: Uint8Array;

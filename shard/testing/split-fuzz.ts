@@ -51,9 +51,9 @@ export interface SplitReport {
 }
 
 /**
- * Splits, moves and writes to shards under crashes, slow disks and packet loss. Then the faults stop and the cluster
- * must converge: ranges tile, replicas agree, no acknowledged write is lost or applied twice, and every row has an
- * owner.
+ * Splits, moves and writes to shards under crashes, slow disks and packet loss. Then the faults stop and the
+ * cluster must converge: ranges tile, replicas agree, no acknowledged write is lost or applied twice, and
+ * every row has an owner.
  */
 export class SplitFuzz {
   readonly report: SplitReport = {
@@ -228,7 +228,10 @@ export class SplitFuzz {
     this.#behind = { child, node, left: 60 };
   }
 
-  /** Transfers the child's leadership to a node that the lagging node can reach, then replaces the replica there. */
+  /**
+   * Transfers the child's leadership to a node that the lagging node can reach, then replaces the replica
+   * there.
+   */
   #moveAwayBehind(behind: { readonly child: GroupId; readonly node: NodeId; left: number }): void {
     behind.left -= 1;
     if (behind.left === 0) this.#behind = undefined;

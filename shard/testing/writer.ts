@@ -11,8 +11,8 @@ interface Pending {
 }
 
 /**
- * The only writer of its keys. Each put is conditional on the last acknowledged revision, so a lost write, a write
- * applied twice or a lost session record shows as a failed condition.
+ * The only writer of its keys. Each put is conditional on the last acknowledged revision, so a lost write, a
+ * write applied twice or a lost session record shows as a failed condition.
  */
 export class Writer {
   readonly session: string;

@@ -38,7 +38,9 @@ class SplitFixture extends ClusterFixture {
     );
   }
 
-  /** Replaces the replica on `from` as placement does: add a learner, enter a joint configuration, leave it. */
+  /**
+   * Replaces the replica on `from` as placement does: add a learner, enter a joint configuration, leave it.
+   */
   move(group: GroupId, from: NodeId, to: NodeId): void {
     const replicaId = this.addLearner(group, to);
     const leaver = this.shard(group).replicas.find((r) => r.nodeId === from)?.replicaId ?? 0;

@@ -12,8 +12,8 @@ export interface Holder {
 }
 
 /**
- * Whether the expiry watermark hides a row that the holder has seen. All its locks then count as exclusive: the row must
- * not appear absent before the transaction, which found it present, has finished (R44).
+ * Whether the expiry watermark hides a row that the holder has seen. All its locks then count as exclusive:
+ * the row must not appear absent before the transaction, which found it present, has finished (R44).
  */
 export function delaysExpiry(holder: Holder, watermarkMs: number): boolean {
   return holder.expiresMs <= watermarkMs;

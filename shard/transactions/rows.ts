@@ -1,5 +1,6 @@
 /**
- * The rows of transactions in a shard's own state: `abortedThrough`, the prepared parts and the commit records.
+ * The rows of transactions in a shard's own state: `abortedThrough`, the prepared parts and the commit
+ * records.
  * @module
  */
 import {

@@ -19,8 +19,8 @@ import {
 export interface Part extends StoredPart, Holder {}
 
 /**
- * A shard's replicated state of two-phase commits (ADR 28): its parts with their locks and, as a home, its commit
- * records and `abortedThrough`. Every change is written at once, and memory mirrors the rows.
+ * A shard's replicated state of two-phase commits (ADR 28): its parts with their locks and, as a home, its
+ * commit records and `abortedThrough`. Every change is written at once, and memory mirrors the rows.
  */
 export class TransactionState {
   readonly #group: GroupId;

@@ -5,8 +5,8 @@ import { type ClientPage, type ClientRecord, clientPageRow, emptyPage, type Prog
 const pageRecordsMax = 64;
 
 /**
- * The writes of one client to one shard. Only the last page changes: it drops acknowledged records and takes new ones.
- * An earlier page is deleted once all its records are acknowledged.
+ * The writes of one client to one shard. Only the last page changes: it drops acknowledged records and takes
+ * new ones. An earlier page is deleted once all its records are acknowledged.
  */
 export class ClientSession implements Progress {
   lowWatermark = 0;

@@ -6,8 +6,8 @@ import { RecordWindow } from "./window.ts";
 export const countedBytes = 1_024;
 
 /**
- * The retention of the responses of 1 KiB or more. They have a window of their own, so they evict only each other. The
- * record of an evicted response stays, and keeps its request from being applied again (R69).
+ * The retention of the responses of 1 KiB or more. They have a window of their own, so they evict only each
+ * other. The record of an evicted response stays, and keeps its request from being applied again (R69).
  */
 export class LargeResults {
   readonly window: RecordWindow = new RecordWindow();

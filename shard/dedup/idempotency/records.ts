@@ -49,9 +49,9 @@ const sliceRowsMax = 1_024;
 const sliceBytes = 2 ** 20;
 
 /**
- * A shard's idempotency records (ADR 9). The records themselves are rows. This class tracks which of them have expired,
- * sweeps those, and keeps a low watermark: an id up to that time may have had a record that is now deleted, so it is
- * rejected. The state depends only on the applied entries (R38).
+ * A shard's idempotency records (ADR 9). The records themselves are rows. This class tracks which of them
+ * have expired, sweeps those, and keeps a low watermark: an id up to that time may have had a record that is
+ * now deleted, so it is rejected. The state depends only on the applied entries (R38).
  */
 export class IdempotencyRecords {
   readonly #row: Uint8Array;

@@ -2,8 +2,9 @@
 const bucketsMax = 64;
 
 /**
- * A histogram of the records by time, which lets the oldest expire without an index by time. When there are too many
- * buckets, the two smallest neighbours merge. Buckets thus stay similar in size, and small counts are exact.
+ * A histogram of the records by time, which lets the oldest expire without an index by time. When there are
+ * too many buckets, the two smallest neighbours merge. Buckets thus stay similar in size, and small counts
+ * are exact.
  */
 export class RecordWindow {
   #buckets: number[] = [];
@@ -16,8 +17,8 @@ export class RecordWindow {
   }
 
   /**
-   * Two numbers for each bucket, which is a run of consecutive records: the shard's clock at the last one, in µs, and
-   * their count. This is also the stored form, so a batch encodes it without copying.
+   * Two numbers for each bucket, which is a run of consecutive records: the shard's clock at the last one, in
+   * µs, and their count. This is also the stored form, so a batch encodes it without copying.
    */
   get buckets(): readonly number[] {
     return this.#buckets;

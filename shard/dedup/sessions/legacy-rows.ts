@@ -4,9 +4,9 @@ import { effectOf, type RecordedWrite } from "./effect.ts";
 import { hashOfKey } from "./page.ts";
 
 /**
- * The legacy format of router sessions' records, with one row per write: `tag | keyspace | escaped key | session | sequence` →
- * `u8 kind | f64 deadline | f64 revision`. Such rows are loaded when a replica opens, and deleted in slices while
- * entries are applied.
+ * The legacy format of router sessions' records, with one row per write:
+ * `tag | keyspace | escaped key | session | sequence` → `u8 kind | f64 deadline | f64 revision`. Such rows
+ * are loaded when a replica opens, and deleted in slices while entries are applied.
  * @module
  */
 const keyspaceAt = 1;

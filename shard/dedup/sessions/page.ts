@@ -7,9 +7,9 @@ import { appendRecorded, effectOf, kindOf, type RecordedWrite, readRecorded } fr
 export const pageSequences = 128;
 
 /**
- * The records of `pageSequences` consecutive sequence numbers of a router session, stored in one row. A page holds
- * the session's state as of its last change, not its last write, so rows depend only on the applied entries
- * (R38).
+ * The records of `pageSequences` consecutive sequence numbers of a router session, stored in one row. A page
+ * holds the session's state as of its last change, not its last write, so rows depend only on the applied
+ * entries (R38).
  */
 export class Page {
   readonly row: Uint8Array;

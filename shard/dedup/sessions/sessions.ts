@@ -23,8 +23,8 @@ interface RouterSession {
 }
 
 /**
- * `applied`: a retry of a write that had this effect. `answered`: a late duplicate whose caller already has an outcome;
- * it must have no effect. `reused`: the session used this sequence number for another key.
+ * `applied`: a retry of a write that had this effect. `answered`: a late duplicate whose caller already has
+ * an outcome; it must have no effect. `reused`: the session used this sequence number for another key.
  */
 export type KnownWrite =
   | { readonly kind: "applied"; readonly effect: Effect }
@@ -35,11 +35,11 @@ const lateDuplicate: KnownWrite = { kind: "answered" };
 const reused: KnownWrite = { kind: "reused" };
 
 /**
- * Deduplicates the retries of routers (R22, R23; ADR 7). For each session it keeps a low watermark, below which every
- * write is acknowledged, and the records from there on.
+ * Deduplicates the retries of routers (R22, R23; ADR 7). For each session it keeps a low watermark, below
+ * which every write is acknowledged, and the records from there on.
  *
- * The state lives in memory, and `checkpoint` writes the changed pages. It depends only on the applied entries, never
- * on when rows were written or loaded (R38).
+ * The state lives in memory, and `checkpoint` writes the changed pages. It depends only on the applied
+ * entries, never on when rows were written or loaded (R38).
  */
 export class RouterSessionTable {
   readonly #group: GroupId;
@@ -84,8 +84,8 @@ export class RouterSessionTable {
   }
 
   /**
-   * Drops pages that are unchanged 10 min after their latest deadline. A session's last page has its highest watermark
-   * and latest deadline, so once that is dropped, the deadline check rejects every duplicate.
+   * Drops pages that are unchanged 10 min after their latest deadline. A session's last page has its highest
+   * watermark and latest deadline, so once that is dropped, the deadline check rejects every duplicate.
    */
   prune(clockMicros: number): void {
     const isOld = (page: Page): boolean => page.latestMicros + keepMicros < clockMicros;
