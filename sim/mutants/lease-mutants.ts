@@ -2,7 +2,7 @@ import { type LeaseId, systemKeyspace } from "#proto";
 import type { TxnIntent, TxnRequest } from "#router/routing";
 import type { NodeProcess } from "../cluster/assembly.ts";
 import type { Mutant } from "./mutant.ts";
-import { withBlockedLeases, withBusyLeases } from "./store-plans.ts";
+import { withBlockedLeases, withBusyLeases, withManyLeases } from "./store-plans.ts";
 
 type Op = TxnRequest["then"][number];
 
@@ -69,7 +69,7 @@ export const leaseMutants: readonly Mutant[] = [
   {
     name: "lease-deletes-detached-key",
     about: "R63: the end of a lease deletes a listed key that has been overwritten since",
-    plan: withBusyLeases,
+    plan: withManyLeases,
     node: (node) =>
       rewriteOps(node, (op) =>
         op.kind === "evict" ? { kind: "delete", keyspace: op.keyspace, key: op.key } : op,

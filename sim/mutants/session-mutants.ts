@@ -1,4 +1,12 @@
-import { all, using, withLateDuplicates, withMerges, withSplits, withTransactions } from "./biased-plans.ts";
+import {
+  all,
+  using,
+  withLateDuplicates,
+  withLostResponses,
+  withMerges,
+  withSplits,
+  withTransactions,
+} from "./biased-plans.ts";
 import { type Mutant, patching } from "./mutant.ts";
 
 /** Every write belongs to a client session, and most are sent again later. */
@@ -39,7 +47,8 @@ export const sessionMutants: readonly Mutant[] = [
   {
     name: "merge-loses-client-sessions",
     about: "R59: a merge takes over a shard's keys without the sessions of clients",
-    plan: all(withSessions, withMerges),
+    // The writes without a response keep the session from acknowledging later ones.
+    plan: all(withSessions, withLostResponses, withMerges, using({ callTimeoutMs: 1000, faultMs: 2000 })),
     machine: patching(({ clients }) => {
       clients.absorb = () => {};
     }),

@@ -219,6 +219,13 @@ export const withBusyLeases: Bias = focused({
   plan: { faultMs: 1500 },
 });
 
+/** Long enough for many leases to end soon after one of their keys was overwritten. */
+export const withManyLeases: Bias = focused({
+  clients: { leases: 4 },
+  store: { burstEveryMs: 40 },
+  plan: { faultMs: 4000 },
+});
+
 export const withBlockedLeases: Bias = focused({
   clients: {},
   plan: { faultMs: 100, leaseCleanup: "blocked" },
