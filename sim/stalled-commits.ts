@@ -4,12 +4,19 @@
  * @module
  */
 import { emptyTxn, keyAfter } from "#proto";
-import type { ReadOutcome, ScanOutcome, TxnOutcome } from "#router/routing";
+import {
+  all,
+  type Procedure,
+  type ReadOutcome,
+  type ScanOutcome,
+  sleep,
+  type TxnOutcome,
+  wait,
+} from "#router/routing";
 import { Violation } from "./checker/violation.ts";
 import type { SimCluster } from "./cluster/cluster.ts";
 import type { Endpoint, RouterRequest } from "./cluster/endpoint.ts";
 import { keyOf } from "./workload/router-calls.ts";
-import { type Script, together, wait } from "./workload/store/script.ts";
 
 const keyspaces = ["hash", "range"];
 /** More than a commit on two shards needs. */
@@ -19,10 +26,10 @@ const stepMs = 40;
 const reading = { consistency: "linearizable", timeoutMs: stepMs } as const;
 
 /** @returns whether the key exists, or undefined if the request failed */
-type Reader = (node: Endpoint, keyspace: string, key: Uint8Array) => Script<boolean | undefined>;
+type Reader = (node: Endpoint, keyspace: string, key: Uint8Array) => Procedure<boolean | undefined>;
 
 /** The cluster must have healed. */
-export function* checkStalledCommits({ routers: [router], nodes: [node], world }: SimCluster): Script {
+export function* checkStalledCommits({ routers: [router], nodes: [node], world }: SimCluster): Procedure {
   for (let packets = 1; packets <= packetsMax; packets++) {
     const gate = router?.gate;
     if (router?.alive !== true || gate === undefined || node === undefined) return;
@@ -32,21 +39,21 @@ export function* checkStalledCommits({ routers: [router], nodes: [node], world }
     );
     const intent = { keyspace: "range", txn: { ...emptyTxn, then }, timeoutMs: 5000 };
     const cancel = gate.after(packets, () => gate.close());
-    const read = function* (): Script {
-      yield* wait((done) => void world.clock.after(stepMs, () => done(undefined)));
-      yield* together([checkOrder(node, key, "a read", get), checkOrder(node, key, "a scan", scan)]);
+    const read = function* (): Procedure {
+      yield* sleep(world.clock, stepMs);
+      yield* all([checkOrder(node, key, "a read", get), checkOrder(node, key, "a scan", scan)]);
       cancel();
       gate.open();
     };
-    const commit = function* (): Script {
+    const commit = function* (): Procedure {
       yield* send<TxnOutcome>(router, (coordinator, done) => coordinator.execute(intent, done));
     };
-    yield* together([commit(), read()]);
+    yield* all([commit(), read()]);
   }
 }
 
 /** Reads both keyspaces in both orders. Once the key exists in one, it must exist in the other. */
-function* checkOrder(node: Endpoint, key: Uint8Array, what: string, read: Reader): Script {
+function* checkOrder(node: Endpoint, key: Uint8Array, what: string, read: Reader): Procedure {
   let wasFound = false;
   for (const keyspace of [...keyspaces, ...keyspaces]) {
     const isFound = yield* read(node, keyspace, key);
@@ -59,20 +66,20 @@ function* checkOrder(node: Endpoint, key: Uint8Array, what: string, read: Reader
   }
 }
 
-function* get(node: Endpoint, keyspace: string, key: Uint8Array): Script<boolean | undefined> {
+function* get(node: Endpoint, keyspace: string, key: Uint8Array): Procedure<boolean | undefined> {
   const outcome = yield* send<ReadOutcome>(node, (router, done) =>
     router.read({ ...reading, keyspace, key }, done),
   );
   return outcome === undefined || outcome.kind === "failed" ? undefined : outcome.kind === "found";
 }
 
-function* scan(node: Endpoint, keyspace: string, key: Uint8Array): Script<boolean | undefined> {
+function* scan(node: Endpoint, keyspace: string, key: Uint8Array): Procedure<boolean | undefined> {
   const range = { start: key, end: keyAfter(key) };
   const intent = { ...reading, keyspace, range, reverse: false, keysOnly: true, limit: 2, maxBytes: 1000 };
   const page = yield* send<ScanOutcome>(node, (router, done) => router.scan(intent, done));
   return page?.kind === "scanned" && page.rest === undefined ? page.items.length > 0 : undefined;
 }
 
-function send<T>(endpoint: Endpoint, request: RouterRequest<T>): Script<T | undefined> {
+function send<T>(endpoint: Endpoint, request: RouterRequest<T>): Procedure<T | undefined> {
   return wait((done) => (endpoint.alive ? endpoint.request(request, done) : done(undefined)));
 }

@@ -1,3 +1,4 @@
+import { type Procedure, run } from "#router/routing";
 import { invariant } from "#runtime";
 import { entryOf } from "./checker/entry-of.ts";
 import type { History } from "./checker/history.ts";
@@ -10,7 +11,6 @@ import { BusyReaders } from "./workload/store/busy-readers.ts";
 import { addressOf, scratchKeyspace, textOf } from "./workload/store/names.ts";
 import type { StorePlan } from "./workload/store/plan.ts";
 import { checkRecordRetention } from "./workload/store/record-retention.ts";
-import { runScript, type Script } from "./workload/store/script.ts";
 import { StoreWorkload } from "./workload/store/store-workload.ts";
 
 /**
@@ -130,9 +130,9 @@ export class StorePhases {
     this.#run("a retry is replayed after large results", checkRecordRetention(world.clock, endpoint));
   }
 
-  #run(what: string, script: Script): void {
+  #run(what: string, procedure: Procedure): void {
     let pending: string | undefined = "a request is in flight";
-    runScript(script, () => {
+    run(procedure, () => {
       pending = undefined;
     });
     this.#await(what, 2 * this.#healMs, () => pending);

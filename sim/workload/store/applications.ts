@@ -1,4 +1,5 @@
 /** Applications whose invariants span shards and keyspaces. @module */
+import type { Procedure } from "#router/routing";
 import type { Verdict } from "../../checker/linearizability.ts";
 import {
   type StoreCall,
@@ -10,7 +11,6 @@ import { checkListAppends } from "../../checker/store/list-append.ts";
 import { pickOne, pickSome, weighted } from "../choices.ts";
 import { isWithin, prefixRange, spreadNames } from "./names.ts";
 import { revisionIn, Scenario, valueIn } from "./scenario.ts";
-import type { Script } from "./script.ts";
 import type { StoreClient } from "./store-client.ts";
 
 /** Transactions that append to lists and read them. */
@@ -18,7 +18,7 @@ export class Lists extends Scenario {
   readonly name = "lists";
   readonly keys: readonly string[] = spreadNames("list", 6);
 
-  *act(client: StoreClient): Script {
+  *act(client: StoreClient): Procedure {
     const { random } = client;
     if (random.chance(0.25)) {
       yield* client.read(this, pickOne(random, this.keys));
@@ -43,7 +43,7 @@ export class Bank extends Scenario {
   readonly name = "bank";
   readonly keys: readonly string[] = spreadNames("account", 5);
 
-  *act(client: StoreClient): Script {
+  *act(client: StoreClient): Procedure {
     const amount = 1 + client.random.below(1000);
     const moves = pickSome(client.random, this.keys, 2).map((key, i) => ({
       key,
@@ -96,7 +96,7 @@ export class Reservations extends Scenario {
   readonly keys: readonly string[] = spreadNames("seat", 5);
   readonly #ranges = ["hash:seat/", "range:!seat/", "range:áseat/"].map(prefixRange);
 
-  *act(client: StoreClient): Script {
+  *act(client: StoreClient): Procedure {
     const { random } = client;
     const key = pickOne(random, this.keys);
     const conditions: StoreCondition[] = random.chance(0.4)
@@ -131,7 +131,7 @@ export class OrderedWriter extends Scenario {
   readonly keys: readonly string[] = spreadNames("step", 4);
   #next = 1;
 
-  *act(client: StoreClient): Script {
+  *act(client: StoreClient): Procedure {
     const [number, { length }] = [this.#next, this.keys];
     const key = this.keys[number % length] ?? "";
     // The condition keeps a late copy of a write of unknown outcome from undoing a later write.

@@ -1,12 +1,21 @@
 /** The liveness check for readers (R68). @module */
 import { emptyTxn, type TxnOp } from "#proto";
-import type { Router, ScanOutcome, TxnOutcome, TxnRequest } from "#router/routing";
+import {
+  all,
+  type Procedure,
+  type Router,
+  run,
+  type ScanOutcome,
+  sleep,
+  type TxnOutcome,
+  type TxnRequest,
+  wait,
+} from "#router/routing";
 import type { Random, VirtualClock } from "#runtime";
 import { Violation } from "../../checker/violation.ts";
 import type { Endpoint, RouterRequest } from "../../cluster/endpoint.ts";
 import { pickOne } from "../choices.ts";
 import { keyOf } from "../router-calls.ts";
-import { runScript, type Script, together, wait } from "./script.ts";
 
 const keys = Array.from({ length: 120 }, (_, i) => keyOf(`busy/${1000 + i}`));
 /**
@@ -30,7 +39,7 @@ const trialsMax = 3;
 const trialPauseMs = 2000;
 
 /** @param origin - the router of the writers @returns false if the read has failed */
-type Reader = (origin: Endpoint) => Script<boolean>;
+type Reader = (origin: Endpoint) => Procedure<boolean>;
 
 /**
  * Reads a range in every way while transactions over several shards keep some of its keys locked at all
@@ -58,12 +67,12 @@ export class BusyReaders {
 
   /** The cluster must have healed. A starved reader throws a `Violation` from a callback of the clock. */
   start(): void {
-    runScript(this.#run(), () => {
+    run(this.#run(), () => {
       this.#hasPassed = true;
     });
   }
 
-  *#run(): Script {
+  *#run(): Procedure {
     while (!(yield* this.#execute(this.#anyEndpoint(), keys.map(put)))) yield* this.#sleep(100);
     yield* this.#check({
       "a scan": () => this.#scan("linearizable"),
@@ -76,7 +85,7 @@ export class BusyReaders {
     yield* this.#check({ "a read-only transaction": (origin) => this.#execute(origin, gets) });
   }
 
-  *#check(readers: Readonly<Record<string, Reader>>): Script {
+  *#check(readers: Readonly<Record<string, Reader>>): Procedure {
     for (let trial = 1; ; trial++) {
       const origin = this.#anyEndpoint();
       const starved: string[] = [];
@@ -85,7 +94,7 @@ export class BusyReaders {
       const reads = Object.entries(readers).map(([name, read]) =>
         this.#read(name, () => read(origin), starved),
       );
-      yield* together([this.#write(origin), ...reads]);
+      yield* all([this.#write(origin), ...reads]);
       if (starved.length === 0) return;
       const what = `${starved.join(", ")} had not finished after ${writesMax} later transactions`;
       if (trial === trialsMax) throw new Violation("readers finish beside writers (R68)", what);
@@ -97,14 +106,14 @@ export class BusyReaders {
    * Starts several transactions within the duration of one. Closed-loop writers would release their locks
    * together.
    */
-  *#write(origin: Endpoint): Script {
+  *#write(origin: Endpoint): Procedure {
     const idle = [...batches];
     let intervalMs = 1;
     while (this.#reading.size > 0 && this.#writes < writesMax) {
       const startMs = this.#clock.nowMs();
       const batch = idle.shift();
       if (batch !== undefined)
-        runScript(this.#execute(origin, [inDefault, ...batch]), () => {
+        run(this.#execute(origin, [inDefault, ...batch]), () => {
           intervalMs = Math.min(5, Math.max(0.05, (this.#clock.nowMs() - startMs) / overlap));
           this.#writes += 1;
           idle.push(batch);
@@ -114,20 +123,20 @@ export class BusyReaders {
     while (idle.length < batches.length) yield* this.#sleep(10);
   }
 
-  *#read(name: string, read: () => Script<boolean>, starved: string[]): Script {
+  *#read(name: string, read: () => Procedure<boolean>, starved: string[]): Procedure {
     while (this.#writes < overlap) yield* this.#sleep(1);
     while (!(yield* read())) yield* this.#sleep(100);
     if (this.#writes >= writesMax) starved.push(name);
     this.#reading.delete(name);
   }
 
-  *#execute(endpoint: Endpoint, ops: TxnRequest["then"]): Script<boolean> {
+  *#execute(endpoint: Endpoint, ops: TxnRequest["then"]): Procedure<boolean> {
     const intent = { ...common, txn: { ...emptyTxn, then: ops } };
     const outcome = yield* send<TxnOutcome>(endpoint, (router, done) => router.execute(intent, done));
     return outcome?.kind === "applied";
   }
 
-  *#scan(consistency: "linearizable" | "stale"): Script<boolean> {
+  *#scan(consistency: "linearizable" | "stale"): Procedure<boolean> {
     const intent = {
       ...common,
       range,
@@ -141,7 +150,7 @@ export class BusyReaders {
     return page?.kind === "scanned" && page.rest === undefined;
   }
 
-  *#initialState(): Script<boolean> {
+  *#initialState(): Procedure<boolean> {
     return (yield* send(this.#anyEndpoint(), watchUntilReady)) === true;
   }
 
@@ -152,8 +161,8 @@ export class BusyReaders {
     );
   }
 
-  #sleep(ms: number): Script {
-    return wait((done) => void this.#clock.after(ms, () => done(undefined)));
+  #sleep(ms: number): Procedure {
+    return sleep(this.#clock, ms);
   }
 }
 
@@ -165,7 +174,7 @@ function get(key: Uint8Array): TxnOp {
   return { kind: "get", key };
 }
 
-function send<T>(endpoint: Endpoint, request: RouterRequest<T>): Script<T | undefined> {
+function send<T>(endpoint: Endpoint, request: RouterRequest<T>): Procedure<T | undefined> {
   return wait((done) => endpoint.request(request, done));
 }
 

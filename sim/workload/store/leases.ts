@@ -1,9 +1,8 @@
-import type { Router } from "#router/routing";
+import type { Procedure, Router } from "#router/routing";
 import { type StoreTxnOp, unconditional } from "../../checker/store/history.ts";
 import { pickOne, pickSome, weighted } from "../choices.ts";
 import { leaseName, scratchKeyspace, spreadNames } from "./names.ts";
 import { Scenario } from "./scenario.ts";
-import type { Script } from "./script.ts";
 import type { StoreClient } from "./store-client.ts";
 import { outcomeOfFailure } from "./translation.ts";
 
@@ -30,7 +29,7 @@ export class Leases extends Scenario {
   /** When a client last prolonged each lease, or 0 after it was revoked. */
   readonly #renewedMs = new Map<string, number>();
 
-  *act(client: StoreClient): Script {
+  *act(client: StoreClient): Procedure {
     const { random } = client;
     const recent = this.#granted.slice(-recentLeases);
     const live = recent.filter((id) => (this.#renewedMs.get(id) ?? 0) + ttlMs > client.context.clock.nowMs());
@@ -39,7 +38,7 @@ export class Leases extends Scenario {
     if (recent.length > 0) yield* this.#use(client, pickOne(random, recent));
   }
 
-  *#use(client: StoreClient, lease: string): Script {
+  *#use(client: StoreClient, lease: string): Procedure {
     const { random } = client;
     const key = pickOne(random, this.keys);
     // Every other lease is never renewed or revoked, so that it expires while clients use it.
@@ -68,7 +67,7 @@ export class Leases extends Scenario {
     if (kind === "revoke") yield* this.#revoke(client, lease);
   }
 
-  *#grant(client: StoreClient): Script {
+  *#grant(client: StoreClient): Procedure {
     const called = client.now();
     const intent = { ttlMs, timeoutMs: client.context.plan.timeoutMs };
     const outcome = yield* client.send<OutcomeOf<"grant">>("grant", (router, done) =>
@@ -87,7 +86,7 @@ export class Leases extends Scenario {
     yield* this.#attach(client, outcome.lease);
   }
 
-  *#attach(client: StoreClient, id: string): Script {
+  *#attach(client: StoreClient, id: string): Procedure {
     const { random, context } = client;
     const ops = pickSome(random, this.keys, 1 + random.below(3)).map((key): StoreTxnOp => {
       const value = client.unique();
@@ -107,7 +106,7 @@ export class Leases extends Scenario {
     if (outcome.kind === "stopped") context.count("attachments to ended leases");
   }
 
-  *#show(client: StoreClient, lease: string): Script {
+  *#show(client: StoreClient, lease: string): Procedure {
     const called = client.now();
     const intent = { lease, timeoutMs: client.context.plan.timeoutMs };
     const outcome = yield* client.send<OutcomeOf<"show">>("show", (router, done) =>
@@ -119,7 +118,7 @@ export class Leases extends Scenario {
     client.record(this, called, { if: conditions, then: [], else: [] }, ran);
   }
 
-  *#renew(client: StoreClient, lease: string): Script {
+  *#renew(client: StoreClient, lease: string): Procedure {
     const called = client.now();
     const intent = { lease, timeoutMs: client.context.plan.timeoutMs };
     const outcome = yield* client.send<OutcomeOf<"renew">>("renew", (router, done) =>
@@ -133,7 +132,7 @@ export class Leases extends Scenario {
   }
 
   /** A revocation has two instants: the lease ends, and later it has no keys. */
-  *#revoke(client: StoreClient, lease: string): Script {
+  *#revoke(client: StoreClient, lease: string): Procedure {
     const [called, key] = [client.now(), leaseName(lease)];
     const intent = { lease, timeoutMs: client.context.plan.timeoutMs };
     const outcome = yield* client.send<OutcomeOf<"revoke">>("revoke", (router, done) =>

@@ -1,3 +1,4 @@
+import type { Procedure } from "#router/routing";
 import type { Random } from "#runtime";
 import {
   appliedOps,
@@ -8,7 +9,6 @@ import {
 import { pickOne, pickSome, weighted } from "../choices.ts";
 import { isWithin, type NameRange, prefixRange } from "./names.ts";
 import { Scenario } from "./scenario.ts";
-import type { Script } from "./script.ts";
 import type { StoreClient } from "./store-client.ts";
 
 /** The second range crosses the middle of its keyspace, which is a shard boundary. */
@@ -34,7 +34,7 @@ export class RandomCalls extends Scenario {
     "range:¡b",
   ];
 
-  *act(client: StoreClient): Script {
+  *act(client: StoreClient): Procedure {
     const { random } = client;
     const key = pickOne(random, this.keys);
     const kind = weighted(random, { transaction: 8, write: 4, reads: 4, readAll: 1 });
@@ -52,7 +52,7 @@ export class RandomCalls extends Scenario {
   }
 
   /** Reads in quick succession can find one part of a transaction finished and another not (R45). */
-  *observe(client: StoreClient): Script {
+  *observe(client: StoreClient): Procedure {
     const { random } = client;
     if (random.chance(0.5)) for (const key of pickSome(random, this.keys, 4)) yield* client.read(this, key);
     else for (const range of pickSome(random, ranges, 3)) yield* client.scan(this, range);

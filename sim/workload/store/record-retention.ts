@@ -1,11 +1,10 @@
 /** The check that large results and reads evict no idempotency record (R69). @module */
 import { emptyTxn, separateResultsSince, type TxnOp } from "#proto";
-import type { TxnOutcome } from "#router/routing";
+import { type Procedure, sleep, type TxnOutcome, wait } from "#router/routing";
 import type { VirtualClock } from "#runtime";
 import { Violation } from "../../checker/violation.ts";
 import type { Endpoint } from "../../cluster/endpoint.ts";
 import { keyOf } from "../router-calls.ts";
-import { type Script, wait } from "./script.ts";
 
 const keepPerShard = 8;
 const key = keyOf("retained");
@@ -16,13 +15,12 @@ const get: TxnOp = { kind: "get", key };
 const settingsMs = 1500;
 
 /** Lowers the retention of the whole cluster, so no other client may still retry a request. */
-export function* checkRecordRetention(clock: VirtualClock, endpoint: Endpoint): Script {
-  const sleep = (ms: number): Script => wait((done) => void clock.after(ms, () => done(undefined)));
+export function* checkRecordRetention(clock: VirtualClock, endpoint: Endpoint): Procedure {
   const request = {
     operation: "config.set",
     parameters: { changes: { idempotency_keep_per_shard: keepPerShard } },
   };
-  const configure = (): Script<boolean | undefined> =>
+  const configure = (): Procedure<boolean | undefined> =>
     wait((done) =>
       endpoint.request<boolean>(
         (router, respond) =>
@@ -32,13 +30,13 @@ export function* checkRecordRetention(clock: VirtualClock, endpoint: Endpoint): 
         done,
       ),
     );
-  const execute = (id: string, ...ops: TxnOp[]): Script<TxnOutcome | undefined> => {
+  const execute = (id: string, ...ops: TxnOp[]): Procedure<TxnOutcome | undefined> => {
     const intent = { keyspace: "range", txn: { ...emptyTxn, then: ops }, id, timeoutMs: 5000 };
     return wait((done) => endpoint.request((router, respond) => router.execute(intent, respond), done));
   };
-  while ((yield* configure()) !== true) yield* sleep(settingsMs);
-  yield* sleep(settingsMs);
-  while ((yield* execute("first", put))?.kind !== "applied") yield* sleep(100);
+  while ((yield* configure()) !== true) yield* sleep(clock, settingsMs);
+  yield* sleep(clock, settingsMs);
+  while ((yield* execute("first", put))?.kind !== "applied") yield* sleep(clock, 100);
   for (let i = 0; i < 2; i++) yield* execute(`large-${i}`, put, get);
   for (let i = 0; i < keepPerShard; i++) yield* execute(`read-${i}`, get);
   const retry = yield* execute("first", put);

@@ -1,3 +1,4 @@
+import type { Procedure } from "#router/routing";
 import type { KeyResponse } from "../../checker/history.ts";
 import type { Verdict } from "../../checker/linearizability.ts";
 import {
@@ -8,7 +9,6 @@ import {
   unconditional,
 } from "../../checker/store/history.ts";
 import { checkSerializable } from "../../checker/store/serializability.ts";
-import type { Script } from "./script.ts";
 import type { StoreClient } from "./store-client.ts";
 
 /** An application with keys of its own. Its history is checked separately from the others'. */
@@ -19,7 +19,7 @@ export abstract class Scenario {
   readonly operations: StoreOperation[] = [];
 
   /** Performs one random action of the application. */
-  abstract act(client: StoreClient): Script;
+  abstract act(client: StoreClient): Procedure;
 
   /** Returns a transaction that reads all keys. */
   readAll(): StoreCall {

@@ -1,10 +1,9 @@
-import type { ReadOutcome, Router } from "#router/routing";
+import type { Procedure, ReadOutcome, Router } from "#router/routing";
 import type { KeyResponse } from "../../checker/history.ts";
 import { unconditional } from "../../checker/store/history.ts";
 import { pickOne, pickSome } from "../choices.ts";
 import { addressOf, keyspaces, prefixRange } from "./names.ts";
 import type { Scenario } from "./scenario.ts";
-import type { Script } from "./script.ts";
 import type { StoreClient } from "./store-client.ts";
 import { resultOfRead } from "./translation.ts";
 
@@ -17,7 +16,7 @@ const ttlMs = 2000;
  * Opens a snapshot, and reads it through several routers while the keys change. All its reads together count
  * as one read-only transaction during the request that opened it (R54, R55).
  */
-export function* readSnapshot(client: StoreClient, scenarios: readonly Scenario[]): Script {
+export function* readSnapshot(client: StoreClient, scenarios: readonly Scenario[]): Procedure {
   const { random, context } = client;
   const { timeoutMs } = context.plan;
   const covered = random.chance(0.8) ? keyspaces : [pickOne(random, keyspaces)];
@@ -64,7 +63,7 @@ function* readKeys(
   client: StoreClient,
   snapshot: string,
   names: readonly string[],
-): Script<[string, KeyResponse][]> {
+): Procedure<[string, KeyResponse][]> {
   const readings: [string, KeyResponse][] = [];
   for (const name of pickSome(client.random, names, 1)) {
     const { timeoutMs } = client.context.plan;

@@ -1,4 +1,14 @@
-import type { Failure, ReadOutcome, ScanOutcome, TxnIntent, TxnOutcome } from "#router/routing";
+import {
+  all,
+  type Failure,
+  type Procedure,
+  type ReadOutcome,
+  type ScanOutcome,
+  sleep,
+  type TxnIntent,
+  type TxnOutcome,
+  wait,
+} from "#router/routing";
 import type { Random, VirtualClock } from "#runtime";
 import type { History, KeyResponse, Moment } from "../../checker/history.ts";
 import {
@@ -16,7 +26,6 @@ import type { Requests } from "../requests.ts";
 import { coveredRange } from "../scans.ts";
 import { addressOf, isWithin, type NameRange, nameOf, scratchKeyspace } from "./names.ts";
 import type { StorePlan } from "./plan.ts";
-import { type Script, together, wait } from "./script.ts";
 import { outcomeOf, requestOf, resultOfRead } from "./translation.ts";
 
 /** What all clients of the workload share. */
@@ -73,21 +82,21 @@ export class StoreClient {
     return this.context.history.moment(this.context.clock.nowMs());
   }
 
-  sleep(ms: number): Script {
-    return wait((done) => void this.context.clock.after(ms, () => done(undefined)));
+  sleep(ms: number): Procedure {
+    return sleep(this.context.clock, ms);
   }
 
   /** @returns undefined if the router was killed or paused */
   *send<T extends { readonly kind: string }>(
     what: string,
     request: RouterRequest<T | Failure>,
-  ): Script<T | Failure | undefined> {
+  ): Procedure<T | Failure | undefined> {
     const { endpoints, requests, plan, onFailure } = this.context;
-    const all = endpoints();
+    const known = endpoints();
     const wantsStateless = this.random.chance(this.#statelessShare);
-    const alive = all.filter((one) => one.alive);
+    const alive = known.filter((one) => one.alive);
     const wanted = alive.filter(({ isStateless }) => isStateless === wantsStateless);
-    const endpoint = pickOne(this.random, [wanted, alive].find(({ length }) => length > 0) ?? all);
+    const endpoint = pickOne(this.random, [wanted, alive].find(({ length }) => length > 0) ?? known);
     const response = yield* wait<T | Failure | undefined>((done) =>
       requests.send(endpoint, plan.timeoutMs, request, () => `${this.name} ${what}`, done),
     );
@@ -107,7 +116,7 @@ export class StoreClient {
    * concurrently or after a failure. All copies together must have one effect and, unless they only read, the
    * same response (R22, R59, R69).
    */
-  *run(scenario: KeyHistory, call: StoreCall): Script<StoreOutcome> {
+  *run(scenario: KeyHistory, call: StoreCall): Procedure<StoreOutcome> {
     const { plan, clock, clientSession } = this.context;
     const called = this.now();
     const operation: StoreOperation = { id: called.order, client: this.name, call, called };
@@ -118,14 +127,14 @@ export class StoreClient {
     const write = isNumbered ? clientSession.begin(clock.wallMicros()) : undefined;
     const sent = this.#withScratch(call);
     const intent = { ...requestOf(sent), timeoutMs: plan.timeoutMs };
-    const copy = (afterMs: number): Script =>
+    const copy = (afterMs: number): Procedure =>
       this.#sendCopy(
         operation,
         { ...intent, ...(write === undefined ? { id } : { client: write.attempt() }) },
         afterMs,
       );
     const isRepeated = id !== undefined && this.random.chance(0.3);
-    yield* together(isRepeated ? [copy(0), copy(this.random.below(20))] : [copy(0)]);
+    yield* all(isRepeated ? [copy(0), copy(this.random.below(20))] : [copy(0)]);
     if (id !== undefined && (operation.outcome?.kind === "unknown" || this.random.chance(0.2)))
       yield* copy(0);
     write?.end();
@@ -134,7 +143,7 @@ export class StoreClient {
     return outcome;
   }
 
-  *#sendCopy(operation: StoreOperation, intent: TxnIntent, afterMs: number): Script {
+  *#sendCopy(operation: StoreOperation, intent: TxnIntent, afterMs: number): Procedure {
     if (afterMs > 0) yield* this.sleep(afterMs);
     const what = describeStoreOperation(operation);
     const response = yield* this.send<TxnOutcome>(what, (router, done) => router.execute(intent, done));
@@ -183,7 +192,7 @@ export class StoreClient {
    * Reads one key outside a transaction, at a random consistency level.
    * @returns undefined after a failure
    */
-  *read(scenario: KeyHistory, name: string): Script<KeyResponse | undefined> {
+  *read(scenario: KeyHistory, name: string): Procedure<KeyResponse | undefined> {
     const called = this.now();
     const consistency = pickOne(this.random, ["linearizable", "linearizable", "leader", "stale"] as const);
     const intent = { ...addressOf(name), consistency, timeoutMs: this.context.plan.timeoutMs };
@@ -198,7 +207,7 @@ export class StoreClient {
    * Reads one page. It counts as a separate read of each key that it covers, because a page is not a
    * transaction.
    */
-  *scan(scenario: KeyHistory, range: NameRange): Script {
+  *scan(scenario: KeyHistory, range: NameRange): Procedure {
     const called = this.now();
     const consistency = this.random.chance(0.2) ? "stale" : "linearizable";
     const page = yield* this.page(scenario.keys, range, { consistency });
@@ -213,7 +222,7 @@ export class StoreClient {
     names: readonly string[],
     range: NameRange,
     source: { readonly consistency: "linearizable" | "stale"; readonly snapshot?: string },
-  ): Script<{ readonly readings: Readings; readonly stalenessMs: number | undefined } | undefined> {
+  ): Procedure<{ readonly readings: Readings; readonly stalenessMs: number | undefined } | undefined> {
     const { keyspace, key: start } = addressOf(range.start);
     const intent = {
       ...source,

@@ -1,5 +1,5 @@
 import { noBytes, systemKeyspace } from "#proto";
-import type { Failure, ScanOutcome } from "#router/routing";
+import { type Failure, type Procedure, run, type ScanOutcome } from "#router/routing";
 import type { Random } from "#runtime";
 import { violationOf } from "../../checker/invariants/serializable-history.ts";
 import { appliedOps } from "../../checker/store/history.ts";
@@ -12,7 +12,6 @@ import { scratchKeyspace, textOf } from "./names.ts";
 import type { ScenarioName } from "./plan.ts";
 import { RandomCalls } from "./random-calls.ts";
 import { type Scenario, valueIn } from "./scenario.ts";
-import { runScript, type Script } from "./script.ts";
 import { readSnapshot } from "./snapshot-reader.ts";
 import { StoreClient, type StoreContext } from "./store-client.ts";
 import { StoreWatchers } from "./store-watchers.ts";
@@ -47,7 +46,7 @@ export class StoreWorkload {
   readonly #scenarios: ReadonlyMap<Scenario, number>;
   /** The values that the final reads returned. */
   readonly #final = new Map<string, string | undefined>();
-  /** The scripts that are running, with what each is waiting for. */
+  /** The procedures that are running, with what each is waiting for. */
   readonly #running = new Map<string, string>();
   /**
    * The first failure that no fault explains. It is reported last, because it may only be a symptom of an
@@ -140,7 +139,7 @@ export class StoreWorkload {
     return [...this.#scenarios.keys()].reduce((sum, { operations }) => sum + operations.length, 0);
   }
 
-  #spawn(name: string, role: "writers" | "readers", script: (client: StoreClient) => Script): void {
+  #spawn(name: string, role: "writers" | "readers", procedure: (client: StoreClient) => Procedure): void {
     this.#running.set(name, "a request is in flight");
     const client = new StoreClient(
       name,
@@ -148,10 +147,10 @@ export class StoreWorkload {
       this.#context,
       this.#context.plan.statelessShares[role],
     );
-    runScript(script(client), () => this.#running.delete(name));
+    run(procedure(client), () => this.#running.delete(name));
   }
 
-  *#repeat(client: StoreClient, act: () => Script): Script {
+  *#repeat(client: StoreClient, act: () => Procedure): Procedure {
     const { plan, clock } = this.#context;
     const startMs = clock.nowMs();
     if (plan.startsAtOnce === true) yield* act();
@@ -163,7 +162,7 @@ export class StoreWorkload {
     }
   }
 
-  *#readFinally(client: StoreClient, scenario: Scenario): Script {
+  *#readFinally(client: StoreClient, scenario: Scenario): Procedure {
     for (; ; yield* client.sleep(300)) {
       const call = scenario.readAll();
       const outcome = yield* client.run(scenario, call);
@@ -180,7 +179,7 @@ export class StoreWorkload {
   }
 
   /** The internal keyspace holds the leases and their lists of members. */
-  *#awaitNoLease(client: StoreClient): Script {
+  *#awaitNoLease(client: StoreClient): Procedure {
     const intent = {
       ...{
         keyspace: systemKeyspace,
