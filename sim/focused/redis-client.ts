@@ -1,4 +1,4 @@
-import { Cursors, Databases, ReplyWriter, Session } from "#router/compat";
+import { Cursors, Databases, RedisConnectionState, ReplyWriter } from "#router/compat";
 import { UnreadResponses } from "#router/http";
 import type { Router } from "#router/routing";
 import type { Random } from "#runtime";
@@ -14,7 +14,7 @@ export class RedisClient {
   readonly #run: FocusedRun;
   readonly #random: Random;
   readonly #endpoint: Endpoint;
-  #connection: { readonly router: Router; readonly state: Session } | undefined;
+  #connection: { readonly router: Router; readonly state: RedisConnectionState } | undefined;
   #isBroken = false;
 
   constructor(run: FocusedRun, random: Random) {
@@ -52,10 +52,10 @@ export class RedisClient {
     return reply;
   }
 
-  #connect(router: Router): Session {
+  #connect(router: Router): RedisConnectionState {
     const clock = (this.#endpoint instanceof SimNode && this.#endpoint.clock) || this.#run.world.clock;
     const socket = { destroyed: false };
-    return new Session(1, socket, {
+    return new RedisConnectionState(1, socket, {
       router,
       clock,
       random: this.#random,

@@ -65,8 +65,10 @@ async function addCodes(checkout: string, add: Add): Promise<void> {
     "dist/node/cli/outcome.js",
   );
   for (const [name, code] of Object.entries(exitCodes)) add("exit code", [`${name}=${code}`]);
-  const redis = "dist/router/compat/redis/session.js";
-  if (!existsSync(join(checkout, redis))) return;
+  const redis = ["connection-state", "session"]
+    .map((name) => `dist/router/compat/redis/${name}.js`)
+    .find((path) => existsSync(join(checkout, path)));
+  if (redis === undefined) return;
   const { allCommands } = await load<{ allCommands: Map<string, unknown> }>(checkout, redis);
   add("redis command", [...allCommands.keys()]);
 }

@@ -1,9 +1,9 @@
 import type { Socket } from "node:net";
 import { stalledMs, type UnreadResponses, unreadBytesSoftMax } from "#router/http";
 import { CommandReader } from "./command-reader.ts";
+import { type ConnectionOptions, nameOf, RedisConnectionState } from "./connection-state.ts";
 import { rejectionOf } from "./errors.ts";
 import { type Protocol, type Reply, ReplyWriter } from "./reply.ts";
-import { nameOf, Session, type SessionOptions } from "./session.ts";
 
 /** Reading pauses when the commands that await replies reach this count or size. */
 const waitingMax = 1_024;
@@ -31,7 +31,7 @@ interface Slot {
 export class Connection {
   readonly #socket: Socket;
   readonly #unread: UnreadResponses;
-  readonly #session: Session;
+  readonly #state: RedisConnectionState;
   readonly #reader: CommandReader;
   readonly #slots: Slot[] = [];
   #slotBytes = 0;
@@ -48,12 +48,12 @@ export class Connection {
   /** No further commands are read, and the connection closes after the last reply. */
   #isEnding = false;
 
-  constructor(socket: Socket, id: number, options: SessionOptions) {
+  constructor(socket: Socket, id: number, options: ConnectionOptions) {
     this.#socket = socket;
     this.#unread = options.unread;
-    this.#session = new Session(id, socket, options);
+    this.#state = new RedisConnectionState(id, socket, options);
     this.#reader = new CommandReader(() =>
-      this.#session.client.grant === undefined
+      this.#state.client.grant === undefined
         ? unauthenticatedBytesMax
         : options.limits().maxValueBytes + commandOverheadBytes,
     );
@@ -95,9 +95,9 @@ export class Connection {
     this.#isReading = true;
     while (this.#mayRead && this.#readOne());
     this.#isReading = false;
-    // Evaluated first, because `dispatch` can complete a command and unblock the session.
-    const isWaiting = this.#next !== undefined || (this.#session.isBlocked && this.#reader.hasInput);
-    this.#session.dispatch(!this.#socket.writableNeedDrain);
+    // Evaluated first, because `dispatch` can complete a command and unblock the connection.
+    const isWaiting = this.#next !== undefined || (this.#state.isBlocked && this.#reader.hasInput);
+    this.#state.dispatch(!this.#socket.writableNeedDrain);
     const wantsMore = this.#mayRead && !isWaiting;
     if (wantsMore && this.#isInputEnded) this.#isEnding = true;
     if (wantsMore && !this.#isInputEnded) this.#socket.resume();
@@ -113,7 +113,7 @@ export class Connection {
 
   /** @returns false if the next command is incomplete or must wait */
   #readOne(): boolean {
-    if (this.#session.isBlocked) return false;
+    if (this.#state.isBlocked) return false;
     try {
       this.#next ??= this.#reader.next();
     } catch (error) {
@@ -122,7 +122,7 @@ export class Connection {
       return false;
     }
     const command = this.#next;
-    if (command === undefined || !this.#session.mayStart(command)) return false;
+    if (command === undefined || !this.#state.mayStart(command)) return false;
     this.#next = undefined;
     const name = nameOf(command.args[0]);
     // Cross-protocol attack: a web page can send an HTTP request to this port, with commands as its body
@@ -132,7 +132,7 @@ export class Connection {
       return false;
     }
     const slot = this.#newSlot(command.bytes);
-    this.#session.serve(command, {
+    this.#state.serve(command, {
       respond: (reply) => this.#respond(slot, reply),
       reserve: (more) => {
         this.#count(slot, more);
@@ -143,12 +143,12 @@ export class Connection {
           .slice(this.#slots.indexOf(slot))
           .some(({ reply, bytes }) => reply !== undefined && bytes >= smallBytesMax),
     });
-    if (this.#session.hasQuit) this.#isEnding = true;
+    if (this.#state.hasQuit) this.#isEnding = true;
     return true;
   }
 
   #newSlot(bytes: number): Slot {
-    const slot = { reply: undefined, protocol: this.#session.client.protocol, bytes: 0 };
+    const slot = { reply: undefined, protocol: this.#state.client.protocol, bytes: 0 };
     this.#slots.push(slot);
     this.#count(slot, bytes);
     return slot;
@@ -162,7 +162,7 @@ export class Connection {
   #respond(slot: Slot, reply: Reply): void {
     slot.reply = reply;
     // The reply to HELLO uses the protocol that it selected.
-    if (this.#isReading) slot.protocol = this.#session.client.protocol;
+    if (this.#isReading) slot.protocol = this.#state.client.protocol;
     this.#count(slot, bytesOf(reply) - slot.bytes);
     if (this.#isFlushing) return;
     this.#isFlushing = true;
@@ -194,13 +194,13 @@ export class Connection {
 
   #reportMemory(): void {
     const socket = this.#socket;
-    const { queuedBytes } = this.#session;
+    const { queuedBytes } = this.#state;
     const bytes = this.#reader.heldBytes + this.#slotBytes + queuedBytes + socket.writableLength;
     // Count the bytes only above `writableHighWaterMark`: below it, no `drain` event signals that they were
     // sent.
     const isLarge = bytes > Math.max(smallBytesMax, socket.writableHighWaterMark);
     const reported = isLarge && !socket.destroyed ? bytes : 0;
-    const hasTimeout = reported > 0 || this.#session.client.grant === undefined;
+    const hasTimeout = reported > 0 || this.#state.client.grant === undefined;
     if (hasTimeout !== this.#hasTimeout) socket.setTimeout(hasTimeout ? stalledMs : 0);
     this.#hasTimeout = hasTimeout;
     if (reported === this.#reportedBytes) return;

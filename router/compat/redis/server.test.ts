@@ -15,9 +15,9 @@ import { type Failure, plainWriteOf, type ReadIntent, type TxnIntent } from "#ro
 import { realClock, seededRandom, silentLogger } from "#runtime";
 import { clientCommands } from "./client-commands.ts";
 import { CommandReader } from "./command-reader.ts";
+import { allCommands } from "./connection-state.ts";
 import type { DatabaseRouter } from "./databases.ts";
 import { RedisServer } from "./server.ts";
-import { allCommands } from "./session.ts";
 
 const done = { kind: "put", revision: 7, attempts: 1 } as const;
 const absent = { kind: "absent", attempts: 1 } as const;

@@ -11,9 +11,9 @@ import {
 import type { Clock, Logger, Random } from "#runtime";
 import type { TokenStore } from "./client-state.ts";
 import { Connection } from "./connection.ts";
+import type { ConnectionOptions } from "./connection-state.ts";
 import { Cursors } from "./cursors.ts";
 import { type DatabaseRouter, Databases } from "./databases.ts";
-import type { SessionOptions } from "./session.ts";
 
 /** Grace period for commands in flight when the server closes. */
 const closeGraceMs = 2_000;
@@ -30,12 +30,12 @@ export interface RedisServerOptions {
   /** If absent, connections are not encrypted. */
   readonly tls?: TlsIdentity;
   /** Called on every use, because these settings change at run time. */
-  readonly limits: SessionOptions["limits"];
+  readonly limits: ConnectionOptions["limits"];
   /** Called for each `WATCH`. */
   readonly clusterVersion: () => number;
   /** Accounts for the memory held for clients, shared by all listeners. */
-  readonly unread: SessionOptions["unread"];
-  readonly slowLog?: SessionOptions["slowLog"];
+  readonly unread: ConnectionOptions["unread"];
+  readonly slowLog?: ConnectionOptions["slowLog"];
 }
 
 /** A listener for the Redis protocol. Databases map to keyspaces, and commands go to their keys' shards. */
@@ -54,7 +54,7 @@ export class RedisServer {
     this.#clock = clock;
     this.#logger = logger;
     this.#tokens = { rules: tokens };
-    const shared: SessionOptions = {
+    const shared: ConnectionOptions = {
       router,
       random,
       clock,

@@ -24,8 +24,8 @@ import { Pipeline, type PipelineOptions, replyOf } from "./pipeline.ts";
 import { ok, type Reply, ReplyError } from "./reply.ts";
 import { Transaction } from "./transaction.ts";
 
-/** Dependencies that all sessions share. */
-export interface SessionOptions
+/** Dependencies that all connections share. */
+export interface ConnectionOptions
   extends Pick<ClientContext, "version">,
     Pick<PipelineOptions, "databases" | "limits" | "unread" | "clusterVersion"> {
   readonly router: DatabaseRouter;
@@ -36,43 +36,43 @@ export interface SessionOptions
   readonly slowLog?: SlowLog | undefined;
 }
 
-const sessionCommands = {
-  SELECT: sessionCommand(2),
-  READONLY: sessionCommand(1),
-  READWRITE: sessionCommand(1),
-  MULTI: sessionCommand(1),
-  EXEC: sessionCommand(1),
-  DISCARD: sessionCommand(1),
-  WATCH: { ...sessionCommand(-2), keys: allKeys },
-  UNWATCH: sessionCommand(1),
-  RESET: sessionCommand(1),
-  QUIT: sessionCommand(-1),
+const stateCommands = {
+  SELECT: stateCommand(2),
+  READONLY: stateCommand(1),
+  READWRITE: stateCommand(1),
+  MULTI: stateCommand(1),
+  EXEC: stateCommand(1),
+  DISCARD: stateCommand(1),
+  WATCH: { ...stateCommand(-2), keys: allKeys },
+  UNWATCH: stateCommand(1),
+  RESET: stateCommand(1),
+  QUIT: stateCommand(-1),
 } as const;
-type SessionCommand = keyof typeof sessionCommands;
+type StateCommand = keyof typeof stateCommands;
 /** These commands change state that commands in flight depend on, so they wait for those to finish. */
 const barrierCommands: readonly string[] = [
   "SELECT",
   "READONLY",
   "READWRITE",
   "RESET",
-] satisfies SessionCommand[];
+] satisfies StateCommand[];
 
 export const allCommands: ReadonlyMap<string, CommandSpec> = new Map<string, CommandSpec>([
   ...Object.entries(keyCommands),
   ...Object.entries(databaseCommands),
   ...Object.entries(clientCommands),
-  ...Object.entries(sessionCommands),
+  ...Object.entries(stateCommands),
 ]);
 
 /**
  * Dispatches the commands of one client. Key commands run concurrently through the `Pipeline`. A command on
- * an entire database, or one that changes the session's settings, waits for all earlier commands.
+ * an entire database, or one that changes the connection's settings, waits for all earlier commands.
  */
-export class Session {
+export class RedisConnectionState {
   /** The client has sent `QUIT`. */
   hasQuit = false;
   readonly #socket: { readonly destroyed: boolean };
-  readonly #options: SessionOptions;
+  readonly #options: ConnectionOptions;
   #client: ClientState;
   readonly #pipeline: Pipeline;
   /** Created on first use, because most clients never send `WATCH` or `MULTI`. */
@@ -82,7 +82,7 @@ export class Session {
   /** A command on an entire database is in flight. */
   #isExclusive = false;
 
-  constructor(id: number, socket: { readonly destroyed: boolean }, options: SessionOptions) {
+  constructor(id: number, socket: { readonly destroyed: boolean }, options: ConnectionOptions) {
     this.#socket = socket;
     this.#options = options;
     this.#client = new ClientState(id, options.tokens);
@@ -181,7 +181,7 @@ export class Session {
   #serve(name: string, { args, bytes }: Command, responder: Responder): void {
     if (this.#isInMulti && !unqueuedCommands.includes(name))
       responder.respond(this.#queue(name, args, bytes));
-    else if (isSessionCommand(name)) this.#serveSession(name, args, responder);
+    else if (isStateCommand(name)) this.#serveState(name, args, responder);
     else if (name in databaseCommands) this.#serveDatabase(name, args, responder);
     else if (name in clientCommands) responder.respond(this.#replyTo(name, args));
     else {
@@ -243,10 +243,10 @@ export class Session {
     return { consistency: isStale ? "stale" : "linearizable" };
   }
 
-  // ---- Commands that change the session
+  // ---- Commands that change the connection's state
 
   /** @throws ReplyError, Problem */
-  #serveSession(name: SessionCommand, args: Arguments, responder: Responder): void {
+  #serveState(name: StateCommand, args: Arguments, responder: Responder): void {
     switch (name) {
       case "MULTI":
         if (this.#isInMulti) throw new ReplyError("ERR MULTI calls can not be nested");
@@ -307,7 +307,7 @@ export class Session {
 
   /** @throws ReplyError, Problem */
   #queue(name: string, args: Arguments, bytes: number): Reply {
-    const isChange = isSessionCommand(name) && name !== "UNWATCH";
+    const isChange = isStateCommand(name) && name !== "UNWATCH";
     // The conditions of MSETNX would be those of the whole transaction.
     if (
       isChange ||
@@ -356,14 +356,14 @@ const unqueuedCommands: readonly string[] = [
   "WATCH",
   "RESET",
   "QUIT",
-] satisfies SessionCommand[];
+] satisfies StateCommand[];
 
-function sessionCommand(arity: number): CommandSpec {
+function stateCommand(arity: number): CommandSpec {
   return { arity, flags: ["fast", "loading", "stale"], keys: noKeys };
 }
 
-function isSessionCommand(name: string): name is SessionCommand {
-  return Object.hasOwn(sessionCommands, name);
+function isStateCommand(name: string): name is StateCommand {
+  return Object.hasOwn(stateCommands, name);
 }
 
 export function nameOf(argument: Uint8Array | undefined): string {
