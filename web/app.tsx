@@ -6,7 +6,7 @@ import { permissionsOf } from "./logic/permissions.ts";
 import { SignIn } from "./pages/access.tsx";
 import { Shell } from "./shell.tsx";
 import { ThemeContext, useStored, useTheme } from "./state/browser.ts";
-import { SessionContext } from "./state/session.ts";
+import { DashboardContext } from "./state/dashboard.ts";
 import { useCluster } from "./state/use-cluster.ts";
 import { type Polled, usePoll } from "./state/use-poll.ts";
 import { Loaded } from "./ui/basics.tsx";
@@ -63,8 +63,8 @@ function SignedIn({ api, access, check, signOut, toggleTheme }: SignedInProps) {
   }, [isRejected]);
   const { error } = may.seesCluster ? cluster : check;
   return (
-    <SessionContext.Provider value={{ api, access, may, cluster, signOut }}>
+    <DashboardContext.Provider value={{ api, access, may, cluster, signOut }}>
       <Shell connectionError={isRejected ? undefined : error} toggleTheme={toggleTheme} />
-    </SessionContext.Provider>
+    </DashboardContext.Provider>
   );
 }

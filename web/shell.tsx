@@ -12,7 +12,7 @@ import { OverviewPage } from "./pages/overview/overview.tsx";
 import { PlansPage } from "./pages/plans/plans.tsx";
 import { ShardsPage } from "./pages/shards/shards.tsx";
 import { ThemeContext, useRoute } from "./state/browser.ts";
-import { useSession } from "./state/session.ts";
+import { useDashboard } from "./state/dashboard.ts";
 import { Badge, Notice } from "./ui/basics.tsx";
 
 interface Page {
@@ -40,7 +40,7 @@ export function Shell({
   readonly connectionError: unknown;
   readonly toggleTheme: () => void;
 }) {
-  const { access, may, cluster } = useSession();
+  const { access, may, cluster } = useDashboard();
   const route = useRoute();
   const theme = useContext(ThemeContext);
   const main = useRef<HTMLElement>(null);
@@ -107,7 +107,7 @@ export function Shell({
 }
 
 function Offline({ error }: { readonly error: unknown }) {
-  const { access, cluster } = useSession();
+  const { access, cluster } = useDashboard();
   const { status, views, atMs } = cluster.data ?? {};
   const isUp = ({ name, state }: ClusterNode): boolean =>
     state === "up" && views?.missing.includes(name) !== true;

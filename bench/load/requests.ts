@@ -86,8 +86,8 @@ export class RequestTemplate {
     this.#bytes = Buffer.from(text, "latin1");
     this.#keyAt = text.indexOf(key);
     this.#valueAt = text.indexOf(value);
-    this.#rowsAt = text.indexOf(rowsMark);
-    this.#idAt = text.indexOf(idMark);
+    this.#rowsAt = text.indexOf(rowsPlaceholder);
+    this.#idAt = text.indexOf(idPlaceholder);
     this.#filler = system === "etcd" ? " " : "0";
   }
 
@@ -97,7 +97,7 @@ export class RequestTemplate {
     if (this.#valueAt >= 0) this.#corpus.copyValue(number, this.#bytes, this.#valueAt);
     if (this.#idAt >= 0) this.#bytes.write(randomUUID(), this.#idAt, "latin1");
     if (this.#rowsAt >= 0) {
-      const rows = String(1 + (number % scanRowsMax)).padStart(rowsMark.length, this.#filler);
+      const rows = String(1 + (number % scanRowsMax)).padStart(rowsPlaceholder.length, this.#filler);
       this.#bytes.write(rows, this.#rowsAt, "latin1");
     }
     return this.#bytes;
@@ -105,9 +105,9 @@ export class RequestTemplate {
 }
 
 /** The placeholder for a three-digit limit. */
-const rowsMark = "\x03\x03\x03";
+const rowsPlaceholder = "\x03\x03\x03";
 /** The placeholder for a UUID. */
-const idMark = "\x04".repeat(36);
+const idPlaceholder = "\x04".repeat(36);
 
 function kvorumRequest(
   kind: RequestKind,
@@ -118,9 +118,10 @@ function kvorumRequest(
 ): string {
   const path = keyspace === undefined ? "/v1" : `/v1/ks/${keyspace}`;
   const head = token === undefined ? host : `${host}Authorization: Bearer ${token}\r\n`;
-  if (kind === "scan") return `GET ${path}/scan?start=${key}&limit=${rowsMark} HTTP/1.1\r\n${head}\r\n`;
+  if (kind === "scan")
+    return `GET ${path}/scan?start=${key}&limit=${rowsPlaceholder} HTTP/1.1\r\n${head}\r\n`;
   if (kind === "put" || kind === "put-keyed") {
-    const id = kind === "put" ? "" : `Idempotency-Key: ${idMark}\r\n`;
+    const id = kind === "put" ? "" : `Idempotency-Key: ${idPlaceholder}\r\n`;
     return `PUT ${path}/kv/${key} HTTP/1.1\r\n${head}${id}Content-Length: ${value.length}\r\n\r\n${value}`;
   }
   const query = kind === "stale" ? "?consistency=stale" : "";
@@ -138,7 +139,7 @@ function etcdFields(kind: RequestKind, value: string): string {
   if (kind === "put") return `,"value":"${value}"`;
   if (kind === "stale") return ',"serializable":true';
   // A zero byte, here in base64, means the end of the key space.
-  return kind === "scan" ? `,"range_end":"AA==","limit":${rowsMark}` : "";
+  return kind === "scan" ? `,"range_end":"AA==","limit":${rowsPlaceholder}` : "";
 }
 
 /** Whether the response is a success and contains any requested value. A fast error must not count as a result. */

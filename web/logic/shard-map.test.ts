@@ -44,10 +44,12 @@ describe("a map of 10,000 shards", () => {
       { kind: "move_replica", shard: 12, from: "n2", to: "n4" },
       { kind: "transfer_leader", shard: 5_000, from: "n1", to: "n2" },
     ] as Operation[];
-    const marks = groups.flatMap((group) =>
-      [...cellsOf(group, movesOf(running))].flatMap(([node, { mark }]) => (mark ? `${node} ${mark}` : [])),
+    const conditions = groups.flatMap((group) =>
+      [...cellsOf(group, movesOf(running))].flatMap(([node, { condition }]) =>
+        condition ? `${node} ${condition}` : [],
+      ),
     );
-    expect(marks).toEqual(["n2 moving", "n4 moving", "n3 missing"]);
+    expect(conditions).toEqual(["n2 moving", "n4 moving", "n3 missing"]);
     expect(groups.filter((group) => worstHealth(group) !== "healthy")).toHaveLength(1);
   });
 

@@ -92,15 +92,15 @@ export function spanIncluding({ from, to }: Span, index: number): Span {
   return { from: from + shift, to: to + shift };
 }
 
-const marks = ["lagging", "moving", "missing"] as const;
-export type Mark = (typeof marks)[number];
+const conditions = ["lagging", "moving", "missing"] as const;
+export type Condition = (typeof conditions)[number];
 
 /** What one node has of the shards of one column. */
 export interface Cell {
   replicas: number;
   leaders: number;
   /** The worst condition, so that one bad replica among 10,000 stays visible. */
-  mark?: Mark;
+  condition?: Condition;
 }
 
 export function cellsOf(
@@ -113,18 +113,19 @@ export function cellsOf(
     cells.set(node, cell);
     return cell;
   };
-  const mark = (node: string, next: Mark): void => {
+  const report = (node: string, next: Condition): void => {
     const cell = cellOf(node);
-    if (cell.mark === undefined || marks.indexOf(next) > marks.indexOf(cell.mark)) cell.mark = next;
+    if (cell.condition === undefined || conditions.indexOf(next) > conditions.indexOf(cell.condition))
+      cell.condition = next;
   };
   for (const { id, replicas } of shards) {
     const { from, to } = moves.get(id) ?? {};
-    for (const node of [from, to]) if (node !== undefined) mark(node, "moving");
+    for (const node of [from, to]) if (node !== undefined) report(node, "moving");
     for (const { node, state } of replicas) {
       cellOf(node).replicas += 1;
       if (state === "leader") cellOf(node).leaders += 1;
-      else if (state === "joining" || state === "leaving" || node === to) mark(node, "moving");
-      else if (state !== "follower") mark(node, state === "missing" ? "missing" : "lagging");
+      else if (state === "joining" || state === "leaving" || node === to) report(node, "moving");
+      else if (state !== "follower") report(node, state === "missing" ? "missing" : "lagging");
     }
   }
   return cells;

@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import icon from "../icon.svg";
 import { visible } from "../logic/keys.ts";
-import { useSession } from "../state/session.ts";
+import { useDashboard } from "../state/dashboard.ts";
 import { Badge, Card, Notice, PageHead, Stats, submitting } from "../ui/basics.tsx";
 import { Table } from "../ui/table.tsx";
 
@@ -46,7 +46,7 @@ export function SignIn({
 }
 
 export function AccessPage() {
-  const { access, may, signOut } = useSession();
+  const { access, may, signOut } = useDashboard();
   const { level, keyspace, prefix, server, version, token_required: hasToken } = access;
   const abilities = [
     { what: "Browse and follow keys", needs: "read", isAllowed: true },

@@ -2,7 +2,7 @@ import { useMemo, useState } from "preact/hooks";
 import type { Kvorum } from "#client";
 import { hrefOf, type Route } from "../../logic/route.ts";
 import { navigate } from "../../state/browser.ts";
-import { useSession } from "../../state/session.ts";
+import { useDashboard } from "../../state/dashboard.ts";
 import { usePoll } from "../../state/use-poll.ts";
 import { Empty, PageHead, Select, submitting } from "../../ui/basics.tsx";
 import { Changes } from "./changes.tsx";
@@ -11,7 +11,7 @@ import { KeyPanel, NewKeyPanel } from "./key-panel.tsx";
 import { useFollow } from "./use-follow.ts";
 
 export function DataPage({ parameters }: Route) {
-  const { api, access, may } = useSession();
+  const { api, access, may } = useDashboard();
   const keyspace = access.keyspace ?? parameters["keyspace"] ?? "default";
   const allowed = access.prefix ?? "";
   const wanted = parameters["prefix"] ?? "";
@@ -69,7 +69,7 @@ interface BrowserProps extends Pick<Route, "parameters"> {
 }
 
 function Browser({ kv, keyspace, prefix, parameters }: BrowserProps) {
-  const { may } = useSession();
+  const { may } = useDashboard();
   const follow = useFollow(kv, prefix);
   const [reloads, setReloads] = useState(0);
   const reload = (): void => setReloads(reloads + 1);

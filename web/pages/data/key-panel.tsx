@@ -4,7 +4,7 @@ import { bytes, time } from "../../logic/format.ts";
 import { visible } from "../../logic/keys.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { type Format, formatsOf, shownBytesMax, viewOf } from "../../logic/values.ts";
-import { useSession } from "../../state/session.ts";
+import { useDashboard } from "../../state/dashboard.ts";
 import { useAction } from "../../state/use-action.ts";
 import { usePoll, useRefresh } from "../../state/use-poll.ts";
 import { Card, Empty, Failure, Loaded, Segments, Stats } from "../../ui/basics.tsx";
@@ -90,7 +90,7 @@ interface ValueProps extends PanelProps {
 }
 
 function Value({ kv, entry, onEdit, reload, onWritten }: ValueProps) {
-  const { may } = useSession();
+  const { may } = useDashboard();
   const { key, value, revision, contentType, expires, lease } = entry;
   const formats = formatsOf(value, contentType);
   const [chosen, setFormat] = useState<Format | undefined>(undefined);

@@ -4,7 +4,7 @@ import { duration, plural, time } from "../../logic/format.ts";
 import { visible } from "../../logic/keys.ts";
 import { hrefOf, type Route } from "../../logic/route.ts";
 import { navigate } from "../../state/browser.ts";
-import { useSession } from "../../state/session.ts";
+import { useDashboard } from "../../state/dashboard.ts";
 import { useAction } from "../../state/use-action.ts";
 import { usePoll } from "../../state/use-poll.ts";
 import { Card, Empty, Failure, Loaded, PageHead } from "../../ui/basics.tsx";
@@ -31,7 +31,7 @@ const keyColumns: readonly Column<Lease["keys"][number]>[] = [
 ];
 
 export function LeasesPage({ parameters: { id } }: Route) {
-  const { api } = useSession();
+  const { api } = useDashboard();
   const { cursor, pager } = useCursors();
   const page = usePoll(
     `page ${cursor}`,
@@ -77,7 +77,7 @@ export function LeasesPage({ parameters: { id } }: Route) {
 }
 
 function LeaseKeys({ id, onRevoked }: { readonly id: string; readonly onRevoked: () => void }) {
-  const { api, may } = useSession();
+  const { api, may } = useDashboard();
   const lease = usePoll(
     id,
     () => api.lease(id),

@@ -2,7 +2,7 @@ import type { Activity, Cluster, ClusterNode, Status, Tone, Views } from "../../
 import { bytes, count, duration, percent, plural, rate, time, words } from "../../logic/format.ts";
 import { visible } from "../../logic/keys.ts";
 import { hrefOf } from "../../logic/route.ts";
-import { useSession } from "../../state/session.ts";
+import { useDashboard } from "../../state/dashboard.ts";
 import { usePoll } from "../../state/use-poll.ts";
 import { Badge, Card, Meter, Stats } from "../../ui/basics.tsx";
 import { type Column, Table } from "../../ui/table.tsx";
@@ -27,7 +27,7 @@ function State({ node }: { readonly node: ClusterNode }) {
 
 /** A node lists its directory for each request, so this is asked seldom, and of one node at a time. */
 function useDisks({ nodes }: Status): ReadonlyMap<string, ClusterNode["disk"]> {
-  const { api } = useSession();
+  const { api } = useDashboard();
   const up = nodes.filter(({ liveness }) => liveness === "up").map(({ name }) => name);
   const load = async (): Promise<Map<string, ClusterNode["disk"]>> => {
     const disks = new Map<string, ClusterNode["disk"]>();

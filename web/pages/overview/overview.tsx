@@ -4,7 +4,7 @@ import { mergeActivity, refetchAfterMs } from "../../logic/activity.ts";
 import { eventsKept, groupEvents } from "../../logic/events.ts";
 import { count, duration, names, time } from "../../logic/format.ts";
 import { type Verdict, verdictOf } from "../../logic/verdict.ts";
-import { useSession } from "../../state/session.ts";
+import { useDashboard } from "../../state/dashboard.ts";
 import { type ClusterState, pauseMsFor } from "../../state/use-cluster.ts";
 import { type Polled, usePoll } from "../../state/use-poll.ts";
 import { Card, Loaded, Stats } from "../../ui/basics.tsx";
@@ -16,7 +16,7 @@ import { NodeTable, Tiers, ViewTable } from "./nodes.tsx";
 const activityPauseMs = 5_000;
 
 export function OverviewPage() {
-  const { api, cluster } = useSession();
+  const { api, cluster } = useDashboard();
   const status = cluster.data?.status;
   const activity = usePoll<Activity>(
     "activity",

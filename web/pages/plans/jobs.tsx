@@ -2,7 +2,7 @@ import type { Operation } from "../../api/types.ts";
 import { count, duration, time } from "../../logic/format.ts";
 import { isJob, stateTones, titleOf } from "../../logic/plans.ts";
 import { hrefOf } from "../../logic/route.ts";
-import { useSession } from "../../state/session.ts";
+import { useDashboard } from "../../state/dashboard.ts";
 import { usePoll } from "../../state/use-poll.ts";
 import { Badge, Card, Empty, Loaded, Meter, Notice } from "../../ui/basics.tsx";
 
@@ -33,7 +33,7 @@ export function History({
   readonly running: readonly Operation[];
   readonly selected: string | undefined;
 }) {
-  const { api } = useSession();
+  const { api } = useDashboard();
   const ids = running.filter(isJob).map(({ id }) => id);
   const jobs = usePoll(`${ids} ${selected}`, async () =>
     (await api.poll.listOperations()).filter(isJob).slice(-historyMax).reverse(),

@@ -3,7 +3,7 @@ import type { Plan, Status } from "../../api/types.ts";
 import { type PlanKind, planKinds } from "../../logic/plans.ts";
 import { hrefOf, type Route } from "../../logic/route.ts";
 import { navigate } from "../../state/browser.ts";
-import { useSession } from "../../state/session.ts";
+import { useDashboard } from "../../state/dashboard.ts";
 import { useAction } from "../../state/use-action.ts";
 import { Badge, Card, Empty, Failure, Loaded, PageHead } from "../../ui/basics.tsx";
 import { ConfirmButton } from "../../ui/confirm.tsx";
@@ -18,7 +18,7 @@ const choices: Readonly<Record<PlanKind, readonly [title: string, purpose: strin
 };
 
 export function PlansPage({ parameters }: Route) {
-  const { cluster, may } = useSession();
+  const { cluster, may } = useDashboard();
   /** The plan that this tab applied last. An operation does not keep the distribution that it aims for. */
   const [applied, setApplied] = useState<Plan | undefined>(undefined);
   const { operation, node } = parameters;
@@ -76,7 +76,7 @@ export function PlansPage({ parameters }: Route) {
 }
 
 function Balancing({ status }: { readonly status: Status }) {
-  const { api, cluster, may } = useSession();
+  const { api, cluster, may } = useDashboard();
   const change = useAction();
   const isOn = status.cluster.config["rebalance_enabled"] === true;
   const toggle = (): void =>
@@ -111,7 +111,7 @@ function Balancing({ status }: { readonly status: Status }) {
 }
 
 function OutOfService({ status }: { readonly status: Status }) {
-  const { api, cluster, may } = useSession();
+  const { api, cluster, may } = useDashboard();
   const change = useAction();
   const nodes = status.nodes.filter(({ membership }) => membership !== "active");
   if (nodes.length === 0) return null;

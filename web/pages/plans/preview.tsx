@@ -5,7 +5,7 @@ import { bytes, capital, count, duration, errorText, percent, plural, time } fro
 import { drainMinutes, type PlanKind, titleOf, totalsOf, unchanged } from "../../logic/plans.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { navigate } from "../../state/browser.ts";
-import { useSession } from "../../state/session.ts";
+import { useDashboard } from "../../state/dashboard.ts";
 import { useAction } from "../../state/use-action.ts";
 import { usePoll } from "../../state/use-poll.ts";
 import { Badge, Card, Empty, Failure, Loaded, Notice, Select, Stats } from "../../ui/basics.tsx";
@@ -53,7 +53,7 @@ function canRun(kind: PlanKind, { steps, blockers }: Plan): boolean {
 
 /** A preview never updates by itself: what the user has read is what Apply runs. */
 export function Preview({ kind, node = "", status, onApplied }: PreviewProps) {
-  const { api } = useSession();
+  const { api } = useDashboard();
   const subject = { kind, node: kind === "rebalance" ? "" : node };
   const isTooOld = kind === "drain" && !hasListings(status);
   const isChosen = (kind === "rebalance" || node !== "") && !isTooOld;
@@ -130,7 +130,7 @@ interface SummaryProps extends Pick<PreviewProps, "onApplied"> {
 }
 
 function Summary({ subject, plan, previewAgain, onApplied }: SummaryProps) {
-  const { api } = useSession();
+  const { api } = useDashboard();
   const apply = useAction();
   const { kind, node } = subject;
   const { steps, blockers, imbalance, eta_ms: etaMs } = plan;

@@ -2,7 +2,7 @@ import { useEffect } from "preact/hooks";
 import type { NodeShare, Operation, Plan, Status, Task } from "../../api/types.ts";
 import { bytes, capital, count, duration, percent, time } from "../../logic/format.ts";
 import { nextStepOf, stateTones, titleOf, totalsOf } from "../../logic/plans.ts";
-import { useSession } from "../../state/session.ts";
+import { useDashboard } from "../../state/dashboard.ts";
 import { useAction } from "../../state/use-action.ts";
 import { usePoll } from "../../state/use-poll.ts";
 import { Badge, Card, Failure, Loaded, Notice, Stats } from "../../ui/basics.tsx";
@@ -21,7 +21,7 @@ interface ProgressProps {
 }
 
 export function Progress({ id, status, applied }: ProgressProps) {
-  const { api, cluster } = useSession();
+  const { api, cluster } = useDashboard();
   const polled = usePoll<Operation>(
     id,
     () => api.poll.getOperation(id),
@@ -75,7 +75,7 @@ interface SummaryProps {
 }
 
 function Summary({ operation, status, refresh }: SummaryProps) {
-  const { api, may } = useSession();
+  const { api, may } = useDashboard();
   const cancel = useAction();
   const {
     id,

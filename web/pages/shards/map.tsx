@@ -12,7 +12,7 @@ import type { Polled } from "../../state/use-poll.ts";
 import { Card, Legend, Segments } from "../../ui/basics.tsx";
 import { Canvas } from "./canvas.tsx";
 import { HeatScale, HeatTimes, heatHeight, useHeat } from "./heat-map.tsx";
-import { healthHeight, markColours, paintHeat, paintMap } from "./paint.ts";
+import { conditionColours, healthHeight, paintHeat, paintMap } from "./paint.ts";
 import { type Axis, useAxis } from "./use-axis.ts";
 
 interface MapProps {
@@ -27,9 +27,9 @@ interface MapProps {
 const legend = [
   ["accent", "leader"],
   ["follower", "follower"],
-  [markColours.moving, "moving"],
-  [markColours.lagging, "catching up"],
-  [markColours.missing, "missing"],
+  [conditionColours.moving, "moving"],
+  [conditionColours.lagging, "catching up"],
+  [conditionColours.missing, "missing"],
 ] as const;
 const measures = [
   ["requests", "All"],

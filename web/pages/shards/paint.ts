@@ -1,6 +1,6 @@
 /** Draws the shard map and the heat map. The work depends on the number of columns, not of shards. @module */
 import { levelOf } from "../../logic/heat.ts";
-import type { Cell, Mark } from "../../logic/shard-map.ts";
+import type { Cell, Condition } from "../../logic/shard-map.ts";
 import { colourOf } from "../../state/browser.ts";
 
 export const heatLevels = 7;
@@ -13,7 +13,7 @@ export interface MapColumn {
   readonly cells: ReadonlyMap<string, Cell>;
 }
 
-export const markColours: Readonly<Record<Mark, string>> = {
+export const conditionColours: Readonly<Record<Condition, string>> = {
   missing: "critical",
   moving: "moving",
   lagging: "warning",
@@ -46,9 +46,9 @@ export function paintMap(
     fill(i, healthColours[health], 3, healthHeight - 8);
     for (const [row, node] of nodes.entries()) {
       const top = healthHeight + row * rowHeight;
-      const { replicas = 0, leaders = 0, mark } = cells.get(node) ?? {};
-      fill(i, mark === undefined ? "sunken" : markColours[mark], top, height);
-      if (mark !== undefined) continue;
+      const { replicas = 0, leaders = 0, condition } = cells.get(node) ?? {};
+      fill(i, condition === undefined ? "sunken" : conditionColours[condition], top, height);
+      if (condition !== undefined) continue;
       const [held, led] = [Math.ceil((height * replicas) / shards), Math.ceil((height * leaders) / shards)];
       fill(i, "follower", top + height - held, held);
       fill(i, "accent", top + height - led, led);

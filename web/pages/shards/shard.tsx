@@ -3,7 +3,7 @@ import type { Keyspace, Shard, Why } from "../../api/types.ts";
 import { bytes, capital, count, names, rate, time, words } from "../../logic/format.ts";
 import { rangeText } from "../../logic/keys.ts";
 import { hrefOf } from "../../logic/route.ts";
-import { useSession } from "../../state/session.ts";
+import { useDashboard } from "../../state/dashboard.ts";
 import { pauseMsFor } from "../../state/use-cluster.ts";
 import { usePoll } from "../../state/use-poll.ts";
 import { Badge, Card, Empty, Loaded, Notice, PageHead, Stats } from "../../ui/basics.tsx";
@@ -25,7 +25,7 @@ export function ShardPage({
   readonly id: number;
   readonly keyspaces: readonly Keyspace[];
 }) {
-  const { api, cluster } = useSession();
+  const { api, cluster } = useDashboard();
   const status = cluster.data?.status;
   const canExplain = status === undefined || hasListings(status);
   const seldom = (): number => pauseMsFor(status, 4);

@@ -6,7 +6,7 @@ import { appendHistory, type HeatRow } from "../../logic/heat.ts";
 import { hrefOf, type Route } from "../../logic/route.ts";
 import { fromListing, fromShardMap, type MapShard, movesOf } from "../../logic/shard-map.ts";
 import { navigate } from "../../state/browser.ts";
-import { useSession } from "../../state/session.ts";
+import { useDashboard } from "../../state/dashboard.ts";
 import { useAction } from "../../state/use-action.ts";
 import { pauseMsFor } from "../../state/use-cluster.ts";
 import { usePoll } from "../../state/use-poll.ts";
@@ -18,7 +18,7 @@ import { ShardTable } from "./shard-table.tsx";
 const historyPauseMs = 10_000;
 
 export function ShardsPage({ parameters }: Route) {
-  const { api, cluster } = useSession();
+  const { api, cluster } = useDashboard();
   const { id, keyspace: name, node } = parameters;
   const status = cluster.data?.status;
   const keyspaces = usePoll(
@@ -50,7 +50,7 @@ interface KeyspaceShardsProps {
 }
 
 function KeyspaceShards({ keyspace, all, status, node }: KeyspaceShardsProps) {
-  const { api } = useSession();
+  const { api } = useDashboard();
   const { name } = keyspace;
   const isCurrent = hasListings(status);
   const list = async (): Promise<MapShard[]> =>

@@ -7,7 +7,7 @@ import type { ClusterState } from "./use-cluster.ts";
 import type { Polled } from "./use-poll.ts";
 
 /** What every page needs once the server has accepted the token. */
-export interface Session {
+export interface Dashboard {
   readonly api: Api;
   readonly access: Access;
   readonly may: Permissions;
@@ -15,10 +15,10 @@ export interface Session {
   readonly signOut: () => void;
 }
 
-export const SessionContext = createContext<Session | undefined>(undefined);
+export const DashboardContext = createContext<Dashboard | undefined>(undefined);
 
-export function useSession(): Session {
-  const session = useContext(SessionContext);
-  if (session === undefined) throw new Error("a page was rendered without a session");
-  return session;
+export function useDashboard(): Dashboard {
+  const dashboard = useContext(DashboardContext);
+  if (dashboard === undefined) throw new Error("a page was rendered outside the dashboard");
+  return dashboard;
 }
