@@ -1,6 +1,6 @@
 import type { Outcome, Code as ServerCode } from "#proto";
 
-/** A server's error code (docs/errors.md), or `invalid_value` if a codec rejects a value. */
+/** A server's error code (docs/reference/errors.md), or `invalid_value` if a codec rejects a value. */
 export type Code = ServerCode | "invalid_value";
 
 /** One failed HTTP request of a call. */

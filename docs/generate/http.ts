@@ -68,7 +68,7 @@ export function httpPage(): string {
   return page("HTTP API reference", [
     "Every node and stateless router serves this API. [openapi.json](openapi.json) is the complete specification, with " +
       "examples and the errors of each operation. A running node serves it at `/openapi.json`, and an interactive version at `/docs`.",
-    "See also [error codes](../errors.md), [consistency](consistency.md), [limits](limits.md) and " +
+    "See also [error codes](errors.md), [consistency](consistency.md), [limits](limits.md) and " +
       "[authentication](../guides/security.md#http).",
     "## Operations",
     "The tables omit `HEAD`, which returns the headers of the corresponding `GET`.",

@@ -12,7 +12,7 @@ it.each([
   ["reference/http.md", httpPage],
   ["reference/openapi.json", openApiJson],
   ["reference/metrics.md", metricsPage],
-  ["errors.md", errorsMarkdown],
+  ["reference/errors.md", errorsMarkdown],
 ])("docs/%s is current (otherwise run `npm run docs`)", async (file, generate) => {
   await expect(generate()).toMatchFileSnapshot(`../${file}`);
 });

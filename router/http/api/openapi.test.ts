@@ -54,8 +54,8 @@ describe("schemas", () => {
 });
 
 describe("error codes", () => {
-  it("docs/errors.md has exactly one section per code", () => {
-    const text = readFileSync(new URL("../../../docs/errors.md", import.meta.url), "utf8");
+  it("docs/reference/errors.md has exactly one section per code", () => {
+    const text = readFileSync(new URL("../../../docs/reference/errors.md", import.meta.url), "utf8");
     expect([...text.matchAll(/^## (\w+)$/gm)].map((m) => m[1])).toEqual(codes);
   });
 
