@@ -49,14 +49,16 @@ const mismatch = fc.record({
 const notLeader = fc
   .record({ kind: fc.constant("not_leader" as const), leader: optional(positive) })
   .map(compact);
-const writeResult = fc.oneof(
-  fc.record({ kind: fc.constantFrom("put", "precondition_failed"), revision: natural }),
+const writeResult: fc.Arbitrary<WriteResult> = fc.oneof(
+  fc.record({ kind: fc.constantFrom("put", "locked"), revision: natural }),
+  fc.record({ kind: fc.constant("rejected"), reason: fc.constant("precondition_failed"), revision: natural }),
+  fc.record({ kind: fc.constant("evaluated"), revision: natural, response: bytes, replayed: fc.boolean() }),
   fc.record({ kind: fc.constant("deleted"), deleted: fc.boolean(), revision: natural }),
   fc.record({ kind: fc.constantFrom("too_busy", "not_now", "bad_command"), detail: text }),
   kindOnly("deadline", "no_replica", "storage_full", "dropped", "unknown"),
   mismatch,
-  notLeader,
-) as fc.Arbitrary<WriteResult>;
+  notLeader as fc.Arbitrary<Extract<WriteResult, { kind: "not_leader" }>>,
+);
 const stored = fc
   .record({ revision: positive, contentType: text, expiresMs: optional(natural), value: bytes })
   .map(compact);
