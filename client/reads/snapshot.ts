@@ -34,7 +34,7 @@ export interface SnapshotOptions extends Call {
 
 type SnapshotScanOptions = Omit<ScanOptions, "consistency">;
 
-/** Reads keys as they were at a snapshot. Each method throws `snapshot_gone` once the snapshot is closed. */
+/** Reads keys as they were at a snapshot. Each method throws `snapshot_gone` once it is closed or expired. */
 export interface SnapshotKeys<T> {
   get(key: Key, options?: Call): Promise<Entry<T> | null>;
   getMany<const K extends readonly Key[]>(

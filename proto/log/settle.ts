@@ -14,7 +14,7 @@ export interface CommitRecord {
   readonly parts: readonly PartAddress[];
 }
 
-/** The router's services for a shard's leader. Each call ends in about a second, and calls `done` once. */
+/** The router's services for a shard's leader. Each calls `done` once, within about a second. */
 export interface TxnResolver {
   /** Sends `resolve` to the home. `done` receives undefined if the verdict is not known yet. */
   resolve(

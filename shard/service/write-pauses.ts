@@ -1,7 +1,7 @@
 import type { GroupId } from "#proto";
 import type { Cancel, Clock } from "#runtime";
 
-/** After a barrier, a shard rests for this many times as long, so barriers take a tenth of its time. */
+/** After a barrier, a shard accepts no other for this many times as long: they take a tenth of its time. */
 const restRatio = 9;
 const restMsMin = 200;
 const restMsMax = 2_000;

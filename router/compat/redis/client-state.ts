@@ -2,8 +2,9 @@ import { isDeepStrictEqual } from "node:util";
 import { fullGrant, type Grant, ruleOfToken, type TokenRule } from "#router/http";
 import type { Protocol } from "./reply.ts";
 
-/** The token rules, replaceable while clients are connected. Undefined if authentication is disabled. */
+/** The token rules, replaceable while clients are connected. */
 export interface TokenStore {
+  /** Undefined if authentication is disabled. */
   rules: readonly TokenRule[] | undefined;
 }
 
