@@ -8,7 +8,7 @@ it("a failure report gives the violation, the preceding events and the replay co
     plan: planRun(77),
     violation: new Violation("one leader per term", "group 3 term 5: replicas 1 and 2"),
     operations: 0,
-    answered: 0,
+    certain: 0,
     faults: {},
     exercised: {},
     elections: 0,

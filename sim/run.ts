@@ -35,7 +35,8 @@ export interface RunResult {
   readonly plan: Plan;
   readonly violation: Violation | undefined;
   readonly operations: number;
-  readonly answered: number;
+  /** The operations whose outcome is known. */
+  readonly certain: number;
   /** Counts by kind. */
   readonly faults: Readonly<Record<string, number>>;
   /** How often the store workload exercised each feature. */
@@ -165,8 +166,8 @@ class Run {
       plan: this.#plan,
       violation,
       operations: this.#history.operations.length + (this.#store?.workload.operations ?? 0),
-      answered: this.#history.operations.filter(
-        ({ answer: response }) => response !== undefined && isCertain(response),
+      certain: this.#history.operations.filter(
+        ({ response }) => response !== undefined && isCertain(response),
       ).length,
       faults: faults.counts,
       exercised: { ...this.#store?.workload.counts, ...this.#monitor.commits.counts, ...this.#tiers?.counts },
@@ -322,7 +323,7 @@ class Run {
       open.set(name, "in flight");
       const leftMs = endMs - this.#clock.nowMs();
       const call: Call = kind === "get" ? { kind } : this.#workload.writeTo(key);
-      this.#workload.call(endpoint, "last", key, call, leftMs, ({ answer: response }) => {
+      this.#workload.call(endpoint, "last", key, call, leftMs, ({ response }) => {
         if (response !== undefined && isCertain(response) && isAcceptable(response)) {
           open.delete(name);
         } else again(response?.kind ?? "no response");
@@ -441,7 +442,7 @@ class Run {
   }
 
   #traceResponse(operation: Operation): void {
-    const { answer: response, call, client, key } = operation;
+    const { response, call, client, key } = operation;
     // Responses go into the hash only. They would crowd their causes out of the timeline.
     if (this.#trace.hashing)
       this.#trace.mark(this.#clock.nowMs(), `${client} ${call.kind} ${key} ${JSON.stringify(response)}`);

@@ -82,10 +82,10 @@ export class Clients {
     }
     const { operations, registers } = this.#history;
     const count = (...kinds: readonly CallResponse["kind"][]): number =>
-      operations.filter(({ answer }) => answer !== undefined && kinds.includes(answer.kind)).length;
+      operations.filter(({ response }) => response !== undefined && kinds.includes(response.kind)).length;
     return {
       acknowledged: count("put", "counted"),
-      failed: count("unknown", "notApplied", "noAnswer"),
+      failed: count("unknown", "notApplied", "noResponse"),
       lost,
       twice,
       operations: operations.length,
@@ -151,7 +151,7 @@ export class Clients {
     const operation = this.#history.begin(clientName, nameOf(key), call, performance.now());
     const response = await send().catch((error: unknown): CallResponse => {
       if (!KvorumError.is(error)) throw error;
-      if (isRead(call)) return { kind: "noAnswer" };
+      if (isRead(call)) return { kind: "noResponse" };
       return { kind: error.outcome === "not_applied" ? "notApplied" : "unknown" };
     });
     this.#history.end(operation, response, performance.now());
@@ -159,12 +159,12 @@ export class Clients {
   }
 
   #inDoubt(key: string): number {
-    return this.#history.of(nameOf(key)).filter(({ answer }) => answer?.kind === "unknown").length;
+    return this.#history.of(nameOf(key)).filter(({ response }) => response?.kind === "unknown").length;
   }
 
   /** The revisions of the acknowledged writes. */
   #revisionsOf(key: string): readonly number[] {
-    const responses = this.#history.of(nameOf(key)).map(({ answer }) => answer);
+    const responses = this.#history.of(nameOf(key)).map(({ response }) => response);
     return responses.flatMap((response) =>
       response?.kind === "put" || response?.kind === "counted" ? response.revision : [],
     );

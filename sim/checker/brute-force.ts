@@ -12,8 +12,8 @@ interface Version {
  * only.
  */
 export function isLinearizableByBruteForce(history: readonly Operation[]): boolean {
-  const sure = history.filter((o) => o.answer !== undefined && o.answer.kind !== "unknown");
-  const unsure = history.filter((o) => o.answer?.kind === "unknown" && o.call.kind !== "get");
+  const sure = history.filter((o) => o.response !== undefined && o.response.kind !== "unknown");
+  const unsure = history.filter((o) => o.response?.kind === "unknown" && o.call.kind !== "get");
   for (let set = 0; set < 2 ** unsure.length; set++) {
     const chosen = [...sure, ...unsure.filter((_, i) => (set >> i) % 2 === 1)];
     if (someOrder(chosen, [])) return true;
@@ -36,7 +36,7 @@ function someOrder(left: readonly Operation[], order: readonly Operation[]): boo
 }
 
 function precedes(a: Operation, b: Operation): boolean {
-  if (a.answer?.kind === "unknown" || a.returned === undefined) return false;
+  if (a.response?.kind === "unknown" || a.returned === undefined) return false;
   const difference = a.returned.ms - b.called.ms || a.returned.order - b.called.order;
   return difference < 0;
 }
@@ -45,7 +45,7 @@ function precedes(a: Operation, b: Operation): boolean {
 function explains(order: readonly Operation[]): boolean {
   let now: Version = { value: undefined, revision: 0 };
   const assigned: Version[] = [];
-  for (const { call, answer: response } of order) {
+  for (const { call, response } of order) {
     if (response === undefined) return false;
     const isPresent = now.value !== undefined;
     switch (response.kind) {

@@ -73,8 +73,8 @@ export function effectsOf(operations: readonly Operation[], clockDriftMax: numbe
   const effects: Effect[] = [];
   const classes = new Map<string, Effect[]>();
   for (const operation of [...operations].sort((a, b) => compareInstants(a.called, b.called))) {
-    const response: CallResponse = operation.answer ?? { kind: "unknown" };
-    if (response.kind === "noAnswer" || response.kind === "notApplied") continue;
+    const response: CallResponse = operation.response ?? { kind: "unknown" };
+    if (response.kind === "noResponse" || response.kind === "notApplied") continue;
     if (response.kind !== "unknown") {
       const problem = stalenessProblem(operation.call, response);
       if (problem !== undefined) return { why: problem, around: [operation] };
@@ -142,18 +142,18 @@ function valuesSeen(
     { readonly operation: Operation; readonly observed: KeyResponse | undefined }
   >();
   for (const operation of operations) {
-    for (const { call, observed } of partsOf(operation, operation.answer ?? { kind: "unknown" }))
+    for (const { call, observed } of partsOf(operation, operation.response ?? { kind: "unknown" }))
       if (call.kind === "put") putters.set(call.value, { operation, observed });
   }
   const revisions = new Map<string, number>();
   for (const operation of operations) {
-    for (const { observed } of partsOf(operation, operation.answer ?? { kind: "unknown" })) {
+    for (const { observed } of partsOf(operation, operation.response ?? { kind: "unknown" })) {
       if (observed?.kind !== "found" || isCount(observed.value)) continue;
       const putter = putters.get(observed.value);
       if (putter === undefined)
         return { why: "a read returned a value that was never written", around: [operation] };
       const around = [putter.operation, operation];
-      const why = whyUnreadable(putter.operation.answer, putter.observed);
+      const why = whyUnreadable(putter.operation.response, putter.observed);
       if (why !== undefined) return { why, around };
       const revision =
         putter.observed?.kind === "put" ? putter.observed.revision : revisions.get(observed.value);
@@ -188,7 +188,7 @@ function stalenessProblem(call: Call, response: CallResponse): string | undefine
     : undefined;
 }
 
-/** Splits an operation into a call and a response per key. Not meaningful for `notApplied` and `noAnswer`. */
+/** Splits an operation into a call and a response per key. Not meaningful for `notApplied` and `noResponse`. */
 export function partsOf({ key, call }: Operation, response: CallResponse): readonly Part[] {
   if (call.kind !== "transaction") {
     const isPlain = call.kind === "leaderGet" || call.kind === "staleGet";
@@ -200,7 +200,7 @@ export function partsOf({ key, call }: Operation, response: CallResponse): reado
     const part = call.parts[response.part];
     return part === undefined ? [] : [{ ...part, observed: response.cause }];
   }
-  if (response.kind !== "ran") return call.parts.map((part) => ({ ...part, observed: undefined }));
+  if (response.kind !== "applied") return call.parts.map((part) => ({ ...part, observed: undefined }));
   return call.parts.map((part, i) => ({
     key: part.key,
     call: response.held ? part.call : { kind: "get" },
@@ -209,11 +209,11 @@ export function partsOf({ key, call }: Operation, response: CallResponse): reado
 }
 
 function isOfKey(response: CallResponse): response is KeyResponse {
-  return !["ran", "stopped", "cleared", "notApplied", "unknown", "noAnswer"].includes(response.kind);
+  return !["applied", "stopped", "cleared", "notApplied", "unknown", "noResponse"].includes(response.kind);
 }
 
 function effectOf(operation: Operation, parts: readonly Part[], clockDriftMax: number): Effect {
-  const { call, answer: response } = operation;
+  const { call, response } = operation;
   const isStopped = response?.kind === "stopped";
   const [revision] = parts.flatMap(({ observed }) => assignedRevisions(observed));
   return {
@@ -223,7 +223,7 @@ function effectOf(operation: Operation, parts: readonly Part[], clockDriftMax: n
     parts,
     // An aborted transaction is represented by its failed part alone, without the condition.
     condition: call.kind === "transaction" && !isStopped ? call.condition : undefined,
-    held: response?.kind !== "ran" || response.held,
+    held: response?.kind !== "applied" || response.held,
     revision,
     mayWait: response?.kind === "cleared",
     floor: call.kind === "staleGet" ? (call.minRevision ?? 0) : 0,
@@ -231,7 +231,7 @@ function effectOf(operation: Operation, parts: readonly Part[], clockDriftMax: n
 }
 
 /** A stale read may be as old as it reports, so its interval starts that much earlier. */
-function fromOf({ called, answer: response }: Operation, clockDriftMax: number): Instant {
+function fromOf({ called, response }: Operation, clockDriftMax: number): Instant {
   const stalenessMs =
     response?.kind === "found" || response?.kind === "absent" ? (response.stalenessMs ?? 0) : 0;
   return stalenessMs <= 0 ? called : { ms: called.ms - stalenessMs * (1 + clockDriftMax), order: -1 };

@@ -67,19 +67,19 @@ export type KeyResponse =
  * The response that a client received.
  * - `unknown`: the write may have taken effect, may do so at any later time, or may never do so.
  * - `notApplied`: the write has not taken effect and never will (R24).
- * - `noAnswer`: a read failed. The checker ignores it.
+ * - `noResponse`: a read failed. The checker ignores it.
  */
 export type CallResponse =
   | KeyResponse
-  /** A transaction ran, with one response per part. `held` is true if its condition held. */
-  | { readonly kind: "ran"; readonly held: boolean; readonly responses: readonly KeyResponse[] }
+  /** A transaction was applied, with one response per part. `held` is true if its condition held. */
+  | { readonly kind: "applied"; readonly held: boolean; readonly responses: readonly KeyResponse[] }
   /** A transaction was aborted without effect because this part failed. */
   | { readonly kind: "stopped"; readonly part: number; readonly cause: KeyResponse }
   /** A range delete covered this key: at some point during the call, the key was deleted or was absent. */
   | { readonly kind: "cleared" }
   | { readonly kind: "notApplied" }
   | { readonly kind: "unknown" }
-  | { readonly kind: "noAnswer" };
+  | { readonly kind: "noResponse" };
 
 /** A point in a run: virtual ms, and the order of events within that ms. */
 export interface Moment {
@@ -98,7 +98,7 @@ export interface Operation {
   readonly call: Call;
   readonly called: Moment;
   returned?: Moment;
-  answer?: CallResponse;
+  response?: CallResponse;
 }
 
 /** Records clients' calls and responses in order. */
@@ -124,7 +124,7 @@ export class History {
   }
 
   end(operation: Operation, response: CallResponse, nowMs: number): void {
-    operation.answer = response;
+    operation.response = response;
     operation.returned = this.moment(nowMs);
   }
 
@@ -158,7 +158,7 @@ export function isRead(call: Call): call is ReadCall {
 
 /** Whether the response carries a result, as opposed to a failure or an unknown outcome. */
 export function isCertain({ kind }: CallResponse): boolean {
-  return kind !== "unknown" && kind !== "noAnswer" && kind !== "notApplied";
+  return kind !== "unknown" && kind !== "noResponse" && kind !== "notApplied";
 }
 
 /** Returns the revisions that a write was assigned, in ascending order. */
@@ -168,7 +168,7 @@ export function assignedRevisions(response: CallResponse | undefined): readonly 
     case "deleted":
     case "counted":
       return [response.revision];
-    case "ran":
+    case "applied":
       return response.responses.flatMap(assignedRevisions);
     default:
       return [];
@@ -186,7 +186,7 @@ export function conditionHolds(condition: HistoryCondition | undefined, revision
 /** Formats an operation as one line: `#12 c3 put k1="…" if match 17 → revision 18 [120.5…133.0]`. */
 export function describeOperation(o: Operation): string {
   const span = `[${o.called.ms.toFixed(2)}…${o.returned === undefined ? "" : o.returned.ms.toFixed(2)}]`;
-  return `#${o.id} ${o.client} ${describeCall(o.key, o.call)} → ${describeResponse(o.answer)} ${span}`;
+  return `#${o.id} ${o.client} ${describeCall(o.key, o.call)} → ${describeResponse(o.response)} ${span}`;
 }
 
 export function describeCall(key: string, call: Call): string {
@@ -240,7 +240,7 @@ export function describeResponse(response: CallResponse | undefined): string {
     }
     case "absent":
       return `absent${describeStaleness(response.stalenessMs)}`;
-    case "ran":
+    case "applied":
       return `${response.held ? "" : "guard failed, "}${response.responses.map(describeResponse).join(" and ")}`;
     case "stopped":
       return `aborted at part ${response.part}: ${describeResponse(response.cause)}`;

@@ -15,7 +15,7 @@ function op(call: Call, response: CallResponse | undefined, span: readonly [numb
     call,
     called: { ms: from, order: 0 },
     ...(to === undefined ? {} : { returned: { ms: to, order: 1 } }),
-    ...(response === undefined ? {} : { answer: response }),
+    ...(response === undefined ? {} : { response }),
   };
 }
 const put = (value: string, revision: number, from: number, to: number) =>
@@ -190,7 +190,7 @@ const both = (response: CallResponse | undefined, span: readonly [number, number
     span,
   );
 const bothPut: CallResponse = {
-  kind: "ran",
+  kind: "applied",
   held: true,
   responses: [
     { kind: "put", revision: 5 },
@@ -299,7 +299,7 @@ describe("TTLs, counters and transactions", () => {
             condition: { key: "{t}a", revision: 0 },
             parts: [{ key: "{t}b", call: { kind: "put", value: "y" } }],
           },
-          { kind: "ran", held: true, responses: [{ kind: "put", revision: 5 }] },
+          { kind: "applied", held: true, responses: [{ kind: "put", revision: 5 }] },
           [2, 3],
         ),
       ],
@@ -361,11 +361,11 @@ const anyOperation = fc
     fc.integer({ min: 0, max: 6 }),
     fc.integer({ min: 1, max: 8 }),
   )
-  .map(([[call, response], from, length]) => ({ call, answer: response, from, length }));
+  .map(([[call, response], from, length]) => ({ call, response, from, length }));
 
 const anyHistory = fc.array(anyOperation, { maxLength: 6 }).map((parts) => {
   let puts = 0;
-  return parts.map(({ call, answer: response, from, length }, i): Operation => {
+  return parts.map(({ call, response, from, length }, i): Operation => {
     const value = values[puts] ?? `v${puts}`;
     if (call.kind === "put") puts += 1;
     // An unconditional call cannot fail a condition, so the generator skips that case.
@@ -380,7 +380,7 @@ const anyHistory = fc.array(anyOperation, { maxLength: 6 }).map((parts) => {
       call: call.kind === "put" ? { ...call, value } : call,
       called: { ms: from, order: i * 2 },
       returned: { ms: from + length, order: i * 2 + 1 },
-      answer: bare ? { kind: "unknown" } : response,
+      response: bare ? { kind: "unknown" } : response,
     };
   });
 });
@@ -411,7 +411,7 @@ describe("size", () => {
       else if (i % 2 === 0) history.push(put(`v${i}`, i + 1, at, at + 5));
       else history.push(found(`v${i - 1}`, i, at + 5.5, at + 5.6));
     }
-    const sane = history.filter((o, i) => o.call.kind !== "get" || history[i - 1]?.answer?.kind === "put");
+    const sane = history.filter((o, i) => o.call.kind !== "get" || history[i - 1]?.response?.kind === "put");
     // Each read overlaps the next put, which returns later.
     expect(checkRegister(sane, { maxStates: 100_000 })).toMatchObject({ ok: true });
   });

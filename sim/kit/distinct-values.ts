@@ -23,7 +23,7 @@ class KeyValues {
 export function withDistinctValues(operations: readonly Operation[]): readonly Operation[] {
   const keys = new Map<string, KeyValues>();
   for (const operation of [...operations].sort((a, b) => a.called.order - b.called.order)) {
-    for (const { key, call, observed } of partsOf(operation, operation.answer ?? { kind: "unknown" })) {
+    for (const { key, call, observed } of partsOf(operation, operation.response ?? { kind: "unknown" })) {
       const known = entryOf(keys, key, () => new KeyValues());
       if (call.kind === "increment") known.isCounter = true;
       if (observed?.kind === "found") known.seen.set(observed.revision, observed.value);
@@ -54,8 +54,8 @@ export function withDistinctValues(operations: readonly Operation[]): readonly O
       : response;
 
   return operations.map((operation) => {
-    const { key, call, answer: response } = operation;
-    const observed = response === undefined ? {} : { answer: responseOf(key, response) };
+    const { key, call, response } = operation;
+    const observed = response === undefined ? {} : { response: responseOf(key, response) };
     return { ...operation, call: callOf(key, call, response as KeyResponse | undefined), ...observed };
   });
 }

@@ -8,7 +8,7 @@ import { contentOf } from "./contents.ts";
 export interface Exchange {
   readonly key: string;
   readonly call: Call;
-  readonly answer?: CallResponse;
+  readonly response?: CallResponse;
 }
 
 export function responseOfStored(stored: StoredValue): KeyResponse {
@@ -63,11 +63,11 @@ export function exchangesOfResult(txn: NamedTxn, result: TxnResult): readonly Ex
 
 function exchangesOfOp(op: NamedOp, result: TxnOpResult | undefined): readonly Exchange[] {
   if (result === undefined) return [];
-  if (result.kind !== "rejected") return [{ ...op, answer: responseOfOp(result) }];
+  if (result.kind !== "rejected") return [{ ...op, response: responseOfOp(result) }];
   const { reason, revision } = result;
-  if (reason === "not_found") return [{ ...op, answer: { kind: "absent" } }];
+  if (reason === "not_found") return [{ ...op, response: { kind: "absent" } }];
   // The history does not model increments that fail on a non-numeric value or on overflow.
-  return reason === "precondition_failed" ? [{ ...op, answer: { kind: "conditionFailed", revision } }] : [];
+  return reason === "precondition_failed" ? [{ ...op, response: { kind: "conditionFailed", revision } }] : [];
 }
 
 function responseOfOp(result: TxnOpSuccess): KeyResponse {

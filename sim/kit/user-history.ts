@@ -99,7 +99,7 @@ export class UserHistory {
         outcome.kind === "absent" ? { kind: "absent" } : responseOfStored(outcome.stored);
       const staleness = stalenessMs === undefined ? {} : { stalenessMs };
       const span = opened ?? { called, returned: this.#moment() };
-      this.#add(span.called, span.returned, { key, call, answer: { ...response, ...staleness } });
+      this.#add(span.called, span.returned, { key, call, response: { ...response, ...staleness } });
       const stored = outcome.kind === "found" ? outcome.stored : undefined;
       if (opened !== undefined) this.#transactions.readInSnapshot(opened, keyspace, intent.key, stored);
       else if (consistency !== "stale") this.#transactions.read(span, keyspace, intent.key, stored);
@@ -143,10 +143,10 @@ export class UserHistory {
         const key = this.#name(keyspace, bytes);
         found.add(key);
         if (keysOnly) continue;
-        this.#add(called, returned, { key, call, answer: { ...responseOfStored(stored), ...staleness } });
+        this.#add(called, returned, { key, call, response: { ...responseOfStored(stored), ...staleness } });
         if (opened !== undefined) this.#transactions.readInSnapshot(opened, keyspace, bytes, stored);
       }
-      const exchange = { call, answer: { kind: "absent", ...staleness } } as const;
+      const exchange = { call, response: { kind: "absent", ...staleness } } as const;
       const covered = coveredRange(range, reverse, rest);
       this.#rangeOperations.push({ called, returned, keyspace, range: covered, except: found, exchange });
       if (opened !== undefined) this.#transactions.listInSnapshot(opened, keyspace, covered, items);
@@ -224,7 +224,8 @@ export class UserHistory {
     for (const op of [...txn.then, ...txn.else]) {
       // A key may be deleted at any time after it has been attached to a lease.
       const range = { start: op.key.slice(), end: keyAfter(op.key) };
-      if (op.kind === "put" && op.lease !== undefined) this.rangeDelete({ keyspace: op.keyspace ?? keyspace, range });
+      if (op.kind === "put" && op.lease !== undefined)
+        this.rangeDelete({ keyspace: op.keyspace ?? keyspace, range });
     }
     sameId.push(write);
     return write;

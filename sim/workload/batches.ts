@@ -37,7 +37,7 @@ export function recordBatch(
   const isRejected = outcome?.kind === "failed" && outcome.outcome === "not_applied";
   const lost: CallResponse = { kind: isRejected ? "notApplied" : "unknown" };
   for (const [i, operation] of operations.entries()) history.end(operation, responses?.[i] ?? lost, nowMs);
-  const revisions = operations.flatMap(({ answer: response }) => assignedRevisions(response));
+  const revisions = operations.flatMap(({ response }) => assignedRevisions(response));
   if (revisions.some((revision, i) => revision <= (revisions[i - 1] ?? 0)))
     throw new Violation("a batch keeps its order", operations.map(describeOperation).join("; "));
 }

@@ -61,7 +61,7 @@ export function submitTransaction(
   const intent = { keyspace: "default", txn, timeoutMs, ...identity };
   router.execute(intent, (outcome) => {
     const response = responseOfTxn(outcome);
-    if (isSingle && response.kind === "ran") done(response.responses[0] ?? { kind: "unknown" });
+    if (isSingle && response.kind === "applied") done(response.responses[0] ?? { kind: "unknown" });
     else done(isSingle && response.kind === "stopped" ? response.cause : response);
   });
 }
@@ -116,7 +116,7 @@ function responseOfTxn(outcome: TxnOutcome): CallResponse {
   }
   if (outcome.kind === "aborted")
     return { kind: "stopped", part: outcome.index, cause: responseOfOp(outcome.rejection) };
-  return { kind: "ran", held: outcome.succeeded, responses: outcome.results.map(responseOfOp) };
+  return { kind: "applied", held: outcome.succeeded, responses: outcome.results.map(responseOfOp) };
 }
 
 /**
@@ -138,7 +138,7 @@ export function responseOfStored(stored: StoredValue): KeyResponse {
 }
 
 function responseOfRead(outcome: ReadOutcome): CallResponse {
-  if (outcome.kind === "failed") return { kind: "noAnswer" };
+  if (outcome.kind === "failed") return { kind: "noResponse" };
   const staleness = outcome.stalenessMs === undefined ? {} : { stalenessMs: outcome.stalenessMs };
   const response: KeyResponse =
     outcome.kind === "absent" ? { kind: "absent" } : responseOfStored(outcome.stored);

@@ -184,8 +184,8 @@ export class Watcher {
 /** Returns the changes that the writes of a history are known to have made. */
 export function* knownChanges({ operations }: History): Iterable<KnownChange> {
   for (const operation of operations) {
-    if (operation.answer === undefined) continue;
-    for (const { key, call, observed } of partsOf(operation, operation.answer)) {
+    if (operation.response === undefined) continue;
+    for (const { key, call, observed } of partsOf(operation, operation.response)) {
       const change = changeOf(call.kind === "put" ? call.value : undefined, observed);
       if (change !== undefined) yield { ...change, key, called: operation.called };
     }

@@ -97,8 +97,8 @@ export class Workload {
         this.#callIdempotent(name, key, call, random, scheduleNext);
         return;
       }
-      this.call(endpoint, name, key, call, plan.callTimeoutMs, ({ answer: response }) =>
-        scheduleNext(response?.kind !== "unknown" && response?.kind !== "noAnswer"),
+      this.call(endpoint, name, key, call, plan.callTimeoutMs, ({ response }) =>
+        scheduleNext(response?.kind !== "unknown" && response?.kind !== "noResponse"),
       );
     };
     clock.after(random.below(1000) / 100, next);
@@ -122,7 +122,7 @@ export class Workload {
   ): void {
     const { clock, history, onResponse } = this.#options;
     const operation = history.begin(client, key, call, clock.nowMs());
-    const lost: CallResponse = { kind: isRead(call) ? "noAnswer" : "unknown" };
+    const lost: CallResponse = { kind: isRead(call) ? "noResponse" : "unknown" };
     this.#requests.send<CallResponse>(
       endpoint,
       timeoutMs,
@@ -263,7 +263,7 @@ export class Workload {
   }
 
   #trackRevisions(call: Call, key: string, response: CallResponse): void {
-    if (call.kind === "transaction" && response.kind === "ran") {
+    if (call.kind === "transaction" && response.kind === "applied") {
       for (const [i, observed] of response.responses.entries()) {
         const part = call.parts[i];
         if (part !== undefined) this.#trackRevisions(part.call, part.key, observed);

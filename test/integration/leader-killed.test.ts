@@ -94,9 +94,9 @@ beforeAll(async () => {
 it("the node catches up: its own replicas have each shard's last write", async () => {
   // A stale read is served by the nearest replica.
   for (const key of load.recorder.history.registers) {
-    const last = load.recorder.history.of(key).findLast(({ answer }) => answer?.kind === "put");
-    if (!key.startsWith("probe/") || last?.answer?.kind !== "put") continue;
-    const path = `/v1/kv/${key}?consistency=stale&min_revision=${last.answer.revision}`;
+    const last = load.recorder.history.of(key).findLast(({ response }) => response?.kind === "put");
+    if (!key.startsWith("probe/") || last?.response?.kind !== "put") continue;
+    const path = `/v1/kv/${key}?consistency=stale&min_revision=${last.response.revision}`;
     const reply = await victim.client.call("GET", path);
     expect({ status: reply.status, by: header(reply, "kvorum-served-by") }, key).toEqual({
       status: 200,

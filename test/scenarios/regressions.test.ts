@@ -168,6 +168,6 @@ describe.each(scenarios)("$name", ({ plan, seeds }) => {
   it.each(seedsUpTo(seeds))("seed %i", (seed) => {
     const result = runSeed(seed, { assembly: productAssembly, adjust: () => ({ ...plan, seed }) });
     expect(result.violation === undefined ? "" : describeFailure(result)).toBe("");
-    expect(result.answered).toBeGreaterThan(20);
+    expect(result.certain).toBeGreaterThan(20);
   });
 });

@@ -8,8 +8,8 @@ const lateMsMax = 1_000;
 /** No request that starts more than a second after a key's expiry finds the key, at any consistency level (R26). */
 export function checkExpiry({ operations }: Pick<History, "operations">, { zeroMs, offMsMax }: Clocks): void {
   for (const operation of operations) {
-    if (operation.answer === undefined) continue;
-    for (const { observed } of partsOf(operation, operation.answer)) {
+    if (operation.response === undefined) continue;
+    for (const { observed } of partsOf(operation, operation.response)) {
       if (observed?.kind !== "found" && observed?.kind !== "counted") continue;
       const lateMs = operation.called.ms + zeroMs - (observed.expiresMs ?? Number.POSITIVE_INFINITY);
       if (lateMs <= lateMsMax + offMsMax) continue;

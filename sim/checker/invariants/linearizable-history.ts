@@ -24,7 +24,7 @@ export function checkRevisionOrder(history: History, shardOf: (key: string) => n
   const highest = new Map<number, { revision: number; what: string }>();
   const ends = history.operations
     .flatMap((operation) => {
-      const { answer: response, returned } = operation;
+      const { response, returned } = operation;
       const revision = assignedRevisions(response).at(-1);
       return returned === undefined || revision === undefined
         ? []
@@ -38,7 +38,7 @@ export function checkRevisionOrder(history: History, shardOf: (key: string) => n
       if (shard === undefined || (highest.get(shard)?.revision ?? 0) >= end.revision) continue;
       highest.set(shard, { revision: end.revision, what: describeOperation(end.operation) });
     }
-    const [first] = assignedRevisions(operation.answer);
+    const [first] = assignedRevisions(operation.response);
     const before = highest.get(shardOf(operation.key) ?? -1);
     if (first === undefined || before === undefined || first > before.revision) continue;
     const both = `\n    ${before.what}\n    ${describeOperation(operation)}`;

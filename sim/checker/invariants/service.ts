@@ -6,7 +6,7 @@ import { Violation } from "../violation.ts";
  * between `fromMs` and `toMs` succeeded, whichever node received it.
  */
 export function checkService(history: History, fromMs: number, toMs: number): void {
-  for (const { answer: response, call, called, client, key } of history.operations) {
+  for (const { response, call, called, client, key } of history.operations) {
     if (called.ms < fromMs || called.ms >= toMs || (response !== undefined && isCertain(response))) continue;
     const observed = response?.kind ?? "none";
     throw new Violation(

@@ -14,7 +14,7 @@ type OutcomeOf<Method extends "grant" | "renew" | "revoke" | "show"> = Parameter
 const ttlMs = 1000;
 /** Clients use this many of the latest leases, whether or not they have ended. */
 const recentLeases = 3;
-const ran = { kind: "applied", held: true, results: [] } as const;
+const applied = { kind: "applied", held: true, results: [] } as const;
 
 /**
  * Clients share a few leases and keys. They attach keys, move them between leases, detach them and make
@@ -78,7 +78,7 @@ export class Leases extends Scenario {
       this,
       called,
       unconditional({ kind: "put", key: leaseName(outcome.lease), value: "", ttlMs }),
-      ran,
+      applied,
     );
     this.#granted.push(outcome.lease);
     this.#renewedMs.set(outcome.lease, called.ms);
@@ -115,7 +115,7 @@ export class Leases extends Scenario {
     const exists = outcome?.kind === "shown";
     if (!exists && outcomeOfFailure(outcome).kind !== "stopped") return;
     const conditions = [{ kind: "exists", key: leaseName(lease), exists } as const];
-    client.record(this, called, { if: conditions, then: [], else: [] }, ran);
+    client.record(this, called, { if: conditions, then: [], else: [] }, applied);
   }
 
   *#renew(client: StoreClient, lease: string): Procedure {
@@ -125,7 +125,7 @@ export class Leases extends Scenario {
       router.leases.renew(intent, done),
     );
     const call = unconditional({ kind: "touch", key: leaseName(lease), ttlMs });
-    client.record(this, called, call, outcome?.kind === "renewed" ? ran : outcomeOfFailure(outcome));
+    client.record(this, called, call, outcome?.kind === "renewed" ? applied : outcomeOfFailure(outcome));
     if (outcome?.kind !== "renewed") return;
     this.#renewedMs.set(lease, called.ms);
     client.context.count("leases renewed");
@@ -143,11 +143,11 @@ export class Leases extends Scenario {
       this,
       called,
       unconditional({ kind: "delete", key }),
-      isRevoked ? ran : outcomeOfFailure(outcome),
+      isRevoked ? applied : outcomeOfFailure(outcome),
     );
     if (!isRevoked) return;
     const conditions = [{ kind: "exists", key, exists: false } as const, { kind: "unused", key } as const];
-    client.record(this, called, { if: conditions, then: [], else: [] }, ran);
+    client.record(this, called, { if: conditions, then: [], else: [] }, applied);
     this.#renewedMs.set(lease, 0);
     client.context.count("leases revoked");
   }

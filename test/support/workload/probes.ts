@@ -90,8 +90,8 @@ export class Probes {
       const server = choices[turn % choices.length];
       if (server !== undefined) {
         const call = { kind: "put", value: this.recorder.newValue() } as const;
-        const { answer } = await this.recorder.call(server, `probe ${shard}`, key, call, limits);
-        if (answer.kind === "put") acks.push(performance.now());
+        const { response } = await this.recorder.call(server, `probe ${shard}`, key, call, limits);
+        if (response.kind === "put") acks.push(performance.now());
       }
       await delay(pauseMs);
     }

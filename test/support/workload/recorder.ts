@@ -14,7 +14,7 @@ export interface CallResult {
   readonly server: string;
   readonly call: Call;
   readonly key: string;
-  readonly answer: CallResponse;
+  readonly response: CallResponse;
   readonly startMs: number;
   readonly ms: number;
   /** The error code, or `none` if no response arrived. */
@@ -36,11 +36,11 @@ export class Recorder {
   /** Responses that violate the API contract regardless of their order. */
   readonly violations: string[] = [];
   readonly shardOf: Map<string, number> = new Map();
-  readonly #onAnswer: (told: CallResult) => void;
+  readonly #onResult: (result: CallResult) => void;
   #values = 0;
 
-  constructor(onAnswer: (told: CallResult) => void = () => {}) {
-    this.#onAnswer = onAnswer;
+  constructor(onResult: (result: CallResult) => void = () => {}) {
+    this.#onResult = onResult;
   }
 
   /** Returns a unique value, so that a read identifies the write that it saw. */
@@ -62,12 +62,12 @@ export class Recorder {
     const path = `/v1/kv/${encodeURIComponent(key)}?timeout=${serverMs}ms${query}`;
     const options = { headers, timeoutMs: clientMs, ...(body === undefined ? {} : { body }) };
     let reply: Reply | undefined;
-    let answer: CallResponse;
+    let response: CallResponse;
     let code: string | undefined;
     let why: string | undefined;
     try {
       reply = await client.call(method, path, options);
-      answer = this.#answerOf(call, reply);
+      response = this.#responseOf(call, reply);
       if (reply.status >= 400) code = header(reply, "kvorum-code");
       const shard = Number(header(reply, "kvorum-shard"));
       if (shard > 0) this.shardOf.set(key, shard);
@@ -75,17 +75,27 @@ export class Recorder {
       if (!(error instanceof NoReply)) throw error;
       code = "none";
       why = error.message;
-      if (isRead(call)) answer = { kind: "noAnswer" };
-      else answer = { kind: error.neverSent ? "notApplied" : "unknown" };
+      if (isRead(call)) response = { kind: "noResponse" };
+      else response = { kind: error.neverSent ? "notApplied" : "unknown" };
     }
     const endMs = performance.now();
-    this.history.end(operation, answer, endMs);
-    const told = { server: client.name, call, key, answer, startMs, ms: endMs - startMs, code, why, reply };
-    this.#onAnswer(told);
-    return told;
+    this.history.end(operation, response, endMs);
+    const result = {
+      server: client.name,
+      call,
+      key,
+      response,
+      startMs,
+      ms: endMs - startMs,
+      code,
+      why,
+      reply,
+    };
+    this.#onResult(result);
+    return result;
   }
 
-  #answerOf(call: Call, reply: Reply): CallResponse {
+  #responseOf(call: Call, reply: Reply): CallResponse {
     const { status } = reply;
     if (isRead(call)) {
       const staleness = header(reply, "kvorum-staleness-ms");
@@ -96,12 +106,13 @@ export class Recorder {
       if (status === 404 && header(reply, "kvorum-code") === "not_found")
         return { kind: "absent", ...stalenessMs };
       this.#checkFailure(call, reply);
-      return { kind: "noAnswer" };
+      return { kind: "noResponse" };
     }
     if (status === 200) {
-      const told = JSON.parse(reply.body.toString());
-      if (call.kind === "delete") return { kind: "deleted", deleted: told.deleted, revision: told.revision };
-      return { kind: "put", revision: told.revision };
+      const result = JSON.parse(reply.body.toString());
+      if (call.kind === "delete")
+        return { kind: "deleted", deleted: result.deleted, revision: result.revision };
+      return { kind: "put", revision: result.revision };
     }
     if (status === 412) return { kind: "conditionFailed", revision: revisionOf(reply) };
     this.#checkFailure(call, reply);
@@ -129,9 +140,9 @@ export class Recorder {
     for (const key of this.history.registers) {
       await Promise.all(
         clients.map(async (client) => {
-          const told = await this.call(client, `final read through ${client.name}`, key, { kind: "get" });
-          if (told.answer.kind !== "noAnswer") return;
-          const why = told.reply === undefined ? "no response" : told.reply.body.toString();
+          const result = await this.call(client, `final read through ${client.name}`, key, { kind: "get" });
+          if (result.response.kind !== "noResponse") return;
+          const why = result.reply === undefined ? "no response" : result.reply.body.toString();
           this.violations.push(`the final read of ${key} through ${client.name} failed: ${why}`);
         }),
       );
@@ -160,7 +171,7 @@ export class Recorder {
   /** Writes that were acknowledged. */
   get acknowledged(): number {
     return this.history.operations.filter(
-      ({ answer }) => answer?.kind === "put" || answer?.kind === "deleted",
+      ({ response }) => response?.kind === "put" || response?.kind === "deleted",
     ).length;
   }
 }

@@ -160,13 +160,13 @@ export class Watcher {
 }
 
 export function acknowledged(
-  results: readonly Pick<CallResult, "key" | "answer">[],
+  results: readonly Pick<CallResult, "key" | "response">[],
 ): ReadonlyMap<string, readonly AcknowledgedChange[]> {
   const found = new Map<string, AcknowledgedChange[]>();
-  for (const { key, answer } of results) {
-    const isDelete = answer.kind === "deleted" && answer.deleted;
-    if (answer.kind !== "put" && !isDelete) continue;
-    found.set(key, [...(found.get(key) ?? []), { revision: answer.revision, isDelete }]);
+  for (const { key, response } of results) {
+    const isDelete = response.kind === "deleted" && response.deleted;
+    if (response.kind !== "put" && !isDelete) continue;
+    found.set(key, [...(found.get(key) ?? []), { revision: response.revision, isDelete }]);
   }
   return found;
 }

@@ -79,9 +79,9 @@ export class Workload {
   /** Counts the failed calls by server and error. */
   failures(fromMs = 0): Readonly<Record<string, number>> {
     const counts: Record<string, number> = {};
-    for (const { server, code, why, answer, startMs } of this.results) {
+    for (const { server, code, why, response, startMs } of this.results) {
       if (isSuccess(code) || startMs < fromMs) continue;
-      const what = `${server}: ${why ?? code}, ${answer.kind}`;
+      const what = `${server}: ${why ?? code}, ${response.kind}`;
       counts[what] = (counts[what] ?? 0) + 1;
     }
     return counts;
@@ -97,7 +97,9 @@ export class Workload {
     const { history, acknowledged } = this.recorder;
     const firstFinalRead = history.operations.length;
     await this.recorder.readAll(this.#options.servers());
-    const unread = history.operations.slice(firstFinalRead).find(({ answer }) => answer?.kind === "noAnswer");
+    const unread = history.operations
+      .slice(firstFinalRead)
+      .find(({ response }) => response?.kind === "noResponse");
     if (unread !== undefined) throw new Error(`the final read of ${unread.key} failed`);
     const stale = history.registers.flatMap((key) => staleReadsIn(history.of(key)));
     const lost = new Set(stale.filter(({ id }) => id >= firstFinalRead).map(({ key }) => key)).size;
@@ -156,23 +158,23 @@ export class Workload {
     return { kind: "staleGet", ...(random.chance(0.5) && known > 0 ? { minRevision: known } : {}) };
   }
 
-  #learn({ reply: _, ...told }: CallResult): void {
-    this.results.push(told);
-    const { answer, key } = told;
-    if (answer.kind !== "put" && answer.kind !== "found" && answer.kind !== "conditionFailed") return;
-    if (answer.revision > (this.#revisions.get(key) ?? 0)) this.#revisions.set(key, answer.revision);
+  #learn({ reply: _, ...result }: CallResult): void {
+    this.results.push(result);
+    const { response, key } = result;
+    if (response.kind !== "put" && response.kind !== "found" && response.kind !== "conditionFailed") return;
+    if (response.revision > (this.#revisions.get(key) ?? 0)) this.#revisions.set(key, response.revision);
   }
 }
 
 /** @param operations - on one key that is never deleted */
 function staleReadsIn(operations: readonly Operation[]): readonly Operation[] {
-  return operations.filter(({ answer: read, called }) => {
+  return operations.filter(({ response: read, called }) => {
     if (read?.kind !== "found" && read?.kind !== "absent") return false;
     const revision = read.kind === "found" ? read.revision : 0;
     return operations.some(
-      ({ answer, returned }) =>
-        answer?.kind === "put" &&
-        answer.revision > revision &&
+      ({ response, returned }) =>
+        response?.kind === "put" &&
+        response.revision > revision &&
         returned !== undefined &&
         returned.order < called.order,
     );
