@@ -65,7 +65,7 @@ export class TxnCluster extends TestCluster {
   }
 
   /** Lets `intercept` decide when, and whether, the router sends each step of a kind. */
-  onStep(kind: CommitStep["kind"], intercept: (send: (isAnswered?: boolean) => void) => void): void {
+  onStep(kind: CommitStep["kind"], intercept: (send: (hasResponse?: boolean) => void) => void): void {
     const { sender } = this.front.router.transactions;
     const send = sender.send.bind(sender);
     const lost = {
@@ -77,8 +77,8 @@ export class TxnCluster extends TestCluster {
     } as const;
     sender.send = (target, step, timeoutMs, done, identity) => {
       if (step.kind !== kind) return send(target, step, timeoutMs, done, identity);
-      intercept((isAnswered = true) =>
-        send(target, step, timeoutMs, isAnswered ? done : () => done(lost), identity),
+      intercept((hasResponse = true) =>
+        send(target, step, timeoutMs, hasResponse ? done : () => done(lost), identity),
       );
     };
   }

@@ -86,9 +86,9 @@ it("R22: 200 clients count exactly, with one result per idempotency key, while l
     const outcome = c.get(counter);
     return outcome.kind === "found" ? Number(Buffer.from(outcome.stored.value).toString()) : 0;
   });
-  const asked = counters.map(
+  const requested = counters.map(
     (_, i) => countsEach * clients.filter((__, n) => n % counters.length === i).length,
   );
-  expect(counted).toEqual(asked);
+  expect(counted).toEqual(requested);
   expect(clients.reduce((sum, { replayed }) => sum + replayed, 0)).toBeGreaterThan(200);
 });

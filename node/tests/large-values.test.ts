@@ -117,11 +117,11 @@ describe("values beyond 1 MiB (R29)", () => {
       const sizes = { small: 100, middle: mebibyte / 8, largest: mebibyte };
       const outcomes = { small: [] as string[], middle: [] as string[], largest: [] as string[] };
       const write = (size: keyof typeof sizes, n: number): void => {
-        const hear = ({ kind }: { readonly kind: string }): void => {
+        const onOutcome = ({ kind }: { readonly kind: string }): void => {
           outcomes[size].push(kind);
           write(size, n);
         };
-        c.write(`${size}/${n}`, Buffer.alloc(sizes[size], "x"), hear, nodes[n % nodes.length]);
+        c.write(`${size}/${n}`, Buffer.alloc(sizes[size], "x"), onOutcome, nodes[n % nodes.length]);
       };
       for (let n = 0; n < 24; n++) write("middle", n);
       for (let n = 0; n < 3; n++) write("small", n);

@@ -12,9 +12,9 @@ class Cluster extends TestCluster {
   #written = 0;
 
   begin(operation: string, parameters: Record<string, unknown>): string {
-    const answer = this.admin(operation, parameters);
-    expect(answer).toMatchObject({ kind: "ok" });
-    return (answer.body as { operation: string }).operation;
+    const response = this.admin(operation, parameters);
+    expect(response).toMatchObject({ kind: "ok" });
+    return (response.body as { operation: string }).operation;
   }
 
   look(id: string): Operation {
@@ -57,18 +57,18 @@ describe("a keyspace", () => {
   it("is created once, even if placement's leader changes while its shards start", () => {
     const c = new Cluster(names, { shards: 1, replicas: 3, partition: "range" });
     const leader = [...c.nodes.values()].find((node) => node.placement.leads);
-    let answer: unknown;
+    let response: unknown;
     const parameters = { name: "logs", partition: "hash", shards: 4 };
     c.any.router.admin({ operation: "keyspaces.create", parameters }, 30_000, (outcome) => {
-      answer = outcome;
+      response = outcome;
     });
     c.until("the keyspace is in the log", () => c.model?.state.keyspaces.size === 2);
-    expect(answer).toBeUndefined();
+    expect(response).toBeUndefined();
     const to = c.model?.placement.descriptor.replicas.find((r) => r.nodeId !== leader?.nodeId);
     leader?.host.transferLeader(0, to?.replicaId ?? 0);
-    c.until("the answer", () => answer !== undefined);
+    c.until("the response", () => response !== undefined);
     expect(leader?.placement.leads).toBe(false);
-    expect(answer).toMatchObject({ kind: "ok", status: 201, body: { name: "logs" } });
+    expect(response).toMatchObject({ kind: "ok", status: 201, body: { name: "logs" } });
     expect(c.isHealthy).toBe(true);
   });
 });

@@ -142,8 +142,8 @@ describe("a long scan", () => {
     while (rest !== undefined) {
       let outcome: RangeDeleteOutcome | undefined;
       const intent = { keyspace: "default", range: { ...range, start: rest }, timeoutMs: 4_000 };
-      c.any.router.deleteRange(intent, (answer) => {
-        outcome = answer;
+      c.any.router.deleteRange(intent, (response) => {
+        outcome = response;
       });
       if (deleted === 0) {
         c.clock.advance(3);

@@ -113,12 +113,10 @@ describe("the log of slow requests", () => {
       resource: "key",
       status: 200,
       traceparent: traceOf(1),
-      ...{
-        request_id: response.headers.get("kvorum-request-id"),
-        keyspace: "default",
-        shard: 1,
-        attempts: 1,
-      },
+      request_id: response.headers.get("kvorum-request-id"),
+      keyspace: "default",
+      shard: 1,
+      attempts: 1,
       leader: f.leader,
       sent_to: f.leader,
     });

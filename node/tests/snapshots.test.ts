@@ -204,8 +204,8 @@ describe("a snapshot over all shards", () => {
     c.until("all have an outcome", () => outcomes.length === 7);
     const ids = outcomes.flatMap((outcome) => (outcome.kind === "opened" ? [outcome.id] : []));
     expect([new Set(ids).size, c.pauses]).toEqual([5, 2]);
-    const refused = { code: "conflict", detail: expect.stringContaining("max_open_snapshots") };
-    expect([outcomes[0], outcomes[1], c.tryOpen()]).toMatchObject([refused, refused, refused]);
+    const rejected = { code: "conflict", detail: expect.stringContaining("max_open_snapshots") };
+    expect([outcomes[0], outcomes[1], c.tryOpen()]).toMatchObject([rejected, rejected, rejected]);
     const [kept = "", left = ""] = ids;
     c.clock.advance(2_000);
     expect(c.renew(kept)).toMatchObject({ kind: "renewed" });

@@ -6,7 +6,7 @@ import { TestCluster } from "../testing/cluster.ts";
 const names = ["n1", "n2", "n3"];
 const spec = { shards: 4, replicas: 3, partition: "hash" } as const;
 
-/** Not a valid start of MessagePack, so an older build cannot decode the entry and must reject it (R11, R40). */
+/** Not a valid start of MessagePack, so an older build must reject the entry as undecodable (R11, R40). */
 const newForm = 0xc1;
 const oldForm = (data: Uint8Array): Uint8Array => (data[0] === newForm ? data.subarray(1) : data);
 
@@ -15,11 +15,11 @@ class Upgrading extends TestCluster {
   /** Entries written in the new format. */
   newEntries = 0;
   /** Whether build 2 checks the cluster version before it uses the new format. */
-  asks = true;
+  checksVersion = true;
 
   build(name: string, supports: 1 | 2): Partial<AssembleOptions> {
     if (supports === 1) return { supports };
-    const mayWrite = (): boolean => !this.asks || (this.nodes.get(name)?.clusterVersion() ?? 1) >= 2;
+    const mayWrite = (): boolean => !this.checksVersion || (this.nodes.get(name)?.clusterVersion() ?? 1) >= 2;
     const wrapMachine = (machine: StateMachine): StateMachine => {
       const own = {
         encodeEntry: (commands: readonly Uint8Array[]): Uint8Array => {
@@ -118,11 +118,11 @@ describe("a rolling upgrade (R11)", () => {
 
   it("a build that skips the version check is detected: the others reject its entries and continue without it", () => {
     const c = new Upgrading(names, spec, { supports: 1 });
-    c.asks = false;
+    c.checksVersion = false;
     const { end } = load(c);
     c.replace("n1", 2);
     const older = [c.node("n2"), c.node("n3")];
-    c.until("older builds refuse", () => older.every(({ host }) => host.stats.messagesRefused > 0));
+    c.until("older builds reject entries", () => older.every(({ host }) => host.stats.messagesRefused > 0));
     end();
     c.crash("n1");
     c.until("the others serve", () => c.put("after", "after", older[0]).kind === "put");
@@ -134,7 +134,7 @@ describe("a rolling upgrade (R11)", () => {
     const c = new Upgrading(names, spec, { supports: 2 });
     expect(c.versions).toEqual([2, 2, 2]);
     c.start("n4", { supports: 1 });
-    c.until("n4 is refused", () => c.rejections.has("n4"));
+    c.until("n4 is rejected", () => c.rejections.has("n4"));
     expect(c.rejections.get("n4")).toMatch(tooOld);
     c.crash("n2");
     c.start("n2", { supports: 1 });

@@ -1,6 +1,6 @@
 import { conditionHolds, type HistoryCondition, type Operation } from "./history.ts";
 
-/** A version of the register in a candidate order. A later operation that observes it may fix its `revision`. */
+/** A version of the register in a candidate order. A later observation of it may fix its `revision`. */
 interface Version {
   readonly value: string | undefined;
   revision: number | undefined;

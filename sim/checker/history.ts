@@ -241,7 +241,7 @@ export function describeResponse(response: CallResponse | undefined): string {
     case "absent":
       return `absent${describeStaleness(response.stalenessMs)}`;
     case "applied":
-      return `${response.held ? "" : "guard failed, "}${response.responses.map(describeResponse).join(" and ")}`;
+      return `${response.held ? "" : "condition failed, "}${response.responses.map(describeResponse).join(" and ")}`;
     case "stopped":
       return `aborted at part ${response.part}: ${describeResponse(response.cause)}`;
     default:

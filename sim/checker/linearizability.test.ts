@@ -290,7 +290,7 @@ describe("TTLs, counters and transactions", () => {
       history: [both({ kind: "unknown" }, [0]), on("{t}a", found("a", 5, 2, 3)), on("{t}b", gone(4, 5))],
     },
     {
-      name: "a guard that held where it could not",
+      name: "a condition that held where it could not",
       history: [
         on("{t}a", put("x", 3, 0, 1)),
         op(

@@ -87,7 +87,7 @@ interface Choice {
 interface Frame {
   readonly choices: readonly Choice[];
   next: number;
-  readonly mark: number;
+  readonly trailLength: number;
 }
 
 /** Depth-first search with an explicit stack. Pending effects form a doubly linked list in call order. */
@@ -143,7 +143,7 @@ class Search {
       this.#absorbNoOps();
       if (this.#next[this.#head] === this.#head) return { ok: true };
       const choices = this.#isNew() ? this.#choices() : [];
-      frames.push({ choices, next: 0, mark: this.#trail.length });
+      frames.push({ choices, next: 0, trailLength: this.#trail.length });
       this.#noteDeepest();
       if (!this.#nextChoice(frames)) return { ok: false, undecided: false, ...this.#failure };
     }
@@ -156,7 +156,7 @@ class Search {
    */
   #nextChoice(frames: Frame[]): boolean {
     for (let frame = frames.at(-1); frame !== undefined; frame = frames.at(-1)) {
-      this.#backtrack(frame.mark);
+      this.#backtrack(frame.trailLength);
       const choice = frame.choices[frame.next++];
       if (choice !== undefined) {
         this.#apply(choice);
@@ -299,8 +299,8 @@ class Search {
     this.#trail.push(effect);
   }
 
-  #backtrack(mark: number): void {
-    while (this.#trail.length > mark) {
+  #backtrack(trailLength: number): void {
+    while (this.#trail.length > trailLength) {
       const last = this.#trail.pop();
       if (last === undefined) break;
       if ("taken" in last) {

@@ -17,7 +17,7 @@ export function bytesOfValue(value: string): Uint8Array {
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-/** Derives the content type from the value, so that a reader can verify that both come from the same write. */
+/** Derives the content type from the value, so that a reader can verify that both come from one write. */
 export function typeOfValue(value: string): string {
   return types[Number.parseInt(value.slice(1), 10) % types.length] ?? "";
 }

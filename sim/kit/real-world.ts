@@ -34,7 +34,7 @@ export function requireRealSetImmediate(): void {
   );
 }
 
-/** Reads the default seed from the environment, so that a suite can run under other seeds and replay a failure. */
+/** Reads the default seed from the environment, so that a suite can try other seeds and replay a failure. */
 export function environmentSeed(): number | undefined {
   const seed = process.env["KVORUM_TEST_SEED"];
   return seed === undefined || seed === "" ? undefined : Number(seed);

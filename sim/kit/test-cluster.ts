@@ -16,9 +16,9 @@ import { UserHistory } from "./user-history.ts";
 /** The polling interval of `leaderOf`, in virtual ms. */
 const pollMs = 5;
 const leaderTimeoutMs = 60_000;
-/** Only this final part of a long `advance` is simulated. Nodes and clients are paused for the time before it. */
+/** Only this final part of a long `advance` is simulated. Nodes and clients are paused before it. */
 const simulatedMs = 5_000;
-/** While a watch is open, paused nodes must resume periodically, because changes are retained for only an hour. */
+/** While a watch is open, paused nodes must resume periodically, because changes are kept for an hour. */
 const pauseMsMax = 20 * 60_000;
 /** The tolerance for rounding: the nodes' clocks agree, but times are reported in whole ms. */
 const roundingMs = 5;
@@ -59,8 +59,11 @@ export class Cluster implements TestCluster {
     const { clock, random } = this.#simulation;
     this.#clients += 1;
     const world = {
-      ...{ clock, pausedTime: this.#pausedTime, random: random.fork(`client ${this.#clients}`) },
-      ...{ time: this.#time, fetch: this.fetch },
+      clock,
+      pausedTime: this.#pausedTime,
+      random: random.fork(`client ${this.#clients}`),
+      time: this.#time,
+      fetch: this.fetch,
     };
     return new Kvorum({ urls: this.nodes.map(({ url }) => url), ...options, ...clientOptions(world) });
   }

@@ -31,7 +31,7 @@ export interface TimeDriverOptions {
 const quietTurns = 4;
 /** The maximum number of simulated events between two yields to the test. */
 const burstEvents = 1_000;
-/** Time keeps advancing for this long after a call, so that open watches receive its changes. In virtual ms. */
+/** Time keeps advancing for this many virtual ms after a call, so that open watches receive its changes. */
 const watchGraceMs = 50;
 /** A test that is idle for this long, in real ms, is assumed to be waiting on an open stream. */
 const idleMs = 20;

@@ -1,7 +1,7 @@
 import type { ClientWrite } from "#proto";
 
 /** A client session that all clients of a run share, so that its writes overlap as those of a busy client do (R59). */
-export class SharedSession {
+export class SharedClientSession {
   #next = 1;
   /** In ascending order. */
   readonly #open = new Set<number>();

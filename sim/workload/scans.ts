@@ -28,7 +28,7 @@ export function scanRequest(scan: ScanCall, timeoutMs: number): RouterRequest<Sc
   return (router, done) => router.scan(intent, done);
 }
 
-/** Returns the part of a range that a page covered, given the position `rest` at which the next page starts. */
+/** Returns the part of a range that a page covered, given that the next page starts at `rest`. */
 export function coveredRange(
   { start, end }: KeyRange,
   reverse: boolean,

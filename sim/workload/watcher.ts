@@ -158,7 +158,7 @@ export class Watcher {
     this.#received.set(key, received);
   }
 
-  /** Describes the first change that should have been delivered but is missing or different, if there is one. */
+  /** Describes the first change that should have been delivered but is missing or different, if any. */
   missing(changes: Iterable<KnownChange>): string | undefined {
     for (const { key, called, ...expected } of changes) {
       const received = this.#received.get(key) ?? [];

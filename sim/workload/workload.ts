@@ -17,7 +17,7 @@ import type { Endpoint } from "../cluster/endpoint.ts";
 import type { Mix, Plan } from "../plan.ts";
 import { batchRequest, recordBatch } from "./batches.ts";
 import { pickOne, weighted } from "./choices.ts";
-import { SharedSession } from "./client-session.ts";
+import { SharedClientSession } from "./client-session.ts";
 import { allOf, type Keys, keysOf } from "./keys.ts";
 import { rangeDeleteRequest, recordRangeDelete } from "./range-deletes.ts";
 import { Requests } from "./requests.ts";
@@ -45,7 +45,7 @@ export class Workload {
   readonly keys: Keys;
   /** The highest revision that any client has seen, by key. Used to build conditions, some of which hold. */
   readonly #revisions = new Map<string, number>();
-  readonly #session: SharedSession = new SharedSession();
+  readonly #clientSession: SharedClientSession = new SharedClientSession();
   #stopped = false;
   readonly #requests: Requests;
 
@@ -152,7 +152,7 @@ export class Workload {
     const operation = history.begin(client, key, call, clock.nowMs());
     const responses: CallResponse[] = [];
     const isNumbered = plan.sessionShare > 0 && random.chance(plan.sessionShare);
-    const write = isNumbered ? this.#session.begin(clock.wallMicros()) : undefined;
+    const write = isNumbered ? this.#clientSession.begin(clock.wallMicros()) : undefined;
     const end = (response: CallResponse): void => {
       write?.end();
       history.end(operation, response, clock.nowMs());

@@ -22,7 +22,7 @@ export class Durability {
   readonly #logs = new Map<GroupId, Map<ReplicaId, DurableLog>>();
   readonly #disks = new Map<GroupId, Map<ReplicaId, string>>();
 
-  /** Records that a replica was opened on `disk`. A replica id must never appear on another disk (R1, R34). */
+  /** Records that a replica was opened on `disk`. Its id must never appear on another disk (R1, R34). */
   opened(group: GroupId, replica: ReplicaId, disk: string): void {
     const disks = entryOf(this.#disks, group, () => new Map<ReplicaId, string>());
     const other = disks.get(replica);

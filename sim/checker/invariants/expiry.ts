@@ -5,7 +5,7 @@ import { Violation } from "../violation.ts";
 
 const lateMsMax = 1_000;
 
-/** No request that starts more than a second after a key's expiry finds the key, at any consistency level (R26). */
+/** No request that starts over a second after a key's expiry finds it, at any consistency level (R26). */
 export function checkExpiry({ operations }: Pick<History, "operations">, { zeroMs, offMsMax }: Clocks): void {
   for (const operation of operations) {
     if (operation.response === undefined) continue;

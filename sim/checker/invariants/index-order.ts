@@ -8,7 +8,7 @@ export interface Indexes {
   readonly lastIndex: number;
 }
 
-/** Within one process, applied ≤ commit ≤ last, and the term, commit index and applied index never decrease. */
+/** Within one process, applied ≤ commit ≤ last, and the term, commit and applied index never decrease. */
 export class IndexOrder {
   #before: Indexes | undefined;
 

@@ -27,7 +27,7 @@ export interface ModelOptions {
   readonly isAssigned: (key: string, revision: number) => boolean;
 }
 
-/** Undefined means that both answers are possible, because a revision is unknown. */
+/** Undefined means that both results are possible, because a revision is unknown. */
 type Truth = boolean | undefined;
 
 /** Returns each way in which the operation can run on `store` and yield the outcome that its client saw. */

@@ -11,7 +11,7 @@ function verdictOf(...operations: readonly StoreOperation[]): "valid" | "invalid
 const absent = (key: string) => ({ kind: "exists", key, exists: false }) as const;
 const noKeys = { kind: "count", start: "a", end: "z", count: 0 } as const;
 
-function ran(calledMs: number, ...ops: readonly StoreTxnOp[]): StoreOperation {
+function applied(calledMs: number, ...ops: readonly StoreTxnOp[]): StoreOperation {
   return operationOf(calledMs, calledMs + 1, unconditional(...ops), {
     kind: "applied",
     held: true,
@@ -74,9 +74,9 @@ describe("transactions (R44 to R48)", () => {
 });
 
 describe("leases", () => {
-  const grant = ran(0, { kind: "put", key: "L", value: "", ttlMs: 100 });
+  const grant = applied(0, { kind: "put", key: "L", value: "", ttlMs: 100 });
   const attach = (calledMs: number, key: string) =>
-    ran(calledMs, { kind: "put", key, value: "1", lease: "L" });
+    applied(calledMs, { kind: "put", key, value: "1", lease: "L" });
   const attached = [grant, attach(2, "a"), attach(4, "b")];
 
   it("lose their keys together", () => {
@@ -86,9 +86,9 @@ describe("leases", () => {
 
   it("do not end early, unless they are revoked", () => {
     const gone = committed(120, 121, "a?");
-    const renew = ran(50, { kind: "touch", key: "L", ttlMs: 100 });
+    const renew = applied(50, { kind: "touch", key: "L", ttlMs: 100 });
     expect(verdictOf(...attached, renew, gone)).toBe("invalid");
-    expect(verdictOf(...attached, renew, ran(60, { kind: "delete", key: "L" }), gone)).toBe("valid");
+    expect(verdictOf(...attached, renew, applied(60, { kind: "delete", key: "L" }), gone)).toBe("valid");
   });
 
   it("keep a detached key, and accept no key after their end", () => {

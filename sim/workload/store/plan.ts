@@ -7,7 +7,7 @@ export interface StorePlan {
   /** The initial number of shards of each keyspace. */
   readonly shards: { readonly hash: number; readonly range: number };
   readonly clients: Readonly<Record<ScenarioName, number>>;
-  /** Clients that only read and scan the keys of the random calls, so that no transaction of their own delays them. */
+  /** Clients that only read and scan the keys of the random calls, so no write of their own delays them. */
   readonly readers: number;
   readonly snapshotReaders: number;
   /** The maximum pause of a snapshot's reader, in which the keys change. */

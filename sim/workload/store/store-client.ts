@@ -21,7 +21,7 @@ import {
 import { Violation } from "../../checker/violation.ts";
 import type { Endpoint, RouterRequest } from "../../cluster/endpoint.ts";
 import { pickOne } from "../choices.ts";
-import type { SharedSession } from "../client-session.ts";
+import type { SharedClientSession } from "../client-session.ts";
 import type { Requests } from "../requests.ts";
 import { coveredRange } from "../scans.ts";
 import { addressOf, isWithin, type NameRange, nameOf, scratchKeyspace } from "./names.ts";
@@ -34,7 +34,7 @@ export interface StoreContext {
   readonly clock: VirtualClock;
   readonly history: Pick<History, "moment">;
   readonly requests: Requests;
-  readonly clientSession: SharedSession;
+  readonly clientSession: SharedClientSession;
   readonly endpoints: () => readonly Endpoint[];
   readonly shardOf: (name: string) => number | undefined;
   /** Counts an event for the run's summary. */

@@ -4,7 +4,7 @@ import type { Random } from "#runtime";
 import { violationOf } from "../../checker/invariants/serializable-history.ts";
 import { appliedOps } from "../../checker/store/history.ts";
 import { Violation } from "../../checker/violation.ts";
-import { SharedSession } from "../client-session.ts";
+import { SharedClientSession } from "../client-session.ts";
 import { Requests } from "../requests.ts";
 import { Bank, Lists, OrderedWriter, Reservations } from "./applications.ts";
 import { Leases } from "./leases.ts";
@@ -60,7 +60,7 @@ export class StoreWorkload {
     this.#context = {
       ...shared,
       requests: new Requests(shared.clock),
-      clientSession: new SharedSession(),
+      clientSession: new SharedClientSession(),
       count: (what, times = 1) => {
         this.counts[what] = (this.counts[what] ?? 0) + times;
       },
@@ -181,18 +181,14 @@ export class StoreWorkload {
   /** The internal keyspace holds the leases and their lists of members. */
   *#awaitNoLease(client: StoreClient): Procedure {
     const intent = {
-      ...{
-        keyspace: systemKeyspace,
-        range: { start: noBytes, end: noBytes },
-        consistency: "linearizable" as const,
-      },
-      ...{
-        reverse: false,
-        keysOnly: true,
-        limit: 1,
-        maxBytes: 1000,
-        timeoutMs: this.#context.plan.timeoutMs,
-      },
+      keyspace: systemKeyspace,
+      range: { start: noBytes, end: noBytes },
+      consistency: "linearizable",
+      reverse: false,
+      keysOnly: true,
+      limit: 1,
+      maxBytes: 1000,
+      timeoutMs: this.#context.plan.timeoutMs,
     } as const;
     for (; ; yield* client.sleep(300)) {
       const page = yield* client.send<ScanOutcome>("list leases", (router, done) =>
