@@ -42,7 +42,7 @@ it("R62: a Consul lock can be acquired after its lock delay, and not before", ()
     "locks acquired after the delay of a destroyed holder",
   ]));
 
-it("EXEC never commits after a watched key was modified", () =>
+it("R74: EXEC never commits after a watched key was modified", () =>
   expectExercised(redisWatch, [
     "EXECs aborted after a write",
     "EXECs aborted after a deletion",

@@ -1,5 +1,5 @@
 /**
- * Redis transactions watch keys of several shards while other clients modify them, under splits, merges,
+ * R74: Redis transactions watch keys of several shards while other clients modify them, under splits, merges,
  * failovers and clock jumps.
  * @module
  */
@@ -30,7 +30,7 @@ export const redisWatch: Focus = {
   mutants: [
     {
       name: "watch-compares-revisions",
-      about: "EXEC commits after a watched key was created and deleted again, or got a new TTL",
+      about: "R74: EXEC commits after a watched key was created and deleted again, or got a new TTL",
       node: rewritingTxns((txn) => ({
         ...txn,
         then: txn.then.map((op) => (op.kind === "mark" ? { ...op, kind: "get" } : op)),
@@ -38,7 +38,7 @@ export const redisWatch: Focus = {
     },
     {
       name: "exec-checks-one-key",
-      about: "EXEC checks only the first of its watched keys",
+      about: "R74: EXEC checks only the first of its watched keys",
       node: rewritingTxns((txn) => ({ ...txn, if: txn.if.slice(0, 1) })),
     },
   ],

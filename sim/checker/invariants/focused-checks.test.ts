@@ -42,7 +42,7 @@ it("R62: a lock delay binds unless the holder released the key, and less the err
   expect(() => checkLockDelays([{ ...at("a", 0), releasedMs: 50 }, at("b", 40)], 0)).toThrow(/lock delay/);
 });
 
-describe("watched keys", () => {
+describe("R74: watched keys", () => {
   const exec: WatchedExec = {
     name: "x",
     watched: ["a"],

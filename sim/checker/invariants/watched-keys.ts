@@ -36,7 +36,7 @@ export function areRivals(one: WatchedExec, other: WatchedExec): boolean {
 }
 
 /**
- * `EXEC` never commits after a modification of a watched key, and it has an effect only if it commits.
+ * `EXEC` never commits after a modification of a watched key, and it has an effect only if it commits (R74).
  * @param log - the names that the transactions have appended to one key
  * @throws Violation
  */
