@@ -7,9 +7,9 @@ interface Version {
 }
 
 /**
- * Reference checker that applies the definition of linearizability directly. It tries every subset of the writes of
- * unknown outcome, in every order that respects real time, until one explains all responses. Use it for tiny histories
- * only.
+ * Reference checker that applies the definition of linearizability directly. It tries every subset of the
+ * writes of unknown outcome, in every order that respects real time, until one explains all responses. Use it
+ * for tiny histories only.
  */
 export function isLinearizableByBruteForce(history: readonly Operation[]): boolean {
   const sure = history.filter((o) => o.response !== undefined && o.response.kind !== "unknown");

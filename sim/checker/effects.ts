@@ -188,7 +188,9 @@ function stalenessProblem(call: Call, response: CallResponse): string | undefine
     : undefined;
 }
 
-/** Splits an operation into a call and a response per key. Not meaningful for `notApplied` and `noResponse`. */
+/**
+ * Splits an operation into a call and a response per key. Not meaningful for `notApplied` and `noResponse`.
+ */
 export function partsOf({ key, call }: Operation, response: CallResponse): readonly Part[] {
   if (call.kind !== "transaction") {
     const isPlain = call.kind === "leaderGet" || call.kind === "staleGet";

@@ -1,7 +1,8 @@
 import type { StoredValue } from "#proto";
 
 /**
- * Converts a history's values to stored bytes with a content type, and back. Counter values are formatted by the shard.
+ * Converts a history's values to stored bytes with a content type, and back. Counter values are formatted by
+ * the shard.
  * @module
  */
 const types = ["text/plain", "application/json", "", "image/png;q=0", "x/é"] as const;

@@ -10,7 +10,10 @@ export function nameOfKey(keyspace: string, key: Uint8Array): string {
   return `${keyspace === "default" ? "" : `${keyspace}: `}${textIn(key) ?? `bytes ${hexOf(key)}`}`;
 }
 
-/** Returns a short, printable description that is unique to the stored value. Counter values are returned unchanged. */
+/**
+ * Returns a short, printable description that is unique to the stored value. Counter values are returned
+ * unchanged.
+ */
 export function contentOf({ value, contentType }: Pick<StoredValue, "value" | "contentType">): string {
   const text = textIn(value);
   if (text !== undefined && isCount(text)) return text;

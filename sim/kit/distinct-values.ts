@@ -16,9 +16,9 @@ class KeyValues {
 }
 
 /**
- * Makes values unique by appending their revision. The checker identifies a write by its value, but users may write the
- * same value twice. A revision that no known write has is attributed to the first put of unknown outcome with that
- * value.
+ * Makes values unique by appending their revision. The checker identifies a write by its value, but users may
+ * write the same value twice. A revision that no known write has is attributed to the first put of unknown
+ * outcome with that value.
  */
 export function withDistinctValues(operations: readonly Operation[]): readonly Operation[] {
   const keys = new Map<string, KeyValues>();

@@ -3,7 +3,10 @@ import type { Cancel, VirtualClock } from "#runtime";
 /** Tolerance for floating-point rounding. */
 const roundingMs = 1e-3;
 
-/** The cluster's time, minus the periods during which all nodes were paused. Client timeouts do not run during those. */
+/**
+ * The cluster's time, minus the periods during which all nodes were paused. Client timeouts do not run during
+ * those.
+ */
 export class PausedTime {
   readonly #clock: VirtualClock;
   #pausedMs = 0;

@@ -3,7 +3,10 @@ import type { RealWorld } from "./real-world.ts";
 
 /** Advances the cluster's virtual clock on behalf of a test that is unaware of it. */
 export interface TimeDriver {
-  /** Registers a caller that waits for the cluster, which keeps time advancing. Returns a function that ends the wait. */
+  /**
+   * Registers a caller that waits for the cluster, which keeps time advancing. Returns a function that ends
+   * the wait.
+   */
   begin(): () => void;
   /** Records traffic to or from the cluster. The test gets to react to it before time advances further. */
   noteActivity(): void;
@@ -37,8 +40,8 @@ const watchGraceMs = 50;
 const idleMs = 20;
 
 /**
- * Stops time while the test runs, and advances it as fast as possible while the test waits for a response. A run
- * therefore depends only on the seed and the test's actions, not on the speed of the machine.
+ * Stops time while the test runs, and advances it as fast as possible while the test waits for a response. A
+ * run therefore depends only on the seed and the test's actions, not on the speed of the machine.
  */
 export class VirtualTimeDriver implements TimeDriver {
   readonly #options: TimeDriverOptions;
@@ -137,7 +140,10 @@ export class VirtualTimeDriver implements TimeDriver {
     }
   }
 
-  /** While the test only waits on streams or callbacks, advances time at real speed, because the awaited event may depend on a timer. */
+  /**
+   * While the test only waits on streams or callbacks, advances time at real speed, because the awaited event
+   * may depend on a timer.
+   */
   async #follow(): Promise<void> {
     this.#isFollowing = true;
     while (this.#followers > 0) {

@@ -2,15 +2,22 @@ import type { Duration, Kvorum, KvorumOptions } from "#client";
 import type { Fetch } from "./real-world.ts";
 
 export interface TestClusterOptions {
-  /** The number of nodes. Defaults to 3. With three or more, every shard has three replicas; otherwise it has one. */
+  /**
+   * The number of nodes. Defaults to 3. With three or more, every shard has three replicas; otherwise it has
+   * one.
+   */
   readonly nodes?: number;
   /** The initial number of shards in the default keyspace. Defaults to 4. */
   readonly shards?: number;
-  /** Seeds every random decision in the cluster. Defaults to the environment variable `KVORUM_TEST_SEED`, or else 1. */
+  /**
+   * Seeds every random decision in the cluster. Defaults to the environment variable `KVORUM_TEST_SEED`, or
+   * else 1.
+   */
   readonly seed?: number;
   /**
    * How the cluster's time advances.
-   * - `virtual` (default): as fast as possible while the test waits for the cluster, and not at all otherwise.
+   * - `virtual` (default): as fast as possible while the test waits for the cluster, and not at all
+   *   otherwise.
    * - `real`: in step with real time.
    */
   readonly clock?: "virtual" | "real";
@@ -24,7 +31,8 @@ export interface TestNode {
   readonly isUp: boolean;
   /**
    * Kills the process immediately, like `kill -9`. In-flight requests lose their connection.
-   * @param options - set `loseUnsynced` to simulate a power loss, which discards all writes that were not synced
+   * @param options - set `loseUnsynced` to simulate a power loss, which discards all writes that were not
+   *   synced
    */
   kill(options?: { readonly loseUnsynced?: boolean }): Promise<void>;
   /** Restarts the process on its disk. Resolves when the node is ready, or after 60 s of cluster time. */
@@ -46,32 +54,38 @@ export interface TestCluster extends AsyncDisposable {
   readonly seed: number;
   readonly nodes: readonly TestNode[];
   /**
-   * Creates a client for all nodes, or only for `urls` if given. Its timeouts, and the `expires` of the entries that it
-   * reads, are in cluster time.
+   * Creates a client for all nodes, or only for `urls` if given. Its timeouts, and the `expires` of the
+   * entries that it reads, are in cluster time.
    */
   client(options?: Omit<KvorumOptions, "fetch" | "seams">): Kvorum;
   /** A `fetch` for code that uses the HTTP API directly. It reaches the nodes' URLs and nothing else. */
   readonly fetch: Fetch;
   /**
-   * Returns the leader of the shard that holds `key` in the default keyspace, waiting for an election if necessary.
+   * Returns the leader of the shard that holds `key` in the default keyspace, waiting for an election if
+   * necessary.
    * @throws Error if the shard has no leader within 60 s of cluster time
    */
   leaderOf(key: string | Uint8Array): Promise<TestNode>;
   /**
-   * Partitions the network between the given sides. Unlisted nodes form one more side. Clients still reach every node.
+   * Partitions the network between the given sides. Unlisted nodes form one more side. Clients still reach
+   * every node.
    * @returns a function that heals the partition
    */
   partition(...sides: readonly (readonly TestNode[])[]): () => void;
   /**
-   * Degrades the network between nodes: drops the fraction `drop` (0 to 1) of all messages, and delays each by `delay`.
+   * Degrades the network between nodes: drops the fraction `drop` (0 to 1) of all messages, and delays each
+   * by `delay`.
    * @returns a function that restores the network
    */
   network(faults: { readonly drop?: number; readonly delay?: Duration }): () => void;
-  /** Advances cluster time by `duration`, then by up to one more second until all expired keys have been deleted. */
+  /**
+   * Advances cluster time by `duration`, then by up to one more second until all expired keys have been
+   * deleted.
+   */
   advance(duration: Duration): Promise<void>;
   /**
-   * Verifies the run so far: the history of all clients must be linearizable, their transactions and snapshots must be
-   * strictly serializable, and no node may have violated a protocol invariant.
+   * Verifies the run so far: the history of all clients must be linearizable, their transactions and
+   * snapshots must be strictly serializable, and no node may have violated a protocol invariant.
    * @throws Error that names the violated invariant and the seed that reproduces it
    */
   check(): Promise<void>;

@@ -1,14 +1,17 @@
 import type { ClientWrite } from "#proto";
 
-/** A client session that all clients of a run share, so that its writes overlap as those of a busy client do (R59). */
+/**
+ * A client session that all clients of a run share, so that its writes overlap as those of a busy client do
+ * (R59).
+ */
 export class SharedClientSession {
   #next = 1;
   /** In ascending order. */
   readonly #open = new Set<number>();
 
   /**
-   * Starts a write. `end` lets the watermark pass it. Copies that are sent afterwards stand for requests that the network
-   * has delayed.
+   * Starts a write. `end` lets the watermark pass it. Copies that are sent afterwards stand for requests that
+   * the network has delayed.
    */
   begin(wallMicros: number): { readonly attempt: () => ClientWrite; readonly end: () => void } {
     const sequence = this.#next++;

@@ -19,8 +19,8 @@ export function rangeDeleteRequest(
 }
 
 /**
- * Records a range delete, which is not atomic: each key is deleted, or found absent, at its own point during the call.
- * Keys after the position where the call stopped may have been deleted too.
+ * Records a range delete, which is not atomic: each key is deleted, or found absent, at its own point during
+ * the call. Keys after the position where the call stopped may have been deleted too.
  * @param outcome - undefined if the outcome is unknown
  */
 export function recordRangeDelete(

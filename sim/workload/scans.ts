@@ -38,8 +38,8 @@ export function coveredRange(
 }
 
 /**
- * Records a scan as one read per key that it covered, including absent keys, each at some point during the call. The
- * linearizability checker then verifies these reads like any other.
+ * Records a scan as one read per key that it covered, including absent keys, each at some point during the
+ * call. The linearizability checker then verifies these reads like any other.
  */
 export function recordScan(
   history: History,

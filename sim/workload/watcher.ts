@@ -39,8 +39,8 @@ export interface WatcherOptions {
 const startTimeoutMs = 3_000;
 
 /**
- * A client that watches all keys. It moves from router to router and resumes after the last event that it received. It
- * must receive each change exactly once, in order per key (R27).
+ * A client that watches all keys. It moves from router to router and resumes after the last event that it
+ * received. It must receive each change exactly once, in order per key (R27).
  */
 export class Watcher {
   readonly #options: WatcherOptions;
@@ -48,8 +48,8 @@ export class Watcher {
   /** Whether the watch starts with one event for each existing key. */
   readonly #isInitial: boolean;
   /**
-   * Every write called after this moment must be delivered. An earlier write must be delivered if it follows the first
-   * event received for its key.
+   * Every write called after this moment must be delivered. An earlier write must be delivered if it follows
+   * the first event received for its key.
    */
   #startedAt: Moment | undefined;
   #token: string | undefined;

@@ -3,8 +3,9 @@ import { entryOf } from "../entry-of.ts";
 import { Violation } from "../violation.ts";
 
 /**
- * Replicas that have applied the same entries must hold the same rows (R38). Compares the rows that each entry changes
- * as it is applied, and a hash of the full state at a given index, periodically and at the end of the run.
+ * Replicas that have applied the same entries must hold the same rows (R38). Compares the rows that each
+ * entry changes as it is applied, and a hash of the full state at a given index, periodically and at the end
+ * of the run.
  */
 export class ApplyAgreement {
   readonly #changes = new Map<GroupId, Map<number, number>>();

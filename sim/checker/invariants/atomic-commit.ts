@@ -2,8 +2,8 @@ import { hexOf, type PartAddress, type Verdict } from "#proto";
 import { Violation } from "../violation.ts";
 
 /**
- * Checks two-phase commits as the shards apply them: a transaction commits only while all its parts are locked (R44,
- * R47), and each part is prepared once (R49) and finishes once, as decided (R48, R50).
+ * Checks two-phase commits as the shards apply them: a transaction commits only while all its parts are
+ * locked (R44, R47), and each part is prepared once (R49) and finishes once, as decided (R48, R50).
  */
 export class AtomicCommit {
   /** How often each path of the protocol was taken. */

@@ -10,8 +10,8 @@ interface Committed {
 }
 
 /**
- * A committed entry is permanent and identical on all replicas (state machine safety). A new leader has every committed
- * entry (leader completeness).
+ * A committed entry is permanent and identical on all replicas (state machine safety). A new leader has every
+ * committed entry (leader completeness).
  */
 export class CommittedEntries {
   readonly #entries = new Map<GroupId, Map<number, Committed>>();
@@ -33,7 +33,10 @@ export class CommittedEntries {
     }
   }
 
-  /** @param termAt - the term at an index of the new leader's log, or undefined if that entry is missing or compacted */
+  /**
+   * @param termAt - the term at an index of the new leader's log, or undefined if that entry is missing or
+   *   compacted
+   */
   elected(
     group: GroupId,
     term: number,

@@ -14,9 +14,10 @@ interface DurableLog {
 }
 
 /**
- * State must be durable before it is acknowledged or counted (R2). An acknowledgement or vote is compared, on arrival,
- * with what its sender has synced. A leader's commit index is compared, when it advances, with the disks of the voters.
- * Across restarts, term and vote never regress, and the commit index never falls below the applied index.
+ * State must be durable before it is acknowledged or counted (R2). An acknowledgement or vote is compared, on
+ * arrival, with what its sender has synced. A leader's commit index is compared, when it advances, with the
+ * disks of the voters. Across restarts, term and vote never regress, and the commit index never falls below
+ * the applied index.
  */
 export class Durability {
   readonly #logs = new Map<GroupId, Map<ReplicaId, DurableLog>>();
@@ -45,8 +46,8 @@ export class Durability {
   }
 
   /**
-   * Records that the child of a split starts at `index`. Its initial state need not be synced: the parent's split entry
-   * is durable, and is applied again if a restart loses the child (R5).
+   * Records that the child of a split starts at `index`. Its initial state need not be synced: the parent's
+   * split entry is durable, and is applied again if a restart loses the child (R5).
    */
   childCreated(group: GroupId, replica: ReplicaId, index: number): void {
     this.truncatedSynced(group, replica, index);
@@ -89,7 +90,10 @@ export class Durability {
     }
   }
 
-  /** Checks an acknowledgement that the log of `replica` matches up to `index`. `term` is that entry's term, if known. */
+  /**
+   * Checks an acknowledgement that the log of `replica` matches up to `index`. `term` is that entry's term,
+   * if known.
+   */
   acknowledged(group: GroupId, replica: ReplicaId, index: number, term: number | undefined): void {
     if (index === 0 || this.#holds(group, replica, index, term)) return;
     throw new Violation(
@@ -101,7 +105,8 @@ export class Durability {
   voted(group: GroupId, replica: ReplicaId, term: number, candidate: ReplicaId): void {
     if (this.#disks.get(group)?.has(replica) !== true) return;
     const { hardState, votes } = this.#log(group, replica);
-    // A replica with a later term on disk cannot vote in this term again, so the vote itself need not be durable.
+    // A replica with a later term on disk cannot vote in this term again, so the vote itself need not be
+    // durable.
     if (votes.get(term) === candidate || hardState.term > term) return;
     throw new Violation(
       "durable before acknowledged",

@@ -11,7 +11,10 @@ export interface LeaseHolder {
   holdsLease(): boolean;
 }
 
-/** No replica may win an election while another holds a lease, because the holder would serve stale reads (R17). */
+/**
+ * No replica may win an election while another holds a lease, because the holder would serve stale reads
+ * (R17).
+ */
 export class LeaderLease {
   readonly #running = new Map<GroupId, Set<LeaseHolder>>();
 

@@ -17,8 +17,8 @@ export function checkHistory(history: Pick<History, "registers" | "of">, options
 }
 
 /**
- * Checks that the revisions of a shard increase (R25): a write that starts after another has returned gets a higher
- * revision, even on a different key.
+ * Checks that the revisions of a shard increase (R25): a write that starts after another has returned gets a
+ * higher revision, even on a different key.
  */
 export function checkRevisionOrder(history: History, shardOf: (key: string) => number | undefined): void {
   const highest = new Map<number, { revision: number; what: string }>();

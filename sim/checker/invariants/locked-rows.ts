@@ -2,7 +2,8 @@ import { equalBytes, hexOf, inRange, type Prepare, type ShardDescriptor, slotByt
 import { Violation } from "../violation.ts";
 
 /**
- * Checks that an entry has changed no key that a part reads, writes or counts (R44). It does not use the lock table.
+ * Checks that an entry has changed no key that a part reads, writes or counts (R44). It does not use the lock
+ * table.
  * @param changed - encoded keys
  * @param prepare - of a part that the shard held both before and after the entry
  */

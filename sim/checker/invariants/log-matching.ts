@@ -10,8 +10,9 @@ interface Seen {
 }
 
 /**
- * Log matching: entries with the same index and term are identical on all replicas, and so are the entries before them.
- * Each append is compared with all earlier appends. Comparing the previous entry's term covers the prefix by induction.
+ * Log matching: entries with the same index and term are identical on all replicas, and so are the entries
+ * before them. Each append is compared with all earlier appends. Comparing the previous entry's term covers
+ * the prefix by induction.
  */
 export class LogMatching {
   readonly #entries = new Map<GroupId, Map<string, Seen>>();

@@ -3,8 +3,8 @@ import type { ConfState } from "#raft/core";
 import { Violation } from "../violation.ts";
 
 /**
- * Checks a configuration change as the leader applies it (R10). Outside a joint configuration, a group has an odd
- * number of voters and changes by at most one voter. A replica without state never becomes a voter.
+ * Checks a configuration change as the leader applies it (R10). Outside a joint configuration, a group has an
+ * odd number of voters and changes by at most one voter. A replica without state never becomes a voter.
  */
 export function checkConfChange(
   group: GroupId,

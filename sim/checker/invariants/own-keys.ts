@@ -2,8 +2,8 @@ import { hexOf, inRange, type ShardDescriptor } from "#proto";
 import { Violation } from "../violation.ts";
 
 /**
- * A shard changes only the keys of its range (R6). All shards of a node share one store, so a write to another shard's
- * key is readable, and clients would rarely notice it.
+ * A shard changes only the keys of its range (R6). All shards of a node share one store, so a write to
+ * another shard's key is readable, and clients would rarely notice it.
  * @param changed - encoded keys
  */
 export function checkOwnKeys(

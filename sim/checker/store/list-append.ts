@@ -149,7 +149,8 @@ function addDataEdges(
   const unread = [...appenders].filter(([element, by]) => committed.has(by) && !read.has(element));
   const appenderAt = (i: number): StoreOperation | undefined => appenders.get(order[i] ?? "");
   /**
-   * The appends that directly follow the first `length` elements. Those that no client read follow all others.
+   * The appends that directly follow the first `length` elements. Those that no client read follow all
+   * others.
    */
   const following = (length: number): readonly (readonly [string, StoreOperation])[] => {
     const next = appenderAt(length);

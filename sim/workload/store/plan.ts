@@ -21,11 +21,17 @@ export interface StorePlan {
   readonly sessionShare?: number;
   /** All clients start an action at this interval, so that few operations suffice for many conflicts. */
   readonly burstEveryMs: number;
-  /** The first burst comes at once, before most faults, so that the run has leases and snapshots whatever follows. */
+  /**
+   * The first burst comes at once, before most faults, so that the run has leases and snapshots whatever
+   * follows.
+   */
   readonly startsAtOnce?: true;
   /** Each client starts up to this long after the others. */
   readonly jitterMsMax: number;
-  /** The fractions of requests that go through stateless routers, which faults stop at each step of the protocol. */
+  /**
+   * The fractions of requests that go through stateless routers, which faults stop at each step of the
+   * protocol.
+   */
   readonly statelessShares: { readonly writers: number; readonly readers: number };
   readonly timeoutMs: number;
   /** No request may fail, and splits must finish under load. */
