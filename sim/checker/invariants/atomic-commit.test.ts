@@ -27,7 +27,7 @@ it("detects a commit after a part was aborted (R47)", () => {
 it("detects a finish that contradicts the decision (R48, R50)", () => {
   const check = prepared();
   check.committed("t", "else", [part]);
-  expect(() => check.finished("t", part, "abort", "router")).toThrow("but the decision is otherwise");
+  expect(() => check.finished("t", part, "abort", "router")).toThrow("but the decision is else");
   expect(() => prepared().finished("t", part, "then", "router")).toThrow("but the decision is abort");
 });
 
