@@ -75,7 +75,7 @@ async function phases(run: FocusedRun): Promise<void> {
   await run.injectFaults();
 
   const survivors = pickSome(random, cluster.nodes, run.plan.nodes === 3 ? 1 : 2);
-  await stallRouter(run);
+  await loseFinishes(run);
   await letSurvivorsLag(run, random, survivors);
   await stopAll(run, survivors);
   const recovered = await recover(run, survivors);
@@ -167,15 +167,18 @@ async function readAndWriteAll(run: FocusedRun, random: Random): Promise<Map<str
   );
 }
 
-/** The stateless router sends one more finish of a commit, and holds the others back until the disaster. */
-async function stallRouter(run: FocusedRun): Promise<void> {
+/** The stateless router sends one more finish of a commit, and loses all that follow. */
+async function loseFinishes(run: FocusedRun): Promise<void> {
   const process = run.cluster.routers[0]?.process;
   if (process === undefined) return;
   const { sender } = process.router.transactions;
   const send = sender.send.bind(sender);
   let finishes = 0;
-  sender.send = (target, step, ...rest) => {
-    if (step.kind !== "finish" || step.verdict === "abort" || ++finishes === 1) send(target, step, ...rest);
+  const lost = { kind: "failed", code: "timeout", detail: "lost", outcome: "unknown", attempts: 1 } as const;
+  sender.send = (target, step, leftMs, done, identity) => {
+    const isLost = step.kind === "finish" && step.verdict !== "abort" && ++finishes > 1;
+    if (isLost) done(lost);
+    else send(target, step, leftMs, done, identity);
   };
   for (const endMs = run.nowMs + 300; finishes === 0 && run.nowMs < endMs; ) await run.advance(5);
 }
