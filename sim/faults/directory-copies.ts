@@ -77,7 +77,7 @@ export class DirectoryCopies {
       original.kill({ keep: "all" });
       world.clock.after(fault.forMs, () => original.start());
     }
-    // An isolated copy passes its start-up check, and is fenced by the other nodes while it runs.
+    // An isolated copy passes its start-up check, and is rejected by the other nodes while it runs.
     const cut = (from: string, to: string): boolean =>
       fault.isolatedMs > 0 && (from === host) !== (to === host);
     world.clock.after(fault.isolatedMs, links.add({ applies: cut, link: { cut: true } }));

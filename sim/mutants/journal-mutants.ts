@@ -109,8 +109,8 @@ export const journalMutants: readonly Mutant[] = [
     journalFiles: acceptsOldRecords,
   },
   {
-    name: "cut-behind-the-synced-mark",
-    about: "R7: recovery drops damaged records although a later record marks them as synced",
+    name: "cut-behind-the-synced-offset",
+    about: "R7: recovery drops damaged records although a later record shows that they were synced",
     plan: withLostDisk(true),
     journalFiles: truncatesAnywhere,
   },

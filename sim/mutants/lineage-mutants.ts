@@ -10,7 +10,7 @@ function withCopy(kind: CopyFault["kind"]): Bias {
   ]);
 }
 
-const unfenceCopies = (wire: Wire, { isCopy }: MutantSite): Wire =>
+const uncheckedCopies = (wire: Wire, { isCopy }: MutantSite): Wire =>
   isCopy ? withoutLineageCheck(wire) : wire;
 
 /** A data directory is trusted without a check. */
@@ -20,12 +20,12 @@ export const lineageMutants: readonly Mutant[] = [
     about: "R1: a second process on a copy of a node's directory takes part in the cluster",
     stalls: "the cluster heals",
     plan: withCopy("duplicateProcess"),
-    wire: unfenceCopies,
+    wire: uncheckedCopies,
   },
   {
     name: "rolled-back-disk-admitted",
     about: "R1: a node restored from an older disk image votes and acknowledges as if it had lost nothing",
     plan: withCopy("diskRolledBack"),
-    wire: unfenceCopies,
+    wire: uncheckedCopies,
   },
 ];

@@ -229,7 +229,7 @@ export const storageMutants: readonly Mutant[] = [
     about: "R1: a node that lost its disk returns with its old identity",
     plan: withLostDisk(false),
     keepsIdentityWhenWiped: true,
-    // Otherwise the fence rejects the node, because its disk lacks the history.
+    // Otherwise the lineage check rejects the node, because its disk lacks the history.
     wire: withoutLineageCheck,
   },
 ];

@@ -5,7 +5,7 @@ import { experiments, hunt } from "#sim";
 const sample = [
   "vote-forgotten-on-restart",
   "vote-within-the-lease",
-  "cut-behind-the-synced-mark",
+  "cut-behind-the-synced-offset",
   "child-created-twice",
   "ids-forgotten",
   "id-not-checked",
