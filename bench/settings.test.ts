@@ -16,8 +16,19 @@ describe("the command line", () => {
     const settings = parseSettings([]);
     expect(settings).toMatchObject({
       only: [
-        ...["client", "scale", "put", "put-keyed", "get", "stale", "beside"],
-        ...["ycsb-a", "ycsb-b", "ycsb-c", "ycsb-d", "ycsb-e", "ycsb-f"],
+        "client",
+        "scale",
+        "put",
+        "put-keyed",
+        "get",
+        "stale",
+        "beside",
+        "ycsb-a",
+        "ycsb-b",
+        "ycsb-c",
+        "ycsb-d",
+        "ycsb-e",
+        "ycsb-f",
         ...[
           "data-growth",
           "shard-growth",

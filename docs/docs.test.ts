@@ -123,12 +123,14 @@ describe("the safety rules", () => {
   });
 
   it("each have an invariant, a reason and tests", () => {
-    const form = /^.+\n\n\*\*.+\.\*\*\n[\s\S]*\n\*Reason:\* [\s\S]+\n\*Tests:\* `/;
+    const form = /^.+\n\n\*\*(?:.+\n)*.+\.\*\*\n[\s\S]*\n\*Reason:\* [\s\S]+\n\*Tests:\*\s`/;
     expect(rules.filter((rule) => !form.test(rule))).toEqual([]);
   });
 
   it("name only test files and mutants that exist", () => {
-    const named = rules.flatMap((rule) => captures(/^\*Tests:\* .+/m.exec(rule)?.[0] ?? "", /`(.+?)`/g));
+    const named = rules.flatMap((rule) =>
+      captures(/^\*Tests:\* (?:.+\n?)+/m.exec(rule)?.[0] ?? "", /`(.+?)`/g),
+    );
     const known = [...files.filter((file) => file.endsWith(".test.ts")), ...mutants];
     expect(named.filter((name) => !known.includes(name))).toEqual([]);
   });

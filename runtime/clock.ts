@@ -3,7 +3,10 @@ import { performance } from "node:perf_hooks";
 /** Cancels a timer. Calling it twice, or after the timer has run, does nothing. */
 export type Cancel = () => void;
 
-/** The only source of time and timers. Each node has one; the simulator gives each node its own, which it can skew. */
+/**
+ * The only source of time and timers. Each node has one; the simulator gives each node its own, which it can
+ * skew.
+ */
 export interface Clock {
   /** Monotonic time in milliseconds from an arbitrary origin. It may be fractional and never decreases. */
   nowMs(): number;
@@ -12,13 +15,13 @@ export interface Clock {
   /** Runs `run` once, no earlier than `delayMs` from now. */
   after(delayMs: number, run: () => void): Cancel;
   /**
-   * Runs `run` after the next socket poll, when pending writes have reached the kernel and waiting input has been read
-   * (R15, R16). The real clock uses `setImmediate`.
+   * Runs `run` after the next socket poll, when pending writes have reached the kernel and waiting input has
+   * been read (R15, R16). The real clock uses `setImmediate`.
    */
   soon(run: () => void): void;
   /**
-   * Total idle time of the event loop. Compared with `nowMs`, it gives the utilization, including time spent waiting
-   * for a CPU.
+   * Total idle time of the event loop. Compared with `nowMs`, it gives the utilization, including time spent
+   * waiting for a CPU.
    */
   idleMs(): number;
 }
@@ -45,8 +48,8 @@ export function realClock(): Clock {
 }
 
 /**
- * `performance.timeOrigin` is fixed at startup and misses later steps of the system clock. If the difference exceeds 1
- * ms, `Date.now()` takes precedence.
+ * `performance.timeOrigin` is fixed at startup and misses later steps of the system clock. If the difference
+ * exceeds 1 ms, `Date.now()` takes precedence.
  */
 function wallDriftMicros(steadyMs: number): number {
   const differenceMs = Date.now() - steadyMs;

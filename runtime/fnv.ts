@@ -1,6 +1,6 @@
 /**
- * The 32-bit FNV-1a hash. Its output must never change, because key slots, size samples, RPC tags and seeded random
- * streams depend on it.
+ * The 32-bit FNV-1a hash. Its output must never change, because key slots, size samples, RPC tags and seeded
+ * random streams depend on it.
  * @module
  */
 

@@ -1,6 +1,6 @@
 /**
- * A structured logger with pino's signature: fields first, then a short constant message. Never log a secret or a
- * user's value.
+ * A structured logger with pino's signature: fields first, then a short constant message. Never log a secret
+ * or a user's value.
  */
 export interface Logger {
   debug(fields: object, message: string): void;

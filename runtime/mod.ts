@@ -1,7 +1,7 @@
 /**
- * The injected dependencies for time, randomness and logging, and a few helpers that every module needs. Code takes
- * these dependencies as arguments, so that the simulator can run production code under a virtual clock and a seed
- * (R37).
+ * The injected dependencies for time, randomness and logging, and a few helpers that every module needs. Code
+ * takes these dependencies as arguments, so that the simulator can run production code under a virtual clock
+ * and a seed (R37).
  * @module
  */
 export { type Cancel, type Clock, realClock } from "./clock.ts";

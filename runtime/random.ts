@@ -9,7 +9,10 @@ export interface Random {
   chance(p: number): boolean;
   /** `bytes` random bytes as lower-case hex. */
   hex(bytes: number): string;
-  /** Returns an independent stream for `label`, so that an additional draw elsewhere does not change its values. */
+  /**
+   * Returns an independent stream for `label`, so that an additional draw elsewhere does not change its
+   * values.
+   */
   fork(label: string): Random;
 }
 
@@ -51,7 +54,10 @@ export function cryptoRandom(): Random {
   return new CryptoRandom();
 }
 
-/** sfc32 (Chris Doty-Humphrey's small fast counting generator), with 128 bits of state and only integer arithmetic. */
+/**
+ * sfc32 (Chris Doty-Humphrey's small fast counting generator), with 128 bits of state and only integer
+ * arithmetic.
+ */
 class SeededRandom extends BaseRandom {
   #a: number;
   #b: number;

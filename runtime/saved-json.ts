@@ -1,8 +1,8 @@
 import { TextError } from "./saved-text.ts";
 
 /**
- * Parses JSON that a person saved. Unlike `JSON.parse`, the error always has a position and never quotes the text, which
- * may hold a token.
+ * Parses JSON that a person saved. Unlike `JSON.parse`, the error always has a position and never quotes the
+ * text, which may hold a token.
  * @param firstLine - the number of the text's first line in the file
  * @throws TextError
  */
@@ -19,7 +19,10 @@ export function parseSavedJson(file: string, text: string, firstLine = 1): unkno
   }
 }
 
-/** The length of the longest prefix that can be continued to valid JSON. V8 omits the position from some errors. */
+/**
+ * The length of the longest prefix that can be continued to valid JSON. V8 omits the position from some
+ * errors.
+ */
 function errorOffset(text: string): number {
   let good = 0;
   let bad = text.length + 1;

@@ -1,7 +1,8 @@
 /**
- * The one reader of text that people save: configuration, tokens, credentials, imports and backups. It accepts UTF-8 and
- * UTF-16, with or without a byte order mark, and LF, CRLF or CR line endings. It never replaces bytes that it cannot
- * decode, because that would turn different keys into the same one. The caller does the I/O.
+ * The one reader of text that people save: configuration, tokens, credentials, imports and backups. It
+ * accepts UTF-8 and UTF-16, with or without a byte order mark, and LF, CRLF or CR line endings. It never
+ * replaces bytes that it cannot decode, because that would turn different keys into the same one. The caller
+ * does the I/O.
  * @module
  */
 
@@ -10,7 +11,10 @@ export const textBytesMax: number = 16 * 2 ** 20;
 /** Limit of a line. The largest value, fully escaped in JSON and saved as UTF-16, takes 96 MiB. */
 export const lineBytesMax: number = 128 * 2 ** 20;
 
-/** A file cannot be used. The message names the file, the line and the cause, and never quotes a possible secret. */
+/**
+ * A file cannot be used. The message names the file, the line and the cause, and never quotes a possible
+ * secret.
+ */
 export class TextError extends Error {
   constructor(file: string, line: number | undefined, cause: string) {
     super(`${file}${line === undefined ? "" : `, line ${line}`}: ${cause}`);
@@ -39,7 +43,8 @@ export function decodeText(file: string, bytes: Uint8Array, comment?: RegExp): s
 }
 
 /**
- * Decodes a PEM file. OpenSSL skips text outside the blocks and validates the text inside, so no byte is rejected here.
+ * Decodes a PEM file. OpenSSL skips text outside the blocks and validates the text inside, so no byte is
+ * rejected here.
  * @throws TextError if the file has no PEM block, which Node would accept as an empty list of authorities
  */
 export function decodePem(file: string, bytes: Uint8Array): string {
@@ -131,7 +136,10 @@ class LineDecoder {
     this.#unscanned = bytes.subarray(end);
   }
 
-  /** Without a byte order mark, UTF-16 shows in the zero byte of the first character, which is ASCII in all our formats. */
+  /**
+   * Without a byte order mark, UTF-16 shows in the zero byte of the first character, which is ASCII in all
+   * our formats.
+   */
   #detect([first, second, third, fourth]: Uint8Array): Encoding {
     if (first === 0x1f && second === 0x8b)
       throw new TextError(this.#file, undefined, "is compressed with gzip: decompress it first");

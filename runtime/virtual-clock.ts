@@ -8,8 +8,8 @@ interface Timer {
 }
 
 /**
- * A clock that advances only on request. Timers that are due at the same time run in the order in which they were set,
- * so a run depends only on its inputs. `soon` is a timer with no delay.
+ * A clock that advances only on request. Timers that are due at the same time run in the order in which they
+ * were set, so a run depends only on its inputs. `soon` is a timer with no delay.
  */
 export class VirtualClock implements Clock {
   #nowMs = 0;

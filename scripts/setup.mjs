@@ -1,5 +1,5 @@
-// Prepares a fresh machine: installs the npm packages and nats-server, and builds. It imports only Node's own modules,
-// because no package is installed yet, and returns quickly when everything is in place.
+// Prepares a fresh machine: installs the npm packages and nats-server, and builds. It imports only Node's own
+// modules, because no package is installed yet, and returns quickly when everything is in place.
 //   node scripts/setup.mjs           all steps
 //   node scripts/setup.mjs test      the same, and Chromium for the browser tests
 //   node scripts/setup.mjs packages  only the npm packages
@@ -36,7 +36,8 @@ try {
       throw new SetupError("the build failed: see the compiler's errors above");
     // After the build, so that the other tests can run if this fails.
     if (mode === "test") await installBrowser();
-    // npm skips RocksDB's package when it installs a tarball on Node 20, so the tarball carries this platform's library.
+    // npm skips RocksDB's package when it installs a tarball on Node 20, so the tarball carries this
+    // platform's library.
     if (mode === "prepare")
       spawnSync(process.execPath, ["dist/storage/rocks/rocks-install.js", "--copy"], {
         cwd: root,

@@ -14,7 +14,10 @@ import { Loaded } from "./ui/basics.tsx";
 /** Also how soon a token that may not see the cluster notices a lost connection. */
 const accessPauseMs = 10_000;
 
-/** Asks for a token if the server needs one. The token is kept for this tab only, and is never in a URL or cookie. */
+/**
+ * Asks for a token if the server needs one. The token is kept for this tab only, and is never in a URL or
+ * cookie.
+ */
 export function App() {
   const [theme, toggleTheme] = useTheme();
   const [token, setToken] = useStored("sessionStorage", "kvorum.token");

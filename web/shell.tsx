@@ -1,4 +1,7 @@
-/** The frame around every page: navigation, the cluster's condition, and the state of the connection. @module */
+/**
+ * The frame around every page: navigation, the cluster's condition, and the state of the connection.
+ * @module
+ */
 import type { ComponentType } from "preact";
 import { useContext, useEffect, useRef } from "preact/hooks";
 import type { ClusterNode } from "./api/types.ts";

@@ -30,7 +30,8 @@ export class Clients {
 
   /**
    * @param servers - clients of the cluster, each with a different first node
-   * @param keys - each gets three clients: two update its value, and one increments a counter in the same shard
+   * @param keys - each gets three clients: two update its value, and one increments a counter in the same
+   *   shard
    */
   constructor(servers: readonly Kvorum[], keys: readonly string[]) {
     this.#servers = servers;
@@ -184,7 +185,10 @@ function counterOf(key: string): string {
   return `{${key}}count`;
 }
 
-/** Removes the hash tag. A history treats keys with the same tag as one register, but no transaction joins these. */
+/**
+ * Removes the hash tag. A history treats keys with the same tag as one register, but no transaction joins
+ * these.
+ */
 function nameOf(key: string): string {
   return key.replaceAll(/[{}]/g, "");
 }

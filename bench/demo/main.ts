@@ -1,6 +1,7 @@
 /**
- * The program that `kvorum demo` runs against its own cluster. Clients write, read and increment while the node that
- * leads the most shards is killed and restarts. Their results are then checked against the final state.
+ * The program that `kvorum demo` runs against its own cluster. Clients write, read and increment while the
+ * node that leads the most shards is killed and restarts. Their results are then checked against the final
+ * state.
  * @module
  */
 import { setTimeout as delay } from "node:timers/promises";
@@ -46,7 +47,8 @@ async function demonstrate(urls: readonly string[], log: (line: string) => void)
 async function victimIn(admin: Admin): Promise<{ name: string; led: number; pid: number }> {
   const [nodes, shards] = [await admin.nodes(), await admin.shards()];
   const { name, pid } = busiestLeader(nodes, shards);
-  // The process id comes from a response, so check that it is a child of our own `kvorum dev` before killing it.
+  // The process id comes from a response, so check that it is a child of our own `kvorum dev` before killing
+  // it.
   if (pid === null || parentOf(pid) !== process.ppid)
     throw new Error(`process ${pid} of ${name} does not belong to this cluster`);
   return { name, pid, led: shards.filter(({ leader }) => leader === name).length };

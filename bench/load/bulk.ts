@@ -1,4 +1,7 @@
-/** Writes and reads every key through `/v1/batch`, which is several times faster than single requests. @module */
+/**
+ * Writes and reads every key through `/v1/batch`, which is several times faster than single requests.
+ * @module
+ */
 import { seededRandom } from "#runtime";
 import { type HostPort, keyName } from "./requests.ts";
 
@@ -17,7 +20,10 @@ const batchBytes = 2 * 2 ** 20;
 const operationsMax = 1_000;
 const inFlight = 3;
 const attemptsMax = 10;
-/** The number of different values. They overlap in one random text, too far apart for the store to compress them. */
+/**
+ * The number of different values. They overlap in one random text, too far apart for the store to compress
+ * them.
+ */
 const valueCount = 1_021;
 
 export function writeAll(bulk: Bulk): Promise<void> {

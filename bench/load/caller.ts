@@ -24,7 +24,10 @@ export class Caller {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Connects ahead of the first call. @returns false if the connection failed; the next call tries the next host */
+  /**
+   * Connects ahead of the first call.
+   * @returns false if the connection failed; the next call tries the next host
+   */
   open(): Promise<boolean> {
     if (this.#connection !== undefined) return Promise.resolve(true);
     return new Promise((resolve) => {

@@ -122,7 +122,9 @@ export class Generator {
     this.#finish();
   }
 
-  /** @internal Called for a worker's first connection only. After a reconnect the worker resumes by itself. */
+  /**
+   * @internal Called for a worker's first connection only. After a reconnect the worker resumes by itself.
+   */
   onOpen(): void {
     if (++this.#open < this.#workers.length) return;
     this.reset();

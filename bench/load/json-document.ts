@@ -4,8 +4,8 @@ const states = ["created", "paid", "packed", "shipped", "delivered", "returned"]
 const letters = "eeeettaaooiinnsshhrdlcumwfgypbvk";
 
 /**
- * An order as a shop might store it, of exactly `bytes` bytes. Field names repeat, but identifiers, numbers and words are
- * random, so it compresses less than most real documents.
+ * An order as a shop might store it, of exactly `bytes` bytes. Field names repeat, but identifiers, numbers
+ * and words are random, so it compresses less than most real documents.
  */
 export function jsonDocument(random: Random, bytes: number): string {
   const hex = (): string =>

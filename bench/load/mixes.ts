@@ -49,8 +49,8 @@ const exponent = 0.99;
 const stride = 611_953;
 
 /**
- * Draws the keys of a mix. Zipfian ranks follow Gray et al., "Quickly generating billion-record synthetic databases"
- * (SIGMOD 1994): one sum over all keys, then a few operations per draw.
+ * Draws the keys of a mix. Zipfian ranks follow Gray et al., "Quickly generating billion-record synthetic
+ * databases" (SIGMOD 1994): one sum over all keys, then a few operations per draw.
  */
 export class KeyChooser {
   readonly #keys: Mix["keys"];

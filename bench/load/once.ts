@@ -1,6 +1,6 @@
 /**
- * The program that `kvorum bench` runs: one measurement on existing keys. It reads its options from stdin and writes
- * the result to stdout, both as JSON.
+ * The program that `kvorum bench` runs: one measurement on existing keys. It reads its options from stdin and
+ * writes the result to stdout, both as JSON.
  * @module
  */
 import { text } from "node:stream/consumers";

@@ -1,4 +1,7 @@
-/** The load generator's process. It receives a spec, warms up, measures on request and reports the result. @module */
+/**
+ * The load generator's process. It receives a spec, warms up, measures on request and reports the result.
+ * @module
+ */
 import { setTimeout as delay } from "node:timers/promises";
 import { Generator, type LoadSpec } from "./generator.ts";
 

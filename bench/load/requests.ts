@@ -18,8 +18,8 @@ export interface Access {
 }
 
 /**
- * Keys are `bench/` plus seven digits, so all have the same length, also in base64. The higher numbers are for
- * inserts.
+ * Keys are `bench/` plus seven digits, so all have the same length, also in base64. The higher numbers are
+ * for inserts.
  */
 export const keysMax = 9_000_000;
 /** A scan's limit is drawn uniformly from 1 to this. */
@@ -58,7 +58,10 @@ export function keyName(at: number): string {
   return `bench/${String(at).padStart(7, "0")}`;
 }
 
-/** The requests of one connection. `fill` always returns the same buffer, so only one request may be in flight. */
+/**
+ * The requests of one connection. `fill` always returns the same buffer, so only one request may be in
+ * flight.
+ */
 export class RequestTemplate {
   readonly #corpus: Corpus;
   readonly #bytes: Buffer;
@@ -142,7 +145,10 @@ function etcdFields(kind: RequestKind, value: string): string {
   return kind === "scan" ? `,"range_end":"AA==","limit":${rowsPlaceholder}` : "";
 }
 
-/** Whether the response is a success and contains any requested value. A fast error must not count as a result. */
+/**
+ * Whether the response is a success and contains any requested value. A fast error must not count as a
+ * result.
+ */
 export function isSuccess(
   system: System,
   kind: RequestKind,

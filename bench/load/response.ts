@@ -5,8 +5,8 @@ const responseBytesMax = 4 * 2 ** 20;
 const headEnd = Buffer.from("\r\n\r\n");
 
 /**
- * Parses consecutive HTTP/1.1 responses with minimal CPU, which the generator shares with the servers. It only finds
- * the end of a response (Content-Length or chunked), and supports neither pipelining nor HEAD.
+ * Parses consecutive HTTP/1.1 responses with minimal CPU, which the generator shares with the servers. It
+ * only finds the end of a response (Content-Length or chunked), and supports neither pipelining nor HEAD.
  */
 export class ResponseReader {
   #held: Buffer | undefined;

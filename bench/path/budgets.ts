@@ -1,4 +1,7 @@
-/** Upper bounds on the cost of a request, so that the request path cannot get more expensive unnoticed. @module */
+/**
+ * Upper bounds on the cost of a request, so that the request path cannot get more expensive unnoticed.
+ * @module
+ */
 import {
   type Cell,
   type CountName,
@@ -13,8 +16,8 @@ import {
 export type Budgets = Readonly<Record<string, Readonly<Record<CountName, number>>>>;
 
 /**
- * Small enough to run in seconds. The shard counts lie below and above the number of commands per turn, and there are
- * enough keys that the journal flushes rows to the base engine.
+ * Small enough to run in seconds. The shard counts lie below and above the number of commands per turn, and
+ * there are enough keys that the journal flushes rows to the base engine.
  */
 const loads: readonly Load[] = [
   { shards: 1, clients: [256] },

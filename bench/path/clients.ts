@@ -3,7 +3,10 @@ import { executeOps } from "#router/routing";
 import { invariant, type Random } from "#runtime";
 import type { Member, PathCluster } from "./cluster.ts";
 
-/** `put-keyed` has a new idempotency key, and `put-session` a sequence number of one session that all clients share. `txn` is a put under a condition on its key. */
+/**
+ * `put-keyed` has a new idempotency key, and `put-session` a sequence number of one session that all clients
+ * share. `txn` is a put under a condition on its key.
+ */
 export type Operation = "put" | "put-keyed" | "put-session" | "txn" | "get" | "stale";
 export const operations: readonly Operation[] = ["put", "get", "stale", "put-keyed", "put-session", "txn"];
 
@@ -13,14 +16,14 @@ export const routings: readonly Routing[] = ["leader", "any"];
 
 const valueBytes = 128;
 /**
- * The request timeout in disk syncs, each counted as at least 1 ms. It is many times a request's latency, yet short
- * enough that deduplication records, which live until their deadline (R23), soon reach a steady state.
+ * The request timeout in disk syncs, each counted as at least 1 ms. It is many times a request's latency, yet
+ * short enough that deduplication records, which live until their deadline (R23), soon reach a steady state.
  */
 const timeoutSyncs = 20;
 
 /**
- * The time from a response to the client's next request, which models HTTP, sockets and the client. With this value a
- * turn carries about as many commands as on a real node: 4 to 5 with 64 clients.
+ * The time from a response to the client's next request, which models HTTP, sockets and the client. With this
+ * value a turn carries about as many commands as on a real node: 4 to 5 with 64 clients.
  */
 const clientMs = 0.5;
 
@@ -69,7 +72,8 @@ export class Clients {
   }
 
   #finish(isDone: () => boolean): void {
-    // An invariant that fails inside a response's callback is only logged, and its request then never completes.
+    // An invariant that fails inside a response's callback is only logged, and its request then never
+    // completes.
     while (!isDone()) {
       this.#cluster.turn();
       invariant(this.#cluster.nowMs < this.#lastSentMs + 2 * this.#timeoutMs, "every request completes");

@@ -15,14 +15,14 @@ export interface ClusterOptions {
 }
 
 /**
- * The socket poll interval, and the network delay. It models the time that a real node is busy between polls, which is
- * what makes a turn carry more than one command.
+ * The socket poll interval, and the network delay. It models the time that a real node is busy between polls,
+ * which is what makes a turn carry more than one command.
  */
 const pollMs = 0.1;
 
 /**
- * Small limits, so that write-behind, reuse of journal files and log compaction all start before the measurement. A
- * group's log may take 1/32 of the journal, as in production.
+ * Small limits, so that write-behind, reuse of journal files and log compaction all start before the
+ * measurement. A group's log may take 1/32 of the journal, as in production.
  */
 const journalLimits: JournalLimits = {
   fileBytes: 128 * 1024,

@@ -26,8 +26,8 @@ const allocators: readonly (readonly [object, readonly string[]])[] = [
 ];
 
 /**
- * Counts calls by wrapping MessagePack, the Buffer functions and Raft's `step`. The wrappers cost time, so CPU is
- * measured without them.
+ * Counts calls by wrapping MessagePack, the Buffer functions and Raft's `step`. The wrappers cost time, so
+ * CPU is measured without them.
  */
 export class Counters {
   readonly counts: ProcessCounts = {

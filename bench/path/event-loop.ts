@@ -6,9 +6,9 @@ interface Arrival {
 }
 
 /**
- * The event loop of one process under virtual time. It runs phases in Node's order: timers, then I/O from sockets and
- * the thread pool, then `soon` callbacks. Polls come at fixed intervals, and each handles everything that has arrived
- * since the last.
+ * The event loop of one process under virtual time. It runs phases in Node's order: timers, then I/O from
+ * sockets and the thread pool, then `soon` callbacks. Polls come at fixed intervals, and each handles
+ * everything that has arrived since the last.
  */
 export class EventLoop implements Clock {
   readonly #timers = new VirtualClock();

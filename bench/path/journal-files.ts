@@ -2,7 +2,10 @@ import { invariant } from "#runtime";
 import type { JournalFile, JournalFiles } from "#storage";
 import type { EventLoop } from "./event-loop.ts";
 
-/** A journal directory in memory. Syncs are asynchronous, may overlap and take `syncMs`. Reads and writes are instant. */
+/**
+ * A journal directory in memory. Syncs are asynchronous, may overlap and take `syncMs`. Reads and writes are
+ * instant.
+ */
 export class PathFiles implements JournalFiles {
   /** Syncs requested since the start. */
   syncs = 0;

@@ -1,4 +1,7 @@
-/** `npm run bench:path`: deterministic counts of what a request costs between the router and the engine. @module */
+/**
+ * `npm run bench:path`: deterministic counts of what a request costs between the router and the engine.
+ * @module
+ */
 import { readFileSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

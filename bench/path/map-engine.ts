@@ -44,8 +44,8 @@ class MapBatch implements Batch {
 }
 
 /**
- * An engine on plain Maps that never loses data. Gets and puts are as cheap as possible, because the engine is not
- * what is measured. A scan visits every row of its family. Syncs are asynchronous and may overlap.
+ * An engine on plain Maps that never loses data. Gets and puts are as cheap as possible, because the engine
+ * is not what is measured. A scan visits every row of its family. Syncs are asynchronous and may overlap.
  */
 export class MapEngine implements Engine {
   readonly caches: Caches = noCaches;

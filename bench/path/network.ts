@@ -13,8 +13,8 @@ export interface NetworkCounts {
 }
 
 /**
- * A lossless publish/subscribe network with a constant delay. `SimNetwork` draws random faults, which would add to the
- * measured cost.
+ * A lossless publish/subscribe network with a constant delay. `SimNetwork` draws random faults, which would
+ * add to the measured cost.
  */
 export class Network {
   readonly counts: NetworkCounts = { packets: 0, bytes: 0 };

@@ -58,8 +58,9 @@ interface Loaded {
 }
 
 /**
- * Nodes in one process share a heap and the processor's caches, so each gets slower as they get more numerous, whatever
- * they do. Every size therefore alternates with a control: as many nodes, in independent clusters of three.
+ * Nodes in one process share a heap and the processor's caches, so each gets slower as they get more
+ * numerous, whatever they do. Every size therefore alternates with a control: as many nodes, in independent
+ * clusters of three.
  */
 export function measureScale(load: ScaleLoad): ScaleResult {
   const cells: ScaleCell[] = [];
@@ -119,7 +120,10 @@ function runTogether(
   });
 }
 
-/** Counts the packets that each node of an idle cluster sends per second: heartbeats, reports and their replies. */
+/**
+ * Counts the packets that each node of an idle cluster sends per second: heartbeats, reports and their
+ * replies.
+ */
 export function idlePackets(cluster: PathCluster): readonly number[] {
   cluster.runFor(quiesceMs);
   const before = cluster.members.map(packetsOf);

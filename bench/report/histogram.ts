@@ -1,6 +1,6 @@
 /**
- * A latency histogram with logarithmic buckets, like HdrHistogram: constant memory, constant time per sample, and a
- * relative error below 1/128.
+ * A latency histogram with logarithmic buckets, like HdrHistogram: constant memory, constant time per sample,
+ * and a relative error below 1/128.
  * @module
  */
 

@@ -1,4 +1,7 @@
-/** Formats results as the Markdown of docs/benchmarks.md: conditions and figures only, never commentary. @module */
+/**
+ * Formats results as the Markdown of docs/benchmarks.md: conditions and figures only, never commentary.
+ * @module
+ */
 
 import type { Workload } from "../load/mixes.ts";
 import type { System } from "../load/requests.ts";

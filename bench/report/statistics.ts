@@ -8,8 +8,8 @@ export function median(values: readonly number[]): number {
 }
 
 /**
- * The median of `ours[i] / theirs[i]`. Both values of a pair were measured within seconds, so the machine's drift
- * cancels out. It would not in a ratio of two medians.
+ * The median of `ours[i] / theirs[i]`. Both values of a pair were measured within seconds, so the machine's
+ * drift cancels out. It would not in a ratio of two medians.
  */
 export function medianRatio(ours: readonly number[], theirs: readonly number[]): number {
   const pairs = Math.min(ours.length, theirs.length);
@@ -19,8 +19,8 @@ export function medianRatio(ours: readonly number[], theirs: readonly number[]):
 }
 
 /**
- * The busiest node's cost in each round. The node is chosen once, by its median, because the maximum of each round would
- * grow with the number of nodes from noise alone.
+ * The busiest node's cost in each round. The node is chosen once, by its median, because the maximum of each
+ * round would grow with the number of nodes from noise alone.
  * @param rounds - for each round, the cost at each node
  */
 export function busiestOf(rounds: readonly (readonly number[])[]): readonly number[] {

@@ -18,7 +18,9 @@ const writers = 32;
 const readers = 3;
 const readerPauseMs = 2;
 
-/** Measures stale reads, which need no disk, while writers keep every disk busy. The keys must already exist. */
+/**
+ * Measures stale reads, which need no disk, while writers keep every disk busy. The keys must already exist.
+ */
 export async function measureBeside(
   served: readonly RunningSystem[],
   options: ThroughputOptions,

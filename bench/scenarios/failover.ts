@@ -18,8 +18,8 @@ export interface Kill {
   /** Shards that the dead node led. */
   readonly led: number;
   /**
-   * From the kill until every shard had acknowledged a write that was sent after it. The shards that the dead node led
-   * are written first.
+   * From the kill until every shard had acknowledged a write that was sent after it. The shards that the dead
+   * node led are written first.
    */
   readonly gapMs: number;
   /** The median wait among the shards that the dead node led. */
@@ -30,7 +30,9 @@ export interface Kill {
 
 export interface FailoverResult extends Audit {
   readonly kills: readonly Kill[];
-  /** The time that the same writes to all shards take without a kill. It is the probe's own share of a gap. */
+  /**
+   * The time that the same writes to all shards take without a kill. It is the probe's own share of a gap.
+   */
   readonly probeMs: number;
 }
 
@@ -47,7 +49,10 @@ const probeConnectionsMax = 1000;
 const acceptMs = 1000;
 const gapLimitMs = 60_000;
 const probeRetryMs = 10;
-/** Writes to the other shards are spread over this time, because a thousand simultaneous writes would be a load spike. */
+/**
+ * Writes to the other shards are spread over this time, because a thousand simultaneous writes would be a
+ * load spike.
+ */
 const othersSpreadMs = 250;
 
 /** Repeatedly kills the node that leads the most shards, under load, and waits for it to return. */

@@ -1,4 +1,8 @@
-/** How the cost of a write scales with the amount of data and the number of shards, and differs between builds. @module */
+/**
+ * How the cost of a write scales with the amount of data and the number of shards, and differs between
+ * builds.
+ * @module
+ */
 import { resolve } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { writeAll } from "../load/bulk.ts";
@@ -95,7 +99,10 @@ export function buildComparison(settings: Settings): Growth {
   };
 }
 
-/** Runs one cluster of each size at once and measures them in turns, so that the machine's drift affects all alike. */
+/**
+ * Runs one cluster of each size at once and measures them in turns, so that the machine's drift affects all
+ * alike.
+ */
 export async function measureGrowth(
   { title, sizes, valueBytes, connections }: Growth,
   start: (size: Size) => Promise<Kvorum>,

@@ -1,4 +1,8 @@
-/** How long the keys of expired leases remain: when many end together, and beside leases that wait for a dead shard. @module */
+/**
+ * How long the keys of expired leases remain: when many end together, and beside leases that wait for a dead
+ * shard.
+ * @module
+ */
 import { setTimeout as delay } from "node:timers/promises";
 import type { Environment } from "../report/machine.ts";
 import { describeEnvironment } from "../report/report.ts";
@@ -12,7 +16,9 @@ const giveUpMs = 60_000;
 const pollMs = 50;
 const ttlMsMin = 1_000;
 const setUpInFlight = 64;
-/** Leases that never end during the run. They warm the nodes up, and show how long the others take to set up. */
+/**
+ * Leases that never end during the run. They warm the nodes up, and show how long the others take to set up.
+ */
 const sampleLeases = 256;
 const setUpMarginMs = 5_000;
 /** When single leases end, after the others. */
@@ -126,7 +132,8 @@ class LeaseApi {
     let key = await this.#lastKey(prefix);
     if (key === undefined) throw new Error(`${prefix} has no key before its leases end`);
     await delay(leftMs(endMs));
-    // A scan reads every shard, and would take the CPU from the cleanup. It runs only after the key that it found is gone.
+    // A scan reads every shard, and would take the CPU from the cleanup. It runs only after the key that it
+    // found is gone.
     for (; key !== undefined; key = await this.#lastKey(prefix)) {
       while (await this.#exists(key)) {
         if (Date.now() > endMs + giveUpMs) throw new Error(`${what}: not deleted within ${giveUpMs} ms`);

@@ -17,7 +17,9 @@ export interface ScaleOptions extends ThroughputOptions {
   readonly clientCalls: readonly ClientCall[];
   /** The first is the baseline. */
   readonly scaleNodes: readonly number[];
-  /** Per three nodes: a node's code is compiled after a number of calls, and all nodes share the processors. */
+  /**
+   * Per three nodes: a node's code is compiled after a number of calls, and all nodes share the processors.
+   */
   readonly clientWarmUpSeconds: number;
 }
 

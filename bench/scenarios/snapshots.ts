@@ -58,7 +58,10 @@ export async function measureSnapshotsUnderLoad(
     const spec = { system, hosts, keys, valueBytes, seed: `${options.seed}/snapshots/${round}` };
     const load = await runLoad({
       spec: { ...spec, workload: "put", connections: writers },
-      ...{ processes: 1, warmUpMs, measureMs, onMeasure: () => {} },
+      processes: 1,
+      warmUpMs,
+      measureMs,
+      onMeasure: () => {},
     });
     assertSuccess(kvorum, "put", load);
     const perSecond = load.operations / load.seconds;

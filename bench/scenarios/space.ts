@@ -1,4 +1,7 @@
-/** Disk space: what JSON takes on a quiet node, and how soon it comes back after everything is deleted. @module */
+/**
+ * Disk space: what JSON takes on a quiet node, and how soon it comes back after everything is deleted.
+ * @module
+ */
 import { setTimeout as delay } from "node:timers/promises";
 import type { ApiType } from "#proto";
 import { seededRandom } from "#runtime";
@@ -46,7 +49,10 @@ export interface SpaceResult {
   readonly quietBytes: number;
   readonly quietAfterMs: number;
   readonly deleteMs: number;
-  /** From the end of the deletion until every node's tables and blobs are at most a quarter of their size before. */
+  /**
+   * From the end of the deletion until every node's tables and blobs are at most a quarter of their size
+   * before.
+   */
   readonly quarterAfterMs: number;
 }
 
@@ -92,7 +98,10 @@ export async function measureSpace(
   return { bytes, disks, latencies, quietBytes, quietAfterMs, deleteMs: deletedMs - startMs, quarterAfterMs };
 }
 
-/** Holds once a node's tables have kept their size for a while. During RocksDB's compactions, old and new files coexist. */
+/**
+ * Holds once a node's tables have kept their size for a while. During RocksDB's compactions, old and new
+ * files coexist.
+ */
 function steady(): (disk: Disk, node: number) => boolean {
   const last = new Map<number, { readonly bytes: number; readonly sinceMs: number }>();
   return ({ tables_bytes: bytes }, node) => {

@@ -31,7 +31,9 @@ export interface Sample {
   readonly p99Us: number;
   /** Per operation, summed over the system's processes. */
   readonly serverCpuUs: number;
-  /** The load generator's CPU time per operation. If it nears the servers', the generator is the bottleneck. */
+  /**
+   * The load generator's CPU time per operation. If it nears the servers', the generator is the bottleneck.
+   */
   readonly clientCpuUs: number;
   readonly operations: number;
   readonly failures: number;
@@ -44,8 +46,8 @@ const fillConnections = 64;
 export const settleMs = 500;
 
 /**
- * Each repetition runs every workload against the systems back to back, in alternating order, so that the machine's
- * drift affects all alike. All systems run throughout; an idle one costs little.
+ * Each repetition runs every workload against the systems back to back, in alternating order, so that the
+ * machine's drift affects all alike. All systems run throughout; an idle one costs little.
  */
 export async function measureThroughput(
   served: readonly RunningSystem[],

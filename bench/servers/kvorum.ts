@@ -33,13 +33,19 @@ export interface Kvorum extends RunningSystem {
   readonly supervisor: number;
 }
 
-/** Starts `kvorum dev` as a user would: the nodes, a nats-server and a supervisor. It stops when `scope` ends. */
+/**
+ * Starts `kvorum dev` as a user would: the nodes, a nats-server and a supervisor. It stops when `scope` ends.
+ */
 export async function startKvorum(options: KvorumOptions, scope: Scope): Promise<Kvorum> {
   const { nodes: nodeCount = 3, directory, version, shards, restart, syncDelayMs = 0, redisPort } = options;
   mkdirSync(directory, { recursive: true });
   const ports = await devPorts(nodeCount);
   const flags = [
-    ...["--nodes", `${nodeCount}`, "--shards", `${shards}`, restart ? "--restart" : "--no-restart"],
+    "--nodes",
+    `${nodeCount}`,
+    "--shards",
+    `${shards}`,
+    restart ? "--restart" : "--no-restart",
     ...(redisPort === undefined ? [] : ["--redis", `127.0.0.1:${redisPort}`]),
     ...(options.memoryMib === undefined ? [] : ["--memory", `${options.memoryMib}MiB`]),
   ];

@@ -11,7 +11,9 @@ export interface ProcessState {
   readonly cpuTicks: number;
 }
 
-/** Parses `/proc/PID/stat`. The name may contain spaces and parentheses, so fields are counted from its end. */
+/**
+ * Parses `/proc/PID/stat`. The name may contain spaces and parentheses, so fields are counted from its end.
+ */
 export function parseStat(text: string): ProcessState {
   const nameEnd = text.lastIndexOf(")");
   const fields = text.slice(nameEnd + 2).split(" ");

@@ -3,7 +3,8 @@ import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 
 /**
- * For programs that sync through the C library, as Node and RocksDB do. Compiles `slow-sync.c` into `directory`.
+ * For programs that sync through the C library, as Node and RocksDB do. Compiles `slow-sync.c` into
+ * `directory`.
  * @returns the variables that preload it
  */
 export function slowSyncEnvironment(
@@ -19,8 +20,8 @@ export function slowSyncEnvironment(
 }
 
 /**
- * For Go programs, which make system calls directly. `strace` delays only their syncs, and the program remains our
- * direct child. Overlapping syncs of one process would delay each other slightly.
+ * For Go programs, which make system calls directly. `strace` delays only their syncs, and the program
+ * remains our direct child. Overlapping syncs of one process would delay each other slightly.
  * @returns the prefix for the command
  */
 export function slowSyncTracer(delayMs: number): readonly string[] {

@@ -45,7 +45,8 @@ function compileSources(root) {
   // Not to stdout, where `npm pack` prints the name of the tarball.
   process.stderr.write("building\n");
   for (const output of stale) rmSync(join(root, output), { force: true });
-  // The compiler writes its output even when it finds errors, and that output matches no known state of the sources.
+  // The compiler writes its output even when it finds errors, and that output matches no known state of the
+  // sources.
   rmSync(stamp, { force: true });
   const tsc = join(root, "node_modules/.bin/tsc");
   for (const project of projects) {

@@ -9,25 +9,33 @@ export const clientPackage = "packages/client";
 /** What vite builds from web/. All of it is shipped. */
 export const dashboardFolder = "dist/web";
 
-/** Programs that are started by path (cli/commands/dev/bench-program.ts, `postinstall`), so that no import leads to them. */
+/**
+ * Programs that are started by path (cli/commands/dev/bench-program.ts, `postinstall`), so that no import
+ * leads to them.
+ */
 const programs = [
   "dist/bench/demo/main.js",
   "dist/bench/load/once.js",
   "dist/storage/rocks/rocks-install.js",
 ];
 
-/** The package's `bin`. It only loads the command line, but service units name this path, so it must not move. */
+/**
+ * The package's `bin`. It only loads the command line, but service units name this path, so it must not move.
+ */
 const launcher = "dist/node/main.js";
+
+/** @typedef {{ types: string, default: string }} Target */
 
 /**
  * @typedef {object} Manifest
- * @property {Record<string, { types: string, default: string, require?: { types: string, default: string } }>} exports
+ * @property {Record<string, Target & { require?: Target }>} exports
  * @property {Record<string, string>} bin
  * @property {import("./modules.mjs").Imports} imports
  */
 
 /**
- * Writes the launcher, completes `dist/cjs/`, fills the client package, and hides from `npm pack` what `kvorum` never loads.
+ * Writes the launcher, completes `dist/cjs/`, fills the client package, and hides from `npm pack` what
+ * `kvorum` never loads.
  * @param {string} root - the repository, with the output of both compiler runs
  */
 export function distribute(root) {
@@ -68,7 +76,8 @@ export function distribute(root) {
 }
 
 /**
- * `#private` makes a class nominal. Without it, a client from one module form or package fits the types of the other.
+ * `#private` makes a class nominal. Without it, a client from one module form or package fits the types of
+ * the other.
  * @param {string} types
  */
 function structural(types) {
@@ -76,8 +85,8 @@ function structural(types) {
 }
 
 /**
- * Writes an `.npmignore` into the folder and those below it. npm matches each rule against each file in the rule's scope,
- * so a single file for all folders would make packing take seconds.
+ * Writes an `.npmignore` into the folder and those below it. npm matches each rule against each file in the
+ * rule's scope, so a single file for all folders would make packing take seconds.
  * @param {string} root
  * @param {string} folder
  * @param {ReadonlySet<string>} shipped

@@ -1,4 +1,5 @@
-// The import graph of the compiler's output. That output has one import per line, so patterns suffice to find them.
+// The import graph of the compiler's output. That output has one import per line, so patterns suffice to find
+// them.
 import { existsSync, readFileSync } from "node:fs";
 import { join, posix } from "node:path";
 
@@ -19,7 +20,8 @@ export function specifiersOf(code) {
  * @param {string} file - the importer, relative to the repository
  * @param {string} specifier
  * @param {Imports} imports
- * @returns {string | undefined} the imported file without its extension; undefined for a module of another package
+ * @returns {string | undefined} the imported file without its extension; undefined for a module of another
+ *   package
  */
 function stemOf(file, specifier, imports) {
   const path = specifier.startsWith(".")

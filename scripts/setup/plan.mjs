@@ -24,8 +24,8 @@ export function packagesAreStale(installedMs, lockMs) {
 }
 
 /**
- * npm runs `prepare` before it packs this checkout, when a project installs it by path or git URL, and after an install
- * in the checkout itself.
+ * npm runs `prepare` before it packs this checkout, when a project installs it by path or git URL, and after
+ * an install in the checkout itself.
  * @param {object} facts
  * @param {boolean} facts.isNested - the set-up started this npm, and builds after it
  * @param {boolean} facts.isOwnInstall - `npm ci` or `npm install` in the checkout
@@ -93,8 +93,8 @@ const managers = [
 ];
 
 /**
- * Packages by their names in Debian, which other package managers do not share. Recommended packages are left out,
- * because some of them start services.
+ * Packages by their names in Debian, which other package managers do not share. Recommended packages are left
+ * out, because some of them start services.
  * @param {string[]} packages
  * @returns {Program}
  */
@@ -111,8 +111,8 @@ export function debianPackages(packages) {
 const line = (command) => command.join(" ");
 
 /**
- * Plans the installation of a program. Nothing runs as root without the user's confirmation, unless the process
- * is already root and has no terminal.
+ * Plans the installation of a program. Nothing runs as root without the user's confirmation, unless the
+ * process is already root and has no terminal.
  * @param {{ root: boolean, terminal: boolean, has: (program: string) => boolean }} machine
  * @param {Program} wanted
  * @returns {Plan}

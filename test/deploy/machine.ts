@@ -57,7 +57,9 @@ export class Machine {
     const holder = new ManagedProcess({
       command: [
         // The machine ends with this process, even if that is killed.
-        ...["setpriv", "--pdeathsig", "KILL"],
+        "setpriv",
+        "--pdeathsig",
+        "KILL",
         ...[
           "unshare",
           "--mount",
@@ -122,7 +124,16 @@ export class Machine {
     const variables = { PATH: systemPath, HOME: uid === "0" ? "/root" : "/", ...environment };
     return [
       ...["nsenter", "--target", `${this.pid}`, "--mount", "--uts", "--pid", "--net", "--root", "--wd"],
-      ...["setpriv", "--reuid", uid, "--regid", gid, "--clear-groups", "env", "-i", "-C", workdir],
+      "setpriv",
+      "--reuid",
+      uid,
+      "--regid",
+      gid,
+      "--clear-groups",
+      "env",
+      "-i",
+      "-C",
+      workdir,
       ...Object.entries(variables).map(([key, value]) => `${key}=${value}`),
       ...command,
     ];

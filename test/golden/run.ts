@@ -1,6 +1,6 @@
 /**
- * `run.js DIR` replays every `*.jsonl` in a folder against the Raft core. It exits with 0 only if every script
- * matches.
+ * `run.js DIR` replays every `*.jsonl` in a folder against the Raft core. It exits with 0 only if every
+ * script matches.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";

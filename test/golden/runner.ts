@@ -1,7 +1,7 @@
 /**
- * Replays golden scripts against the Raft core. A script is a recorded run of the reference implementation, etcd's
- * raft: one command per line, with the state of every node after it. scripts/README.md describes the format. This
- * module does no I/O.
+ * Replays golden scripts against the Raft core. A script is a recorded run of the reference implementation,
+ * etcd's raft: one command per line, with the state of every node after it. scripts/README.md describes the
+ * format. This module does no I/O.
  * @module
  */
 import {
@@ -60,7 +60,10 @@ export interface Difference {
 
 export interface ScriptResult {
   readonly steps: number;
-  /** Differences that fail the script: in the state after a `stabilize` of all nodes, or in whether a command failed. */
+  /**
+   * Differences that fail the script: in the state after a `stabilize` of all nodes, or in whether a command
+   * failed.
+   */
   readonly differences: readonly Difference[];
   /** Differences at any step. Empty if the core follows the reference's Ready contract exactly. */
   readonly strictDifferences: readonly Difference[];

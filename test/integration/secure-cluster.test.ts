@@ -61,7 +61,12 @@ beforeAll(async () => {
         ...natsFlags(certificate),
       ],
       ...["--data", join(folder, name), "--http", `127.0.0.1:${httpPort + at}`, "--token-file", tokenFile],
-      ...["--tls-cert", shown, "--tls-key", shown, "--log-level", "debug"],
+      "--tls-cert",
+      shown,
+      "--tls-key",
+      shown,
+      "--log-level",
+      "debug",
       ...(at === 0 ? ["--bootstrap", "--shards", "4"] : ["--node-id", `${at + 1}`]),
       ...(at === 2 ? ["--consul-http", `127.0.0.1:${consulPort}`] : []),
     ];
@@ -99,8 +104,14 @@ async function startServers(printed: string): Promise<NatsServer[]> {
 function natsFlags(certificate: string): string[] {
   const urls = nats.map(({ port }) => `tls://127.0.0.1:${port}`).join(",");
   return [
-    ...["--nats", urls, "--nats-tls-ca", caFile],
-    ...["--nats-tls-cert", certificate, "--nats-tls-key", certificate],
+    "--nats",
+    urls,
+    "--nats-tls-ca",
+    caFile,
+    "--nats-tls-cert",
+    certificate,
+    "--nats-tls-key",
+    certificate,
   ];
 }
 

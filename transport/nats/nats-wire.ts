@@ -191,7 +191,9 @@ class NatsWire implements Wire {
     };
   }
 
-  /** The server reports to one arbitrary subscription, and several components of a node share its inbox (R21). */
+  /**
+   * The server reports to one arbitrary subscription, and several components of a node share its inbox (R21).
+   */
   #deliverNoResponders(inbox: string, reply: string, data: Uint8Array): void {
     for (const { subject, handler } of [...this.#subscribers])
       if (subject === inbox) this.#deliver(handler, reply, data, true);

@@ -31,7 +31,10 @@ export function appendHistory(rows: readonly HeatRow[], { bounds, samples }: Loa
   return all.filter(({ atMs }) => lastMs - atMs < heatKeptMs);
 }
 
-/** The load of each present shard at the time of a row. A shard that has split since passes its load to all its parts. */
+/**
+ * The load of each present shard at the time of a row. A shard that has split since passes its load to all
+ * its parts.
+ */
 export function loadsOf(
   { ranges }: HeatRow,
   shards: readonly Pick<MapShard, "start">[],

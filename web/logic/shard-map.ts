@@ -1,4 +1,7 @@
-/** The model and the layout of the shard map. The horizontal axis is the index of a shard in key order. @module */
+/**
+ * The model and the layout of the shard map. The horizontal axis is the index of a shard in key order.
+ * @module
+ */
 import type { Operation, Shard, ShardMap } from "../api/types.ts";
 
 export type ReplicaState = Shard["replicas"][number]["state"];

@@ -8,8 +8,8 @@ export const shownBytesMax = 128 * 1024;
 const indentDepthMax = 32;
 
 /**
- * The formats that show a value faithfully, best first. A text field would hide control characters and turn CR LF into
- * LF, so such a value is not text.
+ * The formats that show a value faithfully, best first. A text field would hide control characters and turn
+ * CR LF into LF, so such a value is not text.
  */
 export function formatsOf(value: Uint8Array, contentType: string): readonly [Format, ...Format[]] {
   const text = utf8Of(value);
@@ -55,7 +55,9 @@ function jsonError(text: string): string | undefined {
   }
 }
 
-/** Changes only the white space of valid JSON. Parsing it would round large numbers and drop repeated names. */
+/**
+ * Changes only the white space of valid JSON. Parsing it would round large numbers and drop repeated names.
+ */
 function indentJson(text: string): string {
   let depth = 0;
   const line = (): string => `\n${"  ".repeat(Math.min(depth, indentDepthMax))}`;
@@ -89,7 +91,10 @@ function hexOf(row: Uint8Array): string {
 
 type Ending = { readonly expires?: Date; readonly lease?: string } | null;
 
-/** Whether overwriting `current` stores permanently a key that had a TTL or a lease when editing began. Null is absent. */
+/**
+ * Whether overwriting `current` stores permanently a key that had a TTL or a lease when editing began. Null
+ * is absent.
+ */
 export function becomesPermanent(base: Ending, current: Ending): boolean {
   const ends = (entry: Ending): boolean => (entry?.expires ?? entry?.lease) !== undefined;
   return ends(base) && !ends(current);

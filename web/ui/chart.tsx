@@ -17,7 +17,10 @@ export interface ChartSpec {
 const height = 116;
 const secondsMin = 120;
 
-/** A time series with its latest values, or those under the pointer. @param data - seconds, then one column per series */
+/**
+ * A time series with its latest values, or those under the pointer.
+ * @param data - seconds, then one column per series
+ */
 export function Chart({ spec, data }: { readonly spec: ChartSpec; readonly data: uPlot.AlignedData }) {
   const [box, width] = useWidth();
   const theme = useContext(ThemeContext);

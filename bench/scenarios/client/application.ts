@@ -3,7 +3,9 @@ import { extname } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { ApplicationSpec, Round, RoundResult } from "./process.ts";
 
-/** Controls one process of `process.ts`. It inherits Node's flags, so `--cpu-prof` profiles the client too. */
+/**
+ * Controls one process of `process.ts`. It inherits Node's flags, so `--cpu-prof` profiles the client too.
+ */
 export class Application {
   readonly #child: ChildProcess;
   readonly #exited: Promise<string>;

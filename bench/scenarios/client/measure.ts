@@ -14,7 +14,9 @@ const hotFactor = 4;
 export interface ClientOptions extends ThroughputOptions {
   readonly clientCalls: readonly ClientCall[];
   readonly inFlight: readonly number[];
-  /** Unmeasured load on each system before the first repetition, while Node compiles the client and the nodes. */
+  /**
+   * Unmeasured load on each system before the first repetition, while Node compiles the client and the nodes.
+   */
   readonly clientWarmUpSeconds: number;
 }
 

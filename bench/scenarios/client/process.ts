@@ -1,6 +1,6 @@
 /**
- * The application of the client benchmark. It keeps one client for its whole life, so that the client's code is
- * compiled and its connections are open when a measurement starts.
+ * The application of the client benchmark. It keeps one client for its whole life, so that the client's code
+ * is compiled and its connections are open when a measurement starts.
  * @module
  */
 import { setTimeout as pause } from "node:timers/promises";

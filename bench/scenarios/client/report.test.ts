@@ -14,9 +14,12 @@ function sample(system: "kvorum" | "etcd", perSecond: number): ClientSample {
 
 it("a ratio is the median of the ratios within repetitions, whichever system ran first", () => {
   const samples = [
-    ...[sample("kvorum", 2_000), sample("etcd", 1_000)],
-    ...[sample("etcd", 3_000), sample("kvorum", 9_000)],
-    ...[sample("kvorum", 4_000), sample("etcd", 500)],
+    sample("kvorum", 2_000),
+    sample("etcd", 1_000),
+    sample("etcd", 3_000),
+    sample("kvorum", 9_000),
+    sample("kvorum", 4_000),
+    sample("etcd", 500),
   ];
   const rows = clientTable(samples).split("\n").slice(2);
   expect(rows.map((row) => row.replaceAll(" ", ""))).toEqual([

@@ -40,8 +40,9 @@ function kvorumStore(urls: readonly string[]): Store {
 }
 
 /**
- * etcd3's `Isolation.RepeatableReads`: concurrent reads whose revisions are checked at the commit, as in `kv.transaction`.
- * Its default level rejects every transfer between two keys that were last written at different revisions.
+ * etcd3's `Isolation.RepeatableReads`: concurrent reads whose revisions are checked at the commit, as in
+ * `kv.transaction`. Its default level rejects every transfer between two keys that were last written at
+ * different revisions.
  */
 const repeatableReads = 2;
 

@@ -25,7 +25,9 @@ export interface ReshapeOptions {
   readonly scope: Scope;
 }
 
-/** `work`: admin operations on four nodes, then the loss of one. `growth`: from three nodes to five and back. */
+/**
+ * `work`: admin operations on four nodes, then the loss of one. `growth`: from three nodes to five and back.
+ */
 export type ReshapePart = "work" | "growth";
 
 export interface ReshapeResult {

@@ -1,4 +1,7 @@
-/** Measures this process's event loop stalls. Latencies measured during a stall say nothing about the servers. @module */
+/**
+ * Measures this process's event loop stalls. Latencies measured during a stall say nothing about the servers.
+ * @module
+ */
 
 const everyMs = 50;
 

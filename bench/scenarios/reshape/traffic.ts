@@ -68,7 +68,9 @@ export class Traffic {
   }
 }
 
-/** Returns undefined if the node is unreachable. The counter is cumulative, so a missed reading loses nothing. */
+/**
+ * Returns undefined if the node is unreachable. The counter is cumulative, so a missed reading loses nothing.
+ */
 async function pageOf(url: string): Promise<string | undefined> {
   try {
     const response = await fetch(`${url}/metrics`);

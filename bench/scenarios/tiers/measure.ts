@@ -7,11 +7,16 @@ import { Admin } from "../../servers/admin.ts";
 import { slowSyncEnvironment } from "../../servers/slow-sync.ts";
 import { keyOf, keyspace, stream, Traffic, valueBytes } from "./traffic.ts";
 
-/** The times are shortened from a day and five minutes. The rates that count as quiet and busy are the defaults. */
+/**
+ * The times are shortened from a day and five minutes. The rates that count as quiet and busy are the
+ * defaults.
+ */
 export const tierSettings = { cold_after_ms: 10_000, warm_after_ms: 5_000 } as const;
 export const coldSyncMs = 40;
 const coldNodes = ["n4", "n5", "n6"];
-/** The data ends up in about this many shards, because a split leaves a shard of time-ordered keys half full. */
+/**
+ * The data ends up in about this many shards, because a split leaves a shard of time-ordered keys half full.
+ */
 const shards = 24;
 /** The newest events, as a share of all that the run writes. */
 const recentPart = 0.03;
@@ -40,7 +45,10 @@ export interface TiersResult {
   readonly shards: number;
   /** From the first write until the old range becomes busy. */
   readonly reads: ReadCounts;
-  /** From the first scan until all replicas of the oldest shard are on warm nodes; undefined if it did not return. */
+  /**
+   * From the first scan until all replicas of the oldest shard are on warm nodes; undefined if it did not
+   * return.
+   */
   readonly returnMs: number | undefined;
   /** The nodes that reported an unhealthy disk at any time. */
   readonly sick: readonly string[];

@@ -1,4 +1,8 @@
-/** The requests of the tiers benchmark: events with time-ordered keys, which are mostly read while they are new. @module */
+/**
+ * The requests of the tiers benchmark: events with time-ordered keys, which are mostly read while they are
+ * new.
+ * @module
+ */
 import { randomBytes } from "node:crypto";
 import { setTimeout as delay } from "node:timers/promises";
 import { type Random, seededRandom } from "#runtime";

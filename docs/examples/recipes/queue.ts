@@ -42,7 +42,7 @@ export async function finish(kv: Kvorum, { job, revision }: Claim): Promise<bool
   return succeeded;
 }
 
-/** Runs jobs, one at a time, until `signal` aborts. A job that throws runs again after its claim has expired. */
+/** Runs jobs, one at a time, until `signal` aborts. A job that throws runs again once its claim expires. */
 export async function work(
   kv: Kvorum,
   worker: string,

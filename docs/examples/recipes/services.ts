@@ -1,6 +1,6 @@
 import { type Kvorum, KvorumError, type Live, type Value } from "kvorum";
 
-/** Keeps an instance registered until `signal` aborts. If the process dies, its keys vanish together within 15 s. */
+/** Registers an instance until `signal` aborts. If the process dies, its keys vanish together within 15 s. */
 export async function register(
   kv: Kvorum,
   service: string,

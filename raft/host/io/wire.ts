@@ -81,9 +81,8 @@ const idMax = 2 ** 32 - 1;
 
 /**
  * Appends one message to a body, which holds all messages of a turn for one node. Times are in µs. The layout
- * is
- * `u8 kind | u16 flags | u64 group, from, to, term | optional numbers, u64 each | u8 length, context | entries`,
- * with the entries as `u32 count | u64 first index | each u8 kind, u64 term, u32 length, data`.
+ * is `u8 kind | u16 flags | u64 group, from, to, term | optional numbers, u64 each | u8 length, context`,
+ * followed by the entries as `u32 count | u64 first index | each u8 kind, u64 term, u32 length, data`.
  */
 export function writeMessage(target: ByteWriter, group: GroupId, m: Message, quiesce: QuiesceFlag): void {
   target.u8(codeOfKind.get(m.kind) ?? kinds.length);

@@ -242,7 +242,12 @@ describe("tokens", () => {
     const there = ["SELECT 1", "SET a 1", "DBSIZE", "FLUSHALL"];
     const other = "-NOPERM the token is restricted to the keyspace redis-1";
     expect(await new Fixture("one write@redis-1").send("AUTH one", "SET a 1", "FLUSHDB", ...there)).toEqual([
-      ...["+OK", other, other, "+OK", "+OK", "-CLUSTERDOWN no leader"],
+      "+OK",
+      other,
+      other,
+      "+OK",
+      "+OK",
+      "-CLUSTERDOWN no leader",
       "-NOPERM the token is restricted to keys of the keyspace redis-1",
     ]);
   });

@@ -11,10 +11,9 @@ import {
 } from "#proto";
 
 /**
- * The row of an idempotency record: `tag | keyspace | escaped key | idempotency key` → `u8 format | u64 shard
- * clock, µs
- * | u32 length and u32 checksum of the transaction | response`. Rows are ordered by user key, so splits, merges and
- * snapshots carry them without rewriting any (ADR 9).
+ * The row of an idempotency record: `tag | keyspace | escaped key | idempotency key` →
+ * `u8 format | u64 shard clock, µs | u32 length and u32 checksum of the transaction | response`. Rows are
+ * ordered by user key, so splits, merges and snapshots carry them without rewriting any (ADR 9).
  * @module
  */
 export interface IdempotencyRecord {

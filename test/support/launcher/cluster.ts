@@ -213,7 +213,8 @@ export class Cluster {
     return [
       ...(place.host === undefined ? [] : ["--insecure"]),
       ...["--cluster", this.name, "--nats", nats, "--http", `${host}:${port}`],
-      ...["--nats-max-pending", `${maxPendingBytes}`],
+      "--nats-max-pending",
+      `${maxPendingBytes}`,
     ];
   }
 

@@ -30,7 +30,10 @@ interface EditorProps {
   readonly onEnd: (isSaved: boolean) => void;
 }
 
-/** Every save is a compare-and-swap on a version that the user has seen. It keeps the content type and the expiry. */
+/**
+ * Every save is a compare-and-swap on a version that the user has seen. It keeps the content type and the
+ * expiry.
+ */
 export function Editor({ kv, name, base, onEnd }: EditorProps) {
   const [format, setFormat] = useState<Format>(
     base === null ? "text" : formatsOf(base.value, base.contentType)[0],

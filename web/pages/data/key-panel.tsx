@@ -48,7 +48,10 @@ export function KeyPanel({
 }: PanelProps & { readonly name: string; readonly version: number }) {
   const entry = usePoll<Stored | null>(name, () => kv.at("", asBytes).get(name));
   useRefresh(entry, version);
-  /** The entry as it was when editing began. Later changes must not replace it, or the save would overwrite them unseen. */
+  /**
+   * The entry as it was when editing began. Later changes must not replace it, or the save would overwrite
+   * them unseen.
+   */
   const [base, setBase] = useState<Stored | undefined>(undefined);
   const onEnd = (isSaved: boolean): void => {
     setBase(undefined);

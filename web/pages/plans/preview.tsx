@@ -34,7 +34,10 @@ function requestPlan({ kv: { admin } }: Api, { kind, node }: Subject): Promise<P
   return kind === "drain" ? admin.drainNode(node, fields) : admin.decommissionNode(node, fields);
 }
 
-/** The server runs the steps that it stored under the plan's id, or fails with `conflict` if they are out of date. */
+/**
+ * The server runs the steps that it stored under the plan's id, or fails with `conflict` if they are out of
+ * date.
+ */
 function applyPlan(
   { kv: { admin } }: Api,
   { kind, node }: Subject,

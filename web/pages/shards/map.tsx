@@ -1,4 +1,8 @@
-/** The shard map above the heat map. Both have the same key axis, so a hot range is below the node that leads it. @module */
+/**
+ * The shard map above the heat map. Both have the same key axis, so a hot range is below the node that leads
+ * it.
+ * @module
+ */
 import type { ComponentChildren } from "preact";
 import { useCallback, useMemo, useState } from "preact/hooks";
 import type { Keyspace, Operation, Status } from "../../api/types.ts";

@@ -5,7 +5,9 @@ import { columnsOf, type Span, spanAround, spanIncluding } from "../../logic/sha
 const columnWidthMin = 4;
 const zoomFactor = 4;
 
-/** The key axis that the shard map and the heat map share: what is in view, and the column under the cursor. */
+/**
+ * The key axis that the shard map and the heat map share: what is in view, and the column under the cursor.
+ */
 export interface Axis {
   readonly view: Span;
   readonly columns: readonly Span[];
