@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
-import { errorsMarkdown } from "../../router/http/api/error-texts.ts";
 import { cliPage } from "./cli.ts";
 import { configurationPage } from "./configuration.ts";
+import { errorsMarkdown } from "./errors.ts";
 import { httpPage, openApiJson } from "./http.ts";
 import { metricsPage } from "./metrics.ts";
 

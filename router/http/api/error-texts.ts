@@ -63,22 +63,6 @@ export const errorTexts: Readonly<Record<Code, string>> = {
     "Too few replicas of the shard have free disk space to form a quorum. Writes that add data are rejected; reads and deletes still work. Free up space or add a node.",
 };
 
-/** The error reference in Markdown, with one section per code. */
-export function errorsMarkdown(): string {
-  const sections = codes().map(({ code, status, title, retryable }) =>
-    [
-      `## ${code}`,
-      `**${status}** · ${title} · ${retryable ? "retryable" : "not retryable"}`,
-      errorTexts[code],
-    ].join("\n\n"),
-  );
-  return `${[
-    "# Errors",
-    "Every error is `application/problem+json` (RFC 9457) with one of these codes. The codes are stable, so identify an error by its `code`, never by its text. The header `Kvorum-Code` repeats the code. Every failed write also has an `outcome`: `not_applied` (the write was not applied and never will be) or `unknown`.",
-    ...sections,
-  ].join("\n\n")}\n`;
-}
-
 export function errorsPage(): string {
   const sections = codes().map(
     ({ code, status, title, retryable }) =>
@@ -92,7 +76,7 @@ export function errorsPage(): string {
   );
 }
 
-function codes(): { code: Code; status: number; title: string; retryable: boolean }[] {
+export function codes(): { code: Code; status: number; title: string; retryable: boolean }[] {
   return (Object.keys(errorCodes) as Code[]).map((code) => ({ code, ...errorCodes[code] }));
 }
 
