@@ -1,7 +1,8 @@
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join, posix } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
+import { listFiles } from "../test/support/files.ts";
 import { anchorOf } from "./generate/markdown.ts";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
@@ -9,14 +10,6 @@ const read = (path: string): string => readFileSync(join(root, path), "utf8");
 const exists = (path: string): boolean => existsSync(join(root, path));
 const captures = (text: string, pattern: RegExp): string[] =>
   [...text.matchAll(pattern)].map((match) => match[1] ?? "");
-
-function listFiles(folder: string): string[] {
-  return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
-    const path = posix.join(folder, entry.name);
-    if (/^(\.|node_modules$|dist$)/.test(entry.name) || path === "data") return [];
-    return entry.isDirectory() ? listFiles(path) : [path];
-  });
-}
 
 const proseOf = (page: string): string => read(page).replaceAll(/^ *```.*?^ *```$/gms, "");
 const anchorsOf = (page: string): string[] => captures(proseOf(page), /^#+ (.+)$/gm).map(anchorOf);
@@ -31,7 +24,7 @@ function linksOf(page: string): { path: string; anchor: string | undefined }[] {
     });
 }
 
-const files = listFiles("");
+const files = listFiles(root);
 const pages = files.filter((file) => file.endsWith(".md"));
 const manual = pages.filter((page) => page.startsWith("docs/"));
 const isModulePage = (page: string): boolean => page.includes("/") && !manual.includes(page);
@@ -127,11 +120,11 @@ describe("the safety rules", () => {
     expect(rules.filter((rule) => !form.test(rule))).toEqual([]);
   });
 
-  it("name only test files and mutants that exist", () => {
+  it("name only test files, mutants and focused runs that exist", () => {
     const named = rules.flatMap((rule) =>
       captures(/^\*Tests:\* (?:.+\n?)+/m.exec(rule)?.[0] ?? "", /`(.+?)`/g),
     );
     const known = [...files.filter((file) => file.endsWith(".test.ts")), ...mutants];
-    expect(named.filter((name) => !known.includes(name))).toEqual([]);
+    expect(named.filter((name) => !known.includes(name.replace("--focus ", "")))).toEqual([]);
   });
 });

@@ -3,8 +3,9 @@
  * moves keeps its project. A comment line `// test project: NAME` overrides them.
  * @module
  */
-import { readdirSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { join, posix } from "node:path";
+import { listFiles } from "./files.ts";
 
 /**
  * - `unit`: pure and quick. `npm run test:fast` runs these.
@@ -58,17 +59,6 @@ export function projectOf(file: string, read: ReadFile): Project {
   return imports.some((name) => clusterModule.test(name)) ? "cluster" : "unit";
 }
 
-/** @returns the paths of all test files, relative to `root` */
-export function listTestFiles(root: string, folder = ""): string[] {
-  return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
-    const path = posix.join(folder, entry.name);
-    if (!entry.isDirectory()) return /\.test\.(ts|mjs)$/.test(path) ? [path] : [];
-    // `data/` at the top holds the files of development clusters.
-    const isSkipped = /^(\.|node_modules$|dist$)/.test(entry.name) || path === "data";
-    return isSkipped ? [] : listTestFiles(root, path);
-  });
-}
-
 /** The test file and the test support that it imports by relative path, directly or transitively. */
 function withSupport(file: string, read: ReadFile): string[] {
   const files = new Set([file]);
@@ -91,6 +81,7 @@ function valueImportsOf(source: string): string[] {
 export function filesByProject(root: string): ReadonlyMap<Project, readonly string[]> {
   const read: ReadFile = (path) => readFileSync(join(root, path), "utf8");
   const files = new Map(projects.map((project): [Project, string[]] => [project, []]));
-  for (const file of listTestFiles(root)) files.get(projectOf(file, read))?.push(file);
+  for (const file of listFiles(root))
+    if (/\.test\.(ts|mjs)$/.test(file)) files.get(projectOf(file, read))?.push(file);
   return files;
 }
