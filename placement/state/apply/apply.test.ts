@@ -316,6 +316,31 @@ describe("splits", () => {
     const ids = shards.flatMap((s) => s.replicas.map((x) => x.replicaId));
     expect(new Set(ids).size).toBe(9);
   });
+
+  // Below version 6, replicas of older builds apply the same entry (R11).
+  it.each([
+    { version: 5, retired: [1] },
+    { version: 6, retired: [1, 3, 4] },
+  ])(
+    "deleting a keyspace during a split retires $retired at version $version (R34)",
+    ({ version, retired }) => {
+      const r = threeNodes();
+      for (const id of [1, 2, 3])
+        r.one({ name: "node.refresh", id, http: "h:1", version: "1", labels: {}, supports: version });
+      expect(r.one({ name: "cluster.raise", version })).toMatchObject({ ok: true });
+      r.one(keyspace([[1, 2, 3]]));
+      r.one({ ...keyspace([[1, 2, 3]]), keyspace: "kept" } as Command);
+      const steps = [{ kind: "suggest", by: "size", ways: 3 }] as const;
+      for (const id of [1, 2]) {
+        r.one({ name: "operation.begin", kind: "split", group: id, reason: "r", steps });
+        r.one({ name: "operation.split", id, boundaries: [Uint8Array.of(5), Uint8Array.of(9)] });
+      }
+      expect(r.one({ name: "keyspace.delete", id: 1, reason: "r", total: 3 })).toMatchObject({ ok: true });
+      expect([...r.machine.state.retired]).toEqual(retired);
+      expect([...r.machine.state.jobs.values()]).toMatchObject([{ shards: retired }]);
+      expect(r.one({ name: "shards.split", id: 2 })).toEqual({ ok: true, value: 2 });
+    },
+  );
 });
 
 describe("idempotency keys", () => {

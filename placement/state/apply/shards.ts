@@ -22,6 +22,9 @@ import { mergedRow, obeyTierLabels, tierFieldsOf, withTier } from "./tiers.ts";
 
 /** Applies the commands for keyspaces and shards. @module */
 
+/** The cluster version from which deleting a keyspace also retires the children of its unrecorded splits. */
+const retiredChildrenSince = 6;
+
 export function createKeyspace(
   tables: Tables,
   c: CommandOf<"keyspace.create">,
@@ -106,14 +109,29 @@ export function deleteKeyspace(
     .map((row) => row.descriptor)
     .filter((shard) => shard.keyspace === c.id)
     .map((shard) => shard.id);
-  for (const shard of shards) tables.retireShard(shard);
+  const retiresChildren = (state.cluster?.version ?? 1) >= retiredChildrenSince;
+  const ids = [...shards, ...(retiresChildren ? unrecordedChildren(tables, c.id) : [])];
+  for (const id of ids) tables.retireShard(id);
   tables.deleteKeyspace(c.id);
-  const job = { kind: "delete_keyspace", reason: c.reason, shards, total: c.total, tasks: [] } as const;
+  const job = { kind: "delete_keyspace", reason: c.reason, shards: ids, total: c.total, tasks: [] } as const;
   const begun = beginJob(tables, job, stampMicros);
   const retired = shards.map(
     (shard): NewEvent => ({ atMicros: stampMicros, kind: "shard_retired", reason: c.reason, shard }),
   );
   return { result: begun.result, events: [...begun.events, ...retired] };
+}
+
+/**
+ * The children of the keyspace's splits that are not recorded. A node may have created their replicas, even
+ * if the operation has failed, and would keep them permanently unless their ids are retired (R34).
+ */
+function unrecordedChildren(tables: Tables, keyspace: number): GroupId[] {
+  const { operations, shards, retired } = tables.state;
+  return [...operations.values()]
+    .filter(({ group }) => isOf(tables, group, keyspace))
+    .flatMap(({ steps }) => steps.flatMap((step) => (step.kind === "split" ? step.children : [])))
+    .map(({ id }) => id)
+    .filter((id) => !shards.has(id) && !retired.has(id));
 }
 
 function isOf({ state }: Tables, group: GroupId, keyspace: number): boolean {
