@@ -3,7 +3,7 @@ import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, expect, it, onTestFinished, vi } from "vitest";
 import { Kvorum } from "../kvorum.ts";
-import { canBypassFetch } from "./node-fetch.ts";
+import { canBypassFetch, nodeFetch, pooled } from "./node-fetch.ts";
 
 afterEach(() => vi.unstubAllGlobals());
 
@@ -74,4 +74,32 @@ it("R24: a response that breaks off leaves the outcome unknown", async () => {
   });
   const put = new Kvorum({ url, retry: false }).put("a", 1);
   await expect(put).rejects.toMatchObject({ code: "unavailable", outcome: "unknown" });
+});
+
+// Node takes its error listener off a socket that it returns to the pool, so an error that is still on its
+// way there would end the program.
+it.each(["unread", "read"])(
+  "an abort after a whole response, %s, raises no error on the socket",
+  async (body) => {
+    const { url } = await serve(written);
+    const control = new AbortController();
+    const init = { method: "GET", headers: {}, body: null, signal: control.signal };
+    const response = await nodeFetch(url, init, pooled(url, "GET"));
+    const { socket } = response.stream;
+    const closed = new Promise((resolve) => socket.on("close", resolve));
+    if (body === "read") await response.arrayBuffer();
+    control.abort();
+    socket.destroy();
+    await closed;
+    expect(socket.errored).toBeNull();
+  },
+);
+
+it("an abort rejects a request that has no response yet", async () => {
+  const control = new AbortController();
+  const { url } = await serve(() => control.abort());
+  const init = { method: "GET", headers: {}, body: null, signal: control.signal };
+  await expect(nodeFetch(url, init, pooled(url, "GET"))).rejects.toMatchObject({
+    cause: { message: "aborted" },
+  });
 });

@@ -97,12 +97,17 @@ export function nodeFetch(
       { ...options, method, headers },
       (stream) => resolve(new NodeResponse(stream)),
     );
-    signal.addEventListener("abort", () => request.destroy(new Error("aborted")));
+    const fail = (cause: Error): void => reject(new TypeError("fetch failed", { cause }));
+    signal.addEventListener("abort", () => {
+      fail(new Error("aborted"));
+      // An error would go to the socket, which loses its listener if the response has just been completed.
+      request.destroy();
+    });
     if (onConnect) {
       const event = protocol === "http" ? "connect" : "secureConnect";
       request.once("socket", (socket) => socket.once(event, onConnect));
     }
-    request.on("error", (cause) => reject(new TypeError("fetch failed", { cause })));
+    request.on("error", fail);
     // node:http frames the body of a DELETE only if it is told the length.
     const bytes = typeof body === "string" ? Buffer.from(body) : body;
     if (bytes !== null) request.setHeader("content-length", bytes.length);
