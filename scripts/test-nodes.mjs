@@ -1,5 +1,5 @@
-// `npm run test:nodes` runs the integration tests of the client, the command and the data API under other
-// versions of Node, which micromamba installs from conda-forge. An argument selects a major version
+// `npm run test:nodes` runs the tests of HTTP, and the integration tests of the client and the command, under
+// other versions of Node, which micromamba installs from conda-forge. An argument selects a major version
 // (`-- 24`), or is the path of a Node that is already installed. With `--setup`, the versions are only
 // installed.
 import { spawnSync } from "node:child_process";
@@ -10,7 +10,12 @@ import { installFromConda, SetupError } from "./setup/machine.mjs";
 
 const root = fileURLToPath(new URL("..", import.meta.url));
 const vitest = join(root, "node_modules/vitest/vitest.mjs");
-const files = ["client", "command-line", "data-api"].map((name) => `test/integration/${name}.test.ts`);
+const files = [
+  ...["client", "command-line", "data-api"].map((name) => `test/integration/${name}.test.ts`),
+  // These depend on details of `node:http`, which differ between versions.
+  "router/http/",
+  "client/transport/",
+];
 
 /**
  * @param {string} version - a major version, or a path

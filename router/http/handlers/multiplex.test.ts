@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 import { encodeFrames, type Frame, FrameReader, multiplexType } from "#client/frames";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
-import { type HttpFixture, httpFixtures } from "../testing/fixture.ts";
+import { type HttpFixture, httpFixtures, served } from "../testing/fixture.ts";
 
 const fixture = httpFixtures(onTestFinished);
 const put = (key: string, more = ""): Frame => ({ head: `PUT /v1/kv/${key}${more}`, body: "v" });
@@ -42,6 +42,23 @@ describe("POST /v1/multiplex", () => {
       "413 value_too_large",
       '200 {"succeeded":true,"results":[{"revision":42}]}',
     ]);
+  });
+
+  it("sends the last result of a streamed response before its end", async () => {
+    const f = fixture();
+    f.onRead = () => undefined;
+    const { port } = await f.server.listen("127.0.0.1", 0);
+    const response = await fetch(`http://127.0.0.1:${port}/v1/multiplex`, {
+      method: "POST",
+      headers: { "content-type": multiplexType },
+      body: Buffer.from(encodeFrames([put("a"), { head: "GET /v1/kv/b", body: "" }])),
+    });
+    f.respondToRead({ kind: "absent", ...served });
+    const statuses: string[] = [];
+    new FrameReader().push(new Uint8Array(await response.arrayBuffer()), (head) =>
+      statuses.push(head.slice(0, 5)),
+    );
+    expect(statuses).toEqual(["0 200", "1 404"]);
   });
 
   it("checks the token for each key", async () => {

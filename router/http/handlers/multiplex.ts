@@ -167,10 +167,13 @@ class ResponseStream {
       return;
     }
     const { response } = outer;
-    response.cork();
+    const isLast = this.#remaining === 0;
+    // The head shares a packet with the first chunk. The last chunk is not corked, because Node 22 and 24
+    // would send the end of the response ahead of it.
+    if (!isLast) response.cork();
     this.#isOpen ||= outer.open(200, streamHead);
     outer.write(chunk, () => {});
-    if (this.#remaining === 0) response.end();
+    if (isLast) response.end();
     else response.uncork();
   };
 }
