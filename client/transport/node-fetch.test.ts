@@ -47,16 +47,17 @@ it("a replaced global fetch is used", async () => {
   expect(connections()).toBe(0);
 });
 
-it("a global dispatcher with options of its own keeps fetch in use", async () => {
+it.each([1, 2])("a global dispatcher %i with options of its own keeps fetch in use", async (version) => {
   await fetch("data:,");
-  const globals = globalThis as unknown as Record<symbol, object>;
-  const key = Symbol.for("undici.globalDispatcher.1");
-  const original = globals[key]!;
+  const globals = globalThis as unknown as Record<symbol, object | undefined>;
+  const keyOf = (number: number) => Symbol.for(`undici.globalDispatcher.${number}`);
+  const Agent = (globals[keyOf(2)] ?? globals[keyOf(1)]!).constructor;
+  const original = globals[keyOf(version)];
   onTestFinished(() => {
-    globals[key] = original;
+    globals[keyOf(version)] = original;
   });
   expect(canBypassFetch()).toBe(true);
-  globals[key] = Reflect.construct(original.constructor, [{ connect: { ca: "a private CA" } }]);
+  globals[keyOf(version)] = Reflect.construct(Agent, [{ connect: { ca: "a private CA" } }]);
   expect(canBypassFetch()).toBe(false);
 });
 

@@ -19,7 +19,7 @@ export function builtin<T>(name: string): T | undefined {
 
 let checkedFetch: unknown;
 let isNodeFetch = false;
-let checkedDispatcher: unknown;
+let checkedDispatchers: readonly unknown[] = [];
 let isDefaultDispatcher = true;
 
 /**
@@ -33,15 +33,19 @@ export function canBypassFetch(): boolean {
     checkedFetch = fetch;
     isNodeFetch = `${fetch}`.includes("internal/deps/undici") && builtin("http") !== undefined;
   }
-  const dispatcher = (globalThis as unknown as Globals)[Symbol.for("undici.globalDispatcher.1")];
-  if (dispatcher !== checkedDispatcher) {
-    checkedDispatcher = dispatcher;
-    isDefaultDispatcher = dispatcher === undefined || isPlainAgent(dispatcher);
+  const first = (globalThis as unknown as Globals)[Symbol.for("undici.globalDispatcher.1")];
+  const second = (globalThis as unknown as Globals)[Symbol.for("undici.globalDispatcher.2")];
+  if (first !== checkedDispatchers[0] || second !== checkedDispatchers[1]) {
+    checkedDispatchers = [first, second];
+    // From Node 26, `fetch` uses the second, and the first is only an adapter for it.
+    const isAdapter = second !== undefined && first?.constructor.name === "Dispatcher1Wrapper";
+    isDefaultDispatcher = (isAdapter || isPlainAgent(first)) && isPlainAgent(second);
   }
   return isNodeFetch && isDefaultDispatcher;
 }
 
-function isPlainAgent(dispatcher: Readonly<Record<symbol, object>>): boolean {
+function isPlainAgent(dispatcher: Globals[symbol]): boolean {
+  if (dispatcher === undefined) return true;
   const options = Object.getOwnPropertySymbols(dispatcher).find((key) => key.description === "options");
   if (dispatcher.constructor.name !== "Agent" || options === undefined) return false;
   return Object.values(dispatcher[options] ?? {}).every((value) => value === undefined || value === Infinity);
