@@ -218,20 +218,25 @@ export function pick<T>(random: Random, from: readonly [T, ...T[]]): T {
   return from[random.below(from.length)] ?? from[0];
 }
 
-function planTiming(random: Random): TimingPlan {
-  // Short timeouts fit many elections into a run of ten virtual seconds.
-  const scale = pick(random, [0.15, 0.25, 0.25, 0.5, 1]);
+/** The production timings, multiplied by `scale`. */
+export function timingOf(scale: number): TimingPlan {
   return {
     tickMs: 50 * scale,
     heartbeatMs: 100 * scale,
     electionMinMs: 600 * scale,
     electionMaxMs: 1200 * scale,
     leaseMs: 200 * scale,
-    quiesceAfterMs: 500 * pick(random, [0.2, 0.5, 1, 4]) * scale,
+    quiesceAfterMs: 500 * scale,
     readRetryMs: 300 * scale,
     slowWriteMs: 1000 * scale,
     slowSyncMs: 100 * scale,
   };
+}
+
+function planTiming(random: Random): TimingPlan {
+  // Short timeouts fit many elections into a run of ten virtual seconds.
+  const scale = pick(random, [0.15, 0.25, 0.25, 0.5, 1]);
+  return { ...timingOf(scale), quiesceAfterMs: 500 * pick(random, [0.2, 0.5, 1, 4]) * scale };
 }
 
 function planLimits(random: Random): LimitsPlan {

@@ -7,10 +7,10 @@ import { latin1Of } from "#proto";
 import { type Random, seededRandom } from "#runtime";
 import { type Acquisition, type ConsulSession, checkLockDelays } from "../checker/invariants/lock-delay.ts";
 import type { NodeProcess } from "../cluster/assembly.ts";
+import { rewritingTxns } from "../mutants/mutant.ts";
 import type { Plan } from "../plan.ts";
 import { pickOne, weighted } from "../workload/choices.ts";
 import { ConsulApi } from "./consul-api.ts";
-import { rewritingTxns } from "./patches.ts";
 import { basePlan, planClockJumps, withFailovers } from "./plan.ts";
 import type { Focus, FocusedRun } from "./run.ts";
 

@@ -11,9 +11,9 @@ import {
   modificationsSeenBy,
   type WatchedExec,
 } from "../checker/invariants/watched-keys.ts";
+import { rewritingTxns } from "../mutants/mutant.ts";
 import type { Plan } from "../plan.ts";
 import { pickOne, pickSome, weighted } from "../workload/choices.ts";
-import { rewritingTxns } from "./patches.ts";
 import { basePlan, planClockJumps, withFailovers } from "./plan.ts";
 import { RedisClient } from "./redis-client.ts";
 import type { Focus, FocusedRun } from "./run.ts";

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { type AdminRequest, idempotencyKeyOf, inRange, keyAfter } from "#proto";
+import { type AdminRequest, idempotencyKeyOf, inRange, keyAfter, txnItems } from "#proto";
 import type {
   KeyRange,
   RangeDeleteIntent,
@@ -208,7 +208,7 @@ export class UserHistory {
   }
 
   #writeOf({ keyspace, txn, client, id = client && idempotencyKeyOf(client) }: WriteIntent): Write {
-    const [first] = [...txn.if, ...txn.then, ...txn.else];
+    const [first] = txnItems(txn);
     const name = id && first && `${id} ${this.#name(first.keyspace ?? keyspace, first.key)}`;
     const named = (ops: TxnRequest["then"]): NamedOp[] =>
       ops.map((op) => namedOp(op, (key) => this.#name(op.keyspace ?? keyspace, key)));

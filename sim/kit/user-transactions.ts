@@ -5,6 +5,7 @@ import {
   type TxnOp,
   type TxnOpSuccess,
   type TxnResult,
+  txnItems,
 } from "#proto";
 import type { KeyRange, ScannedItem, TxnRequest } from "#router/routing";
 import { entryOf } from "../checker/entry-of.ts";
@@ -117,7 +118,7 @@ export function transactionGroups(
   operations: readonly StoreOperation[],
   removed: ReadonlySet<string>,
 ): readonly (readonly StoreOperation[])[] {
-  const partsOf = ({ call }: StoreOperation) => [...call.if, ...call.then, ...call.else];
+  const partsOf = ({ call }: StoreOperation) => txnItems(call);
   const names = [...new Set(operations.flatMap(partsOf).flatMap((part) => ("key" in part ? part.key : [])))];
   const parents = new Map<string, string>();
   const rootOf = (name: string): string => {

@@ -4,8 +4,8 @@
  * @module
  */
 import type { Fault } from "../faults/schedule.ts";
-import { type NetworkPlan, noCalls, type Plan } from "../plan.ts";
-import { every, timingOf } from "./calm-plan.ts";
+import { type NetworkPlan, noCalls, type Plan, timingOf } from "../plan.ts";
+import { every } from "./calm-plan.ts";
 
 export type Bias = (plan: Plan) => Plan;
 

@@ -1,20 +1,5 @@
 import type { Fault } from "../faults/schedule.ts";
-import { noCalls, type Plan, type TimingPlan } from "../plan.ts";
-
-/** The production timings, multiplied by `scale`. */
-export function timingOf(scale: number): TimingPlan {
-  return {
-    tickMs: 50 * scale,
-    heartbeatMs: 100 * scale,
-    electionMinMs: 600 * scale,
-    electionMaxMs: 1200 * scale,
-    leaseMs: 200 * scale,
-    quiesceAfterMs: 500 * scale,
-    readRetryMs: 300 * scale,
-    slowWriteMs: 1000 * scale,
-    slowSyncMs: 100 * scale,
-  };
-}
+import { noCalls, type Plan, timingOf } from "../plan.ts";
 
 /**
  * The plan from which every mutant starts: three nodes, one shard, light load and no faults. The seed changes

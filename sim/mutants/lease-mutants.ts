@@ -1,21 +1,14 @@
 import { type LeaseId, systemKeyspace } from "#proto";
 import type { TxnIntent, TxnRequest } from "#router/routing";
 import type { NodeProcess } from "../cluster/assembly.ts";
-import type { Mutant } from "./mutant.ts";
+import { type Mutant, rewritingTxns } from "./mutant.ts";
 import { withBlockedLeases, withBusyLeases, withManyLeases } from "./store-plans.ts";
 
 type Op = TxnRequest["then"][number];
 
 /** Rewrites the operations of the transactions of the node's router, after leases have added theirs. */
-function rewriteOps(
-  { router: { transactions } }: NodeProcess,
-  change: (op: Op, intent: TxnIntent) => Op,
-): void {
-  const run = transactions.run.bind(transactions);
-  transactions.run = ({ intent, ...rest }) => {
-    const ops = intent.txn.then.map((op) => change(op, intent));
-    run({ ...rest, intent: { ...intent, txn: { ...intent.txn, then: ops } } });
-  };
+function rewriteOps(node: NodeProcess, change: (op: Op, intent: TxnIntent) => Op): void {
+  rewritingTxns((txn, intent) => ({ ...txn, then: txn.then.map((op) => change(op, intent)) }))(node);
 }
 
 /** Repeats an attach that found its lease ended, this time without checking or changing the lease's rows. */

@@ -1,5 +1,6 @@
 import type { GroupId } from "#proto";
 import type { StateMachine } from "#raft/host";
+import type { TxnIntent, TxnRequest } from "#router/routing";
 import type { Clock, Random } from "#runtime";
 import { ShardStateMachine } from "#shard";
 import type { Engine, JournalFiles } from "#storage";
@@ -49,6 +50,17 @@ export interface Mutant {
   readonly timing?: Partial<TimingPlan>;
   /** A wiped node keeps its identity and replica records, and returns under its old name. */
   readonly keepsIdentityWhenWiped?: boolean;
+}
+
+/** A `node` hook that rewrites each transaction of the node's router, after leases have added to it. */
+export function rewritingTxns(
+  change: (txn: TxnRequest, intent: TxnIntent) => TxnRequest,
+): (node: NodeProcess) => void {
+  return ({ router: { transactions } }) => {
+    const run = transactions.run.bind(transactions);
+    transactions.run = ({ intent, ...rest }) =>
+      run({ ...rest, intent: { ...intent, txn: change(intent.txn, intent) } });
+  };
 }
 
 /** A `machine` hook that patches the state machine of every shard. */

@@ -1,4 +1,3 @@
-import { invariant } from "#runtime";
 import type {
   Batch,
   Done,
@@ -11,7 +10,7 @@ import type {
 } from "../engine.ts";
 import { EngineWrapper } from "../engine-wrapper.ts";
 import { keyText } from "../rows/key-text.ts";
-import { OpBatch } from "../rows/op-batch.ts";
+import { changesOf } from "../rows/op-batch.ts";
 import { SortedMap } from "../rows/sorted-map.ts";
 
 /** Counts what RocksDB would keep of deleted `data` rows until a compaction, and what that would cost. */
@@ -33,9 +32,9 @@ export class TombstoneEngine extends EngineWrapper {
   #cursors = 0;
 
   override write(batch: Batch, options: WriteOptions, done: Done): void {
-    invariant(batch instanceof OpBatch, "the batch was created by a different kind of engine");
-    for (const [i, key] of batch.keys.entries()) {
-      const old = batch.families[i] === "data" ? this.inner.get("data", key) : undefined;
+    const { keys, families } = changesOf(batch);
+    for (const [i, key] of keys.entries()) {
+      const old = families[i] === "data" ? this.inner.get("data", key) : undefined;
       if (old !== undefined) this.dead.set(keyText(key), key.length + old.length);
     }
     this.inner.write(batch, options, done);

@@ -1,3 +1,4 @@
+import { txnItems } from "#proto";
 import {
   all,
   type Failure,
@@ -176,7 +177,7 @@ export class StoreClient {
   }
 
   #spansShards(call: StoreCall): boolean {
-    const parts = [...call.if, ...call.then, ...call.else];
+    const parts = txnItems(call);
     return new Set(parts.map((part) => this.context.shardOf("key" in part ? part.key : part.start))).size > 1;
   }
 
