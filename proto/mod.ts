@@ -81,6 +81,7 @@ export {
   descriptorFields,
   isNewerEpoch,
   type KeyspaceDescriptor,
+  keepsHistory,
   type ReplicaDescriptor,
   readDescriptor,
   type ShardDescriptor,
@@ -118,6 +119,7 @@ export {
   type Attempt,
   checkCommand,
   commandAttempt,
+  commandAttribution,
   commandClientWrite,
   commandCondition,
   commandDeadline,
@@ -133,6 +135,7 @@ export {
   commandVersion,
   commandWindow,
   encodeCommand,
+  hasAttribution,
   hasClientIdentity,
   isCompact,
   type KvCommand,
@@ -147,6 +150,7 @@ export {
   decodeCommitResponse,
   encodeCommitResponse,
   type Receipt,
+  type Resolution,
   type Voted,
 } from "./log/commit-response.ts";
 export {
@@ -203,6 +207,14 @@ export {
   watermarkTag,
 } from "./log/expire.ts";
 export {
+  decodeHistoryLimits,
+  encodeHistoryLimits,
+  type HistoryLimits,
+  historyLimitsFields,
+  historyLimitsTag,
+  readHistoryLimits,
+} from "./log/history-limits.ts";
+export {
   batchIdempotencyKey,
   decodeIdempotencyLimits,
   encodeIdempotencyLimits,
@@ -232,6 +244,21 @@ export {
   readFrozen,
 } from "./log/merge.ts";
 export {
+  type Attribution,
+  attributionBytesMax,
+  commitTimeFields,
+  commitTimesSince,
+  type Extent,
+  extentOf,
+  extents,
+  isAttributionText,
+  isWithinPrefix,
+  noAttribution,
+  type Provenance,
+  readCommitTime,
+  timeMicrosMax,
+} from "./log/provenance.ts";
+export {
   type CommitRecord,
   decodeSettle,
   encodeSettle,
@@ -243,6 +270,7 @@ export {
   checkedCommand,
   commandTag,
   decodeCommand,
+  decodeNoop,
   encodeNoop,
   internalTagMin,
   noopTag,

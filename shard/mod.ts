@@ -2,7 +2,7 @@
  * The state machine of a shard, and the service that handles requests for a node's shards. See README.md.
  * @module
  */
-export { decodeEntry, encodeEntry, stampMicrosMax } from "./apply/entry.ts";
+export { decodeEntry, encodeEntry } from "./apply/entry.ts";
 export { ShardState } from "./apply/shard-state.ts";
 export { ShardStateMachine } from "./apply/state-machine.ts";
 export { snapshotSettingsOf } from "./service/cut-handler.ts";

@@ -10,10 +10,10 @@ import {
   type NodeId,
   type ReplicaId,
   type ShardDescriptor,
+  timeMicrosMax,
 } from "#proto";
 import { isQuorum } from "#raft/core";
 import type { StoredReplica } from "#raft/host";
-import { stampMicrosMax } from "#shard";
 import { firstClusterId, recoveredClusterId, supersedes } from "../identity/cluster-ids.ts";
 import type { Survey, SurveyedShard } from "./survey.ts";
 import { type KeyRange, tile } from "./tiling.ts";
@@ -125,7 +125,7 @@ export function planRecovery(surveys: readonly Survey[]): Recovery {
 function latestTimestampOf(surveys: readonly Survey[]): number {
   return surveys
     .flatMap(({ shards }) => shards)
-    .map(({ keptMicros, logMicros }) => (logMicros > stampMicrosMax ? keptMicros : logMicros))
+    .map(({ keptMicros, logMicros }) => (logMicros > timeMicrosMax ? keptMicros : logMicros))
     .reduce((latest, micros) => Math.max(latest, micros), 0);
 }
 

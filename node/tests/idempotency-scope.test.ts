@@ -64,7 +64,7 @@ class Cluster extends LeaseCluster {
     sender.send = (target, op, timeout, done, identity) => {
       if (op.kind !== "decide" || !/^(claim|look-up)/.test(op.txnId))
         return send(target, op, timeout, done, identity);
-      done({ kind: "responded", response: { kind: "read_limit" }, attempts: 0 });
+      done({ kind: "responded", clockMicros: 0, response: { kind: "read_limit" }, attempts: 0 });
     };
     return node;
   }

@@ -20,6 +20,7 @@ export const metaTags = {
   shardIdempotency: 0x12,
   shardExpiry: 0x13,
   shardUndo: 0x14,
+  shardVersions: 0x15,
   placement: 0x20,
 } as const;
 

@@ -55,6 +55,12 @@ export interface KeyspaceDescriptor {
   readonly recoveredMicros?: number;
   /** Absent means `warm`. */
   readonly tier?: Exclude<KeyspaceTier, "warm">;
+  /** Absent if history was never switched on. `keepMs` is 0 while it is off; each change raises `serial`. */
+  readonly history?: { readonly keepMs: number; readonly serial: number };
+}
+
+export function keepsHistory({ history }: KeyspaceDescriptor): boolean {
+  return history !== undefined && history.keepMs > 0;
 }
 
 const roles = ["voter", "learner", "incoming", "outgoing"] as const;
@@ -89,6 +95,8 @@ export function readDescriptor(value: unknown): ShardDescriptor {
 
 export function keyspaceFields(k: KeyspaceDescriptor): unknown[] {
   const fields = [k.id, k.name, k.partition, k.slots, k.replicas, k.ownReplicas ?? false];
+  if (k.history !== undefined)
+    return [...fields, k.recoveredMicros ?? null, k.tier ?? null, k.history.keepMs, k.history.serial];
   if (k.tier !== undefined) return [...fields, k.recoveredMicros ?? null, k.tier];
   return k.recoveredMicros === undefined ? fields : [...fields, k.recoveredMicros];
 }
@@ -106,11 +114,13 @@ export function readKeyspace(value: unknown): KeyspaceDescriptor {
   const own = f.optional((r) => r.boolean()) ?? false;
   const recoveredMicros = f.optional((r) => r.integer());
   const tier = f.optional((r) => r.choice(["cold", "auto"] as const));
+  const history = f.optional((r) => ({ keepMs: r.integer(), serial: r.integer() }));
   return {
     ...keyspace,
     ...(own ? { ownReplicas: true } : {}),
     ...(recoveredMicros === undefined ? {} : { recoveredMicros }),
     ...(tier === undefined ? {} : { tier }),
+    ...(history === undefined ? {} : { history }),
   };
 }
 

@@ -9,6 +9,7 @@ import type { ClientWrite } from "./client-write.ts";
 import { type CommitStep, decodeCommitStep } from "./commit-step.ts";
 import { type Condition, conditionRevisionsMax } from "./condition.ts";
 import { type Fingerprint, fingerprintOf, idempotencyKeyBytesMax, isCommandId } from "./idempotency.ts";
+import { type Attribution, isAttributionText, noAttribution } from "./provenance.ts";
 import { decodeTxn, type TxnOp } from "./txn.ts";
 
 /**
@@ -49,7 +50,11 @@ export interface ClientIdentity {
   readonly keyed?: { readonly id: string; readonly fingerprint: Fingerprint } | undefined;
 }
 
-export type KvOperation = ClientIdentity & Operation;
+export type KvOperation = ClientIdentity &
+  Operation & {
+    /** Needs `commitTimesSince`. A commit step has its own, which is stored with its part. */
+    readonly attribution?: Attribution | undefined;
+  };
 
 type Operation =
   | PlainOperation
@@ -88,6 +93,7 @@ export const operationTags = { put: 1, delete: 2, txn: 3, step: 4 } as const;
  * u64 deadline | u48 sequence | u48 lowest unanswered | key
  * with `flagKeyed`: u32 length and u32 checksum of the transaction | u8 length, idempotency key
  * with `flagClient`: 8 bytes session | u48 sequence | u48 lowest unanswered | u48 start, ms
+ * with `flagAttribution`: u8 length, author | u8 length, action
  * with `flagCondition`: u16 match | u16 none match | u64 for each listed revision, those of match first
  * put: u8 length, content type | value, to the end
  * transaction: u8 length, idempotency key | MessagePack, to the end; the key above is its first key
@@ -109,6 +115,7 @@ const keyAt = 44;
 const flagCondition = 1;
 const flagKeyed = 2;
 const flagClient = 4;
+const flagAttribution = 8;
 const fingerprintBytes = 8;
 const clientWriteBytes = 26;
 const sideAny = 0xffff;
@@ -122,8 +129,9 @@ export function appendCommand(to: ByteWriter, command: KvCommand): void {
   const { attempt, key, operation } = command;
   const condition = "body" in operation ? undefined : operation.condition;
   to.u8(operationTags[operation.kind]);
-  const { client, keyed } = operation;
-  to.u8((condition ? flagCondition : 0) | (keyed ? flagKeyed : 0) | (client ? flagClient : 0));
+  const { client, keyed, attribution } = operation;
+  const identityFlag = (keyed ? flagKeyed : 0) | (client ? flagClient : 0);
+  to.u8((condition ? flagCondition : 0) | identityFlag | (attribution ? flagAttribution : 0));
   to.u16(Math.min(key.length, 0xffff));
   to.u32(command.keyspace);
   to.u32(bigEndianOf(attempt.session, 0));
@@ -139,6 +147,10 @@ export function appendCommand(to: ByteWriter, command: KvCommand): void {
     appendShortText(to, keyed.id);
   }
   if (client !== undefined) appendClientWrite(to, client);
+  if (attribution !== undefined) {
+    appendShortText(to, attribution.by);
+    appendShortText(to, attribution.action);
+  }
   if (condition !== undefined) appendCondition(to, condition);
   if ("body" in operation) {
     appendShortText(to, operation.id ?? "");
@@ -229,6 +241,14 @@ export const commandClientWrite = (bytes: Uint8Array): ClientWrite | undefined =
     startedMs: readU48(bytes, at + 20),
   };
 };
+export const hasAttribution = (bytes: Uint8Array): boolean => hasFlag(bytes, flagAttribution);
+export const commandAttribution = (bytes: Uint8Array): Attribution => {
+  if (!hasFlag(bytes, flagAttribution)) return noAttribution;
+  const byAt = attributionAt(bytes);
+  const actionAt = textEnd(bytes, byAt);
+  const action = shortText(bytes, actionAt + 1, textEnd(bytes, actionAt));
+  return { by: shortText(bytes, byAt + 1, actionAt), action };
+};
 /** Tells the request of a put, delete or transaction command from others under the same idempotency key. */
 export const commandFingerprint = (bytes: Uint8Array): Fingerprint => {
   if (!isCompact(bytes)) return fingerprintOf(commandTxn(bytes));
@@ -272,7 +292,7 @@ export function checkCommand(bytes: Uint8Array): void {
   const keyBytes = readU16(bytes, keyBytesAt);
   if (tag === undefined || tag < operationTags.put || tag > operationTags.step)
     fail(`unknown operation ${tag}`);
-  if (flags > (flagClient | flagCondition)) fail(`unknown flags ${flags}`);
+  if ((flags & ~flagAttribution) > (flagClient | flagCondition)) fail(`unknown flags ${flags}`);
   if (keyBytes === 0 || keyBytes > encodedKeyBytesMax) fail(`invalid key length ${keyBytes}`);
   if (bytes.length < keyAt + keyBytes) fail("truncated key");
   if (readU32(bytes, keyspaceAt) === 0) fail("missing keyspace");
@@ -281,7 +301,8 @@ export function checkCommand(bytes: Uint8Array): void {
   if (!numbersAreSafe) fail("a number is out of range");
   if (readU48(bytes, lowestAt) > readU48(bytes, sequenceAt))
     fail("the sequence is below the lowest pending one");
-  if (flags > flagCondition) checkIdentity(bytes);
+  if (hasClientIdentity(bytes)) checkIdentity(bytes);
+  if (hasAttribution(bytes)) checkAttribution(bytes);
   let at = afterIdentity(bytes);
   if (hasFlag(bytes, flagCondition)) at = checkCondition(bytes, at);
   if (tag === operationTags.put) checkContentType(bytes, at);
@@ -297,8 +318,18 @@ export function readCommand(bytes: Uint8Array): KvCommand {
     version: commandVersion(bytes),
     keyspace: commandKeyspace(bytes),
     key: commandKey(bytes),
-    operation: { ...readOperation(bytes), ...readIdentity(bytes) },
+    operation: {
+      ...readOperation(bytes),
+      ...readIdentity(bytes),
+      ...(hasAttribution(bytes) ? { attribution: commandAttribution(bytes) } : {}),
+    },
   };
+}
+
+function checkAttribution(bytes: Uint8Array): void {
+  if (afterIdentity(bytes) > bytes.length) fail("truncated attribution");
+  const { by, action } = commandAttribution(bytes);
+  if (!isAttributionText(by) || !isAttributionText(action)) fail("invalid attribution");
 }
 
 function checkIdentity(bytes: Uint8Array): void {
@@ -377,8 +408,13 @@ function afterKey(bytes: Uint8Array): number {
   return keyAt + readU16(bytes, keyBytesAt);
 }
 
-/** The offset after the key and the fields of `ClientIdentity`. */
+/** The offset after the key, the fields of `ClientIdentity` and the attribution. */
 function afterIdentity(bytes: Uint8Array): number {
+  const at = attributionAt(bytes);
+  return hasFlag(bytes, flagAttribution) ? textEnd(bytes, textEnd(bytes, at)) : at;
+}
+
+function attributionAt(bytes: Uint8Array): number {
   const at = afterKey(bytes);
   if (hasFlag(bytes, flagKeyed)) return textEnd(bytes, at + fingerprintBytes);
   return hasFlag(bytes, flagClient) ? at + clientWriteBytes : at;

@@ -14,6 +14,7 @@ import {
   verdicts,
   voteFields,
 } from "./commit-step.ts";
+import { commitTimeFields, readCommitTime } from "./provenance.ts";
 import {
   type BranchFailure,
   decodeTxnResponse,
@@ -29,6 +30,13 @@ export interface Receipt {
   readonly at: readonly number[];
   /** Only a best-effort transaction has rejections. */
   readonly results: readonly TxnOpResult[];
+}
+
+/** What the home knows of a transaction, and its parts need in order to finish. */
+export interface Resolution {
+  readonly verdict: Verdict;
+  /** Absent after an abort, and for a transaction without a commit time. */
+  readonly commitMicros?: number | undefined;
 }
 
 /** The response to a prepare. */
@@ -56,6 +64,8 @@ export interface Decided {
   readonly parts: readonly PartAddress[];
   /** The results of the home's part. */
   readonly receipt: Receipt;
+  /** Set if the transaction has committed, and its decide had a provenance. */
+  readonly commitMicros?: number | undefined;
 }
 
 /**
@@ -72,7 +82,7 @@ export type CommitResponse =
   | { readonly kind: "read_limit" }
   /** The part holds no lock any more. There is no receipt after an abort, or if it has aged out. */
   | { readonly kind: "finished"; readonly receipt?: Receipt }
-  | { readonly kind: "resolved"; readonly verdict: Verdict }
+  | ({ readonly kind: "resolved" } & Resolution)
   | { readonly kind: "forgotten" };
 
 /** Above the tags of `TxnResponse`. */
@@ -99,13 +109,18 @@ export function encodeCommitResponse(response: CommitResponse): Uint8Array {
         optionalFailureFields(response.failure),
         response.parts.map(addressFields),
         receiptFields(response.receipt),
+        ...commitTimeFields(response.commitMicros),
       ]);
     case "stale_ticket":
       return encode([tags.stale_ticket, response.abortedThrough]);
     case "finished":
       return encode([tags.finished, response.receipt === undefined ? null : receiptFields(response.receipt)]);
     case "resolved":
-      return encode([tags.resolved, verdicts.indexOf(response.verdict)]);
+      return encode([
+        tags.resolved,
+        verdicts.indexOf(response.verdict),
+        ...commitTimeFields(response.commitMicros),
+      ]);
     case "read_limit":
     case "forgotten":
       return encode([tags[response.kind]]);
@@ -131,6 +146,7 @@ export function decodeCommitResponse(bytes: Uint8Array): CommitResponse {
         ...optionalFailure(f),
         parts: f.list(readAddress),
         receipt: readReceipt(f),
+        ...readCommitTime(f),
       };
     case tags.stale_ticket:
       return { kind: "stale_ticket", abortedThrough: f.integer() };
@@ -139,7 +155,7 @@ export function decodeCommitResponse(bytes: Uint8Array): CommitResponse {
       return receipt === undefined ? { kind: "finished" } : { kind: "finished", receipt };
     }
     case tags.resolved:
-      return { kind: "resolved", verdict: readVerdict(f) };
+      return { kind: "resolved", verdict: readVerdict(f), ...readCommitTime(f) };
     case tags.read_limit:
       return { kind: "read_limit" };
     default:

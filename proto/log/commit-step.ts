@@ -7,12 +7,19 @@
 import { encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 import { encodedKeyBytesMax } from "../keys/keys.ts";
 import type { Fingerprint } from "./idempotency.ts";
+import {
+  type Provenance,
+  provenanceFields,
+  readCommitTime,
+  readProvenance,
+  readTimeMicros,
+} from "./provenance.ts";
 import { type Branch, decodeTxn, emptyTxn, encodeTxn, type Txn, txnKeys, txnOpsMax } from "./txn.ts";
 import { type BranchFailure, failureFields, readFailure } from "./txn-result.ts";
 
 /** The cluster version that introduced the steps. */
 export const commitStepsSince = 5;
-/** The cluster version that introduced `skipsReceipt` and `countsSlots`. */
+/** The cluster version that introduced `skipsReceipt`, `countsSlots` and commit times. */
 export const stepOptionsSince = 6;
 /** Limit of shards in one transaction. The router enforces it. */
 export const txnShardsMax = 256;
@@ -81,6 +88,8 @@ export interface TxnTry {
   /** Whether the whole transaction has an `else`. If not, a failed condition ends it without a lock. */
   readonly hasElse: boolean;
   readonly part: TxnPart;
+  /** Present if the transaction gets a commit time. */
+  readonly provenance?: Provenance | undefined;
 }
 
 /** Locks a part and votes. */
@@ -102,6 +111,8 @@ export interface Decide extends TxnTry {
   readonly parts: readonly PartAddress[];
   /** Of the whole request. It is compared under the command's idempotency key. */
   readonly fingerprint: Fingerprint;
+  /** With `provenance`: the highest clock of a shard that has voted. The commit time is above it (R75). */
+  readonly votedMicros?: number | undefined;
 }
 
 /** The branch that every part executes, or `abort`. */
@@ -118,6 +129,8 @@ export interface Finish {
    * (R69).
    */
   readonly skipsReceipt?: true;
+  /** The commit time that the home has chosen, if the transaction has one. */
+  readonly commitMicros?: number | undefined;
 }
 
 /** Asks the home for the verdict. Without a commit record, the home aborts the ticket (R47). */
@@ -149,20 +162,30 @@ export function encodeCommitStep(step: CommitStep): Uint8Array {
  */
 export function stepMinClusterVersion(step: CommitStep): number {
   const hasOption =
-    "part" in step ? step.part.ranges.some((range) => range.countsSlots === true) : "skipsReceipt" in step;
+    "part" in step
+      ? step.provenance !== undefined || step.part.ranges.some((range) => range.countsSlots === true)
+      : step.kind === "finish" && (step.skipsReceipt === true || step.commitMicros !== undefined);
   return hasOption ? stepOptionsSince : commitStepsSince;
 }
 
 function stepFields(step: CommitStep): readonly unknown[] {
   switch (step.kind) {
-    case "prepare":
-      return [...tryFields(step), addressFields(step.home), step.isSole];
+    case "prepare": {
+      const timed = step.provenance === undefined ? [] : [provenanceFields(step.provenance)];
+      return [...tryFields(step), addressFields(step.home), step.isSole, ...timed];
+    }
     case "decide": {
       const { length, checksum } = step.fingerprint;
-      return [...tryFields(step), voteFields(step.votes), step.parts.map(addressFields), length, checksum];
+      const { votes, parts, provenance, votedMicros = 0 } = step;
+      const timed = provenance === undefined ? [] : [provenanceFields(provenance), votedMicros];
+      return [...tryFields(step), voteFields(votes), parts.map(addressFields), length, checksum, ...timed];
     }
-    case "finish":
-      return [step.txnId, verdicts.indexOf(step.verdict), ...optionFields(step.skipsReceipt)];
+    case "finish": {
+      const { txnId, verdict, skipsReceipt, commitMicros } = step;
+      const options =
+        commitMicros === undefined ? optionFields(skipsReceipt) : [skipsReceipt === true, commitMicros];
+      return [txnId, verdicts.indexOf(verdict), ...options];
+    }
     case "resolve":
       return [step.txnId, step.ticket];
     default:
@@ -179,7 +202,13 @@ export function decodeCommitStep(bytes: Uint8Array): CommitStep {
   const f = FieldReader.of(bytes, "commit step");
   switch (f.choice(Object.values(tags))) {
     case tags.prepare:
-      return { kind: "prepare", ...readTry(f), home: readAddress(f.any()), isSole: f.boolean() };
+      return {
+        kind: "prepare",
+        ...readTry(f),
+        home: readAddress(f.any()),
+        isSole: f.boolean(),
+        ...f.optional((r) => ({ provenance: readProvenance(r.any()) })),
+      };
     case tags.decide:
       return {
         kind: "decide",
@@ -187,10 +216,11 @@ export function decodeCommitStep(bytes: Uint8Array): CommitStep {
         votes: readVote(f.any()),
         parts: atMost(f.list(readAddress), txnOpsMax, "parts"),
         fingerprint: { length: f.integer(), checksum: f.integer() },
+        ...f.optional((r) => ({ provenance: readProvenance(r.any()), votedMicros: readTimeMicros(r) })),
       };
     case tags.finish: {
       const finish = { kind: "finish", txnId: readTxnId(f.any()), verdict: readVerdict(f) } as const;
-      return readOption(f) ? { ...finish, skipsReceipt: true } : finish;
+      return { ...finish, ...(readOption(f) ? { skipsReceipt: true } : {}), ...readCommitTime(f) };
     }
     case tags.resolve:
       return { kind: "resolve", txnId: readTxnId(f.any()), ticket: f.integer(1) };

@@ -5,10 +5,12 @@
  * @module
  */
 import { encode, FieldReader } from "../codec/msgpack.ts";
+import type { Resolution } from "./commit-response.ts";
 import { type PartAddress, readTxnId, readVerdict, type Verdict, verdicts } from "./commit-step.ts";
+import { commitTimeFields, readCommitTime } from "./provenance.ts";
 
 /** The home's record of a committed transaction. It stays until every part has finished (R50). */
-export interface CommitRecord {
+export interface CommitRecord extends Resolution {
   readonly txnId: string;
   readonly verdict: Exclude<Verdict, "abort">;
   readonly parts: readonly PartAddress[];
@@ -19,7 +21,7 @@ export interface TxnResolver {
   /** Sends `resolve` to the home. `done` receives undefined if the verdict is not known yet. */
   resolve(
     txn: { readonly txnId: string; readonly ticket: number; readonly home: PartAddress },
-    done: (verdict: Verdict | undefined) => void,
+    done: (resolution: Resolution | undefined) => void,
   ): void;
   /**
    * Sends `finish` to every part. `done` receives true if each has finished, or its keyspace is deleted
@@ -32,11 +34,14 @@ export const settleTag = 76;
 
 /** Finishes one of the shard's parts, or deletes one of its commit records. */
 export type SettleCommand =
-  | { readonly kind: "finish"; readonly txnId: string; readonly key: Uint8Array; readonly verdict: Verdict }
+  | ({ readonly kind: "finish"; readonly txnId: string; readonly key: Uint8Array } & Resolution)
   | { readonly kind: "forget"; readonly txnId: string };
 
 export function encodeSettle(command: SettleCommand): Uint8Array {
-  const part = command.kind === "finish" ? [command.key, verdicts.indexOf(command.verdict)] : [];
+  const part =
+    command.kind === "finish"
+      ? [command.key, verdicts.indexOf(command.verdict), ...commitTimeFields(command.commitMicros)]
+      : [];
   return encode([settleTag, command.txnId, ...part]);
 }
 
@@ -48,5 +53,5 @@ export function decodeSettle(bytes: Uint8Array): SettleCommand {
   const key = f.optional((r) => r.bytes());
   return key === undefined
     ? { kind: "forget", txnId }
-    : { kind: "finish", txnId, key, verdict: readVerdict(f) };
+    : { kind: "finish", txnId, key, verdict: readVerdict(f), ...readCommitTime(f) };
 }

@@ -1,6 +1,7 @@
 import { encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 import { checkCommand, encodeCommand, type KvCommand, readCommand } from "./command.ts";
 import { readLegacyCommand } from "./legacy-command.ts";
+import { readTimeMicros } from "./provenance.ts";
 
 /**
  * Every command in a shard's log starts with a tag that identifies its type. Tags never change and stay
@@ -20,9 +21,19 @@ export function commandTag(bytes: Uint8Array): number {
   return first < arrayMin ? first : (bytes[1] ?? 0);
 }
 
-/** A no-op command, which only advances the shard's clock to the timestamp of its entry (R24). */
-export function encodeNoop(): Uint8Array {
-  return encode([noopTag]);
+/**
+ * A no-op command, which only advances the shard's clock to the timestamp of its entry (R24).
+ * @param floorMicros - a time that the clock must reach too. Needs `commitTimesSince`.
+ */
+export function encodeNoop(floorMicros?: number): Uint8Array {
+  return encode(floorMicros === undefined ? [noopTag] : [noopTag, floorMicros]);
+}
+
+/** @returns the floor of a no-op, if it has one. @throws ProtocolError */
+export function decodeNoop(bytes: Uint8Array): number | undefined {
+  const f = FieldReader.of(bytes, "no-op");
+  f.choice([noopTag]);
+  return f.optional(readTimeMicros);
 }
 
 /**

@@ -1,4 +1,5 @@
 import {
+  type Attribution,
   type ClientWrite,
   clientSessionsSince,
   commitStepsSince,
@@ -26,6 +27,8 @@ export interface TxnIntent {
   readonly id?: string | undefined;
   /** In place of `id`: the write belongs to a client session (R59). Needs cluster version 5. */
   readonly client?: ClientWrite | undefined;
+  /** Recorded with the changes, in keyspaces that keep history. */
+  readonly attribution?: Attribution | undefined;
   readonly timeoutMs: number;
 }
 

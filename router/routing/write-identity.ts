@@ -1,6 +1,7 @@
 /** The fields of a command by which a shard recognises a request that its client has sent before. @module */
 import { createHash } from "node:crypto";
 import {
+  type Attribution,
   compareBytes,
   decodeTxn,
   encodeTxn,
@@ -8,6 +9,7 @@ import {
   idempotencyKeyOf,
   isOfOtherMode,
   type KvOperation,
+  keepsHistory,
   type PlainOperation,
   slotBytes,
   txnKeys,
@@ -62,14 +64,20 @@ export function isReplayOfOther(operation: KvOperation, response: Uint8Array): b
   return isOfOtherMode(response, operation.kind === "txn" ? decodeTxn(operation.body).mode : "independent");
 }
 
-/** Adds the intent's idempotency key or client session to `plain`, which is its only operation. */
+/** A keyspace without history has no use for an attribution, so its commands carry none. */
+export function attributionIn({ attribution }: TxnIntent, keyspace: KeyspaceRoutes): Attribution | undefined {
+  return attribution !== undefined && keepsHistory(keyspace.descriptor) ? attribution : undefined;
+}
+
+/** Adds the intent's identity and attribution to `plain`, which is its only operation. */
 export function compactOperation(
   plain: PlainOperation,
   intent: TxnIntent,
   keyspace: KeyspaceRoutes,
 ): KvOperation {
   const { txn, id, client } = intent;
-  if (id === undefined && client === undefined) return plain;
+  const attribution = attributionIn(intent, keyspace);
+  if (id === undefined && client === undefined && attribution === undefined) return plain;
   // A record has the fingerprint of the general encoding, in which an earlier attempt may have been applied.
   const keyed =
     id === undefined
@@ -77,6 +85,14 @@ export function compactOperation(
       : { id, fingerprint: fingerprintOf(encodeTxn(txn, (key) => encodedIn(keyspace, key))) };
   const { condition } = plain;
   return plain.kind === "put"
-    ? { kind: "put", value: plain.value, contentType: plain.contentType, condition, keyed, client }
-    : { kind: "delete", condition, keyed, client };
+    ? {
+        kind: "put",
+        value: plain.value,
+        contentType: plain.contentType,
+        condition,
+        keyed,
+        client,
+        attribution,
+      }
+    : { kind: "delete", condition, keyed, client, attribution };
 }

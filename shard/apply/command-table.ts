@@ -4,18 +4,24 @@ import {
   commandStep,
   commandTxn,
   commitStepsSince,
+  commitTimesSince,
   cutTag,
   decodeCutCommand,
   decodeExpire,
+  decodeHistoryLimits,
   decodeIdempotencyLimits,
   decodeKeepHistory,
   decodeMergeStep,
+  decodeNoop,
   decodeSettle,
   decodeSplit,
   decodeTxn,
   decodeWatermark,
   expireTag,
+  type HistoryLimits,
+  hasAttribution,
   hasClientIdentity,
+  historyLimitsTag,
   type IdempotencyLimits,
   idempotencyLimitsTag,
   type KeepHistory,
@@ -45,7 +51,14 @@ import { applyWrite } from "./write.ts";
 /** Merge steps are proposed by the shard's leader at placement's request. */
 const mergeStep = { read: decodeMergeStep, apply: applyMergeStep } satisfies Partial<LogCommand<MergeStep>>;
 
-const identitySince = (bytes: Uint8Array): number => (hasClientIdentity(bytes) ? clientSessionsSince : 1);
+function identitySince(bytes: Uint8Array): number {
+  if (hasAttribution(bytes)) return commitTimesSince;
+  return hasClientIdentity(bytes) ? clientSessionsSince : 1;
+}
+
+function settleSince(bytes: Uint8Array): number {
+  return "commitMicros" in decodeSettle(bytes) ? commitTimesSince : commitStepsSince;
+}
 
 const compactWrite = {
   since: 1,
@@ -82,11 +95,18 @@ export const logCommands: readonly LogCommand[] = [
     tag: operationTags.step,
     name: "commit step",
     since: commitStepsSince,
-    sinceOf: (bytes) => stepMinClusterVersion(commandStep(bytes)),
+    sinceOf: (bytes) => Math.max(identitySince(bytes), stepMinClusterVersion(commandStep(bytes))),
     read: checkedCommand,
     apply: applyWrite,
   },
-  { tag: settleTag, name: "settle", since: commitStepsSince, read: decodeSettle, apply: applySettle },
+  {
+    tag: settleTag,
+    name: "settle",
+    since: commitStepsSince,
+    sinceOf: settleSince,
+    read: decodeSettle,
+    apply: applySettle,
+  },
   { tag: expireTag, name: "expire", since: txnsSince, read: decodeExpire, apply: applyExpire },
   {
     tag: watermarkTag,
@@ -108,8 +128,22 @@ export const logCommands: readonly LogCommand[] = [
     tag: noopTag,
     name: "floor",
     since: 1,
-    read: () => undefined,
-    apply: ({ clockMicros }) => ({ clockMicros }),
+    sinceOf: (bytes) => (decodeNoop(bytes) === undefined ? 1 : commitTimesSince),
+    read: decodeNoop,
+    apply: (shard, floorMicros: number | undefined) => {
+      if (floorMicros !== undefined) shard.nextTimestamp(floorMicros);
+      return { clockMicros: shard.clockMicros };
+    },
+  },
+  {
+    tag: historyLimitsTag,
+    name: "history limits",
+    since: commitTimesSince,
+    read: decodeHistoryLimits,
+    apply: (shard, limits: HistoryLimits, { tx }) => {
+      if (shard.frozen === undefined) shard.versions.setLimits(limits, shard.clockMicros, tx);
+      return { clockMicros: shard.clockMicros };
+    },
   },
   {
     tag: keepHistoryTag,

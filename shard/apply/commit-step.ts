@@ -41,7 +41,7 @@ export function evaluateStep(
     case "finish":
       return txnEffect(shard, finish(shard, { ...step, key }, tx), false);
     case "resolve":
-      return effectOf(shard, { kind: "resolved", verdict: resolve(shard, step.txnId, step.ticket, tx) });
+      return effectOf(shard, { kind: "resolved", ...resolve(shard, step.txnId, step.ticket, tx) });
     default:
       for (const txnId of step.txnIds) shard.transactions.forget(txnId, tx);
       return effectOf(shard, { kind: "forgotten" });

@@ -1,8 +1,5 @@
 import { ByteWriter, FieldReader, ProtocolError, readU32, readU64 } from "#proto";
 
-/** A later timestamp (after the year 2112) comes from a broken clock (R25). */
-export const stampMicrosMax: number = 2 ** 52;
-
 /** The commands proposed in one turn, and the leader's wall clock at that time, in µs. */
 export interface ShardEntry {
   readonly stampMicros: number;

@@ -8,8 +8,8 @@ import {
   type Decide,
   type Decided,
   firstFailure,
+  type Resolution,
   txnReadBytesMax,
-  type Verdict,
 } from "#proto";
 import type { OverlayBatch } from "#storage";
 import { lockStatus } from "./locks.ts";
@@ -27,7 +27,7 @@ export function decide(
   tx: OverlayBatch,
   wallMicros: number,
 ): CommitResponse | "locked" {
-  const { txnId, votes, parts, hasElse } = step;
+  const { txnId, votes, parts, hasElse, provenance } = step;
   const { transactions } = shard;
   const aborted: Decided = {
     kind: "decided",
@@ -53,12 +53,16 @@ export function decide(
   const verdict = succeeded ? "then" : "else";
   const readBytes = checked.readBytes + votes[verdict].readBytes;
   if (readBytes > txnReadBytesMax && votes[verdict].failure === undefined) return { kind: "read_limit" };
-  const staged = part.stage(verdict, readBytes);
+  const commitMicros = provenance && shard.chooseCommitTime(step.votedMicros ?? 0);
+  const staged = part.stage(verdict, readBytes, provenance && { ...provenance, txnId, commitMicros });
   const failure = firstFailure(votes[verdict].failure, staged.failure);
   if (failure !== undefined) return { ...aborted, succeeded, failure };
   staged.commit();
-  if (parts.length > 0) transactions.addCommit({ txnId, key: commandKey(command), verdict, parts }, tx);
-  return { kind: "decided", txnId, succeeded, verdict, parts, receipt: staged.receipt };
+  if (parts.length > 0) {
+    transactions.addCommit({ txnId, key: commandKey(command), verdict, parts, commitMicros }, tx);
+    if (commitMicros === undefined) shard.noteUntimedCommit(tx);
+  }
+  return { kind: "decided", txnId, succeeded, verdict, parts, receipt: staged.receipt, commitMicros };
 }
 
 /** Without a commit record, this entry aborts the ticket, so that a delayed decide cannot commit (R47). */
@@ -67,9 +71,9 @@ export function resolve(
   txnId: string,
   ticket: number,
   tx: OverlayBatch,
-): Verdict {
+): Resolution {
   const commit = transactions.commits.get(txnId);
-  if (commit !== undefined) return commit.verdict;
+  if (commit !== undefined) return { verdict: commit.verdict, commitMicros: commit.commitMicros };
   transactions.abortThrough(ticket, tx);
-  return "abort";
+  return { verdict: "abort" };
 }

@@ -297,7 +297,8 @@ describe("a bug that corrupts the state stops the replica:", () => {
   it("R61: a key gets both a TTL and a lease", () => {
     const { machine, engine } = prepared();
     const stored = { revision: 1, contentType: "", value: bytes("1"), expiresMs: 5, lease };
-    const put = () => writeRows(engine, (tx) => new WriteSet(machine, 1, tx).put(bytes("b"), stored));
+    const put = () =>
+      writeRows(engine, (tx) => new WriteSet(machine, 1, tx, { by: "", action: "" }).put(bytes("b"), stored));
     expect(put).toThrow("has no TTL");
   });
 });

@@ -7,6 +7,7 @@
 
 import {
   type ClientWrite,
+  commandAttribution,
   commandClientWrite,
   commandFingerprint,
   commandId,
@@ -74,7 +75,13 @@ function evaluateInClientSession(
 }
 
 function evaluate(shard: ShardState, command: Uint8Array, tx: OverlayBatch, wallMicros: number): Effect {
-  const evaluator = new TxnEvaluator(shard, commandKeyspace(command), tx, wallMicros);
+  const evaluator = new TxnEvaluator(
+    shard,
+    commandKeyspace(command),
+    tx,
+    wallMicros,
+    commandAttribution(command),
+  );
   if (isCompact(command)) return evaluator.runCompact(command, commandKey(command));
   const txn = decodeTxn(commandTxn(command));
   return txnEffect(shard, encodeTxnResponse(evaluator.run(txn), txn.mode), false);

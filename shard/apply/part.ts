@@ -13,6 +13,7 @@ import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import { KeyCounter } from "../store/count.ts";
 import { storedExpiryMs } from "../store/user-rows.ts";
+import type { Origin } from "../store/write-set.ts";
 import type { ShardState } from "./shard-state.ts";
 import { TxnEvaluator } from "./txn.ts";
 
@@ -78,9 +79,9 @@ export class PartEvaluator {
   }
 
   /** @param readBefore - the bytes that the transaction has read already */
-  stage(branch: Branch, readBefore: number): StagedBranch {
+  stage(branch: Branch, readBefore: number, origin?: Origin): StagedBranch {
     const [ops, at] = [this.#part.txn[branch], this.#part.positions[branch]];
-    const evaluator = this.#evaluator();
+    const evaluator = this.#evaluator(origin);
     const { results, readBytes, rejection } = evaluator.stage(ops, this.#isBestEffort(branch), readBefore);
     const failure = rejection && { index: this.#positionOf(branch, results.length), rejection };
     return { receipt: { at, results }, failure, readBytes, commit: () => evaluator.commit() };
@@ -90,7 +91,7 @@ export class PartEvaluator {
    * Executes a branch that the part has voted for. The locks have kept its rows unchanged, so it does what
    * `stage` did, under new revisions (R52). It skips keys that a recovery has given to another shard (R57).
    */
-  execute(branch: Branch): Receipt {
+  execute(branch: Branch, origin: Origin | undefined): Receipt {
     const isBestEffort = this.#isBestEffort(branch);
     const at: number[] = [];
     const ops: TxnOp[] = [];
@@ -101,7 +102,7 @@ export class PartEvaluator {
       // revision.
       ops.push("condition" in op && !isBestEffort ? { ...op, condition: {} } : op);
     }
-    const evaluator = this.#evaluator();
+    const evaluator = this.#evaluator(origin);
     const { results } = evaluator.stage(ops, true, 0);
     evaluator.commit();
     return { at, results };
@@ -123,7 +124,7 @@ export class PartEvaluator {
     return end.length === 0 || (range.end.length > 0 && compareBytes(range.end, end) <= 0);
   }
 
-  #evaluator(): TxnEvaluator {
-    return new TxnEvaluator(this.#shard, this.#keyspace, this.#tx, this.#wallMicros);
+  #evaluator(origin?: Origin): TxnEvaluator {
+    return new TxnEvaluator(this.#shard, this.#keyspace, this.#tx, this.#wallMicros, origin);
   }
 }

@@ -64,7 +64,7 @@ export function prepare(
  */
 export function finish(
   shard: ShardState,
-  { txnId, key, verdict, skipsReceipt }: Finish & { readonly key: Uint8Array },
+  { txnId, key, verdict, skipsReceipt, commitMicros }: Finish & { readonly key: Uint8Array },
   tx: OverlayBatch,
 ): Uint8Array {
   const { transactions, idempotency } = shard;
@@ -77,7 +77,11 @@ export function finish(
     const known = idempotency.find(tx, request, { clockMicros: shard.clockMicros, wallMicros: 0 });
     return known?.kind === "done" ? known.response : noReceipt;
   }
-  const receipt = new PartEvaluator(shard, part.prepare.part, tx, part.wallMicros).execute(verdict);
+  const { provenance } = part.prepare;
+  if (commitMicros !== undefined) shard.reachCommitTime(commitMicros);
+  const origin = provenance && { ...provenance, txnId, commitMicros };
+  const receipt = new PartEvaluator(shard, part.prepare.part, tx, part.wallMicros).execute(verdict, origin);
+  if (commitMicros === undefined || provenance === undefined) shard.noteUntimedCommit(tx);
   const response = encodeCommitResponse({ kind: "finished", receipt });
   // After a recovery, the row may belong to another shard (R57).
   if (skipsReceipt !== true && shard.holds(keyspace, key))

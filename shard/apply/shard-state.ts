@@ -30,6 +30,7 @@ import {
   stateRow,
 } from "../store/state-rows.ts";
 import { TransactionState } from "../transactions/transaction-state.ts";
+import { VersionTable } from "../versions/version-table.ts";
 import { CutTable } from "./cut-table.ts";
 
 /** How many ids of merged shards are kept. A snapshot may overwrite a leftover replica of one of them. */
@@ -70,6 +71,7 @@ export class ShardState {
   readonly history: History;
   readonly transactions: TransactionState;
   readonly cuts: CutTable;
+  readonly versions: VersionTable;
   readonly #engine: Engine;
   readonly #locate: Locate;
   readonly #clockRow: Uint8Array;
@@ -101,6 +103,7 @@ export class ShardState {
     this.clients = new ClientSessionTable(group);
     this.history = new History(group, engine);
     this.cuts = new CutTable(group);
+    this.versions = new VersionTable(group);
     this.idempotency = new IdempotencyRecords(group);
     this.transactions = new TransactionState(group);
     this.#engine = engine;
@@ -186,6 +189,28 @@ export class ShardState {
     if (this.#frozen === undefined) this.#advanceClock(Math.max(entryMicros, this.#clockMicros + 1));
   }
 
+  /** The home's choice of a commit time: above every vote, and above all earlier changes here (R75). */
+  chooseCommitTime(votedMicros: number): number {
+    this.nextTimestamp(votedMicros + 1);
+    return this.#clockMicros;
+  }
+
+  /**
+   * Precedes the finish of every part, also of one that only reads. Otherwise a later write of one of its
+   * keys could get an earlier commit time (R75).
+   */
+  reachCommitTime(commitMicros: number): void {
+    this.nextTimestamp(commitMicros);
+  }
+
+  /**
+   * A router below `commitTimesSince` has committed a transaction over several shards. Its parts have
+   * unrelated times, so no earlier time shows it whole.
+   */
+  noteUntimedCommit(tx: RowWriter): void {
+    this.versions.raiseStart(this.#clockMicros, tx);
+  }
+
   /** Records the result of an evaluated write, for retries (R22). */
   record(attempt: Attempt, keyHash: number, effect: Effect): void {
     this.routerSessions.record(attempt, keyHash, effect);
@@ -235,6 +260,7 @@ export class ShardState {
     this.idempotency.absorb(source.idempotency);
     this.transactions.absorb(source.transactions, tx);
     this.#advanceClock(Math.max(this.#clockMicros, source.#clockMicros));
+    this.versions.absorb(source.versions, this.#clockMicros, tx);
     this.#takenOver = [...this.#takenOver, ...source.#takenOver, source.group].slice(-mergedIdsMax);
     putTakenOver(tx, this.group, this.#takenOver);
     this.raiseWatermark(source.#watermarkMs, tx);
@@ -274,6 +300,7 @@ export class ShardState {
     this.idempotency.load(engine);
     this.transactions.load(engine);
     this.cuts.load(engine);
+    this.versions.load(engine);
   }
 
   #advanceClock(micros: number): void {

@@ -91,6 +91,7 @@ function split(
     shard.clients.copy(),
     shard.idempotency.copy(),
     shard.cuts.split(),
+    shard.versions.split(),
   ];
   const { watermarkMs } = shard;
   // The children take over hidden rows, which must stay hidden (R26).

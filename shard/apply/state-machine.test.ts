@@ -11,6 +11,7 @@ import {
   type KvCommand,
   type KvOperation,
   revisionOfRow,
+  timeMicrosMax,
 } from "#proto";
 import type { ConfState } from "#raft/core";
 import { InvariantError } from "#runtime";
@@ -19,7 +20,7 @@ import { dataRange } from "../store/owned-rows.ts";
 import { allRows } from "../store/ranges.ts";
 import { routerSessionsRange } from "../store/state-rows.ts";
 import { ReplicaFixture, testCommand, testDescriptor, testSession } from "../testing/replica-fixture.ts";
-import { decodeEntry, encodeEntry, stampMicrosMax } from "./entry.ts";
+import { decodeEntry, encodeEntry } from "./entry.ts";
 import { validateSplit } from "./split.ts";
 
 const put = (value: string, condition?: Condition): KvOperation => ({
@@ -142,9 +143,9 @@ describe("revisions (R25)", () => {
     replica.one(1000, testCommand());
     const hash = replica.machine.stateHash();
     const far = testCommand({ attempt: { sequence: 2, deadlineMicros: Number.MAX_SAFE_INTEGER } });
-    expect(replica.one(stampMicrosMax + 1, far)).toMatchObject({ kind: "not_now" });
+    expect(replica.one(timeMicrosMax + 1, far)).toMatchObject({ kind: "not_now" });
     expect(replica.machine.stateHash()).toBe(hash);
-    expect(replica.one(stampMicrosMax, far)).toEqual({ kind: "put", revision: stampMicrosMax });
+    expect(replica.one(timeMicrosMax, far)).toEqual({ kind: "put", revision: timeMicrosMax });
   });
 
   it("the leader takes timestamps from its own wall clock", () => {
@@ -440,7 +441,7 @@ describe("rows", () => {
       replica.engine,
     );
     expect(other.machine.snapshotRanges().map((range) => countRows(other, range))).toEqual([
-      2, 0, 0, 0, 0, 0, 0,
+      2, 0, 0, 0, 0, 0, 0, 0,
     ]);
   });
 

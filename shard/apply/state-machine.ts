@@ -6,6 +6,7 @@ import {
   type ReplicaId,
   type ShardDescriptor,
   supportedClusterVersion,
+  timeMicrosMax,
 } from "#proto";
 import type { ConfChange, ConfState, Entry } from "#raft/core";
 import type { ChildInit, GroupView, StateMachine, TakeOver } from "#raft/host";
@@ -16,7 +17,7 @@ import { hashRows } from "../store/ranges.ts";
 import { estimateSize } from "../store/user-rows.ts";
 import type { ApplyContext, CommandResult, LogCommand } from "./command.ts";
 import { logCommands } from "./command-table.ts";
-import { decodeEntry, encodeEntry, stampMicrosMax } from "./entry.ts";
+import { decodeEntry, encodeEntry } from "./entry.ts";
 import { withConfiguration } from "./membership.ts";
 import { hasRecord } from "./once.ts";
 import { type Locate, ShardState, type TtlObserver } from "./shard-state.ts";
@@ -118,7 +119,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     this.#appliedBytes += entry.data.length;
     try {
       const { stampMicros, commands } = this.#takeUnapplied(entry.data) ?? this.#decodeEntry(entry.data);
-      if (stampMicros > stampMicrosMax) return commands.map(() => this.#rejectForClock());
+      if (stampMicros > timeMicrosMax) return commands.map(() => this.#rejectForClock());
       const at: ApplyContext = {
         entry,
         stampMicros,

@@ -11,6 +11,7 @@ import {
   type Lifetime,
   latin1Of,
   lifetimeOf,
+  noAttribution,
   operationTags,
   type PutOp,
   type StoredValue,
@@ -28,7 +29,7 @@ import {
 import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import type { Effect } from "../dedup/sessions/effect.ts";
-import { WriteSet } from "../store/write-set.ts";
+import { type Origin, WriteSet } from "../store/write-set.ts";
 import { changeMembers, evict, leaseFields } from "./leases.ts";
 import type { ShardState } from "./shard-state.ts";
 
@@ -57,10 +58,16 @@ export class TxnEvaluator {
   #readBytes = 0;
 
   /** @param wallMicros - the leader's wall clock. TTLs count from it: revisions may run ahead (R25). */
-  constructor(shard: ShardState, keyspace: number, batch: OverlayBatch, wallMicros: number) {
+  constructor(
+    shard: ShardState,
+    keyspace: number,
+    batch: OverlayBatch,
+    wallMicros: number,
+    origin: Origin = noAttribution,
+  ) {
     this.#shard = shard;
     this.#keyspace = keyspace;
-    this.#writes = new WriteSet(shard, keyspace, batch);
+    this.#writes = new WriteSet(shard, keyspace, batch, origin);
     this.#nowMs = Math.floor(wallMicros / 1000);
   }
 

@@ -1,5 +1,6 @@
 import {
   commandAttempt,
+  commandAttribution,
   commandKey,
   commandKeyspace,
   commandTag,
@@ -83,7 +84,7 @@ function evaluateWrite(
   }
   return isTxn || hasClientIdentity(command)
     ? evaluateOnce(shard, command, tx, wallMicros)
-    : new TxnEvaluator(shard, keyspace, tx, wallMicros).runCompact(command, key);
+    : new TxnEvaluator(shard, keyspace, tx, wallMicros, commandAttribution(command)).runCompact(command, key);
 }
 
 function resultOfDuplicate(known: KnownWrite): WriteResult {

@@ -80,7 +80,9 @@ export class Settler {
     for (const part of transactions.locks.holders) {
       const { txnId, key, prepare } = part;
       this.#settleIfDue(group, part, "parts", (then) =>
-        resolver.resolve(prepare, (verdict) => then(verdict && { kind: "finish", txnId, key, verdict })),
+        resolver.resolve(prepare, (resolution) =>
+          then(resolution && { ...resolution, kind: "finish", txnId, key }),
+        ),
       );
     }
     for (const commit of transactions.commits.values()) {

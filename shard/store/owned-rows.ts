@@ -61,7 +61,13 @@ const undo: KeyedRows = {
   key: escapeKey,
 };
 
-const keyed: readonly KeyedRows[] = [legacySessions, idempotencyRecords, ttlIndex, undo, data];
+const versions: KeyedRows = {
+  family: "meta",
+  prefix: (keyspace) => keyspaceRow(metaTags.shardVersions, keyspace, noBytes),
+  key: escapeKey,
+};
+
+const keyed: readonly KeyedRows[] = [legacySessions, idempotencyRecords, ttlIndex, undo, versions, data];
 /** Rows keyed by the shard's id. */
 const named: readonly ((group: GroupId) => Range)[] = [stateRange, historyRange];
 
@@ -91,6 +97,10 @@ export function ttlIndexRange(shard: ShardDescriptor): Range {
 
 export function undoRange(keys: KeyRange): Range {
   return rangeOf(undo, keys);
+}
+
+export function versionsRange(keys: KeyRange): Range {
+  return rangeOf(versions, keys);
 }
 
 export function idempotencyRange(shard: ShardDescriptor): Range {

@@ -32,6 +32,7 @@ export const stateParts = {
   commits: 10,
   clients: 13,
   cuts: 15,
+  versions: 16,
 } as const;
 
 export const stateFormat = 1;

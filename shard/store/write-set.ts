@@ -1,12 +1,15 @@
 import {
+  type Attribution,
   dataKey,
   decodeValueRow,
+  type Extent,
   encodeValueRow,
   equalBytes,
   type GroupId,
   type LeaseId,
   latin1Of,
   markKeepMs,
+  type Provenance,
   type StoredValue,
   valueRowOf,
 } from "#proto";
@@ -14,6 +17,21 @@ import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import { expiryRow, expiryValue, indexedExpiryMs, markOf } from "./ttl-index.ts";
 import { storedExpiryMs } from "./user-rows.ts";
+import { type VersionKind, versionRow } from "./versions.ts";
+
+/** The source of a write set's changes. Only a transaction over several shards has more than attribution. */
+export interface Origin extends Attribution {
+  readonly txnId?: string;
+  readonly extent?: Extent;
+  /** Default: the shard's clock when the write set is created, which is its first revision (R75). */
+  readonly commitMicros?: number | undefined;
+}
+
+/** What the changes of one `WriteSet.commit` have in common. */
+export interface Commit extends Provenance {
+  /** The commit time. No revision that the commit draws is lower. */
+  readonly micros: number;
+}
 
 /** The parts of a shard's state that a write set uses. */
 export interface WriteTarget {
@@ -30,6 +48,18 @@ export interface WriteTarget {
   readonly cuts: {
     readonly isActive: boolean;
     beforeChange(batch: OverlayBatch, keyspace: number, key: Uint8Array): void;
+  };
+  /** Key history, which must save every row before it is replaced. */
+  readonly versions: {
+    readonly isActive: boolean;
+    extentOf(keys: readonly Uint8Array[]): Extent;
+    save(
+      batch: OverlayBatch,
+      keyspace: number,
+      change: StagedChange,
+      kind: VersionKind,
+      commit: Commit,
+    ): void;
   };
   readonly ttls:
     | {
@@ -63,8 +93,14 @@ export class WriteSet {
   /** A staged value with a lower revision is an existing value whose TTL has changed. */
   #firstNewRevision: number;
   #hasIssuedRevision = false;
+  readonly #origin: Origin;
+  /** All commits of a write set share it, because one log command applies them. */
+  readonly #commitMicros: number;
+  #hasCommitted = false;
 
-  constructor(shard: WriteTarget, keyspace: number, batch: OverlayBatch) {
+  constructor(shard: WriteTarget, keyspace: number, batch: OverlayBatch, origin: Origin) {
+    this.#origin = origin;
+    this.#commitMicros = origin.commitMicros ?? shard.clockMicros;
     this.#shard = shard;
     this.#keyspace = keyspace;
     this.#batch = batch;
@@ -143,14 +179,41 @@ export class WriteSet {
   commit(): void {
     const first = this.#first;
     if (first !== undefined) {
+      if (this.#shard.versions.isActive) this.#saveVersions([first, ...(this.#others?.values() ?? [])]);
       if (this.#others === undefined) this.#write(first);
       else
         for (const change of [first, ...this.#others.values()].sort((a, b) => a.revision - b.revision))
           this.#write(change);
+      this.#hasCommitted = true;
     }
     this.#first = undefined;
     this.#others = undefined;
     this.#firstNewRevision = this.#shard.clockMicros + (this.#hasIssuedRevision ? 1 : 0);
+  }
+
+  #saveVersions(changes: readonly StagedChange[]): void {
+    const { versions } = this.#shard;
+    const { by, action, extent = versions.extentOf(changes.map(({ key }) => key)) } = this.#origin;
+    const commit = { micros: this.#commitMicros, by, action, extent };
+    for (const change of changes) {
+      const { key } = change;
+      // The first version under a commit time has the row that earlier times need.
+      if (this.#hasCommitted && this.#batch.get("meta", versionRow(this.#keyspace, key, commit.micros)))
+        continue;
+      if (!this.#isVoid(change))
+        versions.save(this.#batch, this.#keyspace, change, this.#kindOf(change), commit);
+    }
+  }
+
+  #kindOf({ kind, revision }: StagedChange): VersionKind {
+    if (kind === "delete" || kind === "expire") return kind;
+    return revision >= this.#firstNewRevision ? "put" : "touch";
+  }
+
+  /** A key that was created and deleted in one transaction has not changed. */
+  #isVoid(change: StagedChange): boolean {
+    if (change.kind !== "delete" || change.isStored) return false;
+    return this.#batch.get("data", dataKey(this.#keyspace, change.key)) === undefined;
   }
 
   #staged(key: Uint8Array): StagedChange | undefined {
@@ -176,8 +239,7 @@ export class WriteSet {
     if (change.kind === "delete" || change.kind === "expire") {
       if (change.kind === "expire") this.dropIndexEntry(key);
       else this.#clearMark(key);
-      // A key that was created and deleted in one transaction is never reported to watchers.
-      if (change.kind === "delete" && !change.isStored && this.#batch.get("data", row) === undefined) return;
+      if (this.#isVoid(change)) return;
       this.#batch.delete("data", row);
       this.#shard.history.recordRemoval(change.kind, row, revision);
       this.#shard.ttls?.keyRemoved?.(this.#shard.group, key);

@@ -292,7 +292,8 @@ it("R50: the leader settles what a coordinator has left, and keeps a commit reco
   const { service } = f.cluster.node(f.leader);
   let areReachable = false;
   service.setResolver({
-    resolve: ({ txnId }, done) => done(areReachable ? (txnId === "won" ? "then" : "abort") : undefined),
+    resolve: ({ txnId }, done) =>
+      done(areReachable ? { verdict: txnId === "won" ? "then" : "abort" } : undefined),
     finishParts: (_record, done) => done(areReachable),
   });
   f.await(f.prepare("won", 1));

@@ -6,6 +6,7 @@
 import {
   addressFields,
   type CommitRecord,
+  commitTimeFields,
   concatBytes,
   decodeCommitStep,
   encode,
@@ -14,6 +15,7 @@ import {
   type Prepare,
   ProtocolError,
   readAddress,
+  readCommitTime,
 } from "#proto";
 import type { Engine } from "#storage";
 import { allRows } from "../store/ranges.ts";
@@ -74,8 +76,16 @@ export function deletePart(tx: RowWriter, group: GroupId, { prepare, key }: Stor
   tx.delete("meta", partRow(group, prepare.txnId, key));
 }
 
-export function putCommit(tx: RowWriter, group: GroupId, { txnId, key, verdict, parts }: StoredCommit): void {
-  const fields = [format, txnId, key, storedVerdicts[verdict], parts.map(addressFields)];
+export function putCommit(tx: RowWriter, group: GroupId, commit: StoredCommit): void {
+  const { txnId, key, verdict, parts, commitMicros } = commit;
+  const fields = [
+    format,
+    txnId,
+    key,
+    storedVerdicts[verdict],
+    parts.map(addressFields),
+    ...commitTimeFields(commitMicros),
+  ];
   tx.put("meta", commitRow(group, txnId), encode(fields));
 }
 
@@ -105,6 +115,7 @@ export function loadTransactionRows(engine: Pick<Engine, "scan">, group: GroupId
         key: f.bytes(),
         verdict: f.choice(Object.values(storedVerdicts)) === storedVerdicts.then ? "then" : "else",
         parts: f.list(readAddress),
+        ...readCommitTime(f),
       });
   }
   return found;

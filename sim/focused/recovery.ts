@@ -39,7 +39,7 @@ export const recovery: Focus = {
       name: "recovery-aborts-parts",
       about: "R57: after a recovery, a leader aborts its parts although their home has committed",
       node: ({ router: { resolver } }) => {
-        resolver.resolve = (_, done) => done("abort");
+        resolver.resolve = (_, done) => done({ verdict: "abort" });
         resolver.finishParts = (_, done) => done(true);
       },
     },

@@ -49,7 +49,12 @@ export const coordinatorMutants: readonly Mutant[] = [
     name: "retry-after-unknown-decide",
     about: "R48: the router starts another try after a decide that got no response",
     plan: withDuplicateSteps,
-    node: afterUnknownDecide({ kind: "responded", response: { kind: "locked" }, attempts: 1 }),
+    node: afterUnknownDecide({
+      kind: "responded",
+      clockMicros: 0,
+      response: { kind: "locked" },
+      attempts: 1,
+    }),
   },
   {
     name: "forget-before-finish",
@@ -59,7 +64,7 @@ export const coordinatorMutants: readonly Mutant[] = [
       let finishes = 0;
       return (target, step, timeoutMs, done, identity) => {
         const isLost = step.kind === "finish" && step.verdict !== "abort" && ++finishes % 10 === 0;
-        if (isLost) done({ kind: "responded", response: { kind: "finished" }, attempts: 1 });
+        if (isLost) done({ kind: "responded", clockMicros: 0, response: { kind: "finished" }, attempts: 1 });
         else send(target, step, timeoutMs, done, identity);
       };
     }),

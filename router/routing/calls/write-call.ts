@@ -41,6 +41,8 @@ export interface Responded extends Served {
   readonly response:
     | Exclude<CommitResponse, TxnResult | { readonly kind: "id_rejected" }>
     | { readonly kind: "locked"; readonly holder?: LockHolder | undefined };
+  /** A reading of the shard's clock, from no earlier than the command's apply. */
+  readonly clockMicros: number;
 }
 
 /**
@@ -252,7 +254,7 @@ export class WriteCall extends Call {
       case "evaluated":
         if (result.replayed && isReplayOfOther(this.#operation, result.response))
           this.#applied(attempt, { kind: "id_rejected", reason: "conflict" }, false);
-        else this.#applied(attempt, decodeCommitResponse(result.response), result.replayed);
+        else this.#applied(attempt, decodeCommitResponse(result.response), result.replayed, clockMicros);
         this.#succeeded(attempt);
         return;
       case "locked":
@@ -308,6 +310,7 @@ export class WriteCall extends Call {
     { shard, target: servedBy }: Attempt,
     response: CommitResponse | Responded["response"],
     replayed: boolean,
+    clockMicros = 0,
   ): void {
     const { attempts } = this;
     if (response.kind === "applied") {
@@ -323,7 +326,7 @@ export class WriteCall extends Call {
     } else {
       if (this.#onResponded === undefined) throw new ProtocolError(`a plain write got ${response.kind}`);
       this.#release();
-      this.#onResponded({ kind: "responded", response, replayed, shard, servedBy, attempts });
+      this.#onResponded({ kind: "responded", response, clockMicros, replayed, shard, servedBy, attempts });
     }
   }
 

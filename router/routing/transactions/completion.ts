@@ -45,12 +45,12 @@ export class Completion {
   }
 
   start(): void {
-    const { txnId, verdict, parts, receipt } = this.#decision.decided;
+    const { txnId, verdict, parts, receipt, commitMicros } = this.#decision.decided;
     this.#take(receipt);
     const leftMs = this.#decision.deadlineMs - this.#context.clock.nowMs();
     const timeoutMs = this.#missingResults > 0 ? leftMs : backgroundMs;
     const options = this.#decision.skipsReceipts === true ? ({ skipsReceipt: true } as const) : {};
-    const finish = { kind: "finish", txnId, verdict, ...options } as const;
+    const finish = { kind: "finish", txnId, verdict, commitMicros, ...options } as const;
     for (const part of parts) {
       const target = this.#sender.targetOf(part);
       if (target === undefined) this.#onFinished(undefined);

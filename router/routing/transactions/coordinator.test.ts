@@ -40,6 +40,7 @@ const twoKeyspaces: TxnRequest = {
 
 const responded = (response: Responded["response"], replayed = false): StepResult => ({
   kind: "responded",
+  clockMicros: 0,
   response,
   replayed,
   attempts: 1,

@@ -2,6 +2,7 @@ import {
   type Code,
   type Fingerprint,
   type LockHolder,
+  type Provenance,
   systemKeyspace,
   txnReadBytesMax,
   txnShardsMax,
@@ -45,6 +46,8 @@ export interface CoordinatorSpec {
   readonly deadlineMs: number;
   /** The cluster version allows the steps' options. */
   readonly hasOptions: boolean;
+  /** Undefined if the cluster version allows no commit times. */
+  readonly provenance: Provenance | undefined;
 }
 
 /**
@@ -120,11 +123,11 @@ export class Coordinator {
       const failure = yield* this.#probeHome(plan);
       if (failure !== undefined) return failure;
     }
-    const { txn, identity, hasOptions } = this.#spec;
+    const { txn, identity, hasOptions, provenance } = this.#spec;
     const txnId = this.#context.random.hex(12);
     const ticket = Math.max(plan.home.route.clockMicros, this.#abortedThrough + 1, probeTicket + 1);
     const common = { request: txn.request, priority: this.#priority, fingerprint: this.#fingerprint };
-    const spec = { ...common, txnId, ticket, plan, identity, hasOptions, leftMs: this.#leftMs };
+    const spec = { ...common, txnId, ticket, plan, identity, hasOptions, provenance, leftMs: this.#leftMs };
     const current = new Try(this.#sender, spec);
     return yield* this.#conclude(current, txnId, yield* current.run());
   }

@@ -1,4 +1,14 @@
-import type { Txn, TxnCompare, TxnOp } from "#proto";
+import {
+  type Attribution,
+  extentOf,
+  extents,
+  noAttribution,
+  type Provenance,
+  systemKeyspace,
+  type Txn,
+  type TxnCompare,
+  type TxnOp,
+} from "#proto";
 import type { KeyRange } from "../routes/route-map.ts";
 
 /** A condition or operation in the named keyspace; by default in that of the request. */
@@ -24,6 +34,24 @@ export function keyspacesOf(txn: TxnRequest, own: string): string[] {
   for (const list of [txn.if, txn.then, txn.else, txn.counts ?? []])
     for (const { keyspace = own } of list) if (!names.includes(keyspace)) names.push(keyspace);
   return names;
+}
+
+/** The rows of leases do not count towards the extent, because they are no data of the user. */
+export function provenanceOf(
+  txn: TxnRequest,
+  own: string,
+  { by, action }: Attribution = noAttribution,
+): Provenance {
+  const keys: Uint8Array[] = [];
+  let written: string | undefined;
+  for (const branch of [txn.then, txn.else])
+    for (const { kind, key, keyspace = own } of branch) {
+      if (kind === "get" || kind === "mark" || keyspace === systemKeyspace) continue;
+      written ??= keyspace;
+      if (keyspace !== written) return { by, action, extent: extents.severalKeyspaces };
+      keys.push(key);
+    }
+  return { by, action, extent: extentOf(keys) };
 }
 
 /** Whether neither branch can change anything. */

@@ -1,4 +1,4 @@
-import type { CommitRecord, PartAddress, TxnResolver, Verdict } from "#proto";
+import type { CommitRecord, Finish, PartAddress, TxnResolver } from "#proto";
 import type { Admin, AdminOutcome } from "../calls/admin-call.ts";
 import { all, isFailure, type Procedure, run, wait } from "../procedure.ts";
 import { backgroundMs, type StepSender } from "./step-sender.ts";
@@ -19,20 +19,25 @@ export class Resolver implements TxnResolver {
     if (target === undefined) return done(undefined);
     this.#sender.send(target, { kind: "resolve", txnId, ticket }, backgroundMs, (result) => {
       const response = result.kind === "responded" ? result.response : undefined;
-      done(response?.kind === "resolved" ? response.verdict : undefined);
+      done(response?.kind === "resolved" ? response : undefined);
     });
   }
 
-  finishParts({ txnId, verdict, parts }: CommitRecord, done: (areFinished: boolean) => void): void {
-    const finishes = parts.map((part) => this.#finish(part, txnId, verdict));
+  finishParts(
+    { txnId, verdict, commitMicros, parts }: CommitRecord,
+    done: (areFinished: boolean) => void,
+  ): void {
+    const finishes = parts.map((part) =>
+      this.#finish(part, { kind: "finish", txnId, verdict, commitMicros }),
+    );
     run(all(finishes), (finished) => done(!isFailure(finished) && finished.every(Boolean)));
   }
 
   /** @returns whether the part is known to hold no lock */
-  *#finish(part: PartAddress, txnId: string, verdict: Verdict): Procedure<boolean> {
+  *#finish(part: PartAddress, finish: Finish): Procedure<boolean> {
     const target = this.#sender.targetOf(part);
     if (target !== undefined) {
-      const result = yield* this.#sender.call(target, { kind: "finish", txnId, verdict }, backgroundMs);
+      const result = yield* this.#sender.call(target, finish, backgroundMs);
       return result.kind === "responded" && result.response.kind === "finished";
     }
     // R50: the route cache may not know the keyspace yet, so only placement can say that it is deleted.

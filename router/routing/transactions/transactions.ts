@@ -15,10 +15,10 @@ import { type Procedure, run } from "../procedure.ts";
 import type { KeyspaceLookup } from "../routes/keyspace-lookup.ts";
 import { encodedIn, type KeyspaceRoutes } from "../routes/route-map.ts";
 import { crossShardDetail, type TxnIntent } from "../txn.ts";
-import { entryIdentityOf, identityOf } from "../write-identity.ts";
+import { attributionIn, entryIdentityOf, identityOf } from "../write-identity.ts";
 import { Completion } from "./completion.ts";
 import { neutralKeyspace } from "./plan.ts";
-import { isReadOnly } from "./request.ts";
+import { isReadOnly, provenanceOf } from "./request.ts";
 import { coordinate } from "./scope.ts";
 import { StepSender } from "./step-sender.ts";
 
@@ -71,7 +71,13 @@ export class Transactions {
     // If it cannot span, only the shard may reject it, because it may have applied the transaction before a
     // split.
     if (spans && this.#canSpan(admitted)) return this.#coordinate(admitted, deadlineMs);
-    const operation = { kind: "txn", body: encoded, ...entryIdentityOf(intent, keyspace) } as const;
+    const attribution = attributionIn(intent, keyspace);
+    const operation = {
+      kind: "txn",
+      body: encoded,
+      attribution,
+      ...entryIdentityOf(intent, keyspace),
+    } as const;
     const onResponse = (responded: Responded): void => this.#onResponse(admitted, key, deadlineMs, responded);
     new WriteCall(context, keyspace, key, operation, timeoutMs, bytes, done, onResponse).advance();
   }
@@ -84,7 +90,7 @@ export class Transactions {
   #onResponse(admitted: Admitted, key: Uint8Array, deadlineMs: number, responded: Responded): void {
     const { intent, keyspace, bytes, done } = admitted;
     const { cache, inFlight, stats } = this.#context;
-    const { kind: _, response, ...served } = responded;
+    const { kind: _, clockMicros: __, response, ...served } = responded;
     if (response.kind === "decided") {
       // The first request with this idempotency key spanned shards, which have since been merged.
       const home = { keyspace, key };
@@ -136,7 +142,14 @@ export class Transactions {
     const txn = { request: intent.txn, names, routesOf };
     const hasOptions = this.#clusterVersion() >= stepOptionsSince;
     const through = { context: this.#context, sender: this.sender, clusterVersion: this.#clusterVersion };
-    return yield* coordinate(through, { txn, identity: identityOf(intent), deadlineMs, hasOptions });
+    const provenance = hasOptions ? provenanceOf(intent.txn, intent.keyspace, intent.attribution) : undefined;
+    return yield* coordinate(through, {
+      txn,
+      identity: identityOf(intent),
+      deadlineMs,
+      hasOptions,
+      provenance,
+    });
   }
 }
 

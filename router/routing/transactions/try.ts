@@ -4,6 +4,7 @@ import {
   emptyTxn,
   type Fingerprint,
   type PartAddress,
+  type Provenance,
   type TxnPart,
   type TxnTry,
   type Vote,
@@ -26,6 +27,7 @@ export interface TrySpec extends Pick<TxnTry, "txnId" | "ticket" | "priority"> {
   readonly fingerprint: Fingerprint;
   /** The cluster version allows the steps' options. */
   readonly hasOptions: boolean;
+  readonly provenance: Provenance | undefined;
   readonly leftMs: () => number;
 }
 
@@ -52,6 +54,8 @@ export class Try {
   /** Prepares and aborts in flight. */
   #pending = 0;
   #onReleased: (() => void) | undefined;
+  /** The highest clock among the votes (R75). */
+  #votedMicros = 0;
 
   constructor(sender: StepSender, spec: TrySpec) {
     this.#sender = sender;
@@ -125,6 +129,7 @@ export class Try {
   #onPrepared(part: Part, result: StepResult): void {
     this.attempts += result.attempts;
     const voted = votedIn(result);
+    if (result.kind === "responded") this.#votedMicros = Math.max(this.#votedMicros, result.clockMicros);
     // An attempt that got no response may have taken the locks.
     if (voted?.isLocked ?? (result.kind === "failed" ? result.outcome === "unknown" : result.attempts > 1))
       this.#locked.push(part);
@@ -135,15 +140,22 @@ export class Try {
 
   *#decide(part: TxnPart, votes: Vote, parts: readonly PartAddress[]): Procedure<TryEnd> {
     const { plan, fingerprint, identity, leftMs } = this.#spec;
-    const step: Decide = { kind: "decide", ...this.#fields(part), votes, parts, fingerprint };
+    const step: Decide = {
+      kind: "decide",
+      ...this.#fields(part),
+      votes,
+      parts,
+      fingerprint,
+      votedMicros: this.#votedMicros,
+    };
     const result = yield* this.#sender.call(plan.home, step, leftMs(), identity);
     this.attempts += result.attempts;
     return { kind: "decide", result };
   }
 
   #fields(part: TxnPart): TxnTry {
-    const { txnId, ticket, priority, request } = this.#spec;
-    return { txnId, ticket, priority, hasElse: request.else.length > 0, part };
+    const { txnId, ticket, priority, request, provenance } = this.#spec;
+    return { txnId, ticket, priority, hasElse: request.else.length > 0, part, provenance };
   }
 
   #encoded({ txn, positions }: Part, planned: readonly CountedRange[]): TxnPart {

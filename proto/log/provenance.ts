@@ -1,0 +1,90 @@
+/** What the history of a key records about the origin of a change. @module */
+import { FieldReader, ProtocolError } from "../codec/msgpack.ts";
+
+/** The cluster version that introduced commit times, and with them key history and the ordered feed. */
+export const commitTimesSince = 6;
+/** No clock reaches a later time, which is in the year 2112 (R25). In µs since 1970. */
+export const timeMicrosMax: number = 2 ** 52;
+/** Maximum length of each field of an attribution, in UTF-8. */
+export const attributionBytesMax = 64;
+
+/** The sender of a write. It is no part of the request's fingerprint. */
+export interface Attribution {
+  /** The name of the token; empty if it has none. */
+  readonly by: string;
+  /** Shared by all writes of one range delete, undo or restore; otherwise empty. */
+  readonly action: string;
+}
+
+export const noAttribution: Attribution = { by: "", action: "" };
+
+export function isAttributionText(text: string): boolean {
+  return text.length <= attributionBytesMax && /^[\x21-\x7e]*$/.test(text);
+}
+
+/**
+ * How far a transaction's writes reach, so that an undo can tell from one of its keys whether it would revert
+ * only a part. It is `severalKeyspaces`, `oneKey`, or else one more than the length of the common prefix of
+ * the written user keys.
+ */
+export type Extent = number;
+export const extents = { severalKeyspaces: 0, oneKey: 0xffff } as const;
+
+/**
+ * @param keys - of one keyspace
+ * @param offset - where the user key starts in each
+ */
+export function extentOf(keys: readonly Uint8Array[], offset = 0): Extent {
+  const [first] = keys;
+  if (first === undefined) return extents.oneKey;
+  let [shared, longest] = [first.length, first.length];
+  for (const key of keys) {
+    let at = offset;
+    while (at < shared && key[at] === first[at]) at += 1;
+    shared = at;
+    longest = Math.max(longest, key.length);
+  }
+  return shared === longest ? extents.oneKey : 1 + shared - offset;
+}
+
+/** Whether a transaction that wrote a key with a prefix of this length wrote no key without it. */
+export function isWithinPrefix(extent: Extent, prefixBytes: number): boolean {
+  return extent > prefixBytes;
+}
+
+/** The origin of the changes of a transaction over several shards. */
+export interface Provenance extends Attribution {
+  /** Covers both branches, and ignores the internal keyspace. */
+  readonly extent: Extent;
+}
+
+export function provenanceFields({ by, action, extent }: Provenance): readonly unknown[] {
+  return [by, action, extent];
+}
+
+/** @throws ProtocolError */
+export function readProvenance(value: unknown): Provenance {
+  const f = new FieldReader(value, "provenance");
+  const [by, action, extent] = [f.text(), f.text(), f.integer()];
+  if (!isAttributionText(by) || !isAttributionText(action) || extent > extents.oneKey)
+    throw new ProtocolError("provenance: a field is out of range");
+  return { by, action, extent };
+}
+
+/** Reads a time to which a shard's clock may be raised. @throws ProtocolError */
+export function readTimeMicros(f: FieldReader): number {
+  const micros = f.integer();
+  if (micros > timeMicrosMax) throw new ProtocolError("a time is out of range");
+  return micros;
+}
+
+/** A commit time is a trailing field, which transactions below `commitTimesSince` lack. */
+export function commitTimeFields(commitMicros: number | undefined): readonly unknown[] {
+  return commitMicros === undefined ? [] : [commitMicros];
+}
+
+/** @throws ProtocolError */
+export function readCommitTime(f: FieldReader): { commitMicros?: number } {
+  const commitMicros = f.optional(readTimeMicros);
+  return commitMicros === undefined ? {} : { commitMicros };
+}

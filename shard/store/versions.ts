@@ -1,0 +1,92 @@
+/**
+ * Version rows: `tag | keyspace | escaped key | f64 commit time` → a change of the key, and the user row that
+ * it replaced. They are ordered by user key, so splits and merges rewrite none. At a time T, a key has the
+ * previous row of its first version after T, or else its live row.
+ *
+ * ```
+ * u8 kind | u16 extent | f64 revision | u8 length, author | u8 length, action | [previous value row]
+ * ```
+ * @module
+ */
+import {
+  type Attribution,
+  concatBytes,
+  dataKey,
+  type Extent,
+  escapeKey,
+  keyspaceRow,
+  latin1Of,
+  metaTags,
+  ProtocolError,
+} from "#proto";
+import type { OverlayBatch } from "#storage";
+
+/** `touch` gives a value another TTL, and keeps its revision. */
+export const versionKinds = ["put", "delete", "expire", "touch"] as const;
+export type VersionKind = (typeof versionKinds)[number];
+
+/** A change of one key. The value after it is the next version's previous row, or the live row. */
+export interface Version extends Attribution {
+  readonly kind: VersionKind;
+  readonly extent: Extent;
+  readonly revision: number;
+  /** The value row that the change replaced; undefined if the key was absent. */
+  readonly previous: Uint8Array | undefined;
+}
+
+const authorAt = 11;
+
+/** A big-endian double that is not negative sorts like its number. */
+export function versionRow(keyspace: number, key: Uint8Array, commitMicros: number): Uint8Array {
+  const time = Buffer.allocUnsafe(8);
+  time.writeDoubleBE(commitMicros, 0);
+  return keyspaceRow(metaTags.shardVersions, keyspace, concatBytes(escapeKey(key), time));
+}
+
+/** Saves a change that is about to be written, with the row that it replaces. */
+export function saveVersion(
+  batch: OverlayBatch,
+  keyspace: number,
+  key: Uint8Array,
+  commitMicros: number,
+  change: Omit<Version, "previous">,
+): void {
+  const previous = batch.get("data", dataKey(keyspace, key));
+  batch.put("meta", versionRow(keyspace, key, commitMicros), encodeVersion(change, previous));
+}
+
+function encodeVersion(
+  { kind, extent, revision, by, action }: Omit<Version, "previous">,
+  previous: Uint8Array | undefined,
+): Uint8Array {
+  const actionAt = authorAt + 1 + by.length;
+  const previousAt = actionAt + 1 + action.length;
+  const value = Buffer.allocUnsafe(previousAt + (previous?.length ?? 0));
+  value[0] = 1 + versionKinds.indexOf(kind);
+  value.writeUInt16BE(extent, 1);
+  value.writeDoubleBE(revision, 3);
+  value[authorAt] = by.length;
+  if (by !== "") value.write(by, authorAt + 1, "latin1");
+  value[actionAt] = action.length;
+  if (action !== "") value.write(action, actionAt + 1, "latin1");
+  if (previous !== undefined) value.set(previous, previousAt);
+  return value;
+}
+
+/** @throws ProtocolError; `previous` is a view */
+export function decodeVersion(value: Uint8Array): Version {
+  const kind = versionKinds[(value[0] ?? 0) - 1];
+  const actionAt = authorAt + 1 + (value[authorAt] ?? 0);
+  const previousAt = actionAt + 1 + (value[actionAt] ?? 0);
+  if (kind === undefined || previousAt > value.length)
+    throw new ProtocolError("version row: unknown kind or too short");
+  const head = Buffer.from(value.buffer, value.byteOffset, authorAt);
+  return {
+    kind,
+    extent: head.readUInt16BE(1),
+    revision: head.readDoubleBE(3),
+    by: latin1Of(value.subarray(authorAt + 1, actionAt)),
+    action: latin1Of(value.subarray(actionAt + 1, previousAt)),
+    previous: previousAt === value.length ? undefined : value.subarray(previousAt),
+  };
+}
