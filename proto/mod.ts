@@ -256,7 +256,6 @@ export {
   noAttribution,
   type Provenance,
   readCommitTime,
-  timeMicrosMax,
 } from "./log/provenance.ts";
 export {
   type CommitRecord,
@@ -501,4 +500,5 @@ export {
   valueBytesMax,
 } from "./settings.ts";
 export { type KeyspaceTier, keyspaceTiers, type Tier, tierLabel, tiers, tiersSince } from "./tiers.ts";
+export { formatTime, parseTime, timeMicrosMax } from "./times.ts";
 export { type AccessLevel, accessLevels, parseTokenLines, tokenComment } from "./token-file.ts";

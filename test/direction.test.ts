@@ -237,6 +237,8 @@ function importViolations(file: string, name: string): string[] {
   const inTests = testing.test(file) || from === "test";
   // Leaves that the client must ship and the server shares.
   if (/^#client\/(duration|frames)$/.test(name) && from !== "client") return [];
+  // A leaf that commands load without the rest of its module.
+  if (name === "#proto/times" && from === "cli") return [];
   if (name.startsWith("#")) {
     // Tests may use the fixtures of other modules.
     const entry = inTests ? name.slice(1).replace(/\/fixture$/, "") : name.slice(1);

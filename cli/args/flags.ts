@@ -14,7 +14,9 @@ import {
   numberChoiceSetting,
   type Setting,
   switchSetting,
+  type TimeArgument,
   textSetting,
+  timeSetting,
 } from "./setting.ts";
 
 /** A copy of the rule in `#proto`, which takes longer to load than `kvorum get` takes to run. */
@@ -169,6 +171,31 @@ export const snapshot: Setting<string> = textSetting({
   flag: "snapshot",
   value: "ID",
   help: "read the state at this snapshot, from kvorum snapshots create",
+});
+export const at: Setting<TimeArgument> = timeSetting({
+  flag: "at",
+  value: "TIME",
+  help: "use the state at TIME: RFC 3339, a commit time, or a duration such as 10m for that long ago",
+});
+export const since: Setting<TimeArgument> = timeSetting({
+  flag: "since",
+  value: "TIME",
+  help: "select the changes from TIME on: RFC 3339, a commit time, or a duration such as 10m for that long ago",
+});
+export const until: Setting<TimeArgument> = timeSetting({
+  flag: "until",
+  value: "TIME",
+  help: "select the changes up to and including TIME (default: now)",
+});
+export const by: Setting<string> = textSetting({
+  flag: "by",
+  value: "NAME",
+  help: "select the changes of this author",
+});
+export const action: Setting<string> = textSetting({
+  flag: "action",
+  value: "ID",
+  help: "select the changes of this range delete, undo or restore",
 });
 export const snapshotTtl: Setting<number> = durationSetting({
   flag: "ttl",

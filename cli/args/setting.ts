@@ -5,6 +5,7 @@
  */
 import { parseDurationMs } from "#client/duration";
 import type { HostPort } from "#node/config";
+import { parseTime } from "#proto/times";
 
 /** Where a setting's value came from. */
 export type Source = "flag" | "environment" | "file" | "default";
@@ -310,6 +311,20 @@ export function durationSetting(named: Valued): Setting<number> {
     const ms = parseDurationMs(text) ?? 0;
     if (ms > 0) return ms;
     throw new BadValue(`expected a duration such as 500ms, 30s, 5m, 2h or 1d, got ${quote(text)}`);
+  });
+}
+
+/** A time in µs since 1970, or a duration before now. `timeResolver` turns both into the first. */
+export type TimeArgument = { readonly micros: number } | { readonly agoMs: number };
+
+/** RFC 3339, a commit time, or a duration such as `10m`, which means that long ago. */
+export function timeSetting(named: Valued): Setting<TimeArgument> {
+  return single(named, (text) => {
+    const agoMs = parseDurationMs(text);
+    if (agoMs !== undefined) return { agoMs };
+    const micros = parseTime(text, "a duration such as 10m, ");
+    if (typeof micros === "string") throw new BadValue(micros);
+    return { micros };
   });
 }
 

@@ -1,10 +1,9 @@
 /** What the history of a key records about the origin of a change. @module */
 import { FieldReader, ProtocolError } from "../codec/msgpack.ts";
+import { timeMicrosMax } from "../times.ts";
 
 /** The cluster version that introduced commit times, and with them key history and the ordered feed. */
 export const commitTimesSince = 6;
-/** No clock reaches a later time, which is in the year 2112 (R25). In µs since 1970. */
-export const timeMicrosMax: number = 2 ** 52;
 /** Maximum length of each field of an attribution, in UTF-8. */
 export const attributionBytesMax = 64;
 

@@ -8,6 +8,7 @@ import {
   repeatsMax,
   requestHeaders,
   responseHeaders,
+  sentName,
 } from "./parameters.ts";
 
 export type Json = Readonly<Record<string, unknown>>;
@@ -36,7 +37,7 @@ const text: Json = { type: "string" };
 function queryParameter(spec: QueryKind, name: string): Json {
   const { description, example } = spec;
   const needed = example === undefined ? {} : { required: true, example };
-  return { name, in: "query", description, ...needed, schema: schemaOfKind(spec) };
+  return { name: sentName(name), in: "query", description, ...needed, schema: schemaOfKind(spec) };
 }
 
 /** Describes a query parameter that may be repeated. */

@@ -12,7 +12,12 @@ export const pageResources = {
   healthz: {
     path: "/healthz",
     isOpen: true,
-    GET: { id: "getHealth", summary: "Check that the process is alive", responses: { 200: "Status" } },
+    GET: {
+      id: "getHealth",
+      summary: "Check that the process is alive",
+      query: ["timeout"],
+      responses: { 200: "Status" },
+    },
   },
   readyz: {
     path: "/readyz",

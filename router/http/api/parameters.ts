@@ -4,13 +4,15 @@ export type QueryKind = {
   /** The parameter is required, except where it may be repeated. */
   readonly example?: string;
 } & (
-  | { readonly kind: "bytes" | "text" | "boolean" }
+  | { readonly kind: "bytes" | "text" | "boolean" | "time" }
   | { readonly kind: "choice"; readonly choices: readonly string[] }
   | { readonly kind: "integer"; readonly min: number; readonly max: number }
   | { readonly kind: "duration"; readonly minMs: number; readonly maxMs: number }
 );
 
+/** A parameter that has several meanings has an entry `NAME.MEANING` for each further one. */
 export const queryKinds = {
+  action: { kind: "text", description: "Selects the changes of this range delete, undo or restore" },
   after: {
     kind: "integer",
     min: 0,
@@ -18,6 +20,12 @@ export const queryKinds = {
     description: "Returns only the samples after this time, in ms since 1970",
   },
   all: { kind: "boolean", description: "Confirms that a request with an empty `prefix` deletes every key" },
+  at: {
+    kind: "time",
+    description:
+      "Reads the state at this time: RFC 3339 with a zone, or a commit time in µs since 1970. Needs key history. Cannot be combined with `snapshot` or a consistency parameter",
+  },
+  by: { kind: "text", description: "Selects the changes of this author" },
   consistency: {
     kind: "choice",
     choices: ["linearizable", "leader", "stale"],
@@ -112,6 +120,11 @@ export const queryKinds = {
     max: 9_007_199_254_740_991,
     description: "Returns the events after the one with this id. The Last-Event-ID header takes precedence",
   },
+  "since.time": {
+    kind: "time",
+    description:
+      "Selects the changes from this time on: RFC 3339 with a zone, or a commit time in µs since 1970",
+  },
   snapshot: {
     kind: "text",
     description: "Reads the state at this snapshot. Cannot be combined with a consistency parameter",
@@ -131,6 +144,11 @@ export const queryKinds = {
     maxMs: 315_360_000_000,
     description: "The time to live, such as 30s. With `increment` it applies only if the key is created",
   },
+  until: {
+    kind: "time",
+    description:
+      "Selects the changes up to and including this time: RFC 3339 with a zone, or a commit time in µs since 1970",
+  },
   values: { kind: "choice", choices: ["true", "false"], description: "`false` omits the values from events" },
   wait: { kind: "boolean", description: "Waits for the operation to finish, at most until the timeout" },
 } as const;
@@ -140,9 +158,15 @@ export const repeatsMax = 16;
 
 export type QueryName = keyof typeof queryKinds;
 
+/** The name under which a parameter appears in a query. */
+export function sentName(name: string): string {
+  const dot = name.indexOf(".");
+  return dot < 0 ? name : name.slice(0, dot);
+}
+
 type ValueOf<Kind> = Kind extends { readonly choices: readonly (infer Choice)[] }
   ? Choice
-  : Kind extends { readonly kind: "integer" | "duration" }
+  : Kind extends { readonly kind: "integer" | "duration" | "time" }
     ? number
     : Kind extends { readonly kind: "boolean" }
       ? boolean
@@ -150,7 +174,7 @@ type ValueOf<Kind> = Kind extends { readonly choices: readonly (infer Choice)[] 
         ? Buffer
         : string;
 
-/** Durations are in ms. */
+/** Durations are in ms, and times in µs since 1970. */
 export type QueryValue<Name extends QueryName> = ValueOf<(typeof queryKinds)[Name]>;
 
 /** Path parameters. */

@@ -1,10 +1,11 @@
-import { parseDurationMs } from "#proto";
+import { parseDurationMs, parseTime } from "#proto";
 import {
   type QueryKind,
   type QueryName,
   type QueryValue,
   queryKinds,
   repeatsMax,
+  sentName,
 } from "../api/parameters.ts";
 import { Problem } from "../api/problem.ts";
 import { decodeBytes, decodeText } from "./escapes.ts";
@@ -40,21 +41,21 @@ export class Query {
       if (part === "") continue;
       const equals = part.indexOf("=");
       const rawName = equals < 0 ? part : part.slice(0, equals);
-      const name = decodeText(rawName, true);
-      if (name === undefined || !known.includes(name)) {
+      const sent = decodeText(rawName, true);
+      const name = known.find((each) => sentName(each) === sent);
+      if (name === undefined) {
         throw badParameter(
-          name ?? rawName,
+          sent ?? rawName,
           known.length === 0
             ? "this route takes no parameters"
-            : `unknown; expected one of ${known.join(", ")}`,
+            : `unknown; expected one of ${known.map(sentName).join(", ")}`,
         );
       }
       const value = equals < 0 ? "" : part.slice(equals + 1);
       const before = raw.get(name);
       if (before === undefined) raw.set(name, [value]);
-      else if (!repeated.includes(name)) throw badParameter(name, "given more than once");
-      else if (before.push(value) > repeatsMax)
-        throw badParameter(name, `given more than ${repeatsMax} times`);
+      else if (!repeated.includes(name)) fail(name, "given more than once");
+      else if (before.push(value) > repeatsMax) fail(name, `given more than ${repeatsMax} times`);
     }
     return new Query(raw);
   }
@@ -98,6 +99,10 @@ function read(name: QueryName, raw: string): Buffer | string | number | boolean 
       const ms = parseDurationMs(text) ?? fail(name, "must be an integer with a unit (ms, s, m, h or d)");
       return ms >= minMs && ms <= maxMs ? ms : fail(name, `must be from ${minMs}ms to ${maxMs}ms`);
     }
+    case "time": {
+      const micros = parseTime(text);
+      return typeof micros === "number" ? micros : fail(name, micros);
+    }
     default:
       return text;
   }
@@ -113,7 +118,7 @@ export function badParameter(name: string, why: string): Problem {
 }
 
 function fail(name: string, why: string): never {
-  throw badParameter(name, why);
+  throw badParameter(sentName(name), why);
 }
 
 /** A one-entry cache, because clients send the same query string for many keys. */

@@ -1,0 +1,44 @@
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import { formatTime, parseTime, timeMicrosMax } from "./times.ts";
+
+const noon = Date.UTC(2026, 2, 1, 12) * 1_000;
+
+it.each([
+  [String(noon + 7), noon + 7],
+  ["2026-03-01T12:00:00Z", noon],
+  ["2026-03-01 12:00:00.5z", noon + 500_000],
+  ["2026-03-01T12:00:00.000001999Z", noon + 1],
+  ["2026-03-01T13:30:00+01:30", noon],
+  ["2026-03-01T13:00:00 01:00", noon],
+  ["2026-03-01T07:00:00-05:00", noon],
+])("parses %s", (text, micros) => {
+  expect(parseTime(text)).toBe(micros);
+});
+
+it.each([
+  ["", "expected a time"],
+  ["-5", "expected a time"],
+  ["yesterday", "expected a time"],
+  ["0", "not seconds or milliseconds"],
+  ["1772366400000", "not seconds or milliseconds"],
+  ["1772366400000000000", "not nanoseconds"],
+  ["2026-03-01", "a time and a zone"],
+  ["2026-03-01T12:00:00", "a time and a zone"],
+  ["2026-02-30T12:00:00Z", "no such date"],
+  ["2026-03-01T24:00:00Z", "no such date"],
+  ["2026-03-01T12:00:00+99:00", "no such date"],
+  ["1969-12-31T23:59:59Z", "from 1970 to 2112"],
+  ["9999-01-01T00:00:00Z", "from 1970 to 2112"],
+])("rejects %j", (text, why) => {
+  expect(parseTime(text)).toContain(why);
+});
+
+it("reads back every time that it formats", () => {
+  expect(formatTime(noon + 7)).toBe("2026-03-01T12:00:00.000007Z");
+  fc.assert(
+    fc.property(fc.integer({ min: 0, max: timeMicrosMax }), (micros) => {
+      expect(parseTime(formatTime(micros))).toBe(micros);
+    }),
+  );
+});
