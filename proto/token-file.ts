@@ -1,5 +1,6 @@
 /** The syntax of a token file. @module */
 import { isName } from "./ids.ts";
+import { attributionBytesMax } from "./log/provenance.ts";
 
 /** Each level includes the ones before it. */
 export const accessLevels = ["read", "write", "admin"] as const;
@@ -10,6 +11,8 @@ export const tokenComment: RegExp = /(?:^|[ \t])#/;
 
 export interface TokenLine {
   readonly token: string;
+  /** The author of the token's writes. It is no secret, and several tokens may share it. */
+  readonly name?: string;
   readonly level: AccessLevel;
   /** Absent: all keyspaces, and the resources that are not keys. */
   readonly keyspace?: string;
@@ -17,8 +20,8 @@ export interface TokenLine {
 }
 
 /**
- * Parses lines of `TOKEN read|write|admin[@KEYSPACE] [PREFIX] [# comment]`. A prefix without a keyspace
- * belongs to the keyspace `default`.
+ * Parses lines of `TOKEN [NAME:]read|write|admin[@KEYSPACE] [PREFIX] [# comment]`. A prefix without a
+ * keyspace belongs to the keyspace `default`.
  * @returns the tokens, or a message that names the bad line and never the token
  */
 export function parseTokenLines(text: string): TokenLine[] | string {
@@ -38,9 +41,14 @@ function parseLine(line: string): TokenLine | string {
   const [token = "", access = "", ...words] = line.split(/[ \t]+/);
   if (/[\p{Cc}\p{Cf}\s]/u.test(token + access))
     return "an invisible character or a no-break space is in the token or the level: type the line again";
-  const [name, named, ...more] = access.split("@");
-  const level = accessLevels.find((candidate) => candidate === name);
-  if (level === undefined) return "the second word must be read, write or admin";
+  const colon = access.indexOf(":");
+  const name = colon < 0 ? undefined : access.slice(0, colon);
+  const [levelText, named, ...more] = access.slice(colon + 1).split("@");
+  const level = accessLevels.find((candidate) => candidate === levelText);
+  if (level === undefined) return "the second word must be read, write or admin, or NAME:LEVEL with no space";
+  if (name !== undefined && !(/^[a-z\d][\w.@+-]*$/i.test(name) && name.length <= attributionBytesMax))
+    return `a name has 1 to ${attributionBytesMax} ASCII letters, digits and . _ @ + -, and starts with a letter or digit`;
+  if (name === token) return "the name must not be the token, because every reader of the history sees it";
   if (more.length > 0 || (named !== undefined && !isName(named)))
     return "the name of a keyspace must follow the @";
   const [word, next] = words[0] === "#" && words.length > 1 ? [] : words;
@@ -55,6 +63,7 @@ function parseLine(line: string): TokenLine | string {
   const keyspace = named ?? (prefix === undefined ? undefined : "default");
   return {
     token,
+    ...(name === undefined ? {} : { name }),
     level,
     ...(keyspace === undefined ? {} : { keyspace }),
     ...(prefix === undefined ? {} : { prefix }),

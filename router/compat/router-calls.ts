@@ -1,4 +1,4 @@
-import type { TxnOp, TxnResult } from "#proto";
+import type { Attribution, TxnOp, TxnResult } from "#proto";
 import { type Backend, type NodeName, nodeNames, Problem, problemOf, servedHead } from "#router/http";
 import {
   executeOps,
@@ -37,10 +37,17 @@ export class RouterCalls {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   readonly #onEnded: () => void;
+  readonly #attribution: Attribution | undefined;
   #deadlineMs: number;
 
   /** @param onEnded - called in the callback of each call */
-  constructor({ router, cache, name, clock }: Backend, timeoutMs: number, onEnded: () => void) {
+  constructor(
+    { router, cache, name, clock }: Backend,
+    timeoutMs: number,
+    onEnded: () => void,
+    attribution: Attribution | undefined,
+  ) {
+    this.#attribution = attribution;
     this.#onEnded = onEnded;
     this.#router = router;
     this.#clock = clock;
@@ -66,14 +73,14 @@ export class RouterCalls {
 
   /** Executes a single put or delete. @throws Problem */
   write(keyspace: string, op: TxnOp): Promise<Succeeded<OpOutcome>> {
-    const request = { keyspace, ops: [op], timeoutMs: this.leftMs };
+    const request = { keyspace, ops: [op], attribution: this.#attribution, timeoutMs: this.leftMs };
     return this.#call<OpOutcome>((done) => executeOps(this.#router, request, done));
   }
 
   /** Executes a transaction. It has not succeeded if an operation's condition fails. @throws Problem */
   async run(intent: WithoutTimeout<TxnIntent>): Promise<TxnResult & { kind: "applied" }> {
     const outcome = await this.#call<TxnOutcome>((done) =>
-      this.#router.execute({ ...intent, timeoutMs: this.leftMs }, done),
+      this.#router.execute({ ...intent, attribution: this.#attribution, timeoutMs: this.leftMs }, done),
     );
     if (outcome.kind === "applied") return outcome;
     if (outcome.rejection.reason === "precondition_failed")
@@ -101,7 +108,7 @@ export class RouterCalls {
   /** Deletes a range and counts its keys. @throws Problem, also if keys remain at the deadline */
   async deleteRange(intent: WithoutTimeout<RangeDeleteIntent>): Promise<number> {
     const { deleted, rest } = await this.#call<RangeDeleteOutcome>((done) =>
-      this.#router.deleteRange({ ...intent, timeoutMs: this.leftMs }, done),
+      this.#router.deleteRange({ ...intent, attribution: this.#attribution, timeoutMs: this.leftMs }, done),
     );
     if (rest === undefined) return deleted;
     throw problemOf(

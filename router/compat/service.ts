@@ -10,6 +10,7 @@ import {
   type Grant,
   grantWithin,
   Problem,
+  readAttribution,
   type ServerExchange,
   type Service,
 } from "#router/http";
@@ -32,7 +33,8 @@ export class CompatRequest {
     this.backend = backend;
     this.parameters = new Parameters(exchange.target.query);
     exchange.timeoutMs = this.parameters.timeoutMs;
-    this.calls = new RouterCalls(backend, this.parameters.timeoutMs, () => exchange.keepEndedCall());
+    const attribution = readAttribution(exchange);
+    this.calls = new RouterCalls(backend, exchange.timeoutMs, () => exchange.keepEndedCall(), attribution);
   }
 
   /** Returns a decoded path parameter, empty if it is absent. @throws Problem bad_request */

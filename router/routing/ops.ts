@@ -24,7 +24,7 @@ const none = [] as const;
  */
 export function executeOps(
   router: Pick<Router, "read" | "execute">,
-  { keyspace, ops, timeoutMs, id, client, freshness = linearizable }: OpsRequest,
+  { keyspace, ops, timeoutMs, id, client, attribution, freshness = linearizable }: OpsRequest,
   done: (outcome: OpOutcome, index: number) => void,
 ): void {
   const first = ops[0];
@@ -35,7 +35,7 @@ export function executeOps(
     return;
   }
   const txn = { if: none, then: ops, else: none, mode: "independent" } as const;
-  router.execute({ keyspace, txn, timeoutMs, id, client }, (outcome) => {
+  router.execute({ keyspace, txn, timeoutMs, id, client, attribution }, (outcome) => {
     for (let i = 0; i < ops.length; i++) done(outcomeOfOp(outcome, i), i);
   });
 }

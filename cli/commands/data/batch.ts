@@ -1,4 +1,5 @@
 import { decodeText, parseSavedJson, TextError } from "#runtime";
+import { newAction } from "../../api/action.ts";
 import { openApi } from "../../api/api.ts";
 import { asDocument, type Document, documentsOf, print } from "../../api/documents.ts";
 import { pathOf } from "../../api/keys.ts";
@@ -31,7 +32,7 @@ export const txn: Run = async (context) => {
 
 async function send(context: Context, resource: string): Promise<Document> {
   const body = await readDocument(context);
-  const headers = { "content-type": "application/json" };
+  const headers = { "content-type": "application/json", "kvorum-action": newAction(resource) };
   const idempotencyKey = context.values.get(idempotencyId);
   const path = pathOf(context, resource);
   return asDocument(

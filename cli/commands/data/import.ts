@@ -1,4 +1,5 @@
 import { decodeLines, parseSavedJson, TextError, type TextLine } from "#runtime";
+import { newAction, withAction } from "../../api/action.ts";
 import { openApi } from "../../api/api.ts";
 import { asDocument, print } from "../../api/documents.ts";
 import { basePath } from "../../api/keys.ts";
@@ -78,7 +79,7 @@ class Importer {
 
   /** @throws TextError, CommandError */
   async write(input: Lines, checkInterrupt?: () => void): Promise<void> {
-    const api = openApi(this.#context);
+    const api = withAction(openApi(this.#context), newAction("import"));
     const base = basePath(this.#context.values.get(keyspace, "default"));
     for await (const batch of batchesOf(this.#liveRows(input))) {
       checkInterrupt?.();

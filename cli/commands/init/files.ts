@@ -56,7 +56,7 @@ export async function newClusterFiles(
     authority,
     routeSecret: newSecret(),
     tokens: Object.entries(tokens)
-      .map(([role, token]) => `${token} ${role}\n`)
+      .map(([role, token]) => `${token} ${role}:${role}\n`)
       .join(""),
     settings: {
       bootstrap_expect: hosts.length,

@@ -68,7 +68,7 @@ describe("a new cluster", () => {
     });
     valuesOf("status", "admin.json");
     const { token, url, tls_ca: ca } = JSON.parse(read("admin.json"));
-    expect(read("hosts/a.example/tokens")).toContain(`${token} admin\n`);
+    expect(read("hosts/a.example/tokens")).toContain(`${token} admin:admin\n`);
     expect([url[2], ca]).toEqual(["https://[2001:db8::3]:7401", join(dir, "ca.pem")]);
   });
 

@@ -1,5 +1,4 @@
-import { isDeepStrictEqual } from "node:util";
-import { fullGrant, type Grant, ruleOfToken, type TokenRule } from "#router/http";
+import { fullGrant, type Grant, isSameGrant, ruleOfToken, type TokenRule } from "#router/http";
 import type { Protocol } from "./reply.ts";
 
 /** The token rules, replaceable while clients are connected. */
@@ -42,7 +41,7 @@ export class ClientState {
     const { rules } = this.#tokens;
     if (rules === undefined) return fullGrant;
     if (rules !== this.#checkedRules) {
-      this.#rule = rules.find((rule) => isDeepStrictEqual(rule, this.#rule));
+      this.#rule = rules.find((rule) => isSameGrant(rule, this.#rule));
       this.#checkedRules = rules;
     }
     return this.#rule;

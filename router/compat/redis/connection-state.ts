@@ -55,7 +55,9 @@ const barrierCommands: readonly string[] = [
   "READONLY",
   "READWRITE",
   "RESET",
-] satisfies StateCommand[];
+  "AUTH",
+  "HELLO",
+] satisfies (StateCommand | "AUTH" | "HELLO")[];
 
 export const allCommands: ReadonlyMap<string, CommandSpec> = new Map<string, CommandSpec>([
   ...Object.entries(keyCommands),
@@ -87,7 +89,11 @@ export class RedisConnectionState {
     this.#options = options;
     this.#client = new ClientState(id, options.tokens);
     const { databases, limits, unread, clock, clusterVersion } = options;
-    const choice = () => ({ database: this.#client.database, freshness: this.#freshness });
+    const choice = () => ({
+      database: this.#client.database,
+      freshness: this.#freshness,
+      attribution: this.#client.grant?.attribution,
+    });
     this.#pipeline = new Pipeline({ databases, limits, unread, clock, clusterVersion, choice });
   }
 

@@ -232,7 +232,8 @@ function flush(
   start: Uint8Array = noBytes,
 ): void {
   if (database === undefined || context.isClosed()) return done(ok);
-  const intent = { keyspace: keyspaceOf(database), range: { ...everything, start }, timeoutMs };
+  const { attribution } = context.grant;
+  const intent = { keyspace: keyspaceOf(database), range: { ...everything, start }, attribution, timeoutMs };
   context.router.deleteRange(intent, (outcome) => {
     if (outcome.kind === "failed" && !isMissing(outcome)) return done(errorOf(outcome));
     const rest = outcome.kind === "failed" ? undefined : outcome.rest;

@@ -1,4 +1,4 @@
-import type { TxnCompare, TxnOp } from "#proto";
+import type { Attribution, TxnCompare, TxnOp } from "#proto";
 import { executeOps, type Failure, type OpsRequest, type Router, type TxnOutcome } from "#router/routing";
 import { createKeyspace } from "../keyspaces.ts";
 import type { OpResult } from "./command.ts";
@@ -51,14 +51,14 @@ export class Databases {
 
   /** Executes operations as one best-effort transaction, if all conditions hold. */
   transact(
-    database: number,
+    { database, attribution }: { readonly database: number; readonly attribution: Attribution | undefined },
     conditions: readonly TxnCompare[],
     ops: readonly TxnOp[],
     done: (outcome: TxnOutcome) => void,
   ): void {
     const keyspace = keyspaceOf(database);
     const txn = { if: conditions, then: ops, else: [], mode: "best_effort" } as const;
-    const intent = { keyspace, timeoutMs, txn };
+    const intent = { keyspace, timeoutMs, txn, attribution };
     this.#router.execute(intent, (outcome) => {
       if (!isMissing(outcome)) return done(outcome);
       this.#create(keyspace, (failure) => {

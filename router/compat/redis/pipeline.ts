@@ -1,4 +1,11 @@
-import { commitStepsSince, type TxnCompare, type TxnOp, txnOpsMax, txnReadBytesMax } from "#proto";
+import {
+  type Attribution,
+  commitStepsSince,
+  type TxnCompare,
+  type TxnOp,
+  txnOpsMax,
+  txnReadBytesMax,
+} from "#proto";
 import {
   countedBytesMin,
   firstReadWindow,
@@ -29,7 +36,11 @@ export interface PipelineOptions {
   /** Accounts for the memory held for clients: incomplete commands, commands in flight and unread replies. */
   readonly unread: UnreadResponses;
   /** The client's settings. They do not change while commands are in flight. */
-  readonly choice: () => { readonly database: number; readonly freshness: ReadSpec };
+  readonly choice: () => {
+    readonly database: number;
+    readonly freshness: ReadSpec;
+    readonly attribution: Attribution | undefined;
+  };
 }
 
 /** A command whose operations are in flight. */
@@ -138,7 +149,7 @@ export class Pipeline {
       responder.respond(reply);
       finished();
     };
-    databases.transact(choice().database, [], work.ops, (outcome) => {
+    databases.transact(choice(), [], work.ops, (outcome) => {
       if (outcome.kind === "applied") respond(replyOf(work, outcome.results));
       else if (outcome.kind === "failed" && outcome.code !== "request_too_large") respond(errorOf(outcome));
       else {
@@ -181,7 +192,7 @@ export class Pipeline {
       const compares = conditions();
       if (compares === undefined) return end(nullArray);
       const ops = works.flatMap((work) => work.ops);
-      this.#options.databases.transact(this.#options.choice().database, compares, ops, (outcome) => {
+      this.#options.databases.transact(this.#options.choice(), compares, ops, (outcome) => {
         if (outcome.kind === "applied")
           end(outcome.succeeded ? repliesOf(works, outcome.results) : nullArray);
         else end(errorOf(outcome.kind === "failed" ? outcome : outcome.rejection));
@@ -223,11 +234,11 @@ export class Pipeline {
   /** @param deadlineMs - until when a read may wait for memory; set by its first deferral */
   #perform(task: Task<Place>, deadlineMs?: number): void {
     const { databases, choice } = this.#options;
-    const { database, freshness } = choice();
+    const { database, freshness, attribution } = choice();
     const { ops } = task;
     let open = ops.length;
     let isDeferred = false;
-    databases.perform(database, { ops, freshness }, (outcome, index) => {
+    databases.perform(database, { ops, freshness, attribution }, (outcome, index) => {
       // All gets of a task share one outcome.
       if (task.isRead && index === 0) isDeferred = !this.#admit(task, outcome, deadlineMs);
       if (isDeferred) return;

@@ -219,6 +219,13 @@ describe("tokens", () => {
     expect(await new Fixture(tokens).send(...commands)).toEqual(replies);
   });
 
+  it("a write has the name of the token under which it was sent, also in a pipeline", async () => {
+    const fixture = new Fixture("one ada:write\ntwo bob:write\nthree write");
+    await fixture.send("AUTH one", "SET a 1", "AUTH two", "MULTI", "SET b 1", "EXEC", "AUTH three", "DEL c");
+    const authors = fixture.requests.map((intent) => (intent as TxnIntent).attribution?.by);
+    expect(authors).toEqual(["ada", "bob", undefined]);
+  });
+
   it("a revoked token stops working immediately, and other tokens keep working", async () => {
     const fixture = new Fixture(tokens);
     const [kept, gone] = [await fixture.connect(), await fixture.connect()];
@@ -231,7 +238,7 @@ describe("tokens", () => {
       "+OK\r\n",
       "+OK\r\n",
     ]);
-    fixture.server.replaceTokens(parseTokenFile("all admin") as TokenRule[]);
+    fixture.server.replaceTokens(parseTokenFile("all renamed:admin") as TokenRule[]);
     expect([await request(kept, "GET a"), await request(gone, "GET a")]).toEqual([
       "$-1\r\n",
       `${noAuth}\r\n`,

@@ -208,6 +208,8 @@ export const requestHeaders = {
   "If-Match": "`*`, or quoted revisions, one of which must be the key's current revision",
   "If-None-Match":
     "`*` (the key must not exist), or quoted revisions, none of which may be the key's current revision",
+  "Kvorum-Action":
+    "Labels the changes in key history, so that one undo can select them: 1 to 64 visible ASCII characters",
   "Kvorum-Session":
     "For client libraries, in place of Idempotency-Key: `ID.SEQUENCE.LOWEST.START` identifies the write within a client session. Needs `session=true`",
   "Kvorum-Trace": "`1` adds a Server-Timing header to the response",

@@ -1,6 +1,13 @@
 import { createHash, timingSafeEqual } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
-import { type AccessLevel, accessLevels, compareBytes, parseTokenLines, prefixEnd } from "#proto";
+import {
+  type AccessLevel,
+  type Attribution,
+  accessLevels,
+  compareBytes,
+  parseTokenLines,
+  prefixEnd,
+} from "#proto";
 import { Problem } from "../api/problem.ts";
 
 export type { AccessLevel };
@@ -13,16 +20,19 @@ export interface TokenRule {
   readonly keyspace?: string;
   /** Restricts the token to keys with this prefix. */
   readonly prefix?: Buffer;
+  /** Names the token as the author of its writes. Absent if it has no name. */
+  readonly attribution?: Attribution;
 }
 
 /** @returns the rules of a token file, or a message that names the bad line and never the token */
 export function parseTokenFile(text: string): TokenRule[] | string {
   const lines = parseTokenLines(text);
   if (typeof lines === "string") return lines;
-  return lines.map(({ token, prefix, ...scope }) => ({
+  return lines.map(({ token, name, prefix, ...scope }) => ({
     digest: digestOf(token),
     ...scope,
     ...(prefix === undefined ? {} : { prefix: Buffer.from(prefix) }),
+    ...(name === undefined ? {} : { attribution: { by: name, action: "" } }),
   }));
 }
 
@@ -53,7 +63,12 @@ export function hasSameRights(
   authorization: string | undefined,
 ): boolean {
   const token = tokenIn(authorization);
-  return isDeepStrictEqual(ruleOfToken(before, token), ruleOfToken(now, token));
+  return isSameGrant(ruleOfToken(before, token), ruleOfToken(now, token));
+}
+
+/** Whether two rules give one token the same permissions. A new name disconnects no client. */
+export function isSameGrant(a: TokenRule | undefined, b: TokenRule | undefined): boolean {
+  return isDeepStrictEqual({ ...a, attribution: undefined }, { ...b, attribution: undefined });
 }
 
 function tokenIn(authorization = ""): string | undefined {

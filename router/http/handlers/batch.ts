@@ -1,7 +1,8 @@
-import { batchIdempotencyKey, type TxnOp, type TxnOpSuccess } from "#proto";
+import { type Attribution, batchIdempotencyKey, type TxnOp, type TxnOpSuccess } from "#proto";
 import { executeOps, type Failure, type OpOutcome, type ReadSpec, type Router } from "#router/routing";
 import type { Clock } from "#runtime";
 import { Problem, problemFields } from "../api/problem.ts";
+import { readAttribution } from "../request/attribution.ts";
 import { overBudget } from "../request/body.ts";
 import { readFreshness } from "../request/data-request.ts";
 import type { Format } from "../request/formats.ts";
@@ -41,13 +42,15 @@ export class BatchHandler {
       maxValueBytes,
     );
     const id = idempotencyKey(exchange);
+    const attribution = readAttribution(exchange);
     const freshness = readFreshness(query);
     const operations = listOf(parse()).map((value, i) => readOperation(value, `ops[${i}]`, rules));
     if (operations.every(({ name }) => name === "get"))
       exchange.serveAgain = () => this.serve(exchange, body);
     else if (freshness.snapshot !== undefined)
       throw new Problem("bad_parameter", 'parameter "snapshot": the batch may contain only gets');
-    new Batch(this.#options, { exchange, format, operations, keyspace, timeoutMs, id, freshness }).start();
+    const request = { exchange, format, operations, keyspace, timeoutMs, id, attribution, freshness };
+    new Batch(this.#options, request).start();
   }
 }
 
@@ -70,6 +73,7 @@ interface BatchRequest {
   readonly keyspace: string;
   readonly timeoutMs: number;
   readonly id: string | undefined;
+  readonly attribution: Attribution | undefined;
   readonly freshness: ReadSpec;
 }
 
@@ -121,7 +125,7 @@ class Batch {
   #begin(task: Task<number>): void {
     if (this.#isDeferred) return;
     const { router, clock } = this.#options;
-    const { keyspace, id: batchId, freshness } = this.#request;
+    const { keyspace, id: batchId, attribution, freshness } = this.#request;
     const timeoutMs = Math.floor(this.#deadlineMs - clock.nowMs());
     const { ops, slots } = task;
     let open = ops.length;
@@ -131,7 +135,7 @@ class Batch {
       if (open === 0) this.#sequence.finished(task);
     };
     const id = batchId === undefined ? undefined : batchIdempotencyKey(batchId, slots[0] ?? 0);
-    if (timeoutMs >= 1) executeOps(router, { keyspace, ops, timeoutMs, id, freshness }, done);
+    if (timeoutMs >= 1) executeOps(router, { keyspace, ops, timeoutMs, id, attribution, freshness }, done);
     else for (const index of ops.keys()) done(noTimeLeft, index);
   }
 

@@ -2,6 +2,7 @@ import { type Condition, lifetimeOf, noBytes, type TxnOp } from "#proto";
 import { executeOps, type OpOutcome, type ReadOutcome, type Router } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import { authorise } from "../auth/access.ts";
+import { readAttribution } from "../request/attribution.ts";
 import { jsonOfBytes } from "../request/byte-values.ts";
 import { matches, parseConditions, parseWriteConditions } from "../request/conditions.ts";
 import { type KeyedRequest, readContentType, readFreshness, readKeyed } from "../request/data-request.ts";
@@ -88,7 +89,8 @@ export class KeyHandlers {
   #execute(exchange: Exchange, { keyspace, query, timeoutMs }: KeyedRequest, op: TxnOp): void {
     const { router } = this.#options;
     const { id, client } = readWriteIdentity(exchange, query);
-    executeOps(router, { keyspace, ops: [op], timeoutMs, id, client }, (outcome) =>
+    const attribution = readAttribution(exchange);
+    executeOps(router, { keyspace, ops: [op], timeoutMs, id, client, attribution }, (outcome) =>
       this.#respondToWrite(exchange, outcome, sessionsOffer(id, router)),
     );
   }

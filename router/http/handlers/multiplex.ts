@@ -48,6 +48,8 @@ export class MultiplexHandler {
     if (outer.contentType !== multiplexType)
       throw new Problem("unsupported_media_type", `the body must be ${multiplexType}`);
     const requests = readRequests(body);
+    const action = outer.headers["kvorum-action"];
+    if (action !== undefined) for (const { headers } of requests) headers["kvorum-action"] ??= action;
     const { shared, requestId, admit } = this.#options;
     // Each inner request reserves its own body.
     outer.release();

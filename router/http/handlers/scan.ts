@@ -2,6 +2,7 @@ import type { RangeDeleteOutcome, Router, ScannedItem, ScanOutcome } from "#rout
 import { Problem } from "../api/problem.ts";
 import { authoriseRange } from "../auth/access.ts";
 import { requireType } from "../request/accept.ts";
+import { readAttribution } from "../request/attribution.ts";
 import { base64OfBytes, jsonOfBytes } from "../request/byte-values.ts";
 import { rejectConditions } from "../request/conditions.ts";
 import { readFreshness, readRequest } from "../request/data-request.ts";
@@ -75,7 +76,8 @@ export class ScanHandler {
     checkSelector(query);
     const range = readKeyRange(query, false);
     authoriseRange(grant, "write", range);
-    this.#options.router.deleteRange({ keyspace, range, timeoutMs }, (outcome) => {
+    const attribution = readAttribution(exchange);
+    this.#options.router.deleteRange({ keyspace, range, attribution, timeoutMs }, (outcome) => {
       if (outcome.kind === "failed") return this.#fail(exchange, outcome);
       const { deleted, rest } = outcome;
       exchange.json(200, headOfMany(outcome, this.#options.nodeName), { deleted, cursor: cursorOf(rest) });

@@ -1,6 +1,7 @@
 import type { TxnResult } from "#proto";
 import { opFailureTexts, type Router, type TxnOutcome } from "#router/routing";
 import { Problem } from "../api/problem.ts";
+import { readAttribution } from "../request/attribution.ts";
 import type { Format } from "../request/formats.ts";
 import { readOperationsRequest } from "../request/operations.ts";
 import { readTransaction } from "../request/transaction.ts";
@@ -34,7 +35,8 @@ export class TransactionHandler {
     const txn = readTransaction(parse(), rules, exchange.grant);
     const { router } = this.#options;
     const identity = readWriteIdentity(exchange, query);
-    router.execute({ keyspace, txn, timeoutMs, ...identity }, (outcome) =>
+    const attribution = readAttribution(exchange);
+    router.execute({ keyspace, txn, timeoutMs, attribution, ...identity }, (outcome) =>
       this.#respond(exchange, format, outcome, sessionsOffer(identity.id, router)),
     );
   }

@@ -63,6 +63,8 @@ export function httpFixtures(onTestFinished: (end: () => Promise<void>) => void)
 export class HttpFixture {
   readonly writes: WriteIntent[] = [];
   readonly txns: TxnIntent[] = [];
+  /** Of all writes, in either encoding. */
+  readonly attributions: TxnIntent["attribution"][] = [];
   readonly reads: ReadIntent[] = [];
   readonly scans: ScanIntent[] = [];
   readonly views: DumpIntent[] = [];
@@ -196,6 +198,7 @@ export class HttpFixture {
   }
 
   #execute(intent: TxnIntent): TxnOutcome | undefined {
+    this.attributions.push(intent.attribution);
     const operation = plainWriteOf(intent);
     if (operation === undefined) {
       this.txns.push(intent);

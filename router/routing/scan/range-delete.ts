@@ -1,4 +1,4 @@
-import { emptyTxn, type GroupId, type Txn } from "#proto";
+import { type Attribution, emptyTxn, type GroupId, type Txn } from "#proto";
 import type { Context } from "../calls/call.ts";
 import type { Failure, RangeDeleteOutcome, ScanOutcome, TxnOutcome } from "../outcome.ts";
 import { all, type Procedure, wait } from "../procedure.ts";
@@ -24,6 +24,7 @@ export interface RangeDeleteIntent {
   readonly keyspace: string;
   /** User keys, not encoded. */
   readonly range: KeyRange;
+  readonly attribution?: Attribution | undefined;
   readonly timeoutMs: number;
 }
 
