@@ -256,6 +256,7 @@ export {
   noAttribution,
   type Provenance,
   readCommitTime,
+  readTimeMicros,
 } from "./log/provenance.ts";
 export {
   type CommitRecord,

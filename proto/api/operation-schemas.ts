@@ -127,7 +127,19 @@ export const operationSchemas = {
       "The number of keys deleted, and a cursor to continue from, or null if the whole range was deleted",
     type: "object",
     required: ["deleted", "cursor"],
-    properties: { deleted: { type: "integer" }, cursor: { type: ["string", "null"] } },
+    properties: {
+      deleted: { type: "integer" },
+      cursor: { type: ["string", "null"] },
+      action: {
+        description: "In a keyspace with history: the action of the deletes of all pages",
+        type: "string",
+      },
+      since: {
+        description: "With `action`: the first commit time of the deletes of this and earlier pages",
+        type: "integer",
+      },
+      until: { description: "With `action`: their last commit time", type: "integer" },
+    },
     examples: [{ deleted: 12, cursor: null }],
   },
   Result: {

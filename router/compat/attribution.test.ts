@@ -1,3 +1,4 @@
+// test project: system
 import { expect, it, onTestFinished } from "vitest";
 import { encodeFrames, multiplexType } from "#client/frames";
 import { parseTokenFile, type TokenRule } from "#router/http";

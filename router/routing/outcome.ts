@@ -61,6 +61,12 @@ export type ScanOutcome =
     })
   | Failure;
 
+/** The commit times of a procedure's writes, in µs since 1970. Both bounds are inclusive. */
+export interface WrittenTimes {
+  readonly sinceMicros: number;
+  readonly untilMicros: number;
+}
+
 export type RangeDeleteOutcome =
   | (Contributors & {
       readonly kind: "range_deleted";
@@ -68,6 +74,10 @@ export type RangeDeleteOutcome =
       readonly deleted: number;
       /** Set if time ran out or a shard failed: keys may remain from this key on. */
       readonly rest?: Uint8Array;
+      /** The action of the deletes, if the keyspace keeps history. */
+      readonly action?: string;
+      /** With `action`: their commit times, unless no key was found. */
+      readonly times?: WrittenTimes | undefined;
     })
   | Failure;
 

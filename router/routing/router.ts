@@ -277,11 +277,11 @@ export class Router {
 
   /** Deletes a range in key order, not atomically. It may stop early; `rest` then says where to continue. */
   deleteRange(intent: RangeDeleteIntent, done: (outcome: RangeDeleteOutcome) => void): void {
-    const { keyspace, attribution } = intent;
+    const { keyspace } = intent;
     const access: KeyspaceAccess = {
       scan: (params, timeoutMs, found) => this.scan({ ...params, keyspace, timeoutMs }, found),
-      execute: (txn, timeoutMs, executed) =>
-        this.#execute({ keyspace, txn, attribution, timeoutMs }, false, executed),
+      execute: (write, timeoutMs, executed) =>
+        this.#execute({ ...write, keyspace, timeoutMs }, false, executed),
     };
     run(new RangeDelete(access, this.#context, intent).run(), done);
   }

@@ -230,14 +230,16 @@ function flush(
   [database, ...others]: readonly number[],
   done: (reply: Reply) => void,
   start: Uint8Array = noBytes,
+  attribution = context.grant.attribution,
 ): void {
   if (database === undefined || context.isClosed()) return done(ok);
-  const { attribution } = context.grant;
   const intent = { keyspace: keyspaceOf(database), range: { ...everything, start }, attribution, timeoutMs };
   context.router.deleteRange(intent, (outcome) => {
     if (outcome.kind === "failed" && !isMissing(outcome)) return done(errorOf(outcome));
-    const rest = outcome.kind === "failed" ? undefined : outcome.rest;
-    if (rest === undefined) flush(context, others, done);
-    else flush(context, [database, ...others], done, rest);
+    const { rest = undefined, action = undefined } = outcome.kind === "failed" ? {} : outcome;
+    // All pages share the action of the first, so that one undo selects them.
+    const next = action === undefined ? attribution : { by: attribution?.by ?? "", action };
+    if (rest === undefined) flush(context, others, done, noBytes, next);
+    else flush(context, [database, ...others], done, rest, next);
   });
 }

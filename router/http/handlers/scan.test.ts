@@ -306,6 +306,30 @@ describe("DELETE /v1/scan", () => {
   const remove = (fixture: HttpFixture, query: string, headers: object = {}) =>
     send(fixture, `/v1/scan?${query}`, headers, "DELETE");
 
+  it("keeps the action and the commit times of a keyspace with history in its cursor", async () => {
+    const fixture = createFixture();
+    const recorded = { action: "delete-1", times: { sinceMicros: 5, untilMicros: 8 } };
+    fixture.onRangeDelete = () => ({
+      kind: "range_deleted",
+      deleted: 9,
+      rest: Buffer.from("am"),
+      ...recorded,
+      shards: [],
+      nodes: [],
+    });
+    const { cursor, ...page } = (await remove(fixture, "prefix=a")).json();
+    expect(page).toEqual({ deleted: 9, action: "delete-1", since: 5, until: 8 });
+    await remove(fixture, `prefix=a&cursor=${cursor}`);
+    expect(fixture.rangeDeletes[1]).toMatchObject({
+      attribution: { action: "delete-1" },
+      times: recorded.times,
+    });
+    expect(fixture.rangeDeletes.map(boundsOf)[1]).toEqual(["am", "b"]);
+    const other = await remove(fixture, `prefix=a&cursor=${cursor}`, { "kvorum-action": "other" });
+    const truncated = await remove(fixture, `prefix=a&cursor=${cursor.slice(0, -2)}`);
+    expect([other.statusCode, truncated.statusCode, fixture.rangeDeletes.length]).toEqual([400, 400, 2]);
+  });
+
   it("returns the number of deleted keys and a cursor", async () => {
     const fixture = createFixture();
     const done = await remove(fixture, "prefix=a&timeout=1s");

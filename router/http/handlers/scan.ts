@@ -1,12 +1,25 @@
-import type { RangeDeleteOutcome, Router, ScannedItem, ScanOutcome } from "#router/routing";
-import { Problem } from "../api/problem.ts";
+import type {
+  RangeDeleteIntent,
+  RangeDeleteOutcome,
+  Router,
+  ScannedItem,
+  ScanOutcome,
+} from "#router/routing";
 import { authoriseRange } from "../auth/access.ts";
 import { requireType } from "../request/accept.ts";
 import { readAttribution } from "../request/attribution.ts";
+import {
+  checkSelector,
+  isRecordedCursor,
+  readRecordedCursor,
+  recordedCursorOf,
+  recordedFields,
+  rejectBody,
+} from "../request/bulk-request.ts";
 import { base64OfBytes, jsonOfBytes } from "../request/byte-values.ts";
 import { rejectConditions } from "../request/conditions.ts";
 import { readFreshness, readRequest } from "../request/data-request.ts";
-import { cursorOf, readKeyRange } from "../request/key-range.ts";
+import { cursorOf, readBounds, readKeyRange, remainderOf } from "../request/key-range.ts";
 import type { Query } from "../request/query.ts";
 import type { Exchange } from "../server/exchange.ts";
 import type { ServerExchange } from "../server/server-exchange.ts";
@@ -72,15 +85,17 @@ export class ScanHandler {
   #delete(exchange: Exchange): void {
     rejectConditions(exchange.headers, "idempotency-key");
     const { keyspace, grant, query, timeoutMs } = readRequest(exchange);
-    rejectBody(exchange);
-    checkSelector(query);
-    const range = readKeyRange(query, false);
-    authoriseRange(grant, "write", range);
-    const attribution = readAttribution(exchange);
-    this.#options.router.deleteRange({ keyspace, range, attribution, timeoutMs }, (outcome) => {
+    rejectBody(exchange, "a range delete takes no body: put prefix, start and end in the query");
+    checkSelector(query, "delete");
+    const page = readDeletePage(exchange, query);
+    authoriseRange(grant, "write", page.range);
+    this.#options.router.deleteRange({ keyspace, ...page, timeoutMs }, (outcome) => {
       if (outcome.kind === "failed") return this.#fail(exchange, outcome);
-      const { deleted, rest } = outcome;
-      exchange.json(200, headOfMany(outcome, this.#options.nodeName), { deleted, cursor: cursorOf(rest) });
+      const { deleted, rest, action } = outcome;
+      const isPlain = rest === undefined || action === undefined;
+      const cursor = isPlain ? cursorOf(rest) : recordedCursorOf(outcome, [rest]);
+      const head = headOfMany(outcome, this.#options.nodeName);
+      exchange.json(200, head, { deleted, cursor, ...recordedFields(outcome) });
     });
   }
 
@@ -97,25 +112,11 @@ function writerFor(query: Query, keysOnly: boolean): (item: ScannedItem) => stri
   };
 }
 
-/** A forgotten parameter must not delete everything. @throws Problem */
-function checkSelector(query: Query): void {
-  const [prefix, start, end] = [query.take("prefix"), query.take("start"), query.take("end")];
-  if (prefix === undefined && start === undefined && end === undefined)
-    throw new Problem("bad_parameter", "specify what to delete: prefix, or start and end");
-  const selects = [prefix, start, end].some((bytes) => bytes !== undefined && bytes.length > 0);
-  const all = query.take("all") === true;
-  if (!selects && !all)
-    throw new Problem("bad_parameter", 'parameter "all": must be true to delete every key of the keyspace');
-  // An empty `start` is how released clients ask for all keys before `end`.
-  if (end?.length === 0 && !all)
-    throw new Problem(
-      "bad_parameter",
-      'parameter "end": must not be empty; omit it to delete up to the last key',
-    );
-}
-
-/** Bounds in a body would be ignored. Some libraries send `{}` or `null` for no body. @throws Problem */
-function rejectBody({ headers }: Exchange): void {
-  if (Number(headers["content-length"] ?? 0) > "null".length)
-    throw new Problem("bad_request", "a range delete takes no body: put prefix, start and end in the query");
+/** In a keyspace with history, the cursor also has the action and the times so far. @throws Problem */
+function readDeletePage(exchange: Exchange, query: Query): Omit<RangeDeleteIntent, "keyspace" | "timeoutMs"> {
+  const cursor = query.take("cursor");
+  if (!isRecordedCursor(cursor))
+    return { range: readKeyRange(query, false), attribution: readAttribution(exchange) };
+  const { rest, ...recorded } = readRecordedCursor(exchange, cursor, (f) => f.bytes());
+  return { range: remainderOf(readBounds(query), rest), ...recorded };
 }

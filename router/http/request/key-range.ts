@@ -22,14 +22,22 @@ export function rangeOf(has: (name: Bound) => boolean, read: (name: Bound) => Ui
 
 /** The range that the query selects. A cursor narrows it to the remainder. */
 export function readKeyRange(query: Query, reverse: boolean): KeyRange {
+  const range = readBounds(query);
+  const cursor = query.take("cursor");
+  return cursor === undefined ? range : remainderOf(range, positionOf(cursor), reverse);
+}
+
+/** The range that the query selects, whatever its cursor. */
+export function readBounds(query: Query): KeyRange {
   const given = { prefix: query.take("prefix"), start: query.take("start"), end: query.take("end") };
-  const range = rangeOf(
+  return rangeOf(
     (name) => given[name] !== undefined,
     (name) => given[name] ?? noBytes,
   );
-  const cursor = query.take("cursor");
-  if (cursor === undefined) return range;
-  const position = positionOf(cursor);
+}
+
+/** The part of a range that is left at a position. It never extends beyond the range. */
+export function remainderOf(range: KeyRange, position: Uint8Array, reverse = false): KeyRange {
   if (!reverse) return compareBytes(position, range.start) > 0 ? { ...range, start: position } : range;
   return range.end.length === 0 || compareBytes(position, range.end) < 0
     ? { ...range, end: position }
@@ -46,8 +54,8 @@ export function cursorOf(position: Uint8Array | undefined): string | null {
     : Buffer.concat([checksumOf(position), position]).toString("base64url");
 }
 
-/** @throws Problem bad_parameter */
-function positionOf(cursor: string): Uint8Array {
+/** The inverse of `cursorOf`. @throws Problem bad_parameter */
+export function positionOf(cursor: string): Uint8Array {
   const bytes = Buffer.from(cursor, "base64url");
   const position = bytes.subarray(checksumBytes);
   const isCanonical = bytes.toString("base64url") === cursor && bytes.length >= checksumBytes;

@@ -39,7 +39,7 @@ class Keys implements KeyspaceAccess {
     done({ kind: "scanned", items, clockMicros: 99, ...rest, shards: [7], nodes: [2] });
   }
 
-  execute(txn: Txn, _timeoutMs: number, done: (outcome: TxnOutcome) => void): void {
+  execute({ txn }: { readonly txn: Txn }, _timeoutMs: number, done: (outcome: TxnOutcome) => void): void {
     const keys = txn.then.map(({ key }) => Buffer.from(key).toString());
     this.txns.push(keys);
     const lastError = this.intercept(keys, this.txns.length);
