@@ -220,7 +220,11 @@ export function decodeCommitStep(bytes: Uint8Array): CommitStep {
       };
     case tags.finish: {
       const finish = { kind: "finish", txnId: readTxnId(f.any()), verdict: readVerdict(f) } as const;
-      return { ...finish, ...(readOption(f) ? { skipsReceipt: true } : {}), ...readCommitTime(f) };
+      return {
+        ...finish,
+        ...(readOption(f) ? { skipsReceipt: true } : {}),
+        ...readCommitTime(f, readTimeMicros),
+      };
     }
     case tags.resolve:
       return { kind: "resolve", txnId: readTxnId(f.any()), ticket: f.integer(1) };

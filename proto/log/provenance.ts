@@ -82,8 +82,15 @@ export function commitTimeFields(commitMicros: number | undefined): readonly unk
   return commitMicros === undefined ? [] : [commitMicros];
 }
 
-/** @throws ProtocolError */
-export function readCommitTime(f: FieldReader): { commitMicros?: number } {
-  const commitMicros = f.optional(readTimeMicros);
+/**
+ * @param read - by default without a limit: a home's choice is above its clock, which may be at
+ *   `timeMicrosMax`, and the shards must be able to read what they have stored or proposed (R12)
+ * @throws ProtocolError
+ */
+export function readCommitTime(
+  f: FieldReader,
+  read = (from: FieldReader): number => from.integer(),
+): { commitMicros?: number } {
+  const commitMicros = f.optional(read);
   return commitMicros === undefined ? {} : { commitMicros };
 }
