@@ -1,0 +1,29 @@
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { UsageError } from "../../../args/setting.ts";
+import type { Context } from "../../../command.ts";
+import { DirectoryStore } from "./directory-store.ts";
+import { markerName } from "./objects.ts";
+import type { Store } from "./store.ts";
+
+/** Whether a destination has a scheme, such as `s3://`, and so is no path. */
+export function isUrl(location: string): boolean {
+  return /^[a-z][a-z\d+.-]*:\/\//i.test(location);
+}
+
+/** Whether `source` names an archive, as opposed to an ordinary backup. Only an archive can have a URL. */
+export function isArchive(source: string): boolean {
+  return isUrl(source) || (source !== "" && source !== "-" && existsSync(join(source, markerName)));
+}
+
+/**
+ * Accesses nothing yet.
+ * @param location - a directory, or `s3://bucket/path`
+ * @param environment - has the credentials for S3
+ * @throws UsageError
+ */
+export function openStore(location: string, _environment: Context["environment"]): Promise<Store> {
+  if (location === "" || location === "-" || isUrl(location))
+    throw new UsageError(`an archive is a directory or s3://bucket/path, not ${JSON.stringify(location)}`);
+  return Promise.resolve(new DirectoryStore(location));
+}
