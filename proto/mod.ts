@@ -208,11 +208,17 @@ export {
 } from "./log/expire.ts";
 export {
   decodeHistoryLimits,
+  decodeTrimVersions,
   encodeHistoryLimits,
+  encodeTrimVersions,
   type HistoryLimits,
   historyLimitsFields,
   historyLimitsTag,
+  historyMsMax,
+  historyMsMin,
   readHistoryLimits,
+  trimSlicesMax,
+  trimVersionsTag,
 } from "./log/history-limits.ts";
 export {
   batchIdempotencyKey,

@@ -71,6 +71,11 @@ export interface Settings {
    * Size limit of the old values that a shard keeps for one snapshot. A snapshot that needs more is closed.
    */
   readonly snapshot_keep_bytes: number;
+  /**
+   * Size limit of the versions that a shard keeps as key history. The oldest are dropped first, which
+   * shortens the window below the keyspace's `history_ms`.
+   */
+  readonly history_keep_bytes: number;
   /** A shard of a keyspace with the tier `auto` moves to cold nodes after it has been quiet for this long. */
   readonly cold_after_ms: number;
   /**
@@ -145,6 +150,7 @@ const rules: Readonly<Record<SettingName, Rule>> = {
   max_open_snapshots: integer(64, 1, 1_000),
   snapshot_pause_ms: integer(500, 10, 10_000),
   snapshot_keep_bytes: integer(256 * mib, kib, 2 ** 40),
+  history_keep_bytes: integer(1024 * mib, 64 * kib, 2 ** 40),
   cold_after_ms: integer(86_400_000, 1_000, 365 * 86_400_000),
   warm_after_ms: integer(300_000, 1_000, 30 * 86_400_000),
   cold_qps: integer(1, 1, 10_000_000),

@@ -8,6 +8,7 @@ import {
   canonicalIpv6,
   choiceSetting,
   durationSetting,
+  historySetting,
   integerSetting,
   labelsSetting,
   listSetting,
@@ -374,6 +375,9 @@ export const keyspaceTier: Setting<"warm" | "cold" | "auto"> = choiceSetting(
   },
   ["warm", "cold", "auto"],
 );
+export const keyspaceHistory: Setting<number> = historySetting(
+  "how long old versions of keys are kept, such as 24h, or off; shortening it needs --yes (default off)",
+);
 export const slots: Setting<number> = integerSetting(
   {
     flag: "slots",
@@ -548,6 +552,9 @@ export const shards: Setting<number> = integerSetting(
 export const replicas: Setting<number> = numberChoiceSetting(
   { flag: "replicas", value: "N", help: "replicas per shard in a new cluster: 1, 3 or 5 (default 3)" },
   [1, 3, 5],
+);
+export const bootstrapHistory: Setting<number> = historySetting(
+  "how long the default keyspace of a new cluster keeps old versions of keys, such as 24h (default off)",
 );
 export const partition: Setting<Partition> = choiceSetting(partitionNamed, partitions);
 export const corsOrigin: Setting<readonly string[]> = listSetting(
@@ -791,6 +798,7 @@ export const keyspaceActionSettings: readonly Setting<unknown>[] = [
   slots,
   keyspaceReplicas,
   keyspaceTier,
+  keyspaceHistory,
   yes,
   wait,
 ];

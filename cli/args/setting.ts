@@ -328,6 +328,15 @@ export function timeSetting(named: Valued): Setting<TimeArgument> {
   });
 }
 
+/** How long key history is kept, in milliseconds; 0 for none. The bounds are those of `history_ms`. */
+export function historySetting(help: string): Setting<number> {
+  return single({ flag: "history", value: "DURATION", help }, (text) => {
+    const ms = text === "off" || text === "0" ? 0 : parseDurationMs(text);
+    if (ms === 0 || (ms !== undefined && ms >= 1_000 && ms <= 365 * 86_400_000)) return ms;
+    throw new BadValue(`expected a duration from 1s to 365d, such as 24h, or off, got ${quote(text)}`);
+  });
+}
+
 export const byteUnits: Readonly<Record<string, number>> = {
   "": 1,
   KiB: 2 ** 10,

@@ -108,9 +108,13 @@ export class AssembledNode {
       lastSeenMs: (node) => this.mesh.lastSeenMs(addressOf(node)),
     });
     this.rpc.receive(relayMethod, (...request) => this.router.relay(...request));
-    // No request limits until the real settings arrive: the default could make shards drop idempotency
-    // records early.
-    const settings = { ...shardSettings(defaultSettings), requestLimits: undefined };
+    // No limits until the real settings arrive: the defaults could make shards drop idempotency records or
+    // versions early.
+    const settings = {
+      ...shardSettings(defaultSettings),
+      requestLimits: undefined,
+      historyKeepBytes: undefined,
+    };
     const { engine, rpc, clusterVersion } = this;
     this.shards = new ShardService({
       engine,
@@ -227,6 +231,7 @@ export class AssembledNode {
         statsOf: (group) => this.shards.reportOf(group),
         ratesOf: (group) => this.shards.ratesOf(group),
         frozenOf: (group) => this.shards.machineOf(group)?.frozen,
+        historySerialOf: (group) => this.shards.machineOf(group)?.versions.limits?.serial,
         suggestSplit: (group, spec) => this.shards.suggestSplit(group, spec),
       },
       orders: {
@@ -300,6 +305,9 @@ export class AssembledNode {
   #start(): void {
     this.#lineage.onFatal({ halt: () => this.#halt(), report: this.#options.onFatal });
     this.routes.onChange(() => this.#reapLeases());
+    this.routes.onChange(() =>
+      this.shards.keyspacesChanged(this.routes.keyspaces().map((k) => k.descriptor)),
+    );
     this.routes.serve();
     this.routes.start();
     this.mesh.handle("event", (from, body) => this.routes.onEvent(from, body));
@@ -464,6 +472,7 @@ function shardSettings(settings: Settings): ShardSettings {
     maxInflightBytes: settings.max_inflight_bytes,
     watch: { keepMs: settings.watch_keep_ms, keepBytes: settings.watch_keep_bytes },
     snapshots: snapshotSettingsOf(settings),
+    historyKeepBytes: settings.history_keep_bytes,
     requestLimits: {
       keepMs: settings.idempotency_keep_ms,
       keepPerShard: settings.idempotency_keep_per_shard,

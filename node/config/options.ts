@@ -41,6 +41,8 @@ export interface BootstrapOptions {
   readonly shards: number;
   readonly replicas: number;
   readonly partition: Partition;
+  /** How long it keeps key history. Absent for none. */
+  readonly historyMs?: number;
 }
 
 export interface NodeOptions extends ServerOptions {

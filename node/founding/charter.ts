@@ -17,9 +17,10 @@ export function clusterIdOf(charter: Charter): ClusterId {
 }
 
 export function describeTerms(terms: FoundingTerms): string {
-  const { expect, shards, replicas, partition, version, supports } = terms;
+  const { expect, shards, replicas, partition, version, supports, historyMs } = terms;
   const flags = `--bootstrap-expect ${expect} --shards ${shards} --replicas ${replicas} --partition ${partition}`;
-  return `${flags} (build ${version}, cluster version ${supports})`;
+  const history = historyMs === undefined ? "" : ` --history ${historyMs}ms`;
+  return `${flags}${history} (build ${version}, cluster version ${supports})`;
 }
 
 /**

@@ -16,6 +16,8 @@ export interface BootstrapSpec {
   readonly shards: number;
   readonly replicas: number;
   readonly partition: "hash" | "range";
+  /** How long it keeps key history. Absent for none. */
+  readonly historyMs?: number;
 }
 
 /**
@@ -95,6 +97,7 @@ export function readIdentity(engine: Engine): Identity | undefined {
       shards: w.integer(1),
       replicas: w.integer(1),
       partition: w.choice(["hash", "range"] as const),
+      ...w.optional((last) => ({ historyMs: last.integer(1) })),
     };
   });
   const clusterVersion = f.optional((r) => r.integer(1)) ?? 1;
@@ -124,7 +127,7 @@ export function putIdentity(batch: Batch, identity: Identity): void {
   if (identity.kind === "member") {
     const { bootstrap } = identity;
     fields.push(identity.clusterId, identity.nodeId);
-    fields.push(bootstrap === undefined ? null : [bootstrap.shards, bootstrap.replicas, bootstrap.partition]);
+    fields.push(bootstrap === undefined ? null : specFields(bootstrap));
     fields.push(identity.clusterVersion, identity.leftBehindBy ?? null);
   } else {
     fields.push(identity.hasSeenCluster === true);
@@ -132,4 +135,8 @@ export function putIdentity(batch: Batch, identity: Identity): void {
   const charter = identity.kind === "member" ? identity.charter : identity.pledge;
   if (charter !== undefined) fields.push(encodeCharter(charter));
   batch.put("meta", identityKey, encode(fields));
+}
+
+function specFields({ shards, replicas, partition, historyMs }: BootstrapSpec): readonly unknown[] {
+  return [shards, replicas, partition, ...(historyMs === undefined ? [] : [historyMs])];
 }

@@ -144,6 +144,12 @@ export class TestCluster extends VirtualCluster<string> {
     return this.wait(operation, (done) => through.router.admin({ operation, parameters }, 5_000, done));
   }
 
+  /** Returns after every shard has applied it. A `BootstrapSpec` can have `historyMs` instead. */
+  setHistory(keepMs: number, keyspace = "default"): void {
+    const result = this.admin("keyspaces.patch", { name: keyspace, history_ms: keepMs });
+    invariant(result.kind === "ok", `history_ms was not set: ${JSON.stringify(result)}`);
+  }
+
   put(key: string, value: Uint8Array | string = key, through: AssembledNode = this.any): OpOutcome {
     return this.wait(`put ${key}`, (done) => this.write(key, value, done, through));
   }

@@ -108,7 +108,15 @@ describe("bodies", () => {
 
   it("keyspaces.list, config.get, operations, events", () => {
     expect(h.adminOk<{ items: unknown[] }>("keyspaces.list").items).toEqual([
-      { name: "default", partition: "hash", slots: 256, shards: 16, replicas: 3, tier: "warm" },
+      {
+        name: "default",
+        partition: "hash",
+        slots: 256,
+        shards: 16,
+        replicas: 3,
+        tier: "warm",
+        history_ms: 0,
+      },
     ]);
     expect(h.adminOk("config.get")).toMatchObject({ max_value_bytes: 1_048_576, merge_enabled: false });
     const { items } = h.adminOk<{ items: Record<string, unknown>[] }>("operations.list", { state: "done" });

@@ -13,7 +13,13 @@ import {
   takeShard,
 } from "./context.ts";
 import { fingerprint } from "./fingerprint.ts";
-import { awaitKeyspaceCreated, createKeyspace, deleteKeyspace, patchKeyspace } from "./keyspaces.ts";
+import {
+  awaitKeyspaceCreated,
+  awaitKeyspacePatched,
+  createKeyspace,
+  deleteKeyspace,
+  patchKeyspace,
+} from "./keyspaces.ts";
 import { findShard, listShards } from "./lookup.ts";
 import { compactNode, getNode } from "./node-storage.ts";
 import {
@@ -92,6 +98,7 @@ function replay(
  */
 const effects: ReadonlyMap<string, typeof awaitKeyspaceCreated> = new Map([
   ["keyspaces.create", awaitKeyspaceCreated],
+  ["keyspaces.patch", awaitKeyspacePatched],
   ["config.set", awaitSettingsDelivered],
 ]);
 

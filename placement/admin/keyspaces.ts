@@ -2,6 +2,7 @@ import { defaultSlots, isName, type KeyspaceTier, keyspaceTiers, systemKeyspace,
 import { defaultKeyspace, planKeyspace } from "../checkers/keyspaces.ts";
 import type { Model } from "../model/model.ts";
 import { nameRule } from "../state/apply/result.ts";
+import type { Command } from "../state/commands.ts";
 import { findKeyspace } from "../state/state.ts";
 import {
   type AdminContext,
@@ -11,6 +12,7 @@ import {
   requireKeyspace,
   submit,
 } from "./context.ts";
+import { missingHistory, takeHistoryMs } from "./key-history.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 import { keyspaceView } from "./views.ts";
 
@@ -19,8 +21,8 @@ const slotsMax = 65_536;
 const shardsMax = 65_536;
 
 /**
- * `{name, partition?, slots?, shards?, replicas?, tier?}`. Defaults come from the bootstrap and the
- * `replicas` setting.
+ * `{name, partition?, slots?, shards?, replicas?, tier?, history_ms?}`. Defaults come from the bootstrap and
+ * the `replicas` setting.
  */
 export function createKeyspace(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
@@ -34,6 +36,7 @@ export function createKeyspace(context: AdminContext, parameters: Parameters, re
   const own = parameters.integer("replicas", 1, 5);
   const replicas = own ?? model.settings.replicas;
   const tier = parameters.choice("tier", keyspaceTiers);
+  const historyMs = takeHistoryMs(model, parameters) ?? 0;
   parameters.end();
   if (!isName(keyspace)) throw new AdminError("bad_parameter", `name: must be ${nameRule}`);
   if (replicas % 2 === 0) throw new AdminError("bad_parameter", "replicas: must be one of 1, 3, 5");
@@ -41,30 +44,64 @@ export function createKeyspace(context: AdminContext, parameters: Parameters, re
   if (findKeyspace(model.state, keyspace) !== undefined) {
     throw new AdminError("conflict", `keyspace ${keyspace} already exists`);
   }
-  const wanted = { keyspace, partition, shards, slots, replicas, ...(isLogged(model, tier) ? { tier } : {}) };
+  const wanted = {
+    keyspace,
+    partition,
+    shards,
+    slots,
+    replicas,
+    historyMs,
+    ...(isLogged(model, tier) ? { tier } : {}),
+  };
   const command = planKeyspace(model, own === undefined ? wanted : { ...wanted, ownReplicas: true });
   if (typeof command === "string") {
     const reason = `${command}: start more nodes or request fewer replicas`;
     throw new AdminError("blocked", reason, { blockers: [{ reason }] });
   }
   const hash = partition === "hash" ? { slots } : {};
-  const body = { name: keyspace, partition, ...hash, shards, replicas, tier: tier ?? "warm" };
+  const body = {
+    name: keyspace,
+    partition,
+    ...hash,
+    shards,
+    replicas,
+    tier: tier ?? "warm",
+    history_ms: historyMs,
+  };
   submit(context, { command, status: 201, body, isOperation: false }, respond);
 }
 
-/** `{name, tier}`. The schedulers then move the replicas. */
+/** `{name, tier?, history_ms?}`. The schedulers then move the replicas to their tier. */
 export function patchKeyspace(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
   const name = parameters.requiredText("name");
   const tier = parameters.choice("tier", keyspaceTiers);
+  const historyMs = takeHistoryMs(model, parameters);
   parameters.end();
-  if (tier === undefined) throw new AdminError("bad_parameter", "tier: missing");
+  if (tier === undefined && historyMs === undefined)
+    throw new AdminError("bad_parameter", "tier or history_ms: missing");
   if (name === systemKeyspace) throw new AdminError("no_such_keyspace", `keyspace ${name} not found`);
   const keyspace = requireKeyspace(model, name);
-  const body = { ...keyspaceView(model, keyspace), tier };
-  if (!isLogged(model, tier)) return respond({ kind: "ok", status: 200, body });
-  const command = { name: "keyspace.tier", id: keyspace.id, tier } as const;
-  submit(context, { command, status: 200, body, isOperation: false }, respond);
+  const { id, history } = keyspace;
+  const view = keyspaceView(model, keyspace);
+  const body = { ...view, tier: tier ?? view.tier, history_ms: historyMs ?? view.history_ms };
+  const change = (command: Command): void =>
+    submit(context, { command, status: 200, body, isOperation: false }, respond);
+  const logged = isLogged(model, tier) ? { tier } : undefined;
+  if (historyMs !== undefined && (historyMs > 0 || history !== undefined))
+    change({ name: "keyspace.history", id, keepMs: historyMs, ...logged });
+  else if (logged !== undefined) change({ name: "keyspace.tier", id, ...logged });
+  else respond({ kind: "ok", status: 200, body });
+}
+
+/** Delays the response until every shard has applied `history_ms`, so that each later write has a version. */
+export function awaitKeyspacePatched(
+  { waitFor }: AdminContext,
+  { name, history_ms }: RawParameters,
+  respond: Respond,
+): Respond {
+  if (history_ms == null) return respond;
+  return whenComplete(waitFor, (model) => missingHistory(model, String(name)), respond);
 }
 
 /**
@@ -79,18 +116,24 @@ function isLogged({ state }: Model, tier: KeyspaceTier | undefined): tier is Key
   throw new AdminError("blocked", reason, { blockers: [{ reason }] });
 }
 
-/** Delays the response until every shard of the new keyspace has a leader and all its replicas. */
+/** Delays the response until every shard of the new keyspace has a leader, its replicas and history. */
 export function awaitKeyspaceCreated(
   { waitFor }: AdminContext,
   { name }: RawParameters,
   respond: Respond,
 ): Respond {
-  const missing: PendingCheck = ({ state }) => {
+  const missing: PendingCheck = (model) => {
+    const { state } = model;
     const keyspace = typeof name === "string" ? findKeyspace(state, name) : undefined;
     const shards = [...state.shards.values()].filter((row) => row.descriptor.keyspace === keyspace?.id);
     const creating = shards.filter((row) => row.creation !== undefined).length;
-    return creating === 0 ? undefined : `${creating} of ${shards.length} shards of ${name} are being created`;
+    if (creating === 0) return missingHistory(model, String(name));
+    return `${creating} of ${shards.length} shards of ${name} are being created`;
   };
+  return whenComplete(waitFor, missing, respond);
+}
+
+function whenComplete(waitFor: AdminContext["waitFor"], missing: PendingCheck, respond: Respond): Respond {
   return (response) => {
     if (response.kind !== "ok") return respond(response);
     waitFor(missing, (detail) => respond(detail === undefined ? response : { kind: "pending", detail }));

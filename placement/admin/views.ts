@@ -144,6 +144,7 @@ export function keyspaceView(model: Model, keyspace: KeyspaceDescriptor): ApiTyp
     shards: [...model.shards.values()].filter((s) => s.descriptor.keyspace === keyspace.id).length,
     replicas: keyspace.replicas,
     tier: keyspace.tier ?? "warm",
+    history_ms: keyspace.history?.keepMs ?? 0,
   };
 }
 

@@ -172,6 +172,7 @@ export class ReplicaReporter {
     const stats = this.#statsOf(view.group, descriptor, nowMs);
     const splitHint = this.#hintOf(view.group, descriptor, nowMs);
     const frozen = this.#frozenOf(view, descriptor);
+    const historySerial = this.#parts.shards.historySerialOf?.(view.group);
     return {
       descriptor,
       peers: this.#peers(view, descriptor, nowMs),
@@ -182,6 +183,7 @@ export class ReplicaReporter {
       rooted: isOnAllReplicas(view, descriptor, firstLogIndex + 1),
       ...(splitHint === undefined ? {} : { splitHint }),
       ...(frozen === undefined ? {} : { frozen }),
+      ...(historySerial === undefined ? {} : { historySerial }),
     };
   }
 
@@ -255,7 +257,7 @@ export function differs(previous: ReplicaReport, now: ReplicaReport): boolean {
   if (!isSameEpoch(a.descriptor.epoch, b.descriptor.epoch)) return true;
   if (a.peers.length !== b.peers.length) return true;
   if (a.frozen?.index !== b.frozen?.index || a.frozen?.everywhere !== b.frozen?.everywhere) return true;
-  if (a.rooted !== b.rooted) return true;
+  if (a.rooted !== b.rooted || a.historySerial !== b.historySerial) return true;
   return (
     hintDiffers(a.splitHint, b.splitHint) ||
     differsEnough(a.bytes, b.bytes, 4_096) ||

@@ -35,6 +35,7 @@ export const checkDefaultKeyspace: Checker = (model) => {
     shards,
     slots: partition === "hash" ? defaultSlots(shards) : 0,
     replicas: model.settings.replicas,
+    historyMs: cluster.defaultHistoryMs ?? 0,
   });
   return typeof plan === "string" ? [] : [plan];
 };
@@ -53,6 +54,7 @@ export function planKeyspace(
     readonly replicas: number;
     readonly ownReplicas?: true;
     readonly tier?: KeyspaceTier;
+    readonly historyMs?: number;
   },
 ): Command | string {
   // A new keyspace with the tier `auto` is about to be written, so it starts warm.
@@ -71,7 +73,7 @@ export function planKeyspace(
       return `keyspace ${spec.keyspace} needs ${spec.replicas} hosts, but the available nodes are on ${countHosts(sites)}`;
     return `keyspace ${spec.keyspace} needs ${spec.replicas} nodes, but only ${sites.length} are available`;
   }
-  const { keyspace, partition, slots, replicas } = spec;
+  const { keyspace, partition, slots, replicas, historyMs = 0 } = spec;
   // The keys of a range keyspace are not known yet, so the first two bytes are divided evenly. Splits adjust
   // this later.
   const bounds = evenBoundaries(partition === "hash" ? slots : prefixes, spec.shards);
@@ -82,7 +84,8 @@ export function planKeyspace(
     .join(", ");
   const reason = `keyspace ${keyspace}: ${spec.shards} shards with ${replicas} replicas each on ${names}`;
   const own = spec.ownReplicas === true ? ({ ownReplicas: true } as const) : {};
-  const command = { keyspace, partition, slots, replicas, bounds, placements, reason, ...own };
+  const history = historyMs === 0 ? {} : { historyMs };
+  const command = { keyspace, partition, slots, replicas, bounds, placements, reason, ...own, ...history };
   return { name: "keyspace.create", ...command, ...(spec.tier === undefined ? {} : { tier: spec.tier }) };
 }
 

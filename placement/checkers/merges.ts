@@ -1,4 +1,4 @@
-import { areNeighbours, type GroupId } from "#proto";
+import { areNeighbours, type GroupId, keepsHistory } from "#proto";
 import { loadOf } from "../model/load.ts";
 import { ageOf, bytesOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
 import { beginMerge } from "../operators/create.ts";
@@ -14,7 +14,7 @@ const splitHeadroom = 0.5;
  * keyspace keeps at least as many shards as there are usable nodes.
  */
 export const checkMerges: Checker = (model) => {
-  const { merge_enabled, merge_bytes: bytesMax, split_bytes, split_qps } = model.settings;
+  const { merge_enabled, merge_bytes: bytesMax, split_bytes, split_qps, history_keep_bytes } = model.settings;
   if (!merge_enabled || isMerging(model)) return [];
   const coolingDown = shardsInCooldown(model);
   const isFree = (shard: GroupModel): boolean =>
@@ -34,6 +34,9 @@ export const checkMerges: Checker = (model) => {
       const bytes = bytesOf(first) + bytesOf(second);
       const rate = rateOf(model, first) + rateOf(model, second);
       if (bytes >= Math.min(bytesMax, splitHeadroom * split_bytes) || rate >= splitHeadroom * split_qps)
+        continue;
+      // The merged shard would have to drop versions that its two parts can keep.
+      if (first.keyspace !== undefined && keepsHistory(first.keyspace) && bytes > history_keep_bytes)
         continue;
       const [source, target] = bytesOf(first) < bytesOf(second) ? [first, second] : [second, first];
       const together = `${bytes} bytes and ${Math.round(rate)} requests/s combined`;

@@ -1,4 +1,4 @@
-import { type Settings, snapshotsSince, tiersSince } from "#proto";
+import { commitTimesSince, type Settings, snapshotsSince, tiersSince } from "#proto";
 import type { Command } from "./commands.ts";
 
 /**
@@ -17,6 +17,7 @@ const since: Readonly<Record<Command["name"], number>> = {
   "keyspace.create": 1,
   "keyspace.delete": 1,
   "keyspace.tier": tiersSince,
+  "keyspace.history": commitTimesSince,
   "shards.tier": tiersSince,
   "shards.quiet": tiersSince,
   "shards.report": 1,
@@ -44,6 +45,7 @@ const settingsSince: ReadonlyMap<string, number> = new Map<keyof Settings, numbe
   ["max_open_snapshots", snapshotsSince],
   ["snapshot_keep_bytes", snapshotsSince],
   ["snapshot_pause_ms", snapshotsSince],
+  ["history_keep_bytes", commitTimesSince],
   ["cold_after_ms", tiersSince],
   ["warm_after_ms", tiersSince],
   ["cold_qps", tiersSince],
@@ -58,6 +60,8 @@ function needsOf(command: Command): (readonly [string, number])[] {
       own,
       ...Object.keys(command.changes).map((name) => [name, settingsSince.get(name) ?? 1] as const),
     ];
+  if (command.name === "keyspace.create" && command.historyMs !== undefined)
+    return [["history_ms", commitTimesSince]];
   if (command.name === "keyspace.create" && command.tier !== undefined) return [["tier", tiersSince]];
   return [own];
 }

@@ -55,7 +55,10 @@ const records = {
         ownReplicas: "flag",
         /** Present if it was requested explicitly. */
         tier: "KeyspaceTier?",
+        historyMs: "positive?",
       },
+      /** Sets how long key history is kept, which is 0 for none, and the tier if the request had both. */
+      "keyspace.history": { id: "positive", keepMs: "uint", tier: "KeyspaceTier?" },
       "keyspace.tier": { id: "positive", tier: "KeyspaceTier" },
       /** Changes the tier of shards in keyspaces of tier `auto`. The schedulers then move their replicas. */
       "shards.tier": { ids: "positive[]", tier: ["warm", "cold"], reason: "string" },

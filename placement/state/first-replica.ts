@@ -27,7 +27,7 @@ export const bootstrapNodeId: NodeId = 1;
 /** The first replica of group 0 for `--bootstrap`. The node is node 1, replica 1 and the only voter. */
 export function bootstrapReplica(
   options: ClusterNames & {
-    readonly defaultKeyspace: KeyspaceSpec;
+    readonly defaultKeyspace: KeyspaceSpec & { readonly historyMs?: number };
     readonly node: BootstrapNode;
     readonly wallMicros: number;
   },
@@ -84,7 +84,7 @@ function writeFirstRows(
   { secret, wallMicros, terms, founders }: Charter,
   voters: readonly ReplicaDescriptor[],
 ): void {
-  const { shards, replicas, partition, version, supports } = terms;
+  const { shards, replicas, partition, version, supports, historyMs } = terms;
   tables.putCluster({
     id: clusterId,
     name: clusterName,
@@ -92,6 +92,7 @@ function writeFirstRows(
     version: supports,
     defaultKeyspace: { shards, replicas, partition },
     secret,
+    ...(historyMs === undefined ? {} : { defaultHistoryMs: historyMs }),
   });
   let node = 1;
   while (founders.some(({ id }) => id === node)) node += 1;

@@ -27,6 +27,8 @@ const records = {
      * is set.
      */
     ignoresTierLabels: "flag",
+    /** The key history with which the default keyspace is created. */
+    defaultHistoryMs: "positive?",
   },
   /** The next ids to assign. Ids are never reused. */
   Counters: {

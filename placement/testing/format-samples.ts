@@ -205,6 +205,8 @@ export const commands: readonly Command[] = [
   { name: "keyspace.tier", id: 3, tier: "auto" },
   { name: "shards.tier", ids: [4, 5], tier: "cold", reason: "r" },
   { name: "shards.quiet", ids: [4, 5], quietMs: 9 },
+  { name: "keyspace.create", keyspace: "k", ...layout, reason: "r", historyMs: 60_000 },
+  { name: "keyspace.history", id: 3, keepMs: 60_000, tier: "cold" },
 ];
 
 const identity = { id: 3, name: "n3", nonce: "abc", joinedMicros: 11 };

@@ -346,8 +346,11 @@ export const adminSchemas = {
       shards: { type: "integer" },
       replicas: { type: "integer" },
       tier: { type: "string", enum: ["warm", "cold", "auto"] },
+      history_ms: { description: "How long old versions are kept; 0 without key history", type: "integer" },
     },
-    examples: [{ name: "users", partition: "hash", slots: 256, shards: 16, replicas: 3, tier: "warm" }],
+    examples: [
+      { name: "users", partition: "hash", slots: 256, shards: 16, replicas: 3, tier: "warm", history_ms: 0 },
+    ],
   },
   Blocker: {
     type: "object",

@@ -78,15 +78,27 @@ export const requestSchemas = {
       shards: { type: "integer", minimum: 1, maximum: 65536 },
       replicas: { type: "integer", minimum: 1, maximum: 5 },
       tier: { type: "string", enum: ["warm", "cold", "auto"] },
+      history_ms: {
+        description: "How long old versions are kept: 1 s to 365 days, or 0 for no key history",
+        type: "integer",
+        minimum: 0,
+      },
     },
     examples: [{ name: "users", partition: "hash", shards: 16 }],
   },
   KeyspaceChange: {
     type: "object",
-    required: ["tier"],
     additionalProperties: false,
-    properties: { tier: { type: "string", enum: ["warm", "cold", "auto"] } },
-    examples: [{ tier: "auto" }],
+    properties: {
+      tier: { type: "string", enum: ["warm", "cold", "auto"] },
+      history_ms: {
+        description:
+          "How long old versions are kept: 1 s to 365 days, or 0 for no key history. A lower value deletes versions permanently",
+        type: "integer",
+        minimum: 0,
+      },
+    },
+    examples: [{ tier: "auto" }, { history_ms: 86400000 }],
   },
   NoFields: { type: "object", additionalProperties: false, properties: {}, examples: [{}] },
 } as const;

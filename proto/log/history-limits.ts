@@ -2,6 +2,13 @@ import { encode, FieldReader } from "../codec/msgpack.ts";
 import type { Partition } from "../keys/keys.ts";
 
 export const historyLimitsTag = 77;
+export const trimVersionsTag = 78;
+
+/** The bounds of a keyspace's `history_ms`, unless it is 0. */
+export const historyMsMin = 1_000;
+export const historyMsMax: number = 365 * 86_400_000;
+/** Maximum number of slices that one trim command sweeps (R13). */
+export const trimSlicesMax = 32;
 
 /** Switches a shard's key history on or off, and sets how many old versions it keeps. */
 export interface HistoryLimits {
@@ -34,4 +41,16 @@ export function decodeHistoryLimits(bytes: Uint8Array): HistoryLimits {
   const f = FieldReader.of(bytes, "history limits");
   f.choice([historyLimitsTag]);
   return readHistoryLimits(f);
+}
+
+/** Continues the sweep of a shard's old versions, or raises the start of its window and begins one. */
+export function encodeTrimVersions(slices: number): Uint8Array {
+  return encode([trimVersionsTag, slices]);
+}
+
+/** @returns the number of slices. @throws ProtocolError */
+export function decodeTrimVersions(bytes: Uint8Array): number {
+  const f = FieldReader.of(bytes, "trim");
+  f.choice([trimVersionsTag]);
+  return Math.min(f.integer(1), trimSlicesMax);
 }

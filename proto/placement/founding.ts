@@ -15,6 +15,8 @@ const records = {
     partition: "Partition",
     version: "string",
     supports: "positive",
+    /** The key history of the default keyspace. */
+    historyMs: "positive?",
   },
   Founder: { name: "string", nonce: "string", http: "string", labels: "Labels", id: "positive" },
   /** A node that could become a founder. It has an `id` if its NATS login is restricted to one. */

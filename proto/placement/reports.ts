@@ -50,6 +50,8 @@ const records = {
      * (R5).
      */
     rooted: "BooleanOrFalse",
+    /** The serial of the keyspace's history setting that the shard has applied, if any. */
+    historySerial: "uint?",
   },
   /** The requests that one replica serves, whether it is the leader or not. */
   LoadReport: {

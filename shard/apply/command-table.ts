@@ -15,6 +15,7 @@ import {
   decodeNoop,
   decodeSettle,
   decodeSplit,
+  decodeTrimVersions,
   decodeTxn,
   decodeWatermark,
   expireTag,
@@ -35,6 +36,7 @@ import {
   snapshotsSince,
   splitTag,
   stepMinClusterVersion,
+  trimVersionsTag,
   txnMinClusterVersion,
   txnsSince,
   watermarkTag,
@@ -140,8 +142,18 @@ export const logCommands: readonly LogCommand[] = [
     name: "history limits",
     since: commitTimesSince,
     read: decodeHistoryLimits,
-    apply: (shard, limits: HistoryLimits, { tx }) => {
-      if (shard.frozen === undefined) shard.versions.setLimits(limits, shard.clockMicros, tx);
+    apply: (shard, limits: HistoryLimits) => {
+      if (shard.frozen === undefined) shard.versions.setLimits(limits, shard.clockMicros);
+      return { clockMicros: shard.clockMicros };
+    },
+  },
+  {
+    tag: trimVersionsTag,
+    name: "trim versions",
+    since: commitTimesSince,
+    read: decodeTrimVersions,
+    apply: (shard, slices: number, { tx, stampMicros }) => {
+      if (shard.frozen === undefined) shard.versions.trim(tx, shard.currentDescriptor, slices, stampMicros);
       return { clockMicros: shard.clockMicros };
     },
   },

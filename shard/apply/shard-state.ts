@@ -207,8 +207,8 @@ export class ShardState {
    * A router below `commitTimesSince` has committed a transaction over several shards. Its parts have
    * unrelated times, so no earlier time shows it whole.
    */
-  noteUntimedCommit(tx: RowWriter): void {
-    this.versions.raiseStart(this.#clockMicros, tx);
+  noteUntimedCommit(): void {
+    this.versions.raiseStart(this.#clockMicros);
   }
 
   /** Records the result of an evaluated write, for retries (R22). */
@@ -260,7 +260,7 @@ export class ShardState {
     this.idempotency.absorb(source.idempotency);
     this.transactions.absorb(source.transactions, tx);
     this.#advanceClock(Math.max(this.#clockMicros, source.#clockMicros));
-    this.versions.absorb(source.versions, this.#clockMicros, tx);
+    this.versions.absorb(source.versions, this.#clockMicros);
     this.#takenOver = [...this.#takenOver, ...source.#takenOver, source.group].slice(-mergedIdsMax);
     putTakenOver(tx, this.group, this.#takenOver);
     this.raiseWatermark(source.#watermarkMs, tx);
@@ -280,6 +280,7 @@ export class ShardState {
     this.clients.checkpoint(tx);
     this.idempotency.checkpoint(tx);
     this.cuts.checkpoint(tx);
+    this.versions.checkpoint(tx);
   }
 
   /** Reloads the state from the engine. @throws ProtocolError */

@@ -50,6 +50,8 @@ export interface ShardEvents {
   locksChanged(machine: ShardStateMachine): void;
   /** A shard has open cuts or undo rows. */
   cutsRemain(group: GroupId): void;
+  /** A shard's leader, or the state of its key history, has changed. */
+  versionsChanged(group: GroupId): void;
 }
 
 /** The registry of this node's shards. It creates their state machines and tracks which are led here. */
@@ -114,6 +116,7 @@ export class LocalShards implements StateMachineFactory {
       commands: this.#commands,
     });
     machine.transactions.onChange = () => this.#events.locksChanged(machine);
+    machine.versions.onChange = () => this.#events.versionsChanged(group);
     machine.cuts.onChange(() => {
       if (!machine.cuts.isClean) this.#events.cutsRemain(group);
     });
@@ -204,6 +207,7 @@ export class LocalShards implements StateMachineFactory {
     else this.#led.delete(group);
     this.#expiry.leadershipChanged(machine, view);
     this.endedLeases.search(group);
+    this.#events.versionsChanged(group);
     this.#events.locksChanged(machine);
   }
 

@@ -5,6 +5,7 @@ import {
   dumpMethods,
   type GroupId,
   initialIdempotencyLimits,
+  type KeyspaceDescriptor,
   kvMethods,
   type MergeStep,
   placementGroup,
@@ -41,6 +42,7 @@ import {
   expireProposal,
   type MergeOutcome,
   mergeProposal,
+  noopProposal,
   type Proposal,
   Proposer,
   type SplitOutcome,
@@ -51,6 +53,7 @@ import {
 } from "./proposer.ts";
 import { ReadThrottle } from "./read-throttle.ts";
 import { ScanHandler } from "./scan-handler.ts";
+import { VersionKeeper } from "./version-keeper.ts";
 import { type ShardSettings, type WriteGate, WriteHandler } from "./write-handler.ts";
 import { WritePauses } from "./write-pauses.ts";
 
@@ -83,6 +86,7 @@ export class ShardService implements StateMachineFactory {
   readonly #shards: LocalShards;
   readonly #expiry: ExpirySweeper;
   readonly #cutCleaner: CutCleaner;
+  readonly #versionKeeper: VersionKeeper;
   #settings: ShardSettings;
   #proposer: Proposer | undefined;
   #changes: ChangesHandler | undefined;
@@ -107,6 +111,7 @@ export class ShardService implements StateMachineFactory {
       changesReady: (group) => this.#changes?.changesReady(group),
       locksChanged: (machine) => this.locking.changed(machine),
       cutsRemain: (group) => this.#cutCleaner.watch(group),
+      versionsChanged: (group) => this.#versionKeeper.check(group),
     };
     this.#shards = new LocalShards(engine, clock, this.#expiry, events, commands);
     this.pauses = new WritePauses(clock);
@@ -115,6 +120,12 @@ export class ShardService implements StateMachineFactory {
         done(applied !== undefined),
       ),
     );
+    this.#versionKeeper = new VersionKeeper(this.#shards, clock, (group, command, done) =>
+      this.#proposeMaintenance(group, { ...noopProposal, encode: () => command }, (clockMicros) =>
+        done(clockMicros !== undefined),
+      ),
+    );
+    this.#versionKeeper.setKeepBytes(this.#settings.historyKeepBytes);
     this.locking = new Locking(
       engine,
       clock,
@@ -135,7 +146,10 @@ export class ShardService implements StateMachineFactory {
       settings: () => this.#settings,
       closedReason: (shard) => this.#closedReason(shard),
       clusterVersion,
-      beforeWrite: (group) => this.#expiry.beforeWrite(group),
+      beforeWrite: (group) => {
+        this.#versionKeeper.beforeWrite(group);
+        this.#expiry.beforeWrite(group);
+      },
       pauses: this.pauses,
     };
     const writes = new WriteHandler(host, this.#shards, gate, clock, this.locking);
@@ -175,6 +189,7 @@ export class ShardService implements StateMachineFactory {
     this.#expiry.close();
     this.pauses.close();
     this.#cutCleaner.close();
+    this.#versionKeeper.close();
     this.#shards.endedLeases.close();
     this.locking.settler.close();
     this.#changes?.close();
@@ -198,6 +213,12 @@ export class ShardService implements StateMachineFactory {
   /** Updates live settings. */
   configure(settings: Partial<ShardSettings>): void {
     this.#settings = { ...this.#settings, ...settings };
+    this.#versionKeeper.setKeepBytes(this.#settings.historyKeepBytes);
+  }
+
+  /** Passes the keyspaces of the node's routes, whose history settings the shards led here follow. */
+  keyspacesChanged(keyspaces: readonly KeyspaceDescriptor[]): void {
+    this.#versionKeeper.setKeyspaces(keyspaces);
   }
 
   /** Lets leaders settle the transactions of failed coordinators through the node's router. */

@@ -47,6 +47,8 @@ export interface ShardSettings {
   /** Undefined until the node has received the settings; shards then keep the limits in their logs. */
   readonly requestLimits?: IdempotencyLimits | undefined;
   readonly snapshots?: SnapshotSettings;
+  /** Undefined until the node has received the settings, like `requestLimits`. */
+  readonly historyKeepBytes?: number | undefined;
 }
 
 /**

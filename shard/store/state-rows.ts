@@ -33,6 +33,7 @@ export const stateParts = {
   clients: 13,
   cuts: 15,
   versions: 16,
+  openVersionBucket: 17,
 } as const;
 
 export const stateFormat = 1;

@@ -43,16 +43,22 @@ export function versionRow(keyspace: number, key: Uint8Array, commitMicros: numb
   return keyspaceRow(metaTags.shardVersions, keyspace, concatBytes(escapeKey(key), time));
 }
 
-/** Saves a change that is about to be written, with the row that it replaces. */
+export function commitMicrosOf(row: Uint8Array): number {
+  return Buffer.from(row.buffer, row.byteOffset, row.length).readDoubleBE(row.length - 8);
+}
+
+/** Saves a change that is about to be written, with the row that it replaces. @returns the bytes stored */
 export function saveVersion(
   batch: OverlayBatch,
   keyspace: number,
   key: Uint8Array,
   commitMicros: number,
   change: Omit<Version, "previous">,
-): void {
-  const previous = batch.get("data", dataKey(keyspace, key));
-  batch.put("meta", versionRow(keyspace, key, commitMicros), encodeVersion(change, previous));
+): number {
+  const row = versionRow(keyspace, key, commitMicros);
+  const value = encodeVersion(change, batch.get("data", dataKey(keyspace, key)));
+  batch.put("meta", row, value);
+  return row.length + value.length;
 }
 
 function encodeVersion(

@@ -5,10 +5,12 @@ import {
   type GroupId,
   type HistoryLimits,
   historyLimitsFields,
+  noBytes,
   readHistoryLimits,
   slotBytes,
 } from "#proto";
 import type { Engine, OverlayBatch } from "#storage";
+import type { KeyRange } from "../store/owned-rows.ts";
 import {
   loadPart,
   type RowsCopy,
@@ -17,16 +19,53 @@ import {
   stateParts,
   stateRow,
 } from "../store/state-rows.ts";
+import { sweepVersions } from "../store/version-sweep.ts";
 import { saveVersion, type VersionKind } from "../store/versions.ts";
 import type { Commit } from "../store/write-set.ts";
+import { type Buckets, readBuckets, VersionSizes } from "./version-sizes.ts";
 
-/** The replicated state of a shard's key history: its limits, and the time from which it is complete. */
+/**
+ * A sweep reads all versions of the shard, so it waits until it can delete this share of them: by age, of the
+ * window, and by size, of the byte limit.
+ */
+const sweepShare = 1 / 4;
+const never = Number.POSITIVE_INFINITY;
+
+/** One pass over the shard's versions, which deletes the old ones and counts the others. */
+interface Sweep {
+  /** The version row at which it continues; empty at first. */
+  readonly from: Uint8Array;
+  /** The histogram when it began. */
+  readonly estimated: Buckets;
+  /** The same buckets, with the bytes that it has kept. */
+  readonly counted: number[];
+}
+
+/**
+ * The replicated state of a shard's key history: its limits, the time from which it is complete, and what is
+ * left to delete. Only versions up to `sinceMicros` are ever deleted (R77).
+ */
 export class VersionTable {
   /** Whether every change must be passed to `save`. A write tests nothing else. */
   isActive = false;
+  /** Called after a batch or a load that may have changed `limits` or `trimDueMicros`. */
+  onChange: () => void = () => {};
+  /** What this replica has saved since it was opened. It paces the sweep, and is not replicated. */
+  readonly saved = { rows: 0, bytes: 0 };
   readonly #group: GroupId;
   #limits: HistoryLimits | undefined;
   #sinceMicros = 0;
+  /** The lowest commit time of a version that the sweep does not have ahead of it; 0 requests a sweep. */
+  #oldestMicros = never;
+  /** During a sweep, only the versions that were saved since it began. */
+  readonly #sizes = new VersionSizes();
+  /** A split or a purge has removed versions that `#sizes` still counts. */
+  #isOverestimated = false;
+  /** The byte limit raised the start to this time. */
+  #limitedMicros = 0;
+  #sweep: Sweep | undefined;
+  /** The rows that the next checkpoint writes. */
+  #dirty: "none" | "open bucket" | "all" = "none";
 
   constructor(group: GroupId) {
     this.#group = group;
@@ -37,23 +76,61 @@ export class VersionTable {
     return this.#limits;
   }
 
-  /** While `isActive`, every change with a later commit time has a version. */
+  /**
+   * While `isActive`, every change with a later commit time has a version. Versions up to it may remain until
+   * the sweep reaches them, and must not be read.
+   */
   get sinceMicros(): number {
     return this.#sinceMicros;
   }
 
-  setLimits(limits: HistoryLimits, clockMicros: number, tx: RowWriter): void {
+  /** The start of the window at the wall clock `nowMicros`. Infinite without history. */
+  earliestMicros(nowMicros: number): number {
+    return this.isActive ? Math.max(this.#sinceMicros, nowMicros - this.#keepMicros) : never;
+  }
+
+  /** Whether the window is shorter than the keyspace asks for because of the byte limit. */
+  isLimitedByBytes(nowMicros: number): boolean {
+    return this.isActive && this.#limitedMicros > nowMicros - this.#keepMicros;
+  }
+
+  /** The wall clock from which `trim` has work; infinite in a shard without versions. */
+  get trimDueMicros(): number {
+    if (this.#sweep !== undefined || this.#oldestMicros === 0) return 0;
+    if (this.#oldestMicros === never) return never;
+    if (!this.isActive || this.#isOverLimit) return 0;
+    return this.#oldestMicros + Math.ceil(this.#keepMicros * (1 + sweepShare));
+  }
+
+  get isSweeping(): boolean {
+    return this.#sweep !== undefined;
+  }
+
+  get #keepMicros(): number {
+    return (this.#limits?.keepMs ?? 0) * 1_000;
+  }
+
+  get #isOverLimit(): boolean {
+    return this.#sizes.bytes > (this.#limits?.keepBytes ?? never) && this.#sizes.canShrink;
+  }
+
+  get #hasVersions(): boolean {
+    return this.#sweep !== undefined || this.#oldestMicros !== never;
+  }
+
+  setLimits(limits: HistoryLimits, clockMicros: number): void {
     if (limits.serial < (this.#limits?.serial ?? 0)) return;
-    if (!this.isActive) this.#sinceMicros = clockMicros;
+    if (!this.isActive || limits.keepMs === 0) this.#sinceMicros = clockMicros;
+    if (!this.isActive || limits.keepMs * 1_000 < this.#keepMicros) this.#requestSweep();
     this.#limits = limits;
-    this.#changed(tx);
+    this.#changed();
   }
 
   /** Gives up the times before `micros`. */
-  raiseStart(micros: number, tx: RowWriter): void {
+  raiseStart(micros: number): void {
     if (!this.isActive || micros <= this.#sinceMicros) return;
     this.#sinceMicros = micros;
-    this.#changed(tx);
+    this.#changed();
   }
 
   /** The extent of a commit that writes these encoded keys, and no others. */
@@ -69,23 +146,103 @@ export class VersionTable {
     kind: VersionKind,
     { micros, by, action, extent }: Commit,
   ): void {
-    saveVersion(batch, keyspace, key, micros, { kind, extent, revision, by, action });
+    const bytes = saveVersion(batch, keyspace, key, micros, { kind, extent, revision, by, action });
+    this.saved.rows += 1;
+    this.saved.bytes += bytes;
+    if (this.#sizes.add(micros, bytes) || micros < this.#oldestMicros) {
+      this.#oldestMicros = Math.min(this.#oldestMicros, micros);
+      this.#dirty = "all";
+    } else if (this.#dirty === "none") this.#dirty = "open bucket";
   }
 
-  /** The children of a split take over version rows, and so the window. */
+  /**
+   * Continues the sweep by some slices (R13), or begins one if it is due.
+   * @param wallMicros - the leader's wall clock. The shard's own may be ahead (R25).
+   */
+  trim(batch: OverlayBatch, shard: KeyRange, slices: number, wallMicros: number): void {
+    if (wallMicros < this.trimDueMicros) return;
+    const sweep = this.#sweep ?? this.#beginSweep(wallMicros);
+    const { counted } = sweep;
+    const next = sweepVersions(batch, shard, { from: sweep.from, slices }, (micros, bytes) => {
+      if (micros <= this.#sinceMicros) return false;
+      this.#oldestMicros = Math.min(this.#oldestMicros, micros);
+      let at = 0;
+      while (at < counted.length && (counted[at] as number) < micros) at += 2;
+      if (at < counted.length) counted[at + 1] = (counted[at + 1] as number) + bytes;
+      return true;
+    });
+    this.#changed();
+    this.#sweep = next && { ...sweep, from: next };
+    if (next !== undefined) return;
+    this.#sizes.include(counted);
+    this.#isOverestimated = false;
+  }
+
+  /** The start rises in the entry that begins the sweep, and so before any version is deleted (R77). */
+  #beginSweep(wallMicros: number): Sweep {
+    const byAgeMicros = this.isActive ? this.earliestMicros(wallMicros) : this.#sinceMicros;
+    this.#sinceMicros = this.#sizes.shrink(byAgeMicros, never);
+    // An overestimate would drop too much. This sweep corrects it, and the next one applies the limit.
+    if (this.#isOverLimit && !this.#isOverestimated) {
+      const bytesMax = (this.#limits?.keepBytes ?? never) * (1 - sweepShare);
+      this.#sinceMicros = this.#sizes.shrink(byAgeMicros, bytesMax);
+      this.#limitedMicros = this.#sinceMicros;
+    }
+    this.#oldestMicros = never;
+    const estimated = this.#sizes.take();
+    return { from: noBytes, estimated, counted: estimated.map((value, at) => (at % 2 === 0 ? value : 0)) };
+  }
+
+  /** A sweep in progress starts again, because its counts or its position are outdated. */
+  #requestSweep(): void {
+    if (!this.#hasVersions) return;
+    this.#sizes.include(this.#sweep?.estimated ?? []);
+    this.#sweep = undefined;
+    this.#oldestMicros = 0;
+  }
+
+  /** Notes that versions were deleted without the sweep. */
+  noteRemoval(): void {
+    if (!this.#hasVersions) return;
+    this.#isOverestimated = true;
+    this.#changed();
+  }
+
+  /** The children of a split take over version rows, and so the window. Each starts with all the sizes. */
   split(): RowsCopy {
-    const row = this.#encode();
-    return (group, tx) => putRow(tx, group, row);
+    if (this.#sweep !== undefined) this.#requestSweep();
+    this.noteRemoval();
+    const [state, open] = [this.#encodeState(), this.#encodeOpenBucket()];
+    return (group, tx) => {
+      if (state === undefined) return;
+      tx.put("meta", stateRow(group, stateParts.versions), state);
+      tx.put("meta", stateRow(group, stateParts.openVersionBucket), open);
+    };
   }
 
   /** The merged shard has the newer limits, and the times for which both have all versions. */
-  absorb(source: VersionTable, clockMicros: number, tx: RowWriter): void {
+  absorb(source: VersionTable, clockMicros: number): void {
     const [own, other] = [this.#limits, source.#limits];
     if (own === undefined && other === undefined) return;
     const areBothActive = this.isActive && source.isActive;
     this.#sinceMicros = areBothActive ? Math.max(this.#sinceMicros, source.#sinceMicros) : clockMicros;
     if ((other?.serial ?? -1) > (own?.serial ?? -1)) this.#limits = other;
-    this.#changed(tx);
+    this.#oldestMicros = source.#sweep === undefined ? Math.min(this.#oldestMicros, source.#oldestMicros) : 0;
+    if (this.#sweep !== undefined || !areBothActive) this.#requestSweep();
+    const { closed, open } = source.#sizes;
+    this.#sizes.include([...(source.#sweep?.estimated ?? []), ...closed, ...open]);
+    this.#isOverestimated ||= source.#isOverestimated;
+    this.#limitedMicros = Math.max(this.#limitedMicros, source.#limitedMicros);
+    this.#changed();
+  }
+
+  checkpoint(tx: RowWriter): void {
+    if (this.#dirty === "none") return;
+    const state = this.#dirty === "all" ? this.#encodeState() : undefined;
+    this.#dirty = "none";
+    tx.put("meta", stateRow(this.#group, stateParts.openVersionBucket), this.#encodeOpenBucket());
+    if (state !== undefined) tx.put("meta", stateRow(this.#group, stateParts.versions), state);
+    if (state !== undefined || this.#isOverLimit) this.onChange();
   }
 
   /** @throws ProtocolError */
@@ -93,19 +250,42 @@ export class VersionTable {
     const f = loadPart(engine, this.#group, stateParts.versions);
     this.#limits = f && readHistoryLimits(f);
     this.#sinceMicros = f?.integer() ?? 0;
-    this.isActive = (this.#limits?.keepMs ?? 0) > 0;
+    this.#oldestMicros = f?.optional((r) => r.integer()) ?? never;
+    this.#limitedMicros = f?.integer() ?? 0;
+    this.#isOverestimated = f?.boolean() ?? false;
+    const open = f && loadPart(engine, this.#group, stateParts.openVersionBucket);
+    this.#sizes.load(f === undefined ? [] : readBuckets(f), open ? [open.integer(), open.integer()] : []);
+    this.#sweep = f?.optional((r) => ({
+      from: r.bytes().slice(),
+      estimated: readBuckets(r),
+      counted: readBuckets(r),
+    }));
+    this.#changed();
+    this.#dirty = "none";
+    this.onChange();
   }
 
-  #changed(tx: RowWriter): void {
-    this.isActive = (this.#limits?.keepMs ?? 0) > 0;
-    putRow(tx, this.#group, this.#encode());
+  #changed(): void {
+    this.isActive = this.#keepMicros > 0;
+    this.#dirty = "all";
   }
 
-  #encode(): Uint8Array | undefined {
-    return this.#limits && encode([stateFormat, ...historyLimitsFields(this.#limits), this.#sinceMicros]);
+  #encodeState(): Uint8Array | undefined {
+    if (this.#limits === undefined) return undefined;
+    const sweep = this.#sweep;
+    return encode([
+      stateFormat,
+      ...historyLimitsFields(this.#limits),
+      this.#sinceMicros,
+      this.#oldestMicros === never ? null : this.#oldestMicros,
+      this.#limitedMicros,
+      this.#isOverestimated,
+      this.#sizes.closed,
+      ...(sweep === undefined ? [] : [sweep.from, sweep.estimated, sweep.counted]),
+    ]);
   }
-}
 
-function putRow(tx: RowWriter, group: GroupId, value: Uint8Array | undefined): void {
-  if (value !== undefined) tx.put("meta", stateRow(group, stateParts.versions), value);
+  #encodeOpenBucket(): Uint8Array {
+    return encode([stateFormat, ...this.#sizes.open]);
+  }
 }

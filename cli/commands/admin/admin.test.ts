@@ -347,7 +347,9 @@ describe("lists", () => {
       ok({
         items: [{ name: "default", partition: "hash", slots: 256, shards: 16, replicas: 3, tier: "auto" }],
       });
-    expect((await fixture.kvorum(["keyspaces"])).out).toMatch(/^NAME.*\ndefault +hash +256 +16 +3 +auto\n$/);
+    expect((await fixture.kvorum(["keyspaces"])).out).toMatch(
+      /^NAME.*\ndefault +hash +256 +16 +3 +auto +off\n$/,
+    );
   });
 });
 

@@ -4,7 +4,7 @@ import type { Received } from "../../api/response-types.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
-import type { Run } from "../../command.ts";
+import type { Context, Run } from "../../command.ts";
 import type { Column } from "../../output/table.ts";
 import { change } from "./change.ts";
 
@@ -15,7 +15,18 @@ const columns: readonly Column<Received<"Keyspace">>[] = [
   { title: "SHARDS", cell: (keyspace) => keyspace.shards, right: true },
   { title: "REPLICAS", cell: (keyspace) => keyspace.replicas, right: true },
   { title: "TIER", cell: (keyspace) => keyspace.tier },
+  { title: "HISTORY", cell: (keyspace) => historyText(keyspace.history_ms ?? 0) },
 ];
+
+const unitsMs = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000 } as const;
+
+/** Spells a duration as `--history` takes it. */
+function historyText(ms: number): string {
+  if (ms === 0) return "off";
+  if (ms === unitsMs.d) return "24h";
+  const [unit, unitMs] = Object.entries(unitsMs).find(([, each]) => ms % each === 0) ?? ["ms", 1];
+  return `${ms / unitMs}${unit}`;
+}
 
 const list: Action = {
   flags: [],
@@ -25,7 +36,14 @@ const list: Action = {
 
 const create: Action = {
   names: "name",
-  flags: [set.keyspacePartition, set.keyspaceShards, set.slots, set.keyspaceReplicas, set.keyspaceTier],
+  flags: [
+    set.keyspacePartition,
+    set.keyspaceShards,
+    set.slots,
+    set.keyspaceReplicas,
+    set.keyspaceTier,
+    set.keyspaceHistory,
+  ],
   run: (context, name) => {
     const { values } = context;
     const body = {
@@ -35,6 +53,7 @@ const create: Action = {
       shards: values.get(set.keyspaceShards),
       replicas: values.get(set.keyspaceReplicas),
       tier: values.get(set.keyspaceTier),
+      history_ms: values.get(set.keyspaceHistory),
     };
     return change(context, { method: "POST", path: "/v1/admin/keyspaces", body }, `created keyspace ${name}`);
   },
@@ -46,14 +65,35 @@ function pathOf(name: string): string {
 
 const setKeyspace: Action = {
   names: "keyspace",
-  flags: [set.keyspaceTier],
-  run: (context, name) => {
-    const tier = context.values.get(set.keyspaceTier);
-    if (tier === undefined) throw new UsageError("keyspaces set: give --tier");
-    const done = `keyspace ${name} has the tier ${tier}; its replicas move in the background`;
-    return change(context, { method: "PATCH", path: pathOf(name), body: { tier } }, done);
+  flags: [set.keyspaceTier, set.keyspaceHistory, set.yes],
+  run: async (context, name) => {
+    const { values } = context;
+    const tier = values.get(set.keyspaceTier);
+    // A variable or a file with this name configures a new cluster, and must not change a keyspace.
+    const historyMs =
+      values.source(set.keyspaceHistory) === "flag" ? values.get(set.keyspaceHistory) : undefined;
+    if (tier === undefined && historyMs === undefined)
+      throw new UsageError("keyspaces set: give --tier or --history");
+    const done = tier === undefined ? [] : [`has the tier ${tier}; its replicas move in the background`];
+    if (historyMs !== undefined) {
+      if (!values.get(set.yes, false)) await checkKeepsHistory(context, name, historyMs);
+      done.push(historyMs === 0 ? "keeps no history" : `keeps ${historyText(historyMs)} of history`);
+    }
+    const what = { method: "PATCH", path: pathOf(name), body: { tier, history_ms: historyMs } } as const;
+    return change(context, what, done.map((text) => `keyspace ${name} ${text}`).join("\n"));
   },
 };
+
+/** @throws UsageError if the keyspace keeps history for longer than `historyMs` */
+async function checkKeepsHistory(context: Context, name: string, historyMs: number): Promise<void> {
+  const all = await fetchAll<"Keyspace">(openApi(context), "/v1/admin/keyspaces");
+  const currentMs = all.find((keyspace) => keyspace.name === name)?.history_ms ?? 0;
+  if (historyMs >= currentMs) return;
+  const lost = historyMs === 0 ? "all of it" : `the versions older than ${historyText(historyMs)}`;
+  throw new UsageError(
+    `keyspaces set: ${name} keeps ${historyText(currentMs)} of history, and this permanently deletes ${lost}: confirm with --yes`,
+  );
+}
 
 const rm: Action = {
   names: "keyspace",

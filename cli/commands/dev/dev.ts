@@ -48,6 +48,7 @@ export function devOptions(values: Values, command: readonly string[]): DevOptio
       shards: values.get(set.shards),
       replicas: values.get(set.devReplicas),
       partition: values.get(set.partition),
+      historyMs: values.get(set.bootstrapHistory),
       httpPort: values.get(set.httpPort, 7401),
       natsPort: values.get(set.natsPort, 7422),
     },

@@ -7,6 +7,7 @@ export interface DevSpec {
   readonly shards: number | undefined;
   readonly replicas: number | undefined;
   readonly partition: Partition | undefined;
+  readonly historyMs?: number | undefined;
   readonly httpPort: number;
   readonly natsPort: number;
 }
@@ -25,6 +26,8 @@ export interface DevPlan {
   readonly shards: number;
   readonly replicas: number;
   readonly partition: Partition;
+  /** Applies only when the cluster is created. */
+  readonly historyMs?: number;
   readonly httpPort: number;
   readonly natsPort: number;
   /** One line for each flag that is ignored. */
@@ -57,6 +60,7 @@ export function planDev(spec: DevSpec, existing: ExistingCluster | undefined): D
     shards: existing?.shards ?? spec.shards ?? defaultShards,
     replicas,
     partition: existing?.partition ?? spec.partition ?? "hash",
+    ...(spec.historyMs === undefined ? {} : { historyMs: spec.historyMs }),
     httpPort: spec.httpPort,
     natsPort: spec.natsPort,
     notes: existing === undefined ? [] : notesOn(spec, existing),
@@ -73,12 +77,15 @@ function checkPorts(spec: DevSpec, nodes: number): void {
 }
 
 function notesOn(spec: DevSpec, existing: ExistingCluster): readonly string[] {
+  const history =
+    "--history applies only to a new cluster: change it with kvorum keyspaces set default --history";
   return (["shards", "replicas", "partition"] as const)
     .filter((what) => spec[what] !== undefined && spec[what] !== existing[what])
     .map(
       (what) =>
         `--${what} ${spec[what]} is ignored: the existing cluster was created with ${existing[what]} (pass --fresh to start over)`,
-    );
+    )
+    .concat(spec.historyMs === undefined ? [] : [history]);
 }
 
 /** Exponential back-off for a node that keeps crashing at start. One that ran a while gets the base delay. */

@@ -199,7 +199,7 @@ class DevCluster {
     const port = this.#plan.httpPort + number - 1;
     const paths = nodePaths(this.#directory, name);
     rotateLog(paths.log);
-    const { shards, replicas, partition } = this.#plan;
+    const { shards, replicas, partition, historyMs } = this.#plan;
     const bootstrap = [
       "--bootstrap",
       "--shards",
@@ -208,6 +208,7 @@ class DevCluster {
       `${replicas}`,
       "--partition",
       partition,
+      ...(historyMs === undefined ? [] : ["--history", `${historyMs}ms`]),
     ];
     const flags = {
       "--name": name,

@@ -42,7 +42,9 @@ export function planHost(values: Values, machine: Machine): readonly HostNode[] 
     ...set.natsSettings,
     ...set.tlsSettings,
     ...set.serverSettings,
-    ...(founding === undefined ? [] : [set.bootstrapExpect, set.shards, set.replicas, set.partition]),
+    ...(founding === undefined
+      ? []
+      : [set.bootstrapExpect, set.shards, set.replicas, set.partition, set.bootstrapHistory]),
   ]);
   const nodes = Array.from({ length: count }, (_, at): HostNode => {
     const addresses = [set.http, ...set.listenerSettings].flatMap((setting) => {
@@ -67,7 +69,7 @@ export function planHost(values: Values, machine: Machine): readonly HostNode[] 
       addresses,
       flags: [...Object.entries(own).flatMap(([flag, text]) => [`--${flag}`, text]), ...common],
       bootstrapFlags: bootstraps
-        ? flagsOf(values, [set.bootstrap, set.shards, set.replicas, set.partition])
+        ? flagsOf(values, [set.bootstrap, set.shards, set.replicas, set.partition, set.bootstrapHistory])
         : [],
     };
   });

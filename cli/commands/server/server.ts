@@ -119,10 +119,12 @@ function tlsFiles(values: Values): ServerOptions["tls"] {
 /** How the node may create its cluster. */
 function creationOptions(values: Values): Pick<NodeOptions, "bootstrap" | "founding"> {
   const expect = values.get(set.bootstrapExpect);
+  const historyMs = values.get(set.bootstrapHistory, 0);
   const spec: BootstrapOptions = {
     shards: values.get(set.shards, 16),
     replicas: values.get(set.replicas, 3),
     partition: values.get(set.partition, "hash"),
+    ...(historyMs === 0 ? {} : { historyMs }),
   };
   if (values.get(set.bootstrap, false)) {
     if (expect !== undefined)
@@ -130,7 +132,7 @@ function creationOptions(values: Values): Pick<NodeOptions, "bootstrap" | "found
     return { bootstrap: spec };
   }
   if (expect !== undefined) return { founding: { ...spec, expect } };
-  for (const setting of [set.shards, set.replicas, set.partition]) {
+  for (const setting of [set.shards, set.replicas, set.partition, set.bootstrapHistory]) {
     // A file or a variable may be shared with the first node. A flag would be silently ignored.
     if (values.source(setting) === "flag")
       throw new UsageError(`--${setting.flag} needs --bootstrap or --bootstrap-expect`);

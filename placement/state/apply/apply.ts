@@ -3,6 +3,7 @@ import type { Command, CommandOf } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
 import type { Tables } from "../tables.ts";
 import { beginJob, endJob, extendJob, settleTask } from "./jobs.ts";
+import { setKeyspaceHistory } from "./key-history.ts";
 import { decideMerge } from "./merges.ts";
 import { changeMembership, deleteNode, join, liveness, raiseVersion, refresh, update } from "./nodes.ts";
 import { advanceOperation, beginOperation, decideSplit, endOperation, finish } from "./operations.ts";
@@ -63,6 +64,8 @@ function applyOne(tables: Tables, command: Command, stampMicros: number): Applie
       return deleteKeyspace(tables, command, stampMicros);
     case "keyspace.tier":
       return setKeyspaceTier(tables, command, stampMicros);
+    case "keyspace.history":
+      return setKeyspaceHistory(tables, command, stampMicros);
     case "shards.tier":
       return setShardsTier(tables, command, stampMicros);
     case "shards.quiet":

@@ -16,6 +16,7 @@ import type { NewEvent } from "../events.ts";
 import { findKeyspace } from "../state.ts";
 import type { Tables } from "../tables.ts";
 import { beginJob } from "./jobs.ts";
+import { withHistory } from "./key-history.ts";
 import { finish } from "./operations.ts";
 import { type Applied, done, nameRule, rejected } from "./result.ts";
 import { mergedRow, obeyTierLabels, tierFieldsOf, withTier } from "./tiers.ts";
@@ -46,7 +47,7 @@ export function createKeyspace(
     replicas: c.replicas,
     ...(c.ownReplicas === true ? { ownReplicas: true } : {}),
   };
-  tables.putKeyspace(withTier(keyspace, c.tier ?? "warm"));
+  tables.putKeyspace(withHistory(withTier(keyspace, c.tier ?? "warm"), c.historyMs ?? 0, stampMicros));
   if (c.tier !== undefined) obeyTierLabels(tables);
   const events: NewEvent[] = [{ atMicros: stampMicros, kind: "keyspace_created", reason: c.reason }];
   for (const [i, nodes] of c.placements.entries()) {

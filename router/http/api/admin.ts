@@ -319,7 +319,7 @@ export const adminResources = {
     path: "/v1/admin/keyspaces/{name}",
     PATCH: {
       id: "changeKeyspace",
-      summary: "Set a keyspace's tier; its replicas move in the background",
+      summary: "Set a keyspace's tier or key history",
       placementOperation: "keyspaces.patch",
       body: "KeyspaceChange",
       responses: { 200: "Keyspace" },

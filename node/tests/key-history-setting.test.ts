@@ -1,0 +1,94 @@
+import { describe, expect, it } from "vitest";
+import { executeOps } from "#router/routing";
+import { TestCluster } from "../testing/cluster.ts";
+
+const names = ["n1", "n2", "n3"];
+const spec = { shards: 4, replicas: 3, partition: "hash" } as const;
+const hourMs = 3_600_000;
+
+/** The replicas of the first keyspace on every node. */
+function replicasOf(cluster: TestCluster) {
+  return [...cluster.nodes.values()].flatMap(({ host, shards }) =>
+    host.groups().flatMap((group) => shards.machineOf(group) ?? []),
+  );
+}
+
+function leadersOf(cluster: TestCluster) {
+  return replicasOf(cluster).filter(({ leadership }) => leadership.isLeader);
+}
+
+/** The rows of all versions on one node. */
+function versionRows(cluster: TestCluster): number {
+  const range = { family: "meta", start: Uint8Array.of(0x15), end: Uint8Array.of(0x16) } as const;
+  return cluster.any.engine.scan(range, { limit: 100_000 }).rows.length / 2;
+}
+
+describe("the key history of a keyspace (R77)", () => {
+  it("is on in every shard when the response arrives, ages out while idle, and is deleted when it is off", () => {
+    const cluster = new TestCluster(names, spec);
+    const patched = cluster.admin("keyspaces.patch", { name: "default", history_ms: 4_000, tier: "auto" });
+    expect(patched.body).toMatchObject({ history_ms: 4_000, tier: "auto" });
+    expect(leadersOf(cluster).map(({ versions }) => versions.isActive)).toEqual([true, true, true, true]);
+    for (let i = 0; i < 20; i++) cluster.put(`k${i}`);
+    cluster.clock.advance(3_000);
+    expect(versionRows(cluster)).toBe(20);
+    cluster.until("the versions have aged out", () => versionRows(cluster) === 0, 4_000);
+
+    cluster.setHistory(hourMs);
+    for (let i = 0; i < 20; i++) cluster.put(`k${i}`);
+    cluster.setHistory(0);
+    cluster.until("the versions are deleted", () => versionRows(cluster) === 0, 1_000);
+    cluster.clock.advance(1_000);
+    const clocks = (): number[] => replicasOf(cluster).map(({ clockMicros }) => clockMicros);
+    const before = clocks();
+    cluster.clock.advance(5_000);
+    expect(clocks()).toEqual(before);
+  });
+
+  it("starts with a new cluster or keyspace, follows history_keep_bytes, and goes with the keyspace", () => {
+    const cluster = new TestCluster(["n1"], { ...spec, shards: 1, replicas: 1, historyMs: hourMs });
+    cluster.put("first");
+    expect(versionRows(cluster)).toBe(1);
+    cluster.admin("config.set", { changes: { history_keep_bytes: 65_536 } });
+    for (let i = 0; i < 100; i++) cluster.put("large", new Uint8Array(4_000));
+    cluster.until("the oldest versions are deleted", () => versionRows(cluster) <= 17);
+    expect(versionRows(cluster)).toBeGreaterThan(9);
+    cluster.setHistory(0);
+
+    const created = cluster.admin("keyspaces.create", { name: "other", history_ms: hourMs });
+    expect(created.body).toMatchObject({ history_ms: hourMs });
+    expect(leadersOf(cluster).filter(({ versions }) => versions.isActive)).toHaveLength(1);
+    const put = { kind: "put", key: Buffer.from("k"), value: Buffer.from("v"), contentType: "" } as const;
+    cluster.wait("put", (done) =>
+      executeOps(cluster.any.router, { keyspace: "other", ops: [put], timeoutMs: 5_000 }, done),
+    );
+    expect(versionRows(cluster)).toBe(1);
+    cluster.admin("keyspaces.delete", { name: "other" });
+    cluster.until("the versions are deleted", () => versionRows(cluster) === 0);
+  });
+
+  it("names the shards that have not applied it, and reaches them later", () => {
+    const cluster = new TestCluster(names, spec);
+    cluster.admin("keyspaces.create", { name: "single", shards: 3, replicas: 1 });
+    const away = names.find((name) => !cluster.node(name).placement.leads) ?? "";
+    cluster.crash(away);
+    expect(cluster.admin("keyspaces.patch", { name: "single", history_ms: hourMs })).toMatchObject({
+      code: "timeout",
+      detail: expect.stringMatching(/these shards have not applied it yet: \d+$/),
+    });
+    cluster.start(away);
+    cluster.setHistory(hourMs, "single");
+    expect(leadersOf(cluster).filter(({ versions }) => versions.isActive)).toHaveLength(3);
+  });
+
+  it("R11: needs cluster version 6, and a duration within its bounds", () => {
+    const cluster = new TestCluster(["n1"], { ...spec, shards: 1, replicas: 1 }, { supports: 5 });
+    const patch = (history_ms: number) => cluster.admin("keyspaces.patch", { name: "default", history_ms });
+    const blocked = { code: "blocked", detail: expect.stringContaining("needs cluster version 6") };
+    expect(patch(hourMs)).toMatchObject(blocked);
+    expect(cluster.admin("keyspaces.create", { name: "other", history_ms: hourMs })).toMatchObject(blocked);
+    expect(cluster.admin("config.set", { changes: { history_keep_bytes: 2 ** 20 } }).kind).toBe("error");
+    expect(patch(0)).toMatchObject({ kind: "ok", body: { history_ms: 0 } });
+    for (const ms of [-1, 999, 366 * 24 * hourMs]) expect(patch(ms).code).toBe("bad_parameter");
+  });
+});
