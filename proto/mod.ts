@@ -432,6 +432,7 @@ export {
   type LeaderTiming,
   type LockHolder,
   leaderTimingSince,
+  type PastTime,
   type ReadRejection,
   type ReadRequest,
   type ReadResponse,
@@ -499,6 +500,21 @@ export {
   type ScanRequest,
   type ScanResponse,
 } from "./rpc/scan.ts";
+export {
+  appendVersionsSlice,
+  compareNewestFirst,
+  decodeVersionsRequest,
+  encodeVersionsRequest,
+  type ListedVersion,
+  readVersionsResponse,
+  type SliceStart,
+  type VersionKind,
+  type VersionSelection,
+  type VersionsRequest,
+  type VersionsSlice,
+  versionKinds,
+  versionsMethod,
+} from "./rpc/versions.ts";
 export {
   changeSettings,
   defaultSettings,

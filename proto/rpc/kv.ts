@@ -8,7 +8,9 @@ import { decodeValueRow, type StoredValue } from "../keys/value-row.ts";
 import { appendCommand, type KvCommand } from "../log/command.ts";
 import { addressFields, type PartAddress, readAddress } from "../log/commit-step.ts";
 import { cutNameLength } from "../log/cut.ts";
+import { readTimeMicros } from "../log/provenance.ts";
 import type { TxnOpRejection } from "../log/txn-result.ts";
+import { timeMicrosMax } from "../times.ts";
 
 /**
  * The RPC methods between routers and shards. Common requests and results have a fixed little-endian layout
@@ -21,6 +23,7 @@ import type { TxnOpRejection } from "../log/txn-result.ts";
  *   before it, if slow: u8 8 | u32 each: ms queued, paused by a snapshot, waiting for locks, committing
  * read request:   u64 shard | u64 version | u64 minimum revision | u32 keyspace | u32 timeout in ms
  * u32 maximum staleness in ms | u8 consistency, plus 128 if the name of a cut follows | key
+ *   at a past time: that time replaces the minimum revision; plus 64, and 32 if a shard has reached it
  * read response:  u8 kind | u64 clock | u32 staleness in ms | the stored row
  * ```
  *
@@ -47,6 +50,9 @@ const readKinds = { found: 1, absent: 2 } as const;
 const noStaleness = 0xffffffff;
 /** Added to the consistency byte of a read at a cut. */
 const atCut = 0x80;
+/** Likewise for a read at a past time, and for `PastTime.isReached`. */
+const atTime = 0x40;
+const isReachedTime = 0x20;
 
 /** The transaction whose lock has outlasted a request. Builds before cluster version 6 ignore this field. */
 export interface LockHolder {
@@ -213,6 +219,23 @@ function readTimedResponse(message: Uint8Array, start: number, end: number): Wri
 export type Consistency = "linearizable" | "leader" | "stale";
 export const consistencies: readonly Consistency[] = ["linearizable", "leader", "stale"];
 
+/** The commit time at which a read sees the keys (R76). Cluster version 6. */
+export interface PastTime {
+  readonly micros: number;
+  /** The router has seen a shard's clock at this time or later, so the leader may raise its own to it. */
+  readonly isReached: boolean;
+}
+
+export function pastFields({ micros, isReached }: PastTime): readonly unknown[] {
+  return [micros, isReached];
+}
+
+/** @throws ProtocolError */
+export function readPast(outer: FieldReader): PastTime {
+  const f = new FieldReader(outer.any(), "time of a read");
+  return { micros: readTimeMicros(f), isReached: f.boolean() };
+}
+
 /** The parameters that all kinds of reads share. */
 export interface ShardReadParams {
   readonly shard: GroupId;
@@ -229,6 +252,8 @@ export interface ShardReadParams {
   readonly timeoutMs: number;
   /** Reads the rows of this cut instead of the live ones. */
   readonly cut?: string | undefined;
+  /** Reads the rows at this time instead of the live ones. Only in a linearizable read without a cut. */
+  readonly past?: PastTime | undefined;
 }
 
 /** A request to read one key. */
@@ -244,6 +269,10 @@ export type ReadResult =
   | { readonly kind: "too_stale" }
   /** The requested cut is not open in this shard. */
   | { readonly kind: "no_cut" }
+  /** The requested time is before the shard's window (R77). */
+  | { readonly kind: "compacted"; readonly earliestMicros: number }
+  /** The requested time is ahead of the shard's clock, and this far ahead of the leader's wall clock. */
+  | { readonly kind: "future"; readonly aheadMs: number }
   | { readonly kind: "epoch_mismatch"; readonly current: readonly ShardDescriptor[] }
   | { readonly kind: "not_leader"; readonly leader?: NodeId }
   | { readonly kind: "no_replica" }
@@ -257,13 +286,15 @@ export interface ReadResponse {
 }
 
 export function appendReadRequest(to: ByteWriter, r: ReadRequest): void {
+  const { past } = r;
+  const timeFlags = past === undefined ? 0 : atTime + (past.isReached ? isReachedTime : 0);
   to.u64(r.shard);
   to.u64(r.version);
-  to.u64(r.minRevision);
+  to.u64(past === undefined ? r.minRevision : past.micros);
   to.u32(r.keyspace);
   to.u32(Math.ceil(r.timeoutMs));
   to.u32(r.maxStalenessMs === undefined ? noStaleness : Math.min(r.maxStalenessMs, noStaleness - 1));
-  to.u8(consistencies.indexOf(r.consistency) + (r.cut === undefined ? 0 : atCut));
+  to.u8(consistencies.indexOf(r.consistency) + (r.cut === undefined ? 0 : atCut) + timeFlags);
   if (r.cut !== undefined) to.bytes(Buffer.from(r.cut, "latin1"));
   to.bytes(r.key);
 }
@@ -271,16 +302,20 @@ export function appendReadRequest(to: ByteWriter, r: ReadRequest): void {
 /** @throws ProtocolError; the key is a view */
 export function readReadRequest(message: Uint8Array, start: number, end: number): ReadRequest {
   const level = message[start + 36] ?? 255;
-  const consistency = consistencies[level & ~atCut];
+  const consistency = consistencies[level & ~(atCut | atTime | isReachedTime)];
   const keyAt = start + 37 + (level < atCut ? 0 : cutNameLength);
   const keyspace = readU32(message, start + 24);
   if (end <= keyAt || consistency === undefined || keyspace === 0)
     throw new ProtocolError("read request: truncated, or invalid consistency or keyspace");
   const maxStalenessMs = readU32(message, start + 32);
+  const micros = safe(readU64(message, start + 16));
+  const past = (level & atTime) === 0 ? undefined : { micros, isReached: (level & isReachedTime) !== 0 };
+  if (past !== undefined && micros > timeMicrosMax) throw new ProtocolError("read request: invalid time");
   return {
     shard: safe(readU64(message, start)),
     version: safe(readU64(message, start + 8)),
-    minRevision: safe(readU64(message, start + 16)),
+    minRevision: past === undefined ? micros : 0,
+    past,
     keyspace,
     timeoutMs: readU32(message, start + 28),
     consistency,
@@ -360,6 +395,10 @@ function rareFields(r: RareResult): readonly unknown[] {
     case "not_now":
     case "bad_command":
       return [r.detail];
+    case "compacted":
+      return [r.earliestMicros];
+    case "future":
+      return [r.aheadMs];
     case "timeout":
       return r.holder === undefined ? [] : holderFields(r.holder);
     default:
@@ -382,6 +421,8 @@ const rareWrites = [
 const rareReads = [
   "too_stale",
   "no_cut",
+  "compacted",
+  "future",
   "epoch_mismatch",
   "not_leader",
   "no_replica",
@@ -411,6 +452,10 @@ function readRareResult(kind: RareResult["kind"], f: FieldReader): RareResult {
     case "not_now":
     case "bad_command":
       return { kind, detail: f.text() };
+    case "compacted":
+      return { kind, earliestMicros: f.integer() };
+    case "future":
+      return { kind, aheadMs: f.integer() };
     case "timeout":
       return { kind, ...readHolder(f) };
     default:

@@ -2,7 +2,14 @@ import { ByteReader } from "../codec/byte-reader.ts";
 import type { ByteWriter } from "../codec/byte-writer.ts";
 import { encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 import { decodeValueRow, type StoredValue } from "../keys/value-row.ts";
-import { consistencies, type ReadRejection, readReadRejection, type ShardReadParams } from "./kv.ts";
+import {
+  consistencies,
+  pastFields,
+  type ReadRejection,
+  readPast,
+  readReadRejection,
+  type ShardReadParams,
+} from "./kv.ts";
 
 /**
  * Requests one page of a shard's keys, in either direction. The order is by encoded key or, in a hash
@@ -93,7 +100,7 @@ export function encodeScanRequest(r: ScanRequest): Uint8Array {
     r.maxBytes,
     r.strict,
     r.keysOnly,
-    ...(r.cut === undefined ? [] : [r.cut]),
+    ...(r.past !== undefined ? [null, pastFields(r.past)] : r.cut === undefined ? [] : [r.cut]),
   ]);
 }
 
@@ -123,6 +130,7 @@ export function decodeScanRequest(bytes: Uint8Array): ScanRequest {
     strict: f.boolean(),
     keysOnly: f.boolean(),
     cut: f.optional((r) => r.text()),
+    past: f.optional(readPast),
   };
 }
 

@@ -25,6 +25,8 @@ export type {
   Served,
   TxnOutcome,
 } from "./outcome.ts";
+export type { VersionsIntent, VersionsOutcome, VersionsPage } from "./past/listing.ts";
+export { beforeWindow } from "./past/window.ts";
 export { all, type Procedure, run, sleep, wait } from "./procedure.ts";
 export {
   type DumpIntent,

@@ -19,6 +19,8 @@ export interface Failure extends Served {
   /** For writes: whether the write may have been applied (R24). */
   readonly outcome?: Outcome;
   readonly retryAfterMs?: number;
+  /** For `compacted`: the start of the window of key history, in µs since 1970. */
+  readonly earliestMicros?: number;
 }
 
 /** The outcome of `Router.execute`, in either log encoding. Values are views into the response. */

@@ -6,6 +6,7 @@ import {
   type NodeId,
   noBytes,
   type TxnResolver,
+  timeMicrosMax,
 } from "#proto";
 import type { Clock, Logger, Random } from "#runtime";
 import type { RequestHandler, Rpc } from "#transport";
@@ -33,14 +34,17 @@ import {
   type ScanOutcome,
   type TxnOutcome,
 } from "./outcome.ts";
-import { run } from "./procedure.ts";
+import { Listing, type VersionsIntent, type VersionsOutcome } from "./past/listing.ts";
+import { ObservedClocks } from "./past/shard-clocks.ts";
+import { beforeWindow, checkPast } from "./past/window.ts";
+import { isFailure, run } from "./procedure.ts";
 import { KeyspaceLookup } from "./routes/keyspace-lookup.ts";
 import type { RouteCache } from "./routes/route-cache.ts";
 import { encodedIn, type KeyRange, type KeyspaceRoutes } from "./routes/route-map.ts";
 import { DumpCall, type DumpOutcome } from "./scan/dump-call.ts";
 import { type KeyspaceAccess, RangeDelete, type RangeDeleteIntent } from "./scan/range-delete.ts";
 import { Scan, type ScanParams } from "./scan/scan.ts";
-import { openPartAtCut } from "./snapshots/backup-part.ts";
+import { openPastPart, type PartIntent } from "./snapshots/backup-part.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { keyspacesOf } from "./transactions/request.ts";
 import { Resolver } from "./transactions/resolver.ts";
@@ -80,13 +84,9 @@ export interface ScanIntent extends ScanParams {
   readonly timeoutMs: number;
 }
 
-export interface DumpIntent {
+/** Without a snapshot or a time, a dump has the shard's present state. */
+export interface DumpIntent extends PartIntent {
   readonly keyspace: string;
-  /** An encoded key. The dump covers this key's shard, from this key to the end of the shard. */
-  readonly start: Uint8Array;
-  /** The id of the snapshot over all shards to read. Default: the shard's present state. */
-  readonly snapshot?: string | undefined;
-  readonly timeoutMs: number;
 }
 
 /**
@@ -128,6 +128,7 @@ export class Router {
       hedges: new RetryBudget(),
       resends: new RetryBudget(),
       ended: { current: undefined },
+      clocks: new ObservedClocks(() => this.#context),
       self: options.self,
     };
     this.#watches = new Watches(this.#context);
@@ -238,10 +239,9 @@ export class Router {
     const { key } = intent;
     const bytes = overheadBytes + key.length;
     this.#admit(intent, bytes, done, (keyspace, timeoutMs) => {
-      const { snapshot } = intent;
       if (
-        snapshot !== undefined &&
-        this.#rejectsRead(snapshot, keyspace, { start: key, end: keyAfter(key) }, bytes, done)
+        (intent.snapshot !== undefined || intent.at !== undefined) &&
+        this.#rejectsRead(intent, keyspace, { start: key, end: keyAfter(key) }, bytes, done)
       )
         return;
       new ReadCall(this.#context, keyspace, key, intent, timeoutMs, bytes, done).advance();
@@ -255,9 +255,9 @@ export class Router {
   scan(intent: ScanIntent, done: (outcome: ScanOutcome) => void): void {
     this.stats.scans++;
     this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs) => {
-      const { snapshot, range } = intent;
-      if (snapshot !== undefined && this.#rejectsRead(snapshot, keyspace, range, overheadBytes, done)) return;
-      new Scan(this.#context, keyspace, intent, timeoutMs, overheadBytes, done).advance();
+      if (this.#rejectsRead(intent, keyspace, intent.range, overheadBytes, done)) return;
+      const scanned = intent.at === undefined ? done : this.#withWindow(intent, intent.at, done);
+      new Scan(this.#context, keyspace, intent, timeoutMs, overheadBytes, scanned).advance();
     });
   }
 
@@ -265,13 +265,27 @@ export class Router {
   dump(intent: DumpIntent, done: (outcome: DumpOutcome) => void): void {
     this.stats.scans++;
     this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs) => {
-      const { snapshot: id, start } = intent;
-      if (id === undefined)
+      const { snapshot, at, start } = intent;
+      const range = { start: noBytes, end: noBytes };
+      if (snapshot === undefined && at === undefined)
         new DumpCall(this.#context, keyspace, start, timeoutMs, overheadBytes, done).advance();
-      else if (!this.#rejectsRead(id, keyspace, { start: noBytes, end: noBytes }, overheadBytes, done)) {
+      else if (!this.#rejectsRead(intent, keyspace, range, overheadBytes, done)) {
         this.#context.inFlight.leave(overheadBytes);
-        openPartAtCut(this.#context, keyspace, { id, start, timeoutMs }, done);
+        const opened = at === undefined ? done : this.#withWindow({ ...intent, range }, at, done);
+        openPastPart(this.#context, keyspace, { snapshot, at, start, timeoutMs }, opened);
       }
+    });
+  }
+
+  /** Lists one page of the versions that key history has of a range of keys. */
+  versions(intent: VersionsIntent, done: (outcome: VersionsOutcome) => void): void {
+    this.stats.scans++;
+    this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs) => {
+      const failure = checkPast(keyspace.descriptor, this.clusterVersion(), intent.untilMicros);
+      if (failure === undefined)
+        return new Listing(this.#context, keyspace, { ...intent, timeoutMs }, overheadBytes).start(done);
+      this.#context.inFlight.leave(overheadBytes);
+      done(failure);
     });
   }
 
@@ -348,15 +362,34 @@ export class Router {
     });
   }
 
-  /** Fails an admitted read of keys that the snapshot does not cover. */
+  /** The shards' windows differ, so a rejection of a time by one of them gets the start that suits all. */
+  #withWindow<Outcome>(
+    { keyspace, range, timeoutMs }: Pick<ScanIntent, "keyspace" | "range" | "timeoutMs">,
+    atMicros: number,
+    done: (outcome: Outcome | Failure) => void,
+  ): (outcome: Outcome | Failure) => void {
+    const { clock } = this.#context;
+    const deadlineMs = clock.nowMs() + timeoutMs;
+    const nothing = { order: "time", sinceMicros: timeMicrosMax, rows: "none", limit: 1 } as const;
+    return (outcome) => {
+      if (!isFailure(outcome) || outcome.earliestMicros === undefined) return done(outcome);
+      this.versions({ keyspace, range, timeoutMs: (deadlineMs - clock.nowMs()) / 2, ...nothing }, (page) =>
+        done(isFailure(page) ? outcome : beforeWindow(atMicros, page.earliestMicros)),
+      );
+    };
+  }
+
+  /** Fails an admitted read of keys that its snapshot does not cover, or at a time that cannot be read. */
   #rejectsRead(
-    snapshot: string,
+    { snapshot, at }: Pick<ReadSpec, "snapshot" | "at">,
     keyspace: KeyspaceRoutes,
     range: KeyRange,
     bytes: number,
     reject: (failure: Failure) => void,
   ): boolean {
-    const failure = this.snapshots.checkRead(snapshot, keyspace, range);
+    let failure: Failure | undefined;
+    if (snapshot !== undefined) failure = this.snapshots.checkRead(snapshot, keyspace, range);
+    else if (at !== undefined) failure = checkPast(keyspace.descriptor, this.clusterVersion(), at);
     if (failure === undefined) return false;
     this.#context.inFlight.leave(bytes);
     reject(failure);

@@ -6,9 +6,10 @@ import { decodeRecord, idOfRow } from "../dedup/idempotency/record-row.ts";
 import { pageRow } from "../dedup/sessions/page.ts";
 import { bytesBeforeChunk } from "../store/change-log.ts";
 import { dataRange } from "../store/owned-rows.ts";
+import { PastRows } from "../store/past-rows.ts";
 import { stateParts, stateRow } from "../store/state-rows.ts";
 import { expiryRow, readExpiryRow } from "../store/ttl-index.ts";
-import { RowsAtCut } from "../store/undo.ts";
+import { undoRows } from "../store/undo.ts";
 import { bytes } from "../testing/commit-steps.ts";
 import { ReplicaFixture, testDescriptor, testSession, writeRows } from "../testing/replica-fixture.ts";
 
@@ -46,7 +47,7 @@ it("R11: a row that is read on demand throws if it is malformed", () => {
     () => idOfRow(unterminated(metaTags.shardIdempotency)),
     () => bytesBeforeChunk(laterFormat),
     () => readExpiryRow(expiryRow(1, key), key),
-    () => new RowsAtCut(engine, 1, 1).scan(dataRange(testDescriptor), { limit: 10 }),
+    () => new PastRows(engine, undoRows, 1, 1).scan(dataRange(testDescriptor), { limit: 10 }),
   ])
     expect(read).toThrow(ProtocolError);
 });

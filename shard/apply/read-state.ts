@@ -1,5 +1,9 @@
+import { metaTags } from "#proto";
+import { versionsRange } from "../store/owned-rows.ts";
+import { absentRow, PastRows, type SavedRows } from "../store/past-rows.ts";
 import type { RowSource } from "../store/ranges.ts";
-import { RowsAtCut } from "../store/undo.ts";
+import { undoRows } from "../store/undo.ts";
+import { decodeVersion } from "../store/versions.ts";
 import type { Cut } from "./cut-table.ts";
 
 /** One state of a shard's user rows. */
@@ -7,7 +11,7 @@ export interface ReadState {
   readonly rows: RowSource;
   /** Rows whose TTL ends at or before it are absent (R26). */
   readonly watermarkMs: number;
-  /** The state contains exactly the changes up to this revision. */
+  /** The state contains exactly the changes up to this revision or, at a past time, commit time. */
   readonly clockMicros: number;
 }
 
@@ -17,8 +21,23 @@ export function stateAtCut(engine: RowSource, keyspace: number, cut: Readonly<Cu
   // A scan expects hidden rows only under a watermark, and keys that were created after the cut are such
   // rows.
   return {
-    rows: new RowsAtCut(engine, keyspace, clockMicros),
+    rows: new PastRows(engine, undoRows, keyspace, clockMicros),
     watermarkMs: Math.max(watermarkMs, 1),
     clockMicros,
   };
+}
+
+const versionRows: SavedRows = {
+  tag: metaTags.shardVersions,
+  range: versionsRange,
+  userRow: (value) => decodeVersion(value).previous ?? absentRow,
+};
+
+/**
+ * The state after the changes with a commit time up to `micros`, which is in the window and resolved (R76).
+ * The time itself ends TTLs, because the shard's watermark may have passed those that ended later.
+ */
+export function stateAtTime(engine: RowSource, keyspace: number, micros: number): ReadState {
+  const rows = new PastRows(engine, versionRows, keyspace, micros + 1);
+  return { rows, watermarkMs: Math.max(Math.floor(micros / 1_000), 1), clockMicros: micros };
 }

@@ -30,6 +30,8 @@ export interface BlockedRead {
   readonly reserves: Footprint | undefined;
   readonly timeoutMs: number;
   readonly earlier: LockWait | undefined;
+  /** Parts that were prepared after it are not in its way. Default: the shard's clock. */
+  readonly checkedMicros?: number | undefined;
   /** The read must be checked again, and then call `release`. */
   resume(wait: LockWait, release: Cancel): void;
   reject(result: ReadRejection): void;
@@ -113,9 +115,9 @@ export class ReadWaits {
     });
   }
 
-  #begin({ machine, timeoutMs }: BlockedRead): LockWait {
+  #begin({ machine, timeoutMs, checkedMicros = machine.clockMicros }: BlockedRead): LockWait {
     const untilMs = this.#clock.nowMs() + timeoutMs - Math.min(rejectionMarginMs, timeoutMs / 4);
-    return { sinceMicros: machine.clockMicros, untilMs };
+    return { sinceMicros: checkedMicros, untilMs };
   }
 
   /** @returns a function that removes the waiter and its timer */

@@ -71,6 +71,11 @@ export const noopProposal: Proposal<number> = {
   resultOf: (applied) => (applied as ClockResult).clockMicros,
 };
 
+/** A no-op that also raises the clock to `floorMicros`, if that is given (R76). */
+export function floorProposal(floorMicros: number | undefined): Proposal<number> {
+  return { ...noopProposal, encode: () => encodeNoop(floorMicros) };
+}
+
 /** Deletes expired keys (R26). The result is their number. */
 export function expireProposal(command: ExpireCommand): Proposal<number> {
   return {

@@ -1,14 +1,21 @@
-import { appendReadRejection, type ReadRejection, type ShardDescriptor, type ShardReadParams } from "#proto";
+import {
+  appendReadRejection,
+  type PastTime,
+  type ReadRejection,
+  type ShardDescriptor,
+  type ShardReadParams,
+} from "#proto";
 import type { GroupHost, ReadOutcome } from "#raft/host";
 import type { Cancel } from "#runtime";
 import type { Engine } from "#storage";
 import type { Responder } from "#transport";
-import { type ReadState, stateAtCut } from "../apply/read-state.ts";
+import { type ReadState, stateAtCut, stateAtTime } from "../apply/read-state.ts";
 import type { OverdueReads } from "../expiry/overdue-reads.ts";
 import { type BlockedRead, blockerOfRead, type LockWait, type ReadWaits } from "../locking/read-waits.ts";
 import type { Footprint } from "../transactions/footprint.ts";
 import type { LocalShard, LocalShards } from "./local-shards.ts";
 import { notLeader } from "./not-leader.ts";
+import type { PastReads } from "./past-reads.ts";
 import type { ReadThrottle } from "./read-throttle.ts";
 
 /** A read request and the destination of its response. */
@@ -27,6 +34,7 @@ export interface PendingRead<Request> {
 export interface ReadDelays {
   readonly overdue: OverdueReads;
   readonly locks: ReadWaits;
+  readonly past: PastReads;
 }
 
 /**
@@ -35,21 +43,25 @@ export interface ReadDelays {
  * - `linearizable`: ReadIndex, on the leader or a follower.
  * - `leader`: the leader's lease.
  * - `stale`: no wait; the response carries an upper bound on staleness.
+ * - at a past time: no wait if the shard's clock has reached it; otherwise ReadIndex, and then a no-op (R76).
  */
 export abstract class ReadHandler<Request extends ShardReadParams> {
   protected readonly engine: Engine;
   protected readonly throttle: ReadThrottle;
+  /** Whether a time before the shard's window is rejected. */
+  protected readonly needsWindow: boolean = true;
   readonly #host: GroupHost;
   readonly #shards: LocalShards;
   readonly #overdue: OverdueReads;
   readonly #locks: ReadWaits;
+  protected readonly past: PastReads;
 
   constructor(
     host: GroupHost,
     engine: Engine,
     shards: LocalShards,
     throttle: ReadThrottle,
-    { overdue, locks }: ReadDelays,
+    { overdue, locks, past }: ReadDelays,
   ) {
     this.#host = host;
     this.engine = engine;
@@ -57,6 +69,7 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     this.#shards = shards;
     this.#overdue = overdue;
     this.#locks = locks;
+    this.past = past;
   }
 
   /** @throws ProtocolError */
@@ -81,6 +94,8 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
       return;
     }
     const read = { request, shard, responder, number };
+    if (request.past !== undefined && this.past.hasReached(shard.machine, request.past))
+      return this.#read(read, undefined);
     const stale = request.consistency === "stale" ? this.#host.stalenessMs(request.shard) : undefined;
     if (stale === undefined) this.#readConfirmed(read, descriptor);
     else this.#read(read, stale);
@@ -99,8 +114,8 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     stalenessMs: number | undefined,
   ): boolean {
     if (expiresMs === Number.POSITIVE_INFINITY || read.hasExpired === true) return false;
-    // Time stands still in a snapshot.
-    if (read.request.cut !== undefined) return false;
+    // Time stands still in a snapshot, and in the past.
+    if (read.request.cut !== undefined || read.request.past !== undefined) return false;
     if (stalenessMs !== undefined) {
       if (!this.#overdue.mayBeExpired(expiresMs)) return false;
       reject(read, { kind: "too_stale" });
@@ -132,8 +147,11 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     // A cut has no part of an unfinished transaction (R54).
     if (read.request.cut !== undefined) return false;
     const { machine } = read.shard;
-    const met = blockerOfRead(machine, footprint, read.lockWait?.sinceMicros);
-    const reserves = met === undefined ? range : undefined;
+    const { past } = read.request;
+    // A part's commit time is above the clock at its prepare, so only earlier parts can precede a time (R76).
+    const checkedMicros = past === undefined ? read.lockWait?.sinceMicros : past.micros - 1;
+    const met = blockerOfRead(machine, footprint, checkedMicros);
+    const reserves = met === undefined && past === undefined ? range : undefined;
     const part = reserves === undefined ? met : blockerOfRead(machine, footprint);
     if (part === undefined) return false;
     const { isLeader, leaderNode } = machine.leadership;
@@ -146,6 +164,7 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
         reserves,
         timeoutMs: read.request.timeoutMs,
         earlier: read.lockWait,
+        checkedMicros,
         resume: (lockWait, release) => this.#resume({ ...read, lockWait }, release),
         reject: (result) => reject(read, result),
       };
@@ -162,8 +181,9 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     release();
   }
 
-  /** The state that a request reads: that of its cut, if it names one, and otherwise the present. */
+  /** The state that a request reads: that of its cut or time, if it names one, and otherwise the present. */
   protected stateOf({ request, shard: { machine } }: PendingRead<Request>): ReadState {
+    if (request.past !== undefined) return stateAtTime(this.engine, request.keyspace, request.past.micros);
     const cut = request.cut === undefined ? undefined : machine.cuts.find(request.cut);
     if (cut === undefined)
       return { rows: this.engine, watermarkMs: machine.watermarkMs, clockMicros: machine.clockMicros };
@@ -206,7 +226,26 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     if (current !== undefined) return reject(read, { kind: "epoch_mismatch", current });
     if (request.cut !== undefined && shard.machine.cuts.find(request.cut) === undefined)
       return reject(read, { kind: "no_cut" });
+    if (request.past !== undefined && this.#divertsPast(read, request.past)) return;
     this.serve(read, descriptor, stalenessMs);
+  }
+
+  /**
+   * Checks a read's time directly before its rows are read, because the window moves (R76, R77).
+   * @returns true if the request was taken over, and the caller must not respond
+   */
+  #divertsPast(read: PendingRead<Request>, past: PastTime): boolean {
+    const { machine } = read.shard;
+    if (!this.past.hasReached(machine, past)) {
+      this.past.advance(machine, past, (rejection) =>
+        rejection === undefined ? this.#read(read, undefined) : reject(read, rejection),
+      );
+      return true;
+    }
+    const earliestMicros = this.past.earliestMicros(machine);
+    if (past.micros >= earliestMicros || !this.needsWindow) return false;
+    reject(read, { kind: "compacted", earliestMicros });
+    return true;
   }
 }
 

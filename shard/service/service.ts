@@ -15,6 +15,7 @@ import {
   type SplitCommand,
   type Tier,
   type TxnResolver,
+  versionsMethod,
 } from "#proto";
 import type { GroupHost, StateMachine, StateMachineFactory } from "#raft/host";
 import type { Clock } from "#runtime";
@@ -38,8 +39,10 @@ import type { CutOrigin } from "./cut-places.ts";
 import { DumpHandler } from "./dump-handler.ts";
 import { GetHandler } from "./get-handler.ts";
 import { LocalShards, type ShardEvents, type ShardReport } from "./local-shards.ts";
+import { PastReads } from "./past-reads.ts";
 import {
   expireProposal,
+  floorProposal,
   type MergeOutcome,
   mergeProposal,
   noopProposal,
@@ -54,6 +57,7 @@ import {
 import { ReadThrottle } from "./read-throttle.ts";
 import { ScanHandler } from "./scan-handler.ts";
 import { VersionKeeper } from "./version-keeper.ts";
+import { VersionsHandler } from "./versions-handler.ts";
 import { type ShardSettings, type WriteGate, WriteHandler } from "./write-handler.ts";
 import { WritePauses } from "./write-pauses.ts";
 
@@ -155,7 +159,11 @@ export class ShardService implements StateMachineFactory {
     const writes = new WriteHandler(host, this.#shards, gate, clock, this.locking);
     const readThrottle = new ReadThrottle(clock);
     const overdue = new OverdueReads(clock, this.#expiry, () => clusterVersion() >= watermarkSince);
-    const delays = { overdue, locks: this.locking.reads };
+    const past = new PastReads(host, this.#shards, clock, (group, floorMicros, done) =>
+      this.#proposeMaintenance(group, floorProposal(floorMicros), done),
+    );
+    const delays = { overdue, locks: this.locking.reads, past };
+    const versions = new VersionsHandler(host, engine, this.#shards, new ReadThrottle(clock), delays);
     const reads = new GetHandler(host, engine, this.#shards, readThrottle, delays);
     const scans = new ScanHandler(host, engine, this.#shards, new ReadThrottle(clock), delays);
     scans.order = this.#options.keyOrder;
@@ -180,6 +188,7 @@ export class ShardService implements StateMachineFactory {
     rpc.receive(kvMethods.write, (...request) => writes.handle(...request));
     rpc.receive(kvMethods.read, (...request) => reads.handle(...request));
     rpc.receive(kvMethods.scan, (...request) => scans.handle(...request));
+    rpc.receive(versionsMethod, (...request) => versions.handle(...request));
     rpc.receive(changesMethod, (...request) => changes.handle(...request));
     rpc.receive(dumpMethods.open, (...request) => dumps.handle(...request));
     rpc.receive(dumpMethods.next, (...request) => dumps.next(...request));

@@ -32,6 +32,13 @@ const backoffMaxMs = 250;
 /** Attempts per call. With backoff, only the longest deadlines allow this many. */
 export const attemptsMax = 200;
 
+/** What a router knows of the clocks of all shards. */
+export interface ShardClocks {
+  hasReached(micros: number): boolean;
+  /** Requests every shard's clock, and then calls `done`. Concurrent callers share the requests. */
+  survey(done: () => void): void;
+}
+
 /** The dependencies and state that all calls of a router share. */
 export interface Context {
   readonly clock: Clock;
@@ -49,6 +56,7 @@ export interface Context {
   /** Budget for writes resent to a slow leader. */
   readonly resends: RetryBudget;
   readonly ended: EndedCall;
+  readonly clocks: ShardClocks;
   /** This process's node; undefined in a stateless router. */
   readonly self: NodeId | undefined;
 }

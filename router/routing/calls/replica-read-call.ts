@@ -1,6 +1,14 @@
-import type { Code, Consistency, NodeId, ReadRejection, ReadRequest } from "#proto";
+import {
+  type Code,
+  type Consistency,
+  formatTime,
+  type NodeId,
+  type ReadRejection,
+  type ReadRequest,
+} from "#proto";
 import type { RpcFailure } from "#transport";
 import { type Failure, failureOf, snapshotGoneText } from "../outcome.ts";
+import { beforeWindow } from "../past/window.ts";
 import type { KeyspaceRoutes, RouteEntry } from "../routes/route-map.ts";
 import { cutNameOf } from "../routes/snapshot-id.ts";
 import { Attempt, Call, type Context } from "./call.ts";
@@ -9,6 +17,8 @@ import { chooseReplica } from "./replica-choice.ts";
 
 /** Overload rejections that are retried before the call fails. */
 const busyMax = 3;
+/** A read waits for a time that is at most this far ahead of the leader's wall clock. */
+const aheadMsMax = 2_000;
 
 export interface ReadSpec {
   readonly consistency: Consistency;
@@ -16,6 +26,8 @@ export interface ReadSpec {
   readonly minRevision?: number | undefined;
   /** The id of the snapshot to read. The consistency must then be `linearizable`. */
   readonly snapshot?: string | undefined;
+  /** The commit time to read at, in µs since 1970 (R76). The consistency must then be `linearizable`. */
+  readonly at?: number | undefined;
 }
 
 /**
@@ -30,6 +42,8 @@ export abstract class ReplicaReadCall<Outcome> extends Call {
   /** Replicas that rejected the read. Reset when none is left to try. */
   #rejectedBy: readonly NodeId[] = noNodes;
   #busyRejections = 0;
+  /** What the router knows of the time of a read at one, since a leader has found it in the future. */
+  #future: "unknown" | "surveying" | "reached" = "unknown";
 
   /** @param key - encoded */
   constructor(
@@ -63,7 +77,7 @@ export abstract class ReplicaReadCall<Outcome> extends Call {
   /** The request fields that all kinds of read share. */
   protected requestOf({ shard, version }: Attempt): ReadRequest {
     const stale = this.#consistency === "stale";
-    const { maxStalenessMs, minRevision = 0, snapshot } = this.spec;
+    const { maxStalenessMs, minRevision = 0, snapshot, at } = this.spec;
     return {
       shard,
       version,
@@ -74,12 +88,14 @@ export abstract class ReplicaReadCall<Outcome> extends Call {
       timeoutMs: this.deadlineMs - this.context.clock.nowMs(),
       maxStalenessMs: stale ? maxStalenessMs : undefined,
       cut: snapshot === undefined ? undefined : cutNameOf(this.context.cache.clusterId, snapshot),
+      past: at === undefined ? undefined : { micros: at, isReached: this.#future === "reached" },
     };
   }
 
   protected override decide(route: RouteEntry, nowMs: number): void {
     const { hedges, peers, stats } = this.context;
     const { latest } = this;
+    if (this.#future === "surveying") return this.wakeAt(this.deadlineMs);
     const retryTimeoutMs = this.retryTimeoutMs;
     if (latest !== undefined) {
       if (nowMs - latest.sentAtMs < retryTimeoutMs) {
@@ -136,6 +152,13 @@ export abstract class ReplicaReadCall<Outcome> extends Call {
       case "no_cut":
         this.#fail("snapshot_gone", snapshotGoneText);
         return;
+      case "compacted":
+        this.end();
+        this.done({ ...beforeWindow(this.spec.at ?? 0, result.earliestMicros), ...this.served(attempt) });
+        return;
+      case "future":
+        this.#onFuture(result.aheadMs);
+        break;
       case "epoch_mismatch":
         this.lastError = "the shard is being split or merged";
         if (!this.repairRoutes(attempt, result.current)) {
@@ -163,6 +186,27 @@ export abstract class ReplicaReadCall<Outcome> extends Call {
         return;
     }
     this.advance();
+  }
+
+  /** A user's time raises a shard's clock only if some clock has really reached it (R25, R76). */
+  #onFuture(aheadMs: number): void {
+    const { clock, clocks } = this.context;
+    const { at = 0 } = this.spec;
+    this.#rejectedBy = noNodes;
+    if (this.#future === "surveying") return;
+    if (clocks.hasReached(at)) this.#future = "reached";
+    // A pause lasts from a half to one and a half times its argument.
+    else if (aheadMs <= Math.min(aheadMsMax, (this.deadlineMs - clock.nowMs()) / 2)) this.pause(aheadMs + 1);
+    else {
+      this.#future = "surveying";
+      this.lastError = `${formatTime(at)} is ${aheadMs / 1_000} s in the future`;
+      clocks.survey(() => {
+        if (this.finished) return;
+        if (!clocks.hasReached(at)) return this.#fail("bad_parameter", this.lastError);
+        this.#future = "reached";
+        this.advance();
+      });
+    }
   }
 
   #tryAnother(attempt: Attempt, reason: string): void {

@@ -1,5 +1,6 @@
 import { noBytes } from "#proto";
 import type { Context } from "../calls/call.ts";
+import type { ReadSpec } from "../calls/replica-read-call.ts";
 import type { Failure, PageOutcome } from "../outcome.ts";
 import { originOf } from "../routes/origin.ts";
 import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
@@ -11,20 +12,26 @@ const pageSize = { limit: 1_000, maxBytes: 256 * 1024, strict: false };
 /** The time limit of each page after the first. It outlasts an election or a move. */
 const pageMs = 15_000;
 
+export interface PartIntent extends Pick<ReadSpec, "snapshot" | "at"> {
+  /** An encoded key. The part covers this key's shard, from this key to the end of the shard. */
+  readonly start: Uint8Array;
+  readonly timeoutMs: number;
+}
+
 type Page = Exclude<PageOutcome, Failure>;
 
 /**
- * Reads one part of a backup from a snapshot: the keys from `start` to the end of their shard, in encoded
- * order. Each page is an ordinary scan at the cut, so the part continues through an election, a move or a
- * split.
+ * Reads one part of a backup from a snapshot or a past time: the keys from `start` to the end of their shard,
+ * in encoded order. Each page is an ordinary scan of that state, so the part continues through an election, a
+ * move or a split.
  */
-export function openPartAtCut(
+export function openPastPart(
   context: Context,
   keyspace: KeyspaceRoutes,
-  { id, start, timeoutMs }: { readonly id: string; readonly start: Uint8Array; readonly timeoutMs: number },
+  { snapshot, at, start, timeoutMs }: PartIntent,
   done: (outcome: DumpOutcome) => void,
 ): void {
-  const spec = { consistency: "linearizable", reverse: false, keysOnly: false, snapshot: id } as const;
+  const spec = { consistency: "linearizable", reverse: false, keysOnly: false, snapshot, at } as const;
   const read = (keys: KeyRange, limitMs: number, found: (outcome: PageOutcome) => void): void => {
     context.inFlight.join();
     new PageCall(context, keyspace, spec, { ...keys, ...pageSize }, limitMs, found).advance();

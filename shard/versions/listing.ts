@@ -1,0 +1,227 @@
+/**
+ * Reads one slice of a listing of versions. A slice is read without yielding, and its limits keep that to a
+ * few milliseconds (R13).
+ * @module
+ */
+import {
+  compareBytes,
+  compareNewestFirst,
+  concatBytes,
+  dataKey,
+  type KeyBounds,
+  keyAfter,
+  type ListedVersion,
+  type ShardDescriptor,
+  type SliceStart,
+  slotAt,
+  slotBoundary,
+  slotBytes,
+  type VersionsRequest,
+  type VersionsSlice,
+} from "#proto";
+import type { Range, Rows } from "#storage";
+import { versionsRange } from "../store/owned-rows.ts";
+import { isSameKey, keyOfSaved, timeOfSaved } from "../store/past-rows.ts";
+import type { RowSource } from "../store/ranges.ts";
+import { decodeVersion, type Version, versionRow } from "../store/versions.ts";
+
+const chunk = { limit: 128, maxBytes: 256 * 1024 };
+/** The work of a slice, in bytes read. A row and a seek each count as a fixed number of bytes more. */
+const cost = { max: 2 * 1024 * 1024, row: 384, seek: 4 * 1024 };
+/** A slice ends once it has selected more versions, because each may cost a seek for its row. */
+const selectedMax = 512;
+/** The size of a response. The first version always fits. */
+const responseBytesMax = 1024 * 1024;
+const lastSlot = 0xffff;
+
+/** The commit times of a shard's versions: after the start of its window, and up to its clock. */
+export interface Window {
+  readonly earliestMicros: number;
+  readonly clockMicros: number;
+}
+
+interface Selected {
+  /** The user key. */
+  readonly key: Uint8Array;
+  readonly encoded: Uint8Array;
+  readonly micros: number;
+  readonly version: Version;
+}
+
+/** Walks the keys in order. It passes keys with few versions in chunks, and seeks within longer chains. */
+export class VersionListing {
+  /** In bytes read. */
+  work = 0;
+  readonly #engine: RowSource;
+  readonly #request: VersionsRequest;
+  readonly #window: Window;
+  readonly #isNewestFirst: boolean;
+  /** Set if the shard ends before the request does. */
+  readonly #nextShard: SliceStart | undefined;
+  readonly #end: Uint8Array;
+  readonly #untilMicros: number;
+  /** In the order `time`, it rises to the oldest version that can still be in the response. */
+  #sinceMicros: number;
+  readonly #selected: Selected[] = [];
+
+  /** @param shard - holds the request's first key */
+  constructor(engine: RowSource, request: VersionsRequest, shard: ShardDescriptor, window: Window) {
+    this.#engine = engine;
+    this.#request = request;
+    this.#window = window;
+    this.#isNewestFirst = request.order === "time";
+    const isCut = shard.end.length > 0 && isBefore(shard.end, request.end);
+    this.#nextShard = isCut ? { key: shard.end } : undefined;
+    this.#end = isCut ? shard.end : request.end;
+    this.#untilMicros = request.past?.micros ?? window.clockMicros;
+    this.#sinceMicros = Math.max(request.sinceMicros ?? 0, window.earliestMicros + 1);
+  }
+
+  /** @throws ProtocolError */
+  read(): VersionsSlice<Uint8Array> {
+    const rest = this.#walk() ?? this.#nextShard;
+    const versions: ListedVersion<Uint8Array>[] = [];
+    let bytes = 0;
+    for (const selected of this.#selected.slice(0, this.#request.limit)) {
+      const version = this.#withRows(selected);
+      bytes += version.key.length + (version.previous?.length ?? 0) + (version.after?.length ?? 0);
+      if (bytes > responseBytesMax && versions.length > 0) break;
+      versions.push(version);
+    }
+    this.work += bytes;
+    const slice = { kind: "versions", versions, earliestMicros: this.#window.earliestMicros } as const;
+    const next = this.#selected[versions.length];
+    if (next === undefined || this.#isNewestFirst) return { ...slice, rest, isTruncated: next !== undefined };
+    return { ...slice, rest: { key: next.encoded, micros: next.micros }, isTruncated: false };
+  }
+
+  /** @returns where the next slice starts; undefined at the end of the request or of the shard */
+  #walk(): SliceStart | undefined {
+    if (this.#sinceMicros > this.#untilMicros) return undefined;
+    const enough = this.#isNewestFirst ? selectedMax + 1 : Math.min(this.#request.limit, selectedMax);
+    let at: SliceStart | undefined = this.#request.from;
+    while (at !== undefined && isBefore(at.key, this.#end)) {
+      if (this.work >= cost.max || this.#selected.length > enough) return at;
+      at = at.micros === undefined ? this.#passKeys(at.key) : this.#passChain(at.key, at.micros);
+      if (this.#isNewestFirst) this.#keepNewest();
+    }
+    return undefined;
+  }
+
+  /** Passes one chunk of versions, except those of its last key if it may have more. */
+  #passKeys(from: Uint8Array): SliceStart | undefined {
+    const { keys } = this.#request;
+    const span = keys === undefined ? { start: from, end: this.#end } : spanInSlot(from, keys);
+    const { rows, finished } = isBefore(span.start, span.end) ? this.#scan(this.#rangeOf(span)) : noRows;
+    const last = finished ? undefined : rows.at(-2);
+    this.#select(rows, last);
+    if (last !== undefined)
+      return { key: keyOfSaved(last), micros: this.#isNewestFirst ? this.#untilMicros : this.#sinceMicros };
+    return keys === undefined ? undefined : this.#nextSlot(slotAt(from));
+  }
+
+  /** Skips the slots without versions, because there may be far more slots than keys. */
+  #nextSlot(slot: number): SliceStart | undefined {
+    const start = slot < lastSlot ? slotBoundary(slot + 1) : undefined;
+    if (start === undefined || !isBefore(start, this.#end)) return undefined;
+    const [row] = this.#scan(this.#rangeOf({ start, end: this.#end }), { limit: 1 }).rows;
+    return row && { key: slotBoundary(slotAt(keyOfSaved(row))) };
+  }
+
+  /** Passes one chunk of a key's versions, from a time in the direction of the order. */
+  #passChain(key: Uint8Array, fromMicros: number): SliceStart {
+    const reverse = this.#isNewestFirst;
+    const oldest = Math.max(this.#sinceMicros, reverse ? 0 : fromMicros);
+    const newest = Math.min(this.#untilMicros, reverse ? fromMicros : Number.POSITIVE_INFINITY);
+    const isWanted = oldest <= newest && this.#isInBounds(key);
+    const { rows, finished } = isWanted ? this.#scan(this.#chain(key, oldest, newest), { reverse }) : noRows;
+    this.#select(rows, undefined);
+    const last = finished ? undefined : rows.at(-2);
+    return last === undefined
+      ? { key: keyAfter(key) }
+      : { key, micros: timeOfSaved(last) + (reverse ? -1 : 1) };
+  }
+
+  /** The start of a slice can come from a client's cursor, which must not reach other keys. */
+  #isInBounds(encoded: Uint8Array): boolean {
+    const { keys } = this.#request;
+    const key = encoded.subarray(slotBytes);
+    return keys === undefined || (compareBytes(key, keys.start) >= 0 && isBefore(key, keys.end));
+  }
+
+  /** @param open - a row of the key whose versions are left out */
+  #select(rows: Rows["rows"], open: Uint8Array | undefined): void {
+    const { by, action, kinds, keys, afterKey } = this.#request;
+    for (let i = 0; i < rows.length; i += 2) {
+      const row = rows[i] as Uint8Array;
+      const micros = timeOfSaved(row);
+      if (micros < this.#sinceMicros || micros > this.#untilMicros) continue;
+      if (open !== undefined && isSameKey(open, row)) return;
+      const version = decodeVersion(rows[i + 1] as Uint8Array);
+      if (version.by !== (by ?? version.by) || version.action !== (action ?? version.action)) continue;
+      if (kinds?.includes(version.kind) === false) continue;
+      const encoded = keyOfSaved(row);
+      const key = keys === undefined ? encoded : encoded.subarray(slotBytes);
+      if (micros === this.#untilMicros && afterKey !== undefined && compareBytes(key, afterKey) <= 0)
+        continue;
+      this.#selected.push({ key, encoded, micros, version });
+    }
+  }
+
+  /** One version beyond the limit shows that the response is truncated. */
+  #keepNewest(): void {
+    const { limit } = this.#request;
+    const beyond = this.#selected.sort(compareNewestFirst)[limit];
+    if (beyond === undefined) return;
+    this.#selected.length = limit + 1;
+    this.#sinceMicros = beyond.micros;
+  }
+
+  /** The row after a change is the one that the key's next change replaced, or else its live row. */
+  #withRows({ encoded: key, micros, version }: Selected): ListedVersion<Uint8Array> {
+    const { keyspace, rows } = this.#request;
+    const previous = rows === "both" ? version.previous : undefined;
+    const listed = { ...version, key, micros, previous, after: undefined, isLatest: false };
+    if (rows === "none") return listed;
+    const [, next] = this.#scan(this.#chain(key, micros + 1, Number.POSITIVE_INFINITY), { limit: 1 }).rows;
+    if (next !== undefined) return { ...listed, after: decodeVersion(next).previous };
+    return { ...listed, after: this.#engine.get("data", dataKey(keyspace, key)), isLatest: true };
+  }
+
+  #rangeOf(keys: KeyBounds): Range {
+    return versionsRange({ keyspace: this.#request.keyspace, ...keys });
+  }
+
+  /** The versions of a key between two times, inclusive. */
+  #chain(key: Uint8Array, oldestMicros: number, newestMicros: number): Range {
+    const { keyspace } = this.#request;
+    const [start, end] = [
+      versionRow(keyspace, key, oldestMicros),
+      versionRow(keyspace, key, newestMicros + 1),
+    ];
+    return { family: "meta", start, end };
+  }
+
+  #scan(range: Range, options: { readonly limit?: number; readonly reverse?: boolean } = {}): Rows {
+    const found = this.#engine.scan(range, { ...chunk, ...options });
+    this.work += cost.seek + (cost.row * found.rows.length) / 2;
+    for (const { length } of found.rows) this.work += length;
+    return found;
+  }
+}
+
+const noRows: Rows = { rows: [], finished: true };
+
+/** @param end - empty if unbounded */
+function isBefore(key: Uint8Array, end: Uint8Array): boolean {
+  return end.length === 0 || compareBytes(key, end) < 0;
+}
+
+/** The encoded keys from `from` on that are in its slot, and whose user keys are within `keys`. */
+function spanInSlot(from: Uint8Array, keys: KeyBounds): KeyBounds {
+  const slot = slotAt(from);
+  const first = concatBytes(slotBoundary(slot), keys.start);
+  const start = compareBytes(from, first) > 0 ? from : first;
+  if (keys.end.length > 0) return { start, end: concatBytes(slotBoundary(slot), keys.end) };
+  return { start, end: slot < lastSlot ? slotBoundary(slot + 1) : keys.end };
+}
