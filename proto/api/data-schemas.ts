@@ -150,6 +150,10 @@ export const dataSchemas = {
         description: "For precondition_failed: the key's current revision, or 0 if it does not exist",
         type: "integer",
       },
+      earliest: {
+        description: "For compacted, of a read at a time: the earliest commit time that can be read",
+        type: "integer",
+      },
       blockers: {
         description: "For blocked: what prevents the operation",
         type: "array",

@@ -1,5 +1,6 @@
 import { adminSchemas } from "./admin-schemas.ts";
 import { dataSchemas } from "./data-schemas.ts";
+import { historySchemas } from "./history-schemas.ts";
 import { leaseSchemas } from "./lease-schemas.ts";
 import { monitorSchemas } from "./monitor-schemas.ts";
 import { operationSchemas } from "./operation-schemas.ts";
@@ -9,6 +10,7 @@ import { snapshotSchemas } from "./snapshot-schemas.ts";
 type Schemas = typeof adminSchemas &
   typeof snapshotSchemas &
   typeof dataSchemas &
+  typeof historySchemas &
   typeof leaseSchemas &
   typeof monitorSchemas &
   typeof operationSchemas &
@@ -21,6 +23,7 @@ type Schemas = typeof adminSchemas &
 export const apiSchemas: Schemas = {
   ...dataSchemas,
   ...operationSchemas,
+  ...historySchemas,
   ...leaseSchemas,
   ...snapshotSchemas,
   ...requestSchemas,

@@ -13,6 +13,7 @@ import { BackupHandler } from "./handlers/backup.ts";
 import { BatchHandler } from "./handlers/batch.ts";
 import { DashboardHandlers, type DashboardOptions } from "./handlers/dashboard.ts";
 import { nodeNames } from "./handlers/failures.ts";
+import { serveHistory } from "./handlers/history.ts";
 import { KeyHandlers } from "./handlers/key.ts";
 import { LeaseHandlers } from "./handlers/leases.ts";
 import { MultiplexHandler, type MultiplexOptions } from "./handlers/multiplex.ts";
@@ -69,6 +70,7 @@ export class ApiService implements Service {
       multiplex: (exchange, body) => multiplex.serve(exchange, body),
       watch: (exchange) => this.#watch.serve(exchange),
       scan: (exchange) => this.#scan.serve(exchange),
+      history: (exchange) => serveHistory(exchange, { router, nodeName }),
       backup: (exchange) => backup.serve(exchange),
       snapshots: (exchange, body) => snapshots.open(exchange, body),
       allSnapshots: (exchange) => snapshots.list(exchange),

@@ -2,7 +2,7 @@
 import { keyAfter } from "#proto";
 import type { OverlayBatch, Range } from "#storage";
 import { type KeyRange, versionsRange } from "./owned-rows.ts";
-import { commitMicrosOf } from "./versions.ts";
+import { timeOfSaved } from "./past-rows.ts";
 
 /** The limits of one slice. */
 export const versionSlice = { rows: 256, bytes: 1_048_576 } as const;
@@ -57,7 +57,7 @@ export function sweepVersions(
   const all = versionsRange(shard);
   const range = at.from.length === 0 ? all : { ...all, start: at.from };
   const last = new Budget(at.slices).walk(batch, range, (row, value) => {
-    if (!keeps(commitMicrosOf(row), row.length + value.length)) batch.delete("meta", row);
+    if (!keeps(timeOfSaved(row), row.length + value.length)) batch.delete("meta", row);
   });
   return last && keyAfter(last);
 }

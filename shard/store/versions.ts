@@ -10,20 +10,18 @@
  */
 import {
   type Attribution,
-  concatBytes,
   dataKey,
   type Extent,
-  escapeKey,
-  keyspaceRow,
   latin1Of,
   metaTags,
   ProtocolError,
+  type VersionKind,
+  versionKinds,
 } from "#proto";
 import type { OverlayBatch } from "#storage";
+import { savedRow } from "./past-rows.ts";
 
-/** `touch` gives a value another TTL, and keeps its revision. */
-export const versionKinds = ["put", "delete", "expire", "touch"] as const;
-export type VersionKind = (typeof versionKinds)[number];
+export type { VersionKind };
 
 /** A change of one key. The value after it is the next version's previous row, or the live row. */
 export interface Version extends Attribution {
@@ -36,15 +34,8 @@ export interface Version extends Attribution {
 
 const authorAt = 11;
 
-/** A big-endian double that is not negative sorts like its number. */
 export function versionRow(keyspace: number, key: Uint8Array, commitMicros: number): Uint8Array {
-  const time = Buffer.allocUnsafe(8);
-  time.writeDoubleBE(commitMicros, 0);
-  return keyspaceRow(metaTags.shardVersions, keyspace, concatBytes(escapeKey(key), time));
-}
-
-export function commitMicrosOf(row: Uint8Array): number {
-  return Buffer.from(row.buffer, row.byteOffset, row.length).readDoubleBE(row.length - 8);
+  return savedRow(metaTags.shardVersions, keyspace, key, commitMicros);
 }
 
 /** Saves a change that is about to be written, with the row that it replaces. @returns the bytes stored */

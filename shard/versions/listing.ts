@@ -7,7 +7,6 @@ import {
   compareBytes,
   compareNewestFirst,
   concatBytes,
-  dataKey,
   type KeyBounds,
   keyAfter,
   type ListedVersion,
@@ -23,6 +22,7 @@ import type { Range, Rows } from "#storage";
 import { versionsRange } from "../store/owned-rows.ts";
 import { isSameKey, keyOfSaved, timeOfSaved } from "../store/past-rows.ts";
 import type { RowSource } from "../store/ranges.ts";
+import { readKey } from "../store/user-rows.ts";
 import { decodeVersion, type Version, versionRow } from "../store/versions.ts";
 
 const chunk = { limit: 128, maxBytes: 256 * 1024 };
@@ -185,7 +185,7 @@ export class VersionListing {
     if (rows === "none") return listed;
     const [, next] = this.#scan(this.#chain(key, micros + 1, Number.POSITIVE_INFINITY), { limit: 1 }).rows;
     if (next !== undefined) return { ...listed, after: decodeVersion(next).previous };
-    return { ...listed, after: this.#engine.get("data", dataKey(keyspace, key)), isLatest: true };
+    return { ...listed, after: readKey(this.#engine, keyspace, key, 0).row, isLatest: true };
   }
 
   #rangeOf(keys: KeyBounds): Range {

@@ -45,9 +45,13 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
       show: (intent, done) => leases.show(intent, recording(noRecord, done)),
       list: (intent, done) => leases.list(intent, recording(noRecord, done)),
     },
-    read: (intent, done) => router.read(intent, recording(history.read(intent), done)),
+    // A read of the past does not take effect during its request, so the checker must not see it.
+    read: (intent, done) =>
+      router.read(intent, recording(intent.at === undefined ? history.read(intent) : noRecord, done)),
     execute: (intent, done) => router.execute(intent, recording(history.txn(intent), done)),
-    scan: (intent, done) => router.scan(intent, recording(history.scan(intent), done)),
+    scan: (intent, done) =>
+      router.scan(intent, recording(intent.at === undefined ? history.scan(intent) : noRecord, done)),
+    versions: (intent, done) => router.versions(intent, recording(noRecord, done)),
     dump: (intent, done) => router.dump(intent, recording(noRecord, done)),
     snapshots: {
       open: (intent, done) => {

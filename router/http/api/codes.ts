@@ -38,6 +38,7 @@ export function codesOf(
   if (headers.includes("Idempotency-Key")) add("idempotency_conflict", "idempotency_expired");
   if (codes.includes("storage_full") || (method === "DELETE" && kind !== "admin")) add("contention");
   if (query.includes("snapshot")) add("snapshot_gone");
+  if (query.includes("at")) add("compacted");
   if (kind === "admin") {
     add("not_acceptable");
     if (path.includes("{")) add("not_found");

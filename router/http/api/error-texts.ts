@@ -33,7 +33,7 @@ export const errorTexts: Readonly<Record<Code, string>> = {
   blocked:
     "The operation cannot start, and no part of it was started. `blockers` lists what must change first, by shard and node.",
   compacted:
-    "The history after this watch token is no longer retained, or the token was issued before a recovery, by another cluster, or for a keyspace that was deleted. Read the current state and watch from there.",
+    "The history after this watch token is no longer retained, or the token was issued before a recovery, by another cluster, or for a keyspace that was deleted. Read the current state and watch from there. For a read at a time: the keyspace keeps no key history, or the time is before its window, whose start is `earliest`.",
   snapshot_gone:
     "The snapshot was deleted, its TTL ended, it had to keep more than `snapshot_keep_bytes` of old values in a shard, or a merge or a recovery ended it. Open a new snapshot and read everything again.",
   precondition_failed:

@@ -5,7 +5,7 @@ export const keyResources = {
     GET: {
       id: "getKey",
       summary: "Get a key",
-      query: ["consistency", "max_staleness", "min_revision", "snapshot"],
+      query: ["consistency", "max_staleness", "min_revision", "snapshot", "at"],
       headers: ["If-Match", "If-None-Match"],
       responses: { 200: "Value", 304: null },
       codes: ["not_found", "precondition_failed"],

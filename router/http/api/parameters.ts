@@ -72,6 +72,7 @@ export const queryKinds = {
       "A key of 1 to 4,096 bytes. Use this parameter for keys that URL libraries would normalise in a path",
     example: "greeting",
   },
+  "key.history": { kind: "bytes", description: "Selects the changes of this key" },
   keyspace: { kind: "text", description: "The keyspace. A key is looked up in `default` if this is omitted" },
   keys_only: { kind: "boolean", description: "Omits the values" },
   last: {
@@ -100,6 +101,12 @@ export const queryKinds = {
     description: "Reads from a replica that has reached this revision. Implies `stale`",
   },
   node: { kind: "text", description: "Lists only shards with a replica on this node" },
+  "order.history": {
+    kind: "choice",
+    choices: ["time", "key"],
+    description:
+      "`time`, the default: newest first. `key`: key by key, oldest first, which is faster for many changes; the keys of a hash keyspace are not sorted",
+  },
   part: { kind: "text", description: "The `end` of the previous part. Default: the first part" },
   prefix: { kind: "bytes", description: "Selects the keys with this prefix" },
   reverse: { kind: "boolean", description: "Returns keys in descending order" },
@@ -144,12 +151,21 @@ export const queryKinds = {
     maxMs: 315_360_000_000,
     description: "The time to live, such as 30s. With `increment` it applies only if the key is created",
   },
+  type: {
+    kind: "choice",
+    choices: ["put", "delete", "expire"],
+    description: "Selects the changes of this type",
+  },
   until: {
     kind: "time",
     description:
       "Selects the changes up to and including this time: RFC 3339 with a zone, or a commit time in µs since 1970",
   },
-  values: { kind: "choice", choices: ["true", "false"], description: "`false` omits the values from events" },
+  values: {
+    kind: "choice",
+    choices: ["true", "false"],
+    description: "`false` omits the values from events or changes",
+  },
   wait: { kind: "boolean", description: "Waits for the operation to finish, at most until the timeout" },
 } as const;
 

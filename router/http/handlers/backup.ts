@@ -5,7 +5,7 @@ import { Problem, problemFields } from "../api/problem.ts";
 import { authoriseRange } from "../auth/access.ts";
 import { requireType } from "../request/accept.ts";
 import { jsonOfBytes } from "../request/byte-values.ts";
-import { readRequest } from "../request/data-request.ts";
+import { readFreshness, readRequest } from "../request/data-request.ts";
 import type { ServerExchange } from "../server/server-exchange.ts";
 import { type NodeName, problemOf, servedHead } from "./failures.ts";
 import { headFields } from "./results.ts";
@@ -41,14 +41,15 @@ export class BackupHandler {
     authoriseRange(grant, "read", { start: noBytes, end: noBytes });
     const part = query.take("part") ?? "";
     const start = part === "" ? firstKey : boundaryOf(part);
-    const snapshot = query.take("snapshot");
-    this.#options.router.dump({ keyspace, start, timeoutMs, snapshot }, (outcome) => {
+    const { snapshot, at } = readFreshness(query);
+    this.#options.router.dump({ keyspace, start, timeoutMs, snapshot, at }, (outcome) => {
       const head = servedHead(outcome, this.#options.nodeName);
       if (outcome.kind === "failed") exchange.fail(problemOf(outcome, head));
       else
         new BackupLines(exchange, outcome, part).begin(
           head,
           this.#options.cache.keyspace(keyspace)?.sorted.length,
+          at,
         );
     });
   }
@@ -68,8 +69,11 @@ class BackupLines {
     this.#start = start;
   }
 
-  /** @param shards - the number of shards of the keyspace, according to the route cache */
-  begin(head: string, shards: number | undefined): void {
+  /**
+   * @param shards - the number of shards of the keyspace, according to the route cache
+   * @param pastMicros - the time of a backup of the past
+   */
+  begin(head: string, shards: number | undefined, pastMicros: number | undefined): void {
     const { method, response } = this.#exchange;
     const { dump, revision, keyspace, origin, end } = this.#opened;
     const isOpen = this.#exchange.open(
@@ -90,7 +94,7 @@ class BackupLines {
       replicas: keyspace.ownReplicas === true ? keyspace.replicas : undefined,
       tier: keyspace.tier,
     };
-    const at = new Date().toISOString();
+    const at = new Date(pastMicros === undefined ? Date.now() : pastMicros / 1_000).toISOString();
     const bounds = { start: this.#start, end: Buffer.from(end).toString("hex") };
     this.#write(
       `${JSON.stringify({ backup: 1, keyspace: name, partition, ...shape, ...bounds, origin, revision, at })}\n`,

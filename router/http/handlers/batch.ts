@@ -9,6 +9,7 @@ import type { Format } from "../request/formats.ts";
 import { idempotencyKey } from "../request/idempotency-key.ts";
 import { isObject } from "../request/operation-fields.ts";
 import { type Operation, readOperation, readOperationsRequest } from "../request/operations.ts";
+import { badParameter } from "../request/query.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { type NodeName, problemOf, problemOfRejection, ServedByMany } from "./failures.ts";
 import { resultFields } from "./results.ts";
@@ -47,8 +48,8 @@ export class BatchHandler {
     const operations = listOf(parse()).map((value, i) => readOperation(value, `ops[${i}]`, rules));
     if (operations.every(({ name }) => name === "get"))
       exchange.serveAgain = () => this.serve(exchange, body);
-    else if (freshness.snapshot !== undefined)
-      throw new Problem("bad_parameter", 'parameter "snapshot": the batch may contain only gets');
+    else if (freshness.snapshot !== undefined || freshness.at !== undefined)
+      throw badParameter(freshness.at === undefined ? "snapshot" : "at", "the batch may contain only gets");
     const request = { exchange, format, operations, keyspace, timeoutMs, id, attribution, freshness };
     new Batch(this.#options, request).start();
   }

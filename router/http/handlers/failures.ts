@@ -83,10 +83,12 @@ export function problemOfRejection({ reason, revision }: TxnOpRejection, head: s
   return new Problem(reason, opFailureTexts[reason], { head, outcome: "not_applied" });
 }
 
-export function problemOf({ code, detail, outcome, retryAfterMs }: Failure, head: string): Problem {
+export function problemOf(failure: Failure, head: string): Problem {
+  const { code, detail, outcome, retryAfterMs, earliestMicros } = failure;
   return new Problem(code, detail, {
     head,
     ...(outcome === undefined ? {} : { outcome }),
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
+    ...(earliestMicros === undefined ? {} : { fields: { earliest: earliestMicros } }),
   });
 }

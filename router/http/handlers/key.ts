@@ -38,8 +38,8 @@ export class KeyHandlers {
     const { keyspace, grant, key, query, timeoutMs } = readKeyed(exchange);
     authorise(grant, "read", key);
     const condition = parseConditions(exchange.headers);
-    const { consistency, maxStalenessMs, minRevision, snapshot } = readFreshness(query);
-    const intent = { keyspace, key, timeoutMs, consistency, maxStalenessMs, minRevision, snapshot };
+    const { consistency, maxStalenessMs, minRevision, snapshot, at } = readFreshness(query);
+    const intent = { keyspace, key, timeoutMs, consistency, maxStalenessMs, minRevision, snapshot, at };
     this.#options.router.read(intent, (outcome) => this.#respondToRead(exchange, condition, outcome));
   }
 

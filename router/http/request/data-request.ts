@@ -54,14 +54,17 @@ export function readFreshness(query: Query): ReadSpec {
   const isBounded = maxStalenessMs !== undefined || minRevision !== undefined;
   const level = query.take("consistency");
   const snapshot = query.take("snapshot");
+  const at = query.take("at");
   const consistency = level ?? (isBounded ? "stale" : "linearizable");
-  if (snapshot === undefined) return { consistency, maxStalenessMs, minRevision };
+  if (snapshot === undefined && at === undefined) return { consistency, maxStalenessMs, minRevision };
+  if (snapshot !== undefined && at !== undefined)
+    throw new Problem("bad_parameter", "at cannot be combined with snapshot");
   if (isBounded || level !== undefined)
     throw new Problem(
       "bad_parameter",
-      "snapshot cannot be combined with consistency, max_staleness or min_revision",
+      `${at === undefined ? "snapshot" : "at"} cannot be combined with consistency, max_staleness or min_revision`,
     );
-  return { consistency, snapshot };
+  return { consistency, snapshot, at };
 }
 
 /** @throws Problem key_empty, key_too_large */

@@ -27,6 +27,7 @@ export interface Backend {
     | "read"
     | "execute"
     | "scan"
+    | "versions"
     | "dump"
     | "deleteRange"
     | "watch"

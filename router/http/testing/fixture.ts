@@ -167,6 +167,10 @@ export class HttpFixture {
           const outcome = this.onScan(intent);
           later(() => done(outcome));
         },
+        versions: (_intent, done) => {
+          const page = { kind: "versions", versions: [], rest: undefined, earliestMicros: 0 } as const;
+          later(() => done({ ...page, shards: [], nodes: [] }));
+        },
         dump: (intent, done) => {
           this.views.push(intent);
           const outcome = this.onView(intent);
