@@ -394,6 +394,7 @@ export {
   type Change,
   type ChangesRequest,
   type ChangesResult,
+  type CommitId,
   changesMethod,
   decodeChangesRequest,
   decodeChangesResult,

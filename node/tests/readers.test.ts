@@ -28,7 +28,7 @@ const initialState: Reader = (router, done) => {
       },
       event: (event) => {
         if (event.kind === "change") seen.add(String(event.key));
-        else if (event.ready) {
+        else if (event.kind === "progress" && event.ready) {
           close();
           done(seen.size);
         }

@@ -118,7 +118,7 @@ export const dataSchemas = {
   },
   WatchEvents: {
     description:
-      "Server-sent events: `put` (`key`, `value`, `revision`, `content_type`, `expires`), `delete` and `expire` (`key`, `revision`), `progress`, and `problem` before the server ends the stream. The id of an event is a token that resumes the watch after it",
+      "Server-sent events: `put` (`key`, `value`, `revision`, `content_type`, `expires`), `delete` and `expire` (`key`, `revision`), `progress`, and `problem` before the server ends the stream. The id of an event is a token that resumes the watch after it. With `order=commit`, changes come in `transaction` events (`time`, `id`, `changes`), each with a `type` that may also be `touch`, and `progress` has the `time` up to which all transactions were delivered",
     type: "string",
     contentMediaType: "text/event-stream",
   },

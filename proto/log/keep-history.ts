@@ -8,15 +8,18 @@ export interface KeepHistory {
   readonly keepMs: number;
   /** Size limit of the history. The newest changes are retained. */
   readonly keepBytes: number;
+  /** Also records commit times and touches, for ordered feeds (R79). Needs `commitTimesSince`. */
+  readonly isTimed?: boolean;
 }
 
-export function encodeKeepHistory({ keepMs, keepBytes }: KeepHistory): Uint8Array {
-  return encode([keepHistoryTag, keepMs, keepBytes]);
+export function encodeKeepHistory({ keepMs, keepBytes, isTimed }: KeepHistory): Uint8Array {
+  return encode([keepHistoryTag, keepMs, keepBytes, ...(isTimed === true ? [true] : [])]);
 }
 
 /** @throws ProtocolError */
 export function decodeKeepHistory(bytes: Uint8Array): KeepHistory {
   const f = FieldReader.of(bytes, "keep history");
   f.choice([keepHistoryTag]);
-  return { keepMs: f.integer(1), keepBytes: f.integer(1) };
+  const limits = { keepMs: f.integer(1), keepBytes: f.integer(1) };
+  return f.optional((r) => r.boolean()) === true ? { ...limits, isTimed: true } : limits;
 }

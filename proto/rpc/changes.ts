@@ -2,6 +2,7 @@ import { compareBytes } from "../codec/bytes.ts";
 import { decode, encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 import type { GroupId, NodeId } from "../ids.ts";
 import { descriptorFields, readDescriptor, type ShardDescriptor } from "../keys/shards.ts";
+import { readTimeMicros } from "../log/provenance.ts";
 
 /**
  * The RPC method for watches. A router long-polls a replica for the changes after a position. The request is
@@ -51,6 +52,22 @@ export interface ChangesRequest {
    * version 4 neither send nor read this field, and a request without it never gets `merged` or `no_log`.
    */
   readonly log?: GroupId | undefined;
+  /**
+   * Set by an ordered feed (R79), to the resolved time that it knows. The response then has touches, commits
+   * and the resolved time, and is sent as soon as that time is higher. Needs `commitTimesSince`.
+   */
+  readonly resolvedMicros?: number | undefined;
+  /**
+   * Like `floor`, but only if the shard's clock is below this time, which the clock then reaches. The router
+   * must have seen that time on some shard's clock (R25). Needs `commitTimesSince`.
+   */
+  readonly floorMicros?: number | undefined;
+}
+
+/** The transaction of a change. Transactions are ordered by time, then by id (R79). */
+export interface CommitId {
+  readonly timeMicros: number;
+  readonly id: string;
 }
 
 export interface Change {
@@ -66,6 +83,11 @@ export interface Change {
   readonly expiresMs?: number;
   /** Set for a put that attaches the key to a lease, or keeps it attached. */
   readonly lease?: string;
+  /** This and the following fields are set only for an ordered feed. */
+  readonly commit?: CommitId;
+  /** Makes a put a touch: the key keeps this revision, and `revision` is only a position in the log. */
+  readonly keptRevision?: number;
+  readonly outlivesLease?: true;
 }
 
 export type ChangesResult =
@@ -79,6 +101,8 @@ export type ChangesResult =
       readonly more: boolean;
       /** The current descriptor, if it differs from the router's. */
       readonly shard?: ShardDescriptor;
+      /** For an ordered feed: every change of the range after `upTo` has a later commit time. */
+      readonly resolvedMicros?: number;
     }
   /**
    * The requested changes are in the history of `group`, from which this shard split off after revision `at`.
@@ -112,6 +136,7 @@ export type ChangesResult =
   | { readonly kind: "no_replica" };
 
 export function encodeChangesRequest(r: ChangesRequest): Uint8Array {
+  const trailing = [r.log, r.resolvedMicros, r.floorMicros];
   return encode([
     r.shard,
     r.version,
@@ -124,7 +149,9 @@ export function encodeChangesRequest(r: ChangesRequest): Uint8Array {
     r.floor,
     r.waitMs,
     r.maxBytes,
-    ...(r.log === undefined ? [] : [r.log]),
+    ...trailing
+      .slice(0, trailing.findLastIndex((field) => field !== undefined) + 1)
+      .map((field) => field ?? null),
   ]);
 }
 
@@ -144,6 +171,8 @@ export function decodeChangesRequest(bytes: Uint8Array): ChangesRequest {
     waitMs: f.integer(),
     maxBytes: f.integer(1),
     log: f.optional((r) => r.integer(1)),
+    resolvedMicros: f.optional((r) => r.integer()),
+    floorMicros: f.optional(readTimeMicros),
   };
 }
 
@@ -151,8 +180,13 @@ const changeTags = { put: 1, delete: 2, expire: 3 } as const;
 const changeKinds = ["put", "delete", "expire"] as const;
 
 function changeFields(change: Change): readonly unknown[] {
-  const { kind, key, revision, value = null, contentType, expiresMs, lease } = change;
+  const { kind, key, revision, value = null, contentType, expiresMs, lease, commit } = change;
   const fields = [changeTags[kind], key, revision, value];
+  if (commit !== undefined) {
+    const head = [contentType ?? null, expiresMs ?? null, lease ?? null];
+    const { keptRevision = null, outlivesLease = false } = change;
+    return [...fields, ...head, commit.timeMicros, commit.id, keptRevision, outlivesLease];
+  }
   return contentType === undefined
     ? fields
     : [...fields, contentType, expiresMs ?? null, ...(lease === undefined ? [] : [lease])];
@@ -173,6 +207,17 @@ function readChange(fields: unknown): Change {
     ...(contentType === undefined ? {} : { contentType }),
     ...(expiresMs === undefined ? {} : { expiresMs }),
     ...(lease === undefined ? {} : { lease }),
+    ...f.optional(readCommitFields),
+  };
+}
+
+function readCommitFields(f: FieldReader): Pick<Change, "commit" | "keptRevision" | "outlivesLease"> {
+  const commit = { timeMicros: readTimeMicros(f), id: f.text() };
+  const keptRevision = f.optional((r) => r.integer());
+  return {
+    commit,
+    ...(keptRevision === undefined ? {} : { keptRevision }),
+    ...(f.boolean() ? { outlivesLease: true } : {}),
   };
 }
 
@@ -190,13 +235,14 @@ const results = [
 export function encodeChangesResult(result: ChangesResult): Uint8Array {
   switch (result.kind) {
     case "changes": {
-      const { changes, upTo, more, shard } = result;
+      const { changes, upTo, more, shard, resolvedMicros } = result;
       return encode([
         result.kind,
         changes.map(changeFields),
         upTo,
         more,
         shard ? descriptorFields(shard) : null,
+        ...(resolvedMicros === undefined ? [] : [resolvedMicros]),
       ]);
     }
     case "before":
@@ -226,7 +272,15 @@ export function decodeChangesResult(bytes: Uint8Array): ChangesResult {
       if (changes.some(({ revision }, i) => revision < (changes[i - 1]?.revision ?? 0)))
         throw new ProtocolError("changes: not in revision order");
       const shard = f.optional((r) => readDescriptor(r.any()));
-      return shard === undefined ? { kind, changes, upTo, more } : { kind, changes, upTo, more, shard };
+      const resolvedMicros = f.optional(readTimeMicros);
+      const batch = {
+        kind,
+        changes,
+        upTo,
+        more,
+        ...(resolvedMicros === undefined ? {} : { resolvedMicros }),
+      };
+      return shard === undefined ? batch : { ...batch, shard };
     }
     case "before":
       return { kind, group: f.integer(1), at: f.integer() };

@@ -51,6 +51,6 @@ export type {
 } from "./snapshots/snapshots.ts";
 export type { InKeyspace, RangeCount, TxnRequest } from "./transactions/request.ts";
 export { type PlainWrite, plainWriteOf, type TxnIntent } from "./txn.ts";
+export type { WatchEvent, WatchedChange, WatchListener } from "./watch/base-watch.ts";
 export { decodeToken, encodeToken } from "./watch/token.ts";
-export type { WatchEvent, WatchListener } from "./watch/watch.ts";
 export type { WatchIntent } from "./watch/watches.ts";

@@ -50,7 +50,7 @@ import { keyspacesOf } from "./transactions/request.ts";
 import { Resolver } from "./transactions/resolver.ts";
 import { Transactions } from "./transactions/transactions.ts";
 import { plainWriteOf, type TxnIntent, txnBytes } from "./txn.ts";
-import type { WatchListener } from "./watch/watch.ts";
+import type { WatchListener } from "./watch/base-watch.ts";
 import { Watches, type WatchIntent } from "./watch/watches.ts";
 import { compactOperation } from "./write-identity.ts";
 
@@ -131,7 +131,7 @@ export class Router {
       clocks: new ObservedClocks(() => this.#context),
       self: options.self,
     };
-    this.#watches = new Watches(this.#context);
+    this.#watches = new Watches(this.#context, this.clusterVersion);
     this.#relay = new Relay(this.#context);
     const admin: Admin = (...request) => this.admin(...request);
     const isClosed = (): boolean => this.#closed;

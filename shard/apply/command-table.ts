@@ -161,6 +161,7 @@ export const logCommands: readonly LogCommand[] = [
     tag: keepHistoryTag,
     name: "keep history",
     since: txnsSince,
+    sinceOf: (bytes) => (decodeKeepHistory(bytes).isTimed === true ? commitTimesSince : txnsSince),
     read: decodeKeepHistory,
     apply: (shard, retention: KeepHistory, { tx }) => {
       shard.keepHistory(retention, tx);

@@ -60,7 +60,7 @@ export function decide(
   staged.commit();
   if (parts.length > 0) {
     transactions.addCommit({ txnId, key: commandKey(command), verdict, parts, commitMicros }, tx);
-    if (commitMicros === undefined) shard.noteUntimedCommit();
+    if (commitMicros === undefined) shard.noteUntimedCommit(tx);
   }
   return { kind: "decided", txnId, succeeded, verdict, parts, receipt: staged.receipt, commitMicros };
 }

@@ -81,7 +81,7 @@ export function finish(
   if (commitMicros !== undefined) shard.reachCommitTime(commitMicros);
   const origin = provenance && { ...provenance, txnId, commitMicros };
   const receipt = new PartEvaluator(shard, part.prepare.part, tx, part.wallMicros).execute(verdict, origin);
-  if (commitMicros === undefined || provenance === undefined) shard.noteUntimedCommit();
+  if (commitMicros === undefined || provenance === undefined) shard.noteUntimedCommit(tx);
   const response = encodeCommitResponse({ kind: "finished", receipt });
   // After a recovery, the row may belong to another shard (R57).
   if (skipsReceipt !== true && shard.holds(keyspace, key))

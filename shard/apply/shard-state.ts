@@ -127,6 +127,14 @@ export class ShardState {
     return this.#clockMicros;
   }
 
+  /** No change that is still to come has a commit time up to this (R79). */
+  get resolvedMicros(): number {
+    let micros = this.#clockMicros;
+    for (const { sinceMicros, footprint } of this.transactions.locks.holders)
+      if (sinceMicros < micros && [...footprint.keys.values()].includes(true)) micros = sinceMicros;
+    return micros;
+  }
+
   /** Set while the shard is frozen as the source of a merge. */
   get frozen(): Frozen | undefined {
     return this.#frozen;
@@ -207,7 +215,8 @@ export class ShardState {
    * A router below `commitTimesSince` has committed a transaction over several shards. Its parts have
    * unrelated times, so no earlier time shows it whole.
    */
-  noteUntimedCommit(): void {
+  noteUntimedCommit(tx: RowWriter): void {
+    this.history.raiseTimedStart(this.#clockMicros, tx);
     this.versions.raiseStart(this.#clockMicros);
   }
 

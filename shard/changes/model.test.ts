@@ -201,7 +201,8 @@ class World {
     const kept = { shard, descriptor, retention: terms };
     const place = resolvePosition(kept, request, request.after ?? { revision: shard.clockMicros });
     if (typeof place !== "number") return place;
-    const log = { retention: terms, chunks: shard.history.chunks, clockMicros: shard.clockMicros };
+    const { clockMicros, resolvedMicros } = shard;
+    const log = { retention: terms, chunks: shard.history.chunks, clockMicros, resolvedMicros };
     const reading = readChanges(log, request, place, this.nowMicros);
     if (reading.kind !== "changes") return reading;
     const { changes, upTo, more } = reading;

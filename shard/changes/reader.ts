@@ -13,7 +13,7 @@ import type { ShardState } from "../apply/shard-state.ts";
 import type { AdoptedLog } from "../history/adopted-logs.ts";
 import type { Chunks } from "../history/chunks.ts";
 import { type Retention, revisionAt } from "../history/retention.ts";
-import { changesOfChunk } from "../store/change-log.ts";
+import { changesOfChunk, type StoredChange } from "../store/change-log.ts";
 
 /** Limits the bytes read for one response, including changes that are filtered out (R13). */
 const readBytesMax = 2 ** 20;
@@ -67,7 +67,8 @@ export function readAdopted(
   if (retention === undefined || request.after === undefined) return { kind: "compacted", since: at };
   const place = placeIn(shard, group, retention, request, request.after);
   if (typeof place !== "number") return place;
-  return readChanges({ retention, chunks, clockMicros: at }, request, place, nowMicros);
+  // The source of a merge has no parts (R53), so it is resolved up to its end.
+  return readChanges({ retention, chunks, clockMicros: at, resolvedMicros: at }, request, place, nowMicros);
 }
 
 /** Finds a position in the log of `group`, or names the log that has the changes after it. */
@@ -114,40 +115,52 @@ interface ChangeLog {
   readonly retention: Retention;
   readonly chunks: Chunks;
   readonly clockMicros: number;
+  /** Every change after `clockMicros` will have a later commit time than this. */
+  readonly resolvedMicros: number;
 }
 
 /**
- * Reads the range's changes after revision `place`. The first change is returned whatever its size.
+ * Reads the range's changes after revision `place`. The first change is returned whatever its size. An
+ * ordered feed also gets the resolved time as of the response's end, so that it can deliver while it catches
+ * up (R79).
  * @param nowMicros - enforces the retention time, because older chunks may not be deleted yet
  */
 export function readChanges(
-  { retention, chunks, clockMicros }: ChangeLog,
+  { retention, chunks, clockMicros, resolvedMicros }: ChangeLog,
   request: ChangesRequest,
   place: number,
   nowMicros: number,
 ): ChangeBatch | ChangesRejection {
   const bound = boundOf(retention, request, place);
+  const isOrdered = request.resolvedMicros !== undefined;
+  const { timedFrom = Number.POSITIVE_INFINITY } = retention;
+  if (isOrdered && place < Math.min(bound, timedFrom))
+    return { kind: "compacted", since: Math.min(timedFrom, clockMicros) };
   const end = Math.min(bound, clockMicros);
   const oldest = nowMicros - retention.keepMicros;
   const maxBytes = Math.min(request.maxBytes, responseBytesMax);
   const changes: Change[] = [];
+  let resolved = 0;
   const batch = (upTo: number, more: boolean): ChangeBatch => {
     invariant(
       upTo >= place && upTo <= Math.max(place, end),
       "a position moves forward, within the applied log (R27)",
     );
-    return { kind: "changes", changes, upTo, more, isLast: upTo >= bound };
+    // The log says nothing about the keys that a split gave away after `upTo`.
+    const times = isOrdered ? { resolvedMicros: Math.min(resolved, upTo) } : {};
+    return { kind: "changes", changes, upTo, more, isLast: upTo >= bound, ...times };
   };
   let [upTo, bytesRead, bytesReturned] = [place, 0, 0];
   for (const { from, chunk } of place < end ? chunks.after(place) : []) {
     if (from > upTo) return { kind: "compacted", since: from };
     for (const change of changesOfChunk(chunk)) {
-      const { kind, key, revision, value } = change;
+      const { key, revision } = change;
       if (revision <= place) continue;
+      resolved = change.commit?.resolvedMicros ?? resolved;
       if (upTo === place && revision < oldest) return { kind: "compacted", since: oldest };
       if (revision > end) return batch(end, false);
-      if (inRange(key, request.start, request.end)) {
-        const returned: Change = request.values || value === undefined ? change : { kind, key, revision };
+      const returned = inRange(key, request.start, request.end) ? asRequested(change, request) : undefined;
+      if (returned !== undefined) {
         bytesReturned += sizeOf(returned);
         if (changes.length > 0 && bytesReturned > maxBytes) return batch(upTo, true);
         changes.push(returned);
@@ -157,7 +170,21 @@ export function readChanges(
     bytesRead += chunk.length;
     if (bytesRead >= readBytesMax) return batch(upTo, true);
   }
+  // Between `end` and the clock, changes may be unread.
+  if (place < end || end === clockMicros) resolved = resolvedMicros;
   return batch(Math.max(place, end), false);
+}
+
+/** A plain watch gets neither touches nor commits. */
+function asRequested(change: StoredChange, { values, resolvedMicros }: ChangesRequest): Change | undefined {
+  const { kind, key, revision, commit, keptRevision } = change;
+  if (commit === undefined) return values ? change : { kind, key, revision };
+  if (resolvedMicros === undefined) {
+    const { commit: _, ...plain } = change;
+    return keptRevision === undefined ? (values ? plain : { kind, key, revision }) : undefined;
+  }
+  if (values) return change;
+  return { kind, key, revision, commit, ...(keptRevision === undefined ? {} : { keptRevision }) };
 }
 
 /** The last revision to read: where the shard gave away part of the range, or the request's `until`. */
@@ -166,6 +193,7 @@ function boundOf({ spans }: Retention, request: ChangesRequest, place: number): 
   return Math.min(given?.from ?? Number.POSITIVE_INFINITY, request.until ?? Number.POSITIVE_INFINITY);
 }
 
-function sizeOf({ key, value, contentType }: Change): number {
-  return changeBytes + key.length + (value?.length ?? 0) + (contentType?.length ?? 0);
+function sizeOf({ key, value, contentType, commit }: Change): number {
+  const commitBytes = commit === undefined ? 0 : changeBytes + commit.id.length;
+  return changeBytes + key.length + (value?.length ?? 0) + (contentType?.length ?? 0) + commitBytes;
 }

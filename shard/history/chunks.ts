@@ -84,7 +84,7 @@ export class Chunks {
       const revision = revisionOf(change);
       invariant(revision >= previous, "the change log is written in revision order (R25)");
       previous = revision;
-      if (change.kind === "put") bytes += change.value.length;
+      if ("value" in change) bytes += change.value.length;
       if (bytes < chunkBytes && at < changes.length - 1) continue;
       this.#write(changes.slice(from, at + 1), since, tx);
       this.#last = revision;

@@ -46,7 +46,12 @@ function write(history: History, revisions: readonly number[], bytes: number): v
 
 function read({ retention, chunks }: History, after: number, clockMicros: number): unknown {
   if (retention === undefined) throw new Error("the history is not retained");
-  return readChanges({ retention, chunks, clockMicros }, request, after, clockMicros);
+  return readChanges(
+    { retention, chunks, clockMicros, resolvedMicros: clockMicros },
+    request,
+    after,
+    clockMicros,
+  );
 }
 
 it("R13: a large turn is stored in several chunks, and a response reads a limited number of bytes", () => {

@@ -1,7 +1,7 @@
 import type { GroupId, KeepHistory, KeyRange, ShardDescriptor } from "#proto";
 import { invariant } from "#runtime";
 import type { Engine, OverlayBatch } from "#storage";
-import type { LoggedChange } from "../store/change-log.ts";
+import type { LoggedChange, LoggedCommit } from "../store/change-log.ts";
 import type { RowWriter } from "../store/state-rows.ts";
 import { AdoptedLogs } from "./adopted-logs.ts";
 import { Chunks } from "./chunks.ts";
@@ -47,14 +47,24 @@ export class History {
     return this.#retention !== undefined && nowMicros > this.#retention.untilMicros && !this.chunks.isEmpty;
   }
 
+  /** Whether changes need their commit. This is replicated state, so it may affect the clock (R38). */
+  isTimedAt(clockMicros: number): boolean {
+    return this.#retention?.timedFrom !== undefined && clockMicros <= this.#retention.untilMicros;
+  }
+
   /** Records a put. `row` and `value` are the key and value of the stored row. */
-  put(row: Uint8Array, value: Uint8Array): void {
-    if (this.#isRecording) this.#pending.push({ kind: "put", row, value });
+  put(row: Uint8Array, value: Uint8Array, commit?: LoggedCommit): void {
+    if (this.#isRecording) this.#pending.push({ kind: "put", row, value, commit });
+  }
+
+  /** Records a new lifetime of an unchanged value, at position `revision`. Only for a timed log. */
+  touch(row: Uint8Array, value: Uint8Array, revision: number, commit: LoggedCommit): void {
+    this.#pending.push({ kind: "touch", row, value, revision, commit });
   }
 
   /** Records the removal of an existing key. */
-  recordRemoval(kind: "delete" | "expire", row: Uint8Array, revision: number): void {
-    if (this.#isRecording) this.#pending.push({ kind, row, revision });
+  recordRemoval(kind: "delete" | "expire", row: Uint8Array, revision: number, commit?: LoggedCommit): void {
+    if (this.#isRecording) this.#pending.push({ kind, row, revision, commit });
   }
 
   // Replicated state
@@ -64,6 +74,14 @@ export class History {
     const before = this.#retentionAt(clockMicros);
     if (before === undefined) this.#pending = [];
     this.#setRetention(extended(before, limits, range, clockMicros), tx);
+  }
+
+  /**
+   * Ends the ordered feeds that have not passed `clockMicros`: they would deliver a part of a transaction.
+   */
+  raiseTimedStart(clockMicros: number, tx: RowWriter): void {
+    const retention = this.#retentionAt(clockMicros);
+    if (retention?.timedFrom !== undefined) this.#setRetention({ ...retention, timedFrom: clockMicros }, tx);
   }
 
   /** Narrows the history to `parent`. @returns a function that writes a child's initial retention state */
@@ -130,6 +148,8 @@ export class History {
       this.chunks.clear(tx);
       return;
     }
+    // Any entry can raise the resolved time.
+    if (retention.timedFrom !== undefined) this.#hasUpdates = true;
     if (this.#pending.length > 0) {
       const [first] = retention.spans;
       invariant(first !== undefined, "a retained history has a starting revision");

@@ -25,6 +25,8 @@ export interface Retention {
   /** The parent shard, which has the history up to the split at `at`. */
   readonly origin?: { readonly group: GroupId; readonly at: number };
   readonly joined: readonly MergedSource[];
+  /** Set if the log is *timed*: after this revision it has touches, and the commit of each change (R79). */
+  readonly timedFrom?: number;
 }
 
 /** The longest time that a long poll waits. */
@@ -43,22 +45,31 @@ export function isExtensionDue(
   wanted: KeepHistory,
   nowMicros: number,
 ): boolean {
-  if (retention === undefined) return true;
+  if (retention === undefined || (wanted.isTimed === true && retention.timedFrom === undefined)) return true;
   const isOther = retention.keepMicros !== 1000 * wanted.keepMs || retention.keepBytes !== wanted.keepBytes;
   return isOther || retention.untilMicros < nowMicros + retention.keepMicros + 1000 * waitMsMax;
 }
 
-/** Starts or extends retention. @param before - undefined if nothing is retained */
+/**
+ * Starts or extends retention. A timed log stays timed until its retention lapses.
+ * @param before - undefined if nothing is retained
+ */
 export function extended(
   before: Retention | undefined,
-  { keepMs, keepBytes }: KeepHistory,
+  { keepMs, keepBytes, isTimed }: KeepHistory,
   { start, end }: KeyRange,
   clockMicros: number,
 ): Retention {
   const keepMicros = 1000 * keepMs;
   const times = { untilMicros: clockMicros + 2 * keepMicros + spareMicros, keepMicros, keepBytes };
-  if (before === undefined) return { ...times, spans: [{ from: clockMicros, start, end }], joined: [] };
-  return pruned({ ...before, ...times }, clockMicros);
+  const timed = timedIf(isTimed === true, clockMicros);
+  if (before === undefined)
+    return { ...timed, ...times, spans: [{ from: clockMicros, start, end }], joined: [] };
+  return pruned({ ...timed, ...before, ...times }, clockMicros);
+}
+
+function timedIf(isTimed: boolean, timedFrom: number): Pick<Retention, "timedFrom"> {
+  return isTimed ? { timedFrom } : {};
 }
 
 /** Records that the shard has a new range after `clockMicros`. */
@@ -71,14 +82,15 @@ export function withRange(retention: Retention, { start, end }: KeyRange, clockM
 
 /** The state of a split's child, whose history continues its parent's. */
 export function childRetention(
-  { untilMicros, keepMicros, keepBytes }: Retention,
+  { untilMicros, keepMicros, keepBytes, timedFrom }: Retention,
   parent: GroupId,
   { start, end }: KeyRange,
   clockMicros: number,
 ): Retention {
   const spans = [{ from: clockMicros, start, end }];
   const origin = { group: parent, at: clockMicros };
-  return { untilMicros, keepMicros, keepBytes, spans, origin, joined: [] };
+  const timed = timedIf(timedFrom !== undefined, clockMicros);
+  return { untilMicros, keepMicros, keepBytes, spans, origin, joined: [], ...timed };
 }
 
 /** The state after a merge at `clockMicros`. The changes of `source` end at `last`. */
@@ -94,7 +106,8 @@ export function mergedRetention(
   const known = target ?? { untilMicros, keepMicros, keepBytes, spans: [], joined: [] };
   const joined = [...known.joined, { group, last, at: clockMicros }];
   const longest = Math.max(known.untilMicros, untilMicros);
-  return withRange({ ...known, untilMicros: longest, joined }, range, clockMicros);
+  const timed = timedIf(retention.timedFrom !== undefined, clockMicros);
+  return withRange({ ...timed, ...known, untilMicros: longest, joined }, range, clockMicros);
 }
 
 /** Drops the spans, origin and merged sources that no valid position can refer to. */
@@ -147,6 +160,7 @@ export function retentionFields(t: Retention): readonly unknown[] {
     t.spans.map(({ from, start, end }) => [from, start, end]),
     t.origin === undefined ? null : [t.origin.group, t.origin.at],
     t.joined.map(({ group: other, last, at }) => [other, last, at]),
+    ...(t.timedFrom === undefined ? [] : [t.timedFrom]),
   ];
 }
 
@@ -171,5 +185,6 @@ export function readRetention(f: FieldReader): Retention {
     const r = new FieldReader(value, "merged shard");
     return { group: r.integer(1), last: r.integer(), at: r.integer() };
   });
-  return { ...times, spans, ...(origin === undefined ? {} : { origin }), joined };
+  const timed = f.optional((r) => ({ timedFrom: r.integer() }));
+  return { ...times, spans, ...(origin === undefined ? {} : { origin }), joined, ...timed };
 }

@@ -4,6 +4,7 @@ import {
   type ChangesResult,
   decodeChangesRequest,
   encodeChangesResult,
+  encodeNoop,
   type GroupId,
   type KeepHistory,
   type NodeId,
@@ -150,11 +151,14 @@ export class ChangesHandler {
     // A router takes the response as proof of its routes, but a frozen shard may have been merged already.
     if (request.after === undefined && request.log !== undefined && machine.frozen !== undefined)
       return respond(poll, notNow("the shard is being merged"));
-    const wanted = retention();
+    const wanted = { ...retention(), isTimed: request.resolvedMicros !== undefined };
     const isDue = isExtensionDue(machine.history.retention, wanted, clock.wallMicros());
-    if (!isDue && !request.floor) return this.#check(poll);
+    const { floorMicros } = request;
+    const needsNoop = request.floor || machine.clockMicros < (floorMicros ?? 0);
+    if (!isDue && !needsNoop) return this.#check(poll);
     if (!machine.leadership.isLeader) return respond(poll, redirectToLeader(shard));
-    this.#proposer.propose(group, isDue ? retentionProposal(wanted) : noopProposal, (outcome) => {
+    const noop = { ...noopProposal, encode: () => encodeNoop(floorMicros) };
+    this.#proposer.propose(group, isDue ? retentionProposal(wanted) : noop, (outcome) => {
       if (typeof outcome === "number") this.#check(poll);
       else respond(poll, notNow(outcome.kind === "refused" ? outcome.reason : "leadership was lost"));
     });
@@ -171,18 +175,23 @@ export class ChangesHandler {
     const { clockMicros } = shard;
     if (retention === undefined || retention.untilMicros < clockMicros)
       return respond(poll, redirectToLeader(local));
+    const isOrdered = request.resolvedMicros !== undefined;
+    if (isOrdered && poll.after === undefined && retention.timedFrom === undefined)
+      return respond(poll, redirectToLeader(local));
     const after = poll.after ?? { revision: clockMicros };
     // Checked each time: the poll may have waited for a split that another replica had already passed.
     const place = resolvePosition({ shard, descriptor, retention }, request, after);
     if (typeof place !== "number") return respond(poll, place);
     const { clock } = this.#gate;
-    const batch = readChanges({ retention, chunks, clockMicros }, request, place, clock.wallMicros());
+    const log = { retention, chunks, clockMicros, resolvedMicros: isOrdered ? shard.resolvedMicros : 0 };
+    const batch = readChanges(log, request, place, clock.wallMicros());
     if (batch.kind !== "changes") return respond(poll, batch);
     const { changes, upTo, more, isLast } = batch;
     poll.after = { revision: upTo };
     // A merge target continues from the end of the source's history, so a frozen shard reports that position.
     const isEnd = isLast || (shard.frozen !== undefined && upTo > place);
-    const isAtOnce = request.after === undefined || request.floor;
+    const hasResolved = (batch.resolvedMicros ?? 0) > (request.resolvedMicros ?? 0);
+    const isAtOnce = request.after === undefined || request.floor || hasResolved;
     const result = descriptor.epoch.version === request.version ? batch : { ...batch, shard: descriptor };
     if (changes.length > 0 || more || isEnd || isAtOnce) return respond(poll, result);
     if (clock.nowMs() < deadlineMs) return this.#wait(poll);

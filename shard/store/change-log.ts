@@ -1,9 +1,11 @@
 import {
   ByteReader,
   type Change,
+  type CommitId,
   decodeValueRow,
   encodedKeyOf,
   type GroupId,
+  latin1Of,
   ProtocolError,
   revisionOfRow,
   writeSorted,
@@ -17,13 +19,37 @@ import type { Range } from "#storage";
  * @module
  */
 
-/** A change as it is recorded during apply. */
-export type LoggedChange =
-  /** `value` is the stored row, including its revision. */
-  | { readonly kind: "put"; readonly row: Uint8Array; readonly value: Uint8Array }
-  | { readonly kind: "delete" | "expire"; readonly row: Uint8Array; readonly revision: number };
+/** What a timed log records about the transaction of a change (R79). */
+export interface LoggedCommit extends CommitId {
+  /** This change and all later ones in the log have a commit time above it. */
+  readonly resolvedMicros: number;
+}
 
-const kinds = { put: 1, delete: 2, expire: 3 } as const;
+/** A change as it is recorded during apply. */
+export type LoggedChange = {
+  readonly commit?: LoggedCommit | undefined;
+} /** `value` is the stored row, including its revision. */ & (
+  | { readonly kind: "put"; readonly row: Uint8Array; readonly value: Uint8Array }
+  | { readonly kind: "delete" | "expire"; readonly row: Uint8Array; readonly revision: number }
+  /** Only in a timed log. The row keeps its revision, and `revision` is the position in the log. */
+  | {
+      readonly kind: "touch";
+      readonly row: Uint8Array;
+      readonly value: Uint8Array;
+      readonly revision: number;
+      readonly commit: LoggedCommit;
+    }
+);
+
+export interface StoredChange extends Change {
+  readonly commit?: LoggedCommit;
+}
+
+const kinds = { put: 1, delete: 2, expire: 3, touch: 4 } as const;
+/** Added to the kind of a change that is followed by its commit. */
+const withCommit = 0x80;
+/** Size of a commit, without its id. */
+const commitBytes = 25;
 const format = 1;
 const headerBytes = 9;
 /** Size of a change's header. */
@@ -59,7 +85,9 @@ export function revisionOf(change: LoggedChange): number {
 /**
  * `u8 format | f64 bytes before`, then for each change
  * `u8 kind | u16 key length | u32 value length | row key`, followed by the value row for a put and
- * `f64 revision` otherwise; little-endian.
+ * `f64 revision` otherwise; little-endian. In a timed log, `f64 position | f64 commit time | f64 resolved
+ * time
+ * | u8 id length | id` follows each change.
  * @param bytesBefore - the total of all earlier chunks, so that the log's size needs no scan
  */
 export function encodeChunk(bytesBefore: number, changes: readonly LoggedChange[]): Uint8Array {
@@ -75,27 +103,39 @@ export function encodeChunk(bytesBefore: number, changes: readonly LoggedChange[
  */
 export function extendChunk(chunk: Uint8Array, changes: readonly LoggedChange[]): Uint8Array {
   let length = chunk.length;
-  for (const change of changes) length += changeBytes + change.row.length + valueBytesOf(change);
+  for (const change of changes)
+    length += changeBytes + change.row.length + valueBytesOf(change) + commitBytesOf(change);
   const extended = Buffer.allocUnsafe(length);
   extended.set(chunk, 0);
   let at = chunk.length;
   for (const change of changes) {
-    const { kind, row } = change;
-    extended[at] = kinds[kind];
+    const { kind, row, commit } = change;
+    extended[at] = commit === undefined ? kinds[kind] : kinds[kind] + withCommit;
     extended.writeUInt16LE(row.length, at + 1);
     extended.writeUInt32LE(valueBytesOf(change), at + 3);
     at += changeBytes;
     extended.set(row, at);
     at += row.length;
-    if (change.kind === "put") extended.set(change.value, at);
+    if ("value" in change) extended.set(change.value, at);
     else extended.writeDoubleLE(change.revision, at);
     at += valueBytesOf(change);
+    if (commit === undefined) continue;
+    extended.writeDoubleLE(revisionOf(change), at);
+    extended.writeDoubleLE(commit.timeMicros, at + 8);
+    extended.writeDoubleLE(commit.resolvedMicros, at + 16);
+    extended[at + 24] = commit.id.length;
+    extended.write(commit.id, at + commitBytes, "latin1");
+    at += commitBytesOf(change);
   }
   return extended;
 }
 
 function valueBytesOf(change: LoggedChange): number {
-  return change.kind === "put" ? change.value.length : 8;
+  return "value" in change ? change.value.length : 8;
+}
+
+function commitBytesOf({ commit }: LoggedChange): number {
+  return commit === undefined ? 0 : commitBytes + commit.id.length;
 }
 
 /** @throws ProtocolError */
@@ -106,16 +146,27 @@ export function bytesBeforeChunk(chunk: Uint8Array): number {
 }
 
 /** Yields changes in revision order. Keys and values are views. @throws ProtocolError */
-export function* changesOfChunk(chunk: Uint8Array): Generator<Change> {
+export function* changesOfChunk(chunk: Uint8Array): Generator<StoredChange> {
   const r = new ByteReader(chunk.subarray(headerBytes), "change log chunk");
   while (r.remaining > 0) {
-    const kind = r.u8();
+    const first = r.u8();
+    const kind = first % withCommit;
     const [rowBytes, valueBytes] = [r.u16(), r.u32()];
     const key = encodedKeyOf(r.bytes(rowBytes));
     const value = r.bytes(valueBytes);
-    if (kind === kinds.put) {
-      yield { kind: "put", key, ...decodeValueRow(value) };
-    } else yield { kind: kind === kinds.delete ? "delete" : "expire", key, revision: readDouble(value, 0) };
+    const change: Omit<Change, "commit"> =
+      kind === kinds.put || kind === kinds.touch
+        ? { kind: "put", key, ...decodeValueRow(value) }
+        : { kind: kind === kinds.delete ? "delete" : "expire", key, revision: readDouble(value, 0) };
+    if (first < withCommit) {
+      yield change;
+      continue;
+    }
+    const times = r.bytes(commitBytes - 1);
+    const id = latin1Of(r.bytes(r.u8()));
+    const commit = { timeMicros: readDouble(times, 8), resolvedMicros: readDouble(times, 16), id };
+    if (kind !== kinds.touch) yield { ...change, commit };
+    else yield { ...change, commit, revision: readDouble(times, 0), keptRevision: change.revision };
   }
 }
 

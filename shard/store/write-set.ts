@@ -15,6 +15,7 @@ import {
 } from "#proto";
 import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
+import type { LoggedCommit } from "./change-log.ts";
 import { expiryRow, expiryValue, indexedExpiryMs, markOf } from "./ttl-index.ts";
 import { storedExpiryMs } from "./user-rows.ts";
 import { type VersionKind, versionRow } from "./versions.ts";
@@ -37,12 +38,15 @@ export interface Commit extends Provenance {
 export interface WriteTarget {
   readonly group: GroupId;
   readonly clockMicros: number;
+  readonly resolvedMicros: number;
   /** Advances the clock to `entryMicros`, and by at least 1 µs. */
   nextTimestamp(entryMicros: number): void;
-  /** The change log. Both methods take the key of the row in `data`. */
+  /** The change log. `row` is the key of the row in `data`. */
   readonly history: {
-    put(row: Uint8Array, value: Uint8Array): void;
-    recordRemoval(kind: "delete" | "expire", row: Uint8Array, revision: number): void;
+    isTimedAt(clockMicros: number): boolean;
+    put(row: Uint8Array, value: Uint8Array, commit?: LoggedCommit): void;
+    touch(row: Uint8Array, value: Uint8Array, revision: number, commit: LoggedCommit): void;
+    recordRemoval(kind: "delete" | "expire", row: Uint8Array, revision: number, commit?: LoggedCommit): void;
   };
   /** The hold and the open snapshots, which must learn of every change before it is written (R54, R55). */
   readonly cuts: {
@@ -180,15 +184,40 @@ export class WriteSet {
     const first = this.#first;
     if (first !== undefined) {
       if (this.#shard.versions.isActive) this.#saveVersions([first, ...(this.#others?.values() ?? [])]);
-      if (this.#others === undefined) this.#write(first);
+      const logged = this.#shard.history.isTimedAt(this.#shard.clockMicros)
+        ? this.#loggedCommit()
+        : undefined;
+      if (this.#others === undefined) this.#write(first, logged);
       else
         for (const change of [first, ...this.#others.values()].sort((a, b) => a.revision - b.revision))
-          this.#write(change);
+          this.#write(change, logged);
+      if (logged !== undefined) this.#logTouches([first, ...(this.#others?.values() ?? [])], logged);
       this.#hasCommitted = true;
     }
     this.#first = undefined;
     this.#others = undefined;
     this.#firstNewRevision = this.#shard.clockMicros + (this.#hasIssuedRevision ? 1 : 0);
+  }
+
+  /**
+   * The id of a transaction within one shard is the shard's, and the distance of its first revision from the
+   * commit time. The commits of one command therefore sort in the order in which they were applied (R79).
+   */
+  #loggedCommit(): LoggedCommit {
+    const timeMicros = this.#commitMicros;
+    const { group, resolvedMicros } = this.#shard;
+    const id =
+      this.#origin.txnId ?? `${group}-${String(this.#firstNewRevision - timeMicros).padStart(6, "0")}`;
+    return { timeMicros, id, resolvedMicros: Math.min(resolvedMicros, timeMicros - 1) };
+  }
+
+  /** A touch keeps its revision, so it draws a position, and no two changes of the log share one. */
+  #logTouches(changes: readonly StagedChange[], commit: LoggedCommit): void {
+    for (const change of changes) {
+      if (change.kind !== "put" || change.revision >= this.#firstNewRevision) continue;
+      const row = dataKey(this.#keyspace, change.key);
+      this.#shard.history.touch(row, encodeValueRow(change.stored), this.nextRevision(), commit);
+    }
   }
 
   #saveVersions(changes: readonly StagedChange[]): void {
@@ -229,7 +258,7 @@ export class WriteSet {
     }
   }
 
-  #write(change: StagedChange): void {
+  #write(change: StagedChange, logged: LoggedCommit | undefined): void {
     const { key, revision } = change;
     const { cuts } = this.#shard;
     if (cuts.isActive) cuts.beforeChange(this.#batch, this.#keyspace, key);
@@ -241,7 +270,7 @@ export class WriteSet {
       else this.#clearMark(key);
       if (this.#isVoid(change)) return;
       this.#batch.delete("data", row);
-      this.#shard.history.recordRemoval(change.kind, row, revision);
+      this.#shard.history.recordRemoval(change.kind, row, revision, logged);
       this.#shard.ttls?.keyRemoved?.(this.#shard.group, key);
       return;
     }
@@ -249,7 +278,7 @@ export class WriteSet {
     const expiresMs = change.kind === "put" ? change.stored.expiresMs : undefined;
     this.#batch.put("data", row, value);
     // A new value without a TTL is written blind: an old index entry stays until its time (R26).
-    if (revision >= this.#firstNewRevision) this.#shard.history.put(row, value);
+    if (revision >= this.#firstNewRevision) this.#shard.history.put(row, value, logged);
     else if (expiresMs === undefined) this.#clearMark(key);
     if (expiresMs !== undefined) this.#index(key, expiresMs);
   }

@@ -19,6 +19,11 @@ export const queryKinds = {
     max: 9_007_199_254_740_991,
     description: "Returns only the samples after this time, in ms since 1970",
   },
+  "after.time": {
+    kind: "time",
+    description:
+      "With `order=commit`: starts after this time, RFC 3339 with a zone or a commit time in µs since 1970. A token takes precedence",
+  },
   all: { kind: "boolean", description: "Confirms that a request with an empty `prefix` deletes every key" },
   at: {
     kind: "time",
@@ -107,8 +112,19 @@ export const queryKinds = {
     description:
       "`time`, the default: newest first. `key`: key by key, oldest first, which is faster for many changes; the keys of a hash keyspace are not sorted",
   },
+  "order.commit": {
+    kind: "choice",
+    choices: ["commit"],
+    description: "Delivers whole transactions, in the order of their commit times. Needs cluster version 6",
+  },
   part: { kind: "text", description: "The `end` of the previous part. Default: the first part" },
   prefix: { kind: "bytes", description: "Selects the keys with this prefix" },
+  progress: {
+    kind: "duration",
+    minMs: 10,
+    maxMs: 60_000,
+    description: "With `order=commit`: the longest interval between `progress` events, if it is below 4s",
+  },
   reverse: { kind: "boolean", description: "Returns keys in descending order" },
   session: {
     kind: "boolean",

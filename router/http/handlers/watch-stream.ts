@@ -1,5 +1,5 @@
 import type { Change, Code } from "#proto";
-import type { WatchEvent, WatchListener } from "#router/routing";
+import type { WatchEvent, WatchedChange, WatchListener } from "#router/routing";
 import type { Clock } from "#runtime";
 import { Problem, problemFields } from "../api/problem.ts";
 import { jsonOfBytes } from "../request/byte-values.ts";
@@ -68,7 +68,7 @@ export class WatchStream implements WatchListener {
       return false;
     }
     const isLines = this.#options.type === watchTypes.lines;
-    const [type, fields] = event.kind === "change" ? this.#describe(event) : describeProgress(event);
+    const [type, fields] = this.#describe(event);
     this.#exchange.write(isLines ? line(type, token, fields) : message(type, token, fields), () => {});
     if (this.unreadBytes <= unreadBytesMax) return true;
     this.#setFull(true);
@@ -132,18 +132,34 @@ export class WatchStream implements WatchListener {
     this.#options.onFull(isFull);
   }
 
-  #describe({ change, key }: Extract<WatchEvent, { kind: "change" }>): readonly [string, string] {
-    const { kind, revision, value } = change;
-    if (value === undefined || !this.#options.values) {
-      return [kind, JSON.stringify({ key: jsonOfBytes(key), revision })];
+  /** @returns the event's type, and its other fields as JSON */
+  #describe(event: WatchEvent): readonly [string, string] {
+    const { values } = this.#options;
+    if (event.kind === "progress")
+      return ["progress", JSON.stringify({ time: event.timeMicros, ready: event.ready || undefined })];
+    if (event.kind === "transaction") {
+      const changes = event.changes.map((watched) => {
+        const { kind, keptRevision } = watched.change;
+        return { type: keptRevision === undefined ? kind : "touch", ...changeFields(watched, values) };
+      });
+      return ["transaction", JSON.stringify({ time: event.timeMicros, id: event.id, changes })];
     }
+    const { change } = event;
+    if (change.value === undefined || !values)
+      return [change.kind, JSON.stringify(changeFields(event, false))];
     let text = textsOfPuts.get(change);
     if (text === undefined) {
-      text = JSON.stringify({ key: jsonOfBytes(key), value: jsonOfBytes(value), ...headFields(change) });
+      text = JSON.stringify(changeFields(event, true));
       textsOfPuts.set(change, text);
     }
-    return [kind, text];
+    return [change.kind, text];
   }
+}
+
+function changeFields({ change, key }: WatchedChange, values: boolean): Readonly<Record<string, unknown>> {
+  const { value, keptRevision: revision = change.revision } = change;
+  if (value === undefined || !values) return { key: jsonOfBytes(key), revision };
+  return { key: jsonOfBytes(key), value: jsonOfBytes(value), ...headFields(change), revision };
 }
 
 /** @param fields - a JSON object without newlines */
@@ -154,10 +170,6 @@ function message(type: string, token: string, fields: string): string {
 function line(type: string, token: string, fields: string): string {
   const rest = fields === "{}" ? "" : `,${fields.slice(1, -1)}`;
   return `{"type":"${type}","token":"${token}"${rest}}\n`;
-}
-
-function describeProgress({ ready }: Extract<WatchEvent, { kind: "progress" }>): readonly [string, string] {
-  return ["progress", ready ? '{"ready":true}' : "{}"];
 }
 
 /** Many clients may watch the same key, so each change is serialised only once. */

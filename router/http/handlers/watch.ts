@@ -1,11 +1,11 @@
 import { compareBytes, keyAfter, noBytes, prefixEnd } from "#proto";
-import type { KeyRange, Router } from "#router/routing";
+import type { KeyRange, Router, WatchIntent } from "#router/routing";
 import type { Cancel, Clock } from "#runtime";
 import { Problem } from "../api/problem.ts";
 import { authoriseRange } from "../auth/access.ts";
 import { requireType } from "../request/accept.ts";
 import { checkKey, readRequest } from "../request/data-request.ts";
-import type { Query } from "../request/query.ts";
+import { badParameter, type Query } from "../request/query.ts";
 import type { ServerExchange } from "../server/server-exchange.ts";
 import { WatchStream, watchTypes } from "./watch-stream.ts";
 
@@ -54,9 +54,12 @@ export class WatchHandler {
     const lastId = exchange.headers["last-event-id"];
     const from = typeof lastId === "string" ? lastId : query.take("from");
     const values = query.take("values") !== "false";
+    const initial = query.take("initial") ?? false;
+    const order = readOrder(query);
+    const parameter = from === undefined ? "after" : "from";
     const stream = new WatchStream(exchange, {
       type,
-      source: typeof lastId === "string" ? "Last-Event-ID" : 'parameter "from"',
+      source: typeof lastId === "string" ? "Last-Event-ID" : `parameter "${parameter}"`,
       values,
       ownName: this.#options.ownName,
       clock: this.#options.clock,
@@ -67,8 +70,7 @@ export class WatchHandler {
       },
     });
     this.#streams.add(stream);
-    const initial = query.take("initial") ?? false;
-    const intent = { keyspace, ranges, values, initial, timeoutMs };
+    const intent = { keyspace, ranges, values, initial, timeoutMs, ...order };
     this.#options.router.watch(from === undefined ? intent : { ...intent, from }, stream);
   }
 
@@ -86,6 +88,18 @@ export class WatchHandler {
       full.end("too_slow", "too many events are waiting for slow clients on this node");
     }
   }
+}
+
+/** A token takes precedence over `after`, because an EventSource reconnects with both. @throws Problem */
+function readOrder(query: Query): Pick<WatchIntent, "ordered" | "after"> {
+  const [after, progressMs] = [query.take("after.time"), query.take("progress")];
+  if (query.take("order.commit") === undefined) {
+    if (after === undefined && progressMs === undefined) return {};
+    throw badParameter(after === undefined ? "progress" : "after", "needs order=commit");
+  }
+  if (after === undefined) return { ordered: { progressMs } };
+  if (query.take("initial") === true) throw badParameter("after", "cannot be combined with initial");
+  return { ordered: { progressMs }, after };
 }
 
 /** The ranges to watch: up to 16 prefixes and 16 keys, or one range. @throws Problem */

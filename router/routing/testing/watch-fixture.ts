@@ -28,8 +28,8 @@ import { type Random, silentLogger } from "#runtime";
 import { Router } from "../router.ts";
 import { RouteCache } from "../routes/route-cache.ts";
 import type { KeyRange } from "../routes/route-map.ts";
+import type { WatchEvent } from "../watch/base-watch.ts";
 import { commonRange, hullOf } from "../watch/selection.ts";
-import type { WatchEvent } from "../watch/watch.ts";
 import { Fixture, type SentCall, table } from "./fixture.ts";
 
 /** A model of one shard's history, never compacted, that follows the contract of `ChangesRequest`. */

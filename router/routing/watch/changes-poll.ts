@@ -102,7 +102,8 @@ export class ChangesPoll extends WheelTimer {
     const nowMs = clock.nowMs();
     const route = cache.shard(this.#shard);
     // Any voter has the history, but only the leader can append a no-op entry.
-    const consistency = this.#params.floor ? "leader" : "linearizable";
+    const consistency =
+      this.#params.floor || this.#params.floorMicros !== undefined ? "leader" : "linearizable";
     const node =
       route && chooseReplica(this.#context, route, consistency, (node) => this.#rejectedBy.includes(node));
     if (route === undefined || node === undefined) return this.#pause(nowMs);

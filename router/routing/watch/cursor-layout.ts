@@ -25,8 +25,11 @@ export function continuedIn(
     const common = commonRange(cursor.range, shard);
     const range = common && owner.selection.within(common);
     if (range === undefined) return [];
-    if (cursor.shard === shard.id && isSameRange(cursor.range, range)) return [cursor];
-    return [new ShardCursor(owner, shard.id, shard.epoch.version, range, cursor.restIn(shard.id))];
+    const { version } = shard.epoch;
+    if (cursor.shard !== shard.id || !isSameRange(cursor.range, range))
+      return [new ShardCursor(owner, shard.id, version, range, cursor.restIn(shard.id))];
+    cursor.version = version;
+    return [cursor];
   });
 }
 

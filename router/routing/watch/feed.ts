@@ -19,7 +19,7 @@ export interface Subscriber {
   readonly range: KeyRange;
   readonly values: boolean;
   /** Receives all changes in the feed's range after its previous revision. `upTo` is the new one. */
-  take(changes: readonly Change[], upTo: number): void;
+  take(changes: readonly Change[], upTo: number, resolvedMicros: number): void;
   /** The feed has ended. The subscriber must continue by polling on its own. */
   dropped(): void;
 }
@@ -38,12 +38,15 @@ export class Feed extends WheelTimer {
   readonly #subscribers = new Set<Subscriber>();
   #state: FeedState = { kind: "new" };
   #upTo: number;
+  /** Undefined unless the feed serves ordered watches. */
+  #resolvedMicros: number | undefined;
   /** When to request a no-op entry. Undefined if none is needed. */
   #bumpAtMs: number | undefined;
   #lastBumpMs = Number.NEGATIVE_INFINITY;
 
-  constructor(scope: PollScope, shard: GroupId, upTo: number, ended: () => void) {
+  constructor(scope: PollScope, shard: GroupId, upTo: number, isOrdered: boolean, ended: () => void) {
     super();
+    this.#resolvedMicros = isOrdered ? 0 : undefined;
     this.#scope = scope;
     this.#shard = shard;
     this.#upTo = upTo;
@@ -53,6 +56,11 @@ export class Feed extends WheelTimer {
   /** Every change up to this revision has been passed to the subscribers. */
   get upTo(): number {
     return this.#upTo;
+  }
+
+  /** The shard's resolved time as of `upTo` (R79); 0 if it is unknown. */
+  get resolvedMicros(): number {
+    return this.#resolvedMicros ?? 0;
   }
 
   /** @param subscriber - must already have every change up to `upTo` */
@@ -95,6 +103,7 @@ export class Feed extends WheelTimer {
       floor,
       waitMs: floor ? 0 : waitMs,
       maxBytes: responseBytesMax,
+      resolvedMicros: this.#resolvedMicros,
     };
     const poll = new ChangesPoll(this.#scope, this.#shard, params, (result) => {
       if (floor) this.#bumpAtMs = undefined;
@@ -114,8 +123,10 @@ export class Feed extends WheelTimer {
       return;
     }
     this.#upTo = Math.max(this.#upTo, result.upTo);
+    if (this.#resolvedMicros !== undefined)
+      this.#resolvedMicros = Math.max(this.#resolvedMicros, result.resolvedMicros ?? 0);
     for (const subscriber of [...this.#subscribers])
-      if (this.#subscribers.has(subscriber)) subscriber.take(result.changes, this.#upTo);
+      if (this.#subscribers.has(subscriber)) subscriber.take(result.changes, this.#upTo, this.resolvedMicros);
     if (this.#state.kind !== "pausing") return;
     const { clock, wheel } = this.#scope.context;
     if (clock.nowMs() < nextAtMs) wheel.set(this, nextAtMs);
@@ -133,12 +144,15 @@ export class Feed extends WheelTimer {
 /** A cursor that has caught up with any replica is never this far behind a feed, in µs. */
 const aheadMax = 10_000_000;
 
-/** This process's feeds: one for each watched shard. */
+/** This process's feeds for one kind of watch: one for each watched shard. */
 export class Feeds {
+  /** The feeds serve ordered watches, and so have touches, commits and resolved times. */
+  readonly isOrdered: boolean;
   readonly #context: Context;
   readonly #feeds = new Map<GroupId, Feed>();
 
-  constructor(context: Context) {
+  constructor(context: Context, isOrdered: boolean) {
+    this.isOrdered = isOrdered;
     this.#context = context;
   }
 
@@ -147,7 +161,7 @@ export class Feeds {
     let feed = this.#feeds.get(shard);
     // A token can name any revision. A feed that started in the future must not block other watches.
     if (feed === undefined || feed.upTo > upTo + aheadMax) {
-      const created = new Feed({ context: this.#context, routes }, shard, upTo, () => {
+      const created = new Feed({ context: this.#context, routes }, shard, upTo, this.isOrdered, () => {
         if (this.#feeds.get(shard) === created) this.#feeds.delete(shard);
       });
       this.#feeds.set(shard, created);

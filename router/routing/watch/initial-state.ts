@@ -1,4 +1,4 @@
-import { inRange, keyAfter, type ScannedRow } from "#proto";
+import { type Change, inRange, keyAfter, type ScannedRow } from "#proto";
 import { invariant } from "#runtime";
 import type { Failure, PageOutcome } from "../outcome.ts";
 import { PageCall } from "../scan/page-call.ts";
@@ -8,8 +8,10 @@ import type { CursorOwner, ShardCursor } from "./shard-cursor.ts";
 
 const pageTimeoutMs = 10_000;
 
+export type PageOwner = Pick<CursorOwner, "context" | "routes" | "values" | "advance" | "fail">;
+
 /** What the initial state needs from its watch. */
-interface InitialStateOwner extends Pick<CursorOwner, "context" | "routes" | "values" | "advance" | "fail"> {
+interface InitialStateOwner extends PageOwner {
   readonly cursors: readonly ShardCursor[];
 }
 
@@ -98,16 +100,11 @@ export class InitialState {
   }
 
   #send(cursor: ShardCursor, params: PageParams): void {
-    const { context, routes, values } = this.#owner;
-    const scan = { consistency: "linearizable", reverse: false, keysOnly: !values } as const;
-    const call = new PageCall(context, routes, scan, params, pageTimeoutMs, (outcome) => {
+    const call = initialPageCall(this.#owner, params, (outcome) => {
       this.#page = { kind: "idle" };
-      if (outcome.kind === "failed") return this.#owner.fail("unavailable", outcome.detail);
       this.#take(cursor, params, outcome);
-      this.#owner.advance();
     });
     this.#page = { kind: "reading", call };
-    context.inFlight.join();
     call.advance();
   }
 
@@ -119,4 +116,26 @@ export class InitialState {
     cursor.limitTo(revision);
     this.#page = { kind: "buffered", ...page, cursor, revision, at: 0 };
   }
+}
+
+/** Prepares the read of a page, which the call's `advance` starts. A failure ends the watch. */
+export function initialPageCall(
+  owner: PageOwner,
+  params: PageParams,
+  take: (outcome: Exclude<PageOutcome, Failure>) => void,
+): PageCall {
+  const { context, routes, values } = owner;
+  const scan = { consistency: "linearizable", reverse: false, keysOnly: !values } as const;
+  context.inFlight.join();
+  return new PageCall(context, routes, scan, params, pageTimeoutMs, (outcome) => {
+    if (outcome.kind === "failed") return owner.fail("unavailable", outcome.detail);
+    take(outcome);
+    owner.advance();
+  });
+}
+
+/** The event for a row of the initial state. */
+export function putOf({ key, stored }: ScannedRow, values: boolean): Change {
+  const { value, ...head } = stored;
+  return { kind: "put", key, ...head, ...(values ? { value } : {}) };
 }

@@ -77,7 +77,9 @@ interface Received {
   readonly changes: readonly Change[];
   readonly log: GroupId;
   at: number;
-  end: number;
+  readonly end: number;
+  /** The resolved time as of `end`. */
+  readonly resolvedMicros: number;
 }
 
 /**
@@ -94,6 +96,7 @@ export class ShardCursor implements CursorPosition, Subscriber {
   readonly #owner: CursorOwner;
   #state: CursorState = { kind: "starting" };
   #upTo = 0;
+  #resolvedMicros = 0;
   #received: Received;
   #poll: Poll | undefined;
   #waitMs = 0;
@@ -108,7 +111,7 @@ export class ShardCursor implements CursorPosition, Subscriber {
     this.range = range;
     this.values = owner.values;
     this.#owner = owner;
-    this.#received = { changes: [], log: shard, at: 0, end: 0 };
+    this.#received = { changes: [], log: shard, at: 0, end: 0, resolvedMicros: 0 };
     if (start === undefined) return;
     if ("token" in start) this.#locate(start.token, { mayReadMerged: false });
     else {
@@ -128,6 +131,13 @@ export class ShardCursor implements CursorPosition, Subscriber {
 
   get upTo(): number {
     return this.#upTo;
+  }
+
+  /**
+   * For an ordered watch: every change of the range with a commit time up to this has been delivered (R79).
+   */
+  get resolvedMicros(): number {
+    return this.#resolvedMicros;
   }
 
   get mayReadParent(): boolean {
@@ -165,7 +175,8 @@ export class ShardCursor implements CursorPosition, Subscriber {
   restIn(shard: GroupId): CursorStart {
     invariant(this.state !== "starting" && this.state !== "locating", "an open watch has its revisions");
     // A build of cluster version 4 needs the id of a merged shard to continue.
-    const of = this.#of ?? (this.#owner.context.cache.shard(this.shard) ? undefined : this.shard);
+    const { context, feeds } = this.#owner;
+    const of = this.#of ?? (feeds.isOrdered || context.cache.shard(this.shard) ? undefined : this.shard);
     return { revision: this.#upTo, of, mayReadMerged: this.mayReadMerged || shard !== this.shard };
   }
 
@@ -204,17 +215,17 @@ export class ShardCursor implements CursorPosition, Subscriber {
   discard(): void {
     this.#cancelPoll();
     if (this.next === undefined) return;
-    this.#buffer([], this.shard, this.#upTo);
+    this.#buffer([], this.shard, this.#upTo, 0);
     this.#leaveFeed("catching-up");
   }
 
-  take(changes: readonly Change[], upTo: number): void {
+  take(changes: readonly Change[], upTo: number, resolvedMicros: number): void {
     invariant(this.state === "following", "a feed serves only the cursors that follow it");
     const { next } = this;
     const undelivered = this.#undelivered(changes, this.shard);
     if (undelivered.length > 0 && (next !== undefined || this.#owner.isFull)) this.#leaveFeed("catching-up");
-    else if (next === undefined) this.#buffer(undelivered, this.shard, upTo);
-    else this.#received.end = upTo;
+    else if (next === undefined) this.#buffer(undelivered, this.shard, upTo, resolvedMicros);
+    else this.#received = { ...this.#received, end: upTo, resolvedMicros };
     if (undelivered.length > 0 || this.#owner.isBlocked) this.#owner.advance();
   }
 
@@ -227,14 +238,19 @@ export class ShardCursor implements CursorPosition, Subscriber {
     );
   }
 
-  #buffer(changes: readonly Change[], log: GroupId, end: number): void {
-    this.#received = { changes, log, at: 0, end };
+  #buffer(changes: readonly Change[], log: GroupId, end: number, resolvedMicros: number): void {
+    this.#received = { changes, log, at: 0, end, resolvedMicros };
     this.#updateUpTo();
   }
 
   /** Moves `#upTo` to just before the next undelivered change. */
   #updateUpTo(): void {
     this.#upTo = Math.max(this.#upTo, this.next === undefined ? this.#received.end : this.next.revision - 1);
+    if (this.next === undefined) this.#resolve(this.#received.resolvedMicros);
+  }
+
+  #resolve(micros: number): void {
+    this.#resolvedMicros = Math.max(this.#resolvedMicros, micros);
   }
 
   // Requests
@@ -253,6 +269,7 @@ export class ShardCursor implements CursorPosition, Subscriber {
       floor: false,
       waitMs: this.#waitMs,
       maxBytes: responseBytesMax,
+      resolvedMicros: this.#owner.feeds.isOrdered ? this.#resolvedMicros : undefined,
     };
     const done = (result: PollResult): void => this.#onResponse(result);
     this.#poll =
@@ -279,6 +296,8 @@ export class ShardCursor implements CursorPosition, Subscriber {
     const { ownFrom } = this.#state;
     const feed = this.#owner.feeds.join(this.#owner.routes, this.shard, this.#upTo, this);
     this.#state = feed ? { kind: "following", ownFrom, feed } : { kind: "catching-up", ownFrom };
+    // The cursor may have polled a replica that lags behind the feed's.
+    this.#resolve(feed?.resolvedMicros ?? 0);
   }
 
   /** Requests nothing after `revision`, which must not be below `upTo`. */
@@ -319,11 +338,12 @@ export class ShardCursor implements CursorPosition, Subscriber {
     this.#owner.advance();
   }
 
-  #onChanges({ changes, upTo, more }: Extract<PollResult, { kind: "changes" }>): void {
+  #onChanges({ changes, upTo, more, resolvedMicros = 0 }: Extract<PollResult, { kind: "changes" }>): void {
     const [state, earlier] = [this.#state, this.#earlier];
     if (state.kind === "starting") {
       this.#state = { kind: "caught-up", ownFrom: upTo };
       this.#upTo = upTo;
+      this.#resolve(resolvedMicros);
       return;
     }
     const isDone = earlier !== undefined && upTo >= earlier.at;
@@ -337,7 +357,7 @@ export class ShardCursor implements CursorPosition, Subscriber {
     const reached = Math.min(upTo, earlier?.at ?? this.#limit);
     this.#waitMs = more || isDone || reached > this.#upTo ? 0 : waitMs;
     const log = earlier?.group ?? this.shard;
-    this.#buffer(this.#undelivered(changes, log), log, reached);
+    this.#buffer(this.#undelivered(changes, log), log, reached, resolvedMicros);
   }
 
   /** After the cursor's revision, the polled shard split off from `group`, or took over its keys. */

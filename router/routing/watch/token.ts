@@ -48,11 +48,16 @@ export function encodeToken(selection: Uint8Array, { position, origin, iterator 
     writeNumber(revision - floor);
   }
   if (lastLog !== undefined) writeNumber(lastLog);
+  return endToken(writer, iterator);
+}
+
+/** Appends the progress through the initial state, if there is any, and returns the token. */
+export function endToken(to: ByteWriter, iterator: KeyPosition | undefined): string {
   if (iterator !== undefined) {
-    writer.u8(iterator.range);
-    writer.bytes(iterator.next.subarray(0, bytesMax - writer.length));
+    to.u8(iterator.range);
+    to.bytes(iterator.next.subarray(0, bytesMax - to.length));
   }
-  const { buffer, byteOffset, length } = writer.take();
+  const { buffer, byteOffset, length } = to.take();
   return Buffer.from(buffer, byteOffset, length).toString("base64url");
 }
 
@@ -63,6 +68,11 @@ export interface DecodedToken extends TokenContent {
 
 /** @returns undefined if `token` is malformed */
 export function decodeToken(token: string): DecodedToken | undefined {
+  return decodeWith(read, token);
+}
+
+/** @returns undefined if `token` is malformed */
+export function decodeWith<T>(read: (bytes: ByteReader) => T | undefined, token: string): T | undefined {
   if (token.length > tokenCharsMax || !/^[\w-]+$/.test(token)) return undefined;
   try {
     return read(new ByteReader(Buffer.from(token, "base64url"), "watch token"));

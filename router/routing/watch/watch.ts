@@ -1,63 +1,22 @@
-import {
-  type Change,
-  type Code,
-  decodeKey,
-  type GroupId,
-  isSameRange,
-  type KeyRange,
-  type ShardDescriptor,
-} from "#proto";
+import type { Change, GroupId, ShardDescriptor } from "#proto";
 import { invariant } from "#runtime";
-import type { Context } from "../calls/call.ts";
-import { WheelTimer } from "../calls/timer-wheel.ts";
-import { isWhole } from "../routes/route-cache.ts";
-import type { KeyspaceRoutes } from "../routes/route-map.ts";
-import { continuedIn, divided, isTiling, joined } from "./cursor-layout.ts";
-import type { Feeds } from "./feed.ts";
-import { InitialState } from "./initial-state.ts";
+import {
+  BaseWatch,
+  progressEveryMs,
+  type WatchEvent,
+  type WatchListener,
+  type WatchScope,
+  type WatchSpec,
+} from "./base-watch.ts";
+import { continuedIn } from "./cursor-layout.ts";
+import { InitialState, putOf } from "./initial-state.ts";
 import { KeyIterator } from "./key-iterator.ts";
-import { listedShardsMax, PositionTracker, sharesShard } from "./position-tracker.ts";
-import { hullOf, type Selection } from "./selection.ts";
-import { type CursorOwner, type CursorStart, ShardCursor } from "./shard-cursor.ts";
+import { listedShardsMax, PositionTracker } from "./position-tracker.ts";
+import { ShardCursor } from "./shard-cursor.ts";
 import { encodeToken, type TokenContent } from "./token.ts";
 
-/** Maximum interval between progress events. The API promises 5 s. */
-const progressEveryMs = 4_000;
-/** Limits the cursors that poll on their own at once, because their responses are buffered in memory. */
-const readsMax = 4;
 /** If a token cannot list all shards, clocks are bumped before its low watermark is this old, in µs. */
 const floorAgeMax = 30_000_000;
-
-export type WatchEvent =
-  /** `key` is the user key, not encoded. */
-  | { readonly kind: "change"; readonly change: Change; readonly key: Uint8Array }
-  /** `ready` signals the end of the initial state. */
-  | { readonly kind: "progress"; readonly ready: boolean };
-
-/** Receives a watch's events. The first event is a `progress`. `ended` is called at most once, and last. */
-export interface WatchListener {
-  /** Called before any event. */
-  started(watch: Pick<Watch, "resume" | "close" | "shards">): void;
-  /**
-   * @param token - resumes the watch after this event
-   * @returns false to pause delivery until `Watch.resume` (backpressure)
-   */
-  event(event: WatchEvent, token: string): boolean;
-  ended(code: Code, detail: string): void;
-}
-
-export interface WatchSpec {
-  readonly selection: Selection;
-  /** Goes into every token: see `originOf`. */
-  readonly origin: number;
-  readonly values: boolean;
-  /** Where to resume. If absent, the watch starts at the present. */
-  readonly from: TokenContent | undefined;
-  /** Deliver the current values first. Ignored when resuming. */
-  readonly initial: boolean;
-  /** Timeout for the first event. */
-  readonly timeoutMs: number;
-}
 
 /** A watch starts in one of the first two states, continues in order, and can be closed in any. */
 type WatchState =
@@ -74,58 +33,31 @@ type WatchState =
 /** Delivers events. `floor` is the low watermark of the last token. */
 type OpenState = { readonly kind: "open"; floor: number; isProgressDue: boolean };
 
-/**
- * One client's watch, with a cursor for each shard that holds selected keys. Every event ends in `advance`,
- * which delivers what it can and restarts idle cursors.
- */
-export class Watch extends WheelTimer implements CursorOwner {
-  readonly context: Context;
-  readonly feeds: Feeds;
-  readonly values: boolean;
-  isFull = false;
-  isBlocked = false;
-  readonly routes: KeyspaceRoutes;
-  readonly selection: Selection;
-  readonly #spec: WatchSpec;
-  readonly #listener: WatchListener;
-  readonly #closed: () => void;
-  cursors: readonly ShardCursor[] = [];
+/** A watch that delivers single changes, in order for each key (R27). */
+export class Watch extends BaseWatch {
+  readonly #spec: WatchSpec<TokenContent>;
   readonly #tracker: PositionTracker;
   #state: WatchState;
   /** Undefined if the initial state was not requested or has been delivered. */
   #initial: InitialState | undefined;
 
-  constructor(
-    { context, feeds, routes }: Pick<CursorOwner, "context" | "feeds" | "routes">,
-    spec: WatchSpec,
-    listener: WatchListener,
-    closed: () => void,
-  ) {
-    super();
+  constructor(scope: WatchScope, spec: WatchSpec<TokenContent>, listener: WatchListener) {
+    super(scope, spec, listener);
     const { selection, from, initial } = spec;
-    this.context = context;
-    this.feeds = feeds;
-    this.values = spec.values;
-    this.routes = routes;
-    this.selection = selection;
     this.#spec = spec;
-    this.#listener = listener;
-    this.#closed = closed;
     this.#tracker = new PositionTracker(from?.position);
     const isStale = this.#listedShards().some((shard) => !(shard && selection.within(shard)));
     this.#state = { kind: isStale ? "checking-routes" : "opening" };
     if (from === undefined ? initial : from.iterator !== undefined)
-      this.#initial = new InitialState(this, new KeyIterator(selection, routes.descriptor, from?.iterator));
+      this.#initial = new InitialState(
+        this,
+        new KeyIterator(selection, this.routes.descriptor, from?.iterator),
+      );
     this.#setTimer(spec.timeoutMs);
   }
 
-  /** The shards that hold selected keys, in key order. */
-  get shards(): readonly GroupId[] {
-    return this.cursors.map((cursor) => cursor.shard);
-  }
-
   get #isActive(): boolean {
-    return this.#state.kind !== "closed" && !this.isFull;
+    return !this.isClosed && !this.isFull;
   }
 
   /** The shards that the resume token lists, each undefined if it has no route. */
@@ -140,75 +72,34 @@ export class Watch extends WheelTimer implements CursorOwner {
     return this.selection.rangeOf(key) >= 0;
   }
 
-  savePosition(): void {
+  override savePosition(): void {
     if (this.#state.kind === "open") this.#tracker.save(this.cursors);
   }
 
-  divide(cursor: ShardCursor, source: KeyRange, start: CursorStart): void {
-    const parts = divided(this, cursor, source, start);
-    this.#replaceCursors(this.cursors.flatMap((other) => (other === cursor ? parts : other)));
-  }
-
-  /** Rebuilds the cursors to match the current shards. */
-  followRoutes(): void {
-    if (this.#state.kind === "closed") return;
-    const { cache } = this.context;
-    if (cache.keyspace(this.routes.descriptor.name) !== this.routes)
-      return this.fail("unavailable", "the keyspace was deleted");
-    if (!isWhole(this.routes)) {
-      for (const cursor of this.cursors.filter((cursor) => this.#isOutdated(cursor))) {
-        cursor.discard();
-        cursor.stop();
-      }
-      cache.refresh();
-      return;
-    }
-    this.#replaceCursors(this.routes.sorted.flatMap(({ shard }) => this.#cursorsIn(shard)));
-    this.advance();
-  }
-
-  /** The cursor's shard may hold keys of other cursors, so its position must not move until that is known. */
-  #isOutdated({ shard, version }: ShardCursor): boolean {
-    return (this.context.cache.shard(shard)?.shard.epoch.version ?? version) !== version;
-  }
-
-  #cursorsIn(shard: ShardDescriptor): readonly ShardCursor[] {
+  protected cursorsIn(shard: ShardDescriptor): readonly ShardCursor[] {
     const range = this.selection.within(shard);
     if (range === undefined) return [];
     const { version } = shard.epoch;
-    if (this.#state.kind === "open") {
-      const continued = continuedIn(this, shard, this.cursors);
-      for (const cursor of continued) cursor.version = version;
-      return continued;
-    }
-    const kept = this.cursors.filter((cursor) => cursor.shard === shard.id && cursor.version === version);
-    if (kept.length > 0 && isSameRange(kept.map((cursor) => cursor.range).reduce(hullOf), range)) return kept;
+    if (this.#state.kind === "open") return continuedIn(this, shard, this.cursors);
+    const kept = this.unchangedCursors(shard, range);
+    if (kept !== undefined) return kept;
     // Nothing has been delivered, so the watch can start again.
     if (this.#state.kind === "opening") this.#state = { kind: "opening" };
     const token = this.#state.kind === "opening" ? this.#spec.from?.position : undefined;
     return [new ShardCursor(this, shard.id, version, range, token && { token })];
   }
 
-  #replaceCursors(cursors: readonly ShardCursor[]): void {
-    const before = this.cursors;
-    if (cursors.length === before.length && cursors.every((cursor, i) => cursor === before[i])) return;
-    invariant(isTiling(cursors, this.selection), "each selected key has exactly one cursor (R27)");
-    this.savePosition();
-    this.cursors = cursors;
-    for (const cursor of before) if (!cursors.includes(cursor)) cursor.stop();
-  }
-
   advance(): void {
     if (!this.#isActive) return;
-    if (this.#state.kind === "checking-routes" && this.#haveAllStarted()) return this.#restartFromToken();
-    if (this.#state.kind === "opening" && this.#haveAllStarted() && this.#haveCommonStart(this.#state)) {
+    if (this.#state.kind === "checking-routes" && this.haveAllStarted()) return this.#restartFromToken();
+    if (this.#state.kind === "opening" && this.haveAllStarted() && this.#haveCommonStart(this.#state)) {
       this.#state = { kind: "open", floor: 0, isProgressDue: true };
       this.#setTimer(progressEveryMs);
     }
     if (this.#state.kind === "open") {
       this.isBlocked = !this.#deliver(this.#state);
       if (this.isBlocked) this.#bumpClocks();
-      if (sharesShard(this.cursors)) this.#replaceCursors(joined(this, this.cursors));
+      this.joinCursors();
     }
     this.#readNext();
   }
@@ -219,15 +110,7 @@ export class Watch extends WheelTimer implements CursorOwner {
     if (this.#spec.from?.origin === undefined && this.#listedShards().includes(undefined))
       return this.fail("compacted", "a shard of the token was merged");
     this.#state = { kind: "opening" };
-    for (const cursor of this.cursors) cursor.stop();
-    this.cursors = [];
-    this.followRoutes();
-  }
-
-  #haveAllStarted(): boolean {
-    return (
-      this.cursors.length > 0 && this.cursors.every((cursor) => cursor.hasStarted) && isWhole(this.routes)
-    );
+    this.restartCursors();
   }
 
   /** If a token cannot list the revisions of all shards, a new watch starts at the highest of them. */
@@ -274,10 +157,8 @@ export class Watch extends WheelTimer implements CursorOwner {
   /** Delivers one row of the initial state, or the event that ends it. */
   #deliverFromPage(initial: InitialState): void {
     const row = initial.shift();
-    if (row !== undefined) {
-      const { value, ...head } = row.stored;
-      this.#sendChange({ kind: "put", key: row.key, ...head, ...(this.values ? { value } : {}) });
-    } else if (initial.iterator.isExhausted) {
+    if (row !== undefined) this.#sendChange(putOf(row, this.values));
+    else if (initial.iterator.isExhausted) {
       initial.end();
       this.#initial = undefined;
       this.#send({ kind: "progress", ready: true });
@@ -285,7 +166,7 @@ export class Watch extends WheelTimer implements CursorOwner {
   }
 
   #sendChange(change: Change): void {
-    this.#send({ kind: "change", change, key: decodeKey(change.key, this.routes.descriptor.partition) });
+    this.#send({ kind: "change", ...this.withUserKey(change) });
   }
 
   #send(event: WatchEvent): void {
@@ -296,36 +177,18 @@ export class Watch extends WheelTimer implements CursorOwner {
     state.floor = position.floor;
     const { selection, origin } = this.#spec;
     const iterator = this.#initial?.iterator.position;
-    if (this.#listener.event(event, encodeToken(selection.fingerprint, { position, origin, iterator })))
+    if (this.listener.event(event, encodeToken(selection.fingerprint, { position, origin, iterator })))
       return;
     this.isFull = true;
     this.#initial?.discard();
     for (const cursor of this.cursors) cursor.discard();
   }
 
-  /** Subscribes idle cursors to their feeds, or starts their polls, beginning with those furthest behind. */
   #readNext(): void {
     if (!this.#isActive) return;
     // Called first, because it may unpause a cursor.
     if (this.#state.kind === "open") this.#initial?.readNext();
-    const mayRead = (cursor: ShardCursor): boolean => cursor.isIdle && !this.#isOutdated(cursor);
-    for (const cursor of this.cursors) if (mayRead(cursor)) cursor.follow();
-    let busy = this.cursors.filter((cursor) => cursor.isReading).length;
-    let polling = this.cursors.filter((cursor) => cursor.isPolling).length;
-    const idle = this.cursors.filter(mayRead);
-    for (const cursor of idle.sort((a, b) => a.upTo - b.upTo)) {
-      // Always allow one poll: buffered cursors may be waiting for this one, and would otherwise deadlock.
-      if (cursor.state !== "starting" && busy >= readsMax && polling > 0) continue;
-      cursor.read();
-      busy += 1;
-      polling += 1;
-    }
-  }
-
-  /** Resumes delivery after backpressure. */
-  resume(): void {
-    this.isFull = false;
-    this.advance();
+    this.readCursors();
   }
 
   override run(): void {
@@ -342,19 +205,10 @@ export class Watch extends WheelTimer implements CursorOwner {
     wheel.set(this, clock.nowMs() + ms);
   }
 
-  fail(code: Code, detail: string): void {
-    if (this.#state.kind === "closed") return;
-    this.close();
-    this.#listener.ended(code, detail);
-  }
-
-  /** Ends the watch without notifying the listener. */
-  close(): void {
+  override close(): void {
     this.#state = { kind: "closed" };
-    this.context.wheel.clear(this);
-    for (const cursor of this.cursors) cursor.stop();
     this.#initial?.discard();
-    this.#closed();
+    super.close();
   }
 }
 

@@ -1,11 +1,23 @@
-import { type Code, equalBytes, type KeyspaceDescriptor } from "#proto";
+import { type Code, commitTimesSince, equalBytes, type KeyspaceDescriptor } from "#proto";
 import type { Context } from "../calls/call.ts";
 import { originOf } from "../routes/origin.ts";
 import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
+import { type BaseWatch, progressEveryMs, type WatchListener } from "./base-watch.ts";
 import { Feeds } from "./feed.ts";
+import { ClockBumps } from "./ordered/clock-bumps.ts";
+import { OrderedWatch } from "./ordered/ordered-watch.ts";
+import { decodeOrderedToken, endOfTime, type OrderedPosition } from "./ordered/position.ts";
 import { Selection } from "./selection.ts";
-import { decodeToken, type TokenContent } from "./token.ts";
-import { Watch, type WatchListener } from "./watch.ts";
+import { type DecodedToken, decodeToken, type TokenContent } from "./token.ts";
+import { Watch } from "./watch.ts";
+
+/**
+ * Limits on the changes that ordered watches hold back: for each, and for all of a process together (R41).
+ */
+const heldBytesMax = 16 * 2 ** 20;
+const allHeldBytesMax = 128 * 2 ** 20;
+/** How far the start of an ordered watch may be ahead of this process's clock, in µs. */
+const aheadMicrosMax = 5_000_000;
 
 export interface WatchIntent {
   readonly keyspace: string;
@@ -15,12 +27,14 @@ export interface WatchIntent {
   readonly values: boolean;
   /** A token to resume after. Without one, the watch sees every write acknowledged after its first event. */
   readonly from?: string;
-  /** An alternative to `from`: resumes after this revision, on every shard. */
+  /** An alternative to `from`: resumes after this revision, on every shard, or after this commit time. */
   readonly after?: number;
   /** Deliver the current values first. Ignored when resuming. */
   readonly initial: boolean;
   /** Timeout for the first event. */
   readonly timeoutMs: number;
+  /** Delivers whole transactions in commit order (R79). `progressMs` shortens the idle progress interval. */
+  readonly ordered?: { readonly progressMs?: number | undefined };
 }
 
 interface Rejection {
@@ -40,38 +54,91 @@ const otherHistory: Rejection = {
 /** All watches of this process. */
 export class Watches {
   readonly #context: Context;
+  readonly #clusterVersion: () => number;
   readonly #feeds: Feeds;
-  readonly #watches = new Set<Watch>();
+  readonly #orderedFeeds: Feeds;
+  readonly #bumps = new ClockBumps();
+  readonly #watches = new Set<BaseWatch>();
+  readonly #ordered = new Set<BaseWatch>();
 
-  constructor(context: Context) {
+  constructor(context: Context, clusterVersion: () => number) {
     this.#context = context;
-    this.#feeds = new Feeds(context);
+    this.#clusterVersion = clusterVersion;
+    this.#feeds = new Feeds(context, false);
+    this.#orderedFeeds = new Feeds(context, true);
     context.cache.onChange(() => {
       for (const watch of [...this.#watches]) watch.followRoutes();
     });
   }
 
   start(routes: KeyspaceRoutes, intent: WatchIntent, listener: WatchListener): void {
-    const selection = new Selection(routes.descriptor, intent.ranges);
-    const from =
-      intent.from === undefined ? positionAfter(intent.after) : this.#read(intent.from, routes, selection);
-    if (from !== undefined && "code" in from) return listener.ended(from.code, from.detail);
-    const origin = originOf(this.#context.cache.clusterId, routes.descriptor);
-    const { values, initial, timeoutMs } = intent;
-    const scope = { context: this.#context, feeds: this.#feeds, routes };
-    const spec = { selection, origin, values, initial, timeoutMs, from };
-    const watch: Watch = new Watch(scope, spec, listener, () => this.#watches.delete(watch));
+    const watch = this.#create(routes, intent, listener);
+    if ("code" in watch) return listener.ended(watch.code, watch.detail);
     this.#watches.add(watch);
+    if (intent.ordered !== undefined) this.#ordered.add(watch);
     listener.started(watch);
     watch.followRoutes();
+  }
+
+  #create(routes: KeyspaceRoutes, intent: WatchIntent, listener: WatchListener): BaseWatch | Rejection {
+    const { descriptor } = routes;
+    const { values, initial, timeoutMs, ordered, from: token, after } = intent;
+    const selection = new Selection(descriptor, intent.ranges);
+    const origin = originOf(this.#context.cache.clusterId, descriptor);
+    const spec = { selection, origin, values, initial, timeoutMs };
+    const closed = (): void => {
+      this.#watches.delete(watch);
+      this.#ordered.delete(watch);
+    };
+    const scope = { context: this.#context, routes, closed };
+    let watch: BaseWatch;
+    if (ordered === undefined) {
+      const from =
+        token === undefined ? positionAfter(after) : this.#check(decodeToken(token), descriptor, selection);
+      if (from !== undefined && "code" in from) return from;
+      watch = new Watch({ ...scope, feeds: this.#feeds }, { ...spec, from }, listener);
+      return watch;
+    }
+    const from = this.#orderedStart(intent, descriptor, selection);
+    if (from !== undefined && "code" in from) return from;
+    const share = (): number => Math.min(heldBytesMax, allHeldBytesMax / this.#ordered.size);
+    const progressMs = Math.min(ordered.progressMs ?? progressEveryMs, progressEveryMs);
+    watch = new OrderedWatch(
+      { ...scope, feeds: this.#orderedFeeds, bumps: this.#bumps, heldBytesMax: share },
+      { ...spec, from, isToken: token !== undefined, progressMs },
+      listener,
+    );
+    return watch;
+  }
+
+  #orderedStart(
+    { from, after }: WatchIntent,
+    keyspace: KeyspaceDescriptor,
+    selection: Selection,
+  ): OrderedPosition | Rejection | undefined {
+    const version = this.#clusterVersion();
+    if (version < commitTimesSince) {
+      const detail = `watches in commit order need cluster version ${commitTimesSince}, and the cluster is at ${version}: a node runs an older version`;
+      return { code: "unavailable", detail };
+    }
+    if (from !== undefined) return this.#check(decodeOrderedToken(from), keyspace, selection);
+    if (after === undefined) return undefined;
+    if (after < (keyspace.recoveredMicros ?? 0))
+      return { code: "compacted", detail: "the time precedes a recovery of the keyspace" };
+    if (after > this.#context.clock.wallMicros() + aheadMicrosMax)
+      return { code: "bad_parameter", detail: "the time is in the future" };
+    return { last: endOfTime(after), readyMicros: 0 };
   }
 
   /**
    * A token from another history is `compacted`, not a bad parameter: the client did nothing wrong, and
    * clients react to that code by reading the current state (R27, R43).
    */
-  #read(text: string, { descriptor }: KeyspaceRoutes, selection: Selection): TokenContent | Rejection {
-    const token = decodeToken(text);
+  #check<Token extends Pick<DecodedToken, "origin" | "selection">>(
+    token: Token | undefined,
+    descriptor: KeyspaceDescriptor,
+    selection: Selection,
+  ): Token | Rejection {
     if (token === undefined) return badToken;
     const { origin } = token;
     const { cache } = this.#context;
@@ -86,6 +153,7 @@ export class Watches {
 
   close(detail: string): void {
     for (const watch of [...this.#watches]) watch.fail("unavailable", detail);
+    this.#bumps.close();
   }
 }
 

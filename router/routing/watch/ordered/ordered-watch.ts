@@ -1,0 +1,336 @@
+import { type Change, type CommitId, compareBytes, type ShardDescriptor } from "#proto";
+import { invariant } from "#runtime";
+import {
+  BaseWatch,
+  type WatchEvent,
+  type WatchListener,
+  type WatchScope,
+  type WatchSpec,
+} from "../base-watch.ts";
+import { continuedIn } from "../cursor-layout.ts";
+import { putOf } from "../initial-state.ts";
+import { KeyIterator } from "../key-iterator.ts";
+import { ShardCursor } from "../shard-cursor.ts";
+import type { ClockBumps } from "./clock-bumps.ts";
+import { FuzzyPages } from "./fuzzy-pages.ts";
+import { HeldTransactions } from "./held-transactions.ts";
+import {
+  compareCommits,
+  encodeOrderedToken,
+  endOfTime,
+  type OrderedPosition,
+  wholeTimeAt,
+} from "./position.ts";
+
+/** A larger transaction ends the watch: it could not be held, nor written as one event. */
+const transactionBytesMax = 32 * 2 ** 20;
+/** How long a shard may take to advance by its own writes before its clock is bumped. */
+const bumpAfterMs = 16;
+/** How long the progress event of an idle watch waits for the bumps that precede it. */
+const progressAfterMs = 250;
+
+export interface OrderedScope extends WatchScope {
+  readonly bumps: ClockBumps;
+  /** The watch's present share of the memory for held changes, in bytes. */
+  readonly heldBytesMax: () => number;
+}
+
+export interface OrderedSpec extends WatchSpec<OrderedPosition> {
+  /** `from` comes from a token, so every shard has been resolved up to it. */
+  readonly isToken: boolean;
+  /** The longest interval between progress events. */
+  readonly progressMs: number;
+}
+
+/**
+ * A watch that delivers whole transactions in commit order (R79, ADR 49). It moves the changes from its
+ * cursors into one buffer, and delivers a transaction once every cursor is resolved up to its time. No
+ * revision is below its commit time, so cursors that start at a time miss no later transaction.
+ */
+export class OrderedWatch extends BaseWatch {
+  readonly #scope: OrderedScope;
+  readonly #spec: OrderedSpec;
+  readonly #held = new HeldTransactions();
+  /**
+   * - `starting`: waits for the clock of every shard. The highest is the start, because all logs cover it.
+   * - `opening`: waits until every shard has confirmed its log, and is resolved up to the start.
+   */
+  #phase: "starting" | "opening" | "open";
+  /** Every transaction up to this one has been delivered, or precedes the start. */
+  #last: CommitId;
+  /** Set after an overflow. Later transactions are dropped, and read again after this one is delivered. */
+  #horizon: CommitId | undefined;
+  /** Every transaction up to this time, and up to the horizon, has been received whole. */
+  #resolvedMicros = 0;
+  /** The latest time that a shard has reported. A client's time never becomes a floor (R25). */
+  #seenMicros = 0;
+  #pages: FuzzyPages | undefined;
+  /** The time from which the initial state is exact; 0 if there is none, or after `ready`. */
+  #readyMicros: number;
+  #isProgressDue = false;
+  /** In monotonic ms: when opening fails, or else when idle shards are bumped next. */
+  #tickAtMs: number;
+  #progressAtMs = Number.POSITIVE_INFINITY;
+  /** The shards that are not resolved up to `micros` at `atMs` are bumped. */
+  #overdue: { readonly micros: number; readonly atMs: number } | undefined;
+
+  constructor(scope: OrderedScope, spec: OrderedSpec, listener: WatchListener) {
+    super(scope, spec, listener);
+    const { from, initial, selection, timeoutMs } = spec;
+    this.#scope = scope;
+    this.#spec = spec;
+    this.#phase = from === undefined ? "starting" : "opening";
+    this.#last = from?.last ?? endOfTime(0);
+    this.#readyMicros = from?.readyMicros ?? 0;
+    if (from === undefined ? initial : from.iterator !== undefined)
+      this.#pages = new FuzzyPages(this, new KeyIterator(selection, this.routes.descriptor, from?.iterator));
+    this.#tickAtMs = this.context.clock.nowMs() + timeoutMs;
+    this.#setTimer();
+  }
+
+  wants({ key, commit }: Change): boolean {
+    // Only a malformed response lacks the commit, and `#receive` ends the watch at it.
+    return commit === undefined || (this.#isAhead(commit) && this.selection.rangeOf(key) >= 0);
+  }
+
+  #isAhead(commit: CommitId): boolean {
+    return compareCommits(commit, this.#last) > 0 && compareCommits(commit, this.#horizon ?? commit) <= 0;
+  }
+
+  protected cursorsIn(shard: ShardDescriptor): readonly ShardCursor[] {
+    const range = this.selection.within(shard);
+    if (range === undefined) return [];
+    const { id, epoch } = shard;
+    if (this.#phase === "starting")
+      return this.unchangedCursors(shard, range) ?? [new ShardCursor(this, id, epoch.version, range)];
+    if (this.cursors.length > 0) return continuedIn(this, shard, this.cursors);
+    const start = { revision: wholeTimeAt(this.#last), mayReadMerged: false };
+    return [new ShardCursor(this, id, epoch.version, range, start)];
+  }
+
+  advance(): void {
+    if (this.#phase === "starting" && !this.isClosed) this.#start();
+    if (this.#phase === "starting" || this.isClosed) return;
+    this.#receive();
+    if (this.isClosed) return;
+    this.joinCursors();
+    // First, so that cursors learn the resolved times of their feeds.
+    this.#read();
+    this.#resolve();
+    if (this.#phase === "opening" && this.#canOpen()) this.#open();
+    if (this.#phase === "open" && this.#deliverPages()) this.#deliverTransactions();
+    if (this.isClosed) return;
+    if (this.#horizon !== undefined && compareCommits(this.#last, this.#horizon) >= 0)
+      return this.#readAgain();
+    this.#read();
+    this.#awaitShards();
+  }
+
+  #start(): void {
+    if (!this.haveAllStarted()) return this.readCursors(({ hasStarted }) => !hasStarted);
+    this.#seenMicros = this.cursors.reduce((micros, { upTo }) => Math.max(micros, upTo), 0);
+    this.#last = endOfTime(this.#seenMicros);
+    this.#phase = "opening";
+  }
+
+  // Reading
+
+  #receive(): void {
+    const held = this.#held;
+    for (const cursor of this.cursors) {
+      for (let change = cursor.next; change !== undefined; change = cursor.next) {
+        const { commit } = change;
+        if (commit === undefined)
+          return this.fail("unavailable", `shard ${cursor.shard} sent no commit time`);
+        invariant(this.#isAhead(commit), "a cursor buffers only what the watch wants");
+        held.add(commit, change);
+        this.#seenMicros = Math.max(this.#seenMicros, commit.timeMicros);
+        cursor.shift();
+      }
+    }
+    const bytesMax = this.#scope.heldBytesMax();
+    const isCut = held.bytes > bytesMax && held.shrinkTo(bytesMax / 2);
+    const { earliest, latest } = held;
+    if (isCut && latest !== undefined) this.#horizon = { timeMicros: latest.timeMicros, id: latest.id };
+    if (earliest !== undefined && earliest.bytes > transactionBytesMax)
+      this.fail(
+        "compacted",
+        `the transaction at ${earliest.timeMicros} changed more than ${transactionBytesMax} bytes, the limit of an ordered watch`,
+      );
+  }
+
+  /**
+   * With half its memory in use, the watch reads only the shards that the next transaction waits for (R41).
+   */
+  #read(): void {
+    const { earliest, bytes } = this.#held;
+    const limit = 2 * bytes > this.#scope.heldBytesMax() ? earliest : this.#horizon;
+    const limitMicros = limit?.timeMicros ?? Number.POSITIVE_INFINITY;
+    const isWanted = (cursor: ShardCursor): boolean => !this.isFull && cursor.resolvedMicros < limitMicros;
+    for (const cursor of this.cursors) if (!isWanted(cursor)) cursor.stop();
+    this.readCursors(isWanted);
+  }
+
+  /**
+   * The resolved time never falls: a cursor that replaces others starts at 0, but what they received stays.
+   */
+  #resolve(): void {
+    let lowest = this.cursors[0]?.resolvedMicros ?? 0;
+    for (const { resolvedMicros } of this.cursors) {
+      lowest = Math.min(lowest, resolvedMicros);
+      this.#seenMicros = Math.max(this.#seenMicros, resolvedMicros);
+    }
+    this.#resolvedMicros = Math.max(this.#resolvedMicros, lowest);
+  }
+
+  #readAgain(): void {
+    this.#horizon = undefined;
+    this.#resolvedMicros = wholeTimeAt(this.#last);
+    this.restartCursors();
+  }
+
+  // Delivery
+
+  /** A write that is acknowledged after the first event has a later time than the start. */
+  #canOpen(): boolean {
+    return this.haveAllStarted() && (this.#spec.isToken || this.#resolvedMicros >= this.#last.timeMicros);
+  }
+
+  #open(): void {
+    this.#phase = "open";
+    this.#tickAtMs = this.context.clock.nowMs() + this.#spec.progressMs;
+    this.#setTimer();
+    this.#sendProgress(this.#pages === undefined && this.#readyMicros === 0);
+  }
+
+  get #mayDeliver(): boolean {
+    return !this.isClosed && !this.isFull;
+  }
+
+  /** @returns whether all pages have been delivered */
+  #deliverPages(): boolean {
+    const pages = this.#pages;
+    if (pages === undefined) return true;
+    if (this.#isProgressDue && this.#mayDeliver) this.#sendProgress(false);
+    while (this.#mayDeliver) {
+      const row = pages.shift();
+      this.#readyMicros = Math.max(this.#readyMicros, pages.latestMicros, this.#last.timeMicros);
+      if (row === undefined) break;
+      this.#send({ kind: "change", ...this.withUserKey(putOf(row, this.values)) });
+    }
+    if (pages.iterator.isExhausted) this.#pages = undefined;
+    return this.#pages === undefined;
+  }
+
+  #deliverTransactions(): void {
+    const held = this.#held;
+    let hasDelivered = false;
+    while (this.#mayDeliver) {
+      const next = held.earliest;
+      const isResolved = next !== undefined && next.timeMicros <= this.#resolvedMicros;
+      const before = next ?? this.#horizon;
+      const wholeMicros = Math.min(
+        this.#resolvedMicros,
+        (before?.timeMicros ?? Number.POSITIVE_INFINITY) - 1,
+      );
+      if (wholeMicros >= this.#last.timeMicros) this.#last = endOfTime(wholeMicros);
+      const isReady = this.#readyMicros > 0 && wholeTimeAt(this.#last) >= this.#readyMicros;
+      if (isReady || this.#isProgressDue || (hasDelivered && !isResolved)) {
+        hasDelivered = false;
+        this.#sendProgress(isReady);
+      } else if (isResolved) {
+        hasDelivered = true;
+        held.shift();
+        const { timeMicros, id } = next;
+        invariant(compareCommits(next, this.#last) > 0, "transactions are delivered in commit order (R79)");
+        this.#last = { timeMicros, id };
+        const changes = next.changes.map((change) => this.withUserKey(change));
+        this.#send({
+          kind: "transaction",
+          timeMicros,
+          id,
+          changes: changes.sort((a, b) => compareBytes(a.key, b.key)),
+        });
+      } else return;
+    }
+    this.#isProgressDue ||= hasDelivered;
+  }
+
+  #sendProgress(ready: boolean): void {
+    this.#isProgressDue = false;
+    if (ready) this.#readyMicros = 0;
+    this.#send({ kind: "progress", ready, timeMicros: wholeTimeAt(this.#last) });
+  }
+
+  #send(event: WatchEvent): void {
+    const { selection, origin } = this.#spec;
+    const position = {
+      last: this.#last,
+      readyMicros: this.#readyMicros,
+      iterator: this.#pages?.iterator.position,
+    };
+    const token = encodeOrderedToken({ selection: selection.fingerprint, origin, ...position });
+    if (!this.listener.event(event, token)) this.isFull = true;
+  }
+
+  // Clocks
+
+  /** Notes the time up to which the shards must be resolved for the next events. */
+  #awaitShards(): void {
+    const ahead =
+      this.#pages === undefined ? Math.max(this.#held.latest?.timeMicros ?? 0, this.#readyMicros) : 0;
+    const micros = this.#phase === "opening" ? this.#last.timeMicros : ahead;
+    this.isBlocked = !this.isFull && micros > this.#resolvedMicros;
+    if (!this.isBlocked || this.#overdue !== undefined) return;
+    this.#overdue = { micros, atMs: this.context.clock.nowMs() + bumpAfterMs };
+    this.#setTimer();
+  }
+
+  override run(): void {
+    const nowMs = this.context.clock.nowMs();
+    if (this.#overdue !== undefined && this.#overdue.atMs <= nowMs) {
+      this.#bump(this.#overdue.micros);
+      this.#overdue = undefined;
+    }
+    if (this.#progressAtMs <= nowMs) {
+      this.#isProgressDue = true;
+      this.#progressAtMs = Number.POSITIVE_INFINITY;
+    }
+    if (this.#tickAtMs <= nowMs) this.#tick(nowMs);
+    this.#setTimer();
+    this.advance();
+  }
+
+  /** Skips the shards that writes, or the watches of other routers, have advanced recently. */
+  #tick(nowMs: number): void {
+    if (this.#phase !== "open")
+      return this.fail("timeout", "some shards did not respond, or were not resolved, before the deadline");
+    const { progressMs } = this.#spec;
+    if (!this.isFull && this.#pages === undefined)
+      this.#bump(this.context.clock.wallMicros() - 500 * progressMs);
+    this.#tickAtMs = nowMs + progressMs;
+    this.#progressAtMs = nowMs + Math.min(progressAfterMs, progressMs / 2);
+  }
+
+  /** Bumps the shards that are not resolved up to `micros`. */
+  #bump(micros: number): void {
+    const floor = micros <= this.#seenMicros ? this.#seenMicros : "wall clock";
+    for (const cursor of this.cursors)
+      if (cursor.resolvedMicros < micros && cursor.hasStarted && !this.isClosed)
+        this.#scope.bumps.request(this, cursor, floor);
+  }
+
+  #setTimer(): void {
+    const atMs = Math.min(
+      this.#tickAtMs,
+      this.#progressAtMs,
+      this.#overdue?.atMs ?? Number.POSITIVE_INFINITY,
+    );
+    if (!this.isClosed) this.context.wheel.set(this, atMs);
+  }
+
+  override close(): void {
+    this.#pages?.close();
+    super.close();
+  }
+}
