@@ -8,6 +8,7 @@ import type {
   Done,
   Duration,
   Entry,
+  HistoryOptions,
   If,
   KeepTtl,
   Key,
@@ -19,6 +20,7 @@ import type {
   Refused,
   Scan,
   ScanOptions,
+  Version,
   Watch,
   WatchOptions,
   Writable,
@@ -26,7 +28,7 @@ import type {
 } from "./base/types.ts";
 import { Deadline } from "./callbacks/deadline.ts";
 import { update } from "./callbacks/update.ts";
-import type { Request } from "./calls/caller.ts";
+import type { Query, Request } from "./calls/caller.ts";
 import { callJson, conditionHeaders, freshness, type Space, ttlOf } from "./calls/space.ts";
 import { leaseIdOf } from "./coordination/lease.ts";
 import { getMany } from "./operations/batch.ts";
@@ -34,6 +36,7 @@ import { openLive } from "./reads/live.ts";
 import { Pages, type ScannedItem } from "./reads/scan.ts";
 import { KeyWatch } from "./reads/watch.ts";
 import { jsonOf } from "./transport/http.ts";
+import { textOf } from "./values/bytes.ts";
 import { type Codec, contentTypeOf, encodeValue } from "./values/codec.ts";
 import { bareEntry, countedOf, type Decoding, entryOf, type Item, storedOf } from "./values/entry.ts";
 import { KeyPrefix } from "./values/ranges.ts";
@@ -59,7 +62,7 @@ export class TypedKeys<T> implements Keys<T> {
   }
 
   async get(key: Key, options: Read = {}): Promise<Entry<T> | null> {
-    const query = freshness(options.consistency);
+    const query = freshness(options);
     const request = { method: "GET", path: this.#pathOf(key), query, accepts: ["not_found"] } as const;
     const { status, headers, body } = await this.#space.caller.call(request, options);
     if (status === 404) return null;
@@ -149,8 +152,26 @@ export class TypedKeys<T> implements Keys<T> {
   scan(range: Range, options: ScanOptions & { readonly keysOnly: true }): Scan<undefined>;
   scan(range: Range, options?: ScanOptions): Scan<T>;
   scan(range: Range, options: ScanOptions = {}): Scan<T | undefined> {
-    return new Pages<T | undefined>(this.#space, this.#prefix.scanQuery(range), options, (item) => {
-      return options.keysOnly ? bareEntry(this.#prefix.ownKey(item.key), item) : this.#entryOf(item, options);
+    const { caller, path } = this.#space;
+    const { reverse, keysOnly } = options;
+    const query = { reverse, keys_only: keysOnly, ...freshness(options) };
+    const target = `${path}/scan?${this.#prefix.scanQuery(range)}`;
+    return new Pages<Entry<T | undefined>>(caller, target, query, options, (item) =>
+      keysOnly ? bareEntry(this.#prefix.ownKey(item.key), item) : this.#entryOf(item, options),
+    );
+  }
+
+  /** The checks have made `keys` a range, and each `Date` a string. */
+  history(keys: Key | Range, options: HistoryOptions = {}): AsyncIterable<Version<T>> {
+    const { caller, path } = this.#space;
+    const { since, until, by, action, type, order } = options;
+    const query = { since, until, by, action, type, order } as Query;
+    const target = `${path}/history?${this.#prefix.scanQuery(keys as Range)}`;
+    return new Pages(caller, target, query, options, async (item) => {
+      const { content_type: _, ...version } = item;
+      const entry =
+        "value" in item ? await this.#entryOf(item, options) : { key: textOf(this.#prefix.ownKey(item.key)) };
+      return entry && ({ ...version, ...entry } as object as Version<T>);
     });
   }
 

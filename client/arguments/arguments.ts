@@ -9,6 +9,7 @@ import { badParameter } from "../base/errors.ts";
 import type {
   Attach,
   Call,
+  HistoryOptions,
   KeepTtl,
   LockOptions,
   Read,
@@ -103,8 +104,8 @@ export const codec: Check = optional((given, own, warn) => {
   return given;
 });
 
-/** Names that would select other keys. */
-const selecting = /^(key.?space|name.?space|prefix|start|end|snapshot)$/i;
+/** Names that would select other keys, or another state of them. */
+const selecting = /^(key.?space|name.?space|prefix|start|end|snapshot|at)$/i;
 /**
  * Names that this or another store uses for a lifetime, a condition or the identity of a write, and their
  * misspellings.
@@ -233,13 +234,21 @@ const call: Table<Call & Pick<Write, "idempotencyKey">> = {
     given === null ? void warn(`${own} is null and ignored`) : idempotencyKey(given, own, warn),
 };
 
+/** The server checks the text or number, and names a time in seconds or milliseconds. */
+const time: Check = (given, own) =>
+  (classOf(given) === "Date"
+    ? (given as Date).toJSON()
+    : (isString(given) || Number.isSafeInteger(given)) && given) ||
+  mismatch(own, "a Date, RFC 3339 or a commit time", given);
+
 const read: Table<Read> = {
   ...call,
+  at: time,
   consistency: (given, own, warn) => (isObject(given) ? bound : level)(given, own, warn),
 };
 
 /** The options of a scan at a snapshot. */
-const scanning: Table<Omit<ScanOptions, "consistency">> = {
+const scanning: Table<Omit<ScanOptions, "consistency" | "at">> = {
   ...call,
   onInvalid,
   reverse: flag,
@@ -247,6 +256,20 @@ const scanning: Table<Omit<ScanOptions, "consistency">> = {
   cursor: string,
   keysOnly: flag,
 };
+
+const listing: Table<HistoryOptions> = {
+  ...call,
+  onInvalid,
+  since: time,
+  until: time,
+  by: string,
+  action: string,
+  type: string,
+  order: string,
+  limit: limit(1),
+};
+const keyOrRange: Check = (given, own, warn) =>
+  isObject(given) ? range(given, own, warn) : { key: key(given, own, warn) };
 
 const watching: Table<WatchOptions> = {
   ...call,
@@ -283,6 +306,7 @@ type Methods = { readonly [Kind in "throwing" | "rejecting"]: Record<string, Rec
 export const keysMethods: Methods = {
   throwing: {
     scan: { range, options: reading({ ...scanning, ...read }) },
+    history: { keys: keyOrRange, options: reading(listing) },
     watch: { range: ranges, options: reading(watching) },
   },
   rejecting: {

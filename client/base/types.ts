@@ -67,9 +67,17 @@ export interface Call {
   readonly trace?: ((serverTiming: string) => void) | undefined;
 }
 
+/** A date, RFC 3339 with a zone, or a commit time in µs since 1970, such as a revision. */
+export type Time = Date | string | number;
+
 /** Options of a read. */
 export interface Read extends Call {
   readonly consistency?: Consistency | undefined;
+  /**
+   * Reads the state at this time, which is the same in all shards. Cannot be combined with `consistency`. The
+   * read throws `compacted` if the keyspace's key history does not cover the time.
+   */
+  readonly at?: Time | undefined;
 }
 
 /** Options of a write. */
@@ -178,6 +186,37 @@ export interface Page<T> {
 export interface Scan<T> extends AsyncIterable<Entry<T>> {
   pages(): AsyncIterable<Page<T>>;
 }
+
+/** Each filter that is given must match. */
+export interface HistoryOptions extends Call, OnInvalid {
+  /** Inclusive. Changes from before the keyspace's window are missing. */
+  readonly since?: Time | undefined;
+  /** Inclusive. */
+  readonly until?: Time | undefined;
+  readonly by?: string | undefined;
+  readonly action?: string | undefined;
+  readonly type?: Version<unknown>["type"] | undefined;
+  /** `time`, the default: newest first. `key`: key by key, oldest first, which is faster for many changes. */
+  readonly order?: "time" | "key" | undefined;
+  /** The maximum number of changes. */
+  readonly limit?: number | undefined;
+}
+
+/** A change in key history. A new TTL is a `put` with the value's old revision. */
+export type Version<T> = {
+  /** In the form of `Entry.key`. */
+  readonly key: string;
+  /** The commit time, in µs since 1970. A read `at` it shows the change, and one at `time - 1` does not. */
+  readonly time: number;
+  readonly revision: number;
+  /** The name of the token that made the change, if it has one. */
+  readonly by?: string;
+  /** The id of the range delete, undo or restore, if it was one. */
+  readonly action?: string;
+} & (
+  | ({ readonly type: "put" } & Omit<Entry<T>, "keyBytes">)
+  | { readonly type: "delete" | "expire"; readonly value?: undefined }
+);
 
 export interface WatchOptions extends Call, OnInvalid {
   /** Resumes after this token, which must come from a watch on the same keys. Overrides `initial`. */
@@ -331,6 +370,11 @@ export interface Keys<T> {
   scan(range: Range, options: ScanOptions & { readonly keysOnly: true }): Scan<undefined>;
   /** Iterates over a range in key order. */
   scan(range: Range, options?: ScanOptions): Scan<T>;
+  /**
+   * Iterates over the changes of a key or a range, newest first. The timeout applies to each page.
+   * @throws KvorumError `compacted` if the keyspace keeps no key history, or `until` is before its window
+   */
+  history(keys: Key | Range, options?: HistoryOptions): AsyncIterable<Version<T>>;
   /**
    * Deletes all keys in a range; `{ all: true }` deletes every key. This is not atomic: a key that is written
    * meanwhile may or may not survive.

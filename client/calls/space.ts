@@ -1,5 +1,5 @@
 import { spanOf } from "../arguments/duration.ts";
-import type { Consistency, If, Write } from "../base/types.ts";
+import type { If, Read, Write } from "../base/types.ts";
 import { jsonOf } from "../transport/http.ts";
 import type { Caller, CallOptions, Query, Request } from "./caller.ts";
 
@@ -14,10 +14,13 @@ export async function callJson<T>(caller: Caller, request: Request, options?: Ca
   return jsonOf(await caller.call(request, options));
 }
 
-export function freshness(consistency: Consistency | undefined): Query {
-  if (typeof consistency !== "object") return { consistency };
-  if ("snapshot" in consistency) return { snapshot: consistency.snapshot };
+/** @param options - checked, so that a `Date` has become a string */
+export function freshness({ consistency, at: time }: Read): Query {
+  const at = time as string | number | undefined;
+  if (typeof consistency !== "object") return { at, consistency };
+  if ("snapshot" in consistency) return { at, snapshot: consistency.snapshot };
   return {
+    at,
     min_revision: "minRevision" in consistency ? consistency.minRevision : undefined,
     max_staleness: "maxStaleness" in consistency ? spanOf(consistency.maxStaleness) : undefined,
   };

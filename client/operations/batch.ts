@@ -70,7 +70,7 @@ async function send(
   const request: Request = {
     method: "POST",
     path: `${path}/batch`,
-    query: freshness(options.consistency),
+    query: freshness(options),
     headers: { "content-type": "application/json" },
     body: JSON.stringify({ ops: await bodiesOf(operations, caller.seams.warn) }),
     once: operations.some(({ writes }) => writes),

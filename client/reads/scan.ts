@@ -1,5 +1,6 @@
-import type { Entry, Page, Scan, ScanOptions } from "../base/types.ts";
-import { callJson, freshness, type Space } from "../calls/space.ts";
+import type { Call, ScanOptions } from "../base/types.ts";
+import type { Caller, Query } from "../calls/caller.ts";
+import { callJson } from "../calls/space.ts";
 import type { JsonBytes } from "../values/bytes.ts";
 import type { Item } from "../values/entry.ts";
 
@@ -11,33 +12,32 @@ export interface ScannedItem extends Item {
 }
 
 /** @returns null for an item that is skipped */
-type Reader<T> = (item: ScannedItem) => Entry<T> | Promise<Entry<T> | null>;
+type Reader<E> = (item: ScannedItem) => E | Promise<E | null>;
+type PageOptions = Call & Pick<ScanOptions, "cursor" | "limit">;
 
-/** A paginated scan. Each page is a separate call, which any node can serve. */
-export class Pages<T> implements Scan<T> {
-  readonly #space: Space;
-  readonly #selector: string;
-  readonly #options: ScanOptions;
-  readonly #read: Reader<T>;
+/** A paginated scan or history. Each page is a separate call, which any node can serve. */
+export class Pages<E> {
+  readonly #caller: Caller;
+  readonly #path: string;
+  readonly #query: Query;
+  readonly #options: PageOptions;
+  readonly #read: Reader<E>;
 
-  constructor(space: Space, selector: string, options: ScanOptions, read: Reader<T>) {
-    this.#space = space;
-    this.#selector = selector;
+  constructor(caller: Caller, path: string, query: Query, options: PageOptions, read: Reader<E>) {
+    this.#caller = caller;
+    this.#path = path;
+    this.#query = query;
     this.#options = options;
     this.#read = read;
   }
 
-  async *pages(): AsyncGenerator<Page<T>> {
-    const { caller, path } = this.#space;
-    const { reverse, keysOnly: keys_only, consistency } = this.#options;
-    const shape = { reverse, keys_only, ...freshness(consistency) };
+  async *pages(): AsyncGenerator<{ readonly entries: readonly E[]; readonly cursor: string | null }> {
     let { cursor, limit: left = Number.POSITIVE_INFINITY } = this.#options;
     do {
-      const query = { ...shape, cursor, limit: Math.min(left, pageLimit) };
-      const request = { method: "GET", path: `${path}/scan?${this.#selector}`, query } as const;
+      const query = { ...this.#query, cursor, limit: Math.min(left, pageLimit) };
       const page = await callJson<{ items: ScannedItem[]; cursor: string | null }>(
-        caller,
-        request,
+        this.#caller,
+        { method: "GET", path: this.#path, query },
         this.#options,
       );
       const entries = (await Promise.all(page.items.map(this.#read))).filter((entry) => entry !== null);
@@ -47,7 +47,7 @@ export class Pages<T> implements Scan<T> {
     } while (cursor !== undefined && left > 0);
   }
 
-  async *[Symbol.asyncIterator](): AsyncGenerator<Entry<T>> {
+  async *[Symbol.asyncIterator](): AsyncGenerator<E> {
     for await (const { entries } of this.pages()) yield* entries;
   }
 }

@@ -32,7 +32,7 @@ export interface SnapshotOptions extends Call {
   readonly ttl?: Duration;
 }
 
-type SnapshotScanOptions = Omit<ScanOptions, "consistency">;
+type SnapshotScanOptions = Omit<ScanOptions, "consistency" | "at">;
 
 /** Reads keys as they were at a snapshot. Each method throws `snapshot_gone` once it is closed or expired. */
 export interface SnapshotKeys<T> {

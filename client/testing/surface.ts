@@ -74,6 +74,7 @@ const keys = {
   touch: { key, ttl: needsTtl, options: { ...write, ifRevision: revision } },
   update: { key, change: callback, options: { ...call, ...lifetime } },
   scan: { range, options: { ...scanning, ...read } },
+  history: { keys: value, options: { ...call, by: string, action: string, limit: integer, onInvalid: hint } },
   deleteRange: { range: { prefix: key, start: key, end: required("key", "l") }, options: call },
   watch: {
     range: { key },
