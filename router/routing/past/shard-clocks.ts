@@ -1,5 +1,6 @@
 import { keyAfter } from "#proto";
 import type { Context, ShardClocks } from "../calls/call.ts";
+import type { PageOutcome } from "../outcome.ts";
 import { all, type Procedure, run, sleep, wait } from "../procedure.ts";
 import type { KeyspaceRoutes, RouteEntry } from "../routes/route-map.ts";
 import { PageCall } from "../scan/page-call.ts";
@@ -47,7 +48,10 @@ export class ObservedClocks implements ShardClocks {
     this.#waiting = undefined;
   }
 
-  /** Every response records its shard's clock in the route. */
+  /**
+   * Every response records its shard's clock in the route. It stops at a failure, which bounds a survey of
+   * shards that are down, and ends one in a router that closes.
+   */
   *#probe(shards: { readonly keyspace: KeyspaceRoutes; readonly route: RouteEntry }[]): Procedure {
     const context = this.#context();
     for (let next = shards.pop(); next !== undefined; next = shards.pop()) {
@@ -55,9 +59,10 @@ export class ObservedClocks implements ShardClocks {
       const { start } = route.shard;
       const page = { start, end: keyAfter(start), limit: 1, maxBytes: 1, strict: true };
       context.inFlight.join();
-      yield* wait<unknown>((done) =>
+      const outcome = yield* wait<PageOutcome>((done) =>
         new PageCall(context, keyspace, spec, page, probeTimeoutMs, done).advance(),
       );
+      if (outcome.kind === "failed") return;
     }
   }
 }
