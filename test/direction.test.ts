@@ -84,7 +84,7 @@ const real: readonly RegExp[] = [
 const realIo = new RegExp(
   [
     // `Date` is harmless with an argument and as a type.
-    /(?<![.\w$#]|: )Date\b(?!\s*\??:|\((?!\))|\.(?:parse|UTC)\()/,
+    /(?<![.\w$#]|: | as )Date\b(?!\s*\??:| \| |\((?!\))|\.(?:parse|UTC)\()/,
     /(?<![.\w$#])(?:performance|setTimeout|setInterval|setImmediate|queueMicrotask)\b(?!\s*\??:)/,
     /(?<![.\w$#])(?:globalThis|crypto|fetch|WebSocket|Intl|require)\b(?!\s*\??:)/,
     // A local variable may be named `process`, so Node's is recognized by its members.

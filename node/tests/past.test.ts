@@ -243,6 +243,15 @@ it("R77: a time before the window is compacted, with a start that every shard ca
   });
 });
 
+it("a listing that cannot pass its keys in time names the other order, which makes progress", () => {
+  const c = new Cluster();
+  // A slice passes three of these versions, and its request takes virtual time.
+  for (let i = 0; i < 24; i++) c.set("a", "x".repeat(700_000));
+  const intent = { range: { start: bytes("a"), end: bytes("b") }, by: "ada", timeoutMs: 2 };
+  expect(c.versions(intent)).toMatchObject({ detail: expect.stringContaining("order=key") });
+  expect(c.versions({ ...intent, order: "key" })).toMatchObject({ versions: [], rest: expect.anything() });
+});
+
 it("R43: a time before a recovery is compacted", () => {
   const c = new RecoverableCluster(["n1", "n2", "n3"], { shards: 1, replicas: 3, partition: "hash" });
   c.until("the version", () => c.any.clusterVersion() >= 6);
