@@ -4,10 +4,14 @@ import { type FieldReader, ProtocolError } from "../codec/msgpack.ts";
  * A condition on a key's current revision, evaluated at apply. An absent key has revision 0.
  * - `match`: the revision must be in the list; `"any"` means that the key must exist.
  * - `noneMatch`: the revision must not be in the list; `"any"` means that the key must be absent.
+ * - `latestChangeMicros`: key history must have a change of the key with this commit time, and after it
+ *   nothing but an expiry (R78). Unlike a revision, it detects a new TTL, and a put that was deleted again.
+ *   It needs cluster version 6, and the compact encoding has no room for it.
  */
 export interface Condition {
   readonly match?: "any" | readonly number[];
   readonly noneMatch?: "any" | readonly number[];
+  readonly latestChangeMicros?: number;
 }
 
 /** Maximum number of revisions in one list. */
@@ -15,7 +19,10 @@ export const conditionRevisionsMax = 256;
 
 /** Encodes a condition as a MessagePack field; null if there is none. */
 export function conditionField(condition: Condition | undefined): unknown {
-  return condition === undefined ? null : [condition.match ?? null, condition.noneMatch ?? null];
+  if (condition === undefined) return null;
+  const { match = null, noneMatch = null, latestChangeMicros } = condition;
+  // No release accepts a number in this list, so no existing log has one.
+  return latestChangeMicros === undefined ? [match, noneMatch] : [match, noneMatch, latestChangeMicros];
 }
 
 /**
@@ -23,13 +30,16 @@ export function conditionField(condition: Condition | undefined): unknown {
  * @throws ProtocolError
  */
 export function optionalCondition(f: FieldReader): { condition?: Condition } {
-  const sides = f.optional((r) => r.list(readSide));
-  if (sides === undefined) return {};
-  const [match, noneMatch] = sides;
+  const fields = f.optional((r) => r.list((raw) => raw));
+  if (fields === undefined) return {};
+  const latest = fields[2];
+  const isTime = typeof latest === "number" && Number.isSafeInteger(latest) && latest >= 0;
+  const [match, noneMatch] = (isTime ? fields.slice(0, 2) : fields).map(readSide);
   return {
     condition: {
       ...(match === undefined ? {} : { match }),
       ...(noneMatch === undefined ? {} : { noneMatch }),
+      ...(isTime ? { latestChangeMicros: latest } : {}),
     },
   };
 }

@@ -5,6 +5,7 @@ import { contentTypeBytesMax } from "../keys/value-row.ts";
 import { bytesOfLeaseId, type LeaseId, leaseIdBytes, leaseIdOfBytes, leasesSince } from "../leases/ids.ts";
 import { readMembers } from "../leases/members.ts";
 import { type Condition, conditionField, optionalCondition } from "./condition.ts";
+import { commitTimesSince } from "./provenance.ts";
 
 /**
  * A transaction: conditions and operations that one shard evaluates at apply, in log order. It also encodes
@@ -185,6 +186,8 @@ export function hasBasicEncoding(op: PutOp | TouchOp): boolean {
 /** The lowest cluster version at which a transaction may be proposed. Older builds cannot read it (R11). */
 export function txnMinClusterVersion(txn: Txn): number {
   const items = txnItems(txn);
+  if (items.some((item) => "condition" in item && item.condition?.latestChangeMicros !== undefined))
+    return commitTimesSince;
   if (items.some(({ kind }) => kind === "mark" || kind === "unmodified")) return marksSince;
   const usesLease = items.some(
     (item) => item.kind === "members" || ("lease" in item && item.lease !== undefined),

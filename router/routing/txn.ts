@@ -44,7 +44,8 @@ export function plainWriteOf({ txn, id }: TxnIntent, clusterVersion = 1): PlainW
   if (op.keyspace !== undefined || (id !== undefined && clusterVersion < clientSessionsSince))
     return undefined;
   const isPlainPut = op.kind === "put" && op.lifetime === undefined && hasBasicEncoding(op);
-  return isPlainPut || op.kind === "delete" ? op : undefined;
+  const isPlain = isPlainPut || op.kind === "delete";
+  return isPlain && op.condition?.latestChangeMicros === undefined ? op : undefined;
 }
 
 /** Estimates the encoded size of a transaction. */

@@ -29,6 +29,7 @@ import {
 import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import type { Effect } from "../dedup/sessions/effect.ts";
+import { isLatestChange } from "../store/latest-change.ts";
 import { type Origin, WriteSet } from "../store/write-set.ts";
 import { changeMembers, evict, leaseFields } from "./leases.ts";
 import type { ShardState } from "./shard-state.ts";
@@ -52,6 +53,7 @@ type Outcome = TxnOpResult | TxnOpFailure;
 export class TxnEvaluator {
   readonly #shard: ShardState;
   readonly #keyspace: number;
+  readonly #batch: OverlayBatch;
   readonly #writes: WriteSet;
   readonly #nowMs: number;
   /** The value bytes read so far. They are limited, because the response is stored for retries. */
@@ -67,6 +69,7 @@ export class TxnEvaluator {
   ) {
     this.#shard = shard;
     this.#keyspace = keyspace;
+    this.#batch = batch;
     this.#writes = new WriteSet(shard, keyspace, batch, origin);
     this.#nowMs = Math.floor(wallMicros / 1000);
   }
@@ -203,8 +206,17 @@ export class TxnEvaluator {
     const isPlainPut = op.kind === "compactPut" || (op.kind === "put" && hasBasicEncoding(op));
     const current = isPlainPut && condition === undefined ? undefined : this.#writes.get(op.key);
     const revision = current?.revision ?? 0;
-    const outcome = conditionHolds(condition, revision) ? this.#execute(op, current) : "precondition_failed";
+    const holds =
+      condition === undefined || (conditionHolds(condition, revision) && this.#isLatest(op.key, condition));
+    const outcome = holds ? this.#execute(op, current) : "precondition_failed";
     return typeof outcome === "string" ? { kind: "rejected", reason: outcome, revision } : outcome;
+  }
+
+  #isLatest(key: Uint8Array, { latestChangeMicros: micros }: Condition): boolean {
+    if (micros === undefined) return true;
+    const { isActive, sinceMicros } = this.#shard.versions;
+    // Before the window, a later change may have no version (R77).
+    return isActive && micros > sinceMicros && isLatestChange(this.#batch, this.#keyspace, key, micros);
   }
 
   #execute(op: Exclude<TxnOp, { kind: "mark" }> | CompactOp, current: StoredValue | undefined): Outcome {
@@ -327,9 +339,7 @@ function hasValue(current: StoredValue | undefined, value: Uint8Array): boolean 
 }
 
 /** Evaluates If-Match and If-None-Match (RFC 9110). Revision 0 stands for an absent key, in the lists too. */
-function conditionHolds(condition: Condition | undefined, revision: number): boolean {
-  if (condition === undefined) return true;
-  const { match, noneMatch } = condition;
+function conditionHolds({ match, noneMatch }: Condition, revision: number): boolean {
   if (match !== undefined && !matches(match, revision)) return false;
   return noneMatch === undefined || !matches(noneMatch, revision);
 }
