@@ -17,7 +17,7 @@ function check(command: Command, words: readonly string[]): readonly string[] {
 }
 
 /** A new command must be added to one of these lists. */
-const changingKeys = "put del incr touch batch txn import restore".split(" ");
+const changingKeys = "put del undo incr touch batch txn import restore".split(" ");
 const others = [
   ..."dev node host router init nats-config get scan watch leases export snapshots backup status nodes shards".split(
     " ",
@@ -95,6 +95,13 @@ describe("against a server", () => {
     ["del --yes --config c", "command line", { files: { c: '{"all":true}' } }],
     ["del --yes --config c", "--all", { files: { c: '{"prefix":""}' } }],
     ["del --all --yes", "KVORUM_KEYSPACE", { environment: { KVORUM_KEYSPACE: "" } }],
+    ['undo --prefix "" --since 1h --yes', "--all"],
+    ['undo --start "" --end b --since 1h --yes', "is empty"],
+    ["undo k --prefix a --since 1h --yes", "exactly one"],
+    ["undo --since 1h --yes", "exactly one"],
+    ["undo --since 1h --yes", "command line", { environment: { KVORUM_ALL: "1" } }],
+    ["undo --prefix a --yes", "--since"],
+    ["undo --prefix a --since 1772366400 --yes", "microseconds"],
     ['del k --if-revision ""', "--if-revision"],
     ["del k --id --if-revision=7", "needs a value"],
     ["put k v --content-type --if-absent", "needs a value"],

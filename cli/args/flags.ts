@@ -198,6 +198,10 @@ export const action: Setting<string> = textSetting({
   value: "ID",
   help: "select the changes of this range delete, undo or restore",
 });
+export const undoType: Setting<"put" | "delete"> = choiceSetting(
+  { flag: "type", value: "TYPE", help: "select the changes of this type: put or delete" },
+  ["put", "delete"],
+);
 export const snapshotTtl: Setting<number> = durationSetting({
   flag: "ttl",
   value: "TIME",

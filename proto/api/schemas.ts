@@ -6,11 +6,13 @@ import { monitorSchemas } from "./monitor-schemas.ts";
 import { operationSchemas } from "./operation-schemas.ts";
 import { requestSchemas } from "./request-schemas.ts";
 import { snapshotSchemas } from "./snapshot-schemas.ts";
+import { undoSchemas } from "./undo-schemas.ts";
 
 type Schemas = typeof adminSchemas &
   typeof snapshotSchemas &
   typeof dataSchemas &
   typeof historySchemas &
+  typeof undoSchemas &
   typeof leaseSchemas &
   typeof monitorSchemas &
   typeof operationSchemas &
@@ -24,6 +26,7 @@ export const apiSchemas: Schemas = {
   ...dataSchemas,
   ...operationSchemas,
   ...historySchemas,
+  ...undoSchemas,
   ...leaseSchemas,
   ...snapshotSchemas,
   ...requestSchemas,

@@ -1,17 +1,25 @@
-import { type Api, openApi } from "../../api/api.ts";
+import { newAction, withAction } from "../../api/action.ts";
+import { openApi } from "../../api/api.ts";
 import { asDocument, print } from "../../api/documents.ts";
 import { pathOf } from "../../api/keys.ts";
-import { all, idempotencyId, ifRevision, keyspace, prefix, yes } from "../../args/flags.ts";
-import { environmentName, UsageError } from "../../args/setting.ts";
+import { RequestError } from "../../api/request.ts";
+import type { Received } from "../../api/response-types.ts";
+import { idempotencyId, ifRevision, json, keyspace, yes } from "../../args/flags.ts";
+import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { plainText } from "../../output/values.ts";
+import { deferInterrupt, keyCount } from "./bulk-put.ts";
+import { prefixOf } from "./key-selection.ts";
 import { deleteKey } from "./single-key.ts";
+import { undoLine } from "./undo-line.ts";
+
+type Page = Received<"DeletedRange">;
 
 /** `kvorum del KEY`, `kvorum del --prefix PREFIX`, `kvorum del --all` */
 export const del: Run = (context) => {
   const { values, args } = context;
-  const keyPrefix = prefixOf(context);
+  const keyPrefix = prefixOf(context, "del");
   if (keyPrefix === undefined) return deleteKey(context);
   const selector = keyPrefix === "" ? "--all" : "--prefix";
   if (args.length > 0) throw new UsageError(`del: give a key or ${selector}, not both`);
@@ -22,58 +30,92 @@ export const del: Run = (context) => {
   return deletePrefix(context, keyPrefix);
 };
 
-/**
- * Only `--all` on the command line selects every key, so that no unset variable can.
- * @returns the prefix to delete, which is empty for all keys; undefined for a single key
- */
-function prefixOf({ values, environment }: Context): string | undefined {
-  const keyPrefix = values.get(prefix);
-  if (!values.get(all, false)) {
-    if (keyPrefix === "") throw new UsageError("del: --prefix is empty; to delete every key, use --all");
-    return keyPrefix;
-  }
-  if (values.source(all) !== "flag") throw new UsageError("del: --all is valid only on the command line");
-  if (keyPrefix !== undefined) throw new UsageError("del: give --prefix or --all, not both");
-  const variable = environmentName(keyspace.flag);
-  if (environment[variable] === "" && values.source(keyspace) !== "flag")
-    throw new UsageError(`del --all: ${variable} is empty; name the keyspace with --keyspace`);
-  return "";
+async function deletePrefix(context: Context, keyPrefix: string): Promise<number> {
+  const { values, io } = context;
+  const action = newAction("delete");
+  if (!values.get(yes, false)) await confirm(context, keyPrefix, action);
+  const { deleted, since, until } = await deleteAll(context, keyPrefix, action);
+  const isRecorded = deleted > 0 && since !== undefined;
+  const undo = isRecorded ? undoLine(context, { prefix: keyPrefix, since, until, action }) : undefined;
+  print(
+    context,
+    { deleted, ...(undo && { action, since, until, undo }) },
+    () => `deleted ${keyCount(deleted)}\n`,
+  );
+  if (undo !== undefined && !values.get(json, false)) io.err(`To undo this: ${undo}\n`);
+  return exitCodes.ok;
 }
 
-async function deletePrefix(context: Context, keyPrefix: string): Promise<number> {
+/** @throws UsageError without a terminal, and CommandError unless the user agrees */
+async function confirm(context: Context, keyPrefix: string, action: string): Promise<void> {
   const { values, io } = context;
   const space = `keyspace ${values.get(keyspace, "default")}`;
   const which =
     keyPrefix === ""
       ? `all keys in ${space}`
       : `all keys in ${space} that start with ${plainText(keyPrefix)}`;
-  if (!values.get(yes, false)) {
-    const answer = await io.ask(`Delete ${which}? [y/N] `);
-    if (answer === undefined)
-      throw new UsageError(`del: this permanently deletes ${which}: confirm with --yes`);
-    if (!/^y(es)?$/i.test(answer.trim())) throw new CommandError(exitCodes.failed, "nothing was deleted");
-  }
-  const deleted = await deleteAll(openApi(context), pathOf(context, "scan"), keyPrefix);
-  return print(context, { deleted }, () => `deleted ${deleted} ${deleted === 1 ? "key" : "keys"}\n`);
+  if (io.errIsTerminal) io.err(await undoNotice(context, keyPrefix, action));
+  const answer = await io.ask(`Delete ${which}? [y/N] `);
+  if (answer === undefined)
+    throw new UsageError(
+      `del: this deletes ${which}, and cannot be undone without key history: confirm with --yes`,
+    );
+  if (!/^y(es)?$/i.test(answer.trim())) throw new CommandError(exitCodes.failed, "nothing was deleted");
 }
 
-/** Each request deletes what it can before its deadline, and returns a cursor for the rest. */
-async function deleteAll(api: Api, path: string, keyPrefix: string): Promise<number> {
+/**
+ * Learns from a dry run whether an undo is possible, because the token may not read the keyspace's settings.
+ */
+async function undoNotice(context: Context, keyPrefix: string, action: string): Promise<string> {
+  const query = { key: keyPrefix || "-", action, dry_run: "true" };
+  try {
+    await openApi(context).call({ method: "POST", path: pathOf(context, "undo"), query });
+    return "The keyspace keeps key history, so kvorum undo can revert this within its window.\n";
+  } catch (error) {
+    if (!(error instanceof RequestError)) throw error;
+    return ["compacted", "conflict", "no_such_route"].includes(error.problem.code ?? "")
+      ? "The keyspace keeps no key history, so this cannot be undone.\n"
+      : "This cannot be undone unless the keyspace keeps key history.\n";
+  }
+}
+
+/**
+ * Each request deletes what it can before its deadline, and returns a cursor for the rest.
+ * @returns the last page, with the count of all
+ */
+async function deleteAll(
+  context: Context,
+  keyPrefix: string,
+  action: string,
+): Promise<Page & { deleted: number }> {
+  const [api, checkInterrupt] = [withAction(openApi(context), action), deferInterrupt(context)];
+  let page: Page | undefined;
   let deleted = 0;
-  let cursor: string | undefined;
-  do {
-    const query = { prefix: keyPrefix, all: keyPrefix === "" ? "true" : undefined, cursor };
-    try {
-      const page = asDocument(await api.json({ method: "DELETE", path, query }));
-      deleted += Number(page["deleted"]);
-      cursor = typeof page["cursor"] === "string" ? page["cursor"] : undefined;
-    } catch (error) {
-      if (deleted === 0 || !(error instanceof CommandError)) throw error;
-      throw new CommandError(
-        exitCodes.unknown,
-        `${error.message}\n  ${deleted} keys were deleted before the failure`,
-      );
-    }
-  } while (cursor !== undefined);
-  return deleted;
+  try {
+    do {
+      checkInterrupt();
+      const query = {
+        prefix: keyPrefix,
+        all: keyPrefix === "" ? "true" : undefined,
+        cursor: page?.cursor ?? undefined,
+      };
+      page = asDocument(await api.json({ method: "DELETE", path: pathOf(context, "scan"), query })) as Page;
+      deleted += Number(page.deleted);
+    } while (typeof page.cursor === "string");
+    return { ...page, deleted };
+  } catch (error) {
+    if (!(error instanceof CommandError) || (deleted === 0 && error.exitCode !== exitCodes.unknown))
+      throw error;
+    // The times of the request that failed are not known, so only the action selects all deletes.
+    const undo = undoLine(context, { prefix: keyPrefix, action });
+    const lines = [
+      error.message,
+      ...(deleted === 0 ? [] : [`${deleted} keys were deleted before the failure`]),
+      ...(page === undefined
+        ? [`if the keyspace keeps key history, this undoes what was deleted: ${undo}`]
+        : []),
+      ...(page?.action === undefined ? [] : [`to undo this: ${undo}`]),
+    ];
+    throw new CommandError(exitCodes.unknown, lines.join("\n  "));
+  }
 }

@@ -4,6 +4,7 @@ import { shards } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { shellWord } from "../../output/shell.ts";
 import { httpUrlOf, newClusterFiles, newHostFiles } from "./files.ts";
 import { initAdd, initCluster, initDir, initLabels, initNodeId, initNodes } from "./flags.ts";
 import { createFolders, exists, readCluster } from "./folder.ts";
@@ -76,8 +77,4 @@ function hostLines(dir: string, hosts: readonly Host[]): string {
 
 function deployCommand(dir: string): string {
   return `${shellWord(`${dir.replace(/\/+$/, "")}/deploy.sh`)} kvorum-${packageVersion()}.tgz`;
-}
-
-function shellWord(text: string): string {
-  return /^[\w./:-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 }

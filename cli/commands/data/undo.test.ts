@@ -1,0 +1,142 @@
+import { execFileSync } from "node:child_process";
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { CliFixture, type MockResponse, problem } from "../../testing/fixture.ts";
+
+let fixture: CliFixture;
+beforeAll(async () => {
+  fixture = await CliFixture.open();
+});
+afterAll(() => fixture.close());
+beforeEach(() => void fixture.requests.splice(0));
+
+const [since, until] = [1772366400000001, 1772366700000002];
+const [sinceText, untilText] = ["2026-03-01T12:00:00.000001Z", "2026-03-01T12:05:00.000002Z"];
+const ok = (body: object): MockResponse => ({ body: JSON.stringify(body) });
+const respondWith = (...responses: readonly MockResponse[]): void => {
+  fixture.respond = () => responses[fixture.requests.length - 1] ?? problem(400, "unexpected");
+};
+const actionOf = (at: number): unknown => fixture.requests[at]?.headers["kvorum-action"];
+
+describe("undo", () => {
+  const page = { first: since, until, resolved: until, action: "a", samples: [], skipped: [], cursor: null };
+  const first = ok({
+    ...page,
+    counts: { restored: 2 },
+    samples: [{ key: "a/1", result: "restored", value: "x\u001b" }],
+    cursor: "c",
+  });
+  const last = ok({
+    ...page,
+    counts: { deleted: 1, changed: 1 },
+    skipped: [{ key: "a/2\n", result: "changed" }],
+  });
+  const argv = ["undo", "--prefix", "a/", "--since", sinceText, "--by", "ada"];
+
+  it("previews, reverts what the preview selected, and prints the command that undoes it", async () => {
+    respondWith(first, last, first, last);
+    const { code, out, err } = await fixture.kvorum(argv, { answer: "y" });
+    expect([code, out]).toEqual([0, "skipped (changed): a/2\\n\nrestored 2 keys, deleted 1, skipped 1\n"]);
+    expect(err).toContain("  2 to restore\n    a/1 = x\\x1b\n    …\n  1 to delete\n");
+    expect(err).toContain(`kvorum undo --prefix a/ --since ${untilText} --action ${actionOf(2)}\n`);
+    expect(actionOf(3)).toBe(actionOf(2));
+    expect(fixture.requests.map(({ url }) => url).slice(1, 3)).toEqual([
+      `/v1/undo?prefix=a%2F&since=${since}&by=ada&dry_run=true&cursor=c`,
+      `/v1/undo?prefix=a%2F&since=${since}&until=${until}&by=ada`,
+    ]);
+  });
+
+  it.each([
+    { name: "no terminal", more: [], given: {}, code: 2 },
+    { name: "no", more: [], given: { answer: "n" }, code: 1 },
+    { name: "--dry-run", more: ["--dry-run", "--yes"], given: {}, code: 0 },
+  ])("writes nothing: $name", async ({ more, given, code }) => {
+    respondWith(first, last);
+    expect(await fixture.kvorum([...argv, ...more], given)).toMatchObject({ code });
+    expect(fixture.requests.map(({ url }) => url.includes("dry_run=true"))).toEqual([true, true]);
+  });
+
+  it("takes the start of an action from the preview, and prints JSON", async () => {
+    respondWith(last, last);
+    const { out } = await fixture.kvorum(["undo", "--all", "--action", "delete-1", "--yes", "--json"]);
+    expect(fixture.requests[1]?.url).toContain(`since=${since}&until=${until}`);
+    expect(
+      out
+        .trim()
+        .split("\n")
+        .map((line) => JSON.parse(line)),
+    ).toMatchObject([
+      { result: "changed" },
+      { counts: { deleted: 1 }, undo: expect.stringContaining("--all") },
+    ]);
+  });
+
+  it("says how far it came after a failure, and how to continue", async () => {
+    respondWith(last, first, problem(410, "compacted", { outcome: "not_applied" }));
+    const { code, err } = await fixture.kvorum([...argv, "--yes"]);
+    expect(code).toBe(6);
+    expect(err).toContain(
+      `restored 2 keys, deleted 0, skipped 0\n  to continue: kvorum undo --prefix a/ --since ${sinceText} --until ${untilText} --by ada\n  to undo this undo`,
+    );
+  });
+
+  it("exits with 4 if a transaction is reverted in part, and with 2 for a start in the future", async () => {
+    respondWith(last, ok({ ...page, counts: { partial: 1 } }), ok({ ...page, until: since - 1, counts: {} }));
+    expect((await fixture.kvorum([...argv, "--yes"])).code).toBe(4);
+    expect(await fixture.kvorum(argv)).toMatchObject({ code: 2, err: expect.stringContaining("future") });
+  });
+});
+
+describe("del --prefix in a keyspace with history", () => {
+  const page = { deleted: 2, action: "a", since, until };
+
+  it("prints the command that undoes it, quoted for the shell and without the token", async () => {
+    respondWith(ok({ ...page, cursor: null }));
+    const prefix = "-it's $HOME `id`";
+    const { err } = await fixture.kvorum([
+      "del",
+      `--prefix=${prefix}`,
+      "--keyspace",
+      "app",
+      "--token",
+      "secret",
+      "--yes",
+    ]);
+    const words = execFileSync("sh", ["-c", err.replace("To undo this: kvorum", "printf '%s\\n'")], {
+      encoding: "utf8",
+    });
+    expect(words.trim().split("\n")).toEqual([
+      "undo",
+      `--prefix=${prefix}`,
+      "--since",
+      sinceText,
+      "--until",
+      untilText,
+      "--action",
+      actionOf(0),
+      "--keyspace",
+      "app",
+    ]);
+  });
+
+  it("prints it after Ctrl-C, and after a first request with an unknown outcome", async () => {
+    fixture.respond = () => {
+      fixture.stop();
+      return fixture.requests.length === 1 ? ok({ ...page, cursor: "c" }) : "hang up";
+    };
+    for (const at of [0, 1]) {
+      const { code, err } = await fixture.kvorum(["del", "--prefix", "a/", "--yes"]);
+      expect([code, fixture.requests.length]).toEqual([6, at + 1]);
+      expect(err).toContain(`kvorum undo --prefix a/ --action ${actionOf(at)}\n`);
+    }
+  });
+
+  it.each([
+    [ok({}), "can revert this"],
+    [problem(410, "compacted"), "so this cannot be undone"],
+  ])("says before the confirmation whether it can be undone", async (response, text) => {
+    respondWith(response);
+    const { code, err } = await fixture.kvorum(["del", "--prefix", "a/"], { terminal: true, answer: "n" });
+    expect([code, err]).toEqual([1, expect.stringContaining(text)]);
+    expect(fixture.requests.map(({ url }) => url)).toEqual([expect.stringContaining("dry_run=true")]);
+  });
+});

@@ -1,0 +1,228 @@
+import { newAction, withAction } from "../../api/action.ts";
+import { type Api, openApi } from "../../api/api.ts";
+import { asDocument, print } from "../../api/documents.ts";
+import { pathOf } from "../../api/keys.ts";
+import type { Request } from "../../api/request.ts";
+import type { Received } from "../../api/response-types.ts";
+import { serverTimeMicros } from "../../api/server-time.ts";
+import * as set from "../../args/flags.ts";
+import { UsageError } from "../../args/setting.ts";
+import { formatTime, timeResolver } from "../../args/times.ts";
+import type { Context, Run } from "../../command.ts";
+import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { progressDisplay } from "../../output/progress.ts";
+import { plainText } from "../../output/values.ts";
+import { deferInterrupt, keyCount } from "./bulk-put.ts";
+import { prefixOf } from "./key-selection.ts";
+import { type UndoArguments, undoLine } from "./undo-line.ts";
+
+type Page = Received<"UndoPage">;
+type UndoneKey = Received<"UndoneKey">;
+type Result = NonNullable<UndoneKey["result"]>;
+
+const samplesMax = 5;
+const sampleCharactersMax = 60;
+const resultTexts: Readonly<Record<Result, string>> = {
+  restored: "to restore",
+  deleted: "to delete",
+  unchanged: "already as before",
+  changed: "skipped: changed again since",
+  outside: "skipped: its transaction also wrote keys outside the selection",
+  linked: "skipped: it shares a transaction with a skipped key",
+  expired: "skipped: the TTL of the earlier value has ended",
+  lease: "skipped: the lease of the earlier value has ended or is full",
+  partial: "skipped: changed while the other keys of its transaction were reverted",
+};
+const results = Object.keys(resultTexts) as Result[];
+
+/** The sum of an undo's pages. */
+class Tally {
+  readonly counts = Object.fromEntries(results.map((result) => [result, 0])) as Record<Result, number>;
+  readonly samples: UndoneKey[] = [];
+  first: number | undefined;
+  last: Page = {};
+
+  add(page: Page): void {
+    this.last = page;
+    for (const result of results) this.counts[result] += page.counts?.[result] ?? 0;
+    if (page.first !== undefined) this.first = Math.min(this.first ?? page.first, page.first);
+    for (const key of [...(page.samples ?? []), ...(page.skipped ?? [])])
+      if (this.samples.filter(({ result }) => result === key.result).length < samplesMax)
+        this.samples.push(key);
+  }
+
+  get total(): number {
+    return results.reduce((sum, result) => sum + this.counts[result], 0);
+  }
+
+  get writes(): number {
+    return this.counts.restored + this.counts.deleted;
+  }
+
+  get summary(): string {
+    const { restored, deleted, unchanged } = this.counts;
+    const skipped = this.total - this.writes - unchanged;
+    return `restored ${keyCount(restored)}, deleted ${deleted}, skipped ${skipped}${unchanged > 0 ? `; ${unchanged} already as before` : ""}`;
+  }
+}
+
+/** `kvorum undo`: previews the selected changes, and reverts them after a confirmation. */
+export const undo: Run = async (context) => {
+  const { values, io } = context;
+  const given = await argumentsOf(context);
+  const isDryRun = values.get(set.dryRun, false);
+  const preview = new Tally();
+  for await (const page of pagesOf(context, openApi(context), given, true)) {
+    preview.add(page);
+    if (isDryRun) await listSkipped(context, page);
+  }
+  const { until = 0, resolved } = preview.last;
+  if ((given.since ?? 0) > until)
+    throw new UsageError(`undo: --since is in the future; the cluster's time is ${formatTime(until)}`);
+  const selected = { ...given, since: given.since ?? preview.first, until };
+  const result = { counts: preview.counts, since: selected.since, until };
+  if (isDryRun || preview.total === 0)
+    return print(context, { ...result, samples: preview.samples }, () => previewText(preview, selected));
+  io.err(previewText(preview, selected));
+  if (preview.writes > 0 && !values.get(set.yes, false)) {
+    const answer = await io.ask(`Revert ${keyCount(preview.writes)}? [y/N] `);
+    if (answer === undefined)
+      throw new UsageError(`undo: this changes ${keyCount(preview.writes)}: confirm with --yes`);
+    if (!/^y(es)?$/i.test(answer.trim())) throw new CommandError(exitCodes.failed, "nothing was changed");
+  }
+  // Without writes there was no confirmation, so the second run only lists the skipped keys.
+  return revert(context, selected, { total: preview.total, resolved, isDryRun: preview.writes === 0 });
+};
+
+/** @throws UsageError */
+async function argumentsOf(context: Context): Promise<UndoArguments> {
+  const { values, args } = context;
+  const keys = {
+    key: args[0],
+    prefix: prefixOf(context, "undo"),
+    start: values.get(set.start),
+    end: values.get(set.end),
+  };
+  const ways = [keys.key, keys.prefix, keys.start ?? keys.end].filter((way) => way !== undefined);
+  if (ways.length !== 1)
+    throw new UsageError("undo: give exactly one of a key, --prefix, --all, or --start and --end");
+  if (keys.start === "" || keys.end === "")
+    throw new UsageError("undo: --start or --end is empty; omit it for an open range");
+  const [by, action, type] = [values.get(set.by), values.get(set.action), values.get(set.undoType)];
+  if (values.get(set.since) === undefined && action === undefined)
+    throw new UsageError(
+      "undo: give --since, such as --since 10m, or --action; kvorum history lists the changes",
+    );
+  const timeOf = timeResolver(values, () => serverTimeMicros(openApi(context)));
+  return { ...keys, since: await timeOf(set.since), until: await timeOf(set.until), by, action, type };
+}
+
+async function* pagesOf(
+  context: Context,
+  api: Api,
+  given: UndoArguments,
+  isDryRun: boolean,
+): AsyncIterable<Page> {
+  const query = {
+    ...given,
+    all: given.prefix === "" ? "true" : undefined,
+    since: given.since?.toString(),
+    until: given.until?.toString(),
+    dry_run: isDryRun ? "true" : undefined,
+  };
+  let cursor: string | undefined;
+  do {
+    const request: Request = {
+      method: "POST",
+      path: pathOf(context, "undo"),
+      query: { ...query, cursor },
+      harmless: true,
+    };
+    const page: Page = asDocument(
+      await api.json(request).catch((error: unknown) => {
+        // A dry run writes nothing, whatever has become of its request.
+        if (isDryRun && error instanceof CommandError && error.exitCode === exitCodes.unknown)
+          throw new CommandError(exitCodes.unavailable, error.message);
+        throw error;
+      }),
+    );
+    if (page.counts === undefined)
+      throw new CommandError(exitCodes.failed, "the response lacks the counts: is this a Kvorum node?");
+    yield page;
+    cursor = page.cursor ?? undefined;
+  } while (cursor !== undefined);
+}
+
+async function revert(
+  context: Context,
+  selected: UndoArguments,
+  preview: { readonly total: number; readonly resolved: number | undefined; readonly isDryRun: boolean },
+): Promise<number> {
+  const { io } = context;
+  const { key, prefix, start, end, since, until } = selected;
+  const action = newAction("undo");
+  const undoCommand = undoLine(context, { key, prefix, start, end, since: preview.resolved, action });
+  const [tally, display, checkInterrupt] = [new Tally(), progressDisplay(io), deferInterrupt(context)];
+  try {
+    for await (const page of pagesOf(
+      context,
+      withAction(openApi(context), action),
+      selected,
+      preview.isDryRun,
+    )) {
+      tally.add(page);
+      display.end();
+      await listSkipped(context, page);
+      if (typeof page.cursor !== "string") break;
+      checkInterrupt();
+      const share = tally.total / preview.total;
+      display.show({
+        share,
+        text: `${tally.total} of ${keyCount(preview.total)}`,
+        stage: `${Math.floor(share * 10)}`,
+      });
+    }
+  } catch (error) {
+    display.end();
+    if (!(error instanceof CommandError)) throw error;
+    const isUnknown = error.exitCode === exitCodes.unknown;
+    const lines = [
+      error.message,
+      `${tally.summary}${isUnknown ? "; more keys may have been reverted" : ""}`,
+      `to continue: ${undoLine(context, selected)}`,
+    ];
+    if (!isUnknown && tally.writes === 0) throw new CommandError(error.exitCode, lines.join("\n  "));
+    throw new CommandError(exitCodes.unknown, [...lines, `to undo this undo: ${undoCommand}`].join("\n  "));
+  }
+  const written = tally.writes > 0 ? { action, undo: undoCommand } : undefined;
+  print(context, { counts: tally.counts, since, until, ...written }, () => `${tally.summary}\n`);
+  if (written !== undefined && !context.values.get(set.json, false))
+    io.err(`To undo this undo: ${undoCommand}\n`);
+  if (tally.counts.partial === 0) return exitCodes.ok;
+  throw new CommandError(
+    exitCodes.condition,
+    `the transactions of ${keyCount(tally.counts.partial)} may be reverted only in part; check the keys listed as partial`,
+  );
+}
+
+/** One line for each key, so that the list needs no memory. */
+function listSkipped({ values, io }: Context, { skipped = [] }: Page): Promise<void> {
+  const asJson = values.get(set.json, false);
+  const lineOf = (item: UndoneKey): string =>
+    asJson ? JSON.stringify(item) : `skipped (${item.result}): ${plainText(item.key)}`;
+  if (skipped.length > 0) io.out(skipped.map((item) => `${lineOf(item)}\n`).join(""));
+  return io.flushed();
+}
+
+function previewText({ counts, samples, total }: Tally, { since, until = 0 }: UndoArguments): string {
+  const span = `${since === undefined ? "up" : `from ${formatTime(since)}`} to ${formatTime(until)}`;
+  if (total === 0) return `no change ${span} matches\n`;
+  const sampleOf = ({ key, value }: UndoneKey): string =>
+    `    ${plainText(key)}${value === undefined ? "" : ` = ${plainText(value).slice(0, sampleCharactersMax)}`}`;
+  const sections = results.flatMap((result) => {
+    const shown = samples.filter((sample) => sample.result === result).map(sampleOf);
+    const more = counts[result] > shown.length ? ["    …"] : [];
+    return counts[result] === 0 ? [] : [`  ${counts[result]} ${resultTexts[result]}`, ...shown, ...more];
+  });
+  return [`The selected changes ${span} affect ${keyCount(total)}:`, ...sections, ""].join("\n");
+}

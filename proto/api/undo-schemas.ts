@@ -1,0 +1,89 @@
+/** The response of `POST /v1/undo`. */
+export const undoSchemas = {
+  UndoneKey: {
+    description: "What an undo does with a key",
+    type: "object",
+    required: ["key", "result"],
+    properties: {
+      key: { $ref: "#/components/schemas/Bytes" },
+      result: {
+        description:
+          "`restored` or `deleted`; `unchanged` if it already has its earlier content. Otherwise it is skipped: it was `changed` again, its transaction wrote `outside` the range or is `linked` to a skipped key, its earlier value has `expired` or its `lease` has ended or is full, or it was changed while its transaction's other keys were reverted (`partial`)",
+        type: "string",
+        enum: [
+          "restored",
+          "deleted",
+          "unchanged",
+          "changed",
+          "outside",
+          "linked",
+          "expired",
+          "lease",
+          "partial",
+        ],
+      },
+      value: {
+        $ref: "#/components/schemas/Bytes",
+        description: "For `restored`: the value, if it has at most 256 bytes",
+      },
+    },
+  },
+  UndoPage: {
+    description: "One page of an undo. Over all pages, each key with a selected change is counted once",
+    type: "object",
+    required: ["counts", "samples", "skipped", "until", "resolved", "action", "cursor"],
+    properties: {
+      counts: {
+        description: "The number of this page's keys for each `result` of UndoneKey",
+        type: "object",
+        additionalProperties: { type: "integer" },
+      },
+      samples: {
+        type: "array",
+        items: { $ref: "#/components/schemas/UndoneKey" },
+        description: "Up to 10 keys each that are restored, deleted and unchanged",
+      },
+      skipped: {
+        type: "array",
+        items: { $ref: "#/components/schemas/UndoneKey" },
+        description: "All keys that this page skips",
+      },
+      first: { description: "The first commit time among this page's selected changes", type: "integer" },
+      until: {
+        description: "The last commit time that is selected. Pass a dry run's to the real run",
+        type: "integer",
+      },
+      resolved: {
+        description: "A commit time below that of every write since the first page",
+        type: "integer",
+      },
+      action: { description: "The action of the undo's own writes", type: "string" },
+      cursor: {
+        description: "Continues the undo, with the same parameters; null on the last page",
+        type: ["string", "null"],
+      },
+    },
+    examples: [
+      {
+        counts: {
+          restored: 1,
+          deleted: 0,
+          unchanged: 0,
+          changed: 1,
+          outside: 0,
+          linked: 0,
+          expired: 0,
+          lease: 0,
+          partial: 0,
+        },
+        samples: [{ key: "users/ada", result: "restored", value: "Ada" }],
+        skipped: [{ key: "users/bob", result: "changed" }],
+        first: 1772366400000000,
+        until: 1772366700000000,
+        resolved: 1772366700000000,
+        action: "undo-3fa9c1d207be",
+        cursor: null,
+      },
+    ],
+  },
+} as const;
