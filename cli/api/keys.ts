@@ -1,7 +1,10 @@
-import { consistency, keyspace, maxStaleness, minRevision, snapshot } from "../args/flags.ts";
+import { at, consistency, keyspace, maxStaleness, minRevision, snapshot } from "../args/flags.ts";
 import { UsageError } from "../args/setting.ts";
+import { timeResolver } from "../args/times.ts";
 import type { Context } from "../command.ts";
+import type { Api } from "./api.ts";
 import type { Query, Request } from "./request.ts";
+import { serverTimeMicros } from "./server-time.ts";
 
 const maxKeyBytes = 4096;
 
@@ -24,13 +27,19 @@ export function resourceOf(context: Pick<Context, "values">, key = ""): Pick<Req
   return { path: pathOf(context, `kv/${encodeURIComponent(key)}`) };
 }
 
-/** The query parameters for the read consistency flags. */
-export function freshness({ values }: Pick<Context, "values">): Query {
+/** The time of `--at`, in µs since 1970. A duration gives a later one with each call. */
+export function pastMicros({ values }: Pick<Context, "values">, api: Api): Promise<number | undefined> {
+  return timeResolver(values, () => serverTimeMicros(api))(at);
+}
+
+/** The query parameters for the flags that choose the state to read. */
+export async function freshness({ values }: Pick<Context, "values">, api: Api): Promise<Query> {
   return {
     consistency: values.get(consistency),
     max_staleness: durationOf(values.get(maxStaleness)),
     min_revision: values.get(minRevision)?.toString(),
     snapshot: values.get(snapshot),
+    at: (await pastMicros({ values }, api))?.toString(),
   };
 }
 

@@ -75,7 +75,7 @@ async function openInAnyPlace(api: Api, scope: object): Promise<string> {
   }
 }
 
-function hasCode(error: unknown, code: string): boolean {
+export function hasCode(error: unknown, code: string): boolean {
   return error instanceof RequestError && error.problem.code === code;
 }
 

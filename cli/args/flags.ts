@@ -202,6 +202,22 @@ export const undoType: Setting<"put" | "delete"> = choiceSetting(
   { flag: "type", value: "TYPE", help: "select the changes of this type: put or delete" },
   ["put", "delete"],
 );
+export const changeType: Setting<"put" | "delete" | "expire"> = choiceSetting(
+  { flag: "type", value: "TYPE", help: "select the changes of this type: put, delete or expire" },
+  ["put", "delete", "expire"],
+);
+export const changeOrder: Setting<"time" | "key"> = choiceSetting(
+  {
+    flag: "order",
+    value: "ORDER",
+    help: "time: newest first (default); key: key by key, which is faster for many changes",
+  },
+  ["time", "key"],
+);
+export const summary: Setting<boolean> = switchSetting({
+  flag: "summary",
+  help: "group the changes into bursts by author, action and type, and print how to undo each action",
+});
 export const snapshotTtl: Setting<number> = durationSetting({
   flag: "ttl",
   value: "TIME",
@@ -238,6 +254,10 @@ export const limit: Setting<number> = integerSetting(
   1,
   Number.MAX_SAFE_INTEGER,
 );
+export const changeLimit: Setting<number> = {
+  ...limit,
+  help: "print at most N changes (default: all); with --summary, N actions and N other bursts (default 20)",
+};
 export const reverse: Setting<boolean> = switchSetting({
   flag: "reverse",
   help: "scan in descending order",
@@ -769,7 +789,13 @@ export const clientSettings: readonly Setting<unknown>[] = [
 /** Flags of the data commands. */
 export const dataSettings: readonly Setting<unknown>[] = [keyspace, ...clientSettings];
 /** Flags of the commands that read keys. */
-export const readSettings: readonly Setting<unknown>[] = [consistency, maxStaleness, minRevision, snapshot];
+export const readSettings: readonly Setting<unknown>[] = [
+  consistency,
+  maxStaleness,
+  minRevision,
+  snapshot,
+  at,
+];
 
 /** Flags of `kvorum snapshots`. */
 export const snapshotActionSettings: readonly Setting<unknown>[] = [prefix, start, end, snapshotTtl];

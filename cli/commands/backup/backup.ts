@@ -4,9 +4,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Api, openApi } from "../../api/api.ts";
 import { fetchAll } from "../../api/documents.ts";
-import { basePath } from "../../api/keys.ts";
-import { RequestError } from "../../api/request.ts";
-import { withSnapshot } from "../../api/snapshots.ts";
+import { basePath, pastMicros } from "../../api/keys.ts";
+import type { Query } from "../../api/request.ts";
+import { hasCode, withSnapshot } from "../../api/snapshots.ts";
 import { consistent, json, keyspace } from "../../args/flags.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
@@ -91,21 +91,37 @@ async function backUp(context: Context, folder: string, take: PartSink): Promise
   if (wanted !== undefined && !names.includes(wanted))
     throw new CommandError(exitCodes.notFound, `keyspace ${wanted} does not exist`);
   const chosen = wanted === undefined ? names : [wanted];
-  const backUpAll = async (snapshot?: string): Promise<readonly BackedUp[]> => {
+  const backUpAll = async (state: Query): Promise<readonly BackedUp[]> => {
     const done: BackedUp[] = [];
     for (const name of chosen)
-      done.push(await backUpKeyspace(context, api, { name, folder: join(folder, name), take, snapshot }));
+      done.push(await backUpKeyspace(context, api, { name, folder: join(folder, name), take, state }));
     return done;
   };
-  if (!context.values.get(consistent, false)) return backUpAll();
-  return withSnapshot(context, chosen, async (snapshot) => {
-    const at = new Date().toISOString();
+  const backUpInstant = async (state: Query, ms: number): Promise<readonly BackedUp[]> => {
+    const at = new Date(ms).toISOString();
     for (const name of chosen) await discardParts(context, join(folder, name));
-    return (await backUpAll(snapshot)).map((one) => ({ ...one, from: at, to: at, consistent: true }));
+    return (await backUpAll(state)).map((one) => ({ ...one, from: at, to: at, consistent: true }));
+  };
+  const micros = await pastMicros(context, api);
+  if (micros !== undefined) {
+    for (const name of chosen) await checkReadable(api, name, micros);
+    return backUpInstant({ at: String(micros) }, micros / 1_000);
+  }
+  if (!context.values.get(consistent, false)) return backUpAll({});
+  return withSnapshot(context, chosen, (snapshot) => backUpInstant({ snapshot }, Date.now()));
+}
+
+/** Finds a time outside a keyspace's window before any file is written or replaced. @throws CommandError */
+async function checkReadable(api: Api, name: string, micros: number): Promise<void> {
+  const query = { at: String(micros), limit: "1", keys_only: "true" };
+  await api.call({ method: "GET", path: `${basePath(name)}/scan`, query }).catch((error: unknown) => {
+    throw error instanceof CommandError
+      ? new CommandError(error.exitCode, `${name}: ${error.message}`)
+      : error;
   });
 }
 
-/** The parts of an unfinished run show an earlier time than the snapshot. */
+/** The parts of an unfinished run show another time than the backup. */
 async function discardParts({ io }: Context, folder: string): Promise<void> {
   const parts = existsSync(folder) ? await partsIn(folder) : [];
   if (parts.length > 0)
@@ -118,14 +134,15 @@ interface KeyspaceJob {
   readonly name: string;
   readonly folder: string;
   readonly take: PartSink;
-  readonly snapshot: string | undefined;
+  /** Selects a snapshot or a past time; empty for the present. */
+  readonly state: Query;
 }
 
 /** Resumes after the parts that an earlier run completed. */
 async function backUpKeyspace(
   { io }: Context,
   api: Api,
-  { name, folder, take, snapshot }: KeyspaceJob,
+  { name, folder, take, state }: KeyspaceJob,
 ): Promise<BackedUp> {
   // Owner only: the backup holds data that the API serves only with a token.
   await mkdir(folder, { recursive: true, mode: 0o700 });
@@ -135,7 +152,7 @@ async function backUpKeyspace(
   let previous: PartHead | undefined;
   for (let part = ""; sum.parts === 0 || part !== ""; ) {
     const path = existing[sum.parts] ?? partPath(folder, sum.parts + 1);
-    if (sum.parts >= existing.length) await fetchPart(io, api, { name, snapshot, part, path });
+    if (sum.parts >= existing.length) await fetchPart(io, api, { name, state, part, path });
     const checked = await checkPart(path);
     if (previous !== undefined) checkSameHistory(previous, checked);
     previous = checked;
@@ -170,12 +187,12 @@ async function fetchPart(
   api: Api,
   {
     name,
-    snapshot,
+    state,
     part,
     path,
-  }: Pick<KeyspaceJob, "name" | "snapshot"> & Readonly<Record<"part" | "path", string>>,
+  }: Pick<KeyspaceJob, "name" | "state"> & Readonly<Record<"part" | "path", string>>,
 ): Promise<void> {
-  const query = { part: part === "" ? undefined : part, snapshot };
+  const query = { part: part === "" ? undefined : part, ...state };
   for (const pauseMs of [...pausesMs, undefined]) {
     try {
       return await writePart(
@@ -183,7 +200,7 @@ async function fetchPart(
         await api.lines({ method: "GET", path: `${basePath(name)}/backup`, query }),
       );
     } catch (error) {
-      const isGone = error instanceof RequestError && error.problem.code === "snapshot_gone";
+      const isGone = hasCode(error, "snapshot_gone") || hasCode(error, "compacted");
       if (pauseMs === undefined || isGone || !(error instanceof CommandError)) throw error;
       io.err(`kvorum: ${name}: ${error.message}; retrying\n`);
       await io.sleep(pauseMs);

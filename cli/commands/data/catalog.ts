@@ -42,6 +42,7 @@ export const dataCommands: readonly Command[] = [
     examples: [
       "kvorum get greeting",
       "kvorum get logo > logo.png",
+      "kvorum get greeting --at 10m      # as it was ten minutes ago",
       "kvorum get greeting --json | jq .revision",
     ],
     passes: false,
@@ -120,6 +121,31 @@ export const dataCommands: readonly Command[] = [
     load: async () => (await import("./scan.ts")).scan,
   },
   {
+    name: "history",
+    summary: "List the changes of a key or a prefix, newest first; needs key history",
+    args: ["[key]"],
+    examples: [
+      "kvorum history config",
+      "kvorum history --prefix users/ --since 1h --summary      # who changed how much, and how to undo it",
+      "kvorum history --prefix users/ --type delete --limit 10 --json",
+    ],
+    passes: false,
+    settings: [
+      set.prefix,
+      set.since,
+      set.until,
+      set.by,
+      set.action,
+      set.changeType,
+      set.changeLimit,
+      set.changeOrder,
+      set.keysOnly,
+      set.summary,
+      ...set.dataSettings,
+    ],
+    load: async () => (await import("./history.ts")).history,
+  },
+  {
     name: "watch",
     summary: "Watch keys: print each change, or run CMD for it",
     args: ["[key]"],
@@ -173,7 +199,7 @@ export const dataCommands: readonly Command[] = [
       "kvorum export --prefix users/ --keyspace app | gzip > users.gz",
     ],
     passes: false,
-    settings: [set.prefix, set.snapshot, ...set.dataSettings],
+    settings: [set.prefix, set.snapshot, set.at, ...set.dataSettings],
     load: async () => (await import("./scan.ts")).exportRows,
   },
   {
@@ -207,10 +233,11 @@ export const dataCommands: readonly Command[] = [
     examples: [
       "kvorum backup /backups/2026-11-21      # after a failure, run it again to resume",
       "kvorum backup /backups/2026-11-22 --consistent",
+      "kvorum backup /backups/before-migration --at 2026-11-22T09:00:00Z",
       "kvorum backup - --keyspace users | gzip > users.gz",
     ],
     passes: false,
-    settings: [set.consistent, ...set.dataSettings],
+    settings: [set.consistent, set.at, ...set.dataSettings],
     load: async () => (await import("../backup/backup.ts")).backup,
   },
   {

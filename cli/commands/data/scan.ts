@@ -52,10 +52,11 @@ async function* rowsOf(context: Context): AsyncIterable<readonly string[]> {
   const api = openApi(context);
   let range = rangeOf(context);
   let remaining = values.get(limit, Number.POSITIVE_INFINITY);
+  const state = await freshness(context, api);
   for (;;) {
     let last: string | undefined;
     try {
-      const query = { ...range, ...freshness(context), ...shapeOf(context, remaining) };
+      const query = { ...range, ...state, ...shapeOf(context, remaining) };
       for await (const lines of await api.lines({ method: "GET", path: pathOf(context, "scan"), query })) {
         const error = errorIn(lines.at(-1));
         const rows = lines.slice(0, Math.min(remaining, lines.length - (error === undefined ? 0 : 1)));

@@ -14,10 +14,11 @@ import { readValue } from "./input.ts";
 export const get: Run = async (context) => {
   const { values, args, io } = context;
   const { path, query } = resourceOf(context, args[0]);
-  const reply = await openApi(context).call({
+  const api = openApi(context);
+  const reply = await api.call({
     method: "GET",
     path,
-    query: { ...query, ...freshness(context) },
+    query: { ...query, ...(await freshness(context, api)) },
   });
   if (values.get(json, false)) io.out(`${JSON.stringify(itemOf(args[0] ?? "", reply))}\n`);
   else {
