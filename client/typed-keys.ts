@@ -14,7 +14,10 @@ import type {
   Key,
   Keys,
   Live,
+  LiveOptions,
   OnInvalid,
+  Ordered,
+  OrderedChange,
   Range,
   Read,
   Refused,
@@ -34,7 +37,7 @@ import { leaseIdOf } from "./coordination/lease.ts";
 import { getMany } from "./operations/batch.ts";
 import { openLive } from "./reads/live.ts";
 import { Pages, type ScannedItem } from "./reads/scan.ts";
-import { KeyWatch } from "./reads/watch.ts";
+import { type AnyChange, KeyWatch } from "./reads/watch.ts";
 import { jsonOf } from "./transport/http.ts";
 import { textOf } from "./values/bytes.ts";
 import { type Codec, contentTypeOf, encodeValue } from "./values/codec.ts";
@@ -175,7 +178,9 @@ export class TypedKeys<T> implements Keys<T> {
     });
   }
 
-  watch(range: Range | readonly Range[], options: WatchOptions = {}): Watch<T> {
+  watch(range: Range | readonly Range[], options: WatchOptions & Ordered): Watch<T, OrderedChange<T>>;
+  watch(range: Range | readonly Range[], options?: WatchOptions): Watch<T>;
+  watch(range: Range | readonly Range[], options: WatchOptions = {}): Watch<T, AnyChange<T>> {
     const { query, includes } = this.#prefix.watchQuery([range].flat());
     return new KeyWatch(this.#space, query, options, {
       includes,
@@ -184,7 +189,7 @@ export class TypedKeys<T> implements Keys<T> {
     });
   }
 
-  live(range: Range | readonly Range[], options: Call & OnInvalid = {}): Promise<Live<T>> {
+  live(range: Range | readonly Range[], options: LiveOptions = {}): Promise<Live<T>> {
     return openLive(this.#space.caller, this, range, options);
   }
 

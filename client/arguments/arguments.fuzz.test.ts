@@ -40,6 +40,7 @@ const wrong: Readonly<Record<Kind, readonly unknown[]>> = {
     ...foreign,
     ...foreign.map((field) => [{ field }]).slice(1),
   ],
+  choice: ["", "key", true, {}, ...foreign],
   hint: [],
 };
 /** In the place of an object or a list. */

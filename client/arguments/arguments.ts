@@ -12,6 +12,7 @@ import type {
   HistoryOptions,
   KeepTtl,
   LockOptions,
+  Ordered,
   Read,
   ScanOptions,
   WatchOptions,
@@ -271,11 +272,12 @@ const listing: Table<HistoryOptions> = {
 const keyOrRange: Check = (given, own, warn) =>
   isObject(given) ? range(given, own, warn) : { key: key(given, own, warn) };
 
-const watching: Table<WatchOptions> = {
+const watching: Table<WatchOptions & Ordered> = {
   ...call,
   onInvalid,
   from: string,
   initial: flag,
+  order: optional(is('"commit"', (given) => given === "commit")),
   onCompacted: lenient('"reset" or "throw"', (given) => given === "reset" || given === "throw"),
 };
 
@@ -317,7 +319,7 @@ export const keysMethods: Methods = {
     increment: { key, by, options: writing({ ...call, ...incrementing }) },
     touch: { key, ttl: duration, options: writing({ ...call, ...conditional, ttl: unused }) },
     update: { key, change: callback, options: writing({ ...call, ...lifetime }) },
-    live: { range: ranges, options: reading({ ...call, onInvalid }) },
+    live: { range: ranges, options: reading({ ...call, onInvalid, consistent: flag }) },
     deleteRange: { range: exactRange, options: optional(fields({ ...call, ...deleting }, isSet)) },
   },
 };

@@ -244,6 +244,32 @@ export type Change<T> = {
   | { readonly type: "reset" }
 );
 
+/** The option of a watch that yields whole transactions. It needs cluster version 6. */
+export interface Ordered {
+  readonly order: "commit";
+}
+
+/**
+ * An event of a watch in commit order. `put` occurs only for the initial state, which is exact at `ready`.
+ */
+export type OrderedChange<T> =
+  | Extract<Change<T>, { readonly type: "put" | "ready" | "reset" }>
+  | {
+      readonly type: "transaction";
+      readonly token: string;
+      /** The commit time, in µs since 1970. Transactions come in the order of `time`, then of `id`. */
+      readonly time: number;
+      readonly id: string;
+      /** Its changes to the watched keys, in key order; empty if all of them were skipped. */
+      readonly changes: readonly KeyChange<T>[];
+    };
+
+/** A change within a transaction. A `touch` has set a new TTL, and kept the value and its revision. */
+export type KeyChange<T> =
+  | { readonly type: "put"; readonly entry: Entry<T> }
+  | { readonly type: "touch"; readonly entry: Entry<T> }
+  | (Gone & ({ readonly type: "delete" } | { readonly type: "expire" }));
+
 interface Gone {
   readonly key: string;
   readonly keyBytes: Uint8Array;
@@ -255,9 +281,17 @@ interface Gone {
  * cluster restarts. It ends when its signal aborts or the loop exits. `timeout` limits only the time to
  * establish it.
  */
-export interface Watch<T> extends AsyncIterable<Change<T>> {
+export interface Watch<T, Event = Change<T>> extends AsyncIterable<Event> {
   /** The latest resume token: that of the last change, or a later one after an idle period. */
   readonly token: string | undefined;
+}
+
+export interface LiveOptions extends Call, OnInvalid {
+  /**
+   * The map always shows a state that existed, never a part of a transaction: it changes all keys of one
+   * before it calls a listener. Changes wait for all shards of the range. Needs cluster version 6.
+   */
+  readonly consistent?: boolean | undefined;
 }
 
 /**
@@ -381,8 +415,10 @@ export interface Keys<T> {
    * @throws KvorumError `bad_parameter` if the range has an unknown or undefined field, or an empty `end`
    */
   deleteRange(range: Range, options?: Call): Promise<{ readonly deleted: number }>;
+  /** Watches whole transactions, in the order of their commit times across shards. */
+  watch(range: Range | readonly Range[], options: WatchOptions & Ordered): Watch<T, OrderedChange<T>>;
   /** Watches up to 16 keys and prefixes, or one range between two keys. */
   watch(range: Range | readonly Range[], options?: WatchOptions): Watch<T>;
   /** Returns a live map once it holds all current keys. It omits keys whose values are skipped as invalid. */
-  live(range: Range | readonly Range[], options?: Call & OnInvalid): Promise<Live<T>>;
+  live(range: Range | readonly Range[], options?: LiveOptions): Promise<Live<T>>;
 }

@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import { KvorumError } from "../base/errors.ts";
 import type { Live, Value } from "../base/types.ts";
 import { ClientFixture, problem, type ScriptedResponse } from "../testing/fixture.ts";
@@ -93,4 +93,58 @@ it("closing a live map releases its connection", async () => {
   live.close();
   await fixture.settle(new Promise<void>((resolve) => fixture.after(1, resolve)));
   expect([live.lost.aborted, fixture.open, fixture.warnings]).toEqual([true, 0, []]);
+});
+
+describe("a consistent live map (R79)", () => {
+  const opened = line("progress", "t0", { time: 1 });
+  const exact = line("progress", "t5", { time: 1, ready: true });
+  const set = (key: string, revision: number): object => JSON.parse(put("", key, revision));
+  const transaction = (...changes: object[]): string =>
+    line("transaction", "t6", { time: 2, id: "x", changes });
+
+  /** The content of the map at each call of a listener. */
+  async function statesOf(...answers: ScriptedResponse[]): Promise<readonly string[]> {
+    const fixture = new ClientFixture();
+    fixture.answer = () => answers.shift() ?? problem(403, "forbidden");
+    const onInvalid = "skip";
+    const live = await fixture.settle(fixture.kv.live({ prefix: "a/" }, { consistent: true, onInvalid }));
+    if (live instanceof Error) throw live;
+    const states = [contentOf(live).join()];
+    live.onChange((key) => states.push(`${key}: ${contentOf(live).join()}`));
+    await fixture.settle(lostOf(live));
+    return states;
+  }
+
+  it("changes all keys of a transaction before it calls a listener, also if it skips a value", async () => {
+    const invalid = { ...set("a/1", 5), value: "{", content_type: "application/json" };
+    expect(
+      await statesOf(
+        { pieces: [opened, put("t1", "a/1", 1), put("t2", "a/2", 2), exact] },
+        { pieces: [exact, transaction(set("a/1", 3), set("a/2", 4)), transaction(invalid, set("a/2", 6))] },
+      ),
+    ).toEqual(["a/1=v1,a/2=v2", "a/1: a/1=v3,a/2=v4", "a/2: a/1=v3,a/2=v4", "a/1: a/2=v6", "a/2: a/2=v6"]);
+  });
+
+  it("drops a key at once whose only change is to an invalid value", async () => {
+    const invalid = { ...set("a/1", 5), value: "{", content_type: "application/json" };
+    const first = { pieces: [opened, put("t1", "a/1", 1), exact] };
+    expect(await statesOf(first, { pieces: [exact, transaction(invalid)] })).toEqual(["a/1=v1", "a/1: "]);
+  });
+
+  it("keeps its old state through resets and reconnects, until the new one is exact", async () => {
+    expect(
+      await statesOf(
+        { pieces: [opened, put("t1", "a/1", 1), put("t2", "a/2", 2), exact] },
+        problem(410, "compacted"),
+        { pieces: [opened, put("t3", "a/4", 3)] },
+        problem(410, "compacted"),
+        { pieces: [opened, put("t4", "a/2", 9), transaction(set("a/2", 7))] },
+        { pieces: [opened, transaction(set("a/2", 9)), exact] },
+      ),
+    ).toEqual(["a/1=v1,a/2=v2", "a/1: a/2=v9", "a/2: a/2=v9"]);
+  });
+
+  it("fails on a server that ignores the order", async () => {
+    await expect(statesOf({ pieces: [begun, ready] })).rejects.toThrow("the server ignores order");
+  });
 });

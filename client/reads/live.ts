@@ -2,9 +2,10 @@ import { callback } from "../arguments/arguments.ts";
 import { addChecks, type Warn } from "../arguments/check.ts";
 import { onAbort } from "../base/abort.ts";
 import { timeoutError } from "../base/errors.ts";
-import type { Call, Entry, Keys, Live, OnInvalid, Range, Watch } from "../base/types.ts";
+import type { Entry, Keys, Live, LiveOptions, OnInvalid, Range } from "../base/types.ts";
 import { timedOut, within } from "../base/within.ts";
 import type { Caller } from "../calls/caller.ts";
+import type { AnyChange } from "./watch.ts";
 
 /** The watch must be established within this share of the timeout. The rest is left for loading the keys. */
 const connectShare = 0.9;
@@ -16,13 +17,21 @@ export async function openLive<T>(
   caller: Caller,
   keys: Keys<T>,
   range: Range | readonly Range[],
-  options: Call & OnInvalid,
+  { consistent, ...options }: LiveOptions,
 ): Promise<Live<T>> {
   const timeoutMs = caller.timeoutMs(options);
-  const map = new LiveMap<T>(options.signal);
+  const map = new LiveMap<T>(options.signal, consistent);
   const timeout = timeoutMs * connectShare;
   const onInvalid = map.removingInvalid(options);
-  const watch = keys.watch(range, { ...options, timeout, initial: true, signal: map.lost, onInvalid });
+  const order = consistent ? { order: "commit" } : {};
+  const watch = keys.watch(range, {
+    ...options,
+    ...order,
+    timeout,
+    initial: true,
+    signal: map.lost,
+    onInvalid,
+  });
   try {
     await within(caller.seams, timeoutMs, undefined, () => map.follow(watch, caller.seams.warn));
     return map;
@@ -37,13 +46,20 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
   declare readonly lost: AbortSignal;
   readonly #control = new AbortController();
   readonly #listeners = new Set<Listener<T>>();
+  readonly #isConsistent: boolean | undefined;
+  /**
+   * What the map does not show yet: the removal of the keys that a reset has not confirmed and, in a
+   * consistent map, all changes until a transaction or the initial state is complete.
+   */
+  readonly #staged = new Map<string, Entry<T> | undefined>();
 
   static {
     addChecks(LiveMap.prototype, "", () => undefined, { throwing: { onChange: { listener: callback } } });
   }
 
-  constructor(signal: AbortSignal | undefined) {
+  constructor(signal: AbortSignal | undefined, isConsistent: boolean | undefined) {
     super();
+    this.#isConsistent = isConsistent;
     this.lost = this.#control.signal;
     // Not `AbortSignal.any`, which in Node leaves a reference in `signal` for each map, also after it is
     // closed.
@@ -75,7 +91,7 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
   }
 
   /** Resolves when the map holds all current keys, and keeps applying changes afterwards. */
-  follow(watch: Watch<T>, warn: Warn | undefined): Promise<void> {
+  follow(watch: AsyncIterable<AnyChange<T>>, warn: Warn | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
       let isLoaded = false;
       const ready = (): void => {
@@ -92,33 +108,50 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
     });
   }
 
-  async #read(watch: Watch<T>, ready: () => void): Promise<void> {
-    /** Keys from before a reset that have not been sent again yet. */
-    let unconfirmed: Set<string> | undefined;
-    for await (const change of watch) {
-      if (change.type === "put") {
-        unconfirmed?.delete(change.entry.key);
-        this.#apply(change.entry.key, change.entry);
-      } else if (change.type === "reset") unconfirmed = new Set(this.keys());
-      else if (change.type === "ready") {
-        for (const key of unconfirmed ?? []) this.#apply(key, undefined);
-        unconfirmed = undefined;
-        ready();
-      } else this.#apply(change.key, undefined);
+  async #read(watch: AsyncIterable<AnyChange<T>>, ready: () => void): Promise<void> {
+    const staged = this.#staged;
+    let isReady = false;
+    for await (const event of watch) {
+      if (event.type === "reset") {
+        isReady = false;
+        staged.clear();
+        for (const key of this.keys()) staged.set(key, undefined);
+      } else if (event.type === "ready") isReady = true;
+      else
+        for (const change of event.type === "transaction" ? event.changes : [event]) {
+          if ("entry" in change) this.#apply(change.entry.key, change.entry);
+          else this.#apply(change.key, undefined);
+        }
+      if (!isReady) continue;
+      this.#publish([...staged]);
+      ready();
     }
   }
 
   #apply(key: string, entry: Entry<T> | undefined): void {
+    if (this.#isConsistent) this.#staged.set(key, entry);
+    else this.#publish([[key, entry]]);
+  }
+
+  /** Changes all keys before it calls any listener. */
+  #publish(changes: readonly (readonly [string, Entry<T> | undefined])[]): void {
     // After a reset, unchanged keys are sent again.
-    if (this.get(key)?.revision === entry?.revision) return;
-    if (entry === undefined) this.delete(key);
-    else this.set(key, entry);
-    for (const listener of this.#listeners) {
-      try {
-        listener(key, entry);
-      } catch (error) {
-        // Report a listener's error as an unhandled rejection. The map and the other listeners continue.
-        void Promise.reject(error);
+    const changed = changes.filter(([key, entry]) => {
+      this.#staged.delete(key);
+      return this.get(key)?.revision !== entry?.revision;
+    });
+    for (const [key, entry] of changed) {
+      if (entry === undefined) this.delete(key);
+      else this.set(key, entry);
+    }
+    for (const [key, entry] of changed) {
+      for (const listener of this.#listeners) {
+        try {
+          listener(key, entry);
+        } catch (error) {
+          // Report a listener's error as an unhandled rejection. The map and the other listeners continue.
+          void Promise.reject(error);
+        }
       }
     }
   }

@@ -1,7 +1,16 @@
 import { onAbort } from "../base/abort.ts";
-import { KvorumError } from "../base/errors.ts";
+import { badParameter, KvorumError } from "../base/errors.ts";
 import type { Seams } from "../base/seams.ts";
-import type { Change, Entry, Key, Watch, WatchOptions } from "../base/types.ts";
+import type {
+  Change,
+  Entry,
+  Key,
+  KeyChange,
+  Ordered,
+  OrderedChange,
+  Watch,
+  WatchOptions,
+} from "../base/types.ts";
 import { pause, within } from "../base/within.ts";
 import { errorOfProblem, type Problem } from "../calls/failure.ts";
 import type { Space } from "../calls/space.ts";
@@ -18,10 +27,17 @@ const returned = Symbol("returned");
 
 /** An event from the server, or a `reset` that the client generates. */
 interface Line extends ScannedItem, Omit<Problem, "type" | "revision"> {
-  readonly type: Exclude<Change<unknown>["type"], "ready"> | "progress" | "problem";
+  readonly type: KeyChange<unknown>["type"] | "transaction" | "reset" | "progress" | "problem";
   readonly token: string;
   readonly ready?: boolean;
+  /** The fields of a transaction. A `progress` in commit order has `time` too. */
+  readonly time?: number;
+  readonly id?: string;
+  readonly changes?: readonly Line[];
 }
+
+/** An event of either kind of watch. */
+export type AnyChange<T> = Change<T> | OrderedChange<T>;
 
 /** Decodes the keys and values of a watch. */
 export interface Reading<T> {
@@ -33,14 +49,14 @@ export interface Reading<T> {
 }
 
 /** A watch that reconnects as needed, and resumes after the last event that it received. */
-export class KeyWatch<T> implements Watch<T> {
+export class KeyWatch<T> implements Watch<T, AnyChange<T>> {
   declare token: string | undefined;
   readonly #space: Space;
   readonly #selector: string;
-  readonly #options: WatchOptions;
+  readonly #options: WatchOptions & Partial<Ordered>;
   readonly #reading: Reading<T>;
 
-  constructor(space: Space, selector: string, options: WatchOptions, reading: Reading<T>) {
+  constructor(space: Space, selector: string, options: WatchOptions & Partial<Ordered>, reading: Reading<T>) {
     this.#space = space;
     this.#selector = selector;
     this.#options = options;
@@ -48,7 +64,7 @@ export class KeyWatch<T> implements Watch<T> {
     this.token = options.from;
   }
 
-  [Symbol.asyncIterator](): AsyncGenerator<Change<T>> {
+  [Symbol.asyncIterator](): AsyncGenerator<AnyChange<T>> {
     const ended = new AbortController();
     const changes = this.#changes(ended);
     const finish = changes.return.bind(changes);
@@ -61,7 +77,7 @@ export class KeyWatch<T> implements Watch<T> {
   }
 
   /** @param ended - aborted here when the caller's signal aborts */
-  async *#changes(ended: AbortController): AsyncGenerator<Change<T>> {
+  async *#changes(ended: AbortController): AsyncGenerator<AnyChange<T>> {
     const { signal } = this.#options;
     signal?.throwIfAborted();
     const forget = onAbort(signal, () => ended.abort(signal?.reason));
@@ -74,33 +90,52 @@ export class KeyWatch<T> implements Watch<T> {
     }
   }
 
-  async *#decoded(signal: AbortSignal): AsyncGenerator<Change<T>> {
+  async *#decoded(signal: AbortSignal): AsyncGenerator<AnyChange<T>> {
     let isNew = this.token === undefined && this.#options.initial !== true;
+    let isReady = false;
     for await (const line of this.#lines(signal)) {
-      const { type, token, revision } = line;
-      const isChange = type === "put" || type === "delete" || type === "expire";
-      if (isChange && this.#reading.includes?.(line.key) === false) continue;
-      if (type === "put") {
-        const entry = await this.#reading.entry(line);
-        if (entry !== null) yield { type, token, entry };
-      } else if (type === "delete" || type === "expire") {
-        const key = this.#reading.key(line.key);
-        yield { type, token, key: textOf(key), keyBytes: toBytes(key), revision };
-      } else if (type === "reset") yield { type, token };
-      else if (isNew || line.ready === true) {
+      const { type, token, time = 0, id = "" } = line;
+      if (type === "transaction") {
+        const changes: KeyChange<T>[] = [];
+        for (const item of line.changes ?? []) {
+          const change = await this.#changeOf(item);
+          if (change) changes.push(change);
+        }
+        yield { type, token, time, id, changes };
+      } else if (type === "reset") {
+        isReady = false;
+        yield { type, token };
+      } else if (type === "put" || type === "delete" || type === "expire") {
+        const change = await this.#changeOf(line);
+        if (change && change.type !== "touch") yield { ...change, token };
+      } else if (isNew || (line.ready && !isReady)) {
+        // In commit order, the server reports `ready` again after each reconnect.
         isNew = false;
+        isReady = true;
         yield { type: "ready", token };
       }
     }
   }
 
+  /** @returns null for a change that is filtered out or skipped */
+  async #changeOf(line: Line): Promise<KeyChange<T> | null> {
+    const { type, revision } = line;
+    if (this.#reading.includes?.(line.key) === false) return null;
+    if (type === "delete" || type === "expire") {
+      const key = this.#reading.key(line.key);
+      return { type, key: textOf(key), keyBytes: toBytes(key), revision };
+    }
+    const entry = await this.#reading.entry(line);
+    return entry && { type: type === "touch" ? type : "put", entry };
+  }
+
   async *#lines(signal: AbortSignal): AsyncGenerator<Line> {
     const { caller, path } = this.#space;
-    const { onCompacted } = this.#options;
+    const { onCompacted, order } = this.#options;
     const headers = { accept: "application/x-ndjson" };
     let { initial } = this.#options;
     for (let hasConnected = false; ; ) {
-      const query = { from: this.token, initial };
+      const query = { from: this.token, initial, order };
       const request = { method: "GET", path: `${path}/watch?${this.#selector}`, query, headers } as const;
       try {
         const stream = await caller.open(request, { ...this.#options, signal }, (response) =>
@@ -109,6 +144,8 @@ export class KeyWatch<T> implements Watch<T> {
         hasConnected = true;
         for await (const line of linesOf(stream, caller.seams, signal)) {
           if (line.type === "problem") throw errorOfProblem(line);
+          if (order && line.type === "progress" && !line.time)
+            throw badParameter("watch: the server ignores order; upgrade it");
           this.token = line.token;
           yield line;
         }

@@ -12,6 +12,8 @@ export type Kind =
   | "integer"
   | "duration"
   | "flag"
+  /** Only the valid string is accepted. */
+  | "choice"
   | "function"
   | "object"
   | "value"
@@ -78,9 +80,16 @@ const keys = {
   deleteRange: { range: { prefix: key, start: key, end: required("key", "l") }, options: call },
   watch: {
     range: { key },
-    options: { ...call, from: string, initial: flag, onCompacted: hint, onInvalid: hint },
+    options: {
+      ...call,
+      from: string,
+      initial: flag,
+      order: new Slot("choice", "commit"),
+      onCompacted: hint,
+      onInvalid: hint,
+    },
   },
-  live: { range, options: { ...call, onInvalid: hint } },
+  live: { range, options: { ...call, consistent: flag, onInvalid: hint } },
 };
 const txKeys = {
   get: { key },
@@ -122,7 +131,10 @@ export interface Surface {
 export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces: Record<string, Surface> }> {
   const fixture = new ClientFixture({ batching: false, leaderRouting: false });
   const { kv } = fixture;
-  const ready: ScriptedResponse = { pieces: ['{"type":"progress","token":"t","ready":true}\n'], stays: true };
+  const ready: ScriptedResponse = {
+    pieces: ['{"type":"progress","token":"t","time":1,"ready":true}\n'],
+    stays: true,
+  };
   fixture.answer = ({ what }) => (what.includes("/watch") ? ready : { body: { id: "id", revision: 1 } });
   const snapshot = await kv.snapshot();
   const of = (target: object, methods: Surface["methods"]): Surface => ({
