@@ -270,6 +270,10 @@ export const initial: Setting<boolean> = switchSetting({
   flag: "initial",
   help: "first report each existing key as a put",
 });
+export const order: Setting<string> = choiceSetting(
+  { flag: "order", value: "ORDER", help: "commit reports whole transactions, in commit order across shards" },
+  ["commit"],
+);
 
 // Benchmarks
 

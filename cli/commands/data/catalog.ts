@@ -151,11 +151,12 @@ export const dataCommands: readonly Command[] = [
     args: ["[key]"],
     examples: [
       "kvorum watch --prefix users/",
+      "kvorum watch --prefix accounts/ --order commit",
       "kvorum watch app.conf --initial -- sh -c 'cat > app.conf && systemctl reload app'",
       "kvorum watch --prefix jobs/ -- sh -c 'echo $KVORUM_WATCH_TYPE $KVORUM_WATCH_KEY'",
     ],
     passes: true,
-    settings: [set.prefix, set.initial, ...set.dataSettings],
+    settings: [set.prefix, set.initial, set.order, ...set.dataSettings],
     load: async () => (await import("./watch.ts")).watch,
   },
   {

@@ -7,7 +7,8 @@ import { bytesOf, plainText } from "../../output/values.ts";
 
 /**
  * Runs the user's program once for each watch event, in order and never concurrently. The program gets the
- * value on stdin (with `--json`, the event), and the type, key and revision in its environment.
+ * value on stdin (with `--json`, the event), and the type, key and revision in its environment. For a
+ * transaction, it gets the event on stdin, and its time and id in the environment.
  */
 export class WatchHandler {
   readonly #context: Context;
@@ -46,12 +47,15 @@ export class WatchHandler {
   }
 
   #inputOf(event: Document): Uint8Array | string {
-    if (this.#context.values.get(json, false)) return `${JSON.stringify(event)}\n`;
+    if (this.#context.values.get(json, false) || event["type"] === "transaction")
+      return `${JSON.stringify(event)}\n`;
     return event["value"] === undefined ? "" : bytesOf(event["value"]);
   }
 }
 
-function variablesOf({ type, key, revision }: Document): Readonly<Record<string, string>> {
+function variablesOf({ type, key, revision, time, id = "" }: Document): Readonly<Record<string, string>> {
+  if (time !== undefined)
+    return { KVORUM_WATCH_TYPE: String(type), KVORUM_WATCH_TIME: String(time), KVORUM_WATCH_ID: String(id) };
   return {
     KVORUM_WATCH_TYPE: String(type),
     KVORUM_WATCH_KEY: plainText(key),

@@ -52,6 +52,24 @@ function watchUntil(
 
 const urls = (): readonly string[] => fixture.requests.map(({ url }) => url);
 
+it("prints the transactions of a watch in commit order, and when its initial state is exact", async () => {
+  const time = 1_772_366_400_000_007;
+  const changes = [put("a", 2), gone("b", 3)];
+  const ready = { ...progress("t2"), time, ready: true };
+  const first = { body: ndjson({ ...progress("t0"), time }, put("b", 1), ready) };
+  const second = ndjson(ready, { type: "transaction", token: "t3", time, id: "x", changes });
+  const argv = ["--order", "commit", "--initial"];
+  const { out } = await watchUntil("commit", argv, first, { body: second, afterBody: "go on" });
+  const at = "2026-03-01T12:00:00.000007Z";
+  expect(out).toBe(`put\tb\tb!\nready\t${at}\nput\ta\ta!\ndelete\tb\ncommit\t${at}\tx\n`);
+  expect(urls().at(-1)).toBe("/v1/watch?prefix=&order=commit&from=t2");
+});
+
+it("fails on a server that ignores the order", async () => {
+  const outcome = await watchUntil("never", ["--order", "commit"], { body: ndjson(progress("t0")) });
+  expect(outcome).toMatchObject({ out: "", err: expect.stringContaining("ignores --order") });
+});
+
 it.each([
   { name: "as text", argv: [], out: "put\ta\ta!\ndelete\ta\n" },
   { name: "as JSON", argv: ["--json"], out: ndjson(put("a", 1), gone("a", 2)) },

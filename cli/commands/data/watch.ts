@@ -1,8 +1,9 @@
+import { formatTime } from "#proto/times";
 import { openApi, parseResponse } from "../../api/api.ts";
 import { asDocument, type Document } from "../../api/documents.ts";
 import { pathOf } from "../../api/keys.ts";
 import type { Query } from "../../api/request.ts";
-import { initial, json, prefix } from "../../args/flags.ts";
+import { initial, json, order, prefix } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
@@ -51,8 +52,11 @@ async function follow(
 async function* eventsOf(context: Context, signal: AbortSignal): AsyncIterable<Document> {
   const { io } = context;
   const path = pathOf(context, "watch");
-  const range = rangeOf(context);
-  let query: Query = { ...range, initial: context.values.get(initial, false) ? "true" : undefined };
+  const range = { ...rangeOf(context), order: context.values.get(order) };
+  const isInitial = context.values.get(initial, false);
+  let query: Query = { ...range, initial: isInitial ? "true" : undefined };
+  /** In commit order, the keys are a state that existed only from `ready` on, so it is reported. */
+  let isReadyDue = isInitial && range.order !== undefined;
   let isLost = false;
   while (!signal.aborted) {
     try {
@@ -62,6 +66,12 @@ async function* eventsOf(context: Context, signal: AbortSignal): AsyncIterable<D
           const { type, token } = event;
           if (type === "problem") throw errorOf(event);
           if (type !== "progress") yield event;
+          else if (range.order !== undefined && event["time"] === undefined)
+            throw new CommandError(exitCodes.failed, "the server ignores --order; upgrade it");
+          else if (isReadyDue && event["ready"] === true) {
+            isReadyDue = false;
+            yield { type: "ready", token, time: event["time"] };
+          }
           if (typeof token === "string") query = { ...range, from: token };
         }
       }
@@ -89,6 +99,13 @@ function errorOf({ code, detail }: Document): CommandError {
   return new CommandError(exitCode, `${code}: ${detail}`);
 }
 
-function eventText({ type, key, value }: Document): string {
+/** A transaction has a line for each change, and a last one that commits them. */
+function eventText({ type, key, value, time, id, changes }: Document): string {
+  if (type === "ready") return `ready\t${formatTime(Number(time))}`;
+  if (Array.isArray(changes))
+    return [
+      ...changes.map(asDocument).map(eventText),
+      `commit\t${formatTime(Number(time))}\t${plainText(id)}`,
+    ].join("\n");
   return [type, key, ...(value === undefined ? [] : [value])].map(plainText).join("\t");
 }
