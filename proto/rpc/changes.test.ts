@@ -27,6 +27,8 @@ it.each<ChangesRequest>([
   whole,
   { ...whole, after: { revision: 5 }, until: 9 },
   { ...whole, after: { revision: 5, of: 3 }, floor: true },
+  { ...whole, log: 7, resolvedMicros: 0 },
+  { ...whole, floorMicros: 9 },
 ])("a changes request round-trips", (request) => {
   expect(decodeChangesRequest(encodeChangesRequest(request))).toEqual(request);
 });
@@ -55,6 +57,17 @@ it.each<ChangesResult>([
     upTo: 8,
     more: true,
     shard,
+  },
+  {
+    kind: "changes",
+    changes: [
+      { kind: "delete", key, revision: 5, commit: { timeMicros: 4, id: "a" } },
+      { kind: "put", key, revision: 6, commit: { timeMicros: 6, id: "b" }, keptRevision: 2, expiresMs: 7 },
+      { kind: "put", key, revision: 7, commit: { timeMicros: 7, id: "c" }, lease: "l", outlivesLease: true },
+    ],
+    upTo: 8,
+    more: false,
+    resolvedMicros: 3,
   },
   { kind: "before", group: 3, at: 9 },
   { kind: "epoch_mismatch", current: [shard] },

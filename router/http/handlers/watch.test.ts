@@ -61,6 +61,15 @@ describe("selecting keys", () => {
       headers: { "last-event-id": "later" },
       intent: { ...basic, from: "later", ranges: [all] },
     },
+    {
+      query: "?prefix=&order=commit&after=2026-03-01T12:00:00Z&progress=1s",
+      intent: {
+        ...basic,
+        ranges: [all],
+        ordered: { progressMs: 1_000 },
+        after: Date.UTC(2026, 2, 1, 12) * 1_000,
+      },
+    },
   ])("$query $headers", async ({ query, headers, intent }) => {
     const fixture = createFixture();
     fixture.onWatch = emitting();
@@ -80,6 +89,15 @@ describe("selecting keys", () => {
     { query: "?start=b&end=a", code: "bad_parameter", says: /"end"/ },
     { query: "?start=a&start=b", code: "bad_parameter", says: /"start"/ },
     { query: "?prefix=a&values=no", code: "bad_parameter", says: /"values"/ },
+    { query: "?prefix=a&order=key", code: "bad_parameter", says: /"order".*commit/ },
+    { query: "?prefix=a&progress=1s", code: "bad_parameter", says: /"progress": needs order=commit/ },
+    { query: "?prefix=a&after=2026-03-01T12:00:00Z", code: "bad_parameter", says: /"after": needs order/ },
+    { query: "?prefix=a&order=commit&after=1772366400", code: "bad_parameter", says: /"after".*seconds/ },
+    {
+      query: "?prefix=a&order=commit&after=2026-03-01T12:00:00Z&initial=true",
+      code: "bad_parameter",
+      says: /initial/,
+    },
     { query: "?prefix=a&nonsense=1", code: "bad_parameter", says: /"nonsense"/ },
   ])("$query is rejected", async ({ query, code, says }) => {
     const fixture = createFixture();
@@ -116,6 +134,23 @@ describe("delivering events", () => {
     change("expire", "b"),
     { kind: "progress", ready: true } as const,
   ];
+
+  it("transactions, in which a touch has the revision that its key keeps", async () => {
+    const fixture = createFixture();
+    const key = bytes("a");
+    const touch = { kind: "put", key, revision: 9, keptRevision: 3, value: key, expiresMs: 1_000 } as const;
+    const changes = [touch, { kind: "delete", key, revision: 8 } as const].map((change) => ({ change, key }));
+    fixture.onWatch = emitting(
+      { kind: "progress", ready: true, timeMicros: 5 },
+      { kind: "transaction", timeMicros: 7, id: "x", changes },
+    );
+    const headers = { ...host, accept: "application/x-ndjson" };
+    const { body } = await fixture.server.inject({ url: "/v1/watch?prefix=&order=commit", headers });
+    expect(body.split("\n").slice(0, 2)).toEqual([
+      '{"type":"progress","token":"t0","time":5,"ready":true}',
+      '{"type":"transaction","token":"t1","time":7,"id":"x","changes":[{"type":"touch","key":"a","value":"a","revision":3,"expires":"1970-01-01T00:00:01.000Z"},{"type":"delete","key":"a","revision":8}]}',
+    ]);
+  });
 
   it("server-sent events, with their ids", async () => {
     const fixture = createFixture();

@@ -5,7 +5,9 @@ import {
   type Change,
   type ChangesRequest,
   type ChangesResult,
+  type CommitId,
   changesMethod,
+  commitTimesSince,
   compareBytes,
   containsRange,
   decodeChangesRequest,
@@ -25,18 +27,24 @@ import {
   type ShardDescriptor,
 } from "#proto";
 import { type Random, silentLogger } from "#runtime";
-import { Router } from "../router.ts";
+import { Router, type RouterOptions } from "../router.ts";
 import { RouteCache } from "../routes/route-cache.ts";
 import type { KeyRange } from "../routes/route-map.ts";
 import type { WatchEvent } from "../watch/base-watch.ts";
 import { commonRange, hullOf } from "../watch/selection.ts";
+import type { WatchIntent } from "../watch/watches.ts";
 import { Fixture, type SentCall, table } from "./fixture.ts";
 
 /** A model of one shard's history, never compacted, that follows the contract of `ChangesRequest`. */
 class ModelShard {
   descriptor: ShardDescriptor;
   clock: number;
-  readonly changes: Change[] = [];
+  /** Each with the resolved time just before it. */
+  readonly changes: (Change & { readonly resolvedMicros: number })[] = [];
+  /** The keys that prepared parts lock, each with the clock at its prepare. */
+  readonly locks: Map<string, number> = new Map();
+  /** Polls get no response. */
+  isDown = false;
   /** The ranges that it has owned, each with its first revision. */
   readonly spans: (KeyRange & { readonly from: number })[];
   readonly origin: { readonly group: GroupId; readonly at: number } | undefined;
@@ -50,6 +58,10 @@ class ModelShard {
     this.clock = clock;
     this.origin = origin;
     this.spans = [{ from: clock, start: descriptor.start, end: descriptor.end }];
+  }
+
+  get resolvedMicros(): number {
+    return Math.min(this.clock, ...this.locks.values());
   }
 }
 
@@ -70,10 +82,13 @@ export class WatchFixture extends Fixture {
   /** The shards behave as in cluster version 4: they ignore a request's `log`, and adopt none. */
   isLegacy = false;
   #lastId: GroupId;
+  readonly #options: Partial<RouterOptions>;
 
   /** @param boundaries - the shard boundaries, as keys of a range keyspace */
-  constructor(random: Random, boundaries: readonly string[] = []) {
-    super([]);
+  constructor(random: Random, boundaries: readonly string[] = [], options: Partial<RouterOptions> = {}) {
+    const all = { clusterVersion: () => commitTimesSince, ...options };
+    super([], all);
+    this.#options = all;
     this.#random = random;
     this.keyspace = { id: 1, name: "default", partition: "range", slots: 0, replicas: 1 };
     const bounds = [noBytes, ...boundaries.map((key) => Buffer.from(key)), noBytes];
@@ -104,21 +119,55 @@ export class WatchFixture extends Fixture {
     const cache = new RouteCache({ ...common, seeds: () => [], self: "x2" });
     const known = this.#tables.at(-1 - news) ?? this.#tables[0];
     if (known !== undefined) cache.applyTable(known);
-    this.#front = new Router({ ...common, cache, lastSeenMs: () => undefined });
+    this.#front = new Router({ ...common, cache, lastSeenMs: () => undefined, ...this.#options });
   }
 
+  /** Writes a key, unless a part locks it. */
   put(key: string, kind: Change["kind"] = "put"): void {
-    const encoded = encodeKey(Buffer.from(key), this.keyspace.partition, this.keyspace.slots);
+    if (!this.shardOf(key).locks.has(key)) this.#write(key, kind);
+  }
+
+  /**
+   * Starts a two-phase commit that puts distinct keys, unless one is locked.
+   * @returns a function that writes the next key, and returns whether it was the last
+   */
+  transact(keys: readonly string[]): () => boolean {
+    if (keys.some((key) => this.shardOf(key).locks.has(key))) return () => true;
+    const votes = keys.map((key) => {
+      const shard = this.shardOf(key);
+      shard.locks.set(key, this.#stamp(shard));
+      this.#wake(shard.descriptor.id);
+      return shard.clock;
+    });
+    const left = [...keys];
+    let commit: CommitId | undefined;
+    return () => {
+      const key = left.shift() ?? "";
+      const shard = this.shardOf(key);
+      commit ??= { timeMicros: Math.max(shard.clock, ...votes) + 1, id: this.#random.hex(4) };
+      shard.clock = Math.max(shard.clock, commit.timeMicros - 1);
+      shard.locks.delete(key);
+      this.#write(key, "put", commit);
+      return left.length === 0;
+    };
+  }
+
+  shardOf(key: string): ModelShard {
     const shard = [...this.shards.values()].find(({ descriptor: { start, end } }) =>
-      inRange(encoded, start, end),
+      inRange(Buffer.from(key), start, end),
     );
     if (shard === undefined) throw new Error("shards tile the keyspace");
+    return shard;
+  }
+
+  #write(key: string, kind: Change["kind"], spanning?: CommitId): void {
+    const encoded = encodeKey(Buffer.from(key), this.keyspace.partition, this.keyspace.slots);
+    const shard = this.shardOf(key);
     const revision = this.#stamp(shard);
-    const change: Change =
-      kind === "put"
-        ? { kind, key: encoded, revision, value: Buffer.from(String(revision)) }
-        : { kind, key: encoded, revision };
-    shard.changes.push(change);
+    const commit = spanning ?? { timeMicros: revision, id: `${shard.descriptor.id}-0` };
+    const value = kind === "put" ? { value: Buffer.from(String(revision)) } : {};
+    const change = { kind, key: encoded, revision, commit, ...value };
+    shard.changes.push({ ...change, resolvedMicros: Math.min(shard.resolvedMicros, commit.timeMicros - 1) });
     this.changes.push(change);
     this.#wake(shard.descriptor.id);
   }
@@ -126,10 +175,8 @@ export class WatchFixture extends Fixture {
   /** @param reported - whether the router learns of the split at once, rather than from a shard's response */
   split(at: string, reported: boolean): void {
     const key = Buffer.from(at);
-    const parent = [...this.shards.values()].find(({ descriptor: { start, end } }) =>
-      inRange(key, start, end),
-    );
-    if (parent === undefined || compareBytes(parent.descriptor.start, key) === 0) return;
+    const parent = this.shardOf(at);
+    if (parent.locks.size > 0 || compareBytes(parent.descriptor.start, key) === 0) return;
     const { id, start, end, epoch } = parent.descriptor;
     const clock = this.#stamp(parent);
     const version = epoch.version + 1;
@@ -173,6 +220,7 @@ export class WatchFixture extends Fixture {
     const left = all.find(({ end }) => end.length > 0 && right && compareBytes(end, right.start) === 0);
     if (left === undefined || right === undefined) return;
     const [source, target] = intoLeft ? [right.id, left.id] : [left.id, right.id];
+    if (this.#shard(source).locks.size > 0) return;
     this.freeze(source);
     this.merge(source, target);
     const table = this.#table();
@@ -255,9 +303,19 @@ export class WatchFixture extends Fixture {
 
   #answer(call: SentCall): void {
     const request = decodeChangesRequest(call.body);
+    const host = this.shards.get(request.shard);
+    if (host?.isDown) return;
+    if (host !== undefined && (request.floor || host.clock < (request.floorMicros ?? 0))) {
+      this.floors += 1;
+      host.clock = Math.max(this.#stamp(host), request.floorMicros ?? 0);
+      this.#wake(request.shard);
+    }
     const advance = (): boolean => {
       const result = this.#resultOf(request);
-      const isEmpty = result.kind === "changes" && result.changes.length === 0;
+      const isEmpty =
+        result.kind === "changes" &&
+        result.changes.length === 0 &&
+        (result.resolvedMicros ?? 0) <= (request.resolvedMicros ?? 0);
       const isEnd = this.shards.get(request.shard)?.isFrozen;
       if (isEmpty && !isEnd && request.after !== undefined && this.clock.nowMs() < endMs) return false;
       if (!call.answered) call.reply(encodeChangesResult(result));
@@ -279,10 +337,6 @@ export class WatchFixture extends Fixture {
   #resultOf(request: ChangesRequest): ChangesResult {
     const host = this.shards.get(request.shard);
     if (host === undefined) return this.#holder(request);
-    if (request.floor) {
-      this.floors += 1;
-      this.#stamp(host);
-    }
     const { descriptor } = host;
     const { version } = descriptor.epoch;
     const shard = this.isLegacy ? host : logOf(host, request.log);
@@ -320,7 +374,10 @@ export class WatchFixture extends Fixture {
     const changes = found.slice(0, count);
     const more = found.length > count;
     const upTo = more ? (changes.at(-1)?.revision ?? 0) : Math.max(until, after);
-    return { kind: "changes", changes, upTo, more, ...news };
+    const next = shard.changes.find(({ revision }) => revision > upTo);
+    const resolvedMicros = Math.min(upTo, (next ?? shard).resolvedMicros);
+    const times = request.resolvedMicros === undefined ? {} : { resolvedMicros };
+    return { kind: "changes", changes, upTo, more, ...times, ...news };
   }
 }
 
@@ -351,7 +408,13 @@ export class TestWatcher {
   room: number = Number.POSITIVE_INFINITY;
   #watch: { resume(): void; close(): void } | undefined;
 
-  constructor(fixture: WatchFixture, ranges: readonly KeyRange[], from?: string, initial = false) {
+  constructor(
+    fixture: WatchFixture,
+    ranges: readonly KeyRange[],
+    from?: string,
+    initial = false,
+    more: Partial<WatchIntent> = {},
+  ) {
     fixture.front.watch(
       {
         keyspace: "default",
@@ -360,6 +423,7 @@ export class TestWatcher {
         initial,
         timeoutMs: 5_000,
         ...(from === undefined ? {} : { from }),
+        ...more,
       },
       {
         started: (watch) => {

@@ -12,10 +12,10 @@ import { type DecodedToken, decodeToken, type TokenContent } from "./token.ts";
 import { Watch } from "./watch.ts";
 
 /**
- * Limits on the changes that ordered watches hold back: for each, and for all of a process together (R41).
+ * Ordered watches share `max_inflight_bytes` for the changes that they hold back (R41), in at least this many
+ * parts.
  */
-const heldBytesMax = 16 * 2 ** 20;
-const allHeldBytesMax = 128 * 2 ** 20;
+const sharesMin = 4;
 /** How far the start of an ordered watch may be ahead of this process's clock, in µs. */
 const aheadMicrosMax = 5_000_000;
 
@@ -101,7 +101,7 @@ export class Watches {
     }
     const from = this.#orderedStart(intent, descriptor, selection);
     if (from !== undefined && "code" in from) return from;
-    const share = (): number => Math.min(heldBytesMax, allHeldBytesMax / this.#ordered.size);
+    const share = (): number => this.#context.inFlight.limits.bytes / Math.max(sharesMin, this.#ordered.size);
     const progressMs = Math.min(ordered.progressMs ?? progressEveryMs, progressEveryMs);
     watch = new OrderedWatch(
       { ...scope, feeds: this.#orderedFeeds, bumps: this.#bumps, heldBytesMax: share },

@@ -24,8 +24,12 @@ import {
 
 /** A larger transaction ends the watch: it could not be held, nor written as one event. */
 const transactionBytesMax = 32 * 2 ** 20;
-/** How long a shard may take to advance by its own writes before its clock is bumped. */
-const bumpAfterMs = 16;
+/**
+ * How long a shard may take to advance by its own writes before its clock is bumped. The time doubles while
+ * the resolved time stands still.
+ */
+const bumpAfterMsMin = 16;
+const bumpAfterMsMax = 256;
 /** How long the progress event of an idle watch waits for the bumps that precede it. */
 const progressAfterMs = 250;
 
@@ -73,6 +77,7 @@ export class OrderedWatch extends BaseWatch {
   #progressAtMs = Number.POSITIVE_INFINITY;
   /** The shards that are not resolved up to `micros` at `atMs` are bumped. */
   #overdue: { readonly micros: number; readonly atMs: number } | undefined;
+  #bumpAfterMs = bumpAfterMsMin;
 
   constructor(scope: OrderedScope, spec: OrderedSpec, listener: WatchListener) {
     super(scope, spec, listener);
@@ -180,7 +185,9 @@ export class OrderedWatch extends BaseWatch {
       lowest = Math.min(lowest, resolvedMicros);
       this.#seenMicros = Math.max(this.#seenMicros, resolvedMicros);
     }
-    this.#resolvedMicros = Math.max(this.#resolvedMicros, lowest);
+    if (lowest <= this.#resolvedMicros) return;
+    this.#resolvedMicros = lowest;
+    this.#bumpAfterMs = bumpAfterMsMin;
   }
 
   #readAgain(): void {
@@ -282,7 +289,8 @@ export class OrderedWatch extends BaseWatch {
     const micros = this.#phase === "opening" ? this.#last.timeMicros : ahead;
     this.isBlocked = !this.isFull && micros > this.#resolvedMicros;
     if (!this.isBlocked || this.#overdue !== undefined) return;
-    this.#overdue = { micros, atMs: this.context.clock.nowMs() + bumpAfterMs };
+    this.#overdue = { micros, atMs: this.context.clock.nowMs() + this.#bumpAfterMs };
+    this.#bumpAfterMs = Math.min(2 * this.#bumpAfterMs, bumpAfterMsMax);
     this.#setTimer();
   }
 
