@@ -316,7 +316,7 @@ export class WatchFixture extends Fixture {
         result.kind === "changes" &&
         result.changes.length === 0 &&
         (result.resolvedMicros ?? 0) <= (request.resolvedMicros ?? 0);
-      const isEnd = this.shards.get(request.shard)?.isFrozen;
+      const isEnd = this.shards.get(request.shard)?.isFrozen || request.until === 0;
       if (isEmpty && !isEnd && request.after !== undefined && this.clock.nowMs() < endMs) return false;
       if (!call.answered) call.reply(encodeChangesResult(result));
       return true;
@@ -344,6 +344,7 @@ export class WatchFixture extends Fixture {
       return request.version === version
         ? { kind: "no_log", version }
         : { kind: "epoch_mismatch", current: [descriptor] };
+    if (request.until === 0) return { kind: "changes", changes: [], upTo: 0, more: false };
     const { origin, clock } = shard;
     const news = request.version === version || shard !== host ? {} : { shard: descriptor };
     const merge = shard.joined.findLast(
