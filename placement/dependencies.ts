@@ -28,6 +28,7 @@ export interface ShardStats {
   /** The size and the number of keys are estimates. */
   readonly bytes: number;
   readonly keys: number;
+  readonly isOneKey?: true;
 }
 
 /** Provides the state of this node's shards from memory, without waking a quiesced group (R33). */

@@ -263,7 +263,9 @@ export {
   type Provenance,
   readCommitTime,
   readTimeMicros,
+  untimedStepDetail,
 } from "./log/provenance.ts";
+export { decodePurge, encodePurge, type Purge, purgeTag } from "./log/purge.ts";
 export {
   type CommitRecord,
   decodeSettle,
@@ -470,6 +472,14 @@ export {
   storageRequestCodec,
   storageStatusCodec,
 } from "./rpc/node-storage.ts";
+export {
+  appendPurgeResponse,
+  decodePurgeRequest,
+  encodePurgeRequest,
+  type PurgeResponse,
+  purgeMethod,
+  readPurgeResponse,
+} from "./rpc/purge.ts";
 export {
   appendRelayHeader,
   type RelayHeader,

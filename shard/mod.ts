@@ -10,4 +10,5 @@ export { ShardService } from "./service/service.ts";
 export type { ShardSettings } from "./service/write-handler.ts";
 export { KeyOrder } from "./store/key-order.ts";
 export { initialRows, putDescriptor, routerSessionsRange } from "./store/state-rows.ts";
+export { allVersionBytes } from "./store/stored-sizes.ts";
 export { readExpiryRow } from "./store/ttl-index.ts";

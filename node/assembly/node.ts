@@ -27,7 +27,7 @@ import type { GroupView } from "#raft/host";
 import { defaultLimits, defaultTiming, Host, type HostLimits, type HostTiming } from "#raft/host";
 import { RouteCache, Router } from "#router/routing";
 import type { Cancel } from "#runtime";
-import { initialRows, ShardService, type ShardSettings, snapshotSettingsOf } from "#shard";
+import { allVersionBytes, initialRows, ShardService, type ShardSettings, snapshotSettingsOf } from "#shard";
 import { JoinExchange, Mesh, Rpc, windowsFor } from "#transport";
 import { clusterIdOf } from "../founding/charter.ts";
 import { type BootstrapSpec, type Member, writeIdentity } from "../identity/identity.ts";
@@ -275,7 +275,7 @@ export class AssembledNode {
     return {
       diskFreeBytes: freeBytes,
       diskTotalBytes: totalBytes,
-      bytes,
+      bytes: bytes + allVersionBytes(this.engine),
       fsyncP99Ms: this.engine.syncP99Ms,
       ailment: this.host.ailment,
       cachedBytes: Math.round(row.usedBytes + (block?.usedBytes ?? 0)),

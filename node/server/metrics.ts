@@ -38,7 +38,7 @@ export function nodeValues(
   { disk, host, engine, shards, placement }: AssembledNode,
   memoryBytes: number,
 ): MetricValues {
-  const { lockStats } = shards;
+  const { lockStats, historyStats } = shards;
   const tiers = placement.tiers;
   const caches = Object.entries(engine.caches.usage());
   const { garbageBytes, compactions } = engine.maintenance.reclamation();
@@ -80,6 +80,9 @@ export function nodeValues(
     kvorum_transaction_parts: lockStats.parts,
     kvorum_transaction_commit_records: lockStats.commitRecords,
     kvorum_idempotency_window_seconds: shards.idempotencyWindowMs / 1000,
+    kvorum_history_bytes: historyStats.bytes,
+    kvorum_history_window_seconds: historyStats.windowMs / 1000,
+    kvorum_history_limited_shards: historyStats.limitedShards,
     kvorum_snapshots_open: shards.snapshotStats.open,
     kvorum_snapshot_pause_seconds: shards.snapshotStats.seconds,
     kvorum_snapshot_barriers_lapsed_total: shards.snapshotStats.lapsed,

@@ -1,6 +1,8 @@
-import { describe, expect, it } from "vitest";
-import { executeOps } from "#router/routing";
+import { describe, expect, it, vi } from "vitest";
+import { executeOps, Router } from "#router/routing";
+import { silentLogger } from "#runtime";
 import { TestCluster } from "../testing/cluster.ts";
+import { add, of, TxnCluster } from "../testing/txn-cluster.ts";
 
 const names = ["n1", "n2", "n3"];
 const spec = { shards: 4, replicas: 3, partition: "hash" } as const;
@@ -79,6 +81,61 @@ describe("the key history of a keyspace (R77)", () => {
     cluster.start(away);
     cluster.setHistory(hourMs, "single");
     expect(leadersOf(cluster).filter(({ versions }) => versions.isActive)).toHaveLength(3);
+  });
+
+  it("R75: gives a commit time to the transaction of a router that has yet to learn the cluster version", () => {
+    const cluster = new TxnCluster();
+    cluster.setHistory(hourMs);
+    const starts = (): number[] => leadersOf(cluster).map(({ versions }) => versions.sinceMicros);
+    const before = starts();
+    const { clock, random, front } = cluster;
+    const parts = { clock, random, logger: silentLogger, rpc: front.rpc, cache: front.routes };
+    const late = new Router({ ...parts, clusterVersion: () => 5, lastSeenMs: () => undefined });
+    const intent = { keyspace: "default", txn: of(add("a"), add("z")), timeoutMs: 5_000 };
+    expect(cluster.wait("the transaction", (done) => late.execute(intent, done))).toMatchObject({
+      kind: "applied",
+    });
+    cluster.settle();
+    expect(cluster.values("a", "z")).toEqual(["1", "1"]);
+    expect(starts()).toEqual(before);
+  });
+
+  it("R36: accepts a delete, a purge and a shorter history on a full disk", () => {
+    const cluster = new TestCluster(["n1"], { ...spec, shards: 1, replicas: 1, historyMs: hourMs });
+    for (const key of ["a", "b"]) cluster.put(key);
+    const { engine, router } = cluster.any;
+    vi.spyOn(engine, "diskSpace").mockReturnValue({ freeBytes: 2 ** 20, totalBytes: 2 ** 30 });
+    cluster.clock.advance(5_000);
+    expect(cluster.put("c")).toMatchObject({ code: "storage_full" });
+    const [key, target] = [Buffer.from("a"), { keyspace: "default", timeoutMs: 5_000 }];
+    const ops = [{ kind: "delete", key }] as const;
+    expect(cluster.wait("delete", (done) => executeOps(router, { ...target, ops }, done))).toMatchObject({
+      deleted: true,
+    });
+    expect(versionRows(cluster)).toBe(3);
+    cluster.wait("purge", (done) => router.purge({ ...target, keys: key }, done));
+    expect(versionRows(cluster)).toBe(1);
+    cluster.setHistory(0);
+    cluster.until("the versions are deleted", () => versionRows(cluster) === 0);
+  });
+
+  it("isolates a key whose versions exceed split_bytes, and then tries no further split", () => {
+    const cluster = new TestCluster(["n1"], {
+      shards: 1,
+      replicas: 1,
+      partition: "range",
+      historyMs: hourMs,
+    });
+    for (const key of ["a", "b", "y", "z"]) cluster.put(key);
+    for (let i = 0; i < 50; i++) cluster.put("hot", new Uint8Array(4_000));
+    expect(cluster.any.shards.historyStats).toMatchObject({
+      bytes: expect.toSatisfy((n: number) => n > 190_000),
+    });
+    cluster.admin("config.set", { changes: { split_bytes: 65_536 } });
+    cluster.clock.advance(20_000);
+    expect(cluster.shards().map(({ start }) => Buffer.from(start).toString())).toEqual(["", "hot", "y"]);
+    const states = [...(cluster.model?.state.operations.values() ?? [])].map(({ state }) => state);
+    expect(states).toEqual(["done", "done"]);
   });
 
   it("R11: needs cluster version 6, and a duration within its bounds", () => {

@@ -184,6 +184,7 @@ export class ReplicaReporter {
       ...(splitHint === undefined ? {} : { splitHint }),
       ...(frozen === undefined ? {} : { frozen }),
       ...(historySerial === undefined ? {} : { historySerial }),
+      ...(stats?.isOneKey === true ? { isOneKey: true } : {}),
     };
   }
 
@@ -259,6 +260,7 @@ export function differs(previous: ReplicaReport, now: ReplicaReport): boolean {
   if (a.frozen?.index !== b.frozen?.index || a.frozen?.everywhere !== b.frozen?.everywhere) return true;
   if (a.rooted !== b.rooted || a.historySerial !== b.historySerial) return true;
   return (
+    a.isOneKey !== b.isOneKey ||
     hintDiffers(a.splitHint, b.splitHint) ||
     differsEnough(a.bytes, b.bytes, 4_096) ||
     differsEnough(a.keys, b.keys, 10) ||

@@ -58,9 +58,10 @@ export const checkSplits: Checker = (model) => {
     const { lead } = shard;
     if (lead === undefined || !isIdle(shard)) continue;
     const rate = loadOf(model, shard)?.sustainedPerSecond ?? 0;
-    if (lead.bytes <= bytesMax && rate <= rateMax) continue;
+    const isLarge = lead.bytes > bytesMax && lead.isOneKey !== true;
+    if (!isLarge && rate <= rateMax) continue;
     if (isUnsplittable(shard) || failedRecently(model, shard)) continue;
-    if (lead.bytes > bytesMax) {
+    if (isLarge) {
       const reason = `shard ${shard.id} has ${lead.bytes} bytes, more than split_bytes (${bytesMax})`;
       commands.push(beginSplit(shard, reason, { kind: "suggest", by: "size", ways: 2 }));
     } else {

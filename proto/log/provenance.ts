@@ -94,3 +94,9 @@ export function readCommitTime(
   const commitMicros = f.optional(read);
   return commitMicros === undefined ? {} : { commitMicros };
 }
+
+/**
+ * How a shard with key history rejects a step without a provenance. A router of this build then knows the
+ * cluster version, and starts again.
+ */
+export const untimedStepDetail: string = `this router is below cluster version ${commitTimesSince}, which a transaction over several shards needs in a keyspace with key history: upgrade it`;

@@ -52,6 +52,8 @@ const records = {
     rooted: "BooleanOrFalse",
     /** The serial of the keyspace's history setting that the shard has applied, if any. */
     historySerial: "uint?",
+    /** All bytes belong to one key and its versions, so no split can divide them. */
+    isOneKey: "flag",
   },
   /** The requests that one replica serves, whether it is the leader or not. */
   LoadReport: {

@@ -47,10 +47,10 @@ export class ApiService implements Service {
   ) {
     const { router, cache, name, limits, clock } = options;
     const nodeName = nodeNames(name, cache);
-    this.keys = new KeyHandlers({ router, nodeName });
+    this.keys = new KeyHandlers({ router, clock, nodeName });
     this.#admin = new AdminHandlers({ router, nodeName, clock });
     this.#watch = new WatchHandler({ router, ownName: name, clock });
-    this.#scan = new ScanHandler({ router, nodeName });
+    this.#scan = new ScanHandler({ router, clock, nodeName });
     this.#compat = compat;
     const batch = new BatchHandler({ router, nodeName, clock, limits });
     const transaction = new TransactionHandler({ router, nodeName, limits });

@@ -26,6 +26,7 @@ export type {
   TxnOutcome,
 } from "./outcome.ts";
 export type { VersionsIntent, VersionsOutcome, VersionsPage } from "./past/listing.ts";
+export type { PurgeIntent, PurgeOutcome } from "./past/purge.ts";
 export { beforeWindow } from "./past/window.ts";
 export { all, type Procedure, run, sleep, wait } from "./procedure.ts";
 export {

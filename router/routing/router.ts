@@ -35,6 +35,7 @@ import {
   type TxnOutcome,
 } from "./outcome.ts";
 import { Listing, type VersionsIntent, type VersionsOutcome } from "./past/listing.ts";
+import { type PurgeIntent, type PurgeOutcome, purge } from "./past/purge.ts";
 import { ObservedClocks } from "./past/shard-clocks.ts";
 import { beforeWindow, checkPast } from "./past/window.ts";
 import { isFailure, run } from "./procedure.ts";
@@ -298,6 +299,17 @@ export class Router {
         this.#execute({ ...write, keyspace, timeoutMs }, false, executed),
     };
     run(new RangeDelete(access, this.#context, intent).run(), done);
+  }
+
+  /** Deletes the versions that key history has of some keys. The caller checks for `commitTimesSince`. */
+  purge(intent: PurgeIntent, done: (outcome: PurgeOutcome) => void): void {
+    this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs) => {
+      this.#context.inFlight.leave(overheadBytes);
+      run(
+        purge(this.#context, keyspace, { ...intent, timeoutMs }, () => this.#closed),
+        done,
+      );
+    });
   }
 
   /** Streams changes to the listener until the listener closes the watch or the watch fails. */

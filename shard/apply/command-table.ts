@@ -13,6 +13,7 @@ import {
   decodeKeepHistory,
   decodeMergeStep,
   decodeNoop,
+  decodePurge,
   decodeSettle,
   decodeSplit,
   decodeTrimVersions,
@@ -31,6 +32,7 @@ import {
   mergeTags,
   noopTag,
   operationTags,
+  purgeTag,
   separateResultsSince,
   settleTag,
   snapshotsSince,
@@ -46,6 +48,7 @@ import { applySettle } from "./commit-step.ts";
 import { applyCut } from "./cut.ts";
 import { applyExpire, applyWatermark } from "./expiry.ts";
 import { applyMergeStep } from "./merge.ts";
+import { applyPurge } from "./purge.ts";
 import type { ShardState } from "./shard-state.ts";
 import { applySplit } from "./split.ts";
 import { applyWrite } from "./write.ts";
@@ -157,6 +160,7 @@ export const logCommands: readonly LogCommand[] = [
       return { clockMicros: shard.clockMicros };
     },
   },
+  { tag: purgeTag, name: "purge", since: commitTimesSince, read: decodePurge, apply: applyPurge },
   {
     tag: keepHistoryTag,
     name: "keep history",

@@ -39,7 +39,13 @@ export interface ApplyContext {
 }
 
 /** The result of applying one command. */
-export type CommandResult = WriteResponse | ClockResult | ExpireApplied | SplitApplied | MergeApplied;
+export type CommandResult =
+  | WriteResponse
+  | ClockResult
+  | ExpireApplied
+  | PurgeApplied
+  | SplitApplied
+  | MergeApplied;
 
 /** The shard's clock after an internal command. */
 export interface ClockResult {
@@ -50,6 +56,11 @@ export interface ClockResult {
 export interface ExpireApplied extends ClockResult {
   /** Number of deleted keys. */
   readonly expired: number;
+}
+
+export interface PurgeApplied extends ClockResult {
+  /** Undefined if the command was void. `rest` is the encoded key at which the purge continues, if any. */
+  readonly purged: { readonly rest: Uint8Array | undefined } | undefined;
 }
 
 export interface SplitApplied extends ClockResult {

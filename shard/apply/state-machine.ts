@@ -14,7 +14,7 @@ import { type Clock, InvariantError, pushed } from "#runtime";
 import type { Engine, OverlayBatch, Range } from "#storage";
 import { ownedRanges } from "../store/owned-rows.ts";
 import { hashRows } from "../store/ranges.ts";
-import { estimateSize } from "../store/user-rows.ts";
+import { estimateSize, type StoredSize } from "../store/stored-sizes.ts";
 import type { ApplyContext, CommandResult, LogCommand } from "./command.ts";
 import { logCommands } from "./command-table.ts";
 import { decodeEntry, encodeEntry } from "./entry.ts";
@@ -256,9 +256,9 @@ export class ShardStateMachine extends ShardState implements StateMachine {
     );
   }
 
-  /** Estimates the bytes and the number of user keys. */
-  approximateSize(): { readonly bytes: number; readonly keys: number } {
-    return estimateSize(this.#engine, this.currentDescriptor);
+  /** Estimates the bytes, with those of key history, and the number of user keys. */
+  approximateSize(): StoredSize {
+    return estimateSize(this.#engine, this.currentDescriptor, this.versions.hasVersions);
   }
 
   #rememberNodes(before: ShardDescriptor, after: ShardDescriptor): void {

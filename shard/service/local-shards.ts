@@ -14,6 +14,7 @@ import { EndedLeases } from "../leases/ended-leases.ts";
 import { LeasedKeys } from "../leases/leased-keys.ts";
 import { ShardLoad } from "../stats/load.ts";
 import { ShardSize } from "../stats/size.ts";
+import { allVersionBytes } from "../store/stored-sizes.ts";
 
 type Redirect = { kind: "no_replica" } | { kind: "epoch_mismatch"; current: readonly ShardDescriptor[] };
 
@@ -36,6 +37,18 @@ export interface ShardReport {
   readonly clockMicros: number;
   readonly bytes: number;
   readonly keys: number;
+  /** One key has all the shard's rows, so its versions cannot be divided. */
+  readonly isOneKey?: true;
+}
+
+/** The key history of a node's shards. */
+export interface HistoryStats {
+  /** An estimate. */
+  readonly bytes: number;
+  /** The shortest window of a shard that keeps history; 0 if none does. */
+  readonly windowMs: number;
+  /** The shards whose window the byte limit has shortened. */
+  readonly limitedShards: number;
 }
 
 /** What the registry reports to the service. Most events occur while an entry is applied. */
@@ -188,6 +201,19 @@ export class LocalShards implements StateMachineFactory {
       if (retainedMicros !== undefined) leastMs = Math.min(leastMs, retainedMicros / 1_000);
     }
     return leastMs;
+  }
+
+  historyStats(): HistoryStats {
+    const nowMicros = this.#clock.wallMicros();
+    let [startMicros, limitedShards] = [0, 0];
+    for (const {
+      machine: { versions },
+    } of this.#shards.values()) {
+      if (versions.isActive) startMicros = Math.max(startMicros, versions.earliestMicros(nowMicros));
+      if (versions.isLimitedByBytes(nowMicros)) limitedShards += 1;
+    }
+    const windowMs = startMicros === 0 ? 0 : Math.max(0, nowMicros - startMicros) / 1_000;
+    return { bytes: allVersionBytes(this.#engine), windowMs, limitedShards };
   }
 
   reportOf(group: GroupId): ShardReport | undefined {

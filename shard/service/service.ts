@@ -9,6 +9,7 @@ import {
   kvMethods,
   type MergeStep,
   placementGroup,
+  purgeMethod,
   type ReplicaId,
   type ShardDescriptor,
   type ShardRates,
@@ -38,7 +39,7 @@ import { CutHandler, cutProposal, snapshotSettingsOf } from "./cut-handler.ts";
 import type { CutOrigin } from "./cut-places.ts";
 import { DumpHandler } from "./dump-handler.ts";
 import { GetHandler } from "./get-handler.ts";
-import { LocalShards, type ShardEvents, type ShardReport } from "./local-shards.ts";
+import { type HistoryStats, LocalShards, type ShardEvents, type ShardReport } from "./local-shards.ts";
 import { PastReads } from "./past-reads.ts";
 import {
   expireProposal,
@@ -54,6 +55,7 @@ import {
   type Undecided,
   watermarkProposal,
 } from "./proposer.ts";
+import { PurgeHandler } from "./purge-handler.ts";
 import { ReadThrottle } from "./read-throttle.ts";
 import { ScanHandler } from "./scan-handler.ts";
 import { VersionKeeper } from "./version-keeper.ts";
@@ -184,6 +186,8 @@ export class ShardService implements StateMachineFactory {
       origin: this.#options.origin,
       beforeHold: gate.beforeWrite,
     });
+    const purges = new PurgeHandler(this.#shards, (...proposal) => this.#proposeMaintenance(...proposal));
+    rpc.receive(purgeMethod, (...request) => purges.handle(...request));
     rpc.receive(cutMethod, (...request) => cuts.handle(...request));
     rpc.receive(kvMethods.write, (...request) => writes.handle(...request));
     rpc.receive(kvMethods.read, (...request) => reads.handle(...request));
@@ -260,6 +264,11 @@ export class ShardService implements StateMachineFactory {
     return this.#shards.idempotencyWindowMs(
       (this.#settings.requestLimits ?? initialIdempotencyLimits).keepMs,
     );
+  }
+
+  /** The key history of the local shards, as of now. */
+  get historyStats(): HistoryStats {
+    return this.#shards.historyStats();
   }
 
   /** The write pauses of the shards led here, and the most open snapshots of any local shard. */

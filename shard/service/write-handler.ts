@@ -21,6 +21,7 @@ import {
   requestHeaderBytes,
   type ShardDescriptor,
   separateResultsSince,
+  untimedStepDetail,
   type WriteResponse,
   type WriteResult,
 } from "#proto";
@@ -264,6 +265,8 @@ export class WriteHandler {
       return { kind: "epoch_mismatch", current };
     const tooNew = machine.checkClusterVersion(command, this.#gate.clusterVersion());
     if (tooNew !== undefined) return { kind: "not_now", detail: tooNew };
+    if (machine.versions.isActive && isUntimed(command))
+      return { kind: "bad_command", detail: untimedStepDetail };
     return this.#checkNodeLimits(command, descriptor) ?? this.#checkDiskSpace(command, machine);
   }
 
@@ -295,6 +298,14 @@ export class WriteHandler {
 /** Finish, resolve and forget pass all admission limits: the queued writes may be waiting for them (R56). */
 function releasesLocks(command: Uint8Array): boolean {
   return command[0] === operationTags.step && !("part" in commandStep(command));
+}
+
+/** A transaction whose parts get no common commit time would end the shard's history (R75). */
+function isUntimed(command: Uint8Array): boolean {
+  if (command[0] !== operationTags.step) return false;
+  const step = commandStep(command);
+  const spans = step.kind === "prepare" || (step.kind === "decide" && step.parts.length > 0);
+  return spans && step.provenance === undefined;
 }
 
 function isClientSessionTxn(command: Uint8Array): boolean {

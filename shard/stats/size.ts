@@ -1,9 +1,5 @@
 import type { ShardDescriptor } from "#proto";
-
-interface Size {
-  readonly bytes: number;
-  readonly keys: number;
-}
+import type { StoredSize as Size } from "../store/stored-sizes.ts";
 
 /** The parts of a state machine that give its size and show whether that may have changed. */
 interface Measurable {

@@ -8,7 +8,7 @@ import {
   slotsOf,
 } from "#proto";
 import type { Engine } from "#storage";
-import { edgeKey, estimateSize, type KeySize, keySizes } from "../store/user-rows.ts";
+import { edgeKey, estimateBytes, type KeySize, keySizes } from "../store/stored-sizes.ts";
 
 /** Where a shard should be split, or why it cannot be. */
 export type SplitSuggestion =
@@ -104,7 +104,7 @@ function quantiles(ways: number): number[] {
 function sizeQuantiles(engine: Engine, shard: ShardDescriptor, ways: number): Uint8Array[] {
   const sizes = keySizes(engine, shard, { limit: exactRows, maxBytes: exactBytes });
   if (sizes !== undefined) return exactQuantiles(sizes, ways);
-  const { bytes } = estimateSize(engine, shard);
+  const bytes = estimateBytes(engine, shard);
   return quantiles(ways).flatMap((share) => keyAt(engine, shard, share * bytes) ?? []);
 }
 
@@ -116,7 +116,9 @@ function exactQuantiles(sizes: readonly KeySize[], ways: number): Uint8Array[] {
     if (found.length < ways - 1 && before >= ((found.length + 1) / ways) * total) found.push(key.slice());
     before += bytes;
   }
-  return found;
+  // The last key holds most of the bytes, usually in its versions.
+  const last = found.length === 0 && sizes.length > 1 ? sizes.at(-1) : undefined;
+  return last === undefined ? found : [last.key.slice()];
 }
 
 /** Finds by binary search the key that about `bytes` of the shard precede. */
@@ -131,7 +133,7 @@ function keyAt(engine: Engine, shard: ShardDescriptor, bytes: number): Uint8Arra
   while (high - low > 1) {
     const middle = Math.floor((low + high) / 2);
     const end = keyOf(first, shared, middle);
-    if (estimateSize(engine, { ...shard, end }).bytes < bytes) low = middle;
+    if (estimateBytes(engine, { ...shard, end }) < bytes) low = middle;
     else high = middle;
   }
   return edgeKey(engine, { ...shard, start: keyOf(first, shared, high) }, "first");

@@ -5,14 +5,12 @@
  */
 import {
   compareBytes,
-  concatBytes,
   dataKey,
   encodedKeyOf,
   encodeValueRow,
   equalBytes,
   escapeKey,
   keyAfter,
-  keyspaceRow,
   noBytes,
   ProtocolError,
   unescapeKey,
@@ -147,9 +145,13 @@ function mergeRows(first: Rows, second: Rows, options: ScanOptions): Rows {
 
 /** A big-endian double that is not negative sorts like its number. */
 export function savedRow(tag: number, keyspace: number, key: Uint8Array, micros: number): Uint8Array {
-  const time = Buffer.allocUnsafe(timeBytes);
-  time.writeDoubleBE(micros, 0);
-  return keyspaceRow(tag, keyspace, concatBytes(escapeKey(key), time));
+  const escaped = escapeKey(key);
+  const row = Buffer.allocUnsafe(keyAt + escaped.length + timeBytes);
+  row[0] = tag;
+  row.writeUInt32BE(keyspace, 1);
+  row.set(escaped, keyAt);
+  row.writeDoubleBE(micros, row.length - timeBytes);
+  return row;
 }
 
 export function timeOfSaved(row: Uint8Array): number {

@@ -3,7 +3,7 @@ import type { Engine, RangeCursor } from "#storage";
 import { dataRange, type KeyRange } from "./owned-rows.ts";
 
 /**
- * Point reads, dumps and sizes of user rows. Keys are encoded keys. A returned row is opaque to the caller,
+ * Point reads and dumps of user rows. Keys are encoded keys. A returned row is opaque to the caller,
  * which sends it to the router as it is. Reads omit rows whose TTL ends at or before the expiry watermark
  * (R26).
  * @module
@@ -82,39 +82,4 @@ export class DumpCursor {
   close(): void {
     this.#cursor.close();
   }
-}
-
-export function estimateSize(
-  engine: Engine,
-  keys: KeyRange,
-): { readonly bytes: number; readonly keys: number } {
-  return engine.approximateSize(dataRange(keys));
-}
-
-export interface KeySize {
-  /** A view. */
-  readonly key: Uint8Array;
-  readonly bytes: number;
-}
-
-/** The stored size of every key of a range, in order; undefined if the range exceeds the limits. */
-export function keySizes(
-  engine: Engine,
-  keys: KeyRange,
-  limits: { readonly limit: number; readonly maxBytes: number },
-): readonly KeySize[] | undefined {
-  const { rows, finished } = engine.scan(dataRange(keys), limits);
-  if (!finished) return undefined;
-  const sizes: KeySize[] = [];
-  for (let i = 0; i < rows.length; i += 2) {
-    const [key, row] = [rows[i] as Uint8Array, rows[i + 1] as Uint8Array];
-    sizes.push({ key: encodedKeyOf(key), bytes: key.length + row.length });
-  }
-  return sizes;
-}
-
-/** The first or last stored key of a range. */
-export function edgeKey(engine: Engine, keys: KeyRange, edge: "first" | "last"): Uint8Array | undefined {
-  const [row] = engine.scan(dataRange(keys), { limit: 1, reverse: edge === "last" }).rows;
-  return row === undefined ? undefined : encodedKeyOf(row).slice();
 }

@@ -8,7 +8,7 @@ import { timeOfSaved } from "./past-rows.ts";
 export const versionSlice = { rows: 256, bytes: 1_048_576 } as const;
 
 /** Counts the rows that a command visits, so that its end does not depend on the engine's pages (R38). */
-class Budget {
+export class Budget {
   #rows: number;
   #bytes: number;
 
@@ -21,14 +21,20 @@ class Budget {
     return this.#rows <= 0 || this.#bytes <= 0;
   }
 
+  /** Counts a seek as some rows. */
+  spendSeek(): void {
+    this.#rows -= 8;
+  }
+
   /** Visits rows until the budget is spent. @returns the last one, or undefined if the range ended first */
   walk(
     batch: OverlayBatch,
     range: Range,
     visit: (row: Uint8Array, value: Uint8Array) => void,
+    reverse = false,
   ): Uint8Array | undefined {
     for (let rest = range; ; ) {
-      const { rows, finished } = batch.scan(rest, { limit: this.#rows, maxBytes: this.#bytes });
+      const { rows, finished } = batch.scan(rest, { limit: this.#rows, maxBytes: this.#bytes, reverse });
       for (let i = 0; i < rows.length; i += 2) {
         const [row, value] = [rows[i] as Uint8Array, rows[i + 1] as Uint8Array];
         visit(row, value);
@@ -38,7 +44,7 @@ class Budget {
       }
       const last = rows.at(-2);
       if (finished || last === undefined) return undefined;
-      rest = { ...rest, start: keyAfter(last) };
+      rest = reverse ? { ...rest, end: last } : { ...rest, start: keyAfter(last) };
     }
   }
 }

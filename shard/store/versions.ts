@@ -52,6 +52,30 @@ export function saveVersion(
   return row.length + value.length;
 }
 
+/** A purged version says only that the key has existed since this change. */
+export function withoutPrevious(value: Uint8Array): Uint8Array {
+  return encodeVersion({ ...decodeVersion(value), kind: "put" }, undefined);
+}
+
+/**
+ * Saves another change of a key under the same commit time, from a later operation of a batch. The version
+ * keeps the row from before the first change, and describes the last.
+ * @returns false if there is no such version
+ */
+export function amendVersion(
+  batch: OverlayBatch,
+  row: Uint8Array,
+  { kind, revision }: Pick<Version, "kind" | "revision">,
+): boolean {
+  const value = batch.get("meta", row);
+  if (value === undefined) return false;
+  const first = decodeVersion(value);
+  if (kind === "touch") return true;
+  if (kind !== "put" && first.previous === undefined) batch.delete("meta", row);
+  else batch.put("meta", row, encodeVersion({ ...first, kind, revision }, first.previous));
+  return true;
+}
+
 function encodeVersion(
   { kind, extent, revision, by, action }: Omit<Version, "previous">,
   previous: Uint8Array | undefined,

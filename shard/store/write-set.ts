@@ -5,6 +5,7 @@ import {
   type Extent,
   encodeValueRow,
   equalBytes,
+  extents,
   type GroupId,
   type LeaseId,
   latin1Of,
@@ -18,7 +19,7 @@ import type { OverlayBatch } from "#storage";
 import type { LoggedCommit } from "./change-log.ts";
 import { expiryRow, expiryValue, indexedExpiryMs, markOf } from "./ttl-index.ts";
 import { storedExpiryMs } from "./user-rows.ts";
-import { type VersionKind, versionRow } from "./versions.ts";
+import { amendVersion, type VersionKind, versionRow } from "./versions.ts";
 
 /** The source of a write set's changes. Only a transaction over several shards has more than attribution. */
 export interface Origin extends Attribution {
@@ -100,7 +101,9 @@ export class WriteSet {
   readonly #origin: Origin;
   /** All commits of a write set share it, because one log command applies them. */
   readonly #commitMicros: number;
-  #hasCommitted = false;
+  /** The changes of the last commit that saved versions, and the keys of the commits before it. */
+  #lastSaved: readonly StagedChange[] | undefined;
+  #savedKeys: Set<string> | undefined;
 
   constructor(shard: WriteTarget, keyspace: number, batch: OverlayBatch, origin: Origin) {
     this.#origin = origin;
@@ -192,7 +195,6 @@ export class WriteSet {
         for (const change of [first, ...this.#others.values()].sort((a, b) => a.revision - b.revision))
           this.#write(change, logged);
       if (logged !== undefined) this.#logTouches([first, ...(this.#others?.values() ?? [])], logged);
-      this.#hasCommitted = true;
     }
     this.#first = undefined;
     this.#others = undefined;
@@ -222,16 +224,29 @@ export class WriteSet {
 
   #saveVersions(changes: readonly StagedChange[]): void {
     const { versions } = this.#shard;
-    const { by, action, extent = versions.extentOf(changes.map(({ key }) => key)) } = this.#origin;
+    const { by, action, extent = this.#extentOf(changes) } = this.#origin;
     const commit = { micros: this.#commitMicros, by, action, extent };
-    for (const change of changes) {
-      const { key } = change;
-      // The first version under a commit time has the row that earlier times need.
-      if (this.#hasCommitted && this.#batch.get("meta", versionRow(this.#keyspace, key, commit.micros)))
-        continue;
-      if (!this.#isVoid(change))
-        versions.save(this.#batch, this.#keyspace, change, this.#kindOf(change), commit);
+    if (this.#lastSaved !== undefined) {
+      this.#savedKeys ??= new Set();
+      for (const { key } of this.#lastSaved) this.#savedKeys.add(latin1Of(key));
     }
+    this.#lastSaved = changes;
+    for (const change of changes) {
+      if (this.#isVoid(change)) continue;
+      const { key, revision } = change;
+      const kind = this.#kindOf(change);
+      // The first version under a commit time has the row that earlier times need.
+      const isAmended =
+        this.#savedKeys?.has(latin1Of(key)) === true &&
+        amendVersion(this.#batch, versionRow(this.#keyspace, key, commit.micros), { kind, revision });
+      if (!isAmended) versions.save(this.#batch, this.#keyspace, change, kind, commit);
+    }
+  }
+
+  #extentOf(changes: readonly StagedChange[]): Extent {
+    return changes.length === 1
+      ? extents.oneKey
+      : this.#shard.versions.extentOf(changes.map(({ key }) => key));
   }
 
   #kindOf({ kind, revision }: StagedChange): VersionKind {

@@ -6,7 +6,6 @@
 import {
   compareBytes,
   compareNewestFirst,
-  concatBytes,
   type KeyBounds,
   keyAfter,
   type ListedVersion,
@@ -22,6 +21,7 @@ import type { Range, Rows } from "#storage";
 import { versionsRange } from "../store/owned-rows.ts";
 import { isSameKey, keyOfSaved, timeOfSaved } from "../store/past-rows.ts";
 import type { RowSource } from "../store/ranges.ts";
+import { isBefore, nextSlotStart, spanInSlot } from "../store/slot-spans.ts";
 import { readKey } from "../store/user-rows.ts";
 import { decodeVersion, type Version, versionRow } from "../store/versions.ts";
 
@@ -32,7 +32,6 @@ const cost = { max: 2 * 1024 * 1024, row: 384, seek: 4 * 1024 };
 const selectedMax = 512;
 /** The size of a response. The first version always fits. */
 const responseBytesMax = 1024 * 1024;
-const lastSlot = 0xffff;
 
 /** The commit times of a shard's versions: after the start of its window, and up to its clock. */
 export interface Window {
@@ -122,7 +121,7 @@ export class VersionListing {
 
   /** Skips the slots without versions, because there may be far more slots than keys. */
   #nextSlot(slot: number): SliceStart | undefined {
-    const start = slot < lastSlot ? slotBoundary(slot + 1) : undefined;
+    const start = nextSlotStart(slot);
     if (start === undefined || !isBefore(start, this.#end)) return undefined;
     const [row] = this.#scan(this.#rangeOf({ start, end: this.#end }), { limit: 1 }).rows;
     return row && { key: slotBoundary(slotAt(keyOfSaved(row))) };
@@ -211,17 +210,3 @@ export class VersionListing {
 }
 
 const noRows: Rows = { rows: [], finished: true };
-
-/** @param end - empty if unbounded */
-function isBefore(key: Uint8Array, end: Uint8Array): boolean {
-  return end.length === 0 || compareBytes(key, end) < 0;
-}
-
-/** The encoded keys from `from` on that are in its slot, and whose user keys are within `keys`. */
-function spanInSlot(from: Uint8Array, keys: KeyBounds): KeyBounds {
-  const slot = slotAt(from);
-  const first = concatBytes(slotBoundary(slot), keys.start);
-  const start = compareBytes(from, first) > 0 ? from : first;
-  if (keys.end.length > 0) return { start, end: concatBytes(slotBoundary(slot), keys.end) };
-  return { start, end: slot < lastSlot ? slotBoundary(slot + 1) : keys.end };
-}

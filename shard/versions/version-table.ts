@@ -114,7 +114,8 @@ export class VersionTable {
     return this.#sizes.bytes > (this.#limits?.keepBytes ?? never) && this.#sizes.canShrink;
   }
 
-  get #hasVersions(): boolean {
+  /** False only if the shard has no version row. */
+  get hasVersions(): boolean {
     return this.#sweep !== undefined || this.#oldestMicros !== never;
   }
 
@@ -195,7 +196,7 @@ export class VersionTable {
 
   /** A sweep in progress starts again, because its counts or its position are outdated. */
   #requestSweep(): void {
-    if (!this.#hasVersions) return;
+    if (!this.hasVersions) return;
     this.#sizes.include(this.#sweep?.estimated ?? []);
     this.#sweep = undefined;
     this.#oldestMicros = 0;
@@ -203,7 +204,7 @@ export class VersionTable {
 
   /** Notes that versions were deleted without the sweep. */
   noteRemoval(): void {
-    if (!this.#hasVersions) return;
+    if (!this.hasVersions || this.#isOverestimated) return;
     this.#isOverestimated = true;
     this.#changed();
   }
@@ -212,6 +213,7 @@ export class VersionTable {
   split(): RowsCopy {
     if (this.#sweep !== undefined) this.#requestSweep();
     this.noteRemoval();
+    if (this.#limits !== undefined) this.#changed();
     const [state, open] = [this.#encodeState(), this.#encodeOpenBucket()];
     return (group, tx) => {
       if (state === undefined) return;

@@ -68,6 +68,7 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
         router.snapshots.closeNamed(name, timeoutMs, recording(noRecord, done)),
       list: (intent, done) => router.snapshots.list(intent, recording(noRecord, done)),
     },
+    purge: (intent, done) => router.purge(intent, recording(noRecord, done)),
     deleteRange: (intent, done) => {
       history.rangeDelete(intent);
       router.deleteRange(intent, recording(noRecord, done));

@@ -1,16 +1,14 @@
-import {
-  type Batch,
-  byFamily,
-  type Engine,
-  type Family,
-  type Range,
-  type Rows,
-  type ScanOptions,
-} from "../engine.ts";
+import type { Batch, Engine, Family, Range, Rows, ScanOptions } from "../engine.ts";
 import { keyText } from "./key-text.ts";
 import { type Change, inOrder, overlaid, pageOf, scannedRows } from "./merged-rows.ts";
 
 type Changes = Map<string, Change>;
+
+/** The last change of each key of a family, among the first `count` changes of the batch. */
+interface Index {
+  readonly changes: Changes;
+  count: number;
+}
 
 /**
  * A batch with read-your-writes semantics. Code that applies several entries in one turn uses it to see the
@@ -20,11 +18,11 @@ export class OverlayBatch implements Batch {
   /** The underlying batch, which is passed to `Engine.write`. */
   readonly batch: Batch;
   readonly #engine: Engine;
-  /** Changes that are not indexed yet. Indexing is lazy because most batches are never read. */
-  #families: Family[] = [];
-  #keys: Uint8Array[] = [];
-  #values: (Uint8Array | undefined)[] = [];
-  readonly #changes = byFamily((): Changes => new Map());
+  /** All changes. A family is indexed only when it is read, because most never are. */
+  readonly #families: Family[] = [];
+  readonly #keys: Uint8Array[] = [];
+  readonly #values: (Uint8Array | undefined)[] = [];
+  readonly #indexes: { [F in Family]?: Index } = {};
 
   /** @param batch - by default a new one; the overlay does not see changes that it already holds */
   constructor(engine: Engine, batch: Batch = engine.batch()) {
@@ -58,16 +56,15 @@ export class OverlayBatch implements Batch {
 
   /** Returns the last change of each key in a family. */
   #changesOf(family: Family): Changes {
-    if (this.#keys.length > 0) {
-      for (const [i, key] of this.#keys.entries()) {
-        const text = keyText(key);
-        this.#changes[this.#families[i] as Family].set(text, { text, key, value: this.#values[i] });
-      }
-      this.#families = [];
-      this.#keys = [];
-      this.#values = [];
+    this.#indexes[family] ??= { changes: new Map(), count: 0 };
+    const index = this.#indexes[family];
+    for (; index.count < this.#keys.length; index.count++) {
+      if (this.#families[index.count] !== family) continue;
+      const key = this.#keys[index.count] as Uint8Array;
+      const text = keyText(key);
+      index.changes.set(text, { text, key, value: this.#values[index.count] });
     }
-    return this.#changes[family];
+    return index.changes;
   }
 
   get(family: Family, key: Uint8Array): Uint8Array | undefined {

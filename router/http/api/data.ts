@@ -109,7 +109,7 @@ export const dataResources = {
     DELETE: {
       id: "deleteRange",
       summary: "Delete a range of keys, not atomically; returns a cursor if the timeout expires first",
-      query: ["prefix", "start", "end", "all", "cursor"],
+      query: ["prefix", "start", "end", "all", "cursor", "purge"],
       headers: ["Kvorum-Action"],
       responses: { 200: "DeletedRange" },
     },

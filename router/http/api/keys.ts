@@ -30,7 +30,7 @@ export const keyResources = {
     DELETE: {
       id: "deleteKey",
       summary: "Delete a key",
-      query: ["session"],
+      query: ["session", "purge"],
       headers: ["If-Match", "If-None-Match", "Idempotency-Key", "Kvorum-Session", "Kvorum-Action"],
       responses: { 200: "Deleted" },
       codes: ["precondition_failed"],

@@ -328,6 +328,18 @@ export const nodeMetrics = {
     type: "gauge",
     help: "How far back idempotency records are complete: the minimum over the shards of this node.",
   },
+  kvorum_history_bytes: {
+    type: "gauge",
+    help: "Estimated size of the versions that this node keeps as key history.",
+  },
+  kvorum_history_window_seconds: {
+    type: "gauge",
+    help: "How far back key history is complete: the minimum over the shards of this node that keep it, or 0.",
+  },
+  kvorum_history_limited_shards: {
+    type: "gauge",
+    help: "Shards of this node whose window is shorter than history_ms because of history_keep_bytes.",
+  },
   kvorum_snapshots_open: { type: "gauge", help: "The most open snapshots in any shard on this node." },
   kvorum_snapshot_pause_seconds: {
     type: "histogram",

@@ -125,6 +125,11 @@ export const queryKinds = {
     maxMs: 60_000,
     description: "With `order=commit`: the longest interval between `progress` events, if it is below 4s",
   },
+  purge: {
+    kind: "boolean",
+    description:
+      "Also erases the old versions of the keys from key history, so that no undo can restore them. Needs the admin level",
+  },
   reverse: { kind: "boolean", description: "Returns keys in descending order" },
   session: {
     kind: "boolean",

@@ -11,10 +11,11 @@ import { readWriteIdentity, sessionsOffer } from "../request/write-identity.ts";
 import { type Exchange, fieldValue } from "../server/exchange.ts";
 import { announcesBody } from "../server/linger.ts";
 import { type NodeName, preconditionFailed, problemOf, problemOfRejection, servedHead } from "./failures.ts";
+import { type PurgeOptions, PurgeRequest, unfinishedPurge } from "./purge.ts";
 import { resultFields } from "./results.ts";
 
-export interface KeyOptions {
-  readonly router: Pick<Router, "read" | "execute" | "clusterVersion">;
+export interface KeyOptions extends PurgeOptions {
+  readonly router: Pick<Router, "read" | "execute" | "purge" | "clusterVersion">;
   readonly nodeName: NodeName;
 }
 
@@ -68,13 +69,12 @@ export class KeyHandlers {
 
   #delete(exchange: Exchange): void {
     const request = readKeyed(exchange);
-    const { grant, key } = request;
-    authorise(grant, "write", key);
-    this.#execute(exchange, request, {
-      kind: "delete",
-      key,
-      condition: parseWriteConditions(exchange.headers),
-    });
+    const { keyspace, grant, key, query, timeoutMs } = request;
+    const purges = query.take("purge") === true;
+    authorise(grant, purges ? "admin" : "write", key);
+    const op = { kind: "delete", key, condition: parseWriteConditions(exchange.headers) } as const;
+    const purge = purges ? new PurgeRequest(this.#options, { keyspace, keys: key, timeoutMs }) : undefined;
+    this.#execute(exchange, request, op, purge);
   }
 
   #post(exchange: Exchange): void {
@@ -86,13 +86,24 @@ export class KeyHandlers {
     this.#execute(exchange, request, readChange(request, exchange));
   }
 
-  #execute(exchange: Exchange, { keyspace, query, timeoutMs }: KeyedRequest, op: TxnOp): void {
+  #execute(
+    exchange: Exchange,
+    { keyspace, query, timeoutMs }: KeyedRequest,
+    op: TxnOp,
+    purge?: PurgeRequest,
+  ): void {
     const { router } = this.#options;
     const { id, client } = readWriteIdentity(exchange, query);
     const attribution = readAttribution(exchange);
-    executeOps(router, { keyspace, ops: [op], timeoutMs, id, client, attribution }, (outcome) =>
-      this.#respondToWrite(exchange, outcome, sessionsOffer(id, router)),
-    );
+    executeOps(router, { keyspace, ops: [op], timeoutMs, id, client, attribution }, (outcome) => {
+      const offer = sessionsOffer(id, router);
+      if (purge === undefined || outcome.kind !== "deleted")
+        return this.#respondToWrite(exchange, outcome, offer);
+      purge.run((purged) => {
+        if (purged.kind === "failed" || purged.rest !== undefined) exchange.fail(unfinishedPurge(purged));
+        else this.#respondToWrite(exchange, outcome, offer);
+      });
+    });
   }
 
   #respondToWrite(exchange: Exchange, outcome: OpOutcome, offer: string): void {

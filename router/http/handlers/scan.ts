@@ -1,3 +1,4 @@
+import { noBytes } from "#proto";
 import type {
   RangeDeleteIntent,
   RangeDeleteOutcome,
@@ -24,14 +25,15 @@ import type { Query } from "../request/query.ts";
 import type { Exchange } from "../server/exchange.ts";
 import type { ServerExchange } from "../server/server-exchange.ts";
 import { headOfMany, type NodeName, problemOf, servedHead } from "./failures.ts";
+import { type PurgeOptions, PurgeRequest, purgeCursorOf, readPurgeCursor, unfinishedPurge } from "./purge.ts";
 import { headFields } from "./results.ts";
 import { bytesOfItems, ScanLines, scannedHead } from "./scan-lines.ts";
 
 const types = { page: "application/json", lines: "application/x-ndjson" } as const;
 const pageSize = { limit: 100, maxBytes: 4 * 1024 * 1024 };
 
-export interface ScanOptions {
-  readonly router: Pick<Router, "scan" | "deleteRange">;
+export interface ScanOptions extends PurgeOptions {
+  readonly router: Pick<Router, "scan" | "deleteRange" | "purge" | "clusterVersion">;
   readonly nodeName: NodeName;
 }
 
@@ -87,6 +89,14 @@ export class ScanHandler {
     const { keyspace, grant, query, timeoutMs } = readRequest(exchange);
     rejectBody(exchange, "a range delete takes no body: put prefix, start and end in the query");
     checkSelector(query, "delete");
+    const from = readPurgeCursor(query);
+    let purge: PurgeRequest | undefined;
+    if (query.take("purge") === true) {
+      const keys = readBounds(query);
+      authoriseRange(grant, "admin", keys);
+      purge = new PurgeRequest(this.#options, { keyspace, keys, from, timeoutMs });
+      if (from !== undefined) return this.#continuePurge(exchange, purge);
+    }
     const page = readDeletePage(exchange, query);
     authoriseRange(grant, "write", page.range);
     this.#options.router.deleteRange({ keyspace, ...page, timeoutMs }, (outcome) => {
@@ -95,7 +105,22 @@ export class ScanHandler {
       const isPlain = rest === undefined || action === undefined;
       const cursor = isPlain ? cursorOf(rest) : recordedCursorOf(outcome, [rest]);
       const head = headOfMany(outcome, this.#options.nodeName);
-      exchange.json(200, head, { deleted, cursor, ...recordedFields(outcome) });
+      if (purge === undefined) exchange.json(200, head, { deleted, cursor, ...recordedFields(outcome) });
+      else if (rest !== undefined) exchange.json(200, head, { deleted, cursor });
+      else {
+        // After a failure, the caller gets its count now, and meets the error when it continues.
+        purge.run((purged) => {
+          const next = purgeCursorOf(purged.kind === "failed" ? noBytes : purged.rest);
+          exchange.json(200, head, { deleted, cursor: next });
+        });
+      }
+    });
+  }
+
+  #continuePurge(exchange: Exchange, purge: PurgeRequest): void {
+    purge.run((purged) => {
+      if (purged.kind === "failed") exchange.fail(unfinishedPurge(purged));
+      else exchange.json(200, "", { deleted: 0, cursor: purgeCursorOf(purged.rest) });
     });
   }
 

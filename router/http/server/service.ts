@@ -30,6 +30,7 @@ export interface Backend {
     | "versions"
     | "dump"
     | "deleteRange"
+    | "purge"
     | "watch"
     | "admin"
     | "clusterVersion"

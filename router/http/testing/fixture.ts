@@ -123,9 +123,8 @@ export class HttpFixture {
       if (this.delayMs === 0) serverClock.soon(run);
       else serverClock.after(this.delayMs, run);
     };
-    const random = seededRandom(1);
     const rpc = { call: () => {}, serve: () => {}, send: () => {}, forget: () => {} };
-    const common = { clock, random, rpc, logger: silentLogger };
+    const common = { clock, random: seededRandom(1), rpc, logger: silentLogger };
     const cache = new RouteCache({ ...common, seeds: () => [], self: "1" });
     cache.applyTable({
       clusterId: "c".repeat(32),
@@ -176,6 +175,7 @@ export class HttpFixture {
           const outcome = this.onView(intent);
           later(() => done(outcome));
         },
+        purge: (_intent, done) => later(() => done({ kind: "purged", rest: undefined })),
         deleteRange: (intent, done) => {
           this.rangeDeletes.push(intent);
           const outcome = this.onRangeDelete(intent);

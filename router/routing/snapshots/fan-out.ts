@@ -56,7 +56,11 @@ export function spansOf(keyspace: KeyspaceRoutes, range: KeyRange): Span[] {
   return [start, ...inner].map((from, i) => ({ keyspace, start: from, end: inner[i] ?? end }));
 }
 
-function encodedRange({ descriptor: { partition, slots } }: KeyspaceRoutes, range: KeyRange): KeyRange {
+/** The encoded keys that can hold user keys of `range`. */
+export function encodedRange(
+  { descriptor: { partition, slots } }: KeyspaceRoutes,
+  range: KeyRange,
+): KeyRange {
   if (partition === "range") return range;
   const slot = sharedSlot(range.start, range.end, slots);
   if (slot === undefined) return { start: noBytes, end: noBytes };

@@ -6,6 +6,7 @@ import {
   stepOptionsSince,
   systemKeyspace,
   txnKeys,
+  untimedStepDetail,
 } from "#proto";
 import { invariant } from "#runtime";
 import type { Context } from "../calls/call.ts";
@@ -140,16 +141,16 @@ export class Transactions {
       return routes;
     };
     const txn = { request: intent.txn, names, routesOf };
-    const hasOptions = this.#clusterVersion() >= stepOptionsSince;
     const through = { context: this.#context, sender: this.sender, clusterVersion: this.#clusterVersion };
-    const provenance = hasOptions ? provenanceOf(intent.txn, intent.keyspace, intent.attribution) : undefined;
-    return yield* coordinate(through, {
-      txn,
-      identity: identityOf(intent),
-      deadlineMs,
-      hasOptions,
-      provenance,
-    });
+    const spec = { txn, identity: identityOf(intent), deadlineMs };
+    if (this.#clusterVersion() < stepOptionsSince) {
+      const outcome = yield* coordinate(through, { ...spec, hasOptions: false, provenance: undefined });
+      // A shard that keeps history shows that the version has risen, which this router has yet to learn.
+      const isOutdated = outcome.kind === "failed" && outcome.detail === untimedStepDetail;
+      if (!isOutdated || outcome.outcome !== "not_applied") return outcome;
+    }
+    const provenance = provenanceOf(intent.txn, intent.keyspace, intent.attribution);
+    return yield* coordinate(through, { ...spec, hasOptions: true, provenance });
   }
 }
 

@@ -1,0 +1,33 @@
+import { encode, FieldReader } from "../codec/msgpack.ts";
+import type { KeyRange } from "../keys/ranges.ts";
+
+export const purgeTag = 79;
+
+/** Deletes one slice of the versions of some keys, whatever their age. It may be repeated. */
+export interface Purge {
+  /** Encoded keys. The shard must hold the start, and stops at its own end. */
+  readonly span: KeyRange;
+  /** In a hash keyspace, the user keys that are selected in each slot of the span. */
+  readonly inSlots: KeyRange | undefined;
+}
+
+export function purgeFields({ span, inSlots }: Purge): readonly unknown[] {
+  return [span.start, span.end, ...(inSlots === undefined ? [] : [inSlots.start, inSlots.end])];
+}
+
+/** @throws ProtocolError; the keys are views */
+export function readPurge(f: FieldReader): Purge {
+  const range = (r: FieldReader): KeyRange => ({ start: r.bytes(), end: r.bytes() });
+  return { span: range(f), inSlots: f.optional(range) };
+}
+
+export function encodePurge(purge: Purge): Uint8Array {
+  return encode([purgeTag, ...purgeFields(purge)]);
+}
+
+/** @throws ProtocolError; the keys are views */
+export function decodePurge(bytes: Uint8Array): Purge {
+  const f = FieldReader.of(bytes, "purge");
+  f.choice([purgeTag]);
+  return readPurge(f);
+}

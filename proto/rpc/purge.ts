@@ -1,0 +1,47 @@
+import type { ByteWriter } from "../codec/byte-writer.ts";
+import { encode, FieldReader } from "../codec/msgpack.ts";
+import { type Purge, purgeFields, readPurge } from "../log/purge.ts";
+import { type ReadRequest, type RejectedRead, readReadRejection } from "./kv.ts";
+
+/**
+ * The RPC with which a router has a shard's leader apply one slice of a purge. It needs `commitTimesSince`. A
+ * rejection has the same format as for a read.
+ */
+export const purgeMethod = 41;
+
+export type PurgeRequest = Pick<ReadRequest, "shard" | "version" | "keyspace"> & Purge;
+
+export interface PurgeResponse {
+  readonly clockMicros: number;
+  /** The encoded key at which the span continues, in this shard or the next; undefined at its end. */
+  readonly rest: Uint8Array | undefined;
+}
+
+export function encodePurgeRequest(request: PurgeRequest): Uint8Array {
+  return encode([request.shard, request.version, request.keyspace, ...purgeFields(request)]);
+}
+
+/** @throws ProtocolError; the keys are views */
+export function decodePurgeRequest(bytes: Uint8Array): PurgeRequest {
+  const f = FieldReader.of(bytes, "purge request");
+  return { shard: f.integer(1), version: f.integer(), keyspace: f.integer(1), ...readPurge(f) };
+}
+
+const served = 1;
+
+export function appendPurgeResponse(to: ByteWriter, { clockMicros, rest }: PurgeResponse): void {
+  to.u8(served);
+  to.bytes(encode([clockMicros, rest ?? null]));
+}
+
+/** @throws ProtocolError */
+export function readPurgeResponse(
+  message: Uint8Array,
+  start: number,
+  end: number,
+): PurgeResponse | RejectedRead {
+  const rejected = readReadRejection(message, start, end);
+  if (rejected !== undefined) return rejected;
+  const f = FieldReader.of(message.subarray(start + 1, end), "purge response");
+  return { clockMicros: f.integer(), rest: f.optional((r) => Uint8Array.from(r.bytes())) };
+}

@@ -1,0 +1,81 @@
+/** What the keys of a range occupy: their user rows and their versions. Keys are encoded keys. @module */
+import { compareBytes, encodedKeyOf, equalBytes, keyAfter, metaTags } from "#proto";
+import type { Engine } from "#storage";
+import { dataRange, type KeyRange, versionsRange } from "./owned-rows.ts";
+import { keyOfSaved } from "./past-rows.ts";
+
+/** Each kind of row that counts, with the key of such a row. */
+const counted = [
+  { rangeOf: dataRange, keyOf: encodedKeyOf },
+  { rangeOf: versionsRange, keyOf: keyOfSaved },
+] as const;
+
+export interface StoredSize {
+  readonly bytes: number;
+  /** Only keys that exist. */
+  readonly keys: number;
+  /** One key has all the rows, so its versions cannot be divided. */
+  readonly isOneKey?: true;
+}
+
+/** @param hasVersions - false saves a second estimate */
+export function estimateSize(engine: Engine, keys: KeyRange, hasVersions: boolean): StoredSize {
+  const live = engine.approximateSize(dataRange(keys));
+  if (!hasVersions) return live;
+  const size = { keys: live.keys, bytes: live.bytes + engine.approximateSize(versionsRange(keys)).bytes };
+  const first = live.keys <= 1 ? edgeKey(engine, keys, "first") : undefined;
+  if (first === undefined) return size;
+  const start = keyAfter(first);
+  const isOneKey = equalBytes(start, keys.end) || edgeKey(engine, { ...keys, start }, "first") === undefined;
+  return isOneKey ? { ...size, isOneKey } : size;
+}
+
+export function estimateBytes(engine: Engine, keys: KeyRange): number {
+  return counted.reduce((sum, { rangeOf }) => sum + engine.approximateSize(rangeOf(keys)).bytes, 0);
+}
+
+/** Estimates the versions of all shards of a node. */
+export function allVersionBytes(engine: Engine): number {
+  const tag = metaTags.shardVersions;
+  return engine.approximateSize({ family: "meta", start: Uint8Array.of(tag), end: Uint8Array.of(tag + 1) })
+    .bytes;
+}
+
+export interface KeySize {
+  /** A view. */
+  readonly key: Uint8Array;
+  readonly bytes: number;
+}
+
+/** The stored size of every key of a range, in order; undefined if a kind of row exceeds the limits. */
+export function keySizes(
+  engine: Engine,
+  keys: KeyRange,
+  limits: { readonly limit: number; readonly maxBytes: number },
+): readonly KeySize[] | undefined {
+  const rowSizes: KeySize[] = [];
+  for (const { rangeOf, keyOf } of counted) {
+    const { rows, finished } = engine.scan(rangeOf(keys), limits);
+    if (!finished) return undefined;
+    for (let i = 0; i < rows.length; i += 2) {
+      const [row, value] = [rows[i] as Uint8Array, rows[i + 1] as Uint8Array];
+      rowSizes.push({ key: keyOf(row), bytes: row.length + value.length });
+    }
+  }
+  const sizes: KeySize[] = [];
+  for (const { key, bytes } of rowSizes.sort((a, b) => compareBytes(a.key, b.key))) {
+    const last = sizes.at(-1);
+    if (last === undefined || !equalBytes(last.key, key)) sizes.push({ key, bytes });
+    else sizes[sizes.length - 1] = { key, bytes: last.bytes + bytes };
+  }
+  return sizes;
+}
+
+/** The first or last key of a range that has a row. */
+export function edgeKey(engine: Engine, keys: KeyRange, edge: "first" | "last"): Uint8Array | undefined {
+  const found = counted.flatMap(({ rangeOf, keyOf }) => {
+    const [row] = engine.scan(rangeOf(keys), { limit: 1, reverse: edge === "last" }).rows;
+    return row === undefined ? [] : [keyOf(row).slice()];
+  });
+  return found.sort(compareBytes).at(edge === "first" ? 0 : -1);
+}
