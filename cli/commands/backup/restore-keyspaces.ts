@@ -4,7 +4,7 @@ import type { Received } from "../../api/response-types.ts";
 import type { Context } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { send } from "../admin/change.ts";
-import type { SavedKeyspace, Shape } from "./saved-keyspace.ts";
+import type { Shape, SourceKeyspace } from "./saved-keyspace.ts";
 
 const path = "/v1/admin/keyspaces";
 /** Back-off before each retry of a split: the shard may still be starting. */
@@ -12,36 +12,77 @@ const splitPausesMs = [100, 400, 1_600, 5_000];
 const splitPollMs = 100;
 const splitPollsMax = 600;
 
-/** Creates the keyspaces of a backup that the cluster lacks, in the shape that they had. */
+export interface KeyspaceState {
+  /** Whether the cluster had the keyspace, lacks it, or has it from this restore. */
+  readonly state: "found" | "missing" | "created";
+  /** Whether it kept key history before the restore. */
+  readonly hasHistory: boolean;
+}
+
+/** Creates the keyspaces of a source that the cluster lacks, in the shape that they had. */
 export class KeyspaceRestorer {
-  /** Names, for the report after a failure. */
-  readonly created: string[] = [];
   readonly #context: Context;
-  readonly #seen = new Set<string>();
+  readonly #into: string | undefined;
+  /** By the name in the cluster. */
+  readonly #states = new Map<string, KeyspaceState>();
   /** Range keyspaces that were created with one shard and get their boundaries by splits. */
   readonly #toSplit = new Set<string>();
+  /** The created keyspaces that get a history, with its length. */
+  readonly #histories = new Map<string, number>();
 
-  constructor(context: Context) {
+  /** @param into - replaces the name of the source's keyspace */
+  constructor(context: Context, into: string | undefined) {
     this.#context = context;
+    this.#into = into;
   }
 
-  /** @throws CommandError if a keyspace cannot be created */
-  async prepare(keyspaces: readonly SavedKeyspace[]): Promise<void> {
-    const unseen = keyspaces.filter(({ name }) => !this.#seen.has(name));
+  stateOf(name: string): KeyspaceState {
+    return this.#states.get(name) ?? { state: "missing", hasHistory: false };
+  }
+
+  /** Finds out which keyspaces exist, and changes nothing. @throws CommandError */
+  async inspect(keyspaces: readonly SourceKeyspace[]): Promise<void> {
+    const unseen = keyspaces.filter(({ name }) => !this.#states.has(this.#into ?? name));
     const existing = unseen.length === 0 ? [] : await fetchAll<"Keyspace">(openApi(this.#context), path);
+    for (const saved of unseen) {
+      const name = this.#into ?? saved.name;
+      const found = existing.find((one) => one.name === name);
+      if (found !== undefined) this.#compare(name, saved, found);
+      // Placement creates the default keyspace itself (R31).
+      const state = found !== undefined || name === "default" ? "found" : "missing";
+      this.#states.set(name, { state, hasHistory: Number(asDocument(found)["history_ms"]) > 0 });
+    }
+  }
+
+  /** Creates the missing ones of the inspected keyspaces. @throws CommandError if one cannot be created */
+  async prepare(keyspaces: readonly SourceKeyspace[]): Promise<void> {
     // The keyspace that needs the most nodes goes first, so that a cluster that is too small is left
     // unchanged.
-    for (const saved of unseen.toSorted((a, b) => (b.shape.replicas ?? 0) - (a.shape.replicas ?? 0))) {
-      const found = existing.find(({ name }) => name === saved.name);
-      if (found !== undefined) this.#compare(saved, found);
-      // Placement creates the default keyspace itself (R31).
-      else if (saved.name !== "default") await this.#create(saved);
-      this.#seen.add(saved.name);
+    for (const saved of keyspaces.toSorted((a, b) => (b.shape.replicas ?? 0) - (a.shape.replicas ?? 0))) {
+      const name = this.#into ?? saved.name;
+      if (this.stateOf(name).state === "missing") await this.#create(name, saved);
     }
-    for (const saved of keyspaces) if (this.#toSplit.has(saved.name)) await this.#split(saved);
+    for (const saved of keyspaces) {
+      const name = this.#into ?? saved.name;
+      if (this.#toSplit.has(name)) await this.#split(name, saved);
+    }
   }
 
-  #compare({ name, shape }: SavedKeyspace, found: Received<"Keyspace">): void {
+  /** To be called after the last write, so that the load saves no versions. A failure is a warning. */
+  async startHistory(): Promise<void> {
+    for (const [name, ms] of this.#histories) {
+      try {
+        await send(this.#context, { method: "PATCH", path: `${path}/${name}`, body: { history_ms: ms } });
+      } catch (error) {
+        if (!(error instanceof CommandError)) throw error;
+        this.#warn(
+          `keyspace ${name} has no key history: ${error.message}\n  to switch it on: ${historyCommand(name, ms)}`,
+        );
+      }
+    }
+  }
+
+  #compare(name: string, { shape }: SourceKeyspace, found: Received<"Keyspace">): void {
     const fields = (["partition", "slots", "shards", "replicas", "tier"] as const).filter(
       (field) => shape[field] !== undefined && found[field] !== undefined && shape[field] !== found[field],
     );
@@ -50,8 +91,8 @@ export class KeyspaceRestorer {
     this.#warn(`keyspace ${name} exists and keeps its ${differences.join(", ")}`);
   }
 
-  async #create(saved: SavedKeyspace): Promise<void> {
-    const { name, shape } = saved;
+  async #create(name: string, saved: SourceKeyspace): Promise<void> {
+    const { shape } = saved;
     const needsSplits = shape.partition === "range" && !saved.isEvenlySplit;
     try {
       await send(this.#context, {
@@ -64,12 +105,13 @@ export class KeyspaceRestorer {
       const fix = `to restore it in another shape, create it first; the backup has: kvorum keyspaces create ${name} ${flagsOf(shape)}`;
       throw new CommandError(error.exitCode, `cannot create keyspace ${name}: ${error.message}\n  ${fix}`);
     }
-    this.created.push(name);
+    this.#states.set(name, { state: "created", hasHistory: false });
+    if (saved.historyMs > 0) this.#histories.set(name, saved.historyMs);
     if (needsSplits) this.#toSplit.add(name);
   }
 
   /** A failed split does not stop the restore: the keys matter more, and shards split as they grow. */
-  async #split({ name, boundaries }: SavedKeyspace): Promise<void> {
+  async #split(name: string, { boundaries }: SourceKeyspace): Promise<void> {
     try {
       for (const boundary of boundaries) await this.#splitAt(name, Buffer.from(boundary, "hex"));
     } catch (error) {
@@ -114,6 +156,10 @@ export class KeyspaceRestorer {
   #warn(text: string): void {
     this.#context.io.err(`kvorum: warning: ${text}\n`);
   }
+}
+
+export function historyCommand(name: string, ms: number): string {
+  return `kvorum keyspaces set ${name} --history ${ms % 3_600_000 === 0 ? `${ms / 3_600_000}h` : `${ms}ms`}`;
 }
 
 function flagsOf(shape: Shape): string {

@@ -14,18 +14,45 @@ export interface Shape {
   readonly tier?: PartHead["tier"];
 }
 
-/** What consecutive parts of a backup show about their keyspace. */
-export class SavedKeyspace {
-  readonly name: string;
-  /** Where the parts end, in hex; the open end of the keyspace is omitted. */
-  readonly boundaries: string[] = [];
+/** What a restore must know about the selected rows of a keyspace before it writes one. */
+export class RowSummary {
+  /** Includes the expired ones. */
+  keys = 0;
   /** The largest value that has not expired. */
   largest: { readonly bytes: number; readonly key: JsonBytes } = { bytes: 0, key: "" };
+
+  add(row: Row): void {
+    this.keys += 1;
+    const bytes = byteLength(row.value);
+    if (bytes > this.largest.bytes && !isExpired(row)) this.largest = { bytes, key: row.key };
+  }
+}
+
+/** A keyspace of a backup or an archive. */
+export interface SourceKeyspace {
+  readonly name: string;
+  readonly shape: Shape;
+  /** Where the shards end, in hex; the open end of the keyspace is omitted. */
+  readonly boundaries: readonly string[];
+  /** Whether a new keyspace of this shape has the same boundaries without any split. */
+  readonly isEvenlySplit: boolean;
+  /** The length of its key history; 0 if it has none. */
+  readonly historyMs: number;
+  readonly rows: RowSummary;
+}
+
+/** What consecutive parts of a backup show about their keyspace. */
+export class SavedKeyspace implements SourceKeyspace {
+  readonly name: string;
+  readonly boundaries: string[] = [];
+  readonly historyMs: number;
+  readonly rows: RowSummary = new RowSummary();
   readonly #first: PartHead;
   #last: PartHead;
   readonly #slots: SlotCandidates | undefined;
 
-  constructor(head: PartHead) {
+  constructor(head: PartHead, historyMs = 0) {
+    this.historyMs = historyMs;
     this.name = head.keyspace;
     this.#first = head;
     this.#last = head;
@@ -39,9 +66,8 @@ export class SavedKeyspace {
     this.#slots?.startPart(head);
   }
 
-  addRow(row: Row): void {
-    const bytes = byteLength(row.value);
-    if (bytes > this.largest.bytes && !isExpired(row)) this.largest = { bytes, key: row.key };
+  addRow(row: Row, isSelected: boolean): void {
+    if (isSelected) this.rows.add(row);
     this.#slots?.addKey(row.key);
   }
 
@@ -55,7 +81,6 @@ export class SavedKeyspace {
     return { partition, slots: slots ?? this.#inferredSlots(), shards, replicas, tier };
   }
 
-  /** Whether a new keyspace of this shape has the same boundaries without any split. */
   get isEvenlySplit(): boolean {
     return this.#isEvenOver(this.shape.slots ?? slotsMax);
   }

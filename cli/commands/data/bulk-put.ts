@@ -1,21 +1,36 @@
 /** Bulk writes for `import` and `restore`, with the outcome of every row. @module */
 import { ttlMsMax, valueBytesMax } from "#proto";
 import { TextError } from "#runtime";
-import { type Api, openApi } from "../../api/api.ts";
-import { asDocument, documentsOf } from "../../api/documents.ts";
+import { type Api, openApi, parseResponse } from "../../api/api.ts";
+import { asDocument, type Document, documentsOf } from "../../api/documents.ts";
 import { durationOf } from "../../api/keys.ts";
 import { type Request, RequestError } from "../../api/request.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context } from "../../command.ts";
 import { CommandError, describeProblem, exitCodeOf, exitCodes, type Problem } from "../../exit-codes.ts";
 import { bytesOf, plainText } from "../../output/values.ts";
-import type { Row } from "./rows.ts";
+import type { JsonBytes, Row } from "./rows.ts";
 
 /** The cluster accepts 1,000 operations and 4 MiB in one batch. */
 const rowsMax = 1000;
 const batchBytesMax = 3 * 2 ** 20;
 /** Back-off before each retry of a batch that met a leaderless or overloaded shard. */
 const pausesMs = [100, 200, 400, 800, 1600, 3200];
+/** The bytes of an operation apart from its key, value and content type. */
+const fieldBytesMax = 160;
+
+const written: PutOutcome = { kind: "written" };
+const notWritten: PutOutcome = { kind: "not written" };
+const unknown: PutOutcome = { kind: "unknown" };
+
+/** Deletes a key that is at `ifRevision`. */
+export interface Deletion {
+  readonly key: JsonBytes;
+  readonly value?: undefined;
+  readonly ifRevision: number;
+}
+
+export type Write = Row | Deletion;
 
 export type PutOutcome =
   | { readonly kind: "written" | "not written" | "unknown" }
@@ -28,33 +43,62 @@ export interface PutResult {
   readonly error?: CommandError;
 }
 
-/** Groups rows, in order, into batches that the cluster accepts. */
-export async function* batchesOf<Item extends Row>(
+/** Groups writes, in order, into batches that the cluster accepts. */
+export class Batcher<Item extends Write> {
+  #batch: Item[] = [];
+  #bytes = 0;
+
+  /** @returns the batch that had no space for `item` */
+  add(item: Item): readonly Item[] | undefined {
+    const more = weightOf(item);
+    const isFull = this.#batch.length === rowsMax || this.#bytes + more > batchBytesMax;
+    const full = isFull ? this.take() : undefined;
+    this.#batch.push(item);
+    this.#bytes += more;
+    return full;
+  }
+
+  /** Ends the current batch. @returns undefined if it is empty */
+  take(): readonly Item[] | undefined {
+    const batch = this.#batch;
+    this.#batch = [];
+    this.#bytes = 0;
+    return batch.length === 0 ? undefined : batch;
+  }
+}
+
+export async function* batchesOf<Item extends Write>(
   rows: AsyncIterable<Item> | Iterable<Item>,
 ): AsyncIterable<readonly Item[]> {
-  let batch: Item[] = [];
-  let bytes = 0;
+  const batcher = new Batcher<Item>();
   for await (const row of rows) {
-    const more = weightOf(row);
-    if (batch.length === rowsMax || (batch.length > 0 && bytes + more > batchBytesMax)) {
-      yield batch;
-      batch = [];
-      bytes = 0;
-    }
-    batch.push(row);
-    bytes += more;
+    const full = batcher.add(row);
+    if (full !== undefined) yield full;
   }
-  if (batch.length > 0) yield batch;
+  const last = batcher.take();
+  if (last !== undefined) yield last;
 }
 
-/** A row's share of a batch, in bytes. A PUT accepts a non-ASCII content type, but a batch does not. */
-function weightOf(row: Row): number {
-  if (/[\x80-\xff]/.test(row.contentType ?? "")) return Number.POSITIVE_INFINITY;
-  return Buffer.byteLength(JSON.stringify(operationOf(row)));
+/**
+ * A write's share of a batch, in bytes. A small one is not encoded for this: JSON needs at most six bytes for
+ * a character. A PUT accepts a non-ASCII content type, but a batch does not.
+ */
+function weightOf(write: Write): number {
+  const contentType = (write.value === undefined ? undefined : write.contentType) ?? "";
+  if (/[\x80-\xff]/.test(contentType)) return Number.POSITIVE_INFINITY;
+  const bound = 6 * (lengthOf(write.key) + lengthOf(write.value ?? "") + contentType.length) + fieldBytesMax;
+  return bound <= batchBytesMax / rowsMax ? bound : Buffer.byteLength(JSON.stringify(operationOf(write)));
 }
 
-function operationOf({ key, value, contentType, ifRevision, ...lifetime }: Row): object {
-  return { put: { key, value, content_type: contentType, ttl: ttlOf(lifetime), if_revision: ifRevision } };
+function lengthOf(bytes: JsonBytes): number {
+  return typeof bytes === "string" ? bytes.length : bytes.base64.length;
+}
+
+function operationOf(write: Write): object {
+  const { key, ifRevision } = write;
+  if (write.value === undefined) return { delete: { key, if_revision: ifRevision } };
+  const { value, contentType } = write;
+  return { put: { key, value, content_type: contentType, ttl: ttlOf(write), if_revision: ifRevision } };
 }
 
 function ttlOf({ ttlMs, expiresMs }: Pick<Row, "ttlMs" | "expiresMs">): string | undefined {
@@ -64,50 +108,72 @@ function ttlOf({ ttlMs, expiresMs }: Pick<Row, "ttlMs" | "expiresMs">): string |
 }
 
 /**
- * Writes a batch. A retry resends all rows, so that the later of two values for one key stays.
+ * Writes a batch. A retry resends every unconditional row, so that the later of two values for one key stays,
+ * and no conditional write whose outcome is known.
+ *
+ * After a lost response, a conditional write may conflict with its own earlier attempt. It counts as written
+ * if the key has the value that it would have left. That is true only if the caller has seen the key at
+ * `ifRevision`: a key that had this value all along would count too (R81).
  * @param base - the keyspace's path: `/v1`, or `/v1/ks/NAME`
  */
 export async function putAll(
   { io }: Pick<Context, "io">,
   api: Api,
   base: string,
-  rows: readonly Row[],
+  rows: readonly Write[],
 ): Promise<PutResult> {
-  const outcomes: PutOutcome[] = rows.map(() => ({ kind: "not written" }));
+  const outcomes = rows.map((): PutOutcome => notWritten);
   const markUnknown = (i: number): void => {
-    if (outcomes[i]?.kind !== "written") outcomes[i] = { kind: "unknown" };
+    if (outcomes[i] === notWritten) outcomes[i] = unknown;
   };
-  const onUnknown = (): void => rows.forEach((_, i) => void markUnknown(i));
   try {
-    for (let tries = 0; ; tries++) {
-      const problems = await send(api, base, rows, onUnknown);
-      const conflicts: (readonly [number, Row, Problem])[] = [];
-      for (const [i, row] of rows.entries()) {
-        const problem = problems[i];
-        if (problem === undefined) outcomes[i] = { kind: "written" };
-        else if (isConflict(problem)) conflicts.push([i, row, problem]);
+    for (let tries = 0, open = [...rows.entries()]; ; tries++) {
+      const sent = open;
+      const problems = await send(
+        api,
+        base,
+        sent.map(([, row]) => row),
+        () => sent.forEach(([i]) => void markUnknown(i)),
+      );
+      const conflicts: (readonly [number, Write, number])[] = [];
+      for (const [at, [i, row]] of sent.entries()) {
+        const problem = problems[at];
+        if (problem === undefined) outcomes[i] = written;
+        else if (isConflict(problem)) conflicts.push([i, row, Number(problem.revision)]);
         else if (exitCodeOf(problem, true) === exitCodes.unknown) markUnknown(i);
       }
-      // A conditional write conflicts with its own earlier attempt, if that one was applied.
-      for (const [i, row, { revision }] of conflicts) {
-        const before = outcomes[i]?.kind;
-        const isOwn = before === "written" || (before === "unknown" && (await holds(api, base, row)));
-        outcomes[i] = isOwn ? { kind: "written" } : { kind: "conflict", revision: Number(revision) };
+      for (const [i, row, revision] of conflicts) {
+        const isOwn = outcomes[i] === unknown && (await holds(api, base, row));
+        outcomes[i] = isOwn ? written : { kind: "conflict", revision };
       }
-      const at = problems.findIndex((problem) => problem !== undefined && !isConflict(problem));
-      const problem = problems[at];
-      if (problem === undefined) return { outcomes };
-      const pauseMs = pausesMs[tries];
-      if (pauseMs === undefined || problem.retryable !== true) {
-        const what = `${plainText(rows[at]?.key)}: ${describeProblem(problem)}`;
-        throw new CommandError(exitCodeOf(problem, true), what);
-      }
-      await io.sleep(pauseMs);
+      const failed = problems.flatMap((problem, at) =>
+        problem === undefined || isConflict(problem) ? [] : [{ problem, key: sent[at]?.[1].key }],
+      );
+      const worst = failed.find(({ problem }) => problem.retryable !== true) ?? failed[0];
+      if (worst === undefined) return { outcomes };
+      await pauseOrThrow(io, tries, worst.problem, worst.key, true);
+      open = sent.filter(
+        ([i, row]) => row.ifRevision === undefined || outcomes[i] === notWritten || outcomes[i] === unknown,
+      );
     }
   } catch (error) {
     if (error instanceof CommandError) return { outcomes, error };
     throw error;
   }
+}
+
+/** Waits before the next try of an operation that failed. @throws CommandError if there is to be none */
+export async function pauseOrThrow(
+  io: Context["io"],
+  tries: number,
+  problem: Problem,
+  key: JsonBytes | undefined,
+  isWrite: boolean,
+): Promise<void> {
+  const pauseMs = pausesMs[tries];
+  if (pauseMs === undefined || problem.retryable !== true)
+    throw new CommandError(exitCodeOf(problem, isWrite), `${plainText(key)}: ${describeProblem(problem)}`);
+  await io.sleep(pauseMs);
 }
 
 function isConflict({ code }: Problem): boolean {
@@ -121,11 +187,11 @@ function isConflict({ code }: Problem): boolean {
 async function send(
   api: Api,
   base: string,
-  rows: readonly Row[],
+  rows: readonly Write[],
   onUnknown: () => void,
 ): Promise<readonly (Problem | undefined)[]> {
   const [first] = rows;
-  if (first !== undefined && rows.length === 1 && weightOf(first) > batchBytesMax) {
+  if (first?.value !== undefined && rows.length === 1 && weightOf(first) > batchBytesMax) {
     try {
       await api.call({ ...singlePut(base, first), harmless: true, onUnknown });
       return [undefined];
@@ -134,20 +200,38 @@ async function send(
       throw error;
     }
   }
-  const body = Buffer.from(JSON.stringify({ ops: rows.map(operationOf) }));
-  const headers = { "content-type": "application/json" };
-  const response = await api.json({
+  const results = await runBatch(api, base, rows.map(operationOf), onUnknown);
+  return results.map(({ error }) => (error === undefined ? undefined : asDocument(error)));
+}
+
+/**
+ * Sends operations that are harmless to repeat.
+ * @returns one result for each
+ * @throws CommandError if the request failed
+ */
+export async function runBatch(
+  api: Api,
+  base: string,
+  ops: readonly object[],
+  onUnknown: () => void = () => {},
+): Promise<readonly Document[]> {
+  const { body } = await api.call({
     method: "POST",
     path: `${base}/batch`,
-    headers,
-    body,
+    headers: { "content-type": "application/json" },
+    body: Buffer.from(JSON.stringify({ ops })),
     harmless: true,
     onUnknown,
   });
-  const results = documentsOf(asDocument(response)["results"]);
-  if (results.length !== rows.length)
+  try {
+    const results = documentsOf(asDocument(parseResponse(new TextDecoder().decode(body)))["results"]);
+    if (results.length === ops.length) return results;
     throw new CommandError(exitCodes.failed, "the response lacks the results: is this a Kvorum node?");
-  return results.map(({ error }) => (error === undefined ? undefined : asDocument(error)));
+  } catch (error) {
+    // The request was accepted, so it may have been applied.
+    onUnknown();
+    throw error;
+  }
 }
 
 function singlePut(base: string, row: Row): Request {
@@ -159,13 +243,13 @@ function singlePut(base: string, row: Row): Request {
   return { method: "PUT", path: `${base}/kv`, query, headers, body: bytesOf(value) };
 }
 
-/** Whether the key has the row's value now. */
-async function holds(api: Api, base: string, { key, value }: Row): Promise<boolean> {
+/** Whether the key is as the write would leave it. */
+async function holds(api: Api, base: string, { key, value }: Write): Promise<boolean> {
   try {
     const { body } = await api.call({ method: "GET", path: `${base}/kv`, query: { key: bytesOf(key) } });
-    return Buffer.compare(body, bytesOf(value)) === 0;
+    return value !== undefined && Buffer.compare(body, bytesOf(value)) === 0;
   } catch (error) {
-    if (error instanceof CommandError && error.exitCode === exitCodes.notFound) return false;
+    if (error instanceof CommandError && error.exitCode === exitCodes.notFound) return value === undefined;
     throw error;
   }
 }
@@ -208,6 +292,41 @@ export function deferInterrupt({ io }: Pick<Context, "io">): () => void {
   });
   return () => {
     if (isInterrupted) throw new CommandError(exitCodes.failed, "interrupted");
+  };
+}
+
+/** Iterates `items` until Ctrl-C, also while it waits for one. @throws CommandError after Ctrl-C */
+export type UntilInterrupted = <Item>(items: AsyncIterable<Item>) => AsyncIterable<Item>;
+
+/** Like `deferInterrupt`, for a command that may be blocked on its input. */
+export function interruptible({ io }: { readonly io: Pick<Context["io"], "onStop"> }): UntilInterrupted {
+  let interruption: CommandError | undefined;
+  const waiting = new Set<(error: Error) => void>();
+  io.onStop(() => {
+    interruption = new CommandError(exitCodes.failed, "interrupted");
+    for (const reject of waiting) reject(interruption);
+  });
+  return async function* <Item>(items: AsyncIterable<Item>) {
+    const iterator = items[Symbol.asyncIterator]();
+    try {
+      for (;;) {
+        const next = await new Promise<IteratorResult<Item>>((resolve, reject) => {
+          if (interruption !== undefined) return reject(interruption);
+          waiting.add(reject);
+          void iterator
+            .next()
+            .then(resolve, reject)
+            .finally(() => waiting.delete(reject));
+        });
+        if (next.done === true) return;
+        yield next.value;
+      }
+    } finally {
+      // An iterator that is blocked on its input would never return.
+      const returned = iterator.return?.();
+      if (interruption === undefined) await returned;
+      else returned?.catch(() => {});
+    }
   };
 }
 

@@ -6,7 +6,7 @@ import { basePath } from "../../api/keys.ts";
 import { file, keyspace, stream } from "../../args/flags.ts";
 import type { Context, Run } from "../../command.ts";
 import { plainText } from "../../output/values.ts";
-import { batchesOf, checkValueSize, deferInterrupt, keyCount, putAll, withProgress } from "./bulk-put.ts";
+import { batchesOf, checkValueSize, interruptible, keyCount, putAll, withProgress } from "./bulk-put.ts";
 import { openInput } from "./input.ts";
 import { byteLength, exceedsTtlLimit, isExpired, parseRow, type Row, rowFields } from "./rows.ts";
 import { Spool } from "./spool.ts";
@@ -31,7 +31,7 @@ export const importRows: Run = async (context) => {
     if (values.get(stream, false)) await importer.write(lines);
     else {
       await importer.check(lines, spool);
-      await importer.write(spool.lines(), deferInterrupt(context));
+      await importer.write(spool.lines());
     }
   } catch (error) {
     throw withProgress(error, importer.progress());
@@ -78,11 +78,11 @@ class Importer {
   }
 
   /** @throws TextError, CommandError */
-  async write(input: Lines, checkInterrupt?: () => void): Promise<void> {
+  async write(input: Lines): Promise<void> {
     const api = withAction(openApi(this.#context), newAction("import"));
     const base = basePath(this.#context.values.get(keyspace, "default"));
-    for await (const batch of batchesOf(this.#liveRows(input))) {
-      checkInterrupt?.();
+    const untilInterrupted = interruptible(this.#context);
+    for await (const batch of untilInterrupted(batchesOf(this.#liveRows(input)))) {
       const { outcomes, error } = await putAll(this.#context, api, base, batch);
       for (const [i, { line }] of batch.entries()) {
         const kind = outcomes[i]?.kind;

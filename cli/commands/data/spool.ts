@@ -7,13 +7,19 @@ import { CommandError, exitCodes } from "../../exit-codes.ts";
 
 /** Characters kept in memory. A smaller input needs no temporary file. */
 const memoryLengthMax = 8 * 2 ** 20;
-const chunkBytes = 2 ** 20;
+const chunkBytes = 2 ** 17;
 
 /** Buffers the lines of a stream, so that all of them can be checked before the first one is used. */
 export class Spool {
   #recent: TextLine[] = [];
   #recentLength = 0;
   #file: FileHandle | undefined;
+  readonly #alternative: string;
+
+  /** @param alternative - ends the advice in the error for a full directory */
+  constructor(alternative = ", or pass --stream") {
+    this.#alternative = alternative;
+  }
 
   /** @throws CommandError if the temporary directory has no space */
   async add(lines: readonly TextLine[]): Promise<void> {
@@ -21,7 +27,11 @@ export class Spool {
       this.#recent.push(line);
       this.#recentLength += line.text.length;
     }
-    if (this.#recentLength < memoryLengthMax) return;
+    if (this.#recentLength >= memoryLengthMax) await this.flush();
+  }
+
+  /** Moves the lines that are in memory to the file. @throws CommandError as `add` does */
+  async flush(): Promise<void> {
     try {
       this.#file ??= await anonymousFile();
       await this.#file.appendFile(this.#recent.map(({ number, text }) => `${number} ${text}\n`).join(""));
@@ -29,7 +39,7 @@ export class Spool {
       const why = error instanceof Error ? error.message : String(error);
       throw new CommandError(
         exitCodes.failed,
-        `cannot buffer the input in ${tmpdir()} (${why}): set TMPDIR to a directory with space, or pass --stream`,
+        `cannot buffer the input in ${tmpdir()} (${why}): set TMPDIR to a directory with space${this.#alternative}`,
       );
     }
     this.#recent = [];
