@@ -21,7 +21,7 @@ const columns: readonly Column<Received<"Keyspace">>[] = [
 const unitsMs = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000 } as const;
 
 /** Spells a duration as `--history` takes it. */
-function historyText(ms: number): string {
+export function historyText(ms: number): string {
   if (ms === 0) return "off";
   if (ms === unitsMs.d) return "24h";
   const [unit, unitMs] = Object.entries(unitsMs).find(([, each]) => ms % each === 0) ?? ["ms", 1];

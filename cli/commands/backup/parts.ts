@@ -29,6 +29,8 @@ export interface PartHead {
   readonly replicas?: number;
   /** Absent for `warm`. */
   readonly tier?: "cold" | "auto";
+  /** The length of the key history; absent if there is none. */
+  readonly history_ms?: number;
   readonly start: string;
   /** The start of the next part; empty in the keyspace's last part. */
   readonly end: string;
@@ -106,14 +108,14 @@ export class PartReader {
 }
 
 function isHead(fields: Document): fields is Document & PartHead {
-  const { keyspace, partition, start, end, slots, shards, replicas, tier } = fields;
+  const { keyspace, partition, start, end, slots, shards, replicas, tier, history_ms: historyMs } = fields;
   return (
     typeof keyspace === "string" &&
     isName(keyspace) &&
     (partition === "hash" || partition === "range") &&
     (tier === undefined || tier === "cold" || tier === "auto") &&
     [start, end].every((bound) => typeof bound === "string" && /^(?:[\da-f]{2})*$/.test(bound)) &&
-    [slots, shards, replicas].every((count) => count === undefined || Number.isSafeInteger(count))
+    [slots, shards, replicas, historyMs].every((count) => count === undefined || Number.isSafeInteger(count))
   );
 }
 

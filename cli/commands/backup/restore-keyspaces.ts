@@ -4,6 +4,7 @@ import type { Received } from "../../api/response-types.ts";
 import type { Context } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { send } from "../admin/change.ts";
+import { historyText } from "../admin/keyspaces.ts";
 import type { Shape, SourceKeyspace } from "./saved-keyspace.ts";
 
 const path = "/v1/admin/keyspaces";
@@ -50,7 +51,7 @@ export class KeyspaceRestorer {
       if (found !== undefined) this.#compare(name, saved, found);
       // Placement creates the default keyspace itself (R31).
       const state = found !== undefined || name === "default" ? "found" : "missing";
-      this.#states.set(name, { state, hasHistory: Number(asDocument(found)["history_ms"]) > 0 });
+      this.#states.set(name, { state, hasHistory: (found?.history_ms ?? 0) > 0 });
     }
   }
 
@@ -159,7 +160,7 @@ export class KeyspaceRestorer {
 }
 
 export function historyCommand(name: string, ms: number): string {
-  return `kvorum keyspaces set ${name} --history ${ms % 3_600_000 === 0 ? `${ms / 3_600_000}h` : `${ms}ms`}`;
+  return `kvorum keyspaces set ${name} --history ${historyText(ms)}`;
 }
 
 function flagsOf(shape: Shape): string {

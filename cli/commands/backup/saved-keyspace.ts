@@ -51,7 +51,7 @@ export class SavedKeyspace implements SourceKeyspace {
   #last: PartHead;
   readonly #slots: SlotCandidates | undefined;
 
-  constructor(head: PartHead, historyMs = 0) {
+  constructor(head: PartHead, historyMs: number = head.history_ms ?? 0) {
     this.historyMs = historyMs;
     this.name = head.keyspace;
     this.#first = head;

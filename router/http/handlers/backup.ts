@@ -93,6 +93,7 @@ class BackupLines {
       // is restored.
       replicas: keyspace.ownReplicas === true ? keyspace.replicas : undefined,
       tier: keyspace.tier,
+      history_ms: keyspace.history?.keepMs || undefined,
     };
     const at = new Date(pastMicros === undefined ? Date.now() : pastMicros / 1_000).toISOString();
     const bounds = { start: this.#start, end: Buffer.from(end).toString("hex") };
