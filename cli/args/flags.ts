@@ -419,6 +419,14 @@ export const yes: Setting<boolean> = switchSetting({
   flag: "yes",
   help: "confirm that data is deleted permanently",
 });
+export const into: Setting<string> = textSetting(
+  { flag: "into", value: "NAME", help: "restore one keyspace under this name, and create it if necessary" },
+  nameProblem,
+);
+export const overwrite: Setting<boolean> = switchSetting({
+  flag: "overwrite",
+  help: "also replace later writes, and delete the keys that the source lacks",
+});
 export const onNode: Setting<string> = textSetting(
   { flag: "node", value: "NODE", help: "list only the shards with a replica on NODE" },
   nameProblem,

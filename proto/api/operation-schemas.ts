@@ -118,7 +118,7 @@ export const operationSchemas = {
   },
   BackupPart: {
     description:
-      'A header line {"backup":1,"keyspace","partition","slots"?,"shards"?,"replicas"?,"tier"?,"start","end","origin"?,"revision","at"}, then one item per line, then a trailer {"keys":N,"sha256"} that covers all preceding lines, or {"error":…}',
+      'A header line {"backup":1,"keyspace","partition","slots"?,"shards"?,"replicas"?,"tier"?,"history_ms"?,"start","end","origin"?,"revision","at"}, then one item per line, then a trailer {"keys":N,"sha256"} that covers all preceding lines, or {"error":…}',
     type: "string",
     contentMediaType: "application/x-ndjson",
   },

@@ -19,6 +19,8 @@ export interface Restored extends Pick<Section, "time" | "asOf"> {
   readonly options: RestoreOptions;
   /** The `Kvorum-Action` of its writes. */
   readonly action: string;
+  /** For each keyspace with history that an overwrite has changed, the command that reverts this. */
+  readonly undo: readonly string[];
   readonly keyspaces: readonly RestoredKeyspace[];
   /** The keyspaces of the source that have no key with the prefix. */
   readonly skipped: readonly string[];
@@ -75,12 +77,13 @@ export function failureText(result: Restored): string {
   const histories = created
     .filter(({ source }) => source.historyMs > 0)
     .map(({ name, source }) => `after it, switch on key history: ${historyCommand(name, source.historyMs)}`);
-  return [done, ...histories, ...undoLines(result)].join("\n  ");
+  const isStarted = restored + deleted + unknown > 0 && result.time !== undefined;
+  const time = isStarted ? [`to continue with the same state, pass --at ${result.asOf}`] : [];
+  return [done, ...time, ...histories, ...undoLines(result)].join("\n  ");
 }
 
-/** For each keyspace with history that an overwrite has changed, the command that reverts this. */
-export function undoLines(_: Restored): readonly string[] {
-  return [];
+export function undoLines({ undo }: Restored): readonly string[] {
+  return undo.map((command) => `To undo this restore: ${command}`);
 }
 
 /** The result for `--json`. `newer` includes `unchanged`, unless the restore overwrites. */
@@ -96,7 +99,7 @@ export function resultDocument(result: Restored): object {
     unchanged: overwrite || unchanged > 0 ? unchanged : undefined,
     deleted: overwrite ? total[dryRun ? "extra" : "deleted"] : undefined,
     time,
-    ...(overwrite && !dryRun ? { action: result.action } : {}),
+    ...(overwrite && !dryRun ? { action: result.action, undo: result.undo } : {}),
     ...(dryRun
       ? {
           dry_run: true,

@@ -259,6 +259,15 @@ describe("--overwrite", () => {
       expect(fixture.requests).toEqual([]);
     });
 
+    it("prints the command that undoes it in a keyspace with history", async () => {
+      store.keyspaces.set("default", { name: "default", history_ms: 1_000 });
+      const { err } = await restore(input, "--overwrite --yes");
+      const action = writes().at(-1)?.headers["kvorum-action"];
+      expect(err).toBe(
+        `${plan}To undo this restore: kvorum undo --all --action ${action} --keyspace default\n`,
+      );
+    });
+
     it("is not switched on by a variable", async () => {
       const environment = { KVORUM_OVERWRITE: "1", KVORUM_YES: "1" };
       expect((await restore(input, "", { environment })).code).toBe(2);

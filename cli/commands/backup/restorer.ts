@@ -14,6 +14,7 @@ import {
   withProgress,
 } from "../data/bulk-put.ts";
 import { Spool } from "../data/spool.ts";
+import { undoLine } from "../data/undo-line.ts";
 import { KeyspaceRestorer } from "./restore-keyspaces.ts";
 import type { RestoreOptions } from "./restore-options.ts";
 import { RestoreProgress } from "./restore-progress.ts";
@@ -128,7 +129,18 @@ class Restorer {
       }),
     );
     const skipped = [...this.#found].filter((name) => !this.#targets.has(name));
-    return { ...this.#times, options: this.#options, action: this.#action, keyspaces, skipped };
+    const [options, action] = [this.#options, this.#action];
+    const undo = keyspaces
+      .filter(({ hasHistory, counts }) => hasHistory && counts.restored + counts.deleted + counts.unknown > 0)
+      .map(({ name }) => undoLine(this.#context, { prefix: options.prefix ?? "", action }, name));
+    return {
+      ...this.#times,
+      options,
+      action,
+      keyspaces,
+      skipped,
+      undo: options.overwrite === true ? undo : [],
+    };
   }
 
   async #restore(section: Section): Promise<void> {

@@ -243,11 +243,16 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "restore",
-    summary: "Restore keyspaces and keys from a backup; keys that are newer in the cluster are kept",
-    args: ["<dir|file|->"],
-    examples: ["kvorum restore /backups/2026-11-21", "gunzip < users.gz | kvorum restore -"],
+    summary: "Restore keys from a backup or an archive; without --overwrite, newer keys are kept",
+    args: ["<dir|file|url|->"],
+    examples: [
+      "kvorum restore /backups/2026-11-21",
+      "gunzip < users.gz | kvorum restore -",
+      "kvorum restore s3://backups/prod --at 10m --prefix users/ --overwrite --dry-run",
+      "kvorum restore /archive --at 2026-11-21T09:30:00Z --keyspace users --into users-copy",
+    ],
     passes: false,
-    ...writing([set.stream]),
+    ...writing([set.at, set.prefix, set.into, set.overwrite, set.dryRun, set.yes, set.stream]),
     load: async () => (await import("../backup/restore.ts")).restore,
   },
 ];

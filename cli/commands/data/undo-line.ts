@@ -23,6 +23,7 @@ export interface UndoArguments {
 export function undoLine(
   { values }: Pick<Context, "values">,
   { key, prefix, since, until, ...rest }: UndoArguments,
+  inKeyspace: string | undefined = values.get(keyspace),
 ): string {
   const flags: Record<string, string | undefined> = {
     prefix: prefix || undefined,
@@ -33,7 +34,7 @@ export function undoLine(
     by: rest.by,
     action: rest.action,
     type: rest.type,
-    keyspace: values.get(keyspace),
+    keyspace: inKeyspace,
     url: values.source(url) === "flag" ? values.get(url)?.join(",") : undefined,
   };
   for (const setting of [config, tlsCa, tlsCert, tlsKey])
