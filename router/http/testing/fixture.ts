@@ -190,7 +190,7 @@ export class HttpFixture {
       },
       cache,
       logger: silentLogger,
-      random,
+      random: common.random,
       limits: () => ({ maxValueBytes: 1024 * 1024, maxInflightBytes: 4 * 1024 * 1024 }),
       readiness: () => ({ ready: true, reasons: [] }),
       localView: () => undefined,
