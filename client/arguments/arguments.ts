@@ -291,7 +291,7 @@ const locking: Table<LockOptions> = {
   ttl: duration,
   // A number that is not positive means not to wait.
   wait: nullable((given, own, warn) =>
-    typeof given === "number" && !Number.isNaN(given) ? given : duration(given, own, warn),
+    typeof given === "number" && !Number.isNaN(given) ? given : `${duration(given, own, warn)}`,
   ),
   value,
 };
