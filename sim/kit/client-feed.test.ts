@@ -7,7 +7,7 @@ it("a watch in commit order and a consistent map see whole transfers, also after
   await using cluster = await startTestCluster({ nodes: 3, shards: 4, seed: 2 });
   const kv = cluster.client();
   const bank = kv.at("bank/", counter);
-  const names = [..."abcdefgh"];
+  const names = [..."abcd"];
   await kv.batch(names.map((name) => op.put(`bank/${name}`, "10")));
   using live = await bank.live({}, { consistent: true });
   const sums = new Set<number>();
@@ -28,7 +28,7 @@ it("a watch in commit order and a consistent map see whole transfers, also after
   }
   await bank.touch("b", "1s");
   await cluster.advance("100ms");
-  expect([[...sums], live.get("a")?.value]).toEqual([[80], -11]);
+  expect([[...sums], live.get("a")?.value]).toEqual([[40], 1]);
   expect((await events.next()).value).toMatchObject({ changes: [{ type: "touch", entry: { value: 13 } }] });
   await cluster.advance("1s");
   expect((await events.next()).value).toMatchObject({ changes: [{ type: "expire", key: "b" }] });

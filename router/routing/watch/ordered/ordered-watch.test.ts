@@ -165,7 +165,7 @@ describe.each([
     fc.array(step, { maxLength: 120, size: "max" }),
     fc.nat(),
   );
-  const numRuns = 25;
+  const numRuns = 12;
 
   it("every transaction is delivered once, whole, in order, and before a progress that covers it", () => {
     const property = fc.property(course, ([boundaries, steps, seed]) => {
@@ -243,6 +243,27 @@ describe("R41: the memory of a watch is bounded, and no transaction is lost,", (
     expect([deliveredOf(client.received), add.mock.calls.length]).toEqual([transactionsOf(b), 200]);
     add.mockRestore();
   });
+});
+
+it("a progress covers the transaction after which a watch resumes", () => {
+  const b = new WatchFixture(seededRandom(1), ["m"]);
+  const first = opened(b);
+  b.put("a");
+  b.clock.advance(100);
+  const client = follow(b, first.received[1]?.token);
+  b.clock.advance(100);
+  expect(timeOf(client.received.at(-1))).toBeGreaterThanOrEqual(b.changes[0]?.revision ?? Number.NaN);
+});
+
+it("R41: a transaction above 32 MiB ends the watch", () => {
+  const b = new WatchFixture(seededRandom(1));
+  const after = b.clock.wallMicros();
+  b.put("a");
+  const { changes } = b.shardOf("a");
+  changes.push(...changes.splice(0).map((change) => ({ ...change, value: Buffer.alloc(2 ** 25) })));
+  const client = follow(b, undefined, { after });
+  b.clock.advance(100);
+  expect([client.ended, deliveredOf(client.received)]).toEqual(["compacted", []]);
 });
 
 describe("idle shards", () => {

@@ -72,6 +72,8 @@ export class OrderedWatch extends BaseWatch {
   /** The time from which the initial state is exact; 0 if there is none, or after `ready`. */
   #readyMicros: number;
   #isProgressDue = false;
+  /** The time of the last delivered transaction, until a progress event has covered it; otherwise 0. */
+  #uncoveredMicros = 0;
   /** In monotonic ms: when opening fails, or else when idle shards are bumped next. */
   #tickAtMs: number;
   #progressAtMs = Number.POSITIVE_INFINITY;
@@ -86,6 +88,7 @@ export class OrderedWatch extends BaseWatch {
     this.#spec = spec;
     this.#phase = from === undefined ? "starting" : "opening";
     this.#last = from?.last ?? endOfTime(0);
+    this.#uncoveredMicros = this.#last.timeMicros;
     this.#readyMicros = from?.readyMicros ?? 0;
     if (from === undefined ? initial : from.iterator !== undefined)
       this.#pages = new FuzzyPages(this, new KeyIterator(selection, this.routes.descriptor, from?.iterator));
@@ -230,8 +233,8 @@ export class OrderedWatch extends BaseWatch {
   }
 
   #deliverTransactions(): void {
-    const held = this.#held;
     let hasDelivered = false;
+    const held = this.#held;
     while (this.#mayDeliver) {
       const next = held.earliest;
       const isResolved = next !== undefined && next.timeMicros <= this.#resolvedMicros;
@@ -242,15 +245,15 @@ export class OrderedWatch extends BaseWatch {
       );
       if (wholeMicros >= this.#last.timeMicros) this.#last = endOfTime(wholeMicros);
       const isReady = this.#readyMicros > 0 && wholeTimeAt(this.#last) >= this.#readyMicros;
-      if (isReady || this.#isProgressDue || (hasDelivered && !isResolved)) {
-        hasDelivered = false;
-        this.#sendProgress(isReady);
-      } else if (isResolved) {
+      const endsBurst = !isResolved && this.#uncoveredMicros > 0 && wholeMicros >= this.#uncoveredMicros;
+      if (isReady || endsBurst || this.#isProgressDue) this.#sendProgress(isReady);
+      else if (isResolved) {
         hasDelivered = true;
         held.shift();
         const { timeMicros, id } = next;
         invariant(compareCommits(next, this.#last) > 0, "transactions are delivered in commit order (R79)");
         this.#last = { timeMicros, id };
+        this.#uncoveredMicros = timeMicros;
         const changes = next.changes.map((change) => this.withUserKey(change));
         this.#send({
           kind: "transaction",
@@ -260,13 +263,16 @@ export class OrderedWatch extends BaseWatch {
         });
       } else return;
     }
-    this.#isProgressDue ||= hasDelivered;
+    // A burst that backpressure interrupts may last long.
+    this.#isProgressDue ||= hasDelivered && this.#uncoveredMicros > 0;
   }
 
   #sendProgress(ready: boolean): void {
     this.#isProgressDue = false;
     if (ready) this.#readyMicros = 0;
-    this.#send({ kind: "progress", ready, timeMicros: wholeTimeAt(this.#last) });
+    const timeMicros = wholeTimeAt(this.#last);
+    if (timeMicros >= this.#uncoveredMicros) this.#uncoveredMicros = 0;
+    this.#send({ kind: "progress", ready, timeMicros });
   }
 
   #send(event: WatchEvent): void {
@@ -285,7 +291,9 @@ export class OrderedWatch extends BaseWatch {
   /** Notes the time up to which the shards must be resolved for the next events. */
   #awaitShards(): void {
     const ahead =
-      this.#pages === undefined ? Math.max(this.#held.latest?.timeMicros ?? 0, this.#readyMicros) : 0;
+      this.#pages === undefined
+        ? Math.max(this.#held.latest?.timeMicros ?? this.#uncoveredMicros, this.#readyMicros)
+        : 0;
     const micros = this.#phase === "opening" ? this.#last.timeMicros : ahead;
     this.isBlocked = !this.isFull && micros > this.#resolvedMicros;
     if (!this.isBlocked || this.#overdue !== undefined) return;
