@@ -29,6 +29,7 @@ const valid: Readonly<Record<string, Request>> = {
     body: Buffer.from(encodeFrames([{ head: "DELETE /v1/kv/k", body: "" }])),
   },
   deleteRange: { query: "start=a" },
+  undo: { query: "start=a&since=1772366400000000" },
   grantLease: { body: { ttl: "1h" } },
   revokeLease: {},
   renewLease: {},
@@ -90,8 +91,14 @@ function sender(method: Method, path: string): (request: Request) => Promise<boo
     },
   });
   const calls = (): number =>
-    [fixture.writes, fixture.txns, fixture.rangeDeletes, fixture.adminRequests, reached.mock.calls].flat()
-      .length;
+    [
+      fixture.writes,
+      fixture.txns,
+      fixture.rangeDeletes,
+      fixture.undos,
+      fixture.adminRequests,
+      reached.mock.calls,
+    ].flat().length;
   return async ({ query = "", headers, body }) => {
     const before = calls();
     const payload = body instanceof Buffer ? body : JSON.stringify(body);

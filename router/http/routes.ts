@@ -22,6 +22,7 @@ import { serveRouteTable } from "./handlers/route-table.ts";
 import { ScanHandler } from "./handlers/scan.ts";
 import { SnapshotHandlers } from "./handlers/snapshots.ts";
 import { TransactionHandler } from "./handlers/transaction.ts";
+import { serveUndo } from "./handlers/undo.ts";
 import { WatchHandler } from "./handlers/watch.ts";
 import { parseJsonObject } from "./request/json-body.ts";
 import { schemaRef } from "./request/validation.ts";
@@ -71,6 +72,7 @@ export class ApiService implements Service {
       watch: (exchange) => this.#watch.serve(exchange),
       scan: (exchange) => this.#scan.serve(exchange),
       history: (exchange) => serveHistory(exchange, { router, nodeName }),
+      undo: (exchange) => serveUndo(exchange, router),
       backup: (exchange) => backup.serve(exchange),
       snapshots: (exchange, body) => snapshots.open(exchange, body),
       allSnapshots: (exchange) => snapshots.list(exchange),

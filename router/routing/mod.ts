@@ -52,6 +52,16 @@ export type {
 } from "./snapshots/snapshots.ts";
 export type { InKeyspace, RangeCount, TxnRequest } from "./transactions/request.ts";
 export { type PlainWrite, plainWriteOf, type TxnIntent } from "./txn.ts";
+export type { Span } from "./undo/spans.ts";
+export {
+  revertedResults,
+  skippedResults,
+  type UndoIntent,
+  type UndoneKey,
+  type UndoOutcome,
+  type UndoPosition,
+  undoPasses,
+} from "./undo/types.ts";
 export type { WatchEvent, WatchedChange, WatchListener } from "./watch/base-watch.ts";
 export { decodeToken, encodeToken } from "./watch/token.ts";
 export type { WatchIntent } from "./watch/watches.ts";

@@ -51,6 +51,8 @@ import { keyspacesOf } from "./transactions/request.ts";
 import { Resolver } from "./transactions/resolver.ts";
 import { Transactions } from "./transactions/transactions.ts";
 import { plainWriteOf, type TxnIntent, txnBytes } from "./txn.ts";
+import type { UndoIntent, UndoOutcome } from "./undo/types.ts";
+import { Undo } from "./undo/undo.ts";
 import type { WatchListener } from "./watch/base-watch.ts";
 import { Watches, type WatchIntent } from "./watch/watches.ts";
 import { compactOperation } from "./write-identity.ts";
@@ -310,6 +312,11 @@ export class Router {
         done,
       );
     });
+  }
+
+  /** Reverts selected changes by conditional writes (R78). `rest` says where the next page continues. */
+  undo(intent: UndoIntent, done: (outcome: UndoOutcome) => void): void {
+    run(new Undo(this, this.#context, intent).run(), done);
   }
 
   /** Streams changes to the listener until the listener closes the watch or the watch fails. */

@@ -73,6 +73,10 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
       history.rangeDelete(intent);
       router.deleteRange(intent, recording(noRecord, done));
     },
+    undo: (intent, done) => {
+      history.undo(intent);
+      router.undo(intent, recording(noRecord, done));
+    },
     admin: (request, timeoutMs, done) => {
       history.admin(request);
       router.admin(request, timeoutMs, recording(noRecord, done));

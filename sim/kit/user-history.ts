@@ -10,6 +10,7 @@ import type {
   TxnIntent,
   TxnOutcome,
   TxnRequest,
+  UndoIntent,
 } from "#router/routing";
 import { entryOf } from "../checker/entry-of.ts";
 import type { Call, History, KeyResponse, Moment, Operation } from "../checker/history.ts";
@@ -63,8 +64,8 @@ export class UserHistory {
   /** Every key that users have accessed, by its name in the history. */
   readonly #keys = new Map<string, { readonly keyspace: string; readonly key: Uint8Array }>();
   /**
-   * Deleted keyspaces. They are not checked, because a later key may belong to a new keyspace of the same
-   * name.
+   * The keyspaces that are not checked: those with an undo, and deleted ones, because a later key may belong
+   * to a new keyspace of the same name.
    */
   readonly #removed = new Set<string>();
   readonly #transactions = new UserTransactions();
@@ -160,6 +161,11 @@ export class UserHistory {
   rangeDelete({ keyspace, range }: Pick<RangeDeleteIntent, "keyspace" | "range">): void {
     const exchange = { call: { kind: "delete" } } as const;
     this.#rangeOperations.push({ called: this.#moment(), keyspace, range, except: new Set(), exchange });
+  }
+
+  /** An undo writes values that no request of the user names, so its keyspace is no longer checked. */
+  undo({ keyspace, isDryRun }: Pick<UndoIntent, "keyspace" | "isDryRun">): void {
+    if (!isDryRun) this.#removed.add(keyspace);
   }
 
   admin({ operation, parameters }: AdminRequest): void {

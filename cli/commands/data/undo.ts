@@ -71,12 +71,8 @@ export const undo: Run = async (context) => {
   const { values, io } = context;
   const given = await argumentsOf(context);
   const isDryRun = values.get(set.dryRun, false);
-  const preview = new Tally();
-  for await (const page of pagesOf(context, openApi(context), given, true)) {
-    preview.add(page);
-    if (isDryRun) await listSkipped(context, page);
-  }
-  const { until = 0, resolved } = preview.last;
+  const preview = await previewOf(context, given, isDryRun);
+  const { until = 0 } = preview.last;
   if ((given.since ?? 0) > until)
     throw new UsageError(`undo: --since is in the future; the cluster's time is ${formatTime(until)}`);
   const selected = { ...given, since: given.since ?? preview.first, until };
@@ -84,15 +80,35 @@ export const undo: Run = async (context) => {
   if (isDryRun || preview.total === 0)
     return print(context, { ...result, samples: preview.samples }, () => previewText(preview, selected));
   io.err(previewText(preview, selected));
-  if (preview.writes > 0 && !values.get(set.yes, false)) {
+  if (preview.writes === 0) {
+    await previewOf(context, selected, true);
+    return print(context, result, () => `${preview.summary}\n`);
+  }
+  if (!values.get(set.yes, false)) {
     const answer = await io.ask(`Revert ${keyCount(preview.writes)}? [y/N] `);
     if (answer === undefined)
       throw new UsageError(`undo: this changes ${keyCount(preview.writes)}: confirm with --yes`);
     if (!/^y(es)?$/i.test(answer.trim())) throw new CommandError(exitCodes.failed, "nothing was changed");
   }
-  // Without writes there was no confirmation, so the second run only lists the skipped keys.
-  return revert(context, selected, { total: preview.total, resolved, isDryRun: preview.writes === 0 });
+  return revert(context, selected, preview);
 };
+
+async function previewOf(context: Context, given: UndoArguments, listsSkipped: boolean): Promise<Tally> {
+  const { io } = context;
+  const preview = new Tally();
+  const display = io.errIsTerminal ? progressDisplay(io) : undefined;
+  try {
+    for await (const page of pagesOf(context, openApi(context), given, true)) {
+      preview.add(page);
+      display?.end();
+      if (listsSkipped) await listSkipped(context, page);
+      display?.show({ share: 0, text: `preview: ${keyCount(preview.total)} so far`, stage: "" });
+    }
+  } finally {
+    display?.end();
+  }
+  return preview;
+}
 
 /** @throws UsageError */
 async function argumentsOf(context: Context): Promise<UndoArguments> {
@@ -153,23 +169,14 @@ async function* pagesOf(
   } while (cursor !== undefined);
 }
 
-async function revert(
-  context: Context,
-  selected: UndoArguments,
-  preview: { readonly total: number; readonly resolved: number | undefined; readonly isDryRun: boolean },
-): Promise<number> {
+async function revert(context: Context, selected: UndoArguments, preview: Tally): Promise<number> {
   const { io } = context;
   const { key, prefix, start, end, since, until } = selected;
   const action = newAction("undo");
-  const undoCommand = undoLine(context, { key, prefix, start, end, since: preview.resolved, action });
+  const undoCommand = undoLine(context, { key, prefix, start, end, since: preview.last.resolved, action });
   const [tally, display, checkInterrupt] = [new Tally(), progressDisplay(io), deferInterrupt(context)];
   try {
-    for await (const page of pagesOf(
-      context,
-      withAction(openApi(context), action),
-      selected,
-      preview.isDryRun,
-    )) {
+    for await (const page of pagesOf(context, withAction(openApi(context), action), selected, false)) {
       tally.add(page);
       display.end();
       await listSkipped(context, page);
@@ -214,11 +221,15 @@ function listSkipped({ values, io }: Context, { skipped = [] }: Page): Promise<v
   return io.flushed();
 }
 
+function shortened(text: string): string {
+  return text.length > sampleCharactersMax ? `${text.slice(0, sampleCharactersMax)}…` : text;
+}
+
 function previewText({ counts, samples, total }: Tally, { since, until = 0 }: UndoArguments): string {
   const span = `${since === undefined ? "up" : `from ${formatTime(since)}`} to ${formatTime(until)}`;
   if (total === 0) return `no change ${span} matches\n`;
   const sampleOf = ({ key, value }: UndoneKey): string =>
-    `    ${plainText(key)}${value === undefined ? "" : ` = ${plainText(value).slice(0, sampleCharactersMax)}`}`;
+    `    ${plainText(key)}${value === undefined ? "" : ` = ${shortened(plainText(value))}`}`;
   const sections = results.flatMap((result) => {
     const shown = samples.filter((sample) => sample.result === result).map(sampleOf);
     const more = counts[result] > shown.length ? ["    …"] : [];

@@ -140,6 +140,30 @@ export const dataResources = {
       codes: ["key_empty", "key_too_large", "compacted"],
     },
   },
+  undo: {
+    path: "/v1/undo",
+    POST: {
+      id: "undo",
+      summary: "Revert the selected changes of a key or a range, page by page; keeps all later changes",
+      query: [
+        "key.history",
+        "prefix",
+        "start",
+        "end",
+        "all",
+        "since.time",
+        "until",
+        "by",
+        "action",
+        "type",
+        "dry_run",
+        "cursor",
+      ],
+      headers: ["Kvorum-Action"],
+      responses: { 200: "UndoPage" },
+      codes: ["key_empty", "key_too_large", "compacted", "conflict", "storage_full"],
+    },
+  },
   backup: {
     path: "/v1/backup",
     GET: {

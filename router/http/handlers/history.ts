@@ -65,7 +65,7 @@ export function serveHistory(exchange: Exchange, { router, nodeName }: HistoryOp
 }
 
 /** @throws Problem */
-function readSelectedKeys(query: Query): KeyRange {
+export function readSelectedKeys(query: Query): KeyRange {
   const key = query.take("key.history");
   if (key === undefined) return readBounds(query);
   if ((query.take("prefix") ?? query.take("start") ?? query.take("end")) !== undefined)
@@ -75,12 +75,18 @@ function readSelectedKeys(query: Query): KeyRange {
 }
 
 /** @throws Problem bad_parameter */
-function readSelection(query: Query): VersionSelection {
+export function readAttributionFilter(query: Query): Pick<VersionSelection, "by" | "action"> {
   const [by, action] = (["by", "action"] as const).map((name) => {
     const text = query.take(name);
     if (text === undefined || (text !== "" && isAttributionText(text))) return text;
     throw badParameter(name, `must be 1 to ${attributionBytesMax} visible ASCII characters`);
   });
+  return { by, action };
+}
+
+/** @throws Problem bad_parameter */
+function readSelection(query: Query): VersionSelection {
+  const { by, action } = readAttributionFilter(query);
   const type = query.take("type");
   return {
     order: query.take("order.history") ?? "time",

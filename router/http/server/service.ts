@@ -31,6 +31,7 @@ export interface Backend {
     | "dump"
     | "deleteRange"
     | "purge"
+    | "undo"
     | "watch"
     | "admin"
     | "clusterVersion"

@@ -6,6 +6,7 @@ import {
   type AdminOutcome,
   type DumpIntent,
   type DumpOutcome,
+  type Failure,
   type OpOutcome,
   type PlainWrite,
   plainWriteOf,
@@ -19,6 +20,7 @@ import {
   type ScanOutcome,
   type TxnIntent,
   type TxnOutcome,
+  type UndoIntent,
   type WatchIntent,
   type WatchListener,
 } from "#router/routing";
@@ -69,6 +71,7 @@ export class HttpFixture {
   readonly scans: ScanIntent[] = [];
   readonly views: DumpIntent[] = [];
   readonly rangeDeletes: RangeDeleteIntent[] = [];
+  readonly undos: UndoIntent[] = [];
   readonly adminRequests: AdminRequest[] = [];
   readonly watches: WatchIntent[] = [];
   /** Returning undefined leaves the request pending. */
@@ -117,14 +120,13 @@ export class HttpFixture {
   #pendingRead: (outcome: ReadOutcome) => void = () => {};
 
   constructor(options: Partial<HttpServerOptions> = {}) {
-    const clock = new VirtualClock();
     const serverClock = realClock();
     const later = (run: () => void): void => {
       if (this.delayMs === 0) serverClock.soon(run);
       else serverClock.after(this.delayMs, run);
     };
     const rpc = { call: () => {}, serve: () => {}, send: () => {}, forget: () => {} };
-    const common = { clock, random: seededRandom(1), rpc, logger: silentLogger };
+    const common = { clock: new VirtualClock(), random: seededRandom(1), rpc, logger: silentLogger };
     const cache = new RouteCache({ ...common, seeds: () => [], self: "1" });
     cache.applyTable({
       clusterId: "c".repeat(32),
@@ -181,6 +183,7 @@ export class HttpFixture {
           const outcome = this.onRangeDelete(intent);
           later(() => done(outcome));
         },
+        undo: (intent, done) => done(this.#undo(intent)),
         admin: (request, _timeoutMs, done) => {
           this.adminRequests.push(request);
           const outcome = this.onAdmin(request);
@@ -199,6 +202,11 @@ export class HttpFixture {
       corsOrigins: [],
       ...options,
     });
+  }
+
+  #undo(intent: UndoIntent): Failure {
+    this.undos.push(intent);
+    return { kind: "failed", code: "unavailable", detail: "", attempts: 0 };
   }
 
   #execute(intent: TxnIntent): TxnOutcome | undefined {

@@ -1,0 +1,189 @@
+/** Decides from the versions of one key what an undo does with it (R78). @module */
+import {
+  compareBytes,
+  type Extent,
+  equalBytes,
+  extents,
+  type LeaseId,
+  type ListedVersion,
+  prefixEnd,
+  type StoredValue,
+  type TxnOp,
+} from "#proto";
+import type { KeyRange } from "../routes/route-map.ts";
+import { type Span, Spans } from "./spans.ts";
+import type { UndoneKey, UndoResult, UndoSelection } from "./types.ts";
+
+/** A key with more transactions is also linked to those that committed between them. */
+const spansPerKeyMax = 32;
+const shownBytesMax = 256;
+
+export interface PlanRules {
+  readonly selection: UndoSelection & { readonly untilMicros: number };
+  /** The action of this undo's writes. */
+  readonly ownAction: string;
+  /** In ms since 1970. A value whose TTL has ended by then counts as absent. */
+  readonly nowMs: number;
+}
+
+export interface KeyPlan extends UndoneKey {
+  /** The conditional write that achieves `result`, if one is needed. */
+  readonly op?: TxnOp | undefined;
+  /** The selected transactions with other keys: those that this plan reverts, and those that it leaves. */
+  readonly reverts: readonly Span[];
+  readonly keeps: readonly Span[];
+  /** Those that an undo has already reverted in this key. */
+  readonly reverted?: readonly Span[];
+}
+
+/** An unbroken sequence of selected changes. */
+interface Run {
+  readonly before: StoredValue | undefined;
+  readonly transactions: Spans;
+  lastMicros: number;
+  reachesOutside: boolean;
+  /** `undone`: the next change was an undo's, and brought back `before`. */
+  end: undefined | { readonly kind: "changed" | "undone"; readonly change: ListedVersion };
+}
+
+/** Summarises the versions of one key in bounded memory. */
+export class KeyChanges {
+  readonly key: Uint8Array;
+  /** Whether a selected change shares a transaction with another key. */
+  isLinked = false;
+  /** The commit time of the first selected change, if there is one. */
+  firstMicros: number | undefined;
+  readonly #rules: PlanRules;
+  #run: Run | undefined;
+  /** The transactions of earlier runs. */
+  readonly #earlier = new Spans(spansPerKeyMax);
+  #current: StoredValue | undefined;
+
+  constructor(key: Uint8Array, rules: PlanRules) {
+    this.key = key;
+    this.#rules = rules;
+  }
+
+  /** The memory that its values take. */
+  get bytes(): number {
+    return this.key.length + (this.#run?.before?.value.length ?? 0) + (this.#current?.value.length ?? 0);
+  }
+
+  /** The lease that must still exist for `plan` to restore the key. */
+  get lease(): LeaseId | undefined {
+    return this.#run?.end === undefined ? this.#run?.before?.lease : undefined;
+  }
+
+  /** Takes the next version, in the order of commit times. An expiry neither starts nor ends a run. */
+  add(change: ListedVersion): void {
+    this.#current = change.after;
+    if (change.kind === "expire") return;
+    const run = this.#run;
+    if (isSelected(change, this.#rules.selection)) this.#extend(change);
+    else if (run !== undefined && run.end === undefined) {
+      const isUndo = change.action === this.#rules.ownAction || change.action.startsWith("undo-");
+      run.end = { kind: isUndo && this.#areSame(change.after, run.before) ? "undone" : "changed", change };
+    }
+  }
+
+  #extend({ previous: before, micros, extent }: ListedVersion): void {
+    this.firstMicros ??= micros;
+    if (this.#run?.end?.kind === "changed") this.#earlier.add(this.#run.transactions.all);
+    if (this.#run === undefined || this.#run.end !== undefined) {
+      const transactions = new Spans(spansPerKeyMax);
+      this.#run = { before, transactions, lastMicros: micros, reachesOutside: false, end: undefined };
+    }
+    this.#run.lastMicros = micros;
+    if (extent === extents.oneKey) return;
+    this.isLinked = true;
+    this.#run.transactions.add([[micros, micros]]);
+    this.#run.reachesOutside ||= !isWithin(this.key, extent, this.#rules.selection.range);
+  }
+
+  /** @returns undefined if no change is selected */
+  plan(isLive: (lease: LeaseId) => boolean): KeyPlan | undefined {
+    const run = this.#run;
+    if (run === undefined) return undefined;
+    const { key } = this;
+    const { before, end } = run;
+    const [own, earlier] = [run.transactions.all, this.#earlier.all];
+    const shown = { key, value: (before?.value.length ?? 0) <= shownBytesMax ? before?.value : undefined };
+    const skip = (result: UndoResult): KeyPlan => ({
+      ...shown,
+      result,
+      reverts: [],
+      keeps: [...earlier, ...own],
+    });
+    const revert = (result: UndoResult, op?: TxnOp): KeyPlan => ({
+      ...shown,
+      result,
+      op,
+      reverts: own,
+      keeps: earlier,
+    });
+    const isDone = this.#areSame(this.#current, before);
+    const target = this.#unexpired(before);
+    if (end?.kind === "undone") {
+      const { action, after } = end.change;
+      const undone = (result: UndoResult): KeyPlan => ({ ...revert(result), reverts: [], reverted: own });
+      // An earlier attempt of the same page has written it, and did not count it.
+      if (action === this.#rules.ownAction) return undone(after === undefined ? "deleted" : "restored");
+      return undone(isDone ? "unchanged" : "changed");
+    }
+    // Later writes may have brought back the value by chance. They still rely on the selected ones.
+    if (end !== undefined) return skip(isDone ? "unchanged" : "changed");
+    if (run.reachesOutside) return skip(isDone ? "unchanged" : "outside");
+    if (isDone) return revert(before === target ? "unchanged" : "expired");
+    if (target?.lease !== undefined && !isLive(target.lease))
+      return this.#current === undefined ? revert("lease") : skip("lease");
+    const condition = { latestChangeMicros: run.lastMicros };
+    if (target === undefined) return revert("deleted", { kind: "delete", key, condition });
+    const { value, contentType, expiresMs, lease, outlivesLease } = target;
+    const lifetime = expiresMs === undefined ? undefined : ({ kind: "until", ms: expiresMs } as const);
+    const outlives = outlivesLease === true ? { outlivesLease } : {};
+    return revert("restored", {
+      kind: "put",
+      key,
+      value,
+      contentType,
+      lifetime,
+      lease,
+      ...outlives,
+      condition,
+    });
+  }
+
+  #unexpired(stored: StoredValue | undefined): StoredValue | undefined {
+    return (stored?.expiresMs ?? Number.POSITIVE_INFINITY) > this.#rules.nowMs ? stored : undefined;
+  }
+
+  #areSame(one: StoredValue | undefined, other: StoredValue | undefined): boolean {
+    const [a, b] = [this.#unexpired(one), this.#unexpired(other)];
+    if (a === undefined || b === undefined) return a === b;
+    const haveSameEnd =
+      a.expiresMs === b.expiresMs && a.lease === b.lease && a.outlivesLease === b.outlivesLease;
+    return haveSameEnd && a.contentType === b.contentType && equalBytes(a.value, b.value);
+  }
+}
+
+function isSelected(
+  change: ListedVersion,
+  { sinceMicros = 0, untilMicros, by, action, type }: PlanRules["selection"],
+): boolean {
+  return (
+    change.micros >= sinceMicros &&
+    change.micros <= untilMicros &&
+    (by === undefined || change.by === by) &&
+    (action === undefined || change.action === action) &&
+    (type === undefined || (change.kind === "delete") === (type === "delete"))
+  );
+}
+
+/** Whether the range has every key with the common prefix of the transaction's keys. */
+function isWithin(key: Uint8Array, extent: Extent, { start, end }: KeyRange): boolean {
+  if (extent === extents.severalKeyspaces) return false;
+  const prefix = key.subarray(0, extent - 1);
+  const after = prefixEnd(prefix);
+  const endsWithin = end.length === 0 || (after !== undefined && compareBytes(after, end) <= 0);
+  return compareBytes(start, prefix) <= 0 && endsWithin;
+}
