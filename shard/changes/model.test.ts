@@ -124,8 +124,9 @@ class World {
     this.replicas[0].catchUp();
   }
 
-  keep(): void {
-    const how = encodeKeepHistory({ keepMs, keepBytes: this.keepBytes });
+  /** @param isTimed - an ordered feed shares the log, which plain watchers must not notice */
+  keep(isTimed = false): void {
+    const how = encodeKeepHistory({ keepMs, keepBytes: this.keepBytes, isTimed });
     for (const { id } of this.shards()) this.#entry(id, how);
   }
 
@@ -241,7 +242,7 @@ const event = fc.oneof(
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("expire" as const) }) },
   { weight: 2, arbitrary: fc.record({ kind: fc.constant("split" as const), key }) },
   { weight: 3, arbitrary: fc.record({ kind: fc.constant("pass" as const), ms: fc.nat(600) }) },
-  { weight: 1, arbitrary: fc.record({ kind: fc.constant("keep" as const) }) },
+  { weight: 1, arbitrary: fc.record({ kind: fc.constant("keep" as const), isTimed: fc.boolean() }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("lapse" as const) }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant("restart" as const) }) },
   { weight: 2, arbitrary: fc.record({ kind: fc.constant("catchUp" as const) }) },
@@ -348,7 +349,7 @@ it.each([
             else if (now.kind === "expire") world.expire();
             else if (now.kind === "split") world.split(now.key);
             else if (now.kind === "pass") world.nowMicros += 1_000 * now.ms;
-            else if (now.kind === "keep") world.keep();
+            else if (now.kind === "keep") world.keep(now.isTimed);
             else if (now.kind === "lapse") {
               world.nowMicros += 400_000_000;
               world.keep();

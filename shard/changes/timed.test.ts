@@ -1,4 +1,5 @@
 /** What one shard's change log gives an ordered feed (R79). */
+import fc from "fast-check";
 import { expect, it } from "vitest";
 import {
   type ChangesRequest,
@@ -154,4 +155,49 @@ it("R11: a timed log needs cluster version 6", () => {
   expect(machine.checkClusterVersion(encodeKeepHistory({ ...limits, isTimed: true }), 5)).toContain(
     "version 6",
   );
+});
+
+it("no change follows a response whose resolved time covers it, and each key's commits ascend", () => {
+  const event = fc.record({
+    kind: fc.constantFrom("txn", "batch", "prepare", "finish", "finish", "abort"),
+    ops: fc.array(fc.tuple(fc.constantFrom(..."bcdk"), fc.boolean()), { minLength: 1, maxLength: 3 }),
+    aheadMicros: fc.nat(3_000),
+  });
+  const property = fc.property(fc.array(event, { maxLength: 30, size: "max" }), (events) => {
+    const shard = new Shard().keep(true);
+    /** Pairs of a position and the resolved time that was reported there. */
+    const promises: [number, number][] = [];
+    const read = (after: number, more?: Partial<ChangesRequest>) => {
+      const result = shard.read(after, more);
+      return typeof result === "string" ? expect.unreachable(result) : result;
+    };
+    for (const [i, { kind, ops, aheadMicros }] of events.entries()) {
+      const then = ops.map(([key, isTouch]) => (isTouch ? touchOp(key) : putOp(key, "1")));
+      const [part] = [...shard.machine.transactions.locks.holders].reverse();
+      if (kind === "prepare") shard.step(prepareStep(`t${i}`, { then }, { provenance }));
+      else if (kind === "txn" || kind === "batch" || part === undefined)
+        shard.run(then, kind === "batch" ? "independent" : emptyTxn.mode);
+      else {
+        const verdict = kind === "abort" ? "abort" : "then";
+        shard.step({
+          kind: "finish",
+          txnId: part.txnId,
+          verdict,
+          commitMicros: part.sinceMicros + 1 + aheadMicros,
+        });
+      }
+      promises.push([shard.machine.clockMicros, read(1_000).resolved ?? Number.NaN]);
+    }
+    const changes = read(1_000).lines.map((line) => line.split(" "));
+    for (const [, position] of changes)
+      promises.push([Number(position), read(1_000, { until: Number(position) }).resolved ?? Number.NaN]);
+    const last = new Map<string | undefined, string>();
+    for (const [key, position, time = "", id] of changes) {
+      const broken = promises.filter(([at, resolved]) => at < Number(position) && !(resolved < Number(time)));
+      const commit = `${time.padStart(9, "0")} ${id}`;
+      expect([broken, commit > (last.get(key) ?? "")]).toEqual([[], true]);
+      last.set(key, commit);
+    }
+  });
+  fc.assert(property, { numRuns: 30 });
 });
