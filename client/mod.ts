@@ -32,6 +32,7 @@ export type {
   Ordered,
   OrderedChange,
   Page,
+  Purge,
   Range,
   Read,
   Refused,

@@ -18,6 +18,7 @@ import type {
   OnInvalid,
   Ordered,
   OrderedChange,
+  Purge,
   Range,
   Read,
   Refused,
@@ -104,15 +105,16 @@ export class TypedKeys<T> implements Keys<T> {
     return this.#change(request, options, ({ revision }) => ({ ok: true, revision }));
   }
 
-  delete(key: Key, options: Write & { readonly ifRevision: number }): Promise<Done | Refused>;
-  delete(key: Key, options?: Write): Promise<{ readonly deleted: boolean }>;
+  delete(key: Key, options: Write & Purge & { readonly ifRevision: number }): Promise<Done | Refused>;
+  delete(key: Key, options?: Write & Purge): Promise<{ readonly deleted: boolean }>;
   delete(
     key: Key,
-    options: Write & { readonly ifRevision?: number } = {},
+    options: Write & Purge & { readonly ifRevision?: number } = {},
   ): Promise<Done | Refused | { readonly deleted: boolean }> {
     const request = {
       method: "DELETE",
       path: this.#pathOf(key),
+      query: { purge: options.purge === true || undefined },
       headers: conditionHeaders(options),
     } as const;
     return this.#change<Done | { readonly deleted: boolean }>(
@@ -193,7 +195,7 @@ export class TypedKeys<T> implements Keys<T> {
     return openLive(this.#space.caller, this, range, options);
   }
 
-  async deleteRange(range: Range, options: Call = {}): Promise<{ readonly deleted: number }> {
+  async deleteRange(range: Range, options: Call & Purge = {}): Promise<{ readonly deleted: number }> {
     const { caller, path } = this.#space;
     const isAll = this.#deletesAll(range);
     const selector = `${path}/scan?${this.#prefix.scanQuery(isAll ? {} : range)}`;
@@ -201,7 +203,7 @@ export class TypedKeys<T> implements Keys<T> {
     const deadline = new Deadline(caller, options);
     let deleted = 0;
     for (let cursor: string | undefined; ; ) {
-      const query = { all, cursor };
+      const query = { all, cursor, purge: options.purge === true || undefined };
       const request = { method: "DELETE", path: selector, query } as const;
       const part = await callJson<{ deleted: number; cursor: string | null }>(
         caller,

@@ -40,6 +40,16 @@ const loads: readonly Load[] = [
   syncMs: 0.3,
 }));
 
+const withHistory: Load = {
+  shards: 16,
+  clients: [256],
+  operations: ["put"],
+  keys: 3_000,
+  requests: 2_000,
+  syncMs: 0.3,
+  history: true,
+};
+
 /** Allows only for changes in how work falls into turns: a relative margin, plus the nodes' periodic work. */
 const slack = 1.03;
 const periodicWork = (name: CountName): number => (name === "bytes" ? 5 : 0.02);
@@ -47,7 +57,7 @@ const periodicWork = (name: CountName): number => (name === "bytes" ? 5 : 0.02);
 export function measureBudgeted(): ReadonlyMap<string, Counts> {
   const found = new Map<string, Counts>();
   const report = (cell: Cell, counts: Counts): void => void found.set(nameOf(cell), counts);
-  for (const load of loads) measureCounts(load, report);
+  for (const load of [...loads, withHistory]) measureCounts(load, report);
   return found;
 }
 

@@ -12,6 +12,8 @@ export interface ClusterOptions {
   readonly nodes?: number | undefined;
   readonly shards: number;
   readonly syncMs: number;
+  /** Whether the keyspace keeps key history. */
+  readonly history?: boolean | undefined;
 }
 
 /**
@@ -107,7 +109,8 @@ export class PathCluster {
   }
 
   #start(name: string, loop: EventLoop, members: Member[]): void {
-    const { shards, syncMs } = this.#options;
+    const { shards, syncMs, history } = this.#options;
+    const kept = history === true ? { historyMs: 86_400_000 } : {};
     const files = new PathFiles(loop, syncMs);
     const base = new MapEngine(loop, syncMs);
     const random = seededRandom(`path/${name}`);
@@ -117,7 +120,7 @@ export class PathCluster {
       cluster: "path",
       http: `${name}:80`,
       labels: { host: name },
-      ...(name === "n1" ? { bootstrap: { shards, replicas: 3, partition: "hash" as const } } : {}),
+      ...(name === "n1" ? { bootstrap: { shards, replicas: 3, partition: "hash" as const, ...kept } } : {}),
       engine,
       wire: this.network.wire(loop),
       clock: loop,

@@ -29,6 +29,7 @@ interface Settings {
   readonly requests: number;
   readonly keys: number;
   readonly syncMs: number;
+  readonly history: boolean;
   readonly cpu: boolean;
   readonly profile: boolean;
   readonly writeBudgets: boolean;
@@ -54,6 +55,7 @@ function parseSettings(argv: readonly string[]): Settings {
     .option("--requests <N>", "requests per measurement, and per warm-up", count, 20_000)
     .option("--keys <N>", "keys, written beforehand and drawn uniformly", count, 10_000)
     .option("--sync-ms <N>", "duration of a disk sync, in virtual time", positive, 0.3)
+    .option("--history", "keep key history", false)
     .option("--no-cpu", "skip the CPU measurement, which is faster")
     .option("--write-budgets", "only update the budgets that `npm test` enforces", false)
     .option("--profile", "print a CPU profile instead of the table", false)

@@ -10,6 +10,7 @@ export interface Cell {
   readonly shards: number;
   readonly clients: number;
   readonly operation: Operation;
+  readonly history?: boolean | undefined;
 }
 
 export interface Load {
@@ -22,6 +23,8 @@ export interface Load {
   /** Per measurement. The same number runs before it as warm-up, for reads possibly several times. */
   readonly requests: number;
   readonly syncMs: number;
+  /** Whether the keyspace keeps key history. */
+  readonly history?: boolean | undefined;
 }
 
 /** The counts, in the order of the table's columns. */
@@ -47,8 +50,8 @@ export type Counts = Readonly<Record<CountName, number>> & {
   readonly kinds: Readonly<Record<string, number>>;
 };
 
-export function nameOf({ nodes, shards, clients, operation }: Cell): string {
-  const name = `${operation}, ${clients} clients, ${shards} shards`;
+export function nameOf({ nodes, shards, clients, operation, history }: Cell): string {
+  const name = `${operation}, ${clients} clients, ${shards} shards${history === true ? ", key history" : ""}`;
   return nodes === undefined ? name : `${name}, to the leaders on ${nodes} nodes`;
 }
 
@@ -113,14 +116,14 @@ export function measureCounts(load: Load, report: (cell: Cell, counts: Counts) =
 }
 
 function overCells(load: Load, measure: (cell: Cell, clients: Clients, cluster: PathCluster) => void): void {
-  const { nodes, shards, syncMs, keys, requests } = load;
-  const cluster = new PathCluster({ nodes, shards, syncMs });
+  const { nodes, shards, syncMs, keys, requests, history } = load;
+  const cluster = new PathCluster({ nodes, shards, syncMs, history });
   const clients = new Clients(cluster, keys, seededRandom("path/clients"));
   clients.fill();
   for (const count of load.clients) {
     for (const operation of load.operations) {
       warmUp(cluster, operation, () => clients.run(operation, count, requests, routingOf(load)));
-      measure({ nodes, shards, clients: count, operation }, clients, cluster);
+      measure({ nodes, shards, clients: count, operation, history }, clients, cluster);
     }
   }
   cluster.close();

@@ -427,6 +427,10 @@ export const overwrite: Setting<boolean> = switchSetting({
   flag: "overwrite",
   help: "also replace later writes, and delete the keys that the source lacks",
 });
+export const purge: Setting<boolean> = switchSetting({
+  flag: "purge",
+  help: "also erase the keys' old versions, so that no undo can restore them; needs an admin token",
+});
 export const onNode: Setting<string> = textSetting(
   { flag: "node", value: "NODE", help: "list only the shards with a replica on NODE" },
   nameProblem,

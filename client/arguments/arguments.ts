@@ -112,7 +112,7 @@ const selecting = /^(key.?space|name.?space|prefix|start|end|snapshot|at)$/i;
  * misspellings.
  */
 const guarding =
-  /ttl|^t[tl]l?$|expir|^[ep]x(p|at)?$|max.?age|life|to.?live|seconds|duration|until|leas|^(if|only|unless|when|prev|keep)|^([nx]x|cas|rev)$|revis|^version|match|etag|exist|absent|overwrite|replace|^create(.?only)?$|condition|idem|dry|codec/i;
+  /ttl|^t[tl]l?$|expir|^[ep]x(p|at)?$|max.?age|life|to.?live|seconds|duration|until|leas|^(if|only|unless|when|prev|keep)|^([nx]x|cas|rev)$|revis|^version|match|etag|exist|absent|overwrite|replace|^create(.?only)?$|condition|idem|dry|purge|codec/i;
 
 const isSet = (field: string, given: Fields): boolean => given[field] !== undefined;
 const selects = (field: string, given: Fields): boolean => isSet(field, given) && selecting.test(field);
@@ -315,12 +315,15 @@ export const keysMethods: Methods = {
     get: { key, options: reading(read) },
     getMany: { keys: listOf(key), options: reading({ ...read, onInvalid }) },
     put: { key, value, options: writing({ ...call, ...lifetime, ...conditional }) },
-    delete: { key, options: writing({ ...call, ...deleting, ...conditional }) },
+    delete: { key, options: writing({ ...call, ...deleting, ...conditional, purge: flag }) },
     increment: { key, by, options: writing({ ...call, ...incrementing }) },
     touch: { key, ttl: duration, options: writing({ ...call, ...conditional, ttl: unused }) },
     update: { key, change: callback, options: writing({ ...call, ...lifetime }) },
     live: { range: ranges, options: reading({ ...call, onInvalid, consistent: flag }) },
-    deleteRange: { range: exactRange, options: optional(fields({ ...call, ...deleting }, isSet)) },
+    deleteRange: {
+      range: exactRange,
+      options: optional(fields({ ...call, ...deleting, purge: flag }, isSet)),
+    },
   },
 };
 

@@ -81,6 +81,13 @@ export interface Read extends Call {
 }
 
 /** Options of a write. */
+export interface Purge {
+  /**
+   * Also erases the old versions from key history, so that no undo can restore them. Needs an admin token.
+   */
+  readonly purge?: boolean | undefined;
+}
+
 export interface Write extends Call {
   /** The key expires after this time. Without it, a put removes any TTL that the key had. */
   readonly ttl?: Duration | undefined;
@@ -371,9 +378,9 @@ export interface Keys<T> {
   /** Writes a key. */
   put<V>(key: Key, value: Writable<T, V>, options?: Write & KeepTtl & Attach): Promise<Done>;
   /** Deletes a key if it is at `ifRevision`. */
-  delete(key: Key, options: Write & { readonly ifRevision: number }): Promise<Done | Refused>;
+  delete(key: Key, options: Write & Purge & { readonly ifRevision: number }): Promise<Done | Refused>;
   /** Deletes a key. `deleted` says whether it existed. */
-  delete(key: Key, options?: Write): Promise<{ readonly deleted: boolean }>;
+  delete(key: Key, options?: Write & Purge): Promise<{ readonly deleted: boolean }>;
   /**
    * Atomically adds `by` (default 1) to a counter. An absent key counts as 0, and `ttl` applies only in that
    * case.
@@ -414,7 +421,7 @@ export interface Keys<T> {
    * meanwhile may or may not survive.
    * @throws KvorumError `bad_parameter` if the range has an unknown or undefined field, or an empty `end`
    */
-  deleteRange(range: Range, options?: Call): Promise<{ readonly deleted: number }>;
+  deleteRange(range: Range, options?: Call & Purge): Promise<{ readonly deleted: number }>;
   /** Watches whole transactions, in the order of their commit times across shards. */
   watch(range: Range | readonly Range[], options: WatchOptions & Ordered): Watch<T, OrderedChange<T>>;
   /** Watches up to 16 keys and prefixes, or one range between two keys. */

@@ -71,13 +71,16 @@ const keys = {
   get: { key, options: read },
   getMany: { keys: [key], options: { ...read, onInvalid: hint } },
   put: { key, value, options: { ...write, ...lifetime, ...condition } },
-  delete: { key, options: { ...write, ifRevision: revision } },
+  delete: { key, options: { ...write, ifRevision: revision, purge: flag } },
   increment: { key, by: integer, options: { ...write, ttl } },
   touch: { key, ttl: needsTtl, options: { ...write, ifRevision: revision } },
   update: { key, change: callback, options: { ...call, ...lifetime } },
   scan: { range, options: { ...scanning, ...read } },
   history: { keys: value, options: { ...call, by: string, action: string, limit: integer, onInvalid: hint } },
-  deleteRange: { range: { prefix: key, start: key, end: required("key", "l") }, options: call },
+  deleteRange: {
+    range: { prefix: key, start: key, end: required("key", "l") },
+    options: { ...call, purge: flag },
+  },
   watch: {
     range: { key },
     options: {

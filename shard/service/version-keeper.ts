@@ -77,7 +77,9 @@ export class VersionKeeper {
       this.#checkTimer.schedule(Math.min(Math.max(Math.ceil(waitMs), ageWaitMs.min), ageWaitMs.max));
   }
 
-  /** Puts queued limits into the log ahead of a write, so that the first write of a keyspace has a version. */
+  /**
+   * Puts queued limits into the log ahead of a write, so that the first write of a keyspace has a version.
+   */
   beforeWrite(group: GroupId): void {
     if (this.#queued.limits.size > 0 && this.#queued.limits.has(group)) this.#start("limits", group);
   }

@@ -39,6 +39,9 @@ it.each(["hash", "range"])(
       deleted: true,
     });
     expect(await listed()).toEqual(["a", "a", "u0", "u0", "z", "z"]);
+    await kv.delete("a", { purge: true });
+    await kv.deleteRange({ start: "u0", end: "v" }, { purge: true });
+    expect(await listed()).toEqual(["z", "z"]);
     expect((await send(cluster, "PUT", "ks/h/kv/a?purge=true", {})).status).toBe(400);
   },
 );

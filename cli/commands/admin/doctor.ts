@@ -1,12 +1,12 @@
 import { execFileSync } from "node:child_process";
 import { statfsSync } from "node:fs";
 import { findNatsServer } from "#transport";
-import { defaultUrls } from "../../api/api.ts";
+import { defaultUrls, openApi } from "../../api/api.ts";
 import { fetchOne } from "../../api/documents.ts";
 import type { Received } from "../../api/response-types.ts";
 import { json, url } from "../../args/flags.ts";
 import type { Context, Run } from "../../command.ts";
-import { exitCodes } from "../../exit-codes.ts";
+import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { bytesText } from "../../output/table.ts";
 import { localViews, report } from "./without-quorum.ts";
 
@@ -71,7 +71,11 @@ async function cluster(context: Context): Promise<readonly Finding[]> {
   const where = context.values.get(url, defaultUrls).join(", ");
   try {
     const found = await fetchOne<"Cluster">(context, "/v1/admin/cluster");
-    return [{ check: "cluster", verdict: "ok", detail: `reachable at ${where}` }, shardHealth(found)];
+    return [
+      { check: "cluster", verdict: "ok", detail: `reachable at ${where}` },
+      shardHealth(found),
+      ...(await history(context)),
+    ];
   } catch (error) {
     const detail = error instanceof Error ? error.message : String(error);
     const views = await localViews(context);
@@ -88,4 +92,20 @@ function shardHealth({ shards = {} }: Received<"Cluster">): Finding {
     verdict: leaderless > 0 ? "failed" : underReplicated > 0 ? "warning" : "ok",
     detail,
   };
+}
+
+/** Only the node that responds is checked, which has a replica of every shard in a small cluster. */
+async function history(context: Context): Promise<readonly Finding[]> {
+  let metrics = "";
+  try {
+    metrics = new TextDecoder().decode(
+      (await openApi(context).call({ method: "GET", path: "/metrics" })).body,
+    );
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+  }
+  const [, shards = "0"] = /^kvorum_history_limited_shards(?:\{.*\})? (\d+)$/m.exec(metrics) ?? [];
+  if (shards === "0") return [];
+  const detail = `shards whose window is shorter than their history_ms: ${shards}; raise history_keep_bytes with kvorum config`;
+  return [{ check: "history", verdict: "warning", detail }];
 }

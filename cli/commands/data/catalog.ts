@@ -56,10 +56,11 @@ export const dataCommands: readonly Command[] = [
     examples: [
       "kvorum del greeting",
       "kvorum del --prefix session/ --yes",
+      "kvorum del --prefix users/ada/ --purge --yes",
       "kvorum del --all --keyspace scratch --yes",
     ],
     passes: false,
-    ...writing([set.prefix, set.all, set.yes, set.ifRevision, set.idempotencyId]),
+    ...writing([set.prefix, set.all, set.yes, set.purge, set.ifRevision, set.idempotencyId]),
     load: async () => (await import("./del.ts")).del,
   },
   {

@@ -4,7 +4,7 @@ import { asDocument, print } from "../../api/documents.ts";
 import { pathOf } from "../../api/keys.ts";
 import { RequestError } from "../../api/request.ts";
 import type { Received } from "../../api/response-types.ts";
-import { idempotencyId, ifRevision, json, keyspace, yes } from "../../args/flags.ts";
+import { idempotencyId, ifRevision, json, keyspace, purge, yes } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
@@ -20,7 +20,9 @@ type Page = Received<"DeletedRange">;
 export const del: Run = (context) => {
   const { values, args } = context;
   const keyPrefix = prefixOf(context, "del");
-  if (keyPrefix === undefined) return deleteKey(context);
+  if (purges(context) && values.source(purge) !== "flag")
+    throw new UsageError("del: --purge is valid only on the command line");
+  if (keyPrefix === undefined) return deleteKey(context, purges(context));
   const selector = keyPrefix === "" ? "--all" : "--prefix";
   if (args.length > 0) throw new UsageError(`del: give a key or ${selector}, not both`);
   for (const setting of [ifRevision, idempotencyId]) {
@@ -29,6 +31,10 @@ export const del: Run = (context) => {
   }
   return deletePrefix(context, keyPrefix);
 };
+
+function purges({ values }: Context): boolean {
+  return values.get(purge, false);
+}
 
 async function deletePrefix(context: Context, keyPrefix: string): Promise<number> {
   const { values, io } = context;
@@ -40,7 +46,7 @@ async function deletePrefix(context: Context, keyPrefix: string): Promise<number
   print(
     context,
     { deleted, ...(undo && { action, since, until, undo }) },
-    () => `deleted ${keyCount(deleted)}\n`,
+    () => `deleted ${keyCount(deleted)}${purges(context) ? ", and erased the history of the prefix" : ""}\n`,
   );
   if (undo !== undefined && !values.get(json, false)) io.err(`To undo this: ${undo}\n`);
   return exitCodes.ok;
@@ -54,8 +60,13 @@ async function confirm(context: Context, keyPrefix: string, action: string): Pro
     keyPrefix === ""
       ? `all keys in ${space}`
       : `all keys in ${space} that start with ${plainText(keyPrefix)}`;
-  if (io.errIsTerminal) io.err(await undoNotice(context, keyPrefix, action));
-  const answer = await io.ask(`Delete ${which}? [y/N] `);
+  const erases = purges(context);
+  if (io.errIsTerminal && !erases) io.err(await undoNotice(context, keyPrefix, action));
+  const answer = await io.ask(
+    `Delete ${which}${erases ? ", and permanently erase their history" : ""}? [y/N] `,
+  );
+  if (answer === undefined && erases)
+    throw new UsageError(`del: this permanently deletes ${which}, with their history: confirm with --yes`);
   if (answer === undefined)
     throw new UsageError(
       `del: this deletes ${which}, and cannot be undone without key history: confirm with --yes`,
@@ -97,6 +108,7 @@ async function deleteAll(
       const query = {
         prefix: keyPrefix,
         all: keyPrefix === "" ? "true" : undefined,
+        purge: purges(context) ? "true" : undefined,
         cursor: page?.cursor ?? undefined,
       };
       page = asDocument(await api.json({ method: "DELETE", path: pathOf(context, "scan"), query })) as Page;
@@ -104,14 +116,15 @@ async function deleteAll(
     } while (typeof page.cursor === "string");
     return { ...page, deleted };
   } catch (error) {
-    if (!(error instanceof CommandError) || (deleted === 0 && error.exitCode !== exitCodes.unknown))
-      throw error;
+    const hasBegun = deleted > 0 || (purges(context) && page !== undefined);
+    if (!(error instanceof CommandError) || (!hasBegun && error.exitCode !== exitCodes.unknown)) throw error;
     // The times of the request that failed are not known, so only the action selects all deletes.
     const undo = undoLine(context, { prefix: keyPrefix, action });
     const lines = [
       error.message,
       ...(deleted === 0 ? [] : [`${deleted} keys were deleted before the failure`]),
-      ...(page === undefined
+      ...(purges(context) ? ["the purge is not complete: run the command again"] : []),
+      ...(page === undefined && !purges(context)
         ? [`if the keyspace keeps key history, this undoes what was deleted: ${undo}`]
         : []),
       ...(page?.action === undefined ? [] : [`to undo this: ${undo}`]),

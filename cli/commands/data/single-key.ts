@@ -41,7 +41,9 @@ export const put: Run = async (context) => {
 };
 
 /** `kvorum del KEY`. Deleting an absent key succeeds. */
-export const deleteKey: Run = (context) => write(context, { method: "DELETE" });
+export function deleteKey(context: Context, purges: boolean): Promise<number> {
+  return write(context, { method: "DELETE", query: { purge: purges ? "true" : undefined } });
+}
 
 /** `kvorum incr KEY [N]` */
 export const incr: Run = (context) => {

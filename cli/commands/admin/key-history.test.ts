@@ -1,0 +1,59 @@
+import { afterEach, beforeEach, expect, it } from "vitest";
+import { CliFixture, problem } from "../../testing/fixture.ts";
+
+let fixture: CliFixture;
+
+beforeEach(async () => {
+  fixture = await CliFixture.open();
+});
+afterEach(() => fixture.close());
+
+const respondWith = (body: unknown): void => {
+  fixture.respond = () => ({ body: JSON.stringify(body) });
+};
+const changes = () => fixture.requests.filter(({ method }) => method !== "GET");
+
+it.each([
+  { flags: "--history 2d", sent: 172_800_000 },
+  { flags: "--history 1h", error: "permanently deletes the versions older than 1h" },
+  { flags: "--history off", error: "permanently deletes all of it" },
+  { flags: "--history 0 --yes", sent: 0 },
+  { flags: "--history 24", error: "expected a duration" },
+  { flags: "--history=", error: "expected a duration" },
+  { flags: "--yes", error: "give --tier or --history" },
+])(
+  "keyspaces set $flags, with 24h of history and KVORUM_HISTORY=off",
+  async ({ flags, sent, error = "" }) => {
+    respondWith({ items: [{ name: "users", history_ms: 86_400_000 }], cursor: null });
+    const environment = { KVORUM_HISTORY: "off" };
+    const { code, err } = await fixture.kvorum(["keyspaces", "set", "users", ...flags.split(" ")], {
+      environment,
+    });
+    expect([code, err]).toEqual([sent === undefined ? 2 : 0, expect.stringContaining(error)]);
+    expect(changes().map(({ body }) => JSON.parse(body))).toEqual(
+      sent === undefined ? [] : [{ history_ms: sent }],
+    );
+  },
+);
+
+it("del purges only with the flag, offers no undo, and says if the purge is not complete", async () => {
+  respondWith({ deleted: 1, cursor: null });
+  expect((await fixture.kvorum(["del", "k"], { environment: { KVORUM_PURGE: "1" } })).code).toBe(2);
+  expect((await fixture.kvorum(["del", "--prefix", "u/", "--purge"])).err).toContain("with their history");
+  await fixture.kvorum(["del", "k", "--purge"]);
+  expect(changes().map(({ url }) => url)).toEqual(["/v1/kv/k?purge=true"]);
+
+  fixture.respond = ({ url }) =>
+    url.includes("cursor")
+      ? problem(403, "forbidden")
+      : { body: JSON.stringify({ deleted: 2, cursor: "~next" }) };
+  const { code, err } = await fixture.kvorum(["del", "--prefix", "u/", "--purge", "--yes"]);
+  expect([code === 0, err]).toEqual([false, expect.stringContaining("the purge is not complete")]);
+  expect(err).not.toContain("undo");
+  expect(changes().every(({ url }) => url.includes("purge=true"))).toBe(true);
+});
+
+it("doctor warns of windows that the byte limit has shortened", async () => {
+  fixture.respond = ({ url }) => ({ body: url === "/metrics" ? "kvorum_history_limited_shards 3\n" : "{}" });
+  expect((await fixture.kvorum(["doctor"])).out).toMatch(/warning +history: .*: 3; raise history_keep_bytes/);
+});
