@@ -248,7 +248,10 @@ it("a listing that cannot pass its keys in time names the other order, which mak
   // A slice passes three of these versions, and its request takes virtual time.
   for (let i = 0; i < 24; i++) c.set("a", "x".repeat(700_000));
   const intent = { range: { start: bytes("a"), end: bytes("b") }, by: "ada", timeoutMs: 2 };
-  expect(c.versions(intent)).toMatchObject({ detail: expect.stringContaining("order=key") });
+  expect(c.versions(intent)).toMatchObject({
+    code: "request_too_large",
+    detail: expect.stringContaining("order=key"),
+  });
   expect(c.versions({ ...intent, order: "key" })).toMatchObject({ versions: [], rest: expect.anything() });
 });
 

@@ -85,7 +85,8 @@ export class PastRows implements RowSource {
   #changedRows(all: Bounds, options: ScanOptions): Rows {
     const keyspace = this.#keyspace;
     const { range, userRow } = this.#saved;
-    const chunk = { ...options, limit: Math.min(options.limit, chunkRows) };
+    // A key that has changed since usually has an earlier version too.
+    const chunk = { ...options, limit: Math.min(2 * options.limit, chunkRows) };
     const rows: Uint8Array[] = [];
     for (let keys = all; ; ) {
       const { rows: stored, finished } = this.#engine.scan(range({ keyspace, ...keys }), chunk);
@@ -102,13 +103,16 @@ export class PastRows implements RowSource {
       }
       const last = stored.at(-2);
       if (finished || last === undefined) return { rows, finished: true };
-      // The chunk may have ended among the rows of its last key.
-      if (taken !== undefined && isSameKey(taken, last)) rows.length -= 2;
+      // The chunk may have ended among the rows of its last key, before the one that is needed.
       const key = keyOfSaved(last);
-      const row = dataKey(keyspace, key);
-      const value = this.get("data", row) ?? absentRow;
-      rows.push(row, value);
-      this.#readBytes += value.length;
+      const isTaken = taken !== undefined && isSameKey(taken, last);
+      if (!isTaken || options.reverse === true) {
+        if (isTaken) rows.length -= 2;
+        const row = dataKey(keyspace, key);
+        const value = this.get("data", row) ?? absentRow;
+        rows.push(row, value);
+        this.#readBytes += value.length;
+      }
       if (rows.length >= 2 * options.limit || this.#readBytes >= readBytesMax) return { rows, finished };
       keys = options.reverse === true ? { ...keys, end: key } : { ...keys, start: keyAfter(key) };
     }

@@ -137,7 +137,7 @@ export const dataResources = {
         "encoding",
       ],
       responses: { 200: "History" },
-      codes: ["key_empty", "key_too_large", "compacted"],
+      codes: ["key_empty", "key_too_large", "compacted", "request_too_large"],
     },
   },
   undo: {

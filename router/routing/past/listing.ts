@@ -71,8 +71,8 @@ export class Listing {
   #isTruncated = false;
   #earliestMicros: number;
   #failure: Failure | undefined;
-  /** Whether a shard has needed more than one slice. */
-  #isLarge = false;
+  /** Whether a slice has failed that had half of the timeout or more. */
+  #hasStalled = false;
   /** The bytes charged to the router's in-flight limit. */
   #bytes: number;
 
@@ -129,13 +129,15 @@ export class Listing {
       const last = this.#isTruncated ? this.#versions.at(-1) : undefined;
       return this.#page(last && { key: last.key, micros: last.micros });
     }
-    if (!this.#isLarge || this.#context.clock.nowMs() < this.#deadlineMs) return failure;
-    const detail = `the keys may have too many versions to find the newest within the timeout: use order=key, a narrower prefix or a longer timeout (${failure.detail})`;
-    return { ...failure, detail };
+    if (this.#hasStalled || this.#context.clock.nowMs() < this.#deadlineMs) return failure;
+    // The shards have kept responding, so a retry would only repeat the work.
+    const detail =
+      "the keys have too many versions to find the newest within the timeout: use order=key, a narrower prefix or a longer timeout";
+    return { kind: "failed", code: "request_too_large", detail, attempts: failure.attempts };
   }
 
   *#readParts(parts: KeyRange[]): Procedure {
-    const { position, untilMicros = Number.POSITIVE_INFINITY, limit } = this.#intent;
+    const { position, untilMicros = Number.POSITIVE_INFINITY, limit, timeoutMs } = this.#intent;
     const continues = position?.micros !== undefined && position.micros <= untilMicros;
     const bounds = continues
       ? { at: position.micros, afterKey: position.key }
@@ -143,6 +145,7 @@ export class Listing {
     for (let part = parts.pop(); part !== undefined; part = parts.pop()) {
       for (let from: SliceStart | undefined = { key: part.start }; from !== undefined; ) {
         if (this.#failure !== undefined) return;
+        const leftMs = this.#deadlineMs - this.#context.clock.nowMs();
         const last = this.#isTruncated ? this.#versions.at(-1) : undefined;
         const since = last === undefined ? {} : { sinceMicros: last.micros };
         const slice: VersionsSlice | Failure = yield* this.#read({
@@ -154,11 +157,11 @@ export class Listing {
         });
         if (isFailure(slice)) {
           this.#failure ??= slice;
+          this.#hasStalled ||= leftMs >= timeoutMs / 2;
           return;
         }
         this.#keepNewest(slice);
         from = slice.rest;
-        this.#isLarge ||= from !== undefined;
       }
     }
   }
