@@ -117,3 +117,22 @@ it("reads a snapshot with get, scan and export, and restores a consistent backup
   await kvorum("del s/2");
   expect(await kvorum("restore consistent")).toMatchObject([{ restored: 1 }]);
 });
+
+it("overwrites a prefix from a backup, and the printed command undoes that", async () => {
+  await kvorum("keyspaces create kept --shards 2 --history 1h");
+  const put = (pair: string): Promise<unknown> => kvorum(`put ${pair} --keyspace kept`);
+  await Promise.all(["p/same 1", "p/changed 1", "q 1"].map(put));
+  const saved = await rowsOf("kept");
+  await kvorum("backup kept --keyspace kept");
+  await Promise.all(["p/changed 2", "p/added 2"].map(put));
+  const later = await rowsOf("kept");
+  const [result] = await kvorum("restore kept --prefix p/ --overwrite --yes");
+  expect(result).toMatchObject({ restored: 1, deleted: 1, unchanged: 1 });
+  expect(await rowsOf("kept")).toEqual(saved);
+  await kvorum(`${String(result?.["undo"]).replace("kvorum ", "")} --yes`);
+  expect(await rowsOf("kept")).toEqual(later);
+  await kvorum("restore kept --into copy");
+  expect(await kvorum("keyspaces")).toContainEqual(
+    expect.objectContaining({ name: "copy", shards: 2, history_ms: 3_600_000 }),
+  );
+});

@@ -56,16 +56,32 @@ export class KeyspaceRestorer {
   }
 
   /** Creates the missing ones of the inspected keyspaces. @throws CommandError if one cannot be created */
-  async prepare(keyspaces: readonly SourceKeyspace[]): Promise<void> {
+  async create(keyspaces: readonly SourceKeyspace[]): Promise<void> {
     // The keyspace that needs the most nodes goes first, so that a cluster that is too small is left
     // unchanged.
     for (const saved of keyspaces.toSorted((a, b) => (b.shape.replicas ?? 0) - (a.shape.replicas ?? 0))) {
       const name = this.#into ?? saved.name;
-      if (this.stateOf(name).state === "missing") await this.#create(name, saved);
+      if (this.stateOf(name).state === "missing") await this.#createOne(name, saved);
     }
+  }
+
+  /**
+   * Gives the created range keyspaces their boundaries, and yields after each. A failed split does not stop the
+   * restore: the keys matter more, and shards split as they grow.
+   */
+  async *split(keyspaces: readonly SourceKeyspace[]): AsyncIterable<void> {
     for (const saved of keyspaces) {
       const name = this.#into ?? saved.name;
-      if (this.#toSplit.has(name)) await this.#split(name, saved);
+      try {
+        for (const boundary of this.#toSplit.has(name) ? saved.boundaries : [])
+          yield await this.#splitAt(name, Buffer.from(boundary, "hex"));
+      } catch (error) {
+        if (!(error instanceof CommandError)) throw error;
+        this.#toSplit.delete(name);
+        this.#warn(
+          `keyspace ${name} has fewer shards than in the backup, because a split failed: ${error.message}`,
+        );
+      }
     }
   }
 
@@ -92,7 +108,7 @@ export class KeyspaceRestorer {
     this.#warn(`keyspace ${name} exists and keeps its ${differences.join(", ")}`);
   }
 
-  async #create(name: string, saved: SourceKeyspace): Promise<void> {
+  async #createOne(name: string, saved: SourceKeyspace): Promise<void> {
     const { shape } = saved;
     const needsSplits = shape.partition === "range" && !saved.isEvenlySplit;
     try {
@@ -109,19 +125,6 @@ export class KeyspaceRestorer {
     this.#states.set(name, { state: "created", hasHistory: false });
     if (saved.historyMs > 0) this.#histories.set(name, saved.historyMs);
     if (needsSplits) this.#toSplit.add(name);
-  }
-
-  /** A failed split does not stop the restore: the keys matter more, and shards split as they grow. */
-  async #split(name: string, { boundaries }: SourceKeyspace): Promise<void> {
-    try {
-      for (const boundary of boundaries) await this.#splitAt(name, Buffer.from(boundary, "hex"));
-    } catch (error) {
-      if (!(error instanceof CommandError)) throw error;
-      this.#toSplit.delete(name);
-      this.#warn(
-        `keyspace ${name} has fewer shards than in the backup, because a split failed: ${error.message}`,
-      );
-    }
   }
 
   async #splitAt(keyspace: string, key: Buffer): Promise<void> {

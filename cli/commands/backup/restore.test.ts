@@ -292,8 +292,8 @@ it("draws a bar on a terminal, and prints a line every ten seconds otherwise", a
     store.intercept = (_, key) =>
       (key === "k0" || key === "k1000") && ++tries % 7 > 0 ? { error } : undefined;
     const { err } = await restore(input, "", { terminal });
-    if (terminal) expect(err).toMatch(/\[#{12}-{12}\] restored 1000 of 2000 keys.*\r.\[K$/s);
-    else expect(err).toBe("restored 2000 of 2000 keys\n");
+    if (terminal) expect(err).toMatch(/\[#{12}-{12}\] processed 1000 of 2000 keys.*\r.\[K$/s);
+    else expect(err).toBe("processed 2000 of 2000 keys\n");
   }
 });
 

@@ -159,7 +159,7 @@ class Restorer {
     const keys = keyspaces.reduce((sum, { rows }) => sum + rows.keys, 0);
     if (overwrite === true) return this.#overwrite(section, keyspaces, keys);
     await this.#prepare(keyspaces);
-    this.#progress.start(dryRun === true ? "compared" : "restored", keys);
+    this.#progress.start(dryRun === true ? "compared" : "processed", keys);
     await this.#runAll(this.#missingJobs(section));
   }
 
@@ -182,7 +182,8 @@ class Restorer {
 
   async #prepare(keyspaces: readonly SourceKeyspace[]): Promise<void> {
     if (this.#options.dryRun === true) return;
-    await this.#keyspaces.prepare(keyspaces);
+    await this.#keyspaces.create(keyspaces);
+    for await (const _ of this.#untilInterrupted(this.#keyspaces.split(keyspaces)));
     await this.#hooks.beforeWrites?.(keyspaces);
   }
 
@@ -207,7 +208,7 @@ class Restorer {
       await this.#prepare(keyspaces);
       const targets = this.#targetsByName().map(([, target]) => target);
       this.#progress.start(
-        "wrote",
+        "processed",
         targets.reduce((sum, { counts }) => sum + counts.planned, 0),
       );
       await this.#runAll(plannedJobs(plan, targets));

@@ -121,12 +121,12 @@ describe("rows that fail", () => {
   });
 });
 
-it("reports what was written after Ctrl-C", async () => {
+it.each(["--no-stream", "--stream"])("reports what was written after Ctrl-C: %s", async (flag) => {
   fixture.respond = (request) => {
     if (request.method === "POST") fixture.stop();
     return serving()(request);
   };
-  expect(await importing(manyRows(1_001))).toMatchObject({
+  expect(await importing(manyRows(1_001), flag)).toMatchObject({
     code: 1,
     err: "kvorum: interrupted\n  imported 1000 keys from lines 1-1000; no other line was written\n",
   });
