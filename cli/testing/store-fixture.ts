@@ -23,7 +23,9 @@ const pageItems = 3;
 const hexOf = (key: JsonBytes): string => Buffer.from(bytesOf(key)).toString("hex");
 const json = (body: object): MockResponse => ({ body: JSON.stringify(body) });
 
-/** Keys in memory behind the routes that a restore uses, so that a test can count writes and lose responses. */
+/**
+ * Keys in memory behind the routes that a restore uses, so that a test can count writes and lose responses.
+ */
 export class StoreFixture {
   /** The keys that operations have put or deleted, in order. */
   readonly written: JsonBytes[] = [];

@@ -66,8 +66,8 @@ export class KeyspaceRestorer {
   }
 
   /**
-   * Gives the created range keyspaces their boundaries, and yields after each. A failed split does not stop the
-   * restore: the keys matter more, and shards split as they grow.
+   * Gives the created range keyspaces their boundaries, and yields after each. A failed split does not stop
+   * the restore: the keys matter more, and shards split as they grow.
    */
   async *split(keyspaces: readonly SourceKeyspace[]): AsyncIterable<void> {
     for (const saved of keyspaces) {

@@ -1,4 +1,7 @@
-/** The pipeline of a restore: check the source, compare it with the cluster, create keyspaces, write. @module */
+/**
+ * The pipeline of a restore: check the source, compare it with the cluster, create keyspaces, write.
+ * @module
+ */
 import { newAction, withAction } from "../../api/action.ts";
 import { type Api, openApi } from "../../api/api.ts";
 import { UsageError } from "../../args/setting.ts";

@@ -1,4 +1,7 @@
-/** An external merge sort that keeps the latest row of each key, in memory that the input does not grow. @module */
+/**
+ * An external merge sort that keeps the latest row of each key, in memory that the input does not grow.
+ * @module
+ */
 import type { TextLine } from "#runtime";
 import { bytesOf } from "../../output/values.ts";
 import type { JsonBytes } from "../data/rows.ts";

@@ -105,7 +105,9 @@ async function* parse(name: string, input: AsyncIterable<readonly TextLine[]>): 
   reader.end();
 }
 
-/** The selected rows. A batch ends with its part, so that it concerns one shard of a keyspace of this shape. */
+/**
+ * The selected rows. A batch ends with its part, so that it concerns one shard of a keyspace of this shape.
+ */
 async function* rowsOf(content: Content, selection: Selection): AsyncIterable<SavedRows | undefined> {
   let keyspace = "";
   for await (const lines of content) {
