@@ -7,7 +7,7 @@ import { DamageError } from "./archive/objects.ts";
 import type { Archive, Plan, PlannedKeyspace } from "./archive/reader.ts";
 import { type RestoreOptions, type Selection, selectsKey } from "./restore-options.ts";
 import type { Restored } from "./restore-report.ts";
-import { type RestoreHooks, restoreFrom } from "./restorer.ts";
+import { restoreFrom } from "./restorer.ts";
 import { SavedKeyspace } from "./saved-keyspace.ts";
 import { type Section, savedRowOf } from "./section.ts";
 import { SortedRows } from "./sorted-rows.ts";
@@ -16,7 +16,7 @@ import { SortedRows } from "./sorted-rows.ts";
  * Restores the state at one time. Every object that this needs is read and verified before the first change
  * (R81). A damaged base is replaced by an older one, if the archive has one.
  * @param at - a commit time, or the latest restorable one
- * @returns what was done, and the plan that names the time and the keyspaces
+ * @returns the time, the keyspaces, and what was done in each
  * @throws CommandError; if the time cannot be restored, it lists those that can
  */
 export async function restoreArchive(
@@ -24,8 +24,7 @@ export async function restoreArchive(
   archive: Archive,
   at: number | "latest",
   options: RestoreOptions,
-  hooks: RestoreHooks = {},
-): Promise<Restored & { readonly plan: Plan }> {
+): Promise<Restored> {
   let plan = await planOf(context, archive, at, options);
   async function* source(onKeys: (keys: number) => void): AsyncIterable<Section> {
     for (;;) {
@@ -39,7 +38,7 @@ export async function restoreArchive(
       }
     }
   }
-  return { ...(await restoreFrom(context, source, options, hooks)), plan };
+  return restoreFrom(context, source, options);
 }
 
 /** The archive remembers each damaged object, so every further plan has fewer bases to choose from. */

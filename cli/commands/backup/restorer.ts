@@ -34,14 +34,6 @@ const slowStartKeys = 1_000;
 /** Opens a source. It reports the keys that it has checked to `onKeys`. */
 export type Source = (onKeys: (keys: number) => void) => AsyncIterable<Section>;
 
-/** What a caller other than `kvorum restore` may add. */
-export interface RestoreHooks {
-  /** Wraps the requests for keys, for example to add a header. */
-  readonly api?: (api: Api) => Api;
-  /** Called after the keyspaces exist, and before the first key is written. */
-  readonly beforeWrites?: (keyspaces: readonly SourceKeyspace[]) => Promise<void>;
-}
-
 /**
  * Restores a source. Nothing is changed until a section has passed all checks (R81).
  * @throws CommandError, which says what was changed before the failure
@@ -50,9 +42,8 @@ export async function restoreFrom(
   context: Context,
   source: Source,
   options: RestoreOptions,
-  hooks: RestoreHooks = {},
 ): Promise<Restored> {
-  const restorer = new Restorer(context, options, hooks);
+  const restorer = new Restorer(context, options);
   try {
     await restorer.restoreAll(source);
   } catch (error) {
@@ -71,7 +62,6 @@ interface Job {
 class Restorer {
   readonly #context: Context;
   readonly #options: RestoreOptions;
-  readonly #hooks: RestoreHooks;
   readonly #action = newAction("restore");
   readonly #keyspaces: KeyspaceRestorer;
   readonly #progress: RestoreProgress;
@@ -83,10 +73,9 @@ class Restorer {
   #times: Pick<Section, "time" | "asOf"> = { asOf: "" };
   #api: Api | undefined;
 
-  constructor(context: Context, options: RestoreOptions, hooks: RestoreHooks) {
+  constructor(context: Context, options: RestoreOptions) {
     this.#context = context;
     this.#options = options;
-    this.#hooks = hooks;
     this.#keyspaces = new KeyspaceRestorer(context, options.into);
     this.#progress = new RestoreProgress(context.io);
     this.#untilInterrupted = interruptible(context);
@@ -174,7 +163,7 @@ class Restorer {
     const { bytes, key } = heaviest.rows.largest;
     await checkValueSize(context, bytes, `the value of ${plainText(key)} in keyspace ${heaviest.name}`);
     await this.#keyspaces.inspect(keyspaces);
-    this.#api ??= (this.#hooks.api ?? ((api) => api))(withAction(openApi(context), this.#action));
+    this.#api ??= withAction(openApi(context), this.#action);
     for (const source of keyspaces) {
       if (this.#targets.has(source.name)) continue;
       const target = new Target(context, this.#api, this.#options.into ?? source.name);
@@ -187,7 +176,6 @@ class Restorer {
     if (this.#options.dryRun === true) return;
     await this.#keyspaces.create(keyspaces);
     for await (const _ of this.#untilInterrupted(this.#keyspaces.split(keyspaces)));
-    await this.#hooks.beforeWrites?.(keyspaces);
   }
 
   async *#missingJobs(section: Section): AsyncIterable<Job> {
