@@ -382,7 +382,7 @@ describe("from an archive", () => {
   });
 
   it("sends nothing if $TMPDIR cannot hold the state (R81)", async () => {
-    const changes = numbered(17).map(({ key }) => ({ key, value: "x".repeat(2 ** 20) }));
+    const changes = numbered(9).map(({ key }) => ({ key, value: "x".repeat(2 ** 20) }));
     await archive.segment(second(40), [{ time: second(40), changes }]);
     vi.stubEnv("TMPDIR", join(folder, "none"));
     expect(await fromArchive("")).toMatchObject({ code: 1, err: expect.stringContaining("set TMPDIR") });

@@ -15,7 +15,7 @@ export interface SortLimits {
   readonly runsMax: number;
 }
 
-const defaultLimits: SortLimits = { runLength: 2 ** 24, runsMax: 32 };
+const defaultLimits: SortLimits = { runLength: 2 ** 23, runsMax: 32 };
 /** The approximate memory of an entry apart from its text. */
 const entryLength = 128;
 /** The characters of merged entries that are passed on together. */
@@ -58,7 +58,7 @@ export class SortedRows {
   async spill(): Promise<void> {
     const { runLength, runsMax } = this.#limits;
     if (this.#recentLength < runLength) return;
-    await this.#write(0, this.#recentRun());
+    await this.#write(0, merge([this.#recentRun()]));
     this.#recent = new Map();
     this.#recentLength = 0;
     for (let level = 0; this.#runs.at(-runsMax)?.level === level; level++) {
@@ -95,9 +95,10 @@ export class SortedRows {
   async #write(level: number, run: Run): Promise<void> {
     const spool = new Spool("");
     this.#runs.push({ level, spool });
-    for await (const entries of run)
+    for await (const entries of run) {
       await spool.add(entries.map(([place, json]) => ({ number: 0, text: `${place} ${json}` })));
-    await spool.flush();
+      await spool.flush();
+    }
   }
 }
 
