@@ -29,6 +29,7 @@ export {
   KvorumError,
   type Outcome,
 } from "./errors.ts";
+export { followerMetrics } from "./follower-metrics.ts";
 export {
   type Address,
   addressOf,

@@ -41,7 +41,10 @@ const modules: Readonly<Record<string, Module>> = {
     packages: ["express", "express-rate-limit", "express-session", "keyv", "kvorum", "unstorage"],
   },
   node: { imports: [...product, "client"], packages: ["fastify", "prom-client"] },
-  cli: { imports: [...adapters, "client", "node"], packages: ["pino", "@peculiar/x509", "reflect-metadata"] },
+  cli: {
+    imports: [...adapters, "client", "node"],
+    packages: ["minio", "pino", "@peculiar/x509", "reflect-metadata"],
+  },
   sim: { imports: [...product, "client", "node"] },
   web: { imports: ["client"], packages: ["preact", "uplot", "vite"] },
   bench: {
@@ -50,7 +53,7 @@ const modules: Readonly<Record<string, Module>> = {
   },
   test: {
     imports: [...product, "client", "node", "sim"],
-    packages: ["ajv", "connect-redis", "consul", "ioredis", "playwright-core", "redis", "yaml"],
+    packages: ["ajv", "connect-redis", "consul", "ioredis", "minio", "playwright-core", "redis", "yaml"],
   },
 };
 

@@ -322,3 +322,41 @@ tests:
             exp_annotations:
               summary: Most block reads of a miss its cache.
               runbook: docs/guides/monitoring.md#kvorumcachetoosmall
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_backup_lag_seconds{job="kvorum-backup", instance="a"}
+        values: 0x10 60+60x20
+    alert_rule_test:
+      - { alertname: KvorumBackupLagging, eval_time: 12m }
+      - alertname: KvorumBackupLagging
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum-backup, instance: a }
+            exp_annotations:
+              summary: The archive of a lacks the writes of more than two minutes.
+              runbook: docs/guides/monitoring.md#kvorumbackuplagging
+
+  - interval: 1m
+    input_series:
+      - series: kvorum_backup_active{job="kvorum-backup", instance="a"}
+        values: 1x10 stale
+      - series: up{job="kvorum-backup", instance="a"}
+        values: 1x10 0x20
+    alert_rule_test:
+      - { alertname: KvorumBackupMissing, eval_time: 10m }
+      - alertname: KvorumBackupMissing
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: kvorum-backup }
+            exp_annotations:
+              summary: The continuous backup cannot be scraped.
+              runbook: docs/guides/monitoring.md#kvorumbackupmissing
+      # A follower does not count as a node.
+      - alertname: KvorumDown
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical }
+            exp_annotations:
+              summary: No Kvorum node can be scraped.
+              runbook: docs/guides/monitoring.md#kvorumdown

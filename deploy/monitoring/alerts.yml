@@ -4,7 +4,7 @@ groups:
   - name: kvorum-availability
     rules:
       - alert: KvorumDown
-        expr: absent(up{job=~".*kvorum.*"} == 1)
+        expr: absent(up{job=~".*kvorum.*"} == 1 unless on (job, instance) kvorum_backup_active)
         for: 2m
         labels: { severity: critical }
         annotations:
@@ -165,3 +165,21 @@ groups:
         annotations:
           summary: "Most block reads of {{ $labels.instance }} miss its cache."
           runbook: docs/guides/monitoring.md#kvorumcachetoosmall
+  - name: kvorum-backup
+    rules:
+      - alert: KvorumBackupLagging
+        expr: kvorum_backup_lag_seconds{job=~".*kvorum.*"} > 120
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The archive of {{ $labels.instance }} lacks the writes of more than two minutes."
+          runbook: docs/guides/monitoring.md#kvorumbackuplagging
+      - alert: KvorumBackupMissing
+        expr: |
+          count by (job, namespace) (last_over_time(kvorum_backup_active{job=~".*kvorum.*"}[7d]))
+          unless count by (job, namespace) (kvorum_backup_active{job=~".*kvorum.*"})
+        for: 3m
+        labels: { severity: critical }
+        annotations:
+          summary: "The continuous backup cannot be scraped."
+          runbook: docs/guides/monitoring.md#kvorumbackupmissing

@@ -110,6 +110,7 @@ describe("bodies", () => {
     expect(h.adminOk<{ items: unknown[] }>("keyspaces.list").items).toEqual([
       {
         name: "default",
+        serial: 1,
         partition: "hash",
         slots: 256,
         shards: 16,

@@ -1,4 +1,4 @@
-import { type ApiType, hexOf, type KeyspaceDescriptor, type ReplicaDescriptor } from "#proto";
+import { type ApiType, hexOf, type KeyspaceDescriptor, type ReplicaDescriptor, systemKeyspace } from "#proto";
 import { remainingWork, taskBlocker } from "../checkers/jobs.ts";
 import { loadOf } from "../model/load.ts";
 import { type GroupModel, type Model, type NodeModel, nameOf } from "../model/model.ts";
@@ -8,6 +8,7 @@ import { buildLayout } from "../planner/build-layout.ts";
 import { etaOf, planDecommission } from "../schedulers/plans.ts";
 import type { PlacementEvent } from "../state/events.ts";
 import type { JobRow, OperationRow, Step, Task } from "../state/records.ts";
+import { findKeyspace } from "../state/state.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
 import { canLose } from "./can-lose.ts";
 import { isoOf } from "./iso.ts";
@@ -43,6 +44,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
       under_replicated: health("under_replicated"),
       leaderless: health("leaderless"),
     },
+    keyspaces_created: serialOf(model, state.counters.keyspace) - 1,
     can_lose: canLose(model),
     config: { ...state.settings },
     tiers: tiersView(model),
@@ -139,6 +141,7 @@ export function locateView(model: Model, shard: GroupModel): ApiType<"Location">
 export function keyspaceView(model: Model, keyspace: KeyspaceDescriptor): ApiType<"Keyspace"> {
   return {
     name: keyspace.name,
+    serial: serialOf(model, keyspace.id),
     partition: keyspace.partition,
     ...(keyspace.partition === "hash" ? { slots: keyspace.slots } : {}),
     shards: [...model.shards.values()].filter((s) => s.descriptor.keyspace === keyspace.id).length,
@@ -146,6 +149,14 @@ export function keyspaceView(model: Model, keyspace: KeyspaceDescriptor): ApiTyp
     tier: keyspace.tier ?? "warm",
     history_ms: keyspace.history?.keepMs ?? 0,
   };
+}
+
+/**
+ * The internal keyspace has an id but no serial, so that a client can tell whether it has seen every
+ * keyspace.
+ */
+function serialOf({ state }: Model, id: number): number {
+  return id > (findKeyspace(state, systemKeyspace)?.id ?? id) ? id - 1 : id;
 }
 
 /** The estimated duration of each kind of step, excluding the time to copy data. */

@@ -44,6 +44,10 @@ export const adminSchemas = {
           leaderless: { type: "integer" },
         },
       },
+      keyspaces_created: {
+        description: "The `serial` of the latest keyspace, even if it is deleted",
+        type: "integer",
+      },
       can_lose: {
         description: "How many arbitrary nodes can fail now without any shard losing its quorum",
         type: "object",
@@ -341,6 +345,11 @@ export const adminSchemas = {
     required: ["name", "partition", "shards", "replicas"],
     properties: {
       name: { type: "string" },
+      serial: {
+        description:
+          "Numbers the keyspaces in the order of their creation, from 1. Absent in the response to a creation",
+        type: "integer",
+      },
       partition: { type: "string", enum: ["hash", "range"] },
       slots: { type: "integer" },
       shards: { type: "integer" },

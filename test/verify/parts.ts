@@ -50,6 +50,14 @@ export function listParts(options: Options): readonly Part[] {
       judge: skippedAt(2),
     }),
     commandPart({
+      name: "s3",
+      summary: "Back up continuously to SeaweedFS, and restart it",
+      needs: [natsServer, programs.s3Server],
+      limitMs: minutesMs(10),
+      argv: [node, "node_modules/vitest/vitest.mjs", "run", "-c", "test/s3/vitest.config.ts"],
+      judge: byVitestSummary,
+    }),
+    commandPart({
       name: "nodes",
       summary: "Run integration tests under the other versions of Node",
       needs: [probes.otherNodes, natsServer, programs.browser],

@@ -23,6 +23,7 @@ export const browser: Need = need({
     'test -x "$KVORUM_TEST_CHROMIUM" || command -v chromium || command -v chromium-browser || command -v google-chrome',
 });
 
+export const s3Server: Need = need(conda("weed", "seaweedfs"));
 export const iproute: Need = need(apt("ip", "iproute2"));
 export const xfsTools: Need = need(apt("mkfs.xfs", "xfsprogs"), apt("xfs_io", "xfsprogs"));
 export const compiler: Need = need(apt("cc", "gcc"), {

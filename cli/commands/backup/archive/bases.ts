@@ -30,7 +30,7 @@ function chunkName(base: string, number: number): string {
   return `bases/${base}/${String(number).padStart(6, "0")}.ndjson.gz`;
 }
 
-function manifestName(base: string): string {
+export function manifestName(base: string): string {
   return `bases/${base}/manifest.ndjson.gz`;
 }
 

@@ -18,7 +18,7 @@ export class DirectoryStore implements Store {
   readonly #root: string;
   /** Folders whose own entries are known to be durable. */
   readonly #synced = new Set<string>();
-  #isPrepared = false;
+  #prepared: Promise<void> | undefined;
 
   constructor(location: string) {
     this.location = location;
@@ -31,7 +31,11 @@ export class DirectoryStore implements Store {
 
   create(name: string, bytes: Uint8Array): Promise<boolean> {
     return this.#attempt("write", name, async () => {
-      if (!this.#isPrepared) await this.#prepare();
+      this.#prepared ??= this.#prepare().catch((error: unknown) => {
+        this.#prepared = undefined;
+        throw error;
+      });
+      await this.#prepared;
       const unfinished = join(this.#root, unfinishedFolder, randomUUID());
       try {
         const file = await open(unfinished, "wx", 0o600);
@@ -80,7 +84,6 @@ export class DirectoryStore implements Store {
     await mkdir(folder, { recursive: true, mode: 0o700 });
     await unless(["EACCES"], syncFolder(dirname(this.#root)));
     for (const name of await readdir(folder)) await rm(join(folder, name), { force: true });
-    this.#isPrepared = true;
   }
 
   async #link(from: string, name: string): Promise<boolean> {

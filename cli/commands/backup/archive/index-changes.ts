@@ -1,4 +1,7 @@
-/** The changes that a follower makes to the index. A function that changes nothing returns its input. @module */
+/**
+ * The changes that a follower makes to the index. A function that changes nothing returns its input.
+ * @module
+ */
 import { type ArchiveIndex, type Base, type KeyspaceFacts, rangesOf, type Span } from "./archive-index.ts";
 
 export function liveSpans({ spans }: ArchiveIndex): readonly Span[] {
@@ -56,4 +59,72 @@ export function prune(
   );
   const unseen = index.unseen.filter(({ toMicros }) => toMicros >= startMicros);
   return { ...index, startMicros, firstSegment, spans, unseen };
+}
+
+/** The keyspaces of a cluster at one time. */
+export interface Survey {
+  readonly cluster: string;
+  /** The id of the keyspace that was created last. Ids are consecutive. */
+  readonly lastKeyspace: number;
+  readonly keyspaces: readonly KeyspaceFacts[];
+}
+
+export interface Findings {
+  /** The time up to which the index is known to be right. */
+  readonly untilMicros: number;
+  /** The spans whose feeds cannot continue. */
+  readonly compacted: ReadonlySet<number>;
+  /** The only keyspace that the archive holds, if it is limited to one. */
+  readonly only: string | undefined;
+  /** The time of the cluster, read after the survey. */
+  readonly presentMicros: () => Promise<number>;
+}
+
+/**
+ * Makes the live spans match a survey. When a keyspace came or went is not known exactly, so every time at
+ * which it may have existed without being archived becomes a gap (R80).
+ */
+export async function reconcile(
+  index: ArchiveIndex,
+  survey: Survey,
+  findings: Findings,
+): Promise<ArchiveIndex> {
+  const { untilMicros, compacted, only } = findings;
+  const { cluster, lastKeyspace } = survey;
+  const isNew = index.cluster === "";
+  const isRecovered = !isNew && index.cluster !== cluster;
+  const listed = new Map(survey.keyspaces.map((keyspace) => [keyspace.name, keyspace]));
+  const presentMicros = async (): Promise<number> => Math.max(untilMicros, await findings.presentMicros());
+  let next =
+    index.cluster === cluster && index.lastKeyspace === lastKeyspace
+      ? index
+      : { ...index, cluster, lastKeyspace };
+  // The clock of an idle shard may be far behind, and nothing is known about earlier keyspaces.
+  if (isNew) next = { ...next, startMicros: await presentMicros() };
+  const fresh = survey.keyspaces.filter(({ id }) => id > index.lastKeyspace && id <= lastKeyspace);
+  if (!isNew && only === undefined && fresh.length < lastKeyspace - index.lastKeyspace)
+    next = {
+      ...next,
+      unseen: [...next.unseen, { fromMicros: untilMicros + 1, toMicros: await presentMicros() }],
+    };
+  for (const span of liveSpans(index)) {
+    const keyspace = listed.get(span.keyspace.name);
+    listed.delete(span.keyspace.name);
+    const isSame = !isRecovered && keyspace?.id === span.keyspace.id;
+    // A span without a base has archived nothing, so it can go on with a new feed.
+    if (isSame && (!compacted.has(span.id) || span.bases.length === 0)) {
+      if (keyspace.tier !== span.keyspace.tier || keyspace.historyMs !== span.keyspace.historyMs)
+        next = changeSpan(next, span.id, { keyspace });
+      continue;
+    }
+    const goneMicros = keyspace === undefined ? await presentMicros() : untilMicros;
+    next = changeSpan(next, span.id, { end: { untilMicros, goneMicros } });
+    const cause = isRecovered ? "recovered" : isSame ? "compacted" : "created";
+    if (keyspace !== undefined) next = startSpan(next, keyspace, cause, untilMicros);
+  }
+  for (const keyspace of listed.values()) {
+    if ((only ?? keyspace.name) === keyspace.name)
+      next = startSpan(next, keyspace, isNew ? "started" : "created", untilMicros);
+  }
+  return next;
 }

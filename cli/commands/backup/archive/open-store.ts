@@ -4,6 +4,7 @@ import { UsageError } from "../../../args/setting.ts";
 import type { Context } from "../../../command.ts";
 import { DirectoryStore } from "./directory-store.ts";
 import { markerName } from "./objects.ts";
+import { s3LocationOf } from "./s3-location.ts";
 import type { Store } from "./store.ts";
 
 /** Whether a destination has a scheme, such as `s3://`, and so is no path. */
@@ -22,8 +23,10 @@ export function isArchive(source: string): boolean {
  * @param environment - has the credentials for S3
  * @throws UsageError
  */
-export function openStore(location: string, _environment: Context["environment"]): Promise<Store> {
-  if (location === "" || location === "-" || isUrl(location))
+export async function openStore(location: string, environment: Context["environment"]): Promise<Store> {
+  if (location === "" || location === "-")
     throw new UsageError(`an archive is a directory or s3://bucket/path, not ${JSON.stringify(location)}`);
-  return Promise.resolve(new DirectoryStore(location));
+  if (!isUrl(location)) return new DirectoryStore(location);
+  const s3 = s3LocationOf(location, environment);
+  return new (await import("./s3-store.ts")).S3Store(s3);
 }

@@ -78,9 +78,9 @@ export class SegmentWriter {
 
   /**
    * After a StoreError, the caller must repeat the call with the same content, which may have been stored.
-   * @returns the stored bytes, or undefined if another writer has taken the number
+   * @returns false if another writer has taken the number
    */
-  async append({ untilMicros, lines, index, pauseMs }: SegmentContent): Promise<number | undefined> {
+  async append({ untilMicros, lines, index, pauseMs }: SegmentContent): Promise<boolean> {
     invariant(untilMicros >= this.untilMicros, "the archived time never decreases (R80)");
     const tail = this.#tail;
     const segment = this.segment + 1;
@@ -103,9 +103,9 @@ export class SegmentWriter {
     const name = segmentName(segment);
     if (!(await this.#store.create(name, bytes))) {
       const found = await this.#store.read(name);
-      if (found === undefined || Buffer.compare(found, bytes) !== 0) return undefined;
+      if (found === undefined || Buffer.compare(found, bytes) !== 0) return false;
     }
     this.#tail = { head, sha256, index };
-    return bytes.length;
+    return true;
   }
 }

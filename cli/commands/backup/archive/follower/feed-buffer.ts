@@ -1,0 +1,188 @@
+import { type Document, documentsOf } from "../../../../api/documents.ts";
+import { RequestError } from "../../../../api/request.ts";
+import { CommandError, describeProblem, exitCodes } from "../../../../exit-codes.ts";
+import { parseRow } from "../../../data/rows.ts";
+import type { Span } from "../archive-index.ts";
+import { documentOf, isCount } from "../objects.ts";
+import { transactionLine } from "../segments.ts";
+import type { Retries, Timers } from "./retries.ts";
+import type { Source } from "./source.ts";
+
+/** A feed whose time stands still for this long is opened again, on another node. */
+const stalledMs = 10_000;
+/** The memory of a buffered transaction besides its text. */
+const overheadSize = 100;
+
+/** One keyspace's changes of a transaction. */
+export interface Buffered {
+  readonly timeMicros: number;
+  readonly id: string;
+  readonly changes: string;
+}
+
+export interface FeedOwner {
+  readonly source: Source;
+  readonly clock: Timers;
+  readonly retries: Retries;
+  /** Whether the feed may read on. If not, it waits for `resume`. */
+  hasRoom(feed: FeedBuffer): boolean;
+  /** The feed has started, or is compacted. */
+  wake(): void;
+}
+
+/**
+ * Reads the ordered feed of one span, across any number of connections, until a segment takes the changes.
+ */
+export class FeedBuffer {
+  readonly span: number;
+  readonly keyspace: string;
+  /** Every transaction up to this time is buffered or taken. 0 until the cluster has responded. */
+  resolvedMicros = 0;
+  /** Of the buffered transactions, in characters. */
+  size = 0;
+  /** The cluster no longer has the changes after `resolvedMicros`. */
+  isCompacted = false;
+  readonly #owner: FeedOwner;
+  #afterMicros: number | undefined;
+  #buffered: Buffered[] = [];
+  #isClosed = false;
+  #resume = (): void => {};
+
+  /** @param untilMicros - the end of the archive */
+  constructor({ id, keyspace, bases }: Span, untilMicros: number, owner: FeedOwner) {
+    this.span = id;
+    this.keyspace = keyspace.name;
+    this.#owner = owner;
+    // No restore needs a change from before the span's first base.
+    this.#afterMicros = bases[0] === undefined ? undefined : Math.max(untilMicros, bases[0].afterMicros);
+  }
+
+  /** Resolves when the feed is closed or compacted. */
+  async run(): Promise<void> {
+    for (let failures = 0; !this.#isClosed; failures++) {
+      const before = this.resolvedMicros;
+      try {
+        await this.#read();
+      } catch (error) {
+        if (this.#isClosed) return;
+        this.isCompacted = error instanceof RequestError && error.problem.code === "compacted";
+        if (this.isCompacted) return this.#owner.wake();
+        if (this.resolvedMicros > before) failures = 0;
+        await this.#owner.retries.backOff(`the feed of keyspace ${this.keyspace}`, error, failures);
+      }
+    }
+  }
+
+  resume(): void {
+    this.#resume();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#resume();
+  }
+
+  /** Removes the transactions up to `untilMicros`. */
+  take(untilMicros: number): readonly Buffered[] {
+    const taken = this.#buffered.splice(0, this.#countUpTo(untilMicros));
+    this.size -= sizeOf(taken);
+    return taken;
+  }
+
+  #countUpTo(micros: number): number {
+    return this.#buffered.findLastIndex(({ timeMicros }) => timeMicros <= micros) + 1;
+  }
+
+  async #read(): Promise<void> {
+    const { source, clock } = this.#owner;
+    // The new connection delivers these again, with any others of the same time.
+    this.size -= sizeOf(this.#buffered.splice(this.#countUpTo(this.resolvedMicros)));
+    let movedMs = clock.nowMs();
+    for await (const lines of await source.feed(this.keyspace, this.#afterMicros)) {
+      if (this.#isClosed) return;
+      const [before, size] = [this.resolvedMicros, this.size];
+      for (const line of lines) this.#add(documentOf(line));
+      if (before === 0 && this.resolvedMicros > 0) this.#owner.wake();
+      if (this.resolvedMicros === before && this.size === size) {
+        if (clock.nowMs() - movedMs < stalledMs) continue;
+        throw new CommandError(exitCodes.unavailable, "its time stands still: is a shard unavailable?");
+      }
+      while (!this.#isClosed && !this.#owner.hasRoom(this))
+        await new Promise<void>((resolve) => (this.#resume = resolve));
+      movedMs = clock.nowMs();
+    }
+    throw new CommandError(exitCodes.unavailable, "the response ended");
+  }
+
+  #add(event: Document): void {
+    const { type, time, id, changes } = event;
+    if (type === "problem") throw problemOf(event);
+    if (!isCount(time)) throw invalid("an event has no time");
+    if (type === "progress") return this.#resolve(time);
+    if (type !== "transaction" || typeof id !== "string" || !Array.isArray(changes))
+      throw invalid("an event is unknown");
+    if (time <= (this.#afterMicros ?? time)) throw invalid("a transaction is out of order");
+    const texts = documentsOf(changes).map((change) => JSON.stringify(this.#archived(change)));
+    const transaction = { timeMicros: time, id, changes: texts.join() };
+    this.#buffered.push(transaction);
+    this.size += sizeOf([transaction]);
+    this.#resolve(time - 1);
+  }
+
+  #resolve(micros: number): void {
+    this.resolvedMicros = Math.max(micros, this.#afterMicros ?? 0);
+    this.#afterMicros = this.resolvedMicros;
+  }
+
+  /** Leases are not restored, so a key that would end with its lease counts as deleted. */
+  #archived({
+    type,
+    key,
+    value,
+    revision,
+    content_type,
+    expires,
+    lease,
+    outlives_lease,
+  }: Document): Document {
+    const { span } = this;
+    const hasRow = type === "put" || type === "touch";
+    if (!hasRow && type !== "delete" && type !== "expire") throw invalid("a change has an unknown type");
+    const isKept = hasRow && (lease === undefined || outlives_lease === true);
+    const row = isKept ? { key, value, content_type, expires } : { key, value: "" };
+    const parsed = parseRow(row);
+    if (typeof parsed === "string") throw invalid(parsed);
+    if (!isCount(revision)) throw invalid("a change has no revision");
+    return isKept ? { span, type: "put", ...row, revision } : { span, type: "delete", key, revision };
+  }
+}
+
+/**
+ * Joins the parts that a transaction has in several keyspaces. Transactions of one keyspace keep their order,
+ * unless they are independent and have the same time (R75).
+ * @param buffered - the transactions of one feed after another
+ */
+export function mergedLines(buffered: readonly Buffered[]): readonly string[] {
+  const whole = new Map<string, Buffered>();
+  for (const part of buffered.toSorted((a, b) => a.timeMicros - b.timeMicros)) {
+    const identity = `${part.timeMicros} ${part.id}`;
+    const other = whole.get(identity);
+    whole.set(
+      identity,
+      other === undefined ? part : { ...part, changes: `${other.changes},${part.changes}` },
+    );
+  }
+  return [...whole.values()].map(({ timeMicros, id, changes }) => transactionLine(timeMicros, id, changes));
+}
+
+function sizeOf(transactions: readonly Buffered[]): number {
+  return transactions.reduce((sum, { changes }) => sum + changes.length + overheadSize, 0);
+}
+
+function problemOf(event: Document): RequestError {
+  return new RequestError(exitCodes.unavailable, describeProblem(event), event);
+}
+
+function invalid(why: string): CommandError {
+  return new CommandError(exitCodes.failed, `the response is invalid: ${why}`);
+}

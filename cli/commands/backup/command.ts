@@ -1,0 +1,37 @@
+import { at, consistent } from "../../args/flags.ts";
+import { type Setting, UsageError } from "../../args/setting.ts";
+import type { Run } from "../../command.ts";
+import { isArchive, isUrl } from "./archive/open-store.ts";
+import { follow, followSettings } from "./flags.ts";
+
+/**
+ * `kvorum backup DEST [--follow]` and `kvorum backup verify DEST`. With one argument, `verify` is a
+ * directory.
+ */
+export const backupCommand: Run = async (context) => {
+  const { args, values } = context;
+  const [target = "", verified] = args;
+  const reject = (settings: readonly Setting<unknown>[], why: string): void => {
+    const given = settings.find(
+      (setting) => values.source(setting) === "flag" && values.get(setting) !== false,
+    );
+    if (given !== undefined) throw new UsageError(`backup: --${given.flag} ${why}`);
+  };
+  if (verified !== undefined) {
+    if (target !== "verify") throw new UsageError(`backup: too many arguments: ${verified}`);
+    reject([...followSettings, at, consistent], "does not apply to verify");
+    return (await import("./verify.ts")).verify(context, verified);
+  }
+  if (values.get(follow, false)) {
+    reject([at, consistent], "does not apply to --follow");
+    return (await import("./archive/follower/command.ts")).followCluster(context);
+  }
+  reject(followSettings, "needs --follow");
+  if (isUrl(target))
+    throw new UsageError(
+      "backup: s3:// needs --follow; for a single backup, pipe kvorum backup - to an S3 client",
+    );
+  if (isArchive(target))
+    throw new UsageError(`backup: ${target} holds an archive: continue it with --follow`);
+  return (await import("./backup.ts")).backup(context);
+};

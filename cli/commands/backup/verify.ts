@@ -1,0 +1,65 @@
+import { print } from "../../api/documents.ts";
+import type { Context } from "../../command.ts";
+import { exitCodes } from "../../exit-codes.ts";
+import { keyCount } from "../data/bulk-put.ts";
+import { rangeText, type TimeRange } from "./archive/archive-index.ts";
+import { type Checked, checkArchive } from "./archive/check.ts";
+import { isArchive, openStore } from "./archive/open-store.ts";
+import { openArchive } from "./archive/reader.ts";
+import { sectionsOf } from "./source.ts";
+
+/** `kvorum backup verify DEST`: reads every object, and needs no cluster. */
+export async function verify(context: Context, source: string): Promise<number> {
+  if (!isArchive(source)) return verifyBackup(context, source);
+  const checked = await checkArchive(await openArchive(await openStore(source, context.environment)));
+  const { ranges, gaps, keyspaces, damage, damaged, bases, segments, transactions } = checked;
+  const times = ({ fromMicros, toMicros }: TimeRange): object => ({ from: fromMicros, to: toMicros });
+  const document = {
+    ranges: ranges.map(times),
+    gaps: gaps.map((gap) => ({ ...times(gap), reason: gap.reason })),
+    keyspaces: keyspaces.map(({ name, ranges: own }) => ({ name, ranges: own.map(times) })),
+    ...{ bases, segments, transactions, damaged, damage },
+  };
+  print(context, document, () => textOf(checked));
+  return damaged > 0 || ranges.length === 0 ? exitCodes.failed : exitCodes.ok;
+}
+
+function textOf({
+  ranges,
+  gaps,
+  keyspaces,
+  damage,
+  damaged,
+  bases,
+  segments,
+  transactions,
+}: Checked): string {
+  const periods = [
+    ...ranges.map((range) => ({ ...range, text: `restorable  ${rangeText(range)}` })),
+    ...gaps.map((gap) => ({ ...gap, text: `gap         ${rangeText(gap)}  ${gap.reason}` })),
+  ];
+  const listOf = (all: readonly TimeRange[]): string => all.map(rangeText).join(", ") || "none";
+  const different = keyspaces.filter((keyspace) => listOf(keyspace.ranges) !== listOf(ranges));
+  const lines = [
+    ...periods.sort((a, b) => a.fromMicros - b.fromMicros).map(({ text }) => text),
+    ...(ranges.length === 0 ? ["no time is restorable"] : []),
+    ...different.map(({ name, ranges: own }) => `keyspace ${name} alone: ${listOf(own)}`),
+    ...damage.map((text) => `damaged: ${text}`),
+    `bases: ${bases}, segments: ${segments}, transactions: ${transactions}, damaged objects: ${damaged}`,
+  ];
+  return `${lines.join("\n")}\n`;
+}
+
+/** @throws CommandError at the first damage */
+async function verifyBackup(context: Context, source: string): Promise<number> {
+  const found = { keyspaces: [] as string[], keys: 0, as_of: "" };
+  const count = (keys: number): void => {
+    found.keys += keys;
+  };
+  for await (const { keyspaces, asOf } of sectionsOf(context, source, {}, count)) {
+    found.keyspaces.push(...keyspaces.map(({ name }) => name));
+    found.as_of = asOf;
+  }
+  const { keyspaces, keys, as_of: asOf } = found;
+  return print(context, found, () => `intact: ${keyCount(keys)} of ${keyspaces.join(", ")}, as of ${asOf}\n`);
+}
