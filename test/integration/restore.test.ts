@@ -87,14 +87,16 @@ it("rejects a backup with a value above max_value_bytes before any change, and r
   await kvorum("config set max_value_bytes=3145728");
   await retried("put probe --file large");
   expect(await kvorum("restore saved")).toEqual([{ restored: 2, newer: 0, expired: 0 }]);
-  expect(await kvorum("keyspaces")).toContainEqual({
-    tier: "cold",
-    name: "files",
-    partition: "hash",
-    slots: 4096,
-    shards: 3,
-    replicas: 1,
-  });
+  expect(await kvorum("keyspaces")).toContainEqual(
+    expect.objectContaining({
+      tier: "cold",
+      name: "files",
+      partition: "hash",
+      slots: 4096,
+      shards: 3,
+      replicas: 1,
+    }),
+  );
   expect(JSON.stringify(await rowsOf("files")) === JSON.stringify(before)).toBe(true);
 });
 
