@@ -30,7 +30,12 @@ export const pageResources = {
   },
   metrics: {
     path: "/metrics",
-    GET: { id: "getMetrics", summary: "Get Prometheus metrics", responses: { 200: "Text" } },
+    GET: {
+      id: "getMetrics",
+      summary: "Get Prometheus metrics",
+      query: ["timeout"],
+      responses: { 200: "Text" },
+    },
   },
   local: {
     path: "/v1/local",
