@@ -246,6 +246,7 @@ export class Placement {
         command: leader.command.bind(leader),
         compact: leader.compact.bind(leader),
         storage: (...call) => callStorage(this.#parts.rpc, ...call),
+        standbyPending: leader.standbyPending.bind(leader),
         waitFor: leader.waitFor.bind(leader),
       };
       handleAdmin(context, request.operation, request.parameters, respond);

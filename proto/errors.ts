@@ -39,6 +39,7 @@ export type Code =
   | "uri_too_long"
   | "unsupported_media_type"
   | "idempotency_conflict"
+  | "standby"
   | "too_busy"
   | "too_slow"
   | "headers_too_large"
@@ -77,6 +78,7 @@ export const errorCodes: Readonly<Record<Code, CodePolicy>> = {
   uri_too_long: { status: 414, title: "The request line is too long", retryable: false },
   unsupported_media_type: { status: 415, title: "The media type is not supported", retryable: false },
   idempotency_conflict: { status: 422, title: "The idempotency key was already used", retryable: false },
+  standby: { status: 423, title: "The cluster is a standby", retryable: false },
   too_busy: { status: 429, title: "The node is overloaded", retryable: true },
   too_slow: { status: 429, title: "The client reads the stream too slowly", retryable: true },
   headers_too_large: { status: 431, title: "The headers are too large", retryable: false },

@@ -534,6 +534,13 @@ export {
   type Settings,
   valueBytesMax,
 } from "./settings.ts";
+export {
+  isWriteOp,
+  standbyChangeBytesMax,
+  standbyPositionKey,
+  standbySince,
+  standbyText,
+} from "./standby.ts";
 export { type KeyspaceTier, keyspaceTiers, type Tier, tierLabel, tiers, tiersSince } from "./tiers.ts";
 export { formatTime, parseTime, timeMicrosMax } from "./times.ts";
 export { type AccessLevel, accessLevels, parseTokenLines, tokenComment } from "./token-file.ts";

@@ -3,6 +3,7 @@ import type { Command } from "../command.ts";
 import { within } from "./admin/flags.ts";
 import { dataCommands } from "./data/catalog.ts";
 import { initCommand } from "./init/command.ts";
+import { standbyCommands } from "./standby/catalog.ts";
 
 const client = { passes: false, settings: set.clientSettings };
 
@@ -245,6 +246,7 @@ export const commands: readonly Command[] = [
     settings: [set.keyspace, ...set.clientSettings],
     load: async () => (await import("./admin/status.ts")).why,
   },
+  ...standbyCommands,
   {
     name: "recover",
     summary: "Recover a cluster that has permanently lost its quorum, from the surviving data directories",

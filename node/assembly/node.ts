@@ -113,6 +113,7 @@ export class AssembledNode {
     const settings = {
       ...shardSettings(defaultSettings),
       requestLimits: undefined,
+      standby: this.#standby,
       historyKeepBytes: undefined,
     };
     const { engine, rpc, clusterVersion } = this;
@@ -149,6 +150,11 @@ export class AssembledNode {
 
   /** The version that every node supports. It limits what may be proposed, and never decreases (R11). */
   readonly clusterVersion = (): number => this.placement.clusterVersion;
+
+  readonly #standby = () =>
+    this.routes.isStandby
+      ? { systemKeyspace: this.routes.keyspace(systemKeyspace)?.descriptor.id }
+      : undefined;
 
   #makeMesh(timing: HostTiming): Mesh {
     const { cluster, wire, bulkWire, clock, logger, transportLimits } = this.#options;
@@ -290,7 +296,7 @@ export class AssembledNode {
 
   #configure(settings: Settings): void {
     const { max_value_bytes: maxValueBytes, max_inflight_bytes: maxInflightBytes } = settings;
-    this.shards.configure(shardSettings(settings));
+    this.shards.configure({ ...shardSettings(settings), standby: this.#standby });
     this.router.setLimits({ ...this.router.limits, bytes: maxInflightBytes });
     this.mesh.setLimits({ ...windowsFor(maxValueBytes), ...this.#options.transportLimits });
   }

@@ -36,6 +36,7 @@ import { rebalance } from "./rebalance.ts";
 import { loadHistory, shardMap } from "./shard-map.ts";
 import { mergeShards, moveReplica, scatterShard, splitShard, transferLeader } from "./shards.ts";
 import { takeSnapshots } from "./snapshot.ts";
+import { awaitStandbyKnown, changeStandby, unlessStandby } from "./standby.ts";
 import { ensureSystemKeyspace } from "./system-keyspace.ts";
 import {
   clusterView,
@@ -99,6 +100,7 @@ function replay(
 const effects: ReadonlyMap<string, typeof awaitKeyspaceCreated> = new Map([
   ["keyspaces.create", awaitKeyspaceCreated],
   ["keyspaces.patch", awaitKeyspacePatched],
+  ["standby.set", awaitStandbyKnown],
   ["config.set", awaitSettingsDelivered],
 ]);
 
@@ -148,7 +150,7 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
       const listed = [...model.state.keyspaces.values()].filter(({ name }) => name !== systemKeyspace);
       return list(listed.map((keyspace) => keyspaceView(model, keyspace)));
     }),
-    "keyspaces.create": createKeyspace,
+    "keyspaces.create": unlessStandby(createKeyspace),
     "keyspaces.ensureSystem": ensureSystemKeyspace,
     "keyspaces.exists": readOnly(({ model }, parameters) => {
       const id = parameters.integer("id", 1) ?? 0;
@@ -156,7 +158,9 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
       return model.state.keyspaces.has(id);
     }),
     "keyspaces.patch": patchKeyspace,
-    "keyspaces.delete": deleteKeyspace,
+    "keyspaces.delete": unlessStandby(deleteKeyspace),
+    "standby.get": readOnly(({ model }) => model.state.standby),
+    "standby.set": changeStandby,
     "config.get": readOnly(({ model }, parameters) => {
       parameters.end();
       return model.settings;

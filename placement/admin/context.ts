@@ -22,6 +22,8 @@ export interface AdminContext {
   readonly storage: (node: NodeId, request: StorageRequest, done: (status?: StorageStatus) => void) => void;
   /** Waits briefly until `missing` returns undefined. `done` receives its last result. */
   readonly waitFor: (missing: PendingCheck, done: (missing: string | undefined) => void) => void;
+  /** Names the live nodes and routers that may not know yet whether the cluster is a standby. */
+  readonly standbyPending: PendingCheck;
   /** The request's idempotency key and fingerprint. */
   readonly once?: { readonly key: string; readonly fingerprint: string };
 }

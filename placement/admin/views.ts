@@ -48,6 +48,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
     can_lose: canLose(model),
     config: { ...state.settings },
     tiers: tiersView(model),
+    ...(state.standby.on ? { standby: true } : {}),
   };
 }
 

@@ -92,7 +92,7 @@ export class Leader {
   #passAtMs = Number.NEGATIVE_INFINITY;
   #dirty = true;
   #lastNodesFingerprint = "";
-  #announcedSettings: number | undefined;
+  #announced: string | undefined;
   #orders: ReadonlyMap<NodeId, readonly Order[]> = new Map();
   readonly #sentAtMs = new Map<string, number>();
   readonly #liveness = new Map<NodeId, Liveness>();
@@ -259,8 +259,8 @@ export class Leader {
     this.#lastNodesFingerprint = this.#nodesFingerprint();
     this.#emitEvents(model);
     this.loads.record(model);
-    this.#announceSettings(model);
     this.#routes.update(model);
+    this.#announceChanges(model);
     // While proposals are in flight, the model is about to change, so planning would use stale state.
     if (this.#outstanding === 0) for (const command of plan(model)) this.#propose(command);
     this.#orders = this.#deferPlacementDestroys(planOrders(model));
@@ -396,10 +396,11 @@ export class Leader {
     for (const key of this.#sentAtMs.keys()) if (!wanted.has(key)) this.#sentAtMs.delete(key);
   }
 
-  /** Prompts all nodes and routers to fetch changed settings at once. */
-  #announceSettings({ state: { settingsVersion, nodes } }: Model): void {
-    if (this.#announcedSettings === settingsVersion) return;
-    this.#announcedSettings = settingsVersion;
+  /** Prompts all nodes and routers to fetch changed settings, or to confirm a standby's state, at once. */
+  #announceChanges({ state: { settingsVersion, standby, nodes } }: Model): void {
+    const current = `${settingsVersion} ${standby.on}`;
+    if (this.#announced === current) return;
+    this.#announced = current;
     for (const address of [...[...nodes.keys()].map(addressOf), ...this.#routes.routers])
       this.#nudge(address);
   }
@@ -505,6 +506,10 @@ export class Leader {
     this.#waiters.until(find, effectWaitMs, (found) => {
       done(found === true ? undefined : missing(this.model()));
     });
+  }
+
+  standbyPending(model: Model): string | undefined {
+    return this.#routes.standbyPending(model);
   }
 
   // ── Events ──

@@ -20,8 +20,14 @@ const pushGraceMs = 300;
 const pushGraceMsPerRoute = 0.5;
 /** A subscriber that has not reported or registered for this long is dropped. */
 const subscriberTimeoutMs = 15_000;
+/** A router registers at least every three seconds. After this silence, no request waits for it. */
+const routerSilenceMs = 5_000;
+/** A router that has just started has routes this long before it registers. */
+const firstRegistrationMs = 500;
 
 interface Subscriber {
+  /** The version that the subscriber last reported. */
+  confirmed: RouteVersion;
   /** The version that the subscriber last reported or was last sent. */
   version: RouteVersion;
   pushedAtMs: number;
@@ -46,6 +52,10 @@ export class RoutePublisher {
   readonly #options: PublisherOptions;
   readonly #subscribers = new Map<Address, Subscriber>();
   #table: RouteTable | undefined;
+  /** The sequence of the first table of this term with the current value of `isStandby`. */
+  #standbySequence = 1;
+  /** Until this time, a router that is no subscriber yet may have the other value. */
+  #unregisteredUntilMs = 0;
 
   constructor(options: PublisherOptions) {
     this.#options = options;
@@ -72,7 +82,13 @@ export class RoutePublisher {
       nodes: routeNodes(model),
       keyspaces: [...model.state.keyspaces.values()],
       routes: routesOf(model),
+      ...(model.state.standby.on ? { isStandby: true } : {}),
     };
+    if (before === undefined || before.isStandby !== next.isStandby) {
+      this.#standbySequence = next.version.sequence;
+      const untilMs = model.nowMs + (before === undefined ? routerSilenceMs : firstRegistrationMs);
+      this.#unregisteredUntilMs = Math.max(this.#unregisteredUntilMs, untilMs);
+    }
     const changed = changedRoutes(before, next);
     const kept = new Set(next.routes.map((route) => route.shard.id));
     const removed = (before?.routes ?? []).map((route) => route.shard.id).filter((id) => !kept.has(id));
@@ -84,6 +100,21 @@ export class RoutePublisher {
     if (before !== undefined) this.#push(before.version, { ...next, routes: changed }, removed);
   }
 
+  /** Describes the live nodes and routers that have not confirmed whether the cluster is a standby (R82). */
+  standbyPending({ state, nodes, nowMs }: Model): string | undefined {
+    if ((this.#table?.isStandby === true) !== state.standby.on) return "the routes are not published yet";
+    const isBehind = (version: RouteVersion | undefined): boolean =>
+      version?.term !== this.#options.term || version.sequence < this.#standbySequence;
+    const names = [...nodes.values()]
+      .filter(({ liveness, reported }) => liveness === "up" && isBehind(reported?.routes))
+      .map(({ row }) => row.name);
+    for (const [address, { confirmed, seenAtMs }] of this.#subscribers)
+      if (nodeOf(address) === undefined && nowMs - seenAtMs < routerSilenceMs && isBehind(confirmed))
+        names.push(`router ${address}`);
+    if (names.length > 0) return `the change has not reached ${names.join(", ")} yet`;
+    return nowMs < this.#unregisteredUntilMs ? "routers may not have registered yet" : undefined;
+  }
+
   /**
    * Records the table version of a node or router. If it is out of date, sends the full table, unless a push
    * may still be in flight.
@@ -91,12 +122,14 @@ export class RoutePublisher {
   onVersionReported(address: Address, version: RouteVersion): void {
     const nowMs = this.#options.clock.nowMs();
     const subscriber = this.#subscribers.get(address) ?? {
+      confirmed: version,
       version,
       pushedAtMs: Number.NEGATIVE_INFINITY,
       seenAtMs: nowMs,
     };
     this.#subscribers.set(address, subscriber);
     subscriber.seenAtMs = nowMs;
+    subscriber.confirmed = version;
     if (this.#table === undefined) return;
     if (sameVersion(version, this.#table.version)) {
       subscriber.version = version;
@@ -159,10 +192,11 @@ function changedRoutes(before: RouteTable | undefined, next: RouteTable): Route[
   });
 }
 
-/** Compares everything but the routes: the leader, members, nodes and keyspaces. */
+/** Compares everything but the routes: the leader, members, nodes, keyspaces and standby state. */
 function sameMetadata(a: RouteTable, b: RouteTable): boolean {
   return (
     a.placementLeader === b.placementLeader &&
+    a.isStandby === b.isStandby &&
     sameList(a.placementMembers, b.placementMembers, (x, y) => x === y) &&
     sameList(a.keyspaces, b.keyspaces, (x, y) => x === y) &&
     sameList(a.nodes, b.nodes, (x, y) => x.id === y.id && x.name === y.name && x.http === y.http)

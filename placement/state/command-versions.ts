@@ -1,4 +1,4 @@
-import { commitTimesSince, type Settings, snapshotsSince, tiersSince } from "#proto";
+import { commitTimesSince, type Settings, snapshotsSince, standbySince, tiersSince } from "#proto";
 import type { Command } from "./commands.ts";
 
 /**
@@ -25,6 +25,7 @@ const since: Readonly<Record<Command["name"], number>> = {
   "shards.retire": 1,
   "shards.split": 1,
   "shards.merge": 1,
+  "cluster.standby": standbySince,
   "cluster.recovered": 4,
   "logs.compacted": 1,
   "config.set": 1,

@@ -77,6 +77,8 @@ const records = {
       "shards.merge": { id: "positive" },
       /** Raises the cluster version to one that every node supports. */
       "cluster.raise": { version: "positive" },
+      /** Makes the cluster a standby, or promotes it. */
+      "cluster.standby": { on: "boolean" },
       /** Records what a recovery did to one shard or to the cluster. It only adds an event and a decision. */
       "cluster.recovered": { reason: "string", shard: "positive?" },
       /** Changes no state. It emits an event and gives the request's idempotency key something to record. */

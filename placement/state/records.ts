@@ -38,6 +38,8 @@ const records = {
     replica: "positive",
     operation: "positive",
   },
+  /** Whether the cluster is a standby, and how often it has become one (R82). Absent until the first time. */
+  StandbyRow: { on: "boolean", serial: "uint" },
   ClockRow: { micros: "uint" },
   NodeRow: {
     id: "positive",
@@ -226,6 +228,7 @@ export const stateSchema: StateSchema = { ...placementTypes, ...records };
 
 export type KeyspaceSpec = TypeOf<StateSchema, "KeyspaceSpec">;
 export type ClusterRow = TypeOf<StateSchema, "ClusterRow">;
+export type StandbyRow = TypeOf<StateSchema, "StandbyRow">;
 export type Counters = TypeOf<StateSchema, "Counters">;
 export type NodeRow = TypeOf<StateSchema, "NodeRow">;
 export type ShardCreation = TypeOf<StateSchema, "ShardCreation">;

@@ -17,6 +17,7 @@ import type {
   NodeRow,
   OperationRow,
   ShardRow,
+  StandbyRow,
 } from "./records.ts";
 
 /** Placement's replicated state in memory. `Tables` keeps it identical to the rows on disk. */
@@ -29,6 +30,7 @@ export interface PlacementState {
   settings: Settings;
   /** Increases with every change of the settings. */
   settingsVersion: number;
+  standby: StandbyRow;
   /** The descriptor of group 0. */
   own: ShardDescriptor;
   readonly nodes: Map<NodeId, NodeRow>;
@@ -68,6 +70,7 @@ export function emptyState(): PlacementState {
     clockMicros: 0,
     settings: defaultSettings,
     settingsVersion: 0,
+    standby: { on: false, serial: 0 },
     own: ownDescriptor(0, []),
     nodes: new Map(),
     deletedNodes: new Map(),

@@ -20,6 +20,7 @@ import {
   type NodeRow,
   type OperationRow,
   type ShardRow,
+  type StandbyRow,
   stateSchema,
 } from "./records.ts";
 import { emptyState, type PlacementState } from "./state.ts";
@@ -52,6 +53,7 @@ const tables = {
   decisions: { tag: 12, ...codecOf(stateSchema, "Decision[]") },
   once: { tag: 13, ...codecOf(stateSchema, "IdempotencyRow") },
   deletedNode: { tag: 14, ...codecOf(stateSchema, "DeletedNodeRow") },
+  standby: { tag: 15, ...codecOf(stateSchema, "StandbyRow") },
 };
 
 interface Table<T> extends Codec<T> {
@@ -109,6 +111,11 @@ export class Tables {
     this.state.settings = settings;
     this.state.settingsVersion = version;
     this.#put(tables.settings, 0, { version, values: settings });
+  }
+
+  putStandby(row: StandbyRow): void {
+    this.state.standby = row;
+    this.#put(tables.standby, 0, row);
   }
 
   putOwn(descriptor: PlacementState["own"]): void {
@@ -230,6 +237,9 @@ function readRow(state: PlacementState, key: Uint8Array, value: Uint8Array): voi
       return;
     case tables.settings.tag:
       ({ version: state.settingsVersion, values: state.settings } = tables.settings.decode(value));
+      return;
+    case tables.standby.tag:
+      state.standby = tables.standby.decode(value);
       return;
     case tables.own.tag:
       state.own = tables.own.decode(value);

@@ -207,6 +207,7 @@ export const commands: readonly Command[] = [
   { name: "shards.quiet", ids: [4, 5], quietMs: 9 },
   { name: "keyspace.create", keyspace: "k", ...layout, reason: "r", historyMs: 60_000 },
   { name: "keyspace.history", id: 3, keepMs: 60_000, tier: "cold" },
+  { name: "cluster.standby", on: true },
 ];
 
 const identity = { id: 3, name: "n3", nonce: "abc", joinedMicros: 11 };
@@ -223,6 +224,7 @@ export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
   counters: (t) => t.putCounters({ node: 2, keyspace: 3, shard: 4, replica: 5, operation: 6 }),
   clock: (t) => t.putClock(1.7e15),
   settings: (t) => t.putSettings(settings.values, 3),
+  standby: (t) => t.putStandby({ on: true, serial: 2 }),
   own: (t) => t.putOwn(shard),
   node: (t) => t.putNode(node),
   "node, down": (t) => t.putNode({ ...node, downSinceMicros: 12, drainUntilMicros: 13 }),

@@ -56,6 +56,10 @@ export const adminSchemas = {
       },
       config: { $ref: "#/components/schemas/Settings" },
       tiers: { $ref: "#/components/schemas/Tiers" },
+      standby: {
+        description: "True while the cluster is a standby; see `/v1/admin/standby`",
+        type: "boolean",
+      },
     },
   },
   Tiers: {

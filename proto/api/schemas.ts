@@ -6,10 +6,12 @@ import { monitorSchemas } from "./monitor-schemas.ts";
 import { operationSchemas } from "./operation-schemas.ts";
 import { requestSchemas } from "./request-schemas.ts";
 import { snapshotSchemas } from "./snapshot-schemas.ts";
+import { standbySchemas } from "./standby-schemas.ts";
 import { undoSchemas } from "./undo-schemas.ts";
 
 type Schemas = typeof adminSchemas &
   typeof snapshotSchemas &
+  typeof standbySchemas &
   typeof dataSchemas &
   typeof historySchemas &
   typeof undoSchemas &
@@ -31,6 +33,7 @@ export const apiSchemas: Schemas = {
   ...snapshotSchemas,
   ...requestSchemas,
   ...adminSchemas,
+  ...standbySchemas,
   ...monitorSchemas,
 };
 

@@ -55,7 +55,7 @@ const writeResult: fc.Arbitrary<WriteResult> = fc.oneof(
   fc.record({ kind: fc.constant("evaluated"), revision: natural, response: bytes, replayed: fc.boolean() }),
   fc.record({ kind: fc.constant("deleted"), deleted: fc.boolean(), revision: natural }),
   fc.record({ kind: fc.constantFrom("too_busy", "not_now", "bad_command"), detail: text }),
-  kindOnly("deadline", "no_replica", "storage_full", "dropped", "unknown"),
+  kindOnly("deadline", "no_replica", "storage_full", "standby", "dropped", "unknown"),
   mismatch,
   notLeader as fc.Arbitrary<Extract<WriteResult, { kind: "not_leader" }>>,
 );

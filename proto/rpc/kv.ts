@@ -94,6 +94,8 @@ export type WriteResult =
   | { readonly kind: "no_replica" }
   | { readonly kind: "too_busy"; readonly detail: string }
   | { readonly kind: "storage_full" }
+  /** The cluster is a standby, which needs cluster version 6. */
+  | { readonly kind: "standby" }
   /** This node's clock is skewed or the node is draining. Retry at the next leader. */
   | { readonly kind: "not_now"; readonly detail: string }
   | { readonly kind: "bad_command"; readonly detail: string }
@@ -413,6 +415,7 @@ const rareWrites = [
   "no_replica",
   "too_busy",
   "storage_full",
+  "standby",
   "not_now",
   "bad_command",
   "dropped",

@@ -40,6 +40,8 @@ export interface RouteTable {
   readonly nodes: readonly RouteNode[];
   readonly keyspaces: readonly KeyspaceDescriptor[];
   readonly routes: readonly Route[];
+  /** The cluster is a standby (R82). A router needs routes for a write, so it always knows this too. */
+  readonly isStandby?: true;
 }
 
 /**
@@ -63,6 +65,7 @@ function tableFields(t: RouteTable): unknown[] {
     t.nodes.map((n) => [n.id, n.name, n.http]),
     t.keyspaces.map(keyspaceFields),
     t.routes.map((r) => [descriptorFields(r.shard), r.leader ?? null]),
+    ...(t.isStandby === true ? [true] : []),
   ];
 }
 
@@ -88,6 +91,7 @@ function readTable(value: unknown): RouteTable {
       const leader = r.optional((l) => l.integer(1));
       return { shard, ...(leader === undefined ? {} : { leader }) };
     }),
+    ...(f.any() === true ? { isStandby: true } : {}),
   };
 }
 

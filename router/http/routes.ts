@@ -21,6 +21,7 @@ import { type HttpGauges, Pages, type PagesOptions } from "./handlers/pages.ts";
 import { serveRouteTable } from "./handlers/route-table.ts";
 import { ScanHandler } from "./handlers/scan.ts";
 import { SnapshotHandlers } from "./handlers/snapshots.ts";
+import { StandbyHandlers } from "./handlers/standby.ts";
 import { TransactionHandler } from "./handlers/transaction.ts";
 import { serveUndo } from "./handlers/undo.ts";
 import { WatchHandler } from "./handlers/watch.ts";
@@ -57,6 +58,7 @@ export class ApiService implements Service {
     const transaction = new TransactionHandler({ router, nodeName, limits });
     const backup = new BackupHandler({ router, cache, nodeName });
     const snapshots = new SnapshotHandlers({ router, nodeName });
+    const standby = new StandbyHandlers({ router, nodeName, limits });
     const leases = new LeaseHandlers(router);
     const pages = new Pages(options, { ...counts, streams: () => this.#admin.streams + this.#watch.count });
     const dashboard = new DashboardHandlers(options);
@@ -82,6 +84,10 @@ export class ApiService implements Service {
       leases: (exchange, body) => leases.serveAll(exchange, body),
       lease: (exchange) => leases.serveOne(exchange),
       leaseRenewal: (exchange) => leases.renew(exchange),
+      standby: (exchange, body) => standby.state(exchange, body),
+      standbyChanges: (exchange, body) => standby.apply(exchange, body),
+      standbyKeyspaces: (exchange, body) => standby.keyspace(exchange, body),
+      promotion: (exchange, body) => standby.promote(exchange, body),
       start: (exchange) => dashboard.start(exchange),
       dashboardFile: (exchange) => dashboard.file(exchange),
       access: (exchange) => dashboard.access(exchange),

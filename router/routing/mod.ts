@@ -28,7 +28,7 @@ export type {
 export type { VersionsIntent, VersionsOutcome, VersionsPage } from "./past/listing.ts";
 export type { PurgeIntent, PurgeOutcome } from "./past/purge.ts";
 export { beforeWindow } from "./past/window.ts";
-export { all, type Procedure, run, sleep, wait } from "./procedure.ts";
+export { all, isFailure, type Procedure, run, sleep, wait } from "./procedure.ts";
 export {
   type DumpIntent,
   type ReadIntent,
@@ -50,6 +50,7 @@ export type {
   OpenIntent,
   RenewOutcome,
 } from "./snapshots/snapshots.ts";
+export type { StandbyApi } from "./standby/standby.ts";
 export type { InKeyspace, RangeCount, TxnRequest } from "./transactions/request.ts";
 export { type PlainWrite, plainWriteOf, type TxnIntent } from "./txn.ts";
 export type { Span } from "./undo/spans.ts";

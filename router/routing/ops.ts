@@ -36,7 +36,14 @@ export function executeOps(
   }
   const txn = { if: none, then: ops, else: none, mode: "independent" } as const;
   router.execute({ keyspace, txn, timeoutMs, id, client, attribution }, (outcome) => {
-    for (let i = 0; i < ops.length; i++) done(outcomeOfOp(outcome, i), i);
+    const isStandby = outcome.kind === "failed" && outcome.code === "standby";
+    for (let i = 0; i < ops.length; i++) {
+      const op = ops[i];
+      // A standby serves the gets that shared the request with a write.
+      if (isStandby && op?.kind === "get")
+        router.read({ keyspace, key: op.key, timeoutMs, ...linearizable }, (read) => done(read, i));
+      else done(outcomeOfOp(outcome, i), i);
+    }
   });
 }
 

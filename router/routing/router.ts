@@ -23,6 +23,7 @@ import { TimerWheel } from "./calls/timer-wheel.ts";
 import type { CallTiming } from "./calls/timing.ts";
 import { payloadBytes, WriteCall } from "./calls/write-call.ts";
 import { attachesKeys } from "./leases/attach.ts";
+import type { LeaseBackend } from "./leases/calls.ts";
 import { Leases } from "./leases/leases.ts";
 import {
   emptyRouterStats,
@@ -47,6 +48,8 @@ import { type KeyspaceAccess, RangeDelete, type RangeDeleteIntent } from "./scan
 import { Scan, type ScanParams } from "./scan/scan.ts";
 import { openPastPart, type PartIntent } from "./snapshots/backup-part.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
+import { isForeignWrite, standbyFailure } from "./standby/gate.ts";
+import { Standby } from "./standby/standby.ts";
 import { keyspacesOf } from "./transactions/request.ts";
 import { Resolver } from "./transactions/resolver.ts";
 import { Transactions } from "./transactions/transactions.ts";
@@ -105,6 +108,7 @@ export class Router {
   readonly snapshots: Snapshots;
   readonly transactions: Transactions;
   readonly leases: Leases;
+  readonly standby: Standby;
   /** Lets the shards that this node leads settle the transactions of failed routers. */
   readonly resolver: TxnResolver;
   readonly #context: Context;
@@ -147,10 +151,8 @@ export class Router {
     });
     this.transactions = new Transactions(this.#context, this.clusterVersion, keyspaces);
     this.resolver = new Resolver(this.transactions.sender, admin);
-    this.leases = new Leases({
+    const backend: LeaseBackend = {
       clock,
-      random,
-      clusterVersion: this.clusterVersion,
       execute: (intent, done) => this.#execute(intent, true, done),
       read: (intent, done) => this.read(intent, done),
       scan: (intent, done) => this.scan(intent, done),
@@ -159,7 +161,10 @@ export class Router {
         const routes = cache.keyspace(keyspace);
         return `${keyspace}/${routes && cache.lookup(routes, encodedIn(routes, key))?.shard.id}`;
       },
-    });
+    };
+    const isStandby = (): boolean => cache.isStandby;
+    this.leases = new Leases({ ...backend, random, clusterVersion: this.clusterVersion, isStandby });
+    this.standby = new Standby({ ...backend, random, cache });
     const { shards } = this.#context;
     cache.onLeaderChange((shard) => shards.wake(shard));
     cache.onChange(() => shards.prune((id) => cache.shard(id) !== undefined));
@@ -205,6 +210,7 @@ export class Router {
 
   #execute(intent: TxnIntent, maySpan: boolean, done: (outcome: TxnOutcome) => void): void {
     this.stats.writes++;
+    if (this.#context.cache.isStandby && isForeignWrite(intent)) return done(standbyFailure);
     const reject = (failure: Failure): void => done({ ...failure, outcome: "not_applied" });
     const version = this.clusterVersion();
     if (intent.client !== undefined && version < clientSessionsSince) {
@@ -294,6 +300,7 @@ export class Router {
 
   /** Deletes a range in key order, not atomically. It may stop early; `rest` then says where to continue. */
   deleteRange(intent: RangeDeleteIntent, done: (outcome: RangeDeleteOutcome) => void): void {
+    if (this.#context.cache.isStandby) return done(standbyFailure);
     const { keyspace } = intent;
     const access: KeyspaceAccess = {
       scan: (params, timeoutMs, found) => this.scan({ ...params, keyspace, timeoutMs }, found),
@@ -316,6 +323,7 @@ export class Router {
 
   /** Reverts selected changes by conditional writes (R78). `rest` says where the next page continues. */
   undo(intent: UndoIntent, done: (outcome: UndoOutcome) => void): void {
+    if (this.#context.cache.isStandby && !intent.isDryRun) return done(standbyFailure);
     run(new Undo(this, this.#context, intent).run(), done);
   }
 
@@ -348,6 +356,7 @@ export class Router {
   close(): void {
     this.#closed = true;
     this.leases.reaper.close();
+    this.standby.close();
     this.transactions.sender.close();
     this.snapshots.expire("this node is shutting down");
     for (const call of this.#context.shards.all()) call.expire("this node is shutting down");

@@ -35,6 +35,7 @@ import type { SnapshotSettings } from "./cut-handler.ts";
 import type { LocalShard, LocalShards } from "./local-shards.ts";
 import { notLeader } from "./not-leader.ts";
 import { RejectedWrites } from "./rejected-writes.ts";
+import { isForeignWrite, type StandbyGate } from "./standby-gate.ts";
 import type { WritePauses } from "./write-pauses.ts";
 import { type Waits, WriteTiming } from "./write-timing.ts";
 
@@ -48,6 +49,8 @@ export interface ShardSettings {
   /** Undefined until the node has received the settings; shards then keep the limits in their logs. */
   readonly requestLimits?: IdempotencyLimits | undefined;
   readonly snapshots?: SnapshotSettings;
+  /** Defined while the cluster is a standby, which the node learns from its routes. */
+  readonly standby?: () => StandbyGate | undefined;
   /** Undefined until the node has received the settings, like `requestLimits`. */
   readonly historyKeepBytes?: number | undefined;
 }
@@ -284,6 +287,8 @@ export class WriteHandler {
   }
 
   #checkNodeLimits(command: Uint8Array, descriptor: ShardDescriptor): WriteResult | undefined {
+    const standby = this.#gate.settings().standby?.();
+    if (standby !== undefined && isForeignWrite(command, standby)) return { kind: "standby" };
     const closedReason = this.#gate.closedReason(descriptor);
     if (closedReason !== undefined) return { kind: "not_now", detail: closedReason };
     const { maxValueBytes } = this.#gate.settings();

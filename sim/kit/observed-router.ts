@@ -33,6 +33,7 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
       return router.inFlightBytes;
     },
     clusterVersion: router.clusterVersion,
+    standby: router.standby,
     leases: {
       stats: leases.stats,
       get pendingCleanups() {

@@ -195,14 +195,15 @@ const special: Readonly<Record<string, readonly Sent[]>> = {
 };
 
 /**
- * These need a full disk, a silent leader, a server bug, an older node, a held lock or an hour of waiting.
- * Unit tests cover them.
+ * These need a full disk, a silent leader, a server bug, an older node, a held lock, a standby or an hour of
+ * waiting. Unit tests cover them.
  */
 const unprovoked = [
   "compacted",
   "contention",
   "cross_shard",
   "internal",
+  "standby",
   "storage_full",
   "timeout",
   "too_busy",

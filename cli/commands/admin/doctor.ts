@@ -8,6 +8,7 @@ import { json, url } from "../../args/flags.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { bytesText } from "../../output/table.ts";
+import { describeStatus, fetchStatus } from "../standby/state.ts";
 import { localViews, report } from "./without-quorum.ts";
 
 interface Finding {
@@ -18,6 +19,8 @@ interface Finding {
 
 /** Warn below this much free space, before the node starts to reject writes (R36). */
 const lowDiskBytes = 4 * 2 ** 30;
+/** The lag at which the alert KvorumStandbyLagging fires too. */
+const standbyLagMsMax = 60_000;
 
 /** `kvorum doctor`: exits with 1 if a check fails; warnings do not affect the exit code. */
 export const doctor: Run = async (context) => {
@@ -74,6 +77,7 @@ async function cluster(context: Context): Promise<readonly Finding[]> {
     return [
       { check: "cluster", verdict: "ok", detail: `reachable at ${where}` },
       shardHealth(found),
+      ...(found.standby === true ? [await standbyHealth(context)] : []),
       ...(await history(context)),
     ];
   } catch (error) {
@@ -81,6 +85,17 @@ async function cluster(context: Context): Promise<readonly Finding[]> {
     const views = await localViews(context);
     const lines = views.length === 0 ? [] : report(views).filter((line) => line !== "");
     return [detail, ...lines].map((line) => ({ check: "cluster", verdict: "failed", detail: line }));
+  }
+}
+
+async function standbyHealth(context: Context): Promise<Finding> {
+  try {
+    const status = await fetchStatus(context);
+    const isCurrent = status.lag_ms !== undefined && status.lag_ms <= standbyLagMsMax;
+    return { check: "standby", verdict: isCurrent ? "ok" : "warning", detail: describeStatus(status) };
+  } catch (error) {
+    if (!(error instanceof CommandError)) throw error;
+    return { check: "standby", verdict: "failed", detail: `its position is unknown: ${error.message}` };
   }
 }
 

@@ -7,6 +7,7 @@ import { timeResolver } from "../../args/times.ts";
 import type { Context, Run } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
 import { keyCount } from "../data/bulk-put.ts";
+import { followArchive, reload } from "../standby/flags.ts";
 import { isArchive, openStore } from "./archive/open-store.ts";
 import { openArchive } from "./archive/reader.ts";
 import { restoreArchive } from "./archive-source.ts";
@@ -27,7 +28,10 @@ import { sectionsOf } from "./source.ts";
  * keeps newer ones. With `--overwrite` it makes the selected keys equal to the source's.
  */
 export const restore: Run = async (context) => {
-  const { io } = context;
+  const { io, values } = context;
+  if (values.get(followArchive, false))
+    return (await import("../standby/follow.ts")).restoreAndFollow(context);
+  if (values.source(reload) === "flag") throw new UsageError("restore: --reload needs --follow");
   const options = restoreOptionsOf(context);
   const result = await restoreSource(context, options);
   const { expired, newer } = totalOf(result);

@@ -1,6 +1,7 @@
 import * as set from "../../args/flags.ts";
 import type { Setting } from "../../args/setting.ts";
 import type { Command } from "../../command.ts";
+import { followArchive, reload } from "../standby/flags.ts";
 
 const range = [set.prefix, set.start, set.end];
 const document = { args: [], passes: false, ...writing([set.file, set.idempotencyId]) };
@@ -251,9 +252,20 @@ export const dataCommands: readonly Command[] = [
       "gunzip < users.gz | kvorum restore -",
       "kvorum restore s3://backups/prod --at 10m --prefix users/ --overwrite --dry-run",
       "kvorum restore /archive --at 2026-11-21T09:30:00Z --keyspace users --into users-copy",
+      "kvorum restore s3://backups/prod --follow      # keep this cluster as a standby",
     ],
     passes: false,
-    ...writing([set.at, set.prefix, set.into, set.overwrite, set.dryRun, set.yes, set.stream]),
+    ...writing([
+      set.at,
+      set.prefix,
+      set.into,
+      set.overwrite,
+      set.dryRun,
+      set.yes,
+      set.stream,
+      followArchive,
+      reload,
+    ]),
     load: async () => (await import("../backup/restore.ts")).restore,
   },
 ];

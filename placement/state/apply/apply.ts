@@ -17,6 +17,7 @@ import {
   retireShards,
   splitShard,
 } from "./shards.ts";
+import { setStandby } from "./standby.ts";
 import { setKeyspaceTier, setShardsQuiet, setShardsTier } from "./tiers.ts";
 
 /** How long, and how many, idempotency records are kept. */
@@ -82,13 +83,10 @@ function applyOne(tables: Tables, command: Command, stampMicros: number): Applie
       return mergeShards(tables, command, stampMicros);
     case "cluster.raise":
       return raiseVersion(tables, command, stampMicros);
-    case "cluster.recovered": {
-      const { reason, shard } = command;
-      const event = { atMicros: stampMicros, kind: "recovered", reason };
-      if (shard === undefined) return done(0, event);
-      tables.recordDecision(shard, event);
-      return done(0, { ...event, shard });
-    }
+    case "cluster.standby":
+      return setStandby(tables, command, stampMicros);
+    case "cluster.recovered":
+      return recordRecovery(tables, command, stampMicros);
     case "logs.compacted": {
       const { count, reason, shard } = command;
       const about = shard === undefined ? {} : { shard };
@@ -117,6 +115,14 @@ function applyOne(tables: Tables, command: Command, stampMicros: number): Applie
     case "once":
       return once(tables, command, stampMicros);
   }
+}
+
+function recordRecovery(tables: Tables, c: CommandOf<"cluster.recovered">, atMicros: number): Applied {
+  const { reason, shard } = c;
+  const event = { atMicros, kind: "recovered", reason };
+  if (shard === undefined) return done(0, event);
+  tables.recordDecision(shard, event);
+  return done(0, { ...event, shard });
 }
 
 /** Applies a command at most once per idempotency key. No rejection is recorded: a retry may succeed. */

@@ -8,6 +8,7 @@ import { ReplyError } from "./reply.ts";
 const texts: Partial<Readonly<Record<Code, string>>> = {
   not_a_number: "ERR value is not an integer or out of range",
   out_of_range: "ERR increment or decrement would overflow",
+  standby: "READONLY You can't write against a read only replica.",
   cross_shard: "CROSSSLOT Keys in request don't hash to the same slot",
   value_too_large: "ERR string exceeds maximum allowed size (max_value_bytes)",
   request_too_large: "ERR the values read by one transaction exceed 4 MiB in total",

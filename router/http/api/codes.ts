@@ -37,6 +37,9 @@ export function codesOf(
   }
   if (headers.includes("Idempotency-Key")) add("idempotency_conflict", "idempotency_expired");
   if (codes.includes("storage_full") || (method === "DELETE" && kind !== "admin")) add("contention");
+  const changesKeys = (kind === "key" || kind === "data") && !/^\/v1\/(admin|snapshots)/.test(path);
+  const changesKeyspaces = path.startsWith("/v1/admin/keyspaces") && method !== "PATCH";
+  if (!reads && (changesKeys || changesKeyspaces)) add("standby");
   if (query.includes("snapshot")) add("snapshot_gone");
   if (query.includes("at")) add("compacted");
   if (kind === "admin") {

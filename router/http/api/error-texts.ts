@@ -46,6 +46,8 @@ export const errorTexts: Readonly<Record<Code, string>> = {
     "This route does not support the body's media type or encoding. A value can have any `Content-Type` but no `Content-Encoding`.",
   idempotency_conflict:
     "The `Idempotency-Key` was already used for a different request. Use a new key for each request.",
+  standby:
+    "The cluster is a standby: it serves reads, but accepts no writes. Send the write to the primary cluster, or promote this one with `kvorum promote`.",
   too_busy:
     "Too many requests or bytes are in flight. Nothing was applied. Retry after `Retry-After`, with exponential backoff.",
   too_slow:

@@ -39,6 +39,19 @@ export const commonMetrics = {
     help: "Ended leases whose keys this node still has to delete. It stays above 0 while a shard of such a key is unavailable.",
   },
 
+  kvorum_standby: {
+    type: "gauge",
+    help: "1 while the cluster is a standby and rejects writes, otherwise 0.",
+  },
+  kvorum_standby_loading: {
+    type: "gauge",
+    help: "1 while the standby loads its archive and cannot be promoted, otherwise 0.",
+  },
+  kvorum_standby_lag_seconds: {
+    type: "gauge",
+    help: "Age of the source's state that the standby holds. 0 if the cluster follows no archive.",
+  },
+
   kvorum_router_writes_total: { type: "counter", help: "Writes and transactions submitted to the router." },
   kvorum_router_reads_total: { type: "counter", help: "Single-key reads submitted to the router." },
   kvorum_router_scans_total: { type: "counter", help: "Scans and shard snapshots submitted to the router." },

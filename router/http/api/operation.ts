@@ -35,4 +35,6 @@ export interface Resource extends Readonly<Partial<Record<Method, Operation>>> {
   readonly isOpen?: boolean;
   /** Whether a data resource has no variant for each keyspace. */
   readonly isClusterWide?: boolean;
+  /** Replaces the limit that its kind has for a body. */
+  readonly bodyBytesMax?: number;
 }

@@ -6,6 +6,7 @@ import { leaseResources } from "./leases.ts";
 import type { Method, Operation, Resource } from "./operation.ts";
 import { pageResources } from "./pages.ts";
 import { snapshotResources } from "./snapshots.ts";
+import { standbyResources } from "./standby.ts";
 
 /**
  * `key` is a single key with its raw value; `data` is several keys in JSON. Reads need `read` access, writes
@@ -15,7 +16,7 @@ export type Kind = "key" | "data" | "admin" | "page";
 
 const kinds: Readonly<Record<Kind, Readonly<Record<string, Resource>>>> = {
   key: keyResources,
-  data: { ...dataResources, ...leaseResources, ...snapshotResources },
+  data: { ...dataResources, ...leaseResources, ...snapshotResources, ...standbyResources },
   admin: adminResources,
   page: { ...pageResources, ...dashboardResources },
 };
@@ -26,6 +27,7 @@ export type HandledName =
   | keyof typeof dataResources
   | keyof typeof leaseResources
   | keyof typeof snapshotResources
+  | keyof typeof standbyResources
   | keyof typeof dashboardResources
   | keyof typeof pageResources;
 export type ResourceName = HandledName | keyof typeof adminResources;

@@ -1,7 +1,7 @@
 import { readFile } from "node:fs/promises";
 import { createRequire } from "node:module";
 import type { ApiType } from "#proto";
-import type { LeaseApi, RouteCache, Router } from "#router/routing";
+import type { RouteCache } from "#router/routing";
 import { errorsPage } from "../api/error-texts.ts";
 import type { MetricValues } from "../api/metrics.ts";
 import { openApi } from "../api/openapi.ts";
@@ -10,6 +10,7 @@ import { authorise } from "../auth/access.ts";
 import { requireType } from "../request/accept.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { type HttpMetrics, routerValues } from "../server/metrics.ts";
+import type { Backend } from "../server/service.ts";
 
 export interface Readiness {
   readonly ready: boolean;
@@ -21,7 +22,7 @@ export interface PagesOptions {
   /** The name of this node or stateless router. */
   readonly name: string;
   readonly version: string;
-  readonly router: Pick<Router, "stats" | "inFlight" | "inFlightBytes"> & { readonly leases: LeaseApi };
+  readonly router: Pick<Backend["router"], "stats" | "inFlight" | "inFlightBytes" | "leases" | "standby">;
   readonly cache: Pick<RouteCache, "stats">;
   readonly readiness: () => Readiness;
   /** Returns undefined on a stateless router. */

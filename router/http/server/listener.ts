@@ -275,7 +275,7 @@ function bodyBytesMax(
     data: operationsBytesMax,
     admin: jsonBytesMax,
   };
-  return (resource && ownBytes[resource.kind]) ?? maxValueBytes;
+  return resource?.bodyBytesMax ?? (resource && ownBytes[resource.kind]) ?? maxValueBytes;
 }
 
 /** Whether the route uses a body. Any other body is not buffered or awaited, so it uses no budget (R41). */

@@ -1,5 +1,5 @@
 import { type Metric, Registry } from "prom-client";
-import type { LeaseApi, RouteCache, Router } from "#router/routing";
+import type { LeaseApi, RouteCache, Router, StandbyApi } from "#router/routing";
 import {
   commonMetrics,
   type MetricDefinition,
@@ -170,7 +170,11 @@ export function routerValues(
     inFlight,
     inFlightBytes,
     leases,
-  }: Pick<Router, "stats" | "inFlight" | "inFlightBytes"> & { readonly leases: LeaseApi },
+    standby: { gauges },
+  }: Pick<Router, "stats" | "inFlight" | "inFlightBytes"> & {
+    readonly leases: LeaseApi;
+    readonly standby: StandbyApi;
+  },
   cache: Pick<RouteCache, "stats">,
 ): MetricValues {
   return {
@@ -178,6 +182,9 @@ export function routerValues(
     kvorum_leases_renewed_total: leases.stats.renewed,
     kvorum_leases_revoked_total: leases.stats.revoked,
     kvorum_leases_cleanup_requests: leases.pendingCleanups,
+    kvorum_standby: Number(gauges.isStandby),
+    kvorum_standby_loading: Number(gauges.isLoading),
+    kvorum_standby_lag_seconds: gauges.lagMs / 1000,
     kvorum_router_writes_total: stats.writes,
     kvorum_router_reads_total: stats.reads,
     kvorum_router_scans_total: stats.scans,

@@ -1,6 +1,6 @@
 import type { FastifyInstance } from "fastify";
 import type { Code } from "#proto";
-import type { LeaseApi, RouteCache, Router } from "#router/routing";
+import type { LeaseApi, RouteCache, Router, StandbyApi } from "#router/routing";
 import type { Clock, Logger } from "#runtime";
 import type { ServerExchange } from "./server-exchange.ts";
 
@@ -38,7 +38,7 @@ export interface Backend {
     | "stats"
     | "inFlight"
     | "inFlightBytes"
-  > & { readonly leases: LeaseApi } & {
+  > & { readonly leases: LeaseApi; readonly standby: StandbyApi } & {
     readonly snapshots: Pick<
       Router["snapshots"],
       "open" | "renew" | "close" | "closeNamed" | "list" | "scopeOf"

@@ -61,6 +61,15 @@ export function httpFixtures(onTestFinished: (end: () => Promise<void>) => void)
   };
 }
 
+const routeTable: Parameters<RouteCache["applyTable"]>[0] = {
+  clusterId: "c".repeat(32),
+  version: { term: 1, sequence: 1 },
+  placementMembers: [1],
+  nodes: [1, 2].map((id) => ({ id, name: `n${id}`, http: `127.0.0.1:${7400 + id}` })),
+  keyspaces: [{ id: 1, name: "default", partition: "hash", slots: 256, replicas: 1 }],
+  routes: [],
+};
+
 /** An HTTP server on a mock router, which records its calls and responds as the test specifies. */
 export class HttpFixture {
   readonly writes: WriteIntent[] = [];
@@ -128,16 +137,13 @@ export class HttpFixture {
     const rpc = { call: () => {}, serve: () => {}, send: () => {}, forget: () => {} };
     const common = { clock: new VirtualClock(), random: seededRandom(1), rpc, logger: silentLogger };
     const cache = new RouteCache({ ...common, seeds: () => [], self: "1" });
-    cache.applyTable({
-      clusterId: "c".repeat(32),
-      version: { term: 1, sequence: 1 },
-      placementMembers: [1],
-      nodes: [1, 2].map((id) => ({ id, name: `n${id}`, http: `127.0.0.1:${7400 + id}` })),
-      keyspaces: [{ id: 1, name: "default", partition: "hash", slots: 256, replicas: 1 }],
-      routes: [],
-    });
+    cache.applyTable(routeTable);
     this.cache = cache;
-    const { leases, stats, snapshots } = new Router({ ...common, cache, lastSeenMs: () => undefined });
+    const { leases, stats, snapshots, standby } = new Router({
+      ...common,
+      cache,
+      lastSeenMs: () => undefined,
+    });
     this.server = new HttpServer({
       clock: serverClock,
       name: "n1",
@@ -146,6 +152,7 @@ export class HttpFixture {
         stats,
         leases,
         snapshots,
+        standby,
         clusterVersion: () => supportedClusterVersion,
         inFlight: 0,
         inFlightBytes: 0,

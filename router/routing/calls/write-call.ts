@@ -11,6 +11,7 @@ import {
   type Outcome,
   ProtocolError,
   readWriteResponse,
+  standbyText,
   type TxnResult,
   type WriteResponse,
 } from "#proto";
@@ -262,6 +263,10 @@ export class WriteCall extends Call {
         return;
       case "storage_full":
         this.#fail("storage_full", "the disk of the shard's leader is nearly full", attempt);
+        return;
+      case "standby":
+        cache.refresh();
+        this.#fail("standby", standbyText, attempt);
         return;
       case "bad_command":
         this.#fail("bad_request", result.detail, attempt);

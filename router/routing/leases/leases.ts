@@ -14,6 +14,7 @@ import {
 import type { Random } from "#runtime";
 import type { Failure, ScanOutcome, TxnOutcome } from "../outcome.ts";
 import { type Procedure, rejection, run, wait } from "../procedure.ts";
+import { standbyFailure } from "../standby/gate.ts";
 import type { TxnIntent } from "../txn.ts";
 import { Attacher, noSuchLeaseText } from "./attach.ts";
 import { Calls, type LeaseBackend } from "./calls.ts";
@@ -70,6 +71,7 @@ export interface LeaseStats {
 export interface LeasesOptions extends LeaseBackend {
   readonly random: Random;
   readonly clusterVersion: () => number;
+  readonly isStandby: () => boolean;
 }
 
 /** What request handlers use. */
@@ -102,17 +104,17 @@ export class Leases {
   }
 
   grant(intent: GrantIntent, done: (outcome: GrantOutcome) => void): void {
-    this.#run(intent, (calls) => this.#grant(calls, intent), done);
+    this.#write(intent, (calls) => this.#grant(calls, intent), done);
   }
 
   /** Restarts the TTL. Fails with `no_such_lease` once the lease has ended. */
   renew(intent: LeaseIntent, done: (outcome: RenewOutcome) => void): void {
-    this.#run(intent, (calls) => this.#renew(calls, intent.lease), done);
+    this.#write(intent, (calls) => this.#renew(calls, intent.lease), done);
   }
 
   /** Ends the lease, and reports success once its keys are gone. */
   revoke(intent: RevokeIntent, done: (outcome: RevokeOutcome) => void): void {
-    this.#run(intent, (calls) => this.#revoke(calls, intent), done);
+    this.#write(intent, (calls) => this.#revoke(calls, intent), done);
   }
 
   /** Reads a lease without its keys. `found` is undefined once it has ended. */
@@ -132,7 +134,17 @@ export class Leases {
 
   /** Runs a transaction in which a put has a lease. `Router.execute` calls this. */
   attach(intent: TxnIntent, done: (outcome: TxnOutcome) => void): void {
-    this.#run(intent, (calls) => this.#attacher.execute(calls, intent), done);
+    this.#write(intent, (calls) => this.#attacher.execute(calls, intent), done);
+  }
+
+  /** A standby accepts changes of the internal keyspace, so that leases can end. It rejects users' here. */
+  #write<Outcome>(
+    intent: { readonly timeoutMs: number },
+    procedure: (calls: Calls) => Procedure<Outcome | Failure>,
+    done: (outcome: Outcome | Failure) => void,
+  ): void {
+    if (this.#options.isStandby()) done(standbyFailure);
+    else this.#run(intent, procedure, done);
   }
 
   #run<Outcome>(

@@ -76,6 +76,7 @@ export class RouteCache {
   #version: RouteVersion = noVersion;
   #members: readonly NodeId[] = [];
   #placementLeader: NodeId | undefined;
+  #isStandby = false;
   #fetching = false;
   /** A refresh was requested while a fetch was in flight. */
   #again = false;
@@ -120,6 +121,11 @@ export class RouteCache {
 
   get version(): RouteVersion {
     return this.#version;
+  }
+
+  /** Whether the cluster rejects all writes but its follower's (R82). */
+  get isStandby(): boolean {
+    return this.#isStandby;
   }
 
   get clusterId(): string {
@@ -181,6 +187,7 @@ export class RouteCache {
       routes: keyspaces.flatMap((keyspace) =>
         keyspace.sorted.map(({ shard, leader }) => (leader === undefined ? { shard } : { shard, leader })),
       ),
+      ...(this.#isStandby ? { isStandby: true } : {}),
     };
   }
 
@@ -384,6 +391,7 @@ export class RouteCache {
   #applyMetadata(table: RouteTable): void {
     this.#clusterId = table.clusterId;
     this.#version = table.version;
+    this.#isStandby = table.isStandby === true;
     this.#members = table.placementMembers;
     this.#placementLeader = table.placementLeader ?? this.#placementLeader;
     this.#nodes.clear();

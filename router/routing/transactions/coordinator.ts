@@ -14,6 +14,7 @@ import { lastAttemptMs } from "../calls/write-call.ts";
 import { type Failure, failureOf, type Served, type TxnOutcome, unexpectedResponse } from "../outcome.ts";
 import { type Procedure, wait } from "../procedure.ts";
 import type { RouteEntry } from "../routes/route-map.ts";
+import { advancesPosition } from "../standby/gate.ts";
 import type { WriteIdentity } from "../write-identity.ts";
 import { Completion } from "./completion.ts";
 import { fingerprintOfRequest, homeOf, type Plan, planOf, type Resolved, type Target } from "./plan.ts";
@@ -115,7 +116,8 @@ export class Coordinator {
   /** @returns undefined if the next try may start */
   *#try(plan: Plan): Procedure<TxnOutcome | undefined> {
     const shards = userShardsOf(plan);
-    if (shards > txnShardsMax) {
+    // A standby may have more shards than its source, whose transactions must all fit (R82).
+    if (shards > txnShardsMax && !advancesPosition(this.#spec.txn.request)) {
       const detail = `the transaction involves ${shards} shards; the limit of shards per transaction is ${txnShardsMax}`;
       return this.#failed("request_too_large", detail);
     }

@@ -1,0 +1,32 @@
+import { at, dryRun, into, keyspace, overwrite, prefix, stream, yes } from "../../args/flags.ts";
+import { UsageError } from "../../args/setting.ts";
+import type { Run } from "../../command.ts";
+import { isArchive, openStore } from "../backup/archive/open-store.ts";
+import { followArchive, reload } from "./flags.ts";
+import { Follower } from "./follower.ts";
+
+/** `kvorum restore ARCHIVE --follow` */
+export const restoreAndFollow: Run = async (context) => {
+  const { values, args, environment } = context;
+  const [source = ""] = args;
+  for (const setting of [followArchive, overwrite]) {
+    if (!["flag", "default"].includes(values.source(setting)))
+      throw new UsageError(`restore: --${setting.flag} is valid only on the command line`);
+  }
+  for (const setting of [at, keyspace, prefix, into, dryRun, stream]) {
+    const given = values.source(setting);
+    if (given === "default") continue;
+    const what = `--${setting.flag}${given === "flag" ? "" : ` (set in the ${given})`}`;
+    throw new UsageError(`restore: --follow keeps the whole cluster up to date, so it excludes ${what}`);
+  }
+  if (!isArchive(source))
+    throw new UsageError(
+      `restore: --follow needs an archive, which kvorum backup --follow writes, and ${source} is none`,
+    );
+  const options = {
+    overwrite: values.get(overwrite, false),
+    isConfirmed: values.get(yes, false),
+    reload: values.get(reload),
+  };
+  return new Follower(context, await openStore(source, environment), options).run();
+};

@@ -1,0 +1,142 @@
+import { type ApiType, standbyChangeBytesMax, txnOpsMax } from "#proto";
+import { openApi } from "../../api/api.ts";
+import { asDocument, documentsOf, fetchAll } from "../../api/documents.ts";
+import { basePath } from "../../api/keys.ts";
+import type { Context } from "../../command.ts";
+import { bytesOf } from "../../output/values.ts";
+import { byteLength, type JsonBytes, type Row } from "../data/rows.ts";
+import { type Position, sendJson, standbyPath } from "./state.ts";
+
+/** A put, or without a value a delete. */
+export type Change = ApiType<"StandbyChanges">["changes"][number];
+/** The fields of a position that a follower changes. */
+export type Progress = Pick<Position, "phase" | "time" | "beyond" | "load">;
+
+/** A batch is sent at this size, so that it delays other requests of a shard only briefly. */
+const batchBytesMax = 2 ** 20;
+
+export function putOf(keyspace: string, { key, value, contentType, expiresMs }: Row): Change {
+  return {
+    keyspace,
+    key,
+    value,
+    ...(contentType === undefined ? {} : { content_type: contentType }),
+    ...(expiresMs === undefined ? {} : { expires_ms: expiresMs }),
+  };
+}
+
+/** Thrown by a follower's steps after a signal. */
+export class Stopped extends Error {}
+
+/**
+ * The standby as its follower writes it. It collects whole transactions, and sends them with the position
+ * after them as one transaction (R82). After any failure it must be replaced, from a fresh status.
+ */
+export class Target {
+  readonly #context: Context;
+  readonly #checkStop: () => void;
+  #position: Position;
+  #revision: number;
+  /** The last change of each key. */
+  readonly #batch = new Map<string, Change>();
+  #batchBytes = 0;
+  /** The progress after the batch, if that is not stored yet. */
+  #progress: Progress | undefined;
+
+  /** @param checkStop - throws `Stopped` after a signal */
+  constructor(context: Context, position: Position, revision: number, checkStop: () => void) {
+    this.#context = context;
+    this.#position = position;
+    this.#revision = revision;
+    this.#checkStop = checkStop;
+  }
+
+  /** The position that the cluster has stored. */
+  get position(): Position {
+    return this.#position;
+  }
+
+  /** Adds changes that must become visible together, and the progress after them. */
+  async add(changes: readonly Change[], progress: Progress): Promise<void> {
+    const bytes = changes.reduce((sum, change) => sum + sizeOf(change), 0);
+    if (this.#batch.size + changes.length > txnOpsMax || this.#batchBytes + bytes > batchBytesMax)
+      await this.flush();
+    if (changes.length > txnOpsMax || bytes > standbyChangeBytesMax) {
+      // The archive has the whole value for each append or renewed TTL, so a transaction can be far larger
+      // there than it was. The standby is loading between its pieces, and a restart repeats them all.
+      const before = { ...this.#position, phase: "loading" } as const;
+      for (const change of changes) await this.add([change], before);
+    } else {
+      for (const change of changes) this.#batch.set(`${change.keyspace} ${nameOf(change.key)}`, change);
+      this.#batchBytes += bytes;
+    }
+    this.#progress = progress;
+  }
+
+  /** Sends the batch, if there is one, with this progress or else with that of its last changes. */
+  async flush(progress: Progress | undefined = this.#progress): Promise<void> {
+    this.#checkStop();
+    if (progress === undefined) return;
+    const { time: _, beyond: __, load: ___, ...identity } = this.#position;
+    const position = { ...identity, ...progress };
+    const batch = [...this.#batch.values()];
+    // JSON may write six characters for one byte of text.
+    const changes = this.#batchBytes > batchBytesMax ? batch.map(inBase64) : batch;
+    const body = { revision: this.#revision, position, changes };
+    const { revision } = asDocument(await sendJson(this.#context, "POST", `${standbyPath}/changes`, body));
+    this.#revision = Number(revision);
+    this.#position = position;
+    this.#progress = undefined;
+    this.#batch.clear();
+    this.#batchBytes = 0;
+  }
+
+  async changeKeyspace(change: Omit<ApiType<"StandbyKeyspace">, "revision">): Promise<void> {
+    await this.flush();
+    await sendJson(this.#context, "POST", `${standbyPath}/keyspaces`, {
+      revision: this.#revision,
+      ...change,
+    });
+  }
+
+  /** Deletes all keys of a keyspace. The standby must be loading. */
+  async clear(keyspace: string): Promise<void> {
+    for await (const keys of keysOf(this.#context, keyspace, txnOpsMax)) {
+      const deletes = keys.map((key) => ({ keyspace, key }));
+      await this.add(deletes, this.#position);
+    }
+    await this.flush();
+  }
+}
+
+export async function keyspacesOf(context: Context): Promise<readonly string[]> {
+  return (await fetchAll<"Keyspace">(openApi(context), "/v1/admin/keyspaces")).map(({ name = "" }) => name);
+}
+
+/** The pages of a keyspace's keys that are not empty. */
+export async function* keysOf(context: Context, name: string, limit: number): AsyncIterable<JsonBytes[]> {
+  let cursor: string | undefined;
+  do {
+    const query = { keys_only: "true", limit: String(limit), cursor };
+    const page = asDocument(
+      await openApi(context).json({ method: "GET", path: `${basePath(name)}/scan`, query }),
+    );
+    const keys = documentsOf(page["items"]).map(({ key }) => key as JsonBytes);
+    if (keys.length > 0) yield keys;
+    cursor = typeof page["cursor"] === "string" ? page["cursor"] : undefined;
+  } while (cursor !== undefined);
+}
+
+function sizeOf({ key, value = "" }: Change): number {
+  return byteLength(key) + byteLength(value);
+}
+
+function nameOf(key: JsonBytes): string {
+  return Buffer.from(bytesOf(key)).toString("latin1");
+}
+
+function inBase64({ key, value, ...rest }: Change): Change {
+  const encoded = (bytes: JsonBytes): JsonBytes =>
+    typeof bytes === "string" ? { base64: Buffer.from(bytes).toString("base64") } : bytes;
+  return { ...rest, key: encoded(key), ...(value === undefined ? {} : { value: encoded(value) }) };
+}

@@ -1,0 +1,214 @@
+import { createHash } from "node:crypto";
+import { once } from "node:events";
+import { connect } from "node:net";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import type { ApiType } from "#proto";
+import { ConsulService, RedisServer } from "#router/compat";
+import { HttpServer } from "#router/http";
+import type { Failure, StandbyApi } from "#router/routing";
+import { TestCluster } from "../testing/cluster.ts";
+import { LeaseCluster } from "../testing/leases.ts";
+import { ServedCluster } from "../testing/served-cluster.ts";
+import { add, bytes, get, of, TxnCluster } from "../testing/txn-cluster.ts";
+
+type Status = ApiType<"Standby"> | Failure;
+const rejected = { kind: "failed", code: "standby", outcome: "not_applied" };
+
+function call(cluster: TestCluster, method: "enter" | "promote", through = cluster.any.router): Status {
+  return cluster.wait<Status>(method, (done) => through.standby[method]({}, 20_000, done));
+}
+
+function apply(cluster: TxnCluster, changes: Parameters<StandbyApi["apply"]>[0]): unknown {
+  return cluster.wait("apply", (done) => cluster.front.router.standby.apply(changes, 20_000, done));
+}
+
+describe("a standby accepts no other write (R82)", () => {
+  const cluster = new ServedCluster("range");
+  const tokens = (["admin", "write"] as const).map((level) => ({
+    level,
+    digest: createHash("sha256").update(level).digest(),
+  }));
+  let url = "";
+  const send = (method: string, path: string, body?: object, token = "admin") =>
+    cluster.settled(
+      fetch(url + path, {
+        method,
+        headers: { "content-type": "application/json", authorization: `Bearer ${token}` },
+        ...(body === undefined ? {} : { body: JSON.stringify(body) }),
+      }).then(async (response) => ({ status: response.status, text: await response.text() })),
+    );
+  let lease = "";
+  beforeAll(async () => {
+    url = await cluster.listen({ tokens });
+    cluster.put("a", "1");
+    await send("POST", "/v1/admin/keyspaces", { name: "consul", partition: "range" });
+    lease = JSON.parse((await send("POST", "/v1/leases", { ttl: "1h" })).text).id;
+    expect(JSON.parse((await send("PUT", "/v1/admin/standby")).text)).toMatchObject({ state: "read_only" });
+  });
+  afterAll(() => cluster.close());
+  const put = (key: string) => ({ put: { key, value: "2" } });
+
+  it.each<[string, string, object?]>([
+    ["PUT", "/v1/kv/a", {}],
+    ["PUT", "/v1/kv/a?lease=LEASE", {}],
+    ["DELETE", "/v1/kv/a"],
+    ["POST", "/v1/kv/a?increment=1"],
+    ["POST", "/v1/txn", { then: [put("a"), put("z")] }],
+    ["POST", "/v1/txn", { then: [{ get: { key: "a" } }], else: [put("a")] }],
+    ["DELETE", "/v1/scan?prefix=a"],
+    ["POST", "/v1/undo?prefix=a&since=2023-01-01T00:00:00Z"],
+    ["POST", "/v1/leases", { ttl: "1h" }],
+    ["POST", "/v1/leases/LEASE/renew"],
+    ["DELETE", "/v1/leases/LEASE"],
+    ["POST", "/v1/admin/keyspaces", { name: "other" }],
+    ["DELETE", "/v1/admin/keyspaces/consul"],
+  ])("%s %s is rejected", async (method, path, body) => {
+    const { status, text } = await send(method, path.replace("LEASE", lease), body);
+    const problem = { status: 423, code: "standby", outcome: "not_applied", retryable: false };
+    expect([status, JSON.parse(text)]).toMatchObject([423, problem]);
+    expect(cluster.values("a", "z")).toEqual(["1", undefined]);
+  });
+
+  it("serves reads, read-only transactions, snapshots and the gets of a batch", async () => {
+    expect(await send("GET", "/v1/kv/a")).toEqual({ status: 200, text: "1" });
+    expect(
+      await send("POST", "/v1/txn", { then: [{ get: { key: "a" } }, { get: { key: "z" } }] }),
+    ).toMatchObject({ status: 200 });
+    expect(await send("POST", "/v1/snapshots", {})).toMatchObject({ status: 201 });
+    const { results } = JSON.parse(
+      (await send("POST", "/v1/batch", { ops: [put("a"), { get: { key: "a" } }] })).text,
+    );
+    expect(results).toMatchObject([{ error: { code: "standby" } }, { value: "1" }]);
+    expect((await send("GET", "/metrics")).text).toMatch(/^kvorum_standby 1$/m);
+  });
+
+  it("rejects the writes of Redis and Consul", async () => {
+    const { backend, random } = cluster;
+    const common = { ...backend, random, version: "0.0.0" };
+    const pages = { readiness: () => ({ ready: true, reasons: [] }), localView: () => undefined };
+    const http = new HttpServer({ ...common, ...pages, collect: () => [], hosts: [], corsOrigins: [] });
+    const redis = new RedisServer({ ...common, unread: http.unread, clusterVersion: () => 6 });
+    const socket = connect((await redis.listen("127.0.0.1", 0)).port, "127.0.0.1");
+    onTestFinished(async () => {
+      socket.destroy();
+      await cluster.settled(Promise.all([redis.close(), http.close(0)]));
+    });
+    socket.write("SET a 2\r\nGET a\r\n");
+    let replies = "";
+    while (!replies.endsWith("1\r\n")) replies += await cluster.settled(once(socket, "data"));
+    expect(replies).toBe("-READONLY You can't write against a read only replica.\r\n$1\r\n1\r\n");
+    const { port } = await http.listenFor((shared) => new ConsulService(shared), "127.0.0.1", 0);
+    for (const path of ["kv/a", "session/create"]) {
+      const response = await cluster.settled(fetch(`http://127.0.0.1:${port}/v1/${path}`, { method: "PUT" }));
+      expect(response.status).toBe(423);
+    }
+  });
+
+  it("leaves its routes to administrators, and names bad input", async () => {
+    const position = { id: "a", serial: 1, phase: "loading" };
+    const changes = (more: object) => ({ revision: 0, position, changes: [{ key: "k", ...more }] });
+    for (const path of ["standby/changes", "standby/keyspaces", "promote"])
+      expect(await send("POST", `/v1/admin/${path}`, {}, "write")).toMatchObject({ status: 403 });
+    expect(await send("PUT", "/v1/admin/standby", {}, "write")).toMatchObject({ status: 403 });
+    for (const body of [
+      changes({ keyspace: "_system" }),
+      changes({ keyspace: "default", key: "" }),
+      changes({ keyspace: "default", value: "v", content_type: "a\r\nb: c" }),
+      { revision: 0, position: { ...position, phase: "promoted" }, changes: [] },
+    ])
+      expect(await send("POST", "/v1/admin/standby/changes", body)).toMatchObject({ status: 400 });
+  });
+});
+
+it("every live process knows the state when a change returns, and a restarted one before any write (R82)", () => {
+  const cluster = new TxnCluster("range");
+  const known = () => [...cluster.nodes.values(), cluster.front].map(({ routes }) => routes.isStandby);
+  expect(call(cluster, "promote")).toMatchObject({ code: "conflict" });
+  cluster.clock.advance(5_000);
+  for (const name of cluster.nodes.keys())
+    cluster.network.setLink(name, "r4", { delayMsMin: 700, delayMsMax: 700 });
+  expect(call(cluster, "enter")).toMatchObject({ state: "read_only", serial: 1 });
+  expect(known()).toEqual([true, true, true, true]);
+  cluster.network.heal();
+  for (const name of ["n1", "n2", "n3"]) cluster.crash(name);
+  for (const name of ["n1", "n2", "n3"]) cluster.start(name);
+  const node = cluster.node("n2");
+  cluster.until("the write is rejected", () => {
+    const outcome = cluster.put("a", "1", node);
+    expect(outcome.kind).toBe("failed");
+    return "code" in outcome && outcome.code === "standby";
+  });
+  cluster.until("healthy", () => cluster.isHealthy);
+  expect(call(cluster, "promote", cluster.front.router)).toMatchObject({ state: "primary" });
+  expect(known()).toEqual([false, false, false, false]);
+  expect(cluster.put("a")).toMatchObject({ kind: "put" });
+  expect(call(cluster, "promote")).toMatchObject({ state: "primary", serial: 1 });
+});
+
+it("the shards' leaders reject the writes of a router with outdated routes (R82)", () => {
+  const cluster = new TxnCluster("range");
+  const { routes } = cluster.front;
+  routes.applyDelta = () => {};
+  routes.applyTable = () => false;
+  const outcome = cluster.wait<Status>("enter", (done) => cluster.any.router.standby.enter({}, 3_000, done));
+  expect(outcome).toMatchObject({ outcome: "unknown", detail: expect.stringContaining("reached router") });
+  const plain = { ...of({ kind: "delete", key: bytes("a") }), mode: "independent" } as const;
+  for (const txn of [plain, of(add("a")), of(add("a"), add("z")), of(add("a"), get("z"))])
+    expect(cluster.execute(txn)).toMatchObject(rejected);
+  expect(cluster.execute(of(get("a"), get("z")))).toMatchObject({ kind: "applied" });
+  cluster.settle();
+  expect(cluster.values("a", "z")).toEqual([undefined, undefined]);
+});
+
+it("a position is advanced once, and not after a promotion (R82)", () => {
+  const cluster = new TxnCluster("range");
+  const position = { id: "a", serial: 1, phase: "following", archive: "x", time: 5 } as const;
+  const first = { revision: 0, position, ops: [add("a", 1, "default"), add("z", 1, "default")] };
+  expect(apply(cluster, first)).toMatchObject({ code: "conflict" });
+  call(cluster, "enter");
+  const { revision } = apply(cluster, first) as { revision: number };
+  expect(apply(cluster, first)).toMatchObject({ code: "conflict", outcome: "not_applied" });
+  cluster.clock.advance(2_500);
+  expect(cluster.any.router.standby.gauges.lagMs).toBeCloseTo(cluster.clock.wallMicros() / 1000, -1);
+  let decide = (): void => {};
+  cluster.onStep("decide", (send) => {
+    decide = send;
+  });
+  const outcomes: unknown[] = [];
+  cluster.front.router.standby.apply({ ...first, revision }, 20_000, (outcome) => outcomes.push(outcome));
+  cluster.clock.advance(20);
+  expect(call(cluster, "promote")).toMatchObject({ position: { phase: "promoted", time: 5 } });
+  decide();
+  cluster.until("the follower has its result", () => outcomes.length > 0);
+  expect(outcomes).toMatchObject([{ kind: "failed", outcome: "not_applied" }]);
+  expect(cluster.values("a", "z")).toEqual(["1", "1"]);
+  expect(cluster.any.router.standby.gauges).toEqual({ isStandby: false, isLoading: false, lagMs: 0 });
+  const late = { name: "late", standby_serial: 1 };
+  expect(cluster.admin("keyspaces.create", late)).toMatchObject({ code: "conflict" });
+  expect(cluster.admin("standby.set", { on: true, serial: 0 })).toMatchObject({ code: "conflict" });
+});
+
+it("a follower's transaction may have more shards than a user's", () => {
+  const cluster = new TxnCluster("hash", 270, 1);
+  const ops = Array.from({ length: 1_000 }, (_, i) => add(`k${i}`, 1, "default"));
+  expect(cluster.execute(of(...ops))).toMatchObject({ code: "request_too_large" });
+  call(cluster, "enter");
+  const position = { id: "a", serial: 1, phase: "following" } as const;
+  expect(apply(cluster, { revision: 0, position, ops })).toEqual({ revision: expect.any(Number) });
+});
+
+it("the keys of a lease that ends on a standby are deleted", () => {
+  const cluster = new LeaseCluster();
+  cluster.attach(cluster.grant(7_000), ["a", "b", "c"]);
+  call(cluster, "enter");
+  expect(cluster.get("a").kind).toBe("found");
+  cluster.until("the keys are gone", () =>
+    ["a", "b", "c"].every((key) => cluster.get(key).kind === "absent"),
+  );
+});
+
+it("a standby needs cluster version 6 (R11)", () => {
+  const cluster = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "hash" }, { supports: 5 });
+  expect(call(cluster, "enter")).toMatchObject({ code: "blocked", outcome: "not_applied" });
+  expect(cluster.put("a")).toMatchObject({ kind: "put" });
+});

@@ -1,0 +1,53 @@
+/**
+ * Placement's part of a standby (R82). Only routers send these requests; no HTTP route leads here.
+ * @module
+ */
+import { standbySince, standbyText } from "#proto";
+import { type AdminContext, type Handler, type RawParameters, type Respond, submit } from "./context.ts";
+import { AdminError, type Parameters } from "./parameters.ts";
+
+/** `{on, serial?}`. With `serial`, a delayed request cannot change a later state. */
+export function changeStandby(context: AdminContext, parameters: Parameters, respond: Respond): void {
+  const { standby, cluster } = context.model.state;
+  const on = parameters.take("on") === true;
+  const serial = parameters.integer("serial", 0) ?? standby.serial;
+  parameters.end();
+  const version = cluster?.version ?? 1;
+  if (version < standbySince) {
+    const reason = `a standby needs cluster version ${standbySince}, but the cluster is at version ${version}: upgrade every node and router first`;
+    throw new AdminError("blocked", reason, { blockers: [{ reason }] });
+  }
+  if (serial !== standby.serial)
+    throw new AdminError("conflict", `the standby's serial is ${standby.serial}, not ${serial}`);
+  if (standby.on === on) return respond({ kind: "ok", status: 200, body: {} });
+  const command = { name: "cluster.standby", on } as const;
+  submit(context, { command, status: 200, body: {}, isOperation: false }, respond);
+}
+
+/** Delays the response until every live node and router has confirmed a route table with the new state. */
+export function awaitStandbyKnown(context: AdminContext, _: RawParameters, respond: Respond): Respond {
+  return (response) => {
+    if (response.kind !== "ok") return respond(response);
+    context.waitFor(context.standbyPending, (detail) =>
+      respond(detail === undefined ? response : { kind: "pending", detail }),
+    );
+  };
+}
+
+/**
+ * Leaves the creation or deletion of a standby's keyspaces to its follower. The follower's request has
+ * `standby_serial`, and for a deletion `keyspace_id`, so that it has no effect after a promotion, or on a
+ * later keyspace of that name.
+ */
+export function unlessStandby(handler: Handler): Handler {
+  return (context, parameters, respond) => {
+    const { standby, keyspaces } = context.model.state;
+    const serial = parameters.integer("standby_serial", 1);
+    const id = parameters.integer("keyspace_id", 1);
+    if (serial === undefined && standby.on) throw new AdminError("standby", standbyText);
+    if (serial !== undefined && !(standby.on && standby.serial === serial))
+      throw new AdminError("conflict", "the standby was promoted");
+    if (id !== undefined && !keyspaces.has(id)) throw new AdminError("conflict", "the keyspace has changed");
+    handler(context, parameters, respond);
+  };
+}

@@ -1,0 +1,21 @@
+/** What routers, shards and the follower agree on about a standby (R82, ADR 52). @module */
+import type { TxnOp } from "./log/txn.ts";
+
+/** The cluster version that introduced the standby state. */
+export const standbySince = 6;
+
+/** The row of the internal keyspace that holds the follower's position, as JSON. */
+export const standbyPositionKey: Uint8Array = Buffer.from("standby/position");
+
+/**
+ * Limit of the keys and values in one transaction of the follower. It holds the largest value, or the
+ * largest body of a transaction, and its largest part still fits a message between nodes.
+ */
+export const standbyChangeBytesMax: number = 10 * 2 ** 20;
+
+export const standbyText = "this cluster is a standby, and accepts no writes until it is promoted";
+
+/** Whether a standby rejects the operation on a user's key. The end of a lease counts as an expiry. */
+export function isWriteOp({ kind }: TxnOp): boolean {
+  return kind !== "get" && kind !== "mark" && kind !== "evict";
+}
