@@ -179,6 +179,30 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: kvorum_standby_lag_seconds{job="kvorum", instance="a"}
+        values: 1x10 61+60x30
+      - series: kvorum_standby_loading{job="kvorum", instance="a"}
+        values: 0x10 1x30
+    alert_rule_test:
+      - { alertname: KvorumStandbyLagging, eval_time: 10m }
+      - alertname: KvorumStandbyLagging
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum }
+            exp_annotations:
+              summary: The standby is more than a minute behind its source.
+              runbook: docs/guides/monitoring.md#kvorumstandbylagging
+      - { alertname: KvorumStandbyLoading, eval_time: 20m }
+      - alertname: KvorumStandbyLoading
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum }
+            exp_annotations:
+              summary: The standby is loading, and cannot be promoted.
+              runbook: docs/guides/monitoring.md#kvorumstandbyloading
+
+  - interval: 1m
+    input_series:
       - series: kvorum_router_unavailable_total{job="kvorum", instance="a"}
         values: 0+1x40
       - series: kvorum_router_timeouts_total{job="kvorum", instance="a"}

@@ -88,6 +88,20 @@ groups:
         annotations:
           summary: "Some replicas have been outside their tier for six hours."
           runbook: docs/guides/monitoring.md#kvorumreplicasinwrongtier
+      - alert: KvorumStandbyLagging
+        expr: max by (job, namespace) (kvorum_standby_lag_seconds{job=~".*kvorum.*"}) > 60
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "The standby is more than a minute behind its source."
+          runbook: docs/guides/monitoring.md#kvorumstandbylagging
+      - alert: KvorumStandbyLoading
+        expr: max by (job, namespace) (kvorum_standby_loading{job=~".*kvorum.*"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The standby is loading, and cannot be promoted."
+          runbook: docs/guides/monitoring.md#kvorumstandbyloading
   - name: kvorum-requests
     rules:
       - alert: KvorumRequestsFailing
