@@ -2,6 +2,7 @@
 import { createHash } from "node:crypto";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { isName } from "#proto";
+import { decodeText, TextError } from "#runtime";
 import { asDocument, type Document } from "../../../api/documents.ts";
 import { CommandError, exitCodes } from "../../../exit-codes.ts";
 import type { Store } from "./store.ts";
@@ -42,7 +43,7 @@ export function encodeMarker({ archive, id, keyspace }: Marker): Uint8Array {
 export async function readMarker(store: Store): Promise<Marker | undefined> {
   const bytes = await store.read(markerName);
   if (bytes === undefined) return undefined;
-  const { archive, id, keyspace } = documentOf(Buffer.from(bytes).toString());
+  const { archive, id, keyspace } = documentOf(textOf(bytes));
   if (isCount(archive) && archive > formatVersion) {
     const what = `has format ${archive}, but this build reads only ${formatVersion}: upgrade kvorum`;
     throw new CommandError(exitCodes.failed, `the archive ${store.location} ${what}`);
@@ -51,6 +52,16 @@ export async function readMarker(store: Store): Promise<Marker | undefined> {
   if (archive === formatVersion && typeof id === "string" && /^[\da-f]{32}$/.test(id) && isKeyspace)
     return { archive, id, keyspace };
   throw new DamageError(store, markerName, "is invalid");
+}
+
+/** The marker is the one object that an editor can open and save. */
+function textOf(bytes: Uint8Array): string {
+  try {
+    return decodeText(markerName, bytes);
+  } catch (error) {
+    if (error instanceof TextError) return "";
+    throw error;
+  }
 }
 
 /** Names sort by number, and no folder has more than 1,000 entries. */
