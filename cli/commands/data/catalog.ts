@@ -1,6 +1,7 @@
 import * as set from "../../args/flags.ts";
 import type { Setting } from "../../args/setting.ts";
 import type { Command } from "../../command.ts";
+import { followSettings } from "../backup/flags.ts";
 import { followArchive, reload } from "../standby/flags.ts";
 
 const range = [set.prefix, set.start, set.end];
@@ -231,17 +232,19 @@ export const dataCommands: readonly Command[] = [
   },
   {
     name: "backup",
-    summary: "Back up keyspaces to a directory or stdout; with --consistent, all at one point in time",
-    args: ["<dir|->"],
+    summary: "Back up keyspaces once, or with --follow continuously; backup verify checks the result",
+    args: ["<dir|s3://…|-|verify>", "[dest]"],
     examples: [
       "kvorum backup /backups/2026-11-21      # after a failure, run it again to resume",
       "kvorum backup /backups/2026-11-22 --consistent",
       "kvorum backup /backups/before-migration --at 2026-11-22T09:00:00Z",
       "kvorum backup - --keyspace users | gzip > users.gz",
+      "kvorum backup s3://backups/prod --follow --keep 14d",
+      "kvorum backup verify s3://backups/prod",
     ],
     passes: false,
-    settings: [set.consistent, set.at, ...set.dataSettings],
-    load: async () => (await import("../backup/backup.ts")).backup,
+    settings: [set.consistent, set.at, ...followSettings, ...set.dataSettings],
+    load: async () => (await import("../backup/command.ts")).backupCommand,
   },
   {
     name: "restore",

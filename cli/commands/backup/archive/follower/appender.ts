@@ -273,6 +273,7 @@ export class Appender {
       if (base !== undefined && base.name !== old?.bases.at(-1)?.name)
         say(`stored a base of ${base.keys} keys, which restores times from ${formatTime(base.timeMicros)}`);
     }
-    if (before.cluster !== "" && startMicros > before.startMicros) log(`pruned the times before ${formatTime(startMicros)}`);
+    if (before.cluster !== "" && startMicros > before.startMicros)
+      log(`pruned the times before ${formatTime(startMicros)}`);
   }
 }
