@@ -158,6 +158,13 @@ export function mayMerge({ faults }: Plan): boolean {
   return faults.some(({ kind }) => kind === "merge");
 }
 
+/** Bounds the error of the nodes' wall clocks: initial offset, jumps and drift. */
+export function clockErrorMsOf({ wallOffsetMsMax, faults }: Plan): number {
+  const jumps = faults.map((fault) => (fault.kind === "clockJump" ? Math.abs(fault.micros) / 1000 : 0));
+  const driftMsMax = 20;
+  return jumps.reduce((sum, ms) => sum + ms, wallOffsetMsMax + driftMsMax);
+}
+
 /**
  * Generates a plan by swarm testing (Groce et al., 2012): each run has its own subset of faults and its own
  * extreme settings, because enabling everything at once hides bugs that need an otherwise quiet cluster.

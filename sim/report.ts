@@ -16,7 +16,7 @@ function describeTiers({ tiers }: Plan): string {
 function describeStore({ store }: Plan): string {
   if (store === undefined) return "";
   const clients = Object.entries(store.clients).filter(([, count]) => count > 0);
-  return `; clients for ${clients.map(([name, count]) => `${name} ${count}`).join(", ")}`;
+  return `; clients for ${clients.map(([name, count]) => `${name} ${count}`).join(", ")}${store.past === undefined ? "" : `; past ${JSON.stringify(store.past)}`}`;
 }
 
 const timelineLines = 60;

@@ -13,7 +13,7 @@ import type { Endpoint } from "./cluster/endpoint.ts";
 import { SimLogger } from "./cluster/sim-logger.ts";
 import type { World } from "./cluster/world.ts";
 import type { Mutant } from "./mutants/mutant.ts";
-import { mayMerge, type Plan, planRun } from "./plan.ts";
+import { clockErrorMsOf, mayMerge, type Plan, planRun } from "./plan.ts";
 import { Monitor } from "./probes/monitor.ts";
 import { Trace } from "./probes/trace.ts";
 import { StorePhases } from "./store-phases.ts";
@@ -170,7 +170,12 @@ class Run {
         ({ response }) => response !== undefined && isCertain(response),
       ).length,
       faults: faults.counts,
-      exercised: { ...this.#store?.workload.counts, ...this.#monitor.commits.counts, ...this.#tiers?.counts },
+      exercised: {
+        ...this.#store?.workload.counts,
+        ...this.#monitor.commits.counts,
+        ...this.#monitor.recorder?.ledger.counts,
+        ...this.#tiers?.counts,
+      },
       elections: this.#monitor.leaders.elections,
       statesCompared: this.#monitor.agreement.statesCompared,
       virtualMs: this.#clock.nowMs(),
@@ -342,15 +347,8 @@ class Run {
     );
   }
 
-  /** Bounds the error of the nodes' wall clocks: initial offset, jumps and drift. */
   get #clocks(): Clocks {
-    const { wallOffsetMsMax, faults } = this.#plan;
-    const jumps = faults.map((fault) => (fault.kind === "clockJump" ? Math.abs(fault.micros) / 1000 : 0));
-    const driftMsMax = 20;
-    return {
-      zeroMs: new VirtualClock().wallMicros() / 1000,
-      offMsMax: jumps.reduce((sum, ms) => sum + ms, wallOffsetMsMax + driftMsMax),
-    };
+    return { zeroMs: new VirtualClock().wallMicros() / 1000, offMsMax: clockErrorMsOf(this.#plan) };
   }
 
   #configure(): void {

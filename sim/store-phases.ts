@@ -2,10 +2,11 @@ import { type Procedure, run } from "#router/routing";
 import { invariant } from "#runtime";
 import { entryOf } from "./checker/entry-of.ts";
 import type { History } from "./checker/history.ts";
+import { Recorder } from "./checker/past/recorder.ts";
 import { Violation } from "./checker/violation.ts";
 import type { SimCluster } from "./cluster/cluster.ts";
 import { LeaseCleanupCheck } from "./lease-cleanup.ts";
-import type { Plan } from "./plan.ts";
+import { clockErrorMsOf, type Plan } from "./plan.ts";
 import { checkStalledCommits } from "./stalled-commits.ts";
 import { BusyReaders } from "./workload/store/busy-readers.ts";
 import { addressOf, scratchKeyspace, textOf } from "./workload/store/names.ts";
@@ -29,7 +30,9 @@ export class StorePhases {
   readonly #leaseCleanup: Plan["leaseCleanup"];
 
   constructor(plan: Plan, store: StorePlan, cluster: SimCluster, history: History, wait: Await) {
-    const { clock, random } = cluster.world;
+    const { clock, random, monitor } = cluster.world;
+    monitor.recorder = store.past && new Recorder();
+    const { recorder } = monitor;
     this.#plan = store;
     this.#cluster = cluster;
     this.#await = wait;
@@ -41,6 +44,7 @@ export class StorePhases {
       clock,
       history,
       random: random.fork("store"),
+      world: recorder && { recorder, wallMicrosMax: () => clock.wallMicros() + 1000 * clockErrorMsOf(plan) },
       endpoints: () => cluster.endpoints,
       shardOf: (name) => cluster.shardOf(textOf(addressOf(name).key), addressOf(name).keyspace),
     });
@@ -48,13 +52,16 @@ export class StorePhases {
 
   /** Creates the keyspaces, and waits until every router knows them. */
   prepare(): void {
-    const { shards, hasScratch } = this.#plan;
+    const { shards, hasScratch, past } = this.#plan;
+    const historyOf = (name: "hash" | "range"): { history_ms?: number } =>
+      past?.startsOn === true && past.keyspaces.includes(name) ? { history_ms: past.keepMs } : {};
     const wanted = [
-      { name: "hash", partition: "hash", shards: shards.hash, slots: 16 },
-      { name: "range", partition: "range", shards: shards.range },
+      { name: "hash", partition: "hash", shards: shards.hash, slots: 16, ...historyOf("hash") },
+      { name: "range", partition: "range", shards: shards.range, ...historyOf("range") },
       ...(hasScratch ? [{ name: scratchKeyspace, shards: 1 }] : []),
     ];
     const { admin, nodes, routers } = this.#cluster;
+    if (past?.keepBytes !== undefined) admin.configure({ history_keep_bytes: past.keepBytes }, () => {});
     for (const keyspace of wanted) admin.createKeyspace(keyspace);
     const isKnown = (name: string): boolean =>
       [...nodes, ...routers].every(({ process }) => process?.routes.keyspace(name) !== undefined);
@@ -63,6 +70,9 @@ export class StorePhases {
         ? wanted.find(({ name }) => !isKnown(name))?.name
         : this.#cluster.describeReadiness(),
     );
+    const { recorder } = this.#cluster.world.monitor;
+    for (const { descriptor } of nodes[0]?.process?.routes.keyspaces() ?? [])
+      recorder?.ledger.nameKeyspace(descriptor.id, descriptor.name, descriptor.partition);
   }
 
   start(): void {
@@ -99,7 +109,9 @@ export class StorePhases {
     const { workload } = this;
     this.#await("transactions finish", this.#healMs, () => workload.unfinished);
     workload.startFinalReads();
+    workload.past?.startFinalReads();
     this.#await("all keys can be read, and leases end", this.#healMs, () => workload.unfinished);
+    this.#await("feeds catch up", this.#healMs, () => workload.past?.stopFeeds());
     for (const watcher of workload.watchers.all) watcher.disableBackpressure();
     this.#await("watchers receive every change", this.#healMs, () => workload.undelivered());
     for (const watcher of workload.watchers.all) watcher.stop();

@@ -8,6 +8,7 @@ import { type StoreFaultKind, storeFaultKinds } from "./faults/store-faults.ts";
 import { planStoreFaults } from "./faults/store-schedule.ts";
 import { type Plan, pick, planRun, type TimingPlan } from "./plan.ts";
 import { withTiers } from "./tier-plan.ts";
+import type { PastPlan } from "./workload/past/plan.ts";
 import type { StorePlan } from "./workload/store/plan.ts";
 
 /** Long enough for a lease to expire, and for a leader to resolve a part, while clients still run. */
@@ -60,8 +61,11 @@ export function planMixedRun(seed: number): Plan {
 function withStore(plan: Plan): Plan {
   const random = seededRandom(`store/${plan.seed}`);
   const kinds = storeFaultKinds.filter((kind) => random.fork(kind).chance(kind === "upgrade" ? 0.1 : 0.35));
-  const store = planStore(random.fork("workload"), kinds);
   const isUpgraded = kinds.includes("upgrade");
+  const store = {
+    ...planStore(random.fork("workload"), kinds),
+    past: planPast(random.fork("past"), isUpgraded),
+  };
   // The machines that these faults start run the new build, which would raise the cluster version too early.
   const startsMachine = (kind: FaultKind): boolean =>
     ["wipe", "duplicateProcess", "diskRolledBack"].includes(kind);
@@ -86,6 +90,8 @@ function withStore(plan: Plan): Plan {
     faultKinds,
     statelessRouters,
     early: false,
+    // Commit times are easily in order unless the shards' clocks differ by more than a transaction lasts.
+    wallOffsetMsMax: Math.max(plan.wallOffsetMsMax, pick(random.fork("skew"), [0, 30, 200])),
     ...(isUpgraded ? { initialVersion: pick(random.fork("initial version"), [4, 5]) } : {}),
     faults: faults.map((fault) => nearBurst(fault, store, random)).sort((a, b) => a.atMs - b.atMs),
   };
@@ -124,6 +130,42 @@ function planStore(random: Random, faultKinds: readonly StoreFaultKind[]): Store
     hasBusyReaders: random.chance(0.5),
     hasLargeResults: random.chance(0.2),
     faultKinds,
+  };
+}
+
+/** A cluster below version 6 cannot create a keyspace with history, so an upgraded one switches it on. */
+function planPast(random: Random, isUpgraded: boolean): PastPlan {
+  const both = ["hash", "range"] as const;
+  const keyspaces = pick<PastPlan["keyspaces"]>(random, [
+    [],
+    ["hash"],
+    ["range"],
+    both,
+    both,
+    both,
+    both,
+    both,
+  ]);
+  const startsOn = !isUpgraded && random.chance(0.75);
+  const switches = (startsOn ? 0 : 1) + (random.chance(0.2) ? 2 : 0);
+  const hasHistory = keyspaces.length > 0;
+  const hasUndo = hasHistory && random.chance(0.4);
+  const isLimited = hasHistory && random.chance(0.15);
+  const feeds = Array.from({ length: pick(random, [0, 0, 0, 1, 2]) }, () => ({
+    keyspace: pick(random, both),
+    base: pick(random, ["initial", "dump", "none"] as const),
+  }));
+  return {
+    keyspaces,
+    startsOn,
+    switchesAtMs: Array.from({ length: switches }, (_, i) => 600 * i + random.below(600)),
+    keepMs: pick(random, [1000, 1500, 3_600_000, 3_600_000]),
+    ...(isLimited ? { keepBytes: 64 * 1024 } : {}),
+    readers: hasHistory ? 1 : 0,
+    listers: hasHistory && random.chance(0.5) ? 1 : 0,
+    editors: hasUndo || isLimited ? 2 : pick(random, [0, 1]),
+    hasUndo,
+    feeds,
   };
 }
 

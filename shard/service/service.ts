@@ -88,6 +88,8 @@ export class ShardService implements StateMachineFactory {
   readonly locking: Locking;
   readonly pauses: WritePauses;
   readonly readCounts: ReadCounts = { hot: 0, warm: 0, cold: 0 };
+  /** Undefined until the service has its host. */
+  pastReads: PastReads | undefined;
   readonly #options: ShardServiceOptions;
   readonly #shards: LocalShards;
   readonly #expiry: ExpirySweeper;
@@ -161,10 +163,10 @@ export class ShardService implements StateMachineFactory {
     const writes = new WriteHandler(host, this.#shards, gate, clock, this.locking);
     const readThrottle = new ReadThrottle(clock);
     const overdue = new OverdueReads(clock, this.#expiry, () => clusterVersion() >= watermarkSince);
-    const past = new PastReads(host, this.#shards, clock, (group, floorMicros, done) =>
+    this.pastReads = new PastReads(host, this.#shards, clock, (group, floorMicros, done) =>
       this.#proposeMaintenance(group, floorProposal(floorMicros), done),
     );
-    const delays = { overdue, locks: this.locking.reads, past };
+    const delays = { overdue, locks: this.locking.reads, past: this.pastReads };
     const versions = new VersionsHandler(host, engine, this.#shards, new ReadThrottle(clock), delays);
     const reads = new GetHandler(host, engine, this.#shards, readThrottle, delays);
     const scans = new ScanHandler(host, engine, this.#shards, new ReadThrottle(clock), delays);

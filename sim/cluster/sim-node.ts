@@ -14,6 +14,7 @@ import type { MutantSite } from "../mutants/mutant.ts";
 import { CommitProbe } from "../probes/commit-probe.ts";
 import { probedCore } from "../probes/core-probe.ts";
 import { EngineProbe } from "../probes/engine-probe.ts";
+import { LedgerProbe } from "../probes/ledger-probe.ts";
 import { hashOfRows, MachineProbe } from "../probes/machine-probe.ts";
 import { tracedWire } from "../probes/traced-wire.ts";
 import type { NodeHooks, NodeParts, NodeProcess } from "./assembly.ts";
@@ -266,7 +267,9 @@ export class SimNode implements Endpoint {
         boot.machines.set(group, machine);
         const mutated = mutant?.machine?.(machine, group, site) ?? machine;
         const probed =
-          machine instanceof ShardStateMachine ? new CommitProbe(mutated, machine, group, monitor) : mutated;
+          machine instanceof ShardStateMachine
+            ? new CommitProbe(new LedgerProbe(mutated, machine, monitor), machine, group, monitor)
+            : mutated;
         return new MachineProbe(probed, group, this.name, monitor, () => boot.clock.wallMicros());
       },
     };

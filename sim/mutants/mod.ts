@@ -17,6 +17,7 @@ import { lineageMutants } from "./lineage-mutants.ts";
 import { lockMutants } from "./lock-mutants.ts";
 import { mergeMutants } from "./merge-mutants.ts";
 import type { Mutant } from "./mutant.ts";
+import { pastMutants } from "./past-mutants.ts";
 import { reshapeMutants } from "./reshape-mutants.ts";
 import { serviceMutants } from "./service-mutants.ts";
 import { sessionMutants } from "./session-mutants.ts";
@@ -44,6 +45,7 @@ export const mutants: readonly Mutant[] = [
   ...snapshotMutants,
   ...leaseMutants,
   ...historyMutants,
+  ...pastMutants,
   ...serviceMutants,
   ...diskHealthMutants,
   ...lineageMutants,

@@ -9,7 +9,7 @@ import type { StorePlan } from "../workload/store/plan.ts";
 import type { Bias } from "./biased-plans.ts";
 import { every, type Untimed } from "./calm-plan.ts";
 
-interface Focus {
+export interface Focus {
   readonly clients: Partial<StorePlan["clients"]>;
   readonly store?: Partial<StorePlan>;
   readonly plan?: Partial<Plan>;
@@ -20,7 +20,7 @@ const noClients = { randomCalls: 0, lists: 0, bank: 0, reservations: 0, orderedW
 /** A variable delay lets the steps of concurrent transactions overtake each other. */
 const network = { delayMsMin: 0.1, delayMsMax: 3, loss: 0, duplicate: 0, duplicateLateMs: 0, reorder: 0 };
 
-function focused({ clients, store, plan, faults }: Focus): Bias {
+export function focused({ clients, store, plan, faults }: Focus): Bias {
   return (calm) => ({
     ...calm,
     statelessRouters: 1,
@@ -55,7 +55,7 @@ function stall(seed: number, forMs: number): Untimed {
   return { kind: "routerDelay", forMs, router: 0, afterPackets: 1 + (seed % 8) };
 }
 
-function stalls(seed: number, forMs: number, count: number): Fault[] {
+export function stalls(seed: number, forMs: number, count: number): Fault[] {
   return every(forMs + 40, 40, count, (i) => stall(seed + 3 * i, forMs));
 }
 
@@ -64,7 +64,7 @@ const fastNetwork = { network: { ...network, delayMsMax: 0.5 }, syncMsMax: 0.5 }
 
 const shortStalls = (seed: number): Fault[] => stalls(seed, 60, 12);
 
-function reshapes(
+export function reshapes(
   kind: "split" | "merge",
   everyMs: number,
   fromMs: number,

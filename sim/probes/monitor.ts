@@ -6,6 +6,7 @@ import { Durability } from "../checker/invariants/durability.ts";
 import { LeaderLease } from "../checker/invariants/leader-lease.ts";
 import { LogMatching } from "../checker/invariants/log-matching.ts";
 import { OneLeaderPerTerm } from "../checker/invariants/one-leader-per-term.ts";
+import type { Recorder } from "../checker/past/recorder.ts";
 import { Violation } from "../checker/violation.ts";
 import { Witnessed } from "./witnessed.ts";
 
@@ -22,6 +23,8 @@ export class Monitor {
   readonly agreement: ApplyAgreement = new ApplyAgreement();
   readonly witnessed: Witnessed = new Witnessed();
   readonly commits: AtomicCommit = new AtomicCommit();
+  /** Set in the runs that keep a ledger. */
+  recorder: Recorder | undefined;
   /** The highest index that any replica of each group has applied. */
   readonly #applied = new Map<GroupId, number>();
   readonly #onElected: (group: GroupId, term: number, replica: ReplicaId, disk: string) => void;
@@ -45,9 +48,14 @@ export class Monitor {
     }
   }
 
+  /** Whether `isFirstApply` has been called for the entry. */
+  isApplied(group: GroupId, index: number): boolean {
+    return index <= (this.#applied.get(group) ?? 0);
+  }
+
   /** Whether this is the first call for the entry. */
   isFirstApply(group: GroupId, index: number): boolean {
-    if (index <= (this.#applied.get(group) ?? 0)) return false;
+    if (this.isApplied(group, index)) return false;
     this.#applied.set(group, index);
     return true;
   }

@@ -1,10 +1,9 @@
 import { type Change, decodeKey, noBytes } from "#proto";
-import type { WatchListener } from "#router/routing";
-import type { Random, VirtualClock } from "#runtime";
+import type { WatchEvent, WatchIntent } from "#router/routing";
 import { partsOf } from "../checker/effects.ts";
 import type { History, KeyResponse, Moment } from "../checker/history.ts";
 import { Violation } from "../checker/violation.ts";
-import type { Endpoint } from "../cluster/endpoint.ts";
+import { MovingWatch, type MovingWatchOptions } from "./moving-watch.ts";
 
 /** A change as a watcher received it. */
 export interface WatchedChange {
@@ -24,25 +23,16 @@ export interface KnownChange {
   readonly called: Moment | undefined;
 }
 
-export interface WatcherOptions {
-  readonly name: string;
+export interface WatcherOptions extends MovingWatchOptions {
   readonly keyspace: string;
   readonly partition: "hash" | "range";
   readonly textOf: (bytes: Uint8Array) => string;
   readonly onChange?: (key: string, change: WatchedChange) => void;
-  readonly clock: VirtualClock;
-  readonly random: Random;
   readonly history: Pick<History, "moment">;
-  readonly endpoints: () => readonly Endpoint[];
 }
 
-const startTimeoutMs = 3_000;
-
-/**
- * A client that watches all keys. It moves from router to router and resumes after the last event that it
- * received. It must receive each change exactly once, in order per key (R27).
- */
-export class Watcher {
+/** A client that watches all keys. It must receive each change exactly once, in order per key (R27). */
+export class Watcher extends MovingWatch {
   readonly #options: WatcherOptions;
   readonly #received = new Map<string, WatchedChange[]>();
   /** Whether the watch starts with one event for each existing key. */
@@ -52,91 +42,23 @@ export class Watcher {
    * the first event received for its key.
    */
   #startedAt: Moment | undefined;
-  #token: string | undefined;
-  /** Counts connections. Events from all but the latest are ignored. */
-  #connection = 0;
-  #close: () => void = () => {};
-  #stopped = false;
-  #neverPauses = false;
 
   constructor(options: WatcherOptions) {
+    super(options);
     this.#options = options;
     this.#isInitial = options.random.chance(0.5);
   }
 
-  start(): void {
-    this.#reconnect(this.#options.random.below(1000));
-  }
-
-  /** Accepts all events from now on, without pausing the stream. */
-  disableBackpressure(): void {
-    this.#neverPauses = true;
-  }
-
-  stop(): void {
-    this.#stopped = true;
-    this.#disconnect();
-  }
-
-  #disconnect(): void {
-    this.#connection += 1;
-    this.#close();
-    this.#close = () => {};
-  }
-
-  #reconnect(afterMs: number): void {
-    this.#disconnect();
-    const connection = this.#connection;
-    this.#options.clock.after(afterMs, () => {
-      if (!this.#stopped && connection === this.#connection) this.#connect(connection);
-    });
-  }
-
-  #connect(connection: number): void {
-    const { endpoints, random, clock } = this.#options;
-    const alive = endpoints().filter((endpoint) => endpoint.alive);
-    const endpoint = alive[random.below(Math.max(1, alive.length))];
-    if (endpoint === undefined) return this.#reconnect(50);
-    const isSuperseded = (): boolean => this.#stopped || connection !== this.#connection;
-    const next = (): void => {
-      if (!isSuperseded()) this.#reconnect(random.below(200));
-    };
-    const from = this.#token === undefined ? {} : { from: this.#token };
+  protected intentOf(resume: Pick<WatchIntent, "from">): Omit<WatchIntent, "timeoutMs"> {
     const ranges = [{ start: noBytes, end: noBytes }];
-    const options = { initial: this.#isInitial, values: true, timeoutMs: startTimeoutMs };
-    const intent = { keyspace: this.#options.keyspace, ranges, ...options, ...from };
-    endpoint.request<void>((router, done) => router.watch(intent, this.#listener(isSuperseded, done)), next);
-    // Sometimes switch routers even though nothing has failed.
-    if (random.chance(0.5)) clock.after(random.below(3000), next);
+    return { keyspace: this.#options.keyspace, ranges, initial: this.#isInitial, values: true, ...resume };
   }
 
-  #listener(isSuperseded: () => boolean, done: () => void): WatchListener {
-    const { clock, random } = this.#options;
-    let resume = (): void => {};
-    return {
-      started: (watch) => {
-        if (isSuperseded()) watch.close();
-        else this.#close = () => watch.close();
-        resume = () => watch.resume();
-      },
-      event: (event, token) => {
-        if (isSuperseded()) return true;
-        this.#token = token;
-        const isReady = event.kind === "progress" && event.ready;
-        if (!this.#isInitial || isReady) this.#startedAt ??= this.#options.history.moment(clock.nowMs());
-        if (event.kind === "change") this.#receive(event.change);
-        if (this.#neverPauses || !random.chance(0.05)) return true;
-        clock.after(random.below(300), () => {
-          if (!isSuperseded()) resume();
-        });
-        return false;
-      },
-      ended: (code, detail) => {
-        if (code !== "unavailable" && code !== "timeout" && code !== "too_busy")
-          throw new Violation("watches can resume", `${this.#options.name}: ${code}: ${detail}`);
-        done();
-      },
-    };
+  protected receive(event: WatchEvent): void {
+    const { history, clock } = this.#options;
+    const isReady = event.kind === "progress" && event.ready;
+    if (!this.#isInitial || isReady) this.#startedAt ??= history.moment(clock.nowMs());
+    if (event.kind === "change") this.#receive(event.change);
   }
 
   #receive({ kind, key: encoded, revision, value }: Change): void {

@@ -1,12 +1,17 @@
 import { expect, it } from "vitest";
 import { describeFailure, planStoreRun, productAssembly, runSeed } from "#sim";
 
-it("transactions, snapshots and leases stay strictly serializable while their router dies (R44 to R55)", () => {
+it("transactions, snapshots and leases stay strictly serializable while their router dies (R44 to R55, R75)", () => {
   const seed = firstSeedWithRouterCrashes();
   const result = runSeed(seed, { assembly: productAssembly, adjust: () => planStoreRun(seed) });
   expect(result.violation === undefined || describeFailure(result, "--transactions ")).toBe(true);
   expect(Object.keys(result.exercised)).toEqual(
-    expect.arrayContaining(["transactions across shards", "snapshots", "attachments to leases"]),
+    expect.arrayContaining([
+      "transactions across shards",
+      "snapshots",
+      "attachments to leases",
+      "keys read at a past time",
+    ]),
   );
 });
 
@@ -14,8 +19,8 @@ it("transactions, snapshots and leases stay strictly serializable while their ro
 function firstSeedWithRouterCrashes(): number {
   for (let seed = 1; ; seed++) {
     const { store, nodes } = planStoreRun(seed);
-    if (nodes === 3 && store?.lockMsMax !== undefined && store.faultKinds.includes("routerCrash"))
-      return seed;
+    if (nodes !== 3 || store?.lockMsMax === undefined || store.past?.readers === 0) continue;
+    if (store.faultKinds.includes("routerCrash")) return seed;
   }
 }
 

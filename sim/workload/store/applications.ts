@@ -144,6 +144,10 @@ export class OrderedWriter extends Scenario {
     if (outcome.kind === "applied") this.#next = Math.max(this.#next, number + 1);
   }
 
+  override flawAtTime(): undefined {
+    return undefined;
+  }
+
   protected override flaw(values: readonly (string | undefined)[]): string | undefined {
     const numbers = values.map((value) => Number(value ?? 0));
     const last = Math.max(...numbers);

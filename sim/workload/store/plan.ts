@@ -1,4 +1,5 @@
 import type { StoreFaultKind } from "../../faults/store-faults.ts";
+import type { PastPlan } from "../past/plan.ts";
 
 export type ScenarioName = "randomCalls" | "lists" | "bank" | "reservations" | "orderedWriter" | "leases";
 
@@ -42,5 +43,7 @@ export interface StorePlan {
   readonly hasLargeResults?: boolean;
   /** No part may keep its locks for longer. If unset, faults may prolong them. */
   readonly lockMsMax?: number;
+  /** If set, the run keeps a ledger, and has these clients (R75 to R79). */
+  readonly past?: PastPlan;
   readonly faultKinds: readonly StoreFaultKind[];
 }

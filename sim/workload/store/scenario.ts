@@ -38,6 +38,11 @@ export abstract class Scenario {
     return checkSerializable(this.operations, { clockErrorMs });
   }
 
+  /** Like `flaw`, for the state at a commit time, which respects dependencies but not real time (R75). */
+  flawAtTime(values: readonly (string | undefined)[]): string | undefined {
+    return this.flaw(values);
+  }
+
   /**
    * Tests the application's invariant on a state that a transaction or a snapshot has read.
    * @param _values - in the order of `keys`

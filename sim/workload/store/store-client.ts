@@ -87,10 +87,14 @@ export class StoreClient {
     return sleep(this.context.clock, ms);
   }
 
-  /** @returns undefined if the router was killed or paused */
+  /**
+   * @param isExpected - whether a failure is a valid response to this request in particular
+   * @returns undefined if the router was killed or paused
+   */
   *send<T extends { readonly kind: string }>(
     what: string,
     request: RouterRequest<T | Failure>,
+    isExpected: (failure: Failure) => boolean = () => false,
   ): Procedure<T | Failure | undefined> {
     const { endpoints, requests, plan, onFailure } = this.context;
     const known = endpoints();
@@ -101,7 +105,7 @@ export class StoreClient {
     const response = yield* wait<T | Failure | undefined>((done) =>
       requests.send(endpoint, plan.timeoutMs, request, () => `${this.name} ${what}`, done),
     );
-    if (response?.kind === "failed")
+    if (response?.kind === "failed" && !isExpected(response as Failure))
       onFailure(response as Failure, `${this.name} ${what} through ${endpoint.name}`);
     return response;
   }

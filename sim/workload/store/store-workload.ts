@@ -5,6 +5,8 @@ import { violationOf } from "../../checker/invariants/serializable-history.ts";
 import { appliedOps } from "../../checker/store/history.ts";
 import { Violation } from "../../checker/violation.ts";
 import { SharedClientSession } from "../client-session.ts";
+import { Edits } from "../past/edits.ts";
+import { PastWorkload, type PastWorld } from "../past/past-workload.ts";
 import { Requests } from "../requests.ts";
 import { Bank, Lists, OrderedWriter, Reservations } from "./applications.ts";
 import { Leases } from "./leases.ts";
@@ -32,6 +34,8 @@ const oldVersionCodes: ReadonlySet<string> = new Set(["cross_shard", "not_implem
 export interface StoreWorkloadOptions
   extends Omit<StoreContext, "requests" | "clientSession" | "count" | "onFailure"> {
   readonly random: Random;
+  /** Required if the plan has `past`. */
+  readonly world?: PastWorld | undefined;
 }
 
 /** Closed-loop clients that run transactions across shards and keyspaces, read snapshots and hold leases. */
@@ -39,11 +43,12 @@ export class StoreWorkload {
   /** How often each feature was exercised. */
   readonly counts: Record<string, number> = {};
   readonly watchers: StoreWatchers;
+  readonly past: PastWorkload | undefined;
   readonly #context: StoreContext;
   readonly #random: Random;
   readonly #randomCalls = new RandomCalls();
   readonly #leases = new Leases();
-  readonly #scenarios: ReadonlyMap<Scenario, number>;
+  readonly #scenarios: Map<Scenario, number>;
   /** The values that the final reads returned. */
   readonly #final = new Map<string, string | undefined>();
   /** The procedures that are running, with what each is waiting for. */
@@ -55,7 +60,7 @@ export class StoreWorkload {
   #rejection: string | undefined;
   #stopped = false;
 
-  constructor({ random, ...shared }: StoreWorkloadOptions) {
+  constructor({ random, world, ...shared }: StoreWorkloadOptions) {
     this.#random = random;
     this.#context = {
       ...shared,
@@ -78,6 +83,18 @@ export class StoreWorkload {
     this.#scenarios = new Map(
       clients.filter(([, count]) => count > 0).map(([name, count]) => [all[name], count]),
     );
+    const { past } = shared.plan;
+    if (past !== undefined && past.editors > 0) this.#scenarios.set(new Edits(past), past.editors);
+    this.past =
+      past &&
+      world &&
+      new PastWorkload(past, world, [...this.#scenarios.keys()], {
+        context: this.#context,
+        random: random.fork("past"),
+        isStopped: () => this.#stopped,
+        spawn: (name, procedure) => this.#spawn(name, "readers", procedure),
+        repeat: (client, act) => this.#repeat(client, act),
+      });
     this.watchers = new StoreWatchers([...this.#scenarios.keys()], this.#context, random.fork("watchers"));
   }
 
@@ -104,6 +121,7 @@ export class StoreWorkload {
         this.#repeat(client, () => readSnapshot(client, scenarios)),
       );
     for (const watcher of plan.isWatched ? this.watchers.all : []) watcher.start();
+    this.past?.start();
   }
 
   /** Starts no further action. */
@@ -131,6 +149,7 @@ export class StoreWorkload {
       const verdict = scenario.check(clockErrorMs);
       if (!verdict.ok) throw violationOf({ ...verdict, why: `${scenario.name}: ${verdict.why}` });
     }
+    this.past?.check();
     if (this.#rejection !== undefined)
       throw new Violation("valid requests are not rejected", this.#rejection);
   }
