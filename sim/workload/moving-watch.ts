@@ -32,6 +32,15 @@ export abstract class MovingWatch {
   protected abstract intentOf(resume: Pick<WatchIntent, "from">): Omit<WatchIntent, "timeoutMs">;
   protected abstract receive(event: WatchEvent): void;
 
+  /** Whether the watch may end as `compacted` now. It then stops. */
+  protected acceptsCompaction(): boolean {
+    return false;
+  }
+
+  get isStopped(): boolean {
+    return this.#stopped;
+  }
+
   start(delayMsMax = 1000): void {
     this.#reconnect(this.#options.random.below(delayMsMax));
   }
@@ -95,7 +104,8 @@ export abstract class MovingWatch {
         return false;
       },
       ended: (code, detail) => {
-        if (code !== "unavailable" && code !== "timeout" && code !== "too_busy")
+        if (code === "compacted" && this.acceptsCompaction()) this.stop();
+        else if (code !== "unavailable" && code !== "timeout" && code !== "too_busy")
           throw new Violation("watches can resume", `${this.#options.name}: ${code}: ${detail}`);
         done();
       },

@@ -50,7 +50,12 @@ class UndoCheck {
     if (reported.sort().join(" ") !== selected.sort().join(" "))
       this.#fail(`it reports ${reported.join(" ")}, but selects ${selected.join(" ")}`);
     for (const [name, result] of end.results) {
-      if ((result === "restored" || result === "deleted") && !own.some((change) => change.name === name))
+      // A put whose TTL has ended by the leader's clock leaves an absent key as it is.
+      const mayHaveEnded = this.#changesOf(name).some(
+        (one) => this.#isSelected(one) && one.before?.expiresMs !== undefined,
+      );
+      const isWritten = result === "deleted" || (result === "restored" && !mayHaveEnded);
+      if (isWritten && !own.some((change) => change.name === name))
         this.#fail(`it reports ${name} as ${result}, but has not written it`);
       if (this.#isFree(name, end.changes, new Set())) this.#checkReverted(name, end.changes);
     }

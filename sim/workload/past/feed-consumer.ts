@@ -11,7 +11,7 @@ import {
 } from "#router/routing";
 import type { Random } from "#runtime";
 import type { Feed, FeedEvent } from "../../checker/past/feeds.ts";
-import { type Row, rowOf } from "../../checker/past/ledger.ts";
+import { type Ledger, type Row, rowOf } from "../../checker/past/ledger.ts";
 import { Violation } from "../../checker/violation.ts";
 import { pickOne } from "../choices.ts";
 import { MovingWatch } from "../moving-watch.ts";
@@ -21,30 +21,39 @@ import type { FeedPlan } from "./plan.ts";
 
 type DumpedPart = Pick<Extract<DumpOutcome, { kind: "opened" }>, "revision" | "end">;
 
+export interface FeedContext extends Pick<StoreContext, "clock" | "endpoints" | "count"> {
+  readonly ledger: Ledger;
+  /** Called once if the feed has ended for a valid reason. */
+  readonly onCompacted: () => void;
+}
+
 /** Follows the ordered feed of one keyspace. Its events are checked at the end of the run (R79). */
 export class FeedConsumer extends MovingWatch implements Feed {
   readonly name: string;
   readonly keyspace: FeedPlan["keyspace"];
   readonly events: FeedEvent[] = [];
   base: Feed["base"];
+  readonly #context: FeedContext;
   readonly #plan: FeedPlan;
   readonly #random: Random;
-  readonly #count: StoreContext["count"];
   readonly #rows = new Map<string, Row>();
   #isReady = false;
 
-  constructor(name: string, plan: FeedPlan, random: Random, { clock, endpoints, count }: StoreContext) {
+  constructor(name: string, plan: FeedPlan, random: Random, context: FeedContext) {
+    const { clock, endpoints } = context;
     super({ name, clock, random, endpoints, moves: { share: 0.85, afterMsMax: 800 } });
+    this.#context = context;
     this.name = name;
     this.keyspace = plan.keyspace;
     this.#plan = plan;
     this.#random = random;
-    this.#count = count;
   }
 
   /** Describes what it lacks in order to have the state at `micros` or later, if anything. */
   lagBehind(micros: number): string | undefined {
-    if (!this.#isReady) return `${this.name} is not ready`;
+    if (this.isStopped) return undefined;
+    if (!this.#isReady || (this.#plan.base === "dump" && this.base === undefined))
+      return `${this.name} is not ready`;
     const reached = this.events.findLast(({ kind }) => kind === "progress")?.micros ?? 0;
     const lagMicros = Math.max(micros, this.base?.micros ?? 0) - reached;
     return lagMicros > 0 ? `${this.name} lags by ${lagMicros} µs` : undefined;
@@ -55,6 +64,7 @@ export class FeedConsumer extends MovingWatch implements Feed {
     let start: Uint8Array = Uint8Array.of(0);
     let micros = 0;
     for (; ; yield* client.sleep(100)) {
+      if (this.isStopped) return;
       const alive = client.context.endpoints().filter((endpoint) => endpoint.alive);
       if (!this.#isReady || alive.length === 0) continue;
       const part = yield* wait<DumpedPart | undefined>((done) =>
@@ -71,7 +81,7 @@ export class FeedConsumer extends MovingWatch implements Feed {
       if (start.length === 0) break;
     }
     this.base = { rows: this.#rows, micros };
-    this.#count("feeds with a fuzzy dump");
+    this.#context.count("feeds with a fuzzy dump");
   }
 
   *#dumpPart(router: Router, start: Uint8Array): Procedure<DumpedPart | undefined> {
@@ -98,7 +108,7 @@ export class FeedConsumer extends MovingWatch implements Feed {
     const isAtTime =
       this.#isReady && last !== undefined && last.micros >= (before?.micros ?? 0) && last.kind === "progress";
     const position = isAtTime && this.#random.chance(0.3) ? { after: last.micros } : resume;
-    if (last !== undefined) this.#count(`feeds resumed by ${"after" in position ? "time" : "token"}`);
+    if (last !== undefined) this.#context.count(`feeds resumed by ${"after" in position ? "time" : "token"}`);
     const ranges = [{ start: noBytes, end: noBytes }];
     return {
       keyspace,
@@ -110,6 +120,16 @@ export class FeedConsumer extends MovingWatch implements Feed {
     };
   }
 
+  /** Only a transaction without a commit time, during an upgrade, can end a feed that has not passed it. */
+  protected override acceptsCompaction(): boolean {
+    if (this.isStopped) return true;
+    const reached = this.events.findLast(({ kind }) => kind === "progress")?.micros ?? 0;
+    if (this.#context.ledger.untimedMicros <= reached) return false;
+    this.#context.count("feeds ended by a transaction without a commit time");
+    this.#context.onCompacted();
+    return true;
+  }
+
   protected receive(event: WatchEvent): void {
     if (event.kind === "transaction") {
       const changes = event.changes.map(({ key, change }) => ({
@@ -118,7 +138,7 @@ export class FeedConsumer extends MovingWatch implements Feed {
         after: rowAfter(change),
       }));
       this.events.push({ kind: "transaction", micros: event.timeMicros, id: event.id, changes });
-      this.#count("transactions from feeds");
+      this.#context.count("transactions from feeds");
     } else if (event.kind === "change") {
       const row = rowAfter(event.change);
       if (row === undefined || this.events.some(({ kind }) => kind === "transaction"))
@@ -136,7 +156,7 @@ export class FeedConsumer extends MovingWatch implements Feed {
     this.#isReady = true;
     if (this.#plan.base !== "initial") return;
     this.base = { rows: this.#rows, micros };
-    this.#count("feeds with an initial state");
+    this.#context.count("feeds with an initial state");
   }
 }
 

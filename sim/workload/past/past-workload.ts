@@ -12,7 +12,7 @@ import type { Scenario } from "../store/scenario.ts";
 import type { StoreClient, StoreContext } from "../store/store-client.ts";
 import { FeedConsumer } from "./feed-consumer.ts";
 import { type PastContext, PastReader } from "./past-reader.ts";
-import type { PastPlan } from "./plan.ts";
+import type { FeedPlan, PastPlan } from "./plan.ts";
 import { runUndo } from "./undoer.ts";
 
 export interface PastWorld extends Pick<PastContext, "wallMicrosMax"> {
@@ -37,22 +37,18 @@ export class PastWorkload {
   readonly #scenarios: readonly Scenario[];
   readonly #clients: Clients;
   readonly #reader: PastReader;
-  readonly #feeds: readonly FeedConsumer[];
+  readonly #feeds: FeedConsumer[] = [];
   readonly #undos: Undo[] = [];
   /** The time that the feeds must reach after the faults. */
   #finalMicros: number | undefined;
 
   constructor(plan: PastPlan, world: PastWorld, scenarios: readonly Scenario[], clients: Clients) {
     const { ledger, windows } = world.recorder;
-    const { random, context } = clients;
     const names = scenarios.flatMap(({ keys }) => keys);
     this.#context = { plan, ledger, windows, names, wallMicrosMax: world.wallMicrosMax };
     this.#scenarios = scenarios;
     this.#clients = clients;
     this.#reader = new PastReader(this.#context);
-    this.#feeds = plan.feeds.map(
-      (feed, i) => new FeedConsumer(`f${i + 1}`, feed, random.fork(`f${i}`), context),
-    );
   }
 
   start(): void {
@@ -67,11 +63,18 @@ export class PastWorkload {
     spawn("u", Number(plan.hasUndo), (client) => this.#undo(client));
     for (const name of plan.keyspaces)
       clients.spawn(`operator of ${name}`, (client) => this.#switch(client, name));
-    for (const [i, feed] of this.#feeds.entries()) {
-      feed.start(4 * clients.context.plan.burstEveryMs);
-      if (plan.feeds[i]?.base === "dump")
-        clients.spawn(`dump of ${feed.name}`, (client) => feed.dump(client));
-    }
+    for (const feed of plan.feeds) this.#follow(feed, 4 * clients.context.plan.burstEveryMs);
+  }
+
+  /** A new consumer replaces one whose feed has ended. */
+  #follow(plan: FeedPlan, delayMsMax: number): void {
+    const { context, random, spawn } = this.#clients;
+    const name = `f${this.#feeds.length + 1}`;
+    const own = { ledger: this.#context.ledger, onCompacted: () => this.#follow(plan, 100) };
+    const feed = new FeedConsumer(name, plan, random.fork(name), { ...context, ...own });
+    this.#feeds.push(feed);
+    feed.start(delayMsMax);
+    if (plan.base === "dump") spawn(`dump of ${name}`, (client) => feed.dump(client));
   }
 
   /** Reads the latest time, and some earlier ones again, until that succeeds or the time is compacted. */
@@ -87,7 +90,6 @@ export class PastWorkload {
         }
       }
     });
-    for (const feed of this.#feeds) feed.disableBackpressure();
   }
 
   /**
@@ -97,6 +99,7 @@ export class PastWorkload {
   stopFeeds(): string | undefined {
     this.#finalMicros ??= this.#context.ledger.transactions.at(-1)?.micros ?? 0;
     const micros = this.#finalMicros;
+    for (const feed of this.#feeds) feed.disableBackpressure();
     const lag = this.#feeds.map((feed) => feed.lagBehind(micros)).find((found) => found !== undefined);
     if (lag === undefined) for (const feed of this.#feeds) feed.stop();
     return lag;
