@@ -54,7 +54,7 @@ export class ApiService implements Service {
     this.#watch = new WatchHandler({ router, ownName: name, clock });
     this.#scan = new ScanHandler({ router, clock, nodeName });
     this.#compat = compat;
-    const batch = new BatchHandler({ router, nodeName, clock, limits });
+    const batch = new BatchHandler({ router, cache, nodeName, clock, limits });
     const transaction = new TransactionHandler({ router, nodeName, limits });
     const backup = new BackupHandler({ router, cache, nodeName });
     const snapshots = new SnapshotHandlers({ router, nodeName });

@@ -10,6 +10,7 @@ export type { CallTiming } from "./calls/timing.ts";
 export type { GrantIntent, LeaseApi } from "./leases/leases.ts";
 export { type Lease, leaseCondition, leaseRange, lockDelayKey } from "./leases/rows.ts";
 export {
+  executeInBulk,
   executeOps,
   type OpOutcome,
   type OpsRequest,

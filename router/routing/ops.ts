@@ -1,7 +1,11 @@
-import type { TxnOp, TxnOpFailure, TxnOpResult } from "#proto";
+import type { Txn, TxnOp, TxnOpFailure, TxnOpResult } from "#proto";
+import type { Clock } from "#runtime";
+import { writeByShard } from "./bulk-writes.ts";
 import type { ReadSpec } from "./calls/replica-read-call.ts";
 import type { Failure, Served, TxnOutcome } from "./outcome.ts";
+import { isFailure, type Procedure, run, wait } from "./procedure.ts";
 import type { Router } from "./router.ts";
+import type { RouteCache } from "./routes/route-cache.ts";
 import type { TxnIntent } from "./txn.ts";
 
 /** The outcome of one independent operation. */
@@ -44,6 +48,41 @@ export function executeOps(
         router.read({ keyspace, key: op.key, timeoutMs, ...linearizable }, (read) => done(read, i));
       else done(outcomeOfOp(outcome, i), i);
     }
+  });
+}
+
+interface BulkAccess {
+  readonly router: Pick<Router, "execute">;
+  readonly clock: Clock;
+  readonly cache: Pick<RouteCache, "keyspace" | "lookup">;
+}
+
+interface BulkRequest extends Pick<TxnIntent, "keyspace" | "timeoutMs" | "attribution"> {
+  /** Puts without a lease, and deletes. No two have the same key. */
+  readonly ops: readonly TxnOp[];
+}
+
+/**
+ * Runs each operation as a transaction of its own, in few commands per shard. The operations of one command
+ * wait for each other's locks, and fail together.
+ * @param done - called once for each operation
+ */
+export function executeInBulk(
+  { router, clock, cache }: BulkAccess,
+  { keyspace, ops, timeoutMs, attribution }: BulkRequest,
+  done: (outcome: OpOutcome, op: TxnOp) => void,
+): void {
+  const deadlineMs = clock.nowMs() + timeoutMs;
+  const command = (txn: Txn): Procedure<TxnOutcome> =>
+    wait((executed) =>
+      router.execute(
+        { keyspace, txn, attribution, timeoutMs: Math.max(1, deadlineMs - clock.nowMs()) },
+        executed,
+      ),
+    );
+  run(writeByShard(cache, keyspace, ops, command), (outcomes) => {
+    for (const { ops: some, outcome } of isFailure(outcomes) ? [{ ops, outcome: outcomes }] : outcomes)
+      for (const [i, op] of some.entries()) done(outcomeOfOp(outcome, i), op);
   });
 }
 

@@ -218,7 +218,7 @@ export async function runBatch(
   const { body } = await api.call({
     method: "POST",
     path: `${base}/batch`,
-    headers: { "content-type": "application/json" },
+    headers: { "content-type": "application/json", "kvorum-bulk": "1" },
     body: Buffer.from(JSON.stringify({ ops })),
     harmless: true,
     onUnknown,

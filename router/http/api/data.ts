@@ -9,7 +9,7 @@ export const dataResources = {
       id: "batch",
       summary: "Run a batch of up to 1,000 independent operations, in order per key",
       query: ["consistency", "max_staleness", "min_revision", "snapshot", "at"],
-      headers: ["Idempotency-Key", "Kvorum-Action"],
+      headers: ["Idempotency-Key", "Kvorum-Action", "Kvorum-Bulk"],
       body: "Batch",
       responses: { 200: "BatchResults" },
       formats: ["application/json", "application/msgpack"],

@@ -247,6 +247,8 @@ export const requestHeaders = {
     "`*` (the key must not exist), or quoted revisions, none of which may be the key's current revision",
   "Kvorum-Action":
     "Labels the changes in key history, so that one undo can select them: 1 to 64 visible ASCII characters",
+  "Kvorum-Bulk":
+    "`1` lets the writes of one shard share a command, which is faster, but one locked key then delays them all. It applies to a batch of puts and deletes of different keys, without leases or an Idempotency-Key",
   "Kvorum-Session":
     "For client libraries, in place of Idempotency-Key: `ID.SEQUENCE.LOWEST.START` identifies the write within a client session. Needs `session=true`",
   "Kvorum-Trace": "`1` adds a Server-Timing header to the response",

@@ -1,5 +1,13 @@
-import { type Attribution, batchIdempotencyKey, type TxnOp, type TxnOpSuccess } from "#proto";
-import { executeOps, type Failure, type OpOutcome, type ReadSpec, type Router } from "#router/routing";
+import { type Attribution, batchIdempotencyKey, latin1Of, type TxnOp, type TxnOpSuccess } from "#proto";
+import {
+  executeInBulk,
+  executeOps,
+  type Failure,
+  type OpOutcome,
+  type ReadSpec,
+  type RouteCache,
+  type Router,
+} from "#router/routing";
 import type { Clock } from "#runtime";
 import { Problem, problemFields } from "../api/problem.ts";
 import { readAttribution } from "../request/attribution.ts";
@@ -21,6 +29,7 @@ const readBytesMax = 16 * 1024 * 1024;
 
 export interface BatchOptions {
   readonly router: Pick<Router, "read" | "execute">;
+  readonly cache: Pick<RouteCache, "keyspace" | "lookup">;
   readonly nodeName: NodeName;
   readonly clock: Clock;
   readonly limits: () => { readonly maxValueBytes: number; readonly maxInflightBytes: number };
@@ -44,6 +53,7 @@ export class BatchHandler {
     );
     const id = idempotencyKey(exchange);
     const attribution = readAttribution(exchange);
+    const isBulk = readBulk(exchange);
     const freshness = readFreshness(query);
     const operations = listOf(parse()).map((value, i) => readOperation(value, `ops[${i}]`, rules));
     if (operations.every(({ name }) => name === "get"))
@@ -51,7 +61,7 @@ export class BatchHandler {
     else if (freshness.snapshot !== undefined || freshness.at !== undefined)
       throw badParameter(freshness.at === undefined ? "snapshot" : "at", "the batch may contain only gets");
     const request = { exchange, format, operations, keyspace, timeoutMs, id, attribution, freshness };
-    new Batch(this.#options, request).start();
+    new Batch(this.#options, { ...request, isBulk }).start();
   }
 }
 
@@ -67,6 +77,26 @@ function hasLease(op: TxnOp | undefined): boolean {
   return op?.kind === "put" && op.lease !== undefined;
 }
 
+/** @throws Problem */
+function readBulk({ headers }: Exchange): boolean {
+  const bulk = headers["kvorum-bulk"];
+  if (bulk === undefined || bulk === "1") return bulk === "1";
+  throw new Problem("bad_parameter", "header Kvorum-Bulk: must be 1");
+}
+
+/** @returns the position of each operation; undefined unless all can share commands */
+function bulkOf(operations: readonly Operation[]): ReadonlyMap<TxnOp, number> | undefined {
+  const positions = new Map<TxnOp, number>();
+  const keys = new Set<string>();
+  for (const [position, { op }] of operations.entries()) {
+    if (op instanceof Problem || (op.kind !== "put" && op.kind !== "delete") || hasLease(op))
+      return undefined;
+    positions.set(op, position);
+    keys.add(latin1Of(op.key));
+  }
+  return keys.size === operations.length && keys.size > 0 ? positions : undefined;
+}
+
 interface BatchRequest {
   readonly exchange: Exchange;
   readonly format: Format;
@@ -76,6 +106,7 @@ interface BatchRequest {
   readonly id: string | undefined;
   readonly attribution: Attribution | undefined;
   readonly freshness: ReadSpec;
+  readonly isBulk: boolean;
 }
 
 /** One batch in flight. */
@@ -114,7 +145,13 @@ class Batch {
   }
 
   start(): void {
-    const { operations } = this.#request;
+    const { operations, keyspace, timeoutMs, id, attribution } = this.#request;
+    const bulk = this.#request.isBulk && id === undefined ? bulkOf(operations) : undefined;
+    if (bulk !== undefined) {
+      const request = { keyspace, ops: [...bulk.keys()], timeoutMs, attribution };
+      executeInBulk(this.#options, request, (outcome, op) => this.#take(bulk.get(op) ?? 0, outcome));
+      return;
+    }
     for (const [position, { op }] of operations.entries()) {
       if (op instanceof Problem) this.#fail(position, op);
       else this.#sequence.add(op, position);
