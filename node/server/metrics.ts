@@ -35,7 +35,7 @@ export function transportValues({ mesh, rpc }: AssembledNode | AssembledRouter):
 }
 
 export function nodeValues(
-  { disk, host, engine, shards, placement }: AssembledNode,
+  { disk, host, engine, shards, placement, router }: AssembledNode,
   memoryBytes: number,
 ): MetricValues {
   const { lockStats, historyStats } = shards;
@@ -95,6 +95,8 @@ export function nodeValues(
       cold: tiers?.cold.bytes ?? 0,
     },
     kvorum_tier_misplaced_replicas: tiers?.misplaced_replicas ?? 0,
+    kvorum_standby: Number(router.standby.gauges.isStandby),
+    kvorum_standby_loading: Number(router.standby.gauges.isLoading),
     kvorum_placement_leader: placement.leads ? 1 : 0,
     kvorum_placement_member: host.view(placementGroup) === undefined ? 0 : 1,
   };

@@ -6,6 +6,7 @@ import type { ApiType } from "#proto";
 import { ConsulService, RedisServer } from "#router/compat";
 import { HttpServer } from "#router/http";
 import type { Failure, StandbyApi } from "#router/routing";
+import { nodeValues } from "../server/metrics.ts";
 import { TestCluster } from "../testing/cluster.ts";
 import { LeaseCluster } from "../testing/leases.ts";
 import { ServedCluster } from "../testing/served-cluster.ts";
@@ -79,7 +80,8 @@ describe("a standby accepts no other write (R82)", () => {
       (await send("POST", "/v1/batch", { ops: [put("a"), { get: { key: "a" } }] })).text,
     );
     expect(results).toMatchObject([{ error: { code: "standby" } }, { value: "1" }]);
-    expect((await send("GET", "/metrics")).text).toMatch(/^kvorum_standby 1$/m);
+    expect((await send("GET", "/metrics")).text).toMatch(/^kvorum_standby_lag_seconds 0$/m);
+    expect(nodeValues(cluster.any, 0)).toMatchObject({ kvorum_standby: 1, kvorum_standby_loading: 0 });
   });
 
   it("rejects the writes of Redis and Consul", async () => {

@@ -144,15 +144,17 @@ const provocations: Readonly<Record<string, (operation: DocumentedOperation) => 
   not_acceptable: (operation) => withHeaders(operation, { accept: "image/png" }),
   unsupported_media_type: (operation) =>
     withHeaders(operation, { "content-type": "text/csv", "content-encoding": "gzip" }, "a"),
-  request_too_large: (operation) => ({ ...example(operation), announced: 9_000_000 }),
+  request_too_large: (operation) => ({ ...example(operation), announced: 17_000_000 }),
   value_too_large: (operation) =>
     operation.path.includes("/kv") ? { ...example(operation), announced: 9_000_000 } : undefined,
-  no_such_keyspace: (operation) =>
-    operation.path === "/v1/snapshots"
-      ? json(operation.path, { keyspaces: ["nowhere"] })
-      : operation.path === "/v1/txn"
-        ? json(operation.path, { if: [{ keyspace: "nowhere", key: "k", exists: true }] })
-        : example(operation, { keyspace: "nowhere", name: "nowhere" }),
+  no_such_keyspace: (operation) => {
+    const { path } = operation;
+    // Only a standby gets as far as the keyspaces of these changes.
+    if (path === "/v1/admin/standby/changes") return undefined;
+    if (path === "/v1/snapshots") return json(path, { keyspaces: ["nowhere"] });
+    if (path === "/v1/txn") return json(path, { if: [{ keyspace: "nowhere", key: "k", exists: true }] });
+    return example(operation, { keyspace: "nowhere", name: "nowhere" });
+  },
   key_empty: (operation) => (takesKey(operation) ? example(operation, { key: "" }) : undefined),
   key_too_large: (operation) =>
     takesKey(operation) ? example(operation, { key: "k".repeat(4_097) }) : undefined,

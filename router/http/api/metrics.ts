@@ -39,14 +39,6 @@ export const commonMetrics = {
     help: "Ended leases whose keys this node still has to delete. It stays above 0 while a shard of such a key is unavailable.",
   },
 
-  kvorum_standby: {
-    type: "gauge",
-    help: "1 while the cluster is a standby and rejects writes, otherwise 0.",
-  },
-  kvorum_standby_loading: {
-    type: "gauge",
-    help: "1 while the standby loads its archive and cannot be promoted, otherwise 0.",
-  },
   kvorum_standby_lag_seconds: {
     type: "gauge",
     help: "Age of the source's state that the standby holds. 0 if the cluster follows no archive.",
@@ -392,6 +384,14 @@ export const nodeMetrics = {
   kvorum_tier_misplaced_replicas: {
     type: "gauge",
     help: "Replicas that are not on their shard's tier. 0 except on the placement leader.",
+  },
+  kvorum_standby: {
+    type: "gauge",
+    help: "1 while the cluster is a standby and rejects writes, otherwise 0.",
+  },
+  kvorum_standby_loading: {
+    type: "gauge",
+    help: "1 while the standby loads its archive and cannot be promoted, otherwise 0.",
   },
   kvorum_placement_leader: { type: "gauge", help: "1 if this node leads the placement group, otherwise 0." },
   kvorum_placement_member: {

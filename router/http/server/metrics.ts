@@ -182,8 +182,6 @@ export function routerValues(
     kvorum_leases_renewed_total: leases.stats.renewed,
     kvorum_leases_revoked_total: leases.stats.revoked,
     kvorum_leases_cleanup_requests: leases.pendingCleanups,
-    kvorum_standby: Number(gauges.isStandby),
-    kvorum_standby_loading: Number(gauges.isLoading),
     kvorum_standby_lag_seconds: gauges.lagMs / 1000,
     kvorum_router_writes_total: stats.writes,
     kvorum_router_reads_total: stats.reads,
