@@ -9,6 +9,7 @@ import { ThemeContext, useStored, useTheme } from "./state/browser.ts";
 import { DashboardContext } from "./state/dashboard.ts";
 import { useCluster } from "./state/use-cluster.ts";
 import { type Polled, usePoll } from "./state/use-poll.ts";
+import { useUndo } from "./state/use-undo.ts";
 import { Loaded } from "./ui/basics.tsx";
 
 /** Also how soon a token that may not see the cluster notices a lost connection. */
@@ -59,6 +60,7 @@ interface SignedInProps {
 function SignedIn({ api, access, check, signOut, toggleTheme }: SignedInProps) {
   const may = permissionsOf(access);
   const cluster = useCluster(api, may.seesCluster);
+  const undo = useUndo(api);
   const isRejected = KvorumError.is(cluster.error, "unauthenticated", "forbidden");
   // The token was revoked or restricted while the page was open.
   useEffect(() => {
@@ -66,7 +68,7 @@ function SignedIn({ api, access, check, signOut, toggleTheme }: SignedInProps) {
   }, [isRejected]);
   const { error } = may.seesCluster ? cluster : check;
   return (
-    <DashboardContext.Provider value={{ api, access, may, cluster, signOut }}>
+    <DashboardContext.Provider value={{ api, access, may, cluster, undo, signOut }}>
       <Shell connectionError={isRejected ? undefined : error} toggleTheme={toggleTheme} />
     </DashboardContext.Provider>
   );

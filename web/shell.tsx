@@ -8,6 +8,7 @@ import type { ClusterNode } from "./api/types.ts";
 import icon from "./icon.svg";
 import { errorText, time } from "./logic/format.ts";
 import { hrefOf, type Route } from "./logic/route.ts";
+import { historyHref } from "./logic/selection.ts";
 import { AccessPage } from "./pages/access.tsx";
 import { DataPage } from "./pages/data/data.tsx";
 import { LeasesPage } from "./pages/data/leases.tsx";
@@ -43,7 +44,7 @@ export function Shell({
   readonly connectionError: unknown;
   readonly toggleTheme: () => void;
 }) {
-  const { access, may, cluster } = useDashboard();
+  const { access, may, cluster, undo } = useDashboard();
   const route = useRoute();
   const theme = useContext(ThemeContext);
   const main = useRef<HTMLElement>(null);
@@ -99,6 +100,14 @@ export function Shell({
         {!isOffline && cluster.data?.views !== undefined && page.name !== "" && (
           <Notice tone={cluster.data.verdict.tone} action={<a href={hrefOf("")}>See what the nodes know</a>}>
             <strong>{label}.</strong> {cluster.data.verdict.sentence} This page may be out of date.
+          </Notice>
+        )}
+        {undo.job !== undefined && undo.job.state !== "done" && route.parameters["view"] !== "history" && (
+          <Notice
+            tone={undo.job.state === "running" ? "info" : "warning"}
+            action={<a href={historyHref(undo.job.selection)}>Show it</a>}
+          >
+            An undo is {undo.job.state === "running" ? "running" : "incomplete"}.
           </Notice>
         )}
         <div class="page">

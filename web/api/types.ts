@@ -1,4 +1,5 @@
 /** Short names for the objects of the HTTP API. @module */
+import type { Entry } from "#client";
 import type { ApiType } from "#proto";
 
 export type Access = ApiType<"Access">;
@@ -18,6 +19,8 @@ export type Shard = ApiType<"Shard">;
 export type ShardMap = ApiType<"ShardMap">;
 export type Step = ApiType<"Step">;
 export type Task = ApiType<"Task">;
+export type UndoneKey = ApiType<"UndoneKey">;
+export type UndoPage = ApiType<"UndoPage">;
 export type Views = ApiType<"Views">;
 export type Why = ApiType<"Why">;
 
@@ -28,6 +31,35 @@ export interface Status {
   readonly running: readonly Operation[];
   /** When it arrived, by the browser's clock. */
   readonly atMs: number;
+}
+
+/** One key, or else the keys with the prefix. An empty prefix is the whole keyspace. */
+export interface Scope {
+  readonly keyspace: string;
+  readonly prefix: string;
+  readonly key?: string | undefined;
+}
+
+/** Changes in key history. The fields are those of the query, and a time is never relative. */
+export interface Selection extends Scope {
+  readonly since?: string | undefined;
+  readonly until?: string | undefined;
+  readonly by?: string | undefined;
+  readonly action?: string | undefined;
+  readonly type?: string | undefined;
+}
+
+export type Content = Pick<Entry<Uint8Array>, "value" | "contentType" | "expires" | "lease">;
+
+export interface Version extends Pick<ApiType<"Version">, "type" | "time" | "by" | "action"> {
+  readonly key: string;
+  /** Set for a put, if values were requested. */
+  readonly content?: Content;
+}
+
+export interface HistoryPage extends Omit<ApiType<"History">, "items"> {
+  /** Newest first. */
+  readonly items: readonly Version[];
 }
 
 export type Tone = "good" | "warning" | "critical" | "info" | "neutral";

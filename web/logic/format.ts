@@ -54,6 +54,15 @@ export function time(at: number | string, nowMs: number = Date.now()): string {
   return `${date.toLocaleDateString("en-GB", { day: "numeric", month: "short" })} ${clock}`;
 }
 
+/** A commit time in RFC 3339, which the server reads back exactly. It is in the local zone, like `time`. */
+export function exactTime(micros: number): string {
+  const ms = Math.floor(micros / 1_000);
+  const offsetMs = -60_000 * Math.round(new Date(ms).getTimezoneOffset());
+  const offset = new Date(Math.abs(offsetMs)).toISOString().slice(11, 16);
+  const zone = offsetMs === 0 ? "Z" : `${offsetMs < 0 ? "-" : "+"}${offset}`;
+  return `${new Date(ms + offsetMs).toISOString().slice(0, 19)}.${String(micros % 1e6).padStart(6, "0")}${zone}`;
+}
+
 /** "n1", "n1 and n2", "n1, n2, n3 and 4 more". */
 export function names(all: readonly string[]): string {
   const parts = all.length > 4 ? [...all.slice(0, 3), `${all.length - 3} more`] : all;

@@ -17,6 +17,15 @@ export function navigate(href: string): void {
   location.hash = href;
 }
 
+/** Saves a value as a file. The type is fixed, so that the browser never renders a value. */
+export function download(key: string, value: Uint8Array): void {
+  const link = document.createElement("a");
+  link.href = URL.createObjectURL(new Blob([value.slice()], { type: "application/octet-stream" }));
+  link.download = key.replace(/[^\w.-]+/g, "_").slice(-100);
+  link.click();
+  URL.revokeObjectURL(link.href);
+}
+
 type Area = "sessionStorage" | "localStorage";
 
 /** A string in the browser's storage. If the user has disabled that, it lasts until the page is closed. */

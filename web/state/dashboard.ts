@@ -5,6 +5,7 @@ import type { Access } from "../api/types.ts";
 import type { Permissions } from "../logic/permissions.ts";
 import type { ClusterState } from "./use-cluster.ts";
 import type { Polled } from "./use-poll.ts";
+import type { Undoing } from "./use-undo.ts";
 
 /** What every page needs once the server has accepted the token. */
 export interface Dashboard {
@@ -12,6 +13,8 @@ export interface Dashboard {
   readonly access: Access;
   readonly may: Permissions;
   readonly cluster: Polled<ClusterState>;
+  /** The latest real undo, which goes on while the user opens other pages. */
+  readonly undo: Undoing;
   readonly signOut: () => void;
 }
 

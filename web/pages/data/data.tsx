@@ -1,10 +1,14 @@
+import { Fragment } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import type { Kvorum } from "#client";
 import { hrefOf, type Route } from "../../logic/route.ts";
+import { filtersIn, historyHref } from "../../logic/selection.ts";
 import { navigate } from "../../state/browser.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { usePoll } from "../../state/use-poll.ts";
-import { Empty, PageHead, Select, submitting } from "../../ui/basics.tsx";
+import { Empty, PageHead, Segments, Select, submitting } from "../../ui/basics.tsx";
+import { HistoryView } from "../history/history.tsx";
+import { Versions } from "../history/versions.tsx";
 import { Changes } from "./changes.tsx";
 import { KeyList } from "./key-list.tsx";
 import { KeyPanel, NewKeyPanel } from "./key-panel.tsx";
@@ -19,37 +23,65 @@ export function DataPage({ parameters }: Route) {
   const kv = useMemo(() => api.kv.keyspace(keyspace), [api, keyspace]);
   const keyspaces = usePoll(may.seesCluster ? "keyspaces" : undefined, () => api.poll.listKeyspaces());
   const names = new Set([...(keyspaces.data ?? []).map(({ name }) => name), keyspace]);
+  const view = parameters["view"] === "history" ? "history" : undefined;
+  const filters = filtersIn(parameters);
+  const scope = { keyspace, prefix, key: parameters["key"] };
   return (
     <>
       <PageHead title="Data">
+        <Segments
+          label="View"
+          value={view ?? "keys"}
+          options={[
+            ["keys", "Keys"],
+            ["history", "History"],
+          ]}
+          onChange={(next) =>
+            navigate(next === "keys" ? hrefOf("data", scope) : historyHref({ keyspace, prefix }))
+          }
+        />
         <Select
           label="Keyspace"
           value={keyspace}
           options={[...names].map((name) => [name, name])}
-          onChange={(next) => navigate(hrefOf("data", { keyspace: next }))}
+          onChange={(next) => navigate(hrefOf("data", { keyspace: next, view }))}
         />
-        <PrefixForm key={prefix} keyspace={keyspace} prefix={prefix} />
+        <PrefixForm
+          key={prefix}
+          prefix={prefix}
+          linkTo={(next) => hrefOf("data", { keyspace, prefix: next, view, ...filters })}
+        />
         {may.writesKeys && (
           <a class="button primary" href={hrefOf("data", { keyspace, prefix, new: "true" })}>
             New key
           </a>
         )}
       </PageHead>
-      <Browser
-        key={`${keyspace} ${prefix}`}
-        kv={kv}
-        keyspace={keyspace}
-        prefix={prefix}
-        parameters={parameters}
-      />
+      {view === "history" ? (
+        <HistoryView key={historyHref(scope)} scope={scope} filters={filters} />
+      ) : (
+        <Browser
+          key={`${keyspace} ${prefix}`}
+          kv={kv}
+          keyspace={keyspace}
+          prefix={prefix}
+          parameters={parameters}
+        />
+      )}
     </>
   );
 }
 
-function PrefixForm({ keyspace, prefix }: { readonly keyspace: string; readonly prefix: string }) {
+function PrefixForm({
+  prefix,
+  linkTo,
+}: {
+  readonly prefix: string;
+  readonly linkTo: (prefix: string) => string;
+}) {
   const [text, setText] = useState(prefix);
   return (
-    <form class="controls" onSubmit={submitting(() => navigate(hrefOf("data", { keyspace, prefix: text })))}>
+    <form class="controls" onSubmit={submitting(() => navigate(linkTo(text)))}>
       <input
         type="text"
         aria-label="Prefix"
@@ -97,10 +129,13 @@ function Browser({ kv, keyspace, prefix, parameters }: BrowserProps) {
           <NewKeyPanel kv={kv} prefix={prefix} onWritten={onWritten} />
         ) : key === undefined ? (
           <div class="card minor">
-            <Empty>Select a key to see its value.</Empty>
+            <Empty>Select a key to see its value and its versions. History also lists deleted keys.</Empty>
           </div>
         ) : (
-          <KeyPanel key={key} kv={kv} name={key} version={version} onWritten={onWritten} />
+          <Fragment key={key}>
+            <KeyPanel kv={kv} name={key} version={version} onWritten={onWritten} />
+            <Versions scope={{ keyspace, prefix, key }} version={version} />
+          </Fragment>
         )}
         {(follow.isOn || follow.stopped !== undefined) && <Changes follow={follow} linkTo={linkTo} />}
       </div>

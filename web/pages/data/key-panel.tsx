@@ -4,6 +4,7 @@ import { bytes, time } from "../../logic/format.ts";
 import { visible } from "../../logic/keys.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { type Format, formatsOf, shownBytesMax, viewOf } from "../../logic/values.ts";
+import { download } from "../../state/browser.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { useAction } from "../../state/use-action.ts";
 import { usePoll, useRefresh } from "../../state/use-poll.ts";
@@ -102,7 +103,7 @@ function Value({ kv, entry, onEdit, reload, onWritten }: ValueProps) {
   const removal = useAction();
   const remove = (): void =>
     removal.run(async () => {
-      if ((await kv.delete(key, { ifRevision: revision })).ok) return onWritten(undefined);
+      if ((await kv.delete(key, { ifRevision: revision })).ok) return onWritten(key);
       reload();
       throw new Error("nothing was deleted, because the key had changed");
     });
@@ -148,7 +149,7 @@ function Value({ kv, entry, onEdit, reload, onWritten }: ValueProps) {
           </span>
         )}
         <div class="controls">
-          <button type="button" onClick={() => download(entry)}>
+          <button type="button" onClick={() => download(key, value)}>
             Download
           </button>
           {may.writesKeys && (
@@ -162,8 +163,8 @@ function Value({ kv, entry, onEdit, reload, onWritten }: ValueProps) {
                 disabled={removal.isBusy}
                 onConfirm={remove}
               >
-                <code>{visible(key)}</code> is deleted permanently, unless it has changed since revision{" "}
-                {revision}.
+                <code>{visible(key)}</code> is deleted, unless it has changed since revision {revision}.
+                Without key history, that is permanent.
               </ConfirmButton>
               <button type="button" class="primary" disabled={isCut} onClick={onEdit}>
                 Edit
@@ -174,13 +175,4 @@ function Value({ kv, entry, onEdit, reload, onWritten }: ValueProps) {
       </footer>
     </>
   );
-}
-
-/** The type is fixed, so that the browser never renders a value. */
-function download({ key, value }: Stored): void {
-  const link = document.createElement("a");
-  link.href = URL.createObjectURL(new Blob([value.slice()], { type: "application/octet-stream" }));
-  link.download = key.replace(/[^\w.-]+/g, "_").slice(-100);
-  link.click();
-  URL.revokeObjectURL(link.href);
 }

@@ -1,0 +1,117 @@
+/** Runs the pages of an undo or of its preview, and adds them up. @module */
+import type { Selection, UndoneKey, UndoPage } from "../api/types.ts";
+import { exactTime } from "./format.ts";
+
+export type Result = UndoneKey["result"];
+
+/** The keys that a tally keeps for each result. It counts all of them. */
+export const samplesMax = 10;
+export const skippedMax = 200;
+
+export const skipReasons: Readonly<Partial<Record<Result, string>>> = {
+  partial: "It changed during the undo, and other keys of its transaction were reverted.",
+  changed: "A later change is not selected, and stays.",
+  outside: "Its transaction also wrote other keys. Select a prefix that covers them.",
+  linked: "It shares a transaction with a skipped key.",
+  expired: "The TTL of its earlier value has ended.",
+  lease: "The lease of its earlier value has ended, or is full.",
+};
+
+export interface Tally {
+  readonly counts: UndoPage["counts"];
+  readonly samples: readonly UndoneKey[];
+  readonly skipped: readonly UndoneKey[];
+  /** The commit time of the first selected change. */
+  readonly first?: number | undefined;
+  /** Absent before the first page. */
+  readonly last?: Pick<UndoPage, "until" | "resolved" | "cursor">;
+}
+
+export const noPages: Tally = { counts: {}, samples: [], skipped: [] };
+
+export interface UndoRequest {
+  readonly selection: Selection;
+  /** Absent for a preview. */
+  readonly run?: {
+    /** The action of its writes. With it, a page that is repeated counts the keys of its failed attempt. */
+    readonly action: string;
+    /** A commit time before all its writes. */
+    readonly after: number;
+    /** The number of keys in its preview. */
+    readonly keys: number;
+  };
+}
+
+export function withPage(tally: Tally, page: UndoPage): Tally {
+  const counts = { ...tally.counts };
+  for (const [result, keys] of Object.entries(page.counts)) counts[result] = (counts[result] ?? 0) + keys;
+  const { first = tally.first, until, resolved, cursor } = page;
+  return {
+    counts,
+    samples: firstOfEach([...tally.samples, ...page.samples], samplesMax),
+    skipped: firstOfEach([...tally.skipped, ...page.skipped], skippedMax),
+    first: first === undefined ? undefined : Math.min(first, tally.first ?? first),
+    last: { until, resolved, cursor },
+  };
+}
+
+function firstOfEach(keys: readonly UndoneKey[], most: number): UndoneKey[] {
+  const seen = new Map<Result, number>();
+  return keys.filter(({ result }) => {
+    const before = seen.get(result) ?? 0;
+    seen.set(result, before + 1);
+    return before < most;
+  });
+}
+
+export function totalsOf({
+  counts,
+}: Tally): Record<"restored" | "deleted" | "unchanged" | "writes" | "skipped" | "keys", number> {
+  const { restored = 0, deleted = 0, unchanged = 0 } = counts;
+  const keys = Object.values(counts).reduce((sum, some) => sum + some, 0);
+  const writes = restored + deleted;
+  return { restored, deleted, unchanged, writes, skipped: keys - writes - unchanged, keys };
+}
+
+/**
+ * The real run of a preview. Both of its times are fixed, so it selects no change that the preview has not
+ * seen (R78).
+ * @returns undefined if the preview is incomplete, or would write nothing
+ */
+export function runOf(selection: Selection, preview: Tally, action: string): UndoRequest | undefined {
+  const { first, last } = preview;
+  const { writes, keys } = totalsOf(preview);
+  if (last?.cursor !== null || first === undefined || writes === 0) return undefined;
+  return {
+    selection: { ...selection, since: selection.since ?? exactTime(first), until: exactTime(last.until) },
+    run: { action, after: last.resolved, keys },
+  };
+}
+
+export type Progress = { readonly tally: Tally } & (
+  | { readonly state: "running" | "stopped" | "done" }
+  | { readonly state: "failed"; readonly error: unknown }
+);
+
+/**
+ * Requests the pages after those of `from`, and reports after each. A stop takes effect between pages, so
+ * that every write is counted. The tally of any report can be continued.
+ */
+export async function runPages(
+  from: Tally,
+  load: (cursor: string | undefined) => Promise<UndoPage>,
+  stop: AbortSignal,
+  report: (progress: Progress) => void,
+): Promise<void> {
+  for (let tally = from; ; ) {
+    const cursor = tally.last?.cursor;
+    if (cursor === null || stop.aborted)
+      return report({ state: cursor === null ? "done" : "stopped", tally });
+    report({ state: "running", tally });
+    try {
+      tally = withPage(tally, await load(cursor));
+    } catch (error) {
+      return report({ state: "failed", tally, error });
+    }
+  }
+}

@@ -1,0 +1,150 @@
+import { useLayoutEffect, useState } from "preact/hooks";
+import type { Scope, Version } from "../../api/types.ts";
+import { visible } from "../../logic/keys.ts";
+import { hrefOf } from "../../logic/route.ts";
+import { type Filters, filtersAround, historyHref, selectionOf, whyNoUndo } from "../../logic/selection.ts";
+import { navigate } from "../../state/browser.ts";
+import { useDashboard } from "../../state/dashboard.ts";
+import { usePoll } from "../../state/use-poll.ts";
+import { useUndo } from "../../state/use-undo.ts";
+import { Card, Select, submitting } from "../../ui/basics.tsx";
+import { type Column, Table, useCursors } from "../../ui/table.tsx";
+import { CommitTime, Listing, originColumns, ScopeText, typeColumn, windowNote } from "./parts.tsx";
+import { Preview, Run } from "./undo.tsx";
+
+const pageChanges = 25;
+
+interface HistoryProps {
+  readonly scope: Scope;
+  readonly filters: Filters;
+}
+
+/** One form selects both the changes that are listed and those that an undo reverts. */
+export function HistoryView({ scope, filters }: HistoryProps) {
+  const { api, may, undo } = useDashboard();
+  const preview = useUndo(api);
+  const [draft, setDraft] = useState(filters);
+  const [reloads, setReloads] = useState(0);
+  const edit = (next: Filters): void => {
+    preview.discard();
+    setDraft(next);
+  };
+  const [listed, drafted] = [historyHref(scope, filters), historyHref(scope, draft)];
+  useLayoutEffect(() => {
+    if (listed !== drafted) edit(filters);
+  }, [listed]);
+  const list = (): void => (listed === drafted ? setReloads(reloads + 1) : navigate(drafted));
+  const startPreview = (): void => {
+    navigate(drafted);
+    preview.start({ selection: selectionOf(scope, draft, api.nowMs()) });
+  };
+  const obstacle = may.writesKeys ? whyNoUndo(draft) : "An undo and its preview need a token that may write.";
+  const field = (name: keyof Filters, label: string, placeholder: string) => (
+    <label class="field stacked">
+      <span>{label}</span>
+      <input
+        type="text"
+        class="mono"
+        autocomplete="off"
+        spellcheck={false}
+        placeholder={placeholder}
+        value={draft[name]}
+        onInput={(event) => edit({ ...draft, [name]: event.currentTarget.value })}
+      />
+    </label>
+  );
+  return (
+    <div class="history">
+      <Card title="Selection">
+        <form onSubmit={submitting(list)}>
+          <div class="body">
+            <p>
+              Changes of <ScopeText scope={scope} />.{" "}
+              {scope.key !== undefined && (
+                <a href={historyHref({ ...scope, key: undefined }, draft)}>
+                  Select {scope.prefix === "" ? "all keys" : "the prefix"}
+                </a>
+              )}
+            </p>
+            {field("since", "From", "10m, or 2026-03-01T12:00:00Z")}
+            {field("until", "Until", "now")}
+            {field("by", "Author", "any")}
+            {field("action", "Action", "any")}
+            <Select
+              label="Type"
+              value={draft.type}
+              options={[
+                ["", "any"],
+                ["put", "put"],
+                ["delete", "delete"],
+                ["expire", "expire"],
+              ]}
+              onChange={(type) => edit({ ...draft, type })}
+            />
+          </div>
+          <footer>
+            <button type="submit">List changes</button>
+            <button type="button" class="primary" disabled={obstacle !== undefined} onClick={startPreview}>
+              Preview undo
+            </button>
+            {obstacle !== undefined && <span class="note">{obstacle}</span>}
+          </footer>
+        </form>
+      </Card>
+      <div class="stack">
+        <Preview preview={preview} />
+        <Run />
+        <Changes key={`${listed} ${reloads} ${undo.job?.state}`} scope={scope} filters={filters} />
+      </div>
+    </div>
+  );
+}
+
+function Changes({ scope, filters }: HistoryProps) {
+  const { api } = useDashboard();
+  const { keyspace, prefix } = scope;
+  const [selection] = useState(() => selectionOf(scope, filters, api.nowMs()));
+  const { cursor, pager } = useCursors();
+  const page = usePoll(`page ${cursor}`, () =>
+    api.history(selection, { cursor, limit: pageChanges, values: false }),
+  );
+  const columns: Column<Version>[] = [
+    { title: "Time", class: "muted", cell: ({ time }) => <CommitTime micros={time} /> },
+    typeColumn,
+    {
+      title: "Key",
+      class: "wide mono",
+      cell: ({ key }) => <a href={hrefOf("data", { keyspace, prefix, key })}>{visible(key)}</a>,
+    },
+    ...originColumns,
+    {
+      title: "Select",
+      cell: (change) =>
+        change.type !== "expire" && (
+          <a href={historyHref(scope, filtersAround(change))}>
+            {change.action === undefined ? "this change" : "this action"}
+          </a>
+        ),
+    },
+  ];
+  const isFiltered = Object.values(filters).some((text) => text !== "");
+  const controls = isFiltered ? <a href={historyHref(scope)}>Clear the selection</a> : undefined;
+  return (
+    <Card title="Recent changes" note={windowNote(page.data?.earliest)} controls={controls}>
+      <Listing from={page} keyspace={keyspace}>
+        {({ items, cursor: next }) => (
+          <>
+            <Table
+              columns={columns}
+              rows={items}
+              keyOf={({ time, key }) => `${time} ${key}`}
+              pageRows={pageChanges}
+              empty="No change within the window matches."
+            />
+            {pager(next)}
+          </>
+        )}
+      </Listing>
+    </Card>
+  );
+}

@@ -1,0 +1,57 @@
+import { useEffect, useRef, useState } from "preact/hooks";
+import type { Api } from "../api/api.ts";
+import { noPages, type Progress, runPages, type Tally, type UndoRequest } from "../logic/undo.ts";
+
+export type UndoJob = UndoRequest & Progress;
+
+export interface Undoing {
+  readonly job: UndoJob | undefined;
+  /** Replaces the job. */
+  readonly start: (request: UndoRequest) => void;
+  /** Continues a job that has stopped or failed. */
+  readonly resume: () => void;
+  /** Stops after the page in flight. */
+  readonly stop: () => void;
+  /** Stops the job and forgets it. */
+  readonly discard: () => void;
+}
+
+/** Runs one undo or preview at a time, until the component is removed. */
+export function useUndo(api: Api): Undoing {
+  const [job, setJob] = useState<UndoJob | undefined>(undefined);
+  const current = useRef<AbortController | undefined>(undefined);
+  const stop = (): void => current.current?.abort();
+  const follow = ({ selection, run }: UndoRequest, from: Tally): void => {
+    stop();
+    const own = new AbortController();
+    current.current = own;
+    void runPages(
+      from,
+      (cursor) => api.undo(selection, cursor, run?.action),
+      own.signal,
+      (progress) => {
+        if (current.current === own) setJob({ selection, ...(run && { run }), ...progress });
+      },
+    );
+  };
+  useEffect(() => stop, []);
+  const isWriting = job?.run !== undefined && job.state === "running";
+  // Closing the tab would leave the undo half done.
+  useEffect(() => {
+    if (!isWriting) return;
+    const ask = (event: Event): void => event.preventDefault();
+    addEventListener("beforeunload", ask);
+    return () => removeEventListener("beforeunload", ask);
+  }, [isWriting]);
+  return {
+    job,
+    start: (request) => follow(request, noPages),
+    resume: () => job && follow(job, job.tally),
+    stop,
+    discard: () => {
+      stop();
+      current.current = undefined;
+      setJob(undefined);
+    },
+  };
+}
