@@ -102,6 +102,12 @@ export function Shell({
             <strong>{label}.</strong> {cluster.data.verdict.sentence} This page may be out of date.
           </Notice>
         )}
+        {cluster.data?.status?.cluster.standby === true && (
+          <Notice tone="info">
+            <strong>This cluster is a standby.</strong> It serves reads, and rejects writes and undos until it
+            is promoted. <code>kvorum standby</code> shows its state and its lag.
+          </Notice>
+        )}
         {undo.job !== undefined && undo.job.state !== "done" && route.parameters["view"] !== "history" && (
           <Notice
             tone={undo.job.state === "running" ? "info" : "warning"}

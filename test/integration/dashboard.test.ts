@@ -26,7 +26,7 @@ const firstLoad: Promise<number>[] = [];
 beforeAll(async () => {
   const folder = scope.folder();
   const tokens = join(folder, "tokens");
-  writeFileSync(tokens, "root-secret admin\nread-secret read\napp-secret write app/\n");
+  writeFileSync(tokens, "root-secret ops:admin\nread-secret read\napp-secret write app/\n");
   const environmentOf = () => ({ environment: { KVORUM_TOKEN_FILE: tokens } });
   [cluster, browser] = await Promise.all([
     Cluster.start({ folder, shards, environmentOf, defer: (end) => scope.defer(end) }),
@@ -141,6 +141,36 @@ it("edits a key by compare-and-swap, and never overwrites a change unseen", asyn
   await confirm("Overwrite…", "Overwrite");
   await page.getByLabel("Stored value").waitFor();
   expect((await kv.get("app/config"))?.value).toEqual({ limit: 3 });
+});
+
+it("shows a key's versions, and undoes exactly the previewed changes (R78)", async () => {
+  await see("kvorum keyspaces set default --history 24h", region("Versions"));
+  await kv.admin.changeKeyspace("default", { history_ms: 3_600_000 });
+  await kv.put("app/config", { limit: 3, note: markup });
+  await button("Reload").click();
+  await see(markup, region("Changed lines").locator("ins"));
+  await kv.put("app/config", { limit: 3 });
+  await kv.delete("app/config");
+
+  await button("History").click();
+  await region("Recent changes")
+    .getByRole("row", { name: "delete app/config ops" })
+    .getByText("this change")
+    .click();
+  await button("Preview undo").click();
+  await see('{"limit":3}', region("Samples"));
+  await page.getByLabel("Until").fill("");
+  expect(await region("Preview").count()).toBe(0);
+  await button("Preview undo").click();
+  await button("Undo…").waitFor();
+  await kv.put("app/new", "after the preview");
+  await confirm("Undo…", "Undo changes");
+  await see("Reverted 1 key.", region("Undo"));
+  expect((await kv.get("app/config"))?.value).toEqual({ limit: 3 });
+  expect((await kv.get("app/new"))?.value).toBe("after the preview");
+  await page.getByText("Undo this undo…").click();
+  await button("Preview undo").click();
+  await see("To delete", region("Samples"));
 });
 
 it("lists a lease with its keys, and revokes it only after a confirmation", async () => {

@@ -1,6 +1,8 @@
 import type { Failure } from "#client/caller";
 
-/** A failed request about key history. Unlike a `KvorumError`, it has the outcome of a POST, and the window. */
+/**
+ * A failed request about key history. Unlike a `KvorumError`, it has the outcome of a POST, and the window.
+ */
 export class HistoryError extends Error {
   readonly failure: Pick<Failure, "code" | "outcome" | "problem">;
 

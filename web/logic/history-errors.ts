@@ -25,6 +25,8 @@ export function explain(error: unknown, keyspace: string): Explanation {
       ),
       command: `kvorum keyspaces set ${keyspace} --history 24h`,
     };
+  if (code === "standby")
+    return final("This cluster is a standby, and accepts no writes. Undo the changes on its primary.");
   if (code === "request_too_large")
     return final(
       "These keys have too many versions to find the newest in time. Choose a longer prefix, or run kvorum history --summary.",

@@ -1,4 +1,4 @@
-import { useLayoutEffect, useState } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import type { Scope, Version } from "../../api/types.ts";
 import { visible } from "../../logic/keys.ts";
 import { hrefOf } from "../../logic/route.ts";
@@ -21,7 +21,7 @@ interface HistoryProps {
 
 /** One form selects both the changes that are listed and those that an undo reverts. */
 export function HistoryView({ scope, filters }: HistoryProps) {
-  const { api, may, undo } = useDashboard();
+  const { api, may, cluster, undo } = useDashboard();
   const preview = useUndo(api);
   const [draft, setDraft] = useState(filters);
   const [reloads, setReloads] = useState(0);
@@ -30,15 +30,23 @@ export function HistoryView({ scope, filters }: HistoryProps) {
     setDraft(next);
   };
   const [listed, drafted] = [historyHref(scope, filters), historyHref(scope, draft)];
+  const form = useRef<HTMLFormElement>(null);
+  // A link has changed the selection.
   useLayoutEffect(() => {
-    if (listed !== drafted) edit(filters);
+    if (listed === drafted) return;
+    edit(filters);
+    form.current?.focus();
   }, [listed]);
   const list = (): void => (listed === drafted ? setReloads(reloads + 1) : navigate(drafted));
   const startPreview = (): void => {
     navigate(drafted);
     preview.start({ selection: selectionOf(scope, draft, api.nowMs()) });
   };
-  const obstacle = may.writesKeys ? whyNoUndo(draft) : "An undo and its preview need a token that may write.";
+  const obstacle = !may.writesKeys
+    ? "An undo and its preview need a token that may write."
+    : cluster.data?.status?.cluster.standby === true
+      ? "A standby accepts no undo. Run it on the primary."
+      : whyNoUndo(draft);
   const field = (name: keyof Filters, label: string, placeholder: string) => (
     <label class="field stacked">
       <span>{label}</span>
@@ -56,7 +64,7 @@ export function HistoryView({ scope, filters }: HistoryProps) {
   return (
     <div class="history">
       <Card title="Selection">
-        <form onSubmit={submitting(list)}>
+        <form ref={form} class="focused" tabIndex={-1} onSubmit={submitting(list)}>
           <div class="body">
             <p>
               Changes of <ScopeText scope={scope} />.{" "}
@@ -66,7 +74,7 @@ export function HistoryView({ scope, filters }: HistoryProps) {
                 </a>
               )}
             </p>
-            {field("since", "From", "10m, or 2026-03-01T12:00:00Z")}
+            {field("since", "Since", "10m, or 2026-03-01T12:00:00Z")}
             {field("until", "Until", "now")}
             {field("by", "Author", "any")}
             {field("action", "Action", "any")}
