@@ -31,6 +31,8 @@ export function explain(error: unknown, keyspace: string): Explanation {
     return final(
       "These keys have too many versions to find the newest in time. Choose a longer prefix, or run kvorum history --summary.",
     );
+  if (code === "unavailable" && problem === undefined)
+    return { text: `The connection to the server failed (${errorText(error)}).`, canRepeat: true };
   const text = `${capital(errorText(error))}.`;
   return code === "bad_parameter" ? final(text) : { text, canRepeat: true };
 }

@@ -2,7 +2,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import type { Api } from "../api/api.ts";
 import { noPages, type Progress, runPages, type Tally, type UndoRequest } from "../logic/undo.ts";
 
-export type UndoJob = UndoRequest & Progress;
+export type UndoJob = UndoRequest & Progress & { readonly isStopping?: true };
 
 export interface Undoing {
   readonly job: UndoJob | undefined;
@@ -47,7 +47,10 @@ export function useUndo(api: Api): Undoing {
     job,
     start: (request) => follow(request, noPages),
     resume: () => job && follow(job, job.tally),
-    stop,
+    stop: () => {
+      stop();
+      setJob((old) => (old?.state === "running" ? { ...old, isStopping: true } : old));
+    },
     discard: () => {
       stop();
       current.current = undefined;

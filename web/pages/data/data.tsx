@@ -1,4 +1,3 @@
-import { Fragment } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import type { Kvorum } from "#client";
 import { hrefOf, type Route } from "../../logic/route.ts";
@@ -132,12 +131,12 @@ function Browser({ kv, keyspace, prefix, parameters }: BrowserProps) {
             <Empty>Select a key to see its value and its versions. History also lists deleted keys.</Empty>
           </div>
         ) : (
-          <Fragment key={key}>
-            <KeyPanel kv={kv} name={key} version={version} onWritten={onWritten} />
-            <Versions scope={{ keyspace, prefix, key }} version={version} />
-          </Fragment>
+          <KeyPanel key={`value ${key}`} kv={kv} name={key} version={version} onWritten={onWritten} />
         )}
         {(follow.isOn || follow.stopped !== undefined) && <Changes follow={follow} linkTo={linkTo} />}
+        {key !== undefined && (
+          <Versions key={`versions ${key}`} scope={{ keyspace, prefix, key }} version={version} />
+        )}
       </div>
     </div>
   );

@@ -98,7 +98,9 @@ function Lines({ before, after }: { readonly before: Side; readonly after: Conte
     return (
       <Notice tone="neutral">
         {withoutRows[diff.kind]}.{" "}
-        {before !== null && after !== null && `The first difference is at byte ${count(diff.offset)}. `}
+        {before !== null &&
+          after !== null &&
+          `The first difference is at byte offset ${count(diff.offset)}. `}
         Choose Before or After to see or download a value.
       </Notice>
     );

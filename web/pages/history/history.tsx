@@ -124,13 +124,14 @@ function Changes({ scope, filters }: HistoryProps) {
       class: "wide mono",
       cell: ({ key }) => <a href={hrefOf("data", { keyspace, prefix, key })}>{visible(key)}</a>,
     },
-    ...originColumns,
+    ...originColumns.map((column) => ({ ...column, class: `${column.class} minor` })),
     {
       title: "Select",
       cell: (change) =>
         change.type !== "expire" && (
           <a href={historyHref(scope, filtersAround(change))}>
-            {change.action === undefined ? "this change" : "this action"}
+            <span class="minor">this </span>
+            {change.action === undefined ? "change" : "action"}
           </a>
         ),
     },

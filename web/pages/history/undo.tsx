@@ -155,7 +155,7 @@ export function Run() {
               </button>
             )}
             <button type="button" onClick={state === "running" ? stop : discard}>
-              {state === "running" ? "Stop" : "Close"}
+              {state !== "running" ? "Close" : job.isStopping ? "Stopping…" : "Stop"}
             </button>
           </div>
         </footer>
