@@ -53,6 +53,19 @@ describe("R64: nodes with --bootstrap-expect", () => {
     expect(cluster.launch(names).untilFormed().get("a")).toMatchObject({ kind: "found" });
   });
 
+  it("R77: give the default keyspace the history of --history", () => {
+    const cluster = new Founders().launch(names, { founding: { ...spec, expect: 3, historyMs: 60_000 } });
+    const first = cluster.untilFormed().put("a", "1");
+    cluster.put("a", "2");
+    const at = first.kind === "put" ? first.revision : 0;
+    const read = { keyspace: "default", key: Buffer.from("a"), at, timeoutMs: 5_000 };
+    expect(
+      cluster.wait("a read", (done) =>
+        cluster.any.router.read({ ...read, consistency: "linearizable" }, done),
+      ),
+    ).toMatchObject({ stored: { revision: at } });
+  });
+
   it("keep and join a cluster that an older build bootstrapped", () => {
     const cluster = new Founders(names, spec, { supports: 4 });
     const { clusterId } = cluster.any;
@@ -67,6 +80,7 @@ describe("R64: nodes with --bootstrap-expect", () => {
       /n4 has --bootstrap-expect 2 .* but this node has --bootstrap-expect 3/,
     ],
     ["the shards", { founding: { ...spec, shards: 9, expect: 3 } }, /n4 has .* --shards 9/],
+    ["the history", { founding: { ...spec, historyMs: 1_000, expect: 3 } }, /n4 has .* --history 1000ms/],
     ["the build", { version: "9.9.9" }, /n4 has .*build 9.9.9/],
     ["a name", { name: "n2" }, /two nodes have the name n2/],
   ])("found nothing while they conflict over %s", (_what, options, why) => {

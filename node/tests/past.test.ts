@@ -255,7 +255,7 @@ it("a listing that cannot pass its keys in time names the other order, which mak
   expect(c.versions({ ...intent, order: "key" })).toMatchObject({ versions: [], rest: expect.anything() });
 });
 
-it("R43: a time before a recovery is compacted", () => {
+it("R43: a time before a recovery is compacted, and history continues after it", () => {
   const c = new RecoverableCluster(["n1", "n2", "n3"], { shards: 1, replicas: 3, partition: "hash" });
   c.until("the version", () => c.any.clusterVersion() >= 6);
   c.setHistory(hourMs);
@@ -267,7 +267,14 @@ it("R43: a time before a recovery is compacted", () => {
   c.recover(c.plan("n1"), "n1");
   c.start("n1");
   c.until("a write", () => c.put("a", "2", c.node("n1")).kind === "put");
-  expect(textOf(readAt(c, c.any.router, "a", at))).toBe("compacted");
+  const rejected = readAt(c, c.any.router, "a", at);
+  expect(textOf(rejected)).toBe("compacted");
+  c.run(1_000);
+  const written = c.put("a", "3");
+  const after = written.kind === "put" ? written.revision : 0;
+  const earliest = rejected.kind === "failed" ? (rejected.earliestMicros ?? 0) : 0;
+  const values = [earliest, after - 1, after].map((micros) => textOf(readAt(c, c.any.router, "a", micros)));
+  expect(values).toEqual(["1", "2", "3"]);
 });
 
 it("R11: below cluster version 6 no node is sent a time, which it would ignore", () => {

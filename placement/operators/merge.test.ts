@@ -220,6 +220,14 @@ describe("automatic merges", () => {
     expect(merges(model)).toEqual(want);
   });
 
+  it("R77: skip shards whose versions together would exceed history_keep_bytes", () => {
+    const model = row([{ bytes: 40_000 }, { bytes: 40_000 }, small, small], { history_keep_bytes: 65_536 });
+    expect(merges(model)).toEqual([[2, 1]]);
+    for (const shard of model.shards.values())
+      Object.assign(shard, { keyspace: { ...shard.keyspace, history: { keepMs: 1_000, serial: 1 } } });
+    expect(merges(model)).toEqual([[3, 2]]);
+  });
+
   it("skip recently split shards, to avoid oscillation", () => {
     const model = row([{}, {}, {}, {}]);
     const ended = { state: "done", startedMicros: 0, finishedMicros: model.wallMicros - 1_000_000 } as const;

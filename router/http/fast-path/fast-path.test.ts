@@ -296,6 +296,19 @@ describe.each(ways)("the fast path over $over responds exactly as node:http and 
   });
 });
 
+it("R76, R78: the fast path passes on the time of a read and the action of a write", async () => {
+  const { fixture, talk } = await serve();
+  const action = "Kvorum-Action: fix-1\r\n";
+  await talk([
+    `GET /v1/kv/k?at=2026-03-01T12:00:00Z HTTP/1.1\r\n${host}\r\n`,
+    `DELETE /v1/kv/k HTTP/1.1\r\n${host}${action}\r\n`,
+    last,
+  ]);
+  expect(readByNode).toBe(0);
+  expect(fixture.reads.map(({ at }) => at)).toEqual([1772366400000000, undefined]);
+  expect(fixture.attributions).toEqual([{ by: "", action: "fix-1" }]);
+});
+
 // node:http discards bytes that arrive in the same chunk as such a request, so the next response cannot be
 // compared.
 it("an upgrade to HTTP/2 is ignored", async () => {
