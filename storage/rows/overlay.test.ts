@@ -53,3 +53,17 @@ it.each([
   expect(page.rows.filter((_, at) => at % 2 === 0).join(" ")).toBe(want);
   expect(page.finished).toBe(finished);
 });
+
+it("sees every change in any number of scans between them", () => {
+  const overlay = new OverlayBatch(filled("k", "z"));
+  const present = new Set(["k"]);
+  for (let i = 0; i < 60; i++) {
+    const [added, removed] = [`k${(i * 7) % 23}`, `k${(i * 5) % 23}`];
+    overlay.put("data", key(added), key("new"));
+    overlay.delete("data", key(removed));
+    overlay.put("data", key(`a${i}`), key("outside"));
+    present.add(added).delete(removed);
+    const { rows } = overlay.scan({ family: "data", start: key("k"), end: key("z") }, { limit: 99 });
+    expect(rows.filter((_, at) => at % 2 === 0).map(String)).toEqual([...present].sort());
+  }
+});

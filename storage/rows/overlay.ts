@@ -1,6 +1,10 @@
 import type { Batch, Engine, Family, Range, Rows, ScanOptions } from "../engine.ts";
 import { keyText } from "./key-text.ts";
 import { type Change, inOrder, overlaid, pageOf, scannedRows } from "./merged-rows.ts";
+import { SortedMap } from "./sorted-map.ts";
+
+/** Sorting a family's changes costs about as much as this many scans that visit them all. */
+const unsortedScansMax = 16;
 
 type Changes = Map<string, Change>;
 
@@ -8,6 +12,9 @@ type Changes = Map<string, Change>;
 interface Index {
   readonly changes: Changes;
   count: number;
+  scans: number;
+  /** The same changes, once the family is scanned often. */
+  sorted: SortedMap<Change> | undefined;
 }
 
 /**
@@ -54,26 +61,27 @@ export class OverlayBatch implements Batch {
     this.#values.push(value);
   }
 
-  /** Returns the last change of each key in a family. */
-  #changesOf(family: Family): Changes {
-    this.#indexes[family] ??= { changes: new Map(), count: 0 };
+  #indexOf(family: Family): Index {
+    this.#indexes[family] ??= { changes: new Map(), count: 0, scans: 0, sorted: undefined };
     const index = this.#indexes[family];
     for (; index.count < this.#keys.length; index.count++) {
       if (this.#families[index.count] !== family) continue;
       const key = this.#keys[index.count] as Uint8Array;
       const text = keyText(key);
-      index.changes.set(text, { text, key, value: this.#values[index.count] });
+      const change = { text, key, value: this.#values[index.count] };
+      index.changes.set(text, change);
+      index.sorted?.set(text, change);
     }
-    return index.changes;
+    return index;
   }
 
   get(family: Family, key: Uint8Array): Uint8Array | undefined {
-    const changes = this.#changesOf(family);
+    const { changes } = this.#indexOf(family);
     const change = changes.size > 0 ? changes.get(keyText(key)) : undefined;
     return change === undefined ? this.#engine.get(family, key) : change.value;
   }
 
-  /** Like `Engine.scan`, with the batch's changes. It visits every change, so do not call it per put. */
+  /** Like `Engine.scan`, with the batch's changes. */
   scan(range: Range, options: ScanOptions): Rows {
     const { limit, reverse = false } = options;
     const changes = this.#changesIn(range);
@@ -86,9 +94,17 @@ export class OverlayBatch implements Batch {
     const start = keyText(range.start);
     const end = range.end && keyText(range.end);
     const inside: Change[] = [];
-    for (const change of this.#changesOf(range.family).values()) {
-      if (change.text >= start && (end === undefined || change.text < end)) inside.push(change);
+    const index = this.#indexOf(range.family);
+    if (++index.scans <= unsortedScansMax) {
+      for (const change of index.changes.values())
+        if (change.text >= start && (end === undefined || change.text < end)) inside.push(change);
+      return inside;
     }
+    if (index.sorted === undefined) {
+      index.sorted = new SortedMap(() => 0);
+      for (const [text, change] of index.changes) index.sorted.set(text, change);
+    }
+    index.sorted.walk(start, end, false, (_, change) => inside.push(change) > 0);
     return inside;
   }
 }
