@@ -259,7 +259,6 @@ export {
   extentOf,
   extents,
   isAttributionText,
-  isWithinPrefix,
   noAttribution,
   type Provenance,
   readCommitTime,

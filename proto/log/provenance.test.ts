@@ -13,7 +13,7 @@ import {
 } from "./command.ts";
 import { type CommitResponse, decodeCommitResponse, encodeCommitResponse } from "./commit-response.ts";
 import { type CommitStep, decodeCommitStep, encodeCommitStep } from "./commit-step.ts";
-import { extentOf, extents, isWithinPrefix } from "./provenance.ts";
+import { extentOf, extents } from "./provenance.ts";
 import { decodeSettle, encodeSettle } from "./settle.ts";
 import { decodeNoop, encodeNoop } from "./shard-command.ts";
 import { emptyTxn, encodeTxn } from "./txn.ts";
@@ -153,23 +153,16 @@ describe("a write with an attribution", () => {
 
 describe("an extent", () => {
   it.each([
-    [["a/1"], 3],
-    [["a/1", "a/1"], 3],
-    [["a/1", "a/2"], 2],
-    [["a/1", "a/12", "a/"], 2],
-    [["a", "b"], 0],
-  ])("of %j is within prefixes of up to %i bytes", (keys, bytes) => {
-    const extent = extentOf(keys.map(text));
-    expect(isWithinPrefix(extent, bytes)).toBe(true);
-    expect(isWithinPrefix(extent, bytes + 1)).toBe(extent === extents.oneKey);
-    expect(extent === extents.oneKey).toBe(new Set(keys).size === 1);
+    [["a/1"], extents.oneKey],
+    [["a/1", "a/1"], extents.oneKey],
+    [["a/1", "a/2"], 3],
+    [["a/1", "a/12", "a/"], 3],
+    [["a", "b"], 1],
+  ])("of %j is %i", (keys, extent) => {
+    expect(extentOf(keys.map(text))).toBe(extent);
   });
 
   it("ignores the slots of encoded keys", () => {
     expect(extentOf(["01a/1", "27a/2"].map(text), 2)).toBe(extentOf(["a/1", "a/2"].map(text)));
-  });
-
-  it("over several keyspaces is within no prefix", () => {
-    expect(isWithinPrefix(extents.severalKeyspaces, 0)).toBe(false);
   });
 });

@@ -46,11 +46,6 @@ export function extentOf(keys: readonly Uint8Array[], offset = 0): Extent {
   return shared === longest ? extents.oneKey : 1 + shared - offset;
 }
 
-/** Whether a transaction that wrote a key with a prefix of this length wrote no key without it. */
-export function isWithinPrefix(extent: Extent, prefixBytes: number): boolean {
-  return extent > prefixBytes;
-}
-
 /** The origin of the changes of a transaction over several shards. */
 export interface Provenance extends Attribution {
   /** Covers both branches, and ignores the internal keyspace. */
