@@ -133,12 +133,13 @@ export function encodedKeyOf(row: Uint8Array): Uint8Array {
  * Encodes `key` so that it sorts correctly whatever follows it: 0x00 becomes 0x00 0xff, and 0x00 0x01
  * terminates it. Row keys with a suffix after the user key need this; otherwise a split at a longer key could
  * separate them from their key (R23).
+ * @param beforeBytes - left uninitialised before it, and `afterBytes` after it, for the rest of a row's key
  */
-export function escapeKey(key: Uint8Array): Uint8Array {
+export function escapeKey(key: Uint8Array, beforeBytes = 0, afterBytes = 0): Buffer {
   let zeros = 0;
   for (let i = 0; i < key.length; i++) if (key[i] === 0) zeros += 1;
-  const escaped = Buffer.allocUnsafe(key.length + zeros + 2);
-  let at = 0;
+  const escaped = Buffer.allocUnsafe(beforeBytes + key.length + zeros + 2 + afterBytes);
+  let at = beforeBytes;
   for (let i = 0; i < key.length; i++) {
     const byte = key[i] ?? 0;
     escaped[at++] = byte;

@@ -58,8 +58,6 @@ export interface ListedVersion<Row = StoredValue> extends Provenance {
   /** The rows before and after the change; undefined if the key was absent, or the row is not requested. */
   readonly previous: Row | undefined;
   readonly after: Row | undefined;
-  /** The replica has no later version of the key. Always false if no rows are requested. */
-  readonly isLatest: boolean;
 }
 
 /** The selected versions among those that one request has passed. Their keys are encoded. */
@@ -72,6 +70,8 @@ export interface VersionsSlice<Row = StoredValue> {
   readonly isTruncated: boolean;
   /** The start of the shard's window. It lists every version after this time, and none before (R77). */
   readonly earliestMicros: number;
+  /** The shard's versions are near their byte limit, so that further writes may shorten the window. */
+  readonly isNearLimit: boolean;
 }
 
 export interface VersionsResponse<Result = VersionsSlice | ReadRejection> {
@@ -142,7 +142,7 @@ export function appendVersionsSlice(
   to: ByteWriter,
   { clockMicros, result }: VersionsResponse<VersionsSlice<Uint8Array>>,
 ): void {
-  const { rest, isTruncated, earliestMicros } = result;
+  const { rest, isTruncated, earliestMicros, isNearLimit } = result;
   const versions = result.versions.map((v) => [
     v.key,
     v.micros,
@@ -151,10 +151,11 @@ export function appendVersionsSlice(
     provenanceFields(v),
     v.previous,
     v.after,
-    v.isLatest,
   ]);
   to.u8(sliceKind);
-  to.bytes(encode([clockMicros, versions, rest && startFields(rest), isTruncated, earliestMicros]));
+  to.bytes(
+    encode([clockMicros, versions, rest && startFields(rest), isTruncated, earliestMicros, isNearLimit]),
+  );
 }
 
 /**
@@ -166,9 +167,10 @@ export function readVersionsResponse(message: Uint8Array, start: number, end: nu
   if (rejected !== undefined) return rejected;
   const f = FieldReader.of(message.subarray(start + 1, end), "versions response");
   const [clockMicros, versions, rest] = [f.integer(), f.list(readVersion), f.optional(readStart)];
+  const [isTruncated, earliestMicros, isNearLimit] = [f.boolean(), f.integer(), f.boolean()];
   return {
     clockMicros,
-    result: { kind: "versions", versions, rest, isTruncated: f.boolean(), earliestMicros: f.integer() },
+    result: { kind: "versions", versions, rest, isTruncated, earliestMicros, isNearLimit },
   };
 }
 
@@ -183,7 +185,6 @@ function readVersion(fields: unknown): ListedVersion {
     ...readProvenance(f.any()),
     previous: f.optional(row),
     after: f.optional(row),
-    isLatest: f.boolean(),
   };
 }
 

@@ -2,6 +2,7 @@ import type { GroupId, PastTime, ReadRejection } from "#proto";
 import type { GroupHost } from "#raft/host";
 import type { Clock } from "#runtime";
 import type { ShardStateMachine } from "../apply/state-machine.ts";
+import type { Window } from "../versions/listing.ts";
 import type { LocalShards } from "./local-shards.ts";
 import { notLeader } from "./not-leader.ts";
 
@@ -41,6 +42,12 @@ export class PastReads {
   /** The start of the shard's window: every later change has a version (R77). */
   earliestMicros({ versions, clockMicros }: ShardStateMachine): number {
     return versions.isActive ? versions.earliestMicros(this.#clock.wallMicros()) : clockMicros;
+  }
+
+  windowOf(machine: ShardStateMachine): Window {
+    const { versions, clockMicros } = machine;
+    const isNearLimit = versions.isNearLimit(this.#clock.wallMicros());
+    return { earliestMicros: this.earliestMicros(machine), clockMicros, isNearLimit };
   }
 
   /**

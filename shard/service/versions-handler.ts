@@ -28,8 +28,7 @@ export class VersionsHandler extends ReadHandler<VersionsRequest> {
     const { from, end, keys } = request;
     const unread = rangeFootprint({ start: from.key, end, ...(keys && { keys }) });
     if (this.waitsForLocks(read, unread, undefined)) return;
-    const window = { earliestMicros: this.past.earliestMicros(machine), clockMicros };
-    const listing = new VersionListing(this.engine, request, descriptor, window);
+    const listing = new VersionListing(this.engine, request, descriptor, this.past.windowOf(machine));
     const missesBefore = this.engine.caches.readMisses;
     const result = listing.read();
     this.throttle.spend(listing.work);

@@ -8,7 +8,6 @@ import {
   dataKey,
   encodedKeyOf,
   encodeValueRow,
-  equalBytes,
   escapeKey,
   keyAfter,
   noBytes,
@@ -149,17 +148,16 @@ function mergeRows(first: Rows, second: Rows, options: ScanOptions): Rows {
 
 /** A big-endian double that is not negative sorts like its number. */
 export function savedRow(tag: number, keyspace: number, key: Uint8Array, micros: number): Uint8Array {
-  const escaped = escapeKey(key);
-  const row = Buffer.allocUnsafe(keyAt + escaped.length + timeBytes);
+  const row = escapeKey(key, keyAt, timeBytes);
   row[0] = tag;
   row.writeUInt32BE(keyspace, 1);
-  row.set(escaped, keyAt);
   row.writeDoubleBE(micros, row.length - timeBytes);
   return row;
 }
 
 export function timeOfSaved(row: Uint8Array): number {
-  return Buffer.from(row.buffer, row.byteOffset, row.length).readDoubleBE(row.length - timeBytes);
+  const bytes = row instanceof Buffer ? row : Buffer.from(row.buffer, row.byteOffset, row.length);
+  return bytes.readDoubleBE(row.length - timeBytes);
 }
 
 /** @throws ProtocolError */
@@ -170,5 +168,8 @@ export function keyOfSaved(row: Uint8Array): Uint8Array {
 }
 
 export function isSameKey(a: Uint8Array, b: Uint8Array): boolean {
-  return a.length === b.length && equalBytes(a.subarray(0, -timeBytes), b.subarray(0, -timeBytes));
+  if (a.length !== b.length) return false;
+  // Neighbours differ near the end.
+  for (let at = a.length - timeBytes - 1; at >= 0; at--) if (a[at] !== b[at]) return false;
+  return true;
 }

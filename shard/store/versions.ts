@@ -10,9 +10,7 @@
  */
 import {
   type Attribution,
-  dataKey,
   type Extent,
-  latin1Of,
   metaTags,
   ProtocolError,
   type VersionKind,
@@ -38,23 +36,23 @@ export function versionRow(keyspace: number, key: Uint8Array, commitMicros: numb
   return savedRow(metaTags.shardVersions, keyspace, key, commitMicros);
 }
 
-/** Saves a change that is about to be written, with the row that it replaces. @returns the bytes stored */
+/** Saves a change that is about to be written. @returns the bytes stored */
 export function saveVersion(
   batch: OverlayBatch,
   keyspace: number,
   key: Uint8Array,
   commitMicros: number,
-  change: Omit<Version, "previous">,
+  version: Version,
 ): number {
   const row = versionRow(keyspace, key, commitMicros);
-  const value = encodeVersion(change, batch.get("data", dataKey(keyspace, key)));
+  const value = encodeVersion(version);
   batch.put("meta", row, value);
   return row.length + value.length;
 }
 
 /** A purged version says only that the key has existed since this change. */
 export function withoutPrevious(value: Uint8Array): Uint8Array {
-  return encodeVersion({ ...decodeVersion(value), kind: "put" }, undefined);
+  return encodeVersion({ ...decodeVersion(value), kind: "put", previous: undefined });
 }
 
 /**
@@ -72,14 +70,11 @@ export function amendVersion(
   const first = decodeVersion(value);
   if (kind === "touch") return true;
   if (kind !== "put" && first.previous === undefined) batch.delete("meta", row);
-  else batch.put("meta", row, encodeVersion({ ...first, kind, revision }, first.previous));
+  else batch.put("meta", row, encodeVersion({ ...first, kind, revision }));
   return true;
 }
 
-function encodeVersion(
-  { kind, extent, revision, by, action }: Omit<Version, "previous">,
-  previous: Uint8Array | undefined,
-): Uint8Array {
+function encodeVersion({ kind, extent, revision, by, action, previous }: Version): Uint8Array {
   const actionAt = authorAt + 1 + by.length;
   const previousAt = actionAt + 1 + action.length;
   const value = Buffer.allocUnsafe(previousAt + (previous?.length ?? 0));
@@ -101,13 +96,13 @@ export function decodeVersion(value: Uint8Array): Version {
   const previousAt = actionAt + 1 + (value[actionAt] ?? 0);
   if (kind === undefined || previousAt > value.length)
     throw new ProtocolError("version row: unknown kind or too short");
-  const head = Buffer.from(value.buffer, value.byteOffset, authorAt);
+  const head = Buffer.from(value.buffer, value.byteOffset, previousAt);
   return {
     kind,
     extent: head.readUInt16BE(1),
     revision: head.readDoubleBE(3),
-    by: latin1Of(value.subarray(authorAt + 1, actionAt)),
-    action: latin1Of(value.subarray(actionAt + 1, previousAt)),
+    by: head.toString("latin1", authorAt + 1, actionAt),
+    action: head.toString("latin1", actionAt + 1),
     previous: previousAt === value.length ? undefined : value.subarray(previousAt),
   };
 }

@@ -19,7 +19,7 @@ import type { OverlayBatch } from "#storage";
 import type { LoggedCommit } from "./change-log.ts";
 import { expiryRow, expiryValue, indexedExpiryMs, markOf } from "./ttl-index.ts";
 import { storedExpiryMs } from "./user-rows.ts";
-import { amendVersion, type VersionKind, versionRow } from "./versions.ts";
+import { amendVersion, type Version, type VersionKind, versionRow } from "./versions.ts";
 
 /** The source of a write set's changes. Only a transaction over several shards has more than attribution. */
 export interface Origin extends Attribution {
@@ -30,7 +30,7 @@ export interface Origin extends Attribution {
 }
 
 /** What the changes of one `WriteSet.commit` have in common. */
-export interface Commit extends Provenance {
+interface Commit extends Provenance {
   /** The commit time. No revision that the commit draws is lower. */
   readonly micros: number;
 }
@@ -58,13 +58,7 @@ export interface WriteTarget {
   readonly versions: {
     readonly isActive: boolean;
     extentOf(keys: readonly Uint8Array[]): Extent;
-    save(
-      batch: OverlayBatch,
-      keyspace: number,
-      change: StagedChange,
-      kind: VersionKind,
-      commit: Commit,
-    ): void;
+    save(batch: OverlayBatch, keyspace: number, key: Uint8Array, micros: number, version: Version): void;
   };
   readonly ttls:
     | {
@@ -186,14 +180,14 @@ export class WriteSet {
   commit(): void {
     const first = this.#first;
     if (first !== undefined) {
-      if (this.#shard.versions.isActive) this.#saveVersions([first, ...(this.#others?.values() ?? [])]);
+      const saved = this.#shard.versions.isActive ? this.#savedCommit(first) : undefined;
       const logged = this.#shard.history.isTimedAt(this.#shard.clockMicros)
         ? this.#loggedCommit()
         : undefined;
-      if (this.#others === undefined) this.#write(first, logged);
+      if (this.#others === undefined) this.#write(first, logged, saved);
       else
         for (const change of [first, ...this.#others.values()].sort((a, b) => a.revision - b.revision))
-          this.#write(change, logged);
+          this.#write(change, logged, saved);
       if (logged !== undefined) this.#logTouches([first, ...(this.#others?.values() ?? [])], logged);
     }
     this.#first = undefined;
@@ -222,25 +216,29 @@ export class WriteSet {
     }
   }
 
-  #saveVersions(changes: readonly StagedChange[]): void {
-    const { versions } = this.#shard;
+  #savedCommit(first: StagedChange): Commit {
+    const changes = this.#others === undefined ? [first] : [first, ...this.#others.values()];
     const { by, action, extent = this.#extentOf(changes) } = this.#origin;
-    const commit = { micros: this.#commitMicros, by, action, extent };
     if (this.#lastSaved !== undefined) {
       this.#savedKeys ??= new Set();
       for (const { key } of this.#lastSaved) this.#savedKeys.add(latin1Of(key));
     }
     this.#lastSaved = changes;
-    for (const change of changes) {
-      if (this.#isVoid(change)) continue;
-      const { key, revision } = change;
-      const kind = this.#kindOf(change);
-      // The first version under a commit time has the row that earlier times need.
-      const isAmended =
-        this.#savedKeys?.has(latin1Of(key)) === true &&
-        amendVersion(this.#batch, versionRow(this.#keyspace, key, commit.micros), { kind, revision });
-      if (!isAmended) versions.save(this.#batch, this.#keyspace, change, kind, commit);
-    }
+    return { micros: this.#commitMicros, by, action, extent };
+  }
+
+  /** @param row - the key of the row in `data` that the change is about to replace */
+  #saveVersion(change: StagedChange, row: Uint8Array, { micros, by, action, extent }: Commit): void {
+    if (this.#isVoid(change)) return;
+    const { key, revision } = change;
+    const kind = this.#kindOf(change);
+    // The first version under a commit time has the row that earlier times need.
+    const isAmended =
+      this.#savedKeys?.has(latin1Of(key)) === true &&
+      amendVersion(this.#batch, versionRow(this.#keyspace, key, micros), { kind, revision });
+    if (isAmended) return;
+    const version = { kind, extent, revision, by, action, previous: this.#batch.get("data", row) };
+    this.#shard.versions.save(this.#batch, this.#keyspace, key, micros, version);
   }
 
   #extentOf(changes: readonly StagedChange[]): Extent {
@@ -273,13 +271,14 @@ export class WriteSet {
     }
   }
 
-  #write(change: StagedChange, logged: LoggedCommit | undefined): void {
+  #write(change: StagedChange, logged: LoggedCommit | undefined, saved: Commit | undefined): void {
     const { key, revision } = change;
+    const row = dataKey(this.#keyspace, key);
+    if (saved !== undefined) this.#saveVersion(change, row, saved);
     const { cuts } = this.#shard;
     if (cuts.isActive) cuts.beforeChange(this.#batch, this.#keyspace, key);
     const lease = change.kind === "put" ? change.stored.lease : undefined;
     this.#shard.ttls?.keyWritten?.(this.#shard.group, this.#keyspace, key, lease);
-    const row = dataKey(this.#keyspace, key);
     if (change.kind === "delete" || change.kind === "expire") {
       if (change.kind === "expire") this.dropIndexEntry(key);
       else this.#clearMark(key);

@@ -52,7 +52,8 @@ class Fixture implements RowSource {
       for (const [i, [name, text]] of changes.entries()) {
         const [key, revision] = [this.encoded(name), firstMicros + i];
         const kind = text === "" ? "delete" : "put";
-        saveVersion(tx, 1, key, revision, { kind, extent: 1, revision, by: "", action: "" });
+        const previous = tx.get("data", dataKey(1, key));
+        saveVersion(tx, 1, key, revision, { kind, extent: 1, revision, by: "", action: "", previous });
         const row = encodeValueRow({ revision, contentType: "", value: Buffer.from(text) });
         if (text === "") tx.delete("data", dataKey(1, key));
         else tx.put("data", dataKey(1, key), row);
@@ -77,7 +78,8 @@ class Fixture implements RowSource {
     const keys = this.#isHashed ? { start: noBytes, end: noBytes } : undefined;
     const all = { from: { key: noBytes }, end: noBytes, keys, afterKey: undefined };
     const request = { ...read, ...all, order: "time", rows: "after", limit: 10, ...more } as const;
-    return new VersionListing(this, request, shard, { earliestMicros: 0, clockMicros: 1e9 }).read();
+    const window = { earliestMicros: 0, clockMicros: 1e9, isNearLimit: false };
+    return new VersionListing(this, request, shard, window).read();
   }
 
   /** All slices. */
@@ -204,13 +206,19 @@ it("R13: the versions of a hot key are skipped by seeks", () => {
   expect(newest.versions.map(({ after }) => valueOfRow(after))).toEqual(["v5000", "v4999"]);
   expect(newest).toMatchObject({ isTruncated: true, rest: undefined });
   expect(fixture.list({ order: "key", sinceMicros: firstMicros + 10_001 })).toMatchObject([
-    { isLatest: true },
+    { micros: firstMicros + 10_001 },
   ]);
   expect(fixture.rows).toBeLessThan(600);
   // A filter that matches nothing must pass every version, in slices.
   fixture.rows = 0;
   expect(fixture.slice({ by: "ada" }).rest).toBeDefined();
   expect(fixture.rows).toBeLessThan(6_000);
+});
+
+it("a listing by key seeks once for each chunk, not for each version", () => {
+  const fixture = new Fixture(Array.from({ length: 300 }, (_, i) => [`k${i % 100}`, `v${i}`]));
+  expect(fixture.list({ order: "key", limit: 500 })).toHaveLength(300);
+  expect(fixture.seeks).toBeLessThan(10);
 });
 
 it("a slice ends at its size limit, and says so", () => {

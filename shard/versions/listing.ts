@@ -28,7 +28,7 @@ import { decodeVersion, type Version, versionRow } from "../store/versions.ts";
 const chunk = { limit: 128, maxBytes: 256 * 1024 };
 /** The work of a slice, in bytes read. A row and a seek each count as a fixed number of bytes more. */
 const cost = { max: 2 * 1024 * 1024, row: 384, seek: 4 * 1024 };
-/** A slice ends once it has selected more versions, because each may cost a seek for its row. */
+/** A slice ends once it has selected more versions, because each may cost a read of its row. */
 const selectedMax = 512;
 /** The size of a response. The first version always fits. */
 const responseBytesMax = 1024 * 1024;
@@ -37,6 +37,7 @@ const responseBytesMax = 1024 * 1024;
 export interface Window {
   readonly earliestMicros: number;
   readonly clockMicros: number;
+  readonly isNearLimit: boolean;
 }
 
 interface Selected {
@@ -45,6 +46,8 @@ interface Selected {
   readonly encoded: Uint8Array;
   readonly micros: number;
   readonly version: Version;
+  /** The stored value of the key's next version, as far as the chunk shows it. */
+  readonly next: Uint8Array | "none" | "unknown";
 }
 
 /** Walks the keys in order. It passes keys with few versions in chunks, and seeks within longer chains. */
@@ -88,7 +91,8 @@ export class VersionListing {
       versions.push(version);
     }
     this.work += bytes;
-    const slice = { kind: "versions", versions, earliestMicros: this.#window.earliestMicros } as const;
+    const { earliestMicros, isNearLimit } = this.#window;
+    const slice = { kind: "versions", versions, earliestMicros, isNearLimit } as const;
     const next = this.#selected[versions.length];
     if (next === undefined || this.#isNewestFirst) return { ...slice, rest, isTruncated: next !== undefined };
     return { ...slice, rest: { key: next.encoded, micros: next.micros }, isTruncated: false };
@@ -113,7 +117,7 @@ export class VersionListing {
     const span = keys === undefined ? { start: from, end: this.#end } : spanInSlot(from, keys);
     const { rows, finished } = isBefore(span.start, span.end) ? this.#scan(this.#rangeOf(span)) : noRows;
     const last = finished ? undefined : rows.at(-2);
-    this.#select(rows, last);
+    this.#select(rows, "keys", last);
     if (last !== undefined)
       return { key: keyOfSaved(last), micros: this.#isNewestFirst ? this.#untilMicros : this.#sinceMicros };
     return keys === undefined ? undefined : this.#nextSlot(slotAt(from));
@@ -134,7 +138,7 @@ export class VersionListing {
     const newest = Math.min(this.#untilMicros, reverse ? fromMicros : Number.POSITIVE_INFINITY);
     const isWanted = oldest <= newest && this.#isInBounds(key);
     const { rows, finished } = isWanted ? this.#scan(this.#chain(key, oldest, newest), { reverse }) : noRows;
-    this.#select(rows, undefined);
+    this.#select(rows, reverse ? "newest first" : "oldest first", undefined);
     const last = finished ? undefined : rows.at(-2);
     return last === undefined
       ? { key: keyAfter(key) }
@@ -149,7 +153,7 @@ export class VersionListing {
   }
 
   /** @param open - a row of the key whose versions are left out */
-  #select(rows: Rows["rows"], open: Uint8Array | undefined): void {
+  #select(rows: Rows["rows"], shape: ChunkShape, open: Uint8Array | undefined): void {
     const { by, action, kinds, keys, afterKey } = this.#request;
     for (let i = 0; i < rows.length; i += 2) {
       const row = rows[i] as Uint8Array;
@@ -163,7 +167,7 @@ export class VersionListing {
       const key = keys === undefined ? encoded : encoded.subarray(slotBytes);
       if (micros === this.#untilMicros && afterKey !== undefined && compareBytes(key, afterKey) <= 0)
         continue;
-      this.#selected.push({ key, encoded, micros, version });
+      this.#selected.push({ key, encoded, micros, version, next: nextIn(rows, i, shape) });
     }
   }
 
@@ -176,15 +180,23 @@ export class VersionListing {
     this.#sinceMicros = beyond.micros;
   }
 
+  #withRows(selected: Selected): ListedVersion<Uint8Array> {
+    const { rows } = this.#request;
+    const { encoded: key, micros } = selected;
+    const { kind, revision, by, action, extent, previous: replaced } = selected.version;
+    const previous = rows === "both" ? replaced : undefined;
+    const hasAfter = rows !== "none" && (kind === "put" || kind === "touch");
+    const after = hasAfter ? this.#rowAfter(selected) : undefined;
+    return { key, micros, kind, revision, by, action, extent, previous, after };
+  }
+
   /** The row after a change is the one that the key's next change replaced, or else its live row. */
-  #withRows({ encoded: key, micros, version }: Selected): ListedVersion<Uint8Array> {
-    const { keyspace, rows } = this.#request;
-    const previous = rows === "both" ? version.previous : undefined;
-    const listed = { ...version, key, micros, previous, after: undefined, isLatest: false };
-    if (rows === "none") return listed;
-    const [, next] = this.#scan(this.#chain(key, micros + 1, Number.POSITIVE_INFINITY), { limit: 1 }).rows;
-    if (next !== undefined) return { ...listed, after: decodeVersion(next).previous };
-    return { ...listed, after: readKey(this.#engine, keyspace, key, 0).row, isLatest: true };
+  #rowAfter({ encoded: key, micros, next: known }: Selected): Uint8Array | undefined {
+    const later = (): Rows =>
+      this.#scan(this.#chain(key, micros + 1, Number.POSITIVE_INFINITY), { limit: 1 });
+    const next = known === "unknown" ? (later().rows[1] ?? "none") : known;
+    if (next !== "none") return decodeVersion(next).previous;
+    return readKey(this.#engine, this.#request.keyspace, key, 0).row;
   }
 
   #rangeOf(keys: KeyBounds): Range {
@@ -210,3 +222,13 @@ export class VersionListing {
 }
 
 const noRows: Rows = { rows: [], finished: true };
+
+/** `keys`: all versions of each key, oldest first. The others are a part of one key's versions. */
+type ChunkShape = "keys" | "oldest first" | "newest first";
+
+function nextIn(rows: Rows["rows"], at: number, shape: ChunkShape): Selected["next"] {
+  const nextAt = shape === "newest first" ? at - 2 : at + 2;
+  const [row, next] = [rows[at] as Uint8Array, rows[nextAt]];
+  if (next !== undefined && isSameKey(row, next)) return rows[nextAt + 1] as Uint8Array;
+  return shape === "keys" ? "none" : "unknown";
+}

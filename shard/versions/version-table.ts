@@ -20,8 +20,7 @@ import {
   stateRow,
 } from "../store/state-rows.ts";
 import { sweepVersions } from "../store/version-sweep.ts";
-import { saveVersion, type VersionKind } from "../store/versions.ts";
-import type { Commit } from "../store/write-set.ts";
+import { saveVersion, type Version } from "../store/versions.ts";
 import { type Buckets, readBuckets, VersionSizes } from "./version-sizes.ts";
 
 /**
@@ -94,6 +93,11 @@ export class VersionTable {
     return this.isActive && this.#limitedMicros > nowMicros - this.#keepMicros;
   }
 
+  /** Whether saving as much again as it has would shorten the window, or the byte limit already has. */
+  isNearLimit(nowMicros: number): boolean {
+    return this.isLimitedByBytes(nowMicros) || 2 * this.#sizes.bytes > (this.#limits?.keepBytes ?? never);
+  }
+
   /** The wall clock from which `trim` has work; infinite in a shard without versions. */
   get trimDueMicros(): number {
     if (this.#sweep !== undefined || this.#oldestMicros === 0) return 0;
@@ -140,14 +144,8 @@ export class VersionTable {
   }
 
   /** Saves the row that a change is about to replace. */
-  save(
-    batch: OverlayBatch,
-    keyspace: number,
-    { key, revision }: { readonly key: Uint8Array; readonly revision: number },
-    kind: VersionKind,
-    { micros, by, action, extent }: Commit,
-  ): void {
-    const bytes = saveVersion(batch, keyspace, key, micros, { kind, extent, revision, by, action });
+  save(batch: OverlayBatch, keyspace: number, key: Uint8Array, micros: number, version: Version): void {
+    const bytes = saveVersion(batch, keyspace, key, micros, version);
     this.saved.rows += 1;
     this.saved.bytes += bytes;
     if (this.#sizes.add(micros, bytes) || micros < this.#oldestMicros) {

@@ -47,8 +47,8 @@ function readerKeepsClock(shard: ShardStateMachine): void {
 function savingNo(lost: VersionKind): NonNullable<Mutant["machine"]> {
   return patching(({ versions }) => {
     const save = versions.save.bind(versions);
-    versions.save = (batch, keyspace, change, kind, commit) => {
-      if (kind !== lost) save(batch, keyspace, change, kind, commit);
+    versions.save = (batch, keyspace, key, micros, version) => {
+      if (version.kind !== lost) save(batch, keyspace, key, micros, version);
     };
   });
 }

@@ -177,7 +177,7 @@ export class HttpFixture {
         },
         versions: (_intent, done) => {
           const page = { kind: "versions", versions: [], rest: undefined, earliestMicros: 0 } as const;
-          later(() => done({ ...page, shards: [], nodes: [] }));
+          later(() => done({ ...page, isNearLimit: false, shards: [], nodes: [] }));
         },
         dump: (intent, done) => {
           this.views.push(intent);

@@ -52,6 +52,8 @@ export interface VersionsPage extends Contributors {
    * missing (R77), which a caller that needs all of them must check on every page.
    */
   readonly earliestMicros: number;
+  /** The versions of one of those shards are near their byte limit. */
+  readonly isNearLimit: boolean;
 }
 
 export type VersionsOutcome = VersionsPage | Failure;
@@ -70,6 +72,7 @@ export class Listing {
   /** In the order `time`: versions after the last one were dropped, so no later one may be added. */
   #isTruncated = false;
   #earliestMicros: number;
+  #isNearLimit = false;
   #failure: Failure | undefined;
   /** Whether a slice has failed that had half of the timeout or more. */
   #hasStalled = false;
@@ -204,12 +207,13 @@ export class Listing {
     this.#bytes += more;
     this.#contributions.add(slice);
     this.#earliestMicros = Math.max(this.#earliestMicros, slice.earliestMicros);
+    this.#isNearLimit ||= slice.isNearLimit;
     return { ...slice, versions: slice.versions.map((v) => ({ ...v, key: decodeKey(v.key, partition) })) };
   }
 
   #page(rest: SliceStart | undefined): VersionsPage {
-    const [versions, earliestMicros] = [this.#versions, this.#earliestMicros];
-    return { kind: "versions", versions, rest, earliestMicros, ...this.#contributions.all };
+    const [versions, earliestMicros, isNearLimit] = [this.#versions, this.#earliestMicros, this.#isNearLimit];
+    return { kind: "versions", versions, rest, earliestMicros, isNearLimit, ...this.#contributions.all };
   }
 }
 
