@@ -1,4 +1,4 @@
-import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { emptyTxn, keyAfter, noBytes, type PutOp, prefixEnd, type TxnOp } from "#proto";
 import { HttpServer, parseTokenFile, type TokenRule } from "#router/http";
 import type {
@@ -202,6 +202,19 @@ describe("R78: an undo in a hash keyspace", () => {
       "t/put": "deleted",
       "t/late": "changed",
     });
+  });
+
+  it("reverts no part of a transaction that also has changes of the other type", () => {
+    for (const key of ["m/from", "m/a", "m/b"]) f.as("good", put(key));
+    f.as("bad", remove("m/from"), put("m/to"));
+    f.as("bad", remove("m/a"), remove("m/b"));
+    expect(f.undo("m/", { type: "delete" })).toEqual({
+      "m/from": "linked",
+      "m/a": "restored",
+      "m/b": "restored",
+    });
+    expect(f.undo("m/", { type: "put" })).toEqual({ "m/to": "linked" });
+    expect(Object.keys(f.contents("m/"))).toEqual(["m/a", "m/b", "m/to"]);
   });
 
   it("looks past an expiry, and revives no value whose TTL has ended", () => {
@@ -442,6 +455,18 @@ describe("an undo of several pages", () => {
     expect([first.counts.restored + second.counts.restored, first.samples.length]).toEqual([3_500, 10]);
   });
 
+  it("does not read all that a busy key has changed after the selection", () => {
+    f.each("bad", [put("i/busy"), put("i/quiet")]);
+    const untilMicros = f.clock.wallMicros();
+    f.clock.advance(10);
+    f.each("good", [...Array(2_500).fill(put("i/busy", "new")), put("i/busy", "last")]);
+    const listings = vi.spyOn(f.front.router, "versions");
+    expect(f.undo("i/", { untilMicros })).toEqual({ "i/busy": "changed", "i/quiet": "deleted" });
+    // Two check the window, and each of the others has up to 1,000 versions.
+    expect(listings).toHaveBeenCalledTimes(4);
+    listings.mockRestore();
+  });
+
   it("R77: stops if the window passes its start during the run", () => {
     f.each(
       "bad",
@@ -453,5 +478,29 @@ describe("an undo of several pages", () => {
     };
     expect(() => f.undo("g/", { afterPage })).toThrow(/^compacted: the window has moved during the undo/);
     expect(Object.keys(f.contents("g/"))).toHaveLength(100);
+  });
+});
+
+it("R77, R78: an undo has every change from the start that it reports, and warns of the byte limit", () => {
+  const f = new Fixture("hash", 1, 1);
+  f.admin("config.set", { changes: { history_keep_bytes: 65_536 } });
+  const keys = numbered("k/", 30);
+  for (const key of keys) f.as("good", put(key, "x".repeat(4_000)));
+  const before = f.page("k/", { isDryRun: true });
+  const times = keys.map((key) => {
+    const outcome = f.execute(of(remove(key)), { attribution: { by: "bad", action: "" } });
+    const [result] = outcome.kind === "applied" ? outcome.results : [];
+    return result?.kind === "deleted" ? result.revision : expect.unreachable();
+  });
+  f.clock.advance(1_000);
+  // The limit cuts at the commit time of a delete, whose version is dropped.
+  const { earliestMicros = 0 } = f.page("k/") as Failure;
+  const results = f.undo("k/", { sinceMicros: earliestMicros, isDryRun: true });
+  expect(Object.keys(results).sort()).toEqual(keys.filter((_, i) => (times[i] ?? 0) >= earliestMicros));
+  expect(f.page("k/", { sinceMicros: earliestMicros - 1 })).toMatchObject({ code: "compacted" });
+  expect(before).toMatchObject({ isNearLimit: false });
+  expect(f.page("k/", { sinceMicros: undefined, isDryRun: true })).toMatchObject({
+    earliestMicros,
+    isNearLimit: true,
   });
 });

@@ -8,7 +8,7 @@ export const undoSchemas = {
       key: { $ref: "#/components/schemas/Bytes" },
       result: {
         description:
-          "`restored` or `deleted`; `unchanged` if it already has its earlier content. Otherwise it is skipped: it was `changed` again, its transaction wrote `outside` the range or is `linked` to a skipped key, its earlier value has `expired` or its `lease` has ended or is full, or it was changed while its transaction's other keys were reverted (`partial`)",
+          "`restored` or `deleted`; `unchanged` if it already has its earlier content. Otherwise it is skipped: it was `changed` again, its transaction wrote `outside` the range or is `linked` to a skipped key or to a change that `type` excludes, its earlier value has `expired` or its `lease` has ended or is full, or it was changed while its transaction's other keys were reverted (`partial`)",
         type: "string",
         enum: [
           "restored",
@@ -31,7 +31,17 @@ export const undoSchemas = {
   UndoPage: {
     description: "One page of an undo. Over all pages, each key with a selected change is counted once",
     type: "object",
-    required: ["counts", "samples", "skipped", "until", "resolved", "action", "cursor"],
+    required: [
+      "counts",
+      "samples",
+      "skipped",
+      "earliest",
+      "near_limit",
+      "until",
+      "resolved",
+      "action",
+      "cursor",
+    ],
     properties: {
       counts: {
         description: "The number of this page's keys for each `result` of UndoneKey",
@@ -49,6 +59,16 @@ export const undoSchemas = {
         description: "All keys that this page skips",
       },
       first: { description: "The first commit time among this page's selected changes", type: "integer" },
+      earliest: {
+        description:
+          "The lowest `since` that the window allows. A dry run without `since` covers no earlier change",
+        type: "integer",
+      },
+      near_limit: {
+        description:
+          "A shard is near `history_keep_bytes`, so the undo's own writes may drop changes that it has yet to revert",
+        type: "boolean",
+      },
       until: {
         description: "The last commit time that is selected. Pass a dry run's to the real run",
         type: "integer",
@@ -79,6 +99,8 @@ export const undoSchemas = {
         samples: [{ key: "users/ada", result: "restored", value: "Ada" }],
         skipped: [{ key: "users/bob", result: "changed" }],
         first: 1772366400000000,
+        earliest: 1772280300000001,
+        near_limit: false,
         until: 1772366700000000,
         resolved: 1772366700000000,
         action: "undo-3fa9c1d207be",

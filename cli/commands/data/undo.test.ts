@@ -79,6 +79,15 @@ describe("undo", () => {
     );
   });
 
+  it("R77: says what the window keeps it from reverting", async () => {
+    const tight = ok({ ...page, counts: { restored: 1 }, earliest: since, near_limit: true });
+    respondWith(tight, problem(410, "compacted", { outcome: "not_applied", earliest: until }));
+    const { err } = await fixture.kvorum(["undo", "--all", "--action", "a", "--yes"]);
+    expect(err).toContain(`Key history starts at ${sinceText}; any earlier changes of this action are not`);
+    expect(err).toContain("a shard is near history_keep_bytes");
+    expect(err).toContain(`left in the window: kvorum undo --all --since ${untilText} --until ${untilText}`);
+  });
+
   it("exits with 4 if a transaction is reverted in part, and with 2 for a start in the future", async () => {
     respondWith(last, ok({ ...page, counts: { partial: 1 } }), ok({ ...page, until: since - 1, counts: {} }));
     expect((await fixture.kvorum([...argv, "--yes"])).code).toBe(4);

@@ -2,7 +2,7 @@ import { newAction, withAction } from "../../api/action.ts";
 import { type Api, openApi } from "../../api/api.ts";
 import { asDocument, print } from "../../api/documents.ts";
 import { pathOf } from "../../api/keys.ts";
-import type { Request } from "../../api/request.ts";
+import { type Request, RequestError } from "../../api/request.ts";
 import type { Received } from "../../api/response-types.ts";
 import { serverTimeMicros } from "../../api/server-time.ts";
 import * as set from "../../args/flags.ts";
@@ -28,7 +28,7 @@ const resultTexts: Readonly<Record<Result, string>> = {
   unchanged: "already as before",
   changed: "skipped: changed again since",
   outside: "skipped: its transaction also wrote keys outside the selection",
-  linked: "skipped: it shares a transaction with a skipped key",
+  linked: "skipped: it shares a transaction with a change that is not reverted",
   expired: "skipped: the TTL of the earlier value has ended",
   lease: "skipped: the lease of the earlier value has ended or is full",
   partial: "skipped: changed while the other keys of its transaction were reverted",
@@ -40,10 +40,14 @@ class Tally {
   readonly counts = Object.fromEntries(results.map((result) => [result, 0])) as Record<Result, number>;
   readonly samples: UndoneKey[] = [];
   first: number | undefined;
+  earliest = 0;
+  isNearLimit = false;
   last: Page = {};
 
   add(page: Page): void {
     this.last = page;
+    this.earliest = Math.max(this.earliest, page.earliest ?? 0);
+    this.isNearLimit ||= page.near_limit === true;
     for (const result of results) this.counts[result] += page.counts?.[result] ?? 0;
     if (page.first !== undefined) this.first = Math.min(this.first ?? page.first, page.first);
     for (const key of [...(page.samples ?? []), ...(page.skipped ?? [])])
@@ -77,9 +81,12 @@ export const undo: Run = async (context) => {
     throw new UsageError(`undo: --since is in the future; the cluster's time is ${formatTime(until)}`);
   const selected = { ...given, since: given.since ?? preview.first, until };
   const result = { counts: preview.counts, since: selected.since, until };
-  if (isDryRun || preview.total === 0)
+  const warnings = warningsOf(preview, given);
+  if (isDryRun || preview.total === 0) {
+    if (warnings !== "") io.err(warnings);
     return print(context, { ...result, samples: preview.samples }, () => previewText(preview, selected));
-  io.err(previewText(preview, selected));
+  }
+  io.err(previewText(preview, selected) + warnings);
   if (preview.writes === 0) {
     await previewOf(context, selected, true);
     return print(context, result, () => `${preview.summary}\n`);
@@ -193,10 +200,15 @@ async function revert(context: Context, selected: UndoArguments, preview: Tally)
     display.end();
     if (!(error instanceof CommandError)) throw error;
     const isUnknown = error.exitCode === exitCodes.unknown;
+    const earliest = error instanceof RequestError ? error.problem.earliest : undefined;
     const lines = [
       error.message,
       `${tally.summary}${isUnknown ? "; more keys may have been reverted" : ""}`,
-      `to continue: ${undoLine(context, selected)}`,
+      earliest === undefined
+        ? `to continue: ${undoLine(context, selected)}`
+        : earliest > (until ?? 0)
+          ? "the window has none of the selected changes of that shard; restore the other keys from a backup"
+          : `to revert what is left in the window: ${undoLine(context, { ...selected, since: earliest })}`,
     ];
     if (!isUnknown && tally.writes === 0) throw new CommandError(error.exitCode, lines.join("\n  "));
     throw new CommandError(exitCodes.unknown, [...lines, `to undo this undo: ${undoCommand}`].join("\n  "));
@@ -223,6 +235,14 @@ function listSkipped({ values, io }: Context, { skipped = [] }: Page): Promise<v
 
 function shortened(text: string): string {
   return text.length > sampleCharactersMax ? `${text.slice(0, sampleCharactersMax)}…` : text;
+}
+
+/** What the window may keep the undo from reverting. */
+function warningsOf({ earliest, isNearLimit, writes }: Tally, { since }: UndoArguments): string {
+  const start = `Key history starts at ${formatTime(earliest)}; any earlier changes of this action are not covered.\n`;
+  const limit =
+    "Warning: a shard is near history_keep_bytes, so the undo's own writes may drop changes that it has yet to revert.\nRaise that setting first, with kvorum config set.\n";
+  return (since === undefined ? start : "") + (isNearLimit && writes > 0 ? limit : "");
 }
 
 function previewText({ counts, samples, total }: Tally, { since, until = 0 }: UndoArguments): string {

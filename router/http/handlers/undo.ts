@@ -51,6 +51,8 @@ export function serveUndo(exchange: Exchange, router: Pick<Router, "undo">): voi
     const page: ApiType<"UndoPage"> = {
       ...summaryOf(keys),
       ...(firstMicros === undefined ? {} : { first: firstMicros }),
+      earliest: outcome.earliestMicros,
+      near_limit: outcome.isNearLimit,
       until: outcome.untilMicros,
       resolved: outcome.resolvedMicros,
       action,

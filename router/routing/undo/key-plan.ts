@@ -16,6 +16,8 @@ import type { UndoneKey, UndoResult, UndoSelection } from "./types.ts";
 
 /** A key with more transactions is also linked to those that committed between them. */
 const spansPerKeyMax = 32;
+/** After this many changes since the selection, a key counts as changed whatever its further ones are. */
+const laterChangesMax = 256;
 const shownBytesMax = 256;
 
 export interface PlanRules {
@@ -53,6 +55,13 @@ export class KeyChanges {
   isLinked = false;
   /** The commit time of the first selected change, if there is one. */
   firstMicros: number | undefined;
+  /**
+   * Its transactions with other keys that only the selection's `type` excludes. Their changes of the selected
+   * type must stay too.
+   */
+  excluded: Spans | undefined;
+  versions = 0;
+  #laterChanges = 0;
   readonly #rules: PlanRules;
   #run: Run | undefined;
   /** The transactions of earlier runs. */
@@ -74,13 +83,27 @@ export class KeyChanges {
     return this.#run?.end === undefined ? this.#run?.before?.lease : undefined;
   }
 
+  /** Whether further versions cannot alter the plan, so that a busy key need not be read to its end. */
+  get isDecided(): boolean {
+    return this.#laterChanges >= laterChangesMax;
+  }
+
   /** Takes the next version, in the order of commit times. An expiry neither starts nor ends a run. */
   add(change: ListedVersion): void {
     this.#current = change.after;
+    this.versions += 1;
     if (change.kind === "expire") return;
+    const { selection } = this.#rules;
+    if (change.micros > selection.untilMicros) this.#laterChanges += 1;
+    if (matchesTransaction(change, selection)) {
+      if (matchesType(change, selection)) return this.#extend(change);
+      if (change.extent !== extents.oneKey) {
+        this.excluded ??= new Spans(spansPerKeyMax);
+        this.excluded.add([[change.micros, change.micros]]);
+      }
+    }
     const run = this.#run;
-    if (isSelected(change, this.#rules.selection)) this.#extend(change);
-    else if (run !== undefined && run.end === undefined) {
+    if (run !== undefined && run.end === undefined) {
       const isUndo = change.action === this.#rules.ownAction || change.action.startsWith("undo-");
       run.end = { kind: isUndo && this.#areSame(change.after, run.before) ? "undone" : "changed", change };
     }
@@ -107,21 +130,23 @@ export class KeyChanges {
     const { key } = this;
     const { before, end } = run;
     const [own, earlier] = [run.transactions.all, this.#earlier.all];
-    const shown = { key, value: (before?.value.length ?? 0) <= shownBytesMax ? before?.value : undefined };
+    const shown = (before?.value.length ?? 0) <= shownBytesMax ? before?.value : undefined;
     const skip = (result: UndoResult): KeyPlan => ({
-      ...shown,
+      key,
+      value: shown,
       result,
       reverts: [],
       keeps: [...earlier, ...own],
     });
     const revert = (result: UndoResult, op?: TxnOp): KeyPlan => ({
-      ...shown,
+      key,
+      value: shown,
       result,
       op,
       reverts: own,
       keeps: earlier,
     });
-    const isDone = this.#areSame(this.#current, before);
+    const isDone = !this.isDecided && this.#areSame(this.#current, before);
     const target = this.#unexpired(before);
     if (end?.kind === "undone") {
       const { action, after } = end.change;
@@ -166,17 +191,21 @@ export class KeyChanges {
   }
 }
 
-function isSelected(
+/** The filters on which all changes of a transaction agree. */
+function matchesTransaction(
   change: ListedVersion,
-  { sinceMicros = 0, untilMicros, by, action, type }: PlanRules["selection"],
+  { sinceMicros = 0, untilMicros, by, action }: PlanRules["selection"],
 ): boolean {
   return (
     change.micros >= sinceMicros &&
     change.micros <= untilMicros &&
     (by === undefined || change.by === by) &&
-    (action === undefined || change.action === action) &&
-    (type === undefined || (change.kind === "delete") === (type === "delete"))
+    (action === undefined || change.action === action)
   );
+}
+
+function matchesType({ kind }: ListedVersion, { type }: UndoSelection): boolean {
+  return type === undefined || (kind === "delete") === (type === "delete");
 }
 
 /** Whether the range has every key with the common prefix of the transaction's keys. */

@@ -76,6 +76,10 @@ export type UndoOutcome =
       readonly resolvedMicros: number;
       /** The first commit time among the selected changes that this page has read, if any. */
       readonly firstMicros: number | undefined;
+      /** The first time from which the shards that this page has read have every change (R77). */
+      readonly earliestMicros: number;
+      /** One of them is near its byte limit, so the undo's writes may shorten its window. */
+      readonly isNearLimit: boolean;
       /** The action of the undo's writes. */
       readonly action: string;
       /** Absent on the last page. */

@@ -9,7 +9,7 @@ import {
   type SliceStart,
   timeMicrosMax,
 } from "#proto";
-import { withAction } from "../bulk-writes.ts";
+import { withAction, workingShare } from "../bulk-writes.ts";
 import type { Context } from "../calls/call.ts";
 import type { FindOutcome, Leases } from "../leases/leases.ts";
 import type { Failure, TxnOutcome } from "../outcome.ts";
@@ -61,6 +61,8 @@ export class Undo {
   readonly #deadlineMs: number;
   readonly #keys: UndoneKey[] = [];
   #firstMicros: number | undefined;
+  #earliestMicros = 0;
+  #isNearLimit = false;
   #applied = 0;
 
   constructor(
@@ -97,6 +99,8 @@ export class Undo {
       untilMicros,
       resolvedMicros,
       firstMicros: this.#firstMicros,
+      earliestMicros: this.#earliestMicros,
+      isNearLimit: this.#isNearLimit,
       action,
       rest: at,
     };
@@ -137,7 +141,8 @@ export class Undo {
       const kept = new Spans(keptSpansMax, at.kept);
       // Transactions can be reverted atomically only by a round that has all their keys.
       const hasAllLinked = at.pass === "linked" && at.start === undefined && next === undefined;
-      const hasGrown = (at.pass !== "linked" || hasAllLinked) && survey(linked, kept);
+      const hasExcluded = at.pass === "keys" && kept.add(keys.flatMap(({ excluded }) => excluded?.all ?? []));
+      const hasGrown = ((at.pass !== "linked" || hasAllLinked) && survey(linked, kept)) || hasExcluded;
       const plans = at.pass === "linked" ? settle(linked, kept) : plansOf(false);
       const rejected = yield* this.#write(hasAllLinked ? groupsOf(plans) : plans.map((plan) => [plan]));
       if (rejected.size > 0 && retries < retriesMax) continue;
@@ -162,12 +167,15 @@ export class Undo {
     let bytes = 0;
     let open: KeyChanges | undefined;
     const close = (): void => {
-      if (open?.firstMicros !== undefined && (pass === "keys" || open.isLinked)) {
-        keys.push(open);
-        bytes += open.bytes;
-        this.#firstMicros = Math.min(this.#firstMicros ?? open.firstMicros, open.firstMicros);
-      }
+      const key = open;
       open = undefined;
+      if (key === undefined) return;
+      const { firstMicros, excluded, isLinked } = key;
+      if (pass === "keys" ? firstMicros === undefined && excluded === undefined : !isLinked) return;
+      keys.push(key);
+      bytes += key.bytes;
+      if (firstMicros !== undefined)
+        this.#firstMicros = Math.min(this.#firstMicros ?? firstMicros, firstMicros);
     };
     // The filters are applied here, because a later change that they reject must protect its key.
     const listing = { range, order: "key", sinceMicros, rows: "both", limit: roundKeysMax / 2 } as const;
@@ -181,12 +189,14 @@ export class Undo {
       }
       const continuesKey =
         open !== undefined && rest !== undefined && equalBytes(rest.key, encodedIn(this.#routes, open.key));
-      if (!continuesKey) close();
+      if (!continuesKey || open?.isDecided === true) close();
       if (rest === undefined) return { keys, next: undefined };
+      position = continuesKey && open === undefined ? { key: keyAfter(rest.key) } : rest;
       // The next round reads an unfinished key from its first version, so a round must get past one key.
       const isEnough = keys.length > roundKeysMax || bytes > roundBytesMax || !(mustFinish || this.#mayRead);
-      if (isEnough && !equalBytes(rest.key, start ?? noBytes)) return { keys, next: rest.key };
-      position = rest;
+      if (isEnough && !equalBytes(position.key, start ?? noBytes)) return { keys, next: position.key };
+      const isLate = this.#leftMs < (1 - workingShare) * this.#intent.timeoutMs;
+      if (isLate && open !== undefined && open.versions > roundKeysMax) throw tooManyVersions(open);
     }
   }
 
@@ -195,12 +205,18 @@ export class Undo {
     const { keyspace, sinceMicros, rest } = this.#intent;
     const intent = { ...params, keyspace, timeoutMs: this.#timeoutMs() };
     const page = orFail(yield* wait<VersionsOutcome>((done) => this.#backend.versions(intent, done)));
-    if (sinceMicros === undefined || sinceMicros >= page.earliestMicros) return page;
-    const failure = beforeWindow(sinceMicros, page.earliestMicros);
-    const hasBegun = rest !== undefined || params.order === "key";
-    throw new ProcedureFailure(
-      hasBegun ? { ...failure, detail: `the window has moved during the undo: ${failure.detail}` } : failure,
-    );
+    // The state at the start of a window can be read, but the changes at that time may be gone.
+    const earliestMicros = page.earliestMicros + 1;
+    this.#earliestMicros = Math.max(this.#earliestMicros, earliestMicros);
+    this.#isNearLimit ||= page.isNearLimit;
+    if (sinceMicros === undefined || sinceMicros >= earliestMicros) return page;
+    const failure = beforeWindow(sinceMicros, earliestMicros);
+    if (rest === undefined && params.order !== "key") throw new ProcedureFailure(failure);
+    const cause = page.isNearLimit
+      ? "; a shard is at history_keep_bytes, which the undo's writes count towards"
+      : "";
+    const detail = `the window has moved during the undo: ${failure.detail}${cause}`;
+    throw new ProcedureFailure({ ...failure, detail });
   }
 
   *#liveLeases(keys: readonly KeyChanges[]): Procedure<(lease: LeaseId) => boolean> {
@@ -266,6 +282,15 @@ const outOfTime = rejection(
   "unavailable",
   "the undo could not finish a page within the timeout; give it a longer one",
 );
+
+/** A retry would only repeat the work. */
+function tooManyVersions({ key, versions }: KeyChanges): ProcedureFailure {
+  const name = JSON.stringify(Buffer.from(key.subarray(0, boundBytesMax)).toString());
+  return rejection(
+    "request_too_large",
+    `key ${name} has more than ${versions} versions in the selected times, which a page cannot read: give it a longer timeout, a later since, an earlier until, or a range without that key`,
+  );
+}
 
 function nextPass(at: UndoPosition): UndoPosition | undefined {
   if (at.pass === "linked" || at.linkedKeys === 0) return undefined;
