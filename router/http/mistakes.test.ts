@@ -56,6 +56,16 @@ const valid: Readonly<Record<string, Request>> = {
   changeKeyspace: { body: { tier: "cold" } },
   removeKeyspace: {},
   compactLogs: { body: {} },
+  enterStandby: { body: { serial: 1 } },
+  applyStandbyChanges: {
+    body: {
+      revision: 7,
+      position: { id: "a", serial: 1, phase: "following", time: 7 },
+      changes: [{ keyspace: "a", key: "k", value: "v", expires_ms: 7 }],
+    },
+  },
+  changeStandbyKeyspace: { body: { revision: 7, create: { name: "a" } } },
+  promote: { body: { force: true } },
 };
 
 /** The mistakes that reach the router. */
@@ -83,10 +93,13 @@ const writes = Object.values(resources).flatMap((resource) =>
 function sender(method: Method, path: string): (request: Request) => Promise<boolean> {
   const failure = { kind: "failed", code: "unavailable", detail: "", attempts: 0 } as const;
   const reached = vi.fn((_: unknown, done: (outcome: typeof failure) => void) => done(failure));
+  const timed = (request: unknown, _: number, done: (outcome: typeof failure) => void): void =>
+    reached(request, done);
   const fixture = createFixture({
     compatService: ({ router }) => {
       Object.assign(router.leases, { grant: reached, renew: reached, revoke: reached });
       Object.assign(router.snapshots, { open: reached, renew: reached, close: reached });
+      Object.assign(router.standby, { enter: timed, apply: timed, changeKeyspace: timed, promote: timed });
       return { register: () => {} };
     },
   });

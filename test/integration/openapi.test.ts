@@ -98,6 +98,7 @@ function example(operation: DocumentedOperation, changed: Readonly<Record<string
   let { path } = operation;
   const query = new URLSearchParams();
   for (const { name, in: place, required, example } of parameters) {
+    if (name === "prefix" && "key" in changed) continue;
     const value = changed[name] ?? (required === true ? String(example) : oneOfSeveral[name]);
     if (value === undefined) continue;
     if (place === "path") path = path.replace(`{${name}}`, encodeURIComponent(value));
