@@ -441,11 +441,12 @@ describe("key history in a shard (R77)", () => {
     expect(f.versions()).toHaveLength(exists ? 1 : 0);
   });
 
-  it("counts towards the size and the split point, and reports a key that no split can divide", () => {
+  // The split point of a small shard is measured, and that of a large one estimated.
+  it.each([1_000, 100_000])("counts towards size and split point, down to one key; %i bytes", (size) => {
     const f = new Fixture();
     f.setLimits(hourMs);
     for (const key of ["b", "c", "k"]) f.put(key);
-    for (let i = 0; i < 50; i++) f.put("p", 1_000);
+    for (let i = 0; i < 50; i++) f.put("p", size);
     const shard = f.shardOf("p");
     expect(shard.approximateSize()).toEqual({ keys: 4, bytes: expect.toSatisfy((n: number) => n > 50_000) });
     f.write("p", { kind: "delete" });

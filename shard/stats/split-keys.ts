@@ -136,7 +136,9 @@ function keyAt(engine: Engine, shard: ShardDescriptor, bytes: number): Uint8Arra
     if (estimateBytes(engine, { ...shard, end }) < bytes) low = middle;
     else high = middle;
   }
-  return edgeKey(engine, { ...shard, start: keyOf(first, shared, high) }, "first");
+  const found = edgeKey(engine, { ...shard, start: keyOf(first, shared, high) }, "first");
+  // Without one, the last key holds most of the bytes, usually in its versions.
+  return found ?? (compareBytes(first, last) < 0 ? last : undefined);
 }
 
 /** The bytes of `key` from offset `at`, as a number with the same order. */
