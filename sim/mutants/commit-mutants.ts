@@ -55,16 +55,22 @@ function withoutAbortedThrough<T>({ transactions }: ShardStateMachine, run: () =
   return result;
 }
 
-/** From the release of a part to the end of its command, the shard's clock reads as it did at the prepare. */
+/** While a part is executed, the shard's clock reads as it did at the prepare. */
 function drawsRevisionsAtPrepare(shard: ShardStateMachine): void {
   const { transactions, idempotency } = shard;
   const removePart = transactions.removePart.bind(transactions);
+  const reachCommitTime = shard.reachCommitTime.bind(shard);
   let restore = (): void => {};
+  let sinceMicros = 0;
   transactions.removePart = (part, tx) => {
     removePart(part, tx);
+    ({ sinceMicros } = part);
+  };
+  shard.reachCommitTime = (commitMicros) => {
+    reachCommitTime(commitMicros);
     const nowMicros = shard.clockMicros;
     const get = (): number =>
-      part.sinceMicros + Reflect.get(ShardStateMachine.prototype, "clockMicros", shard) - nowMicros;
+      sinceMicros + Reflect.get(ShardStateMachine.prototype, "clockMicros", shard) - nowMicros;
     restore = shadow(shard, "clockMicros", get);
   };
   const [record, nextTimestamp, checkpoint] = [
