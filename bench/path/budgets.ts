@@ -40,6 +40,16 @@ const loads: readonly Load[] = [
   syncMs: 0.3,
 }));
 
+/** Few, because counting a transfer takes ten times as long as counting a put. */
+const transfers: Load = {
+  shards: 16,
+  clients: [64],
+  operations: ["transfer"],
+  keys: 300,
+  requests: 300,
+  syncMs: 0.3,
+};
+
 const withHistory: Load = {
   shards: 16,
   clients: [256],
@@ -57,7 +67,7 @@ const periodicWork = (name: CountName): number => (name === "bytes" ? 5 : 0.02);
 export function measureBudgeted(): ReadonlyMap<string, Counts> {
   const found = new Map<string, Counts>();
   const report = (cell: Cell, counts: Counts): void => void found.set(nameOf(cell), counts);
-  for (const load of [...loads, withHistory]) measureCounts(load, report);
+  for (const load of [...loads, withHistory, transfers]) measureCounts(load, report);
   return found;
 }
 

@@ -5,10 +5,19 @@ import type { Member, PathCluster } from "./cluster.ts";
 
 /**
  * `put-keyed` has a new idempotency key, and `put-session` a sequence number of one session that all clients
- * share. `txn` is a put under a condition on its key.
+ * share. `txn` is a put under a condition on its key. `transfer` is the commit of a transfer: two such puts
+ * in one transaction, whose keys no other one in flight has.
  */
-export type Operation = "put" | "put-keyed" | "put-session" | "txn" | "get" | "stale";
-export const operations: readonly Operation[] = ["put", "get", "stale", "put-keyed", "put-session", "txn"];
+export type Operation = "put" | "put-keyed" | "put-session" | "txn" | "transfer" | "get" | "stale";
+export const operations: readonly Operation[] = [
+  "put",
+  "get",
+  "stale",
+  "put-keyed",
+  "put-session",
+  "txn",
+  "transfer",
+];
 
 /** `leader`: each request goes to the node that leads its key. `any`: each client stays with one node. */
 export type Routing = "leader" | "any";
@@ -39,6 +48,7 @@ export class Clients {
   readonly #unanswered = new Set<number>();
   #sequence = 0;
   #lowest = 1;
+  #accountsUsed = 0;
   #lastSentMs = 0;
 
   constructor(cluster: PathCluster, keys: number, random: Random) {
@@ -135,10 +145,16 @@ export class Clients {
     this.#lastSentMs = this.#cluster.nowMs;
     const { router } = member.node;
     const target = { keyspace: "default", key: this.#keys[at] as Uint8Array, timeoutMs: this.#timeoutMs };
-    if (operation === "txn") {
-      const { key, ...rest } = target;
-      const ops = [{ kind: "put", key, value: this.#values[0] as Uint8Array, contentType: "" }] as const;
-      const txn = { ...emptyTxn, if: [{ kind: "exists", key, exists: true }], then: ops } as const;
+    if (operation === "txn" || operation === "transfer") {
+      const { key: drawn, ...rest } = target;
+      const account = (): Uint8Array => this.#keys[this.#accountsUsed++ % this.#keys.length] as Uint8Array;
+      const keys = operation === "txn" ? [drawn] : [account(), account()];
+      const value = this.#values[0] as Uint8Array;
+      const txn = {
+        ...emptyTxn,
+        if: keys.map((key) => ({ kind: "exists", key, exists: true }) as const),
+        then: keys.map((key) => ({ kind: "put", key, value, contentType: "" }) as const),
+      };
       router.execute({ ...rest, txn }, ({ kind }) => {
         invariant(kind === "applied", `a transaction runs; got ${kind}`);
         done();

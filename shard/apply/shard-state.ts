@@ -199,7 +199,7 @@ export class ShardState {
 
   /** The home's choice of a commit time: above every vote, and above all earlier changes here (R75). */
   chooseCommitTime(votedMicros: number): number {
-    this.nextTimestamp(votedMicros + 1);
+    this.#replaceTimestamp(votedMicros + 1);
     return this.#clockMicros;
   }
 
@@ -208,7 +208,7 @@ export class ShardState {
    * keys could get an earlier commit time (R75).
    */
   reachCommitTime(commitMicros: number): void {
-    this.nextTimestamp(commitMicros);
+    this.#replaceTimestamp(commitMicros);
   }
 
   /**
@@ -311,6 +311,16 @@ export class ShardState {
     this.transactions.load(engine);
     this.cuts.load(engine);
     this.versions.load(engine);
+  }
+
+  /**
+   * Advances the clock again within one command. No checkpoint can see the command's first timestamp, so that
+   * needs no clock row, which would cost each transaction a row on every replica.
+   */
+  #replaceTimestamp(floorMicros: number): void {
+    if (this.#frozen !== undefined) return;
+    this.#isClockRecorded = true;
+    this.nextTimestamp(floorMicros);
   }
 
   #advanceClock(micros: number): void {
