@@ -1,10 +1,11 @@
 import { setTimeout as delay } from "node:timers/promises";
-import { type Admin, Kvorum, KvorumError } from "#client";
-import { type Random, seededRandom } from "#runtime";
+import { Kvorum } from "#client";
+import { seededRandom } from "#runtime";
 import type { Cluster } from "../support/launcher/cluster.ts";
 import { until } from "../support/wait.ts";
 import { Bank } from "../support/workload/bank.ts";
 import type { Fault } from "./faults.ts";
+import { reshape } from "./reshape.ts";
 import { injectFaults, loggedErrors } from "./round.ts";
 
 export interface BankOptions {
@@ -27,11 +28,9 @@ export async function runBank({ cluster, faults, minutes, seed, say }: BankOptio
   // The cluster counts as healthy only with at least the shards that it started with.
   const shardsMin = (await cluster.shards()).length;
   const reshaping = (async () => {
-    const names = cluster.members.map(({ name }) => name);
+    const nodes = cluster.members.map(({ name }) => name);
     for (const own = random.fork("reshaping"); goesOn(); await delay(500)) {
-      const kind = await reshape(kv.admin, own, names, shardsMin).catch((error: unknown) => {
-        if (!KvorumError.is(error)) throw error;
-      });
+      const kind = await reshape(kv.admin, own, { keyspace: "default", nodes, shardsMin });
       if (kind) done[kind] += 1;
     }
   })();
@@ -57,32 +56,4 @@ export async function runBank({ cluster, faults, minutes, seed, say }: BankOptio
   say(`transfers: ${committed} committed, ${notApplied} not applied, ${unknown} unknown`);
   say(`${snapshots} snapshots summed, ${changes} changes watched, ${violations.length} violations`);
   return violations.length === 0;
-}
-
-/**
- * Runs one random operation on a shard.
- * @returns its kind, if it was completed
- * @throws KvorumError if it is rejected
- */
-async function reshape(
-  admin: Admin,
-  random: Random,
-  nodes: readonly string[],
-  shardsMin: number,
-): Promise<"splits" | "merges" | "moves" | undefined> {
-  const shards = await admin.listShards({ keyspace: "default" });
-  const shard = shards[random.below(shards.length)];
-  if (shard === undefined) return undefined;
-  const holders = shard.replicas.map(({ node }) => node);
-  const [from, to] = [holders[random.below(holders.length)], nodes.find((name) => !holders.includes(name))];
-  const next = shards.find(({ start }) => JSON.stringify(start) === JSON.stringify(shard.end));
-  const drawn = (["splits", "merges", "merges", "moves"] as const)[random.below(4)];
-  const kind = drawn === "merges" && shards.length <= shardsMin ? "splits" : drawn;
-  let begun: { readonly operation?: string } | undefined;
-  if (kind === "splits") begun = await admin.splitShard(shard.id);
-  else if (kind === "merges") begun = next && (await admin.mergeShards(shard.id, { with: next.id }));
-  else if (from !== undefined && to !== undefined) begun = await admin.moveReplica(shard.id, { from, to });
-  if (begun?.operation === undefined) return undefined;
-  const { state } = await admin.waitForOperation(begun.operation, { timeout: "30s" });
-  return state === "done" ? kind : undefined;
 }

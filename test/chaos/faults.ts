@@ -36,25 +36,13 @@ async function killAndStart(random: Random, targets: readonly Target[]): Promise
   for (const member of membersOf(targets)) member.start();
 }
 
-/** Faults that need only control over the processes. */
-export const processFaults: readonly Fault[] = [
+export const killFaults: readonly Fault[] = [
   { name: "kill -9", weight: 5, pickTargets: one, run: killAndStart },
   {
     name: "kill -9 of two at once",
     weight: 2,
     pickTargets: (random, cluster) => pick(random, cluster.members, 2),
     run: killAndStart,
-  },
-  {
-    name: "kill -9 during restart",
-    weight: 2,
-    pickTargets: one,
-    run: async (random, targets) => {
-      for (let i = 0; i < 3; i++) {
-        await killAndStart(random, targets);
-        await pause(random, 100, 1500);
-      }
-    },
   },
   {
     name: "kill -9 of everything",
@@ -65,6 +53,22 @@ export const processFaults: readonly Fault[] = [
       await pause(random, 0, 1000);
       await cluster.nats.restart();
       for (const member of membersOf(targets)) member.start();
+    },
+  },
+];
+
+/** Faults that need only control over the processes. */
+export const processFaults: readonly Fault[] = [
+  ...killFaults,
+  {
+    name: "kill -9 during restart",
+    weight: 2,
+    pickTargets: one,
+    run: async (random, targets) => {
+      for (let i = 0; i < 3; i++) {
+        await killAndStart(random, targets);
+        await pause(random, 100, 1500);
+      }
     },
   },
   {

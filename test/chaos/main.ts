@@ -2,12 +2,13 @@
  * `npm run chaos -- --minutes M --seed S` injects random faults into a real cluster under load, and checks
  * the clients' history after each round. Real processes are not deterministic: a seed gives the same faults,
  * but not the same run. `npm run chaos:power` and its siblings inject faults into the infrastructure
- * (`environments/`).
+ * (`environments/`). `npm run chaos -- history` checks key history, the archive and a standby (`history/`).
  * @module
  */
 import process from "node:process";
 import { parseArgs } from "node:util";
 import { cryptoRandom, type Random, seededRandom } from "#runtime";
+import { assertHistory } from "../support/client/admin.ts";
 import type { HttpClient } from "../support/client/http.ts";
 import { Cluster } from "../support/launcher/cluster.ts";
 import { Scope } from "../support/launcher/scope.ts";
@@ -20,6 +21,7 @@ import type { CreateEnvironment } from "./environments/environment.ts";
 import { network } from "./environments/network.ts";
 import { power } from "./environments/power.ts";
 import { type Fault, processFaults } from "./faults.ts";
+import { runHistory } from "./history/history.ts";
 import { loggedErrors, runRound } from "./round.ts";
 
 const environments: Readonly<Record<string, CreateEnvironment>> = {
@@ -32,27 +34,31 @@ const environments: Readonly<Record<string, CreateEnvironment>> = {
 
 const usage = `usage: npm run chaos[:network|:power|:disks|:clocks] -- [--minutes M] [--seed S] [--nodes N] [--shards N] [--bank]
   --bank runs transactions and snapshots instead of single keys, and also merges and moves shards
+  history, in place of an environment, checks past times, restores and a standby of a bank, for 10 minutes
   power only: --disks-lie, which must end with a VIOLATION`;
 
 async function main(): Promise<number> {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
     options: {
-      minutes: { type: "string", default: "2" },
+      minutes: { type: "string" },
       seed: { type: "string", default: String(cryptoRandom().below(1_000_000)) },
-      nodes: { type: "string", default: "3" },
-      shards: { type: "string", default: "16" },
+      nodes: { type: "string" },
+      shards: { type: "string" },
       bank: { type: "boolean", default: false },
       "disks-lie": { type: "boolean", default: false },
     },
   });
-  const minutes = Number(values.minutes);
-  const nodes = Number(values.nodes);
-  const shards = Number(values.shards);
-  const createEnvironment = environments[positionals[0] ?? "processes"];
+  const isHistory = positionals[0] === "history";
+  const defaults = isHistory ? { minutes: 10, nodes: 4, shards: 3 } : { minutes: 2, nodes: 3, shards: 16 };
+  const minutes = Number(values.minutes ?? defaults.minutes);
+  const nodes = Number(values.nodes ?? defaults.nodes);
+  const shards = Number(values.shards ?? defaults.shards);
+  const createEnvironment = environments[(isHistory ? undefined : positionals[0]) ?? "processes"];
   if (createEnvironment === undefined) throw new Error(`unknown environment ${positionals[0]}`);
   if (!(minutes > 0) || !(nodes >= 3) || !(shards >= 1))
     throw new Error("expected --minutes > 0, --nodes >= 3 and --shards >= 1");
+  if (isHistory && nodes < 4) throw new Error("history moves replicas, so it needs --nodes >= 4");
   const scope = new Scope();
   let failed = true;
   const stop = (): void => void scope.end("chaos").finally(() => process.exit(130));
@@ -69,8 +75,10 @@ async function main(): Promise<number> {
       disksLie: values["disks-lie"],
     });
     const cluster = await Cluster.startHealthy({ ...places, nodes, shards, folder, defer });
+    await assertHistory(cluster.member("n1").client, false);
     const run = { cluster, faults, minutes, seed: values.seed };
-    failed = !(await (values.bank ? runBank({ ...run, say }) : rounds(scope, run)));
+    if (isHistory) failed = !(await runHistory(scope, { ...run, say }));
+    else failed = !(await (values.bank ? runBank({ ...run, say }) : rounds(scope, run)));
   } finally {
     await scope.end(failed ? "chaos" : undefined);
     if (failed) say("logs: .cache/test/integration/chaos");

@@ -20,6 +20,13 @@ export async function nodesOf(client: HttpClient): Promise<readonly NodeView[]> 
   return (await client.json<{ items: NodeView[] }>("/v1/admin/nodes")).items;
 }
 
+/** @throws Error unless `default` has key history exactly if it should, so that no run gets it unnoticed */
+export async function assertHistory(client: HttpClient, isExpected: boolean): Promise<void> {
+  const { items } = await client.json<{ items: ApiType<"Keyspace">[] }>("/v1/admin/keyspaces");
+  const isOn = (items.find(({ name }) => name === "default")?.history_ms ?? 0) > 0;
+  if (isOn !== isExpected) throw new Error(`key history is ${isOn ? "on" : "off"}, which was not requested`);
+}
+
 /** Whether every shard has a leader and all its replicas, and every follower has the leader's whole log. */
 export function isCaughtUp(shards: readonly ShardView[]): boolean {
   return shards.every(

@@ -127,8 +127,8 @@ export class Cluster {
   readonly name = "it";
   readonly members: Member[];
   readonly nats: NatsServer;
+  readonly initialShards: number;
   readonly #main: string;
-  readonly #shards: number;
   readonly #firstPort: number;
   readonly #routers: Member[] = [];
   readonly #environmentOf: (name: string) => NodeEnvironment;
@@ -137,12 +137,12 @@ export class Cluster {
     this.folder = options.folder;
     this.nats = nats;
     this.#main = options.main ?? kvorumMain;
-    this.#shards = options.shards ?? 16;
+    this.initialShards = options.shards ?? 16;
     this.#firstPort = firstPort;
     this.#environmentOf = options.environmentOf ?? (() => ({}));
     const count = options.nodes ?? 3;
     const replicas = options.replicas === undefined ? [] : ["--replicas", `${options.replicas}`];
-    const bootstrap = ["--bootstrap", "--shards", `${this.#shards}`, ...replicas];
+    const bootstrap = ["--bootstrap", "--shards", `${this.initialShards}`, ...replicas];
     this.members = Array.from({ length: count }, (_, i) =>
       this.node(`n${i + 1}`, options.commonFlags ?? (i === 0 ? bootstrap : [])),
     );
@@ -264,8 +264,8 @@ export class Cluster {
   async untilCaughtUp(): Promise<readonly ShardView[]> {
     return await until("all shards have caught up", async () => {
       const shards = await this.shards();
-      if (shards.length >= this.#shards && isCaughtUp(shards)) return shards;
-      throw new Error(describeLack(shards, this.#shards));
+      if (shards.length >= this.initialShards && isCaughtUp(shards)) return shards;
+      throw new Error(describeLack(shards, this.initialShards));
     });
   }
 

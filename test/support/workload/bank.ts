@@ -1,16 +1,25 @@
 import { setTimeout as delay } from "node:timers/promises";
-import { type Kvorum, KvorumError, op } from "#client";
+import { type Kvorum, KvorumError, type SnapshotKeyspace, type Tx } from "#client";
 import type { Random } from "#runtime";
 import { until } from "../wait.ts";
 
-const accounts = Array.from({ length: 100 }, (_, i) => `bank/account/${i}`);
+export const accountPrefix = "bank/account/";
+const accounts = Array.from({ length: 100 }, (_, i) => `${accountPrefix}${i}`);
 const opening = 1_000;
+export const bankSum: number = opening * accounts.length;
 const tellers = 12;
-const snapshotEveryMs = 300;
 const ledger = "bank/transfer/";
 
 type Account = { readonly balance: number /** The transfer that wrote it. */; readonly by: string };
 type Transfer = { readonly from: string; readonly to: string; readonly amount: number };
+
+export interface BankShape {
+  /** The accounts are dealt out to these. By default they are in the client's keyspace, like the ledger. */
+  readonly keyspaces?: readonly string[];
+  /** The mean pause of each teller between two transfers. */
+  readonly pauseMs?: number;
+  readonly snapshotEveryMs?: number;
+}
 
 /**
  * Transfers between accounts through `kv.transaction`, each with an entry in a ledger. Snapshots must show
@@ -21,6 +30,7 @@ export class Bank {
   readonly counts = { committed: 0, notApplied: 0, unknown: 0, snapshots: 0, changes: 0 };
   readonly #kv: Kvorum;
   readonly #random: Random;
+  readonly #shape: BankShape;
   readonly #violations: string[] = [];
   /** Whether each transfer with a known outcome was committed. */
   readonly #isCommitted = new Map<string, boolean>();
@@ -31,7 +41,8 @@ export class Bank {
   #started = 0;
   #isOver = false;
 
-  constructor(kv: Kvorum, random: Random) {
+  constructor(kv: Kvorum, random: Random, shape: BankShape = {}) {
+    this.#shape = shape;
     this.#kv = kv;
     this.#random = random;
   }
@@ -41,13 +52,17 @@ export class Bank {
   }
 
   async start(): Promise<void> {
-    await this.#kv.txn({ then: accounts.map((key) => op.put(key, { balance: opening, by: "" })) });
-    await new Promise<void>((onReady) => {
-      this.#watch(onReady).catch((error: unknown) => {
-        if (!this.#watching.signal.aborted) this.#violations.push(`the watch failed: ${error}`);
-        onReady();
-      });
+    await this.#kv.transaction((tx) => {
+      for (const key of accounts) this.#holder(tx, key).put(key, { balance: opening, by: "" });
     });
+    for (const kv of viewsOf(this.#kv, this.#shape.keyspaces)) {
+      await new Promise<void>((onReady) => {
+        this.#watch(kv, onReady).catch((error: unknown) => {
+          if (!this.#watching.signal.aborted) this.#violations.push(`the watch failed: ${error}`);
+          onReady();
+        });
+      });
+    }
     const jobs = [() => this.#audit(), ...Array.from({ length: tellers }, () => () => this.#transfer())];
     this.#workers = jobs.map(async (job) => {
       while (!this.#isOver) await job().catch((error: unknown) => this.#onError(error));
@@ -66,7 +81,15 @@ export class Bank {
     return this.#violations;
   }
 
+  /** The transaction in the keyspace of an account. */
+  #holder(tx: Tx, account: string): Tx {
+    const { keyspaces = [] } = this.#shape;
+    const name = keyspaces[accounts.indexOf(account) % keyspaces.length];
+    return name === undefined ? tx : tx.keyspace(name);
+  }
+
   async #transfer(): Promise<void> {
+    if (this.#shape.pauseMs !== undefined) await delay(this.#random.below(2 * this.#shape.pauseMs));
     const first = this.#random.below(accounts.length);
     const second = (first + 1 + this.#random.below(accounts.length - 1)) % accounts.length;
     const [from = "", to = ""] = [accounts[first], accounts[second]];
@@ -74,9 +97,10 @@ export class Bank {
     const by = `${this.#started++}`;
     try {
       await this.#kv.transaction(async (tx) => {
-        const [source, target] = await Promise.all([tx.get(from), tx.get(to)]);
-        tx.put(from, { balance: balanceOf(source?.value) - amount, by });
-        tx.put(to, { balance: balanceOf(target?.value) + amount, by });
+        const [payer, payee] = [this.#holder(tx, from), this.#holder(tx, to)];
+        const [source, target] = await Promise.all([payer.get(from), payee.get(to)]);
+        payer.put(from, { balance: balanceOf(source?.value) - amount, by });
+        payee.put(to, { balance: balanceOf(target?.value) + amount, by });
         tx.put(ledger + by, { from, to, amount });
       });
       this.#isCommitted.set(by, true);
@@ -92,23 +116,19 @@ export class Bank {
   }
 
   async #audit(): Promise<void> {
-    await delay(snapshotEveryMs);
-    await using snapshot = await this.#kv.snapshot({ prefix: "bank/account/", ttl: "5s" });
-    let sum = 0;
-    for await (const { value } of snapshot.scan({ prefix: "bank/account/" })) sum += balanceOf(value);
+    await delay(this.#shape.snapshotEveryMs ?? 300);
+    const sum = await snapshotSum(this.#kv, this.#shape.keyspaces);
     this.counts.snapshots += 1;
-    if (sum !== opening * accounts.length) this.#violations.push(`a snapshot has the sum ${sum}`);
+    if (sum !== bankSum) this.#violations.push(`a snapshot has the sum ${sum}`);
   }
 
-  /** Under faults a snapshot may fail to open, or be lost. */
   #onError(error: unknown): void {
-    const isExpected = KvorumError.is(error) && (error.retryable || error.code === "snapshot_gone");
-    if (!isExpected) this.#violations.push(`a call failed: ${error}`);
+    if (!isExpectedUnderFaults(error)) this.#violations.push(`a call failed: ${error}`);
   }
 
-  async #watch(onReady: () => void): Promise<void> {
+  async #watch(kv: Kvorum, onReady: () => void): Promise<void> {
     const options = { signal: this.#watching.signal, onCompacted: "throw" } as const;
-    for await (const change of this.#kv.watch({ prefix: "bank/" }, options)) {
+    for await (const change of kv.watch({ prefix: "bank/" }, options)) {
       if (change.type === "ready") onReady();
       else if (change.type !== "put") this.#violations.push(`the watcher saw a ${change.type}`);
       else {
@@ -122,7 +142,12 @@ export class Bank {
 
   async #reconcile(): Promise<void> {
     const report = (line: string): void => void this.#violations.push(line);
-    await using snapshot = await this.#kv.snapshot({ prefix: "bank/", timeout: "1m" });
+    const { keyspaces } = this.#shape;
+    await using snapshot = await this.#kv.snapshot({
+      ...(keyspaces && { keyspaces }),
+      prefix: "bank/",
+      timeout: "1m",
+    });
     const balances = new Map(accounts.map((key) => [key, opening]));
     const changes = new Set<string>();
     const entered = new Set<string>();
@@ -138,9 +163,11 @@ export class Bank {
           `transfer ${id} was ${isCommitted ? "acknowledged but is lost" : "applied but reported as not"}`,
         );
     }
-    for await (const { key, value } of snapshot.scan({ prefix: "bank/account/" })) {
-      if (balanceOf(value) !== balances.get(key))
-        report(`${key} has ${balanceOf(value)}, but the ledger gives ${balances.get(key)}`);
+    for (const view of viewsOf<SnapshotKeyspace>(snapshot, keyspaces)) {
+      for await (const { key, value } of view.scan({ prefix: accountPrefix })) {
+        if (balanceOf(value) !== balances.get(key))
+          report(`${key} has ${balanceOf(value)}, but the ledger gives ${balances.get(key)}`);
+      }
     }
     await until("the watcher has caught up", () => this.#seen.size >= changes.size).catch(() => {});
     for (const name of changes) if (!this.#seen.has(name)) report(`the watcher missed ${name}`);
@@ -149,6 +176,28 @@ export class Bank {
       else if (times > 1) report(`the watcher saw ${name} ${times} times`);
     }
   }
+}
+
+/** The sum of the accounts in one snapshot. */
+export async function snapshotSum(kv: Kvorum, keyspaces?: readonly string[]): Promise<number> {
+  await using snapshot = await kv.snapshot({
+    ...(keyspaces && { keyspaces }),
+    prefix: accountPrefix,
+    ttl: "5s",
+  });
+  let sum = 0;
+  for (const view of viewsOf<SnapshotKeyspace>(snapshot, keyspaces))
+    for await (const { value } of view.scan({ prefix: accountPrefix })) sum += balanceOf(value);
+  return sum;
+}
+
+/** Under faults a call may fail, and a snapshot may be lost. */
+export function isExpectedUnderFaults(error: unknown): boolean {
+  return KvorumError.is(error) && (error.retryable || error.code === "snapshot_gone");
+}
+
+function viewsOf<T>(own: T & { keyspace(name: string): T }, keyspaces?: readonly string[]): readonly T[] {
+  return keyspaces?.map((name) => own.keyspace(name)) ?? [own];
 }
 
 function balanceOf(value: unknown): number {
