@@ -20,6 +20,7 @@ import {
   type Size,
   shardGrowth,
 } from "./scenarios/growth.ts";
+import { measureHistory } from "./scenarios/history/measure.ts";
 import { cleanupMsMax, leasesReport, measureLeases } from "./scenarios/leases.ts";
 import { measureMemory, memoryReport } from "./scenarios/memory.ts";
 import { measureRedis, type RedisTarget, redisReport } from "./scenarios/redis.ts";
@@ -41,6 +42,7 @@ import {
   hasThroughput,
   isCompleteClient,
   isCompleteDashboard,
+  isCompleteHistory,
   isCompleteLeases,
   isCompleteMemory,
   isCompleteRedis,
@@ -101,6 +103,7 @@ async function run(requested: Settings): Promise<void> {
     if (settings.only.includes("redis")) await runRedis(settings, directory, environment);
     if (settings.only.includes("reshape")) await runReshape(settings, directory, environment);
     if (settings.only.includes("memory")) await runMemory(settings, directory, environment);
+    if (settings.only.includes("history")) await runHistory(settings, directory, environment);
   } finally {
     await scope.end();
   }
@@ -240,6 +243,11 @@ async function runMemory(settings: Settings, directory: string, environment: Env
   await scope.end();
   const report = memoryReport({ ...settings, environment, version, phases });
   publish("memory", report, settings.docs && isCompleteMemory(settings));
+}
+
+async function runHistory(settings: Settings, directory: string, environment: Environment): Promise<void> {
+  const report = await measureHistory({ ...measuring(settings, []), directory, scope }, environment);
+  publish("history", report, settings.docs && isCompleteHistory(settings));
 }
 
 async function runShards(settings: Settings, directory: string, environment: Environment): Promise<void> {

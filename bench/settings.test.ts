@@ -1,6 +1,7 @@
 import { describe, expect, it, vi } from "vitest";
 import {
   isCompleteDataGrowth,
+  isCompleteHistory,
   isCompleteRedis,
   isCompleteReshape,
   isCompleteShardGrowth,
@@ -43,6 +44,7 @@ describe("the command line", () => {
         ],
         "memory",
         "dashboard",
+        "history",
       ],
       systems: ["kvorum", "etcd"],
       repetitions: 5,
@@ -58,6 +60,7 @@ describe("the command line", () => {
       isCompleteReshape(settings),
       isCompleteWatchers(settings),
       isCompleteRedis(settings),
+      isCompleteHistory(settings),
     ];
     expect(complete).toEqual(complete.map(() => true));
   });
@@ -75,6 +78,8 @@ describe("the command line", () => {
   it("a partial run does not count as a complete section", () => {
     expect(isCompleteThroughput(parseSettings(["--only", "put"]))).toBe(false);
     expect(isCompleteThroughput(parseSettings(["--connections", "64"]))).toBe(false);
+    expect(isCompleteHistory(parseSettings(["--history-rows", "loss"]))).toBe(false);
+    expect(isCompleteHistory(parseSettings(["--history-versions", "1000"]))).toBe(false);
     expect(isCompleteYcsb(parseSettings(["--only", "ycsb-a,ycsb-e"]))).toBe(false);
     expect(isCompleteDataGrowth(parseSettings(["--growth-mib", "100"]))).toBe(false);
     expect(isCompleteShardGrowth(parseSettings(["--growth-shards", "3,16"]))).toBe(false);

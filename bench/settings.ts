@@ -5,6 +5,7 @@ import { type Workload, ycsbWorkloads } from "./load/mixes.ts";
 import { keysMax, type System } from "./load/requests.ts";
 import { clientCalls } from "./scenarios/client/measure.ts";
 import type { ClientCall } from "./scenarios/client/process.ts";
+import { type HistoryRow, historyRows } from "./scenarios/history/fixture.ts";
 import type { ReshapePart } from "./scenarios/reshape/measure.ts";
 
 export type Part =
@@ -16,6 +17,7 @@ export type Part =
   | "shard-growth"
   | "builds"
   | "memory"
+  | "history"
   | "shards"
   | "reshape"
   | "watchers"
@@ -72,6 +74,11 @@ export interface Settings {
   readonly blockedLeases: number;
   readonly spaceMib: number;
   readonly redisRequests: number;
+  readonly historyRows: readonly HistoryRow[];
+  readonly historyTurns: number;
+  readonly historyWarmUpSeconds: number;
+  readonly historyVersions: number;
+  readonly historyKeys: number;
   readonly seed: number;
   /** The directory for the servers' data during the run. */
   readonly data: string;
@@ -100,6 +107,7 @@ const parts: readonly Part[] = [
   ] as const),
   "memory",
   "dashboard",
+  "history",
 ];
 /** `builds` runs only if `--only` names it. */
 const namedParts: readonly Part[] = [...parts, "builds"];
@@ -148,7 +156,7 @@ export function parseSettings(argv: readonly string[]): Settings {
       counts,
       [16, 1000],
     )
-    .option("--kills <N>", "shards: kills per cluster", count, 5)
+    .option("--kills <N>", "shards, history: kills per cluster", count, 5)
     .option("--idle-seconds <N>", "shards: length of the idle measurement", positive, 20)
     .option("--load-processes <N>", "load generator processes", count, 1)
     .option(
@@ -173,9 +181,23 @@ export function parseSettings(argv: readonly string[]): Settings {
       "only print the results; by default each complete section of docs/benchmarks.md is updated",
     )
     .exitOverride();
-  return withStorageOptions(withReshapeOptions(withLeaseOptions(command)))
+  return withStorageOptions(withReshapeOptions(withLeaseOptions(withHistoryOptions(command))))
     .parse(argv, { from: "user" })
     .opts<Settings>();
+}
+
+function withHistoryOptions(command: Command): Command {
+  return command
+    .option(
+      "--history-rows <NAMES>",
+      `history: any of ${historyRows.join(", ")}`,
+      someOf(historyRows),
+      historyRows,
+    )
+    .option("--history-turns <N>", "history: turns of each build; other rows take fewer", count, 16)
+    .option("--history-warm-up-seconds <N>", "history: warm-up of each cluster", positive, 12)
+    .option("--history-versions <N>", "history: versions of one key", count, 1_000_000)
+    .option("--history-keys <N>", "history: keys to restore and to undo", atMost(keysMax), 200_000);
 }
 
 function withLeaseOptions(command: Command): Command {
@@ -196,7 +218,7 @@ function withStorageOptions(command: Command): Command {
       oneOrThree,
       3,
     )
-    .option("--baseline <DIR>", "builds: a built checkout to compare this one with")
+    .option("--baseline <DIR>", "builds, history: a built checkout to compare this one with")
     .option("--tiers-mib <N>", "tiers: data size", count, 96)
     .option("--tiers-seconds <N>", "tiers: time in which the data is written", positive, 80)
     .option("--tiers-reads-per-second <N>", "tiers: rate of reads", count, 300)
@@ -284,6 +306,12 @@ export function isCompleteDashboard({ shardCounts, dashboardSeconds }: Settings)
 
 export function isCompleteSnapshots({ only, shards, shardCounts }: Settings): boolean {
   return only.includes("snapshots") && shards === 16 && Math.max(...shardCounts) === 1000;
+}
+
+export function isCompleteHistory(settings: Settings): boolean {
+  const { historyRows: rows, historyTurns, historyVersions, historyKeys, baseline } = settings;
+  const isFullSize = historyTurns >= 16 && historyVersions >= 1_000_000 && historyKeys >= 200_000;
+  return isFullSize && baseline === undefined && historyRows.every((row) => rows.includes(row));
 }
 
 export function isCompleteTiers({ tiersMib }: Settings): boolean {

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { busiestOf, median, medianRatio } from "./statistics.ts";
+import { busiestOf, median, medianRatio, ratioInterval } from "./statistics.ts";
 
 it.each([
   { name: "of one", values: [7], want: 7 },
@@ -24,4 +24,17 @@ it("the busiest node is chosen by its median, not by one round", () => {
       [2, 4],
     ]),
   ).toEqual([5, 6, 4]);
+});
+
+it("gives the geometric mean of paired ratios, with an interval that drift does not widen", () => {
+  const steady = ratioInterval([20, 200, 2], [10, 100, 1]);
+  for (const bound of Object.values(steady)) expect(bound).toBeCloseTo(2);
+  // The logarithms are 1, 0 and -1: a standard error of 1 / √3, times 4.3.
+  const { mean, low, high } = ratioInterval([Math.E, 1, 1], [1, 1, Math.E]);
+  expect([mean, Math.log(low), Math.log(high)].map((value) => value.toFixed(2))).toEqual([
+    "1.00",
+    "-2.48",
+    "2.48",
+  ]);
+  expect(ratioInterval([3], [2])).toMatchObject({ mean: 1.5, low: Number.NaN });
 });

@@ -27,3 +27,25 @@ export function busiestOf(rounds: readonly (readonly number[])[]): readonly numb
   const byNode = (rounds[0] ?? []).map((_, node) => rounds.map((round) => round[node] ?? Number.NaN));
   return byNode.toSorted((a, b) => median(b) - median(a))[0] ?? [];
 }
+
+/** Student's t for a two-sided 95 % interval, by degrees of freedom from 1. */
+const studentT = [12.71, 4.3, 3.18, 2.78, 2.57, 2.45, 2.36, 2.31, 2.26, 2.23];
+
+export interface Interval {
+  readonly mean: number;
+  /** NaN for a single pair. */
+  readonly low: number;
+  readonly high: number;
+}
+
+/** The geometric mean of `ours[i] / theirs[i]`, with its 95 % confidence interval. */
+export function ratioInterval(ours: readonly number[], theirs: readonly number[]): Interval {
+  const logs = ours.map((value, at) => Math.log(value / (theirs[at] ?? Number.NaN)));
+  const degrees = logs.length - 1;
+  const mean = logs.reduce((sum, log) => sum + log, 0) / logs.length;
+  const variance = logs.reduce((sum, log) => sum + (log - mean) ** 2, 0) / degrees;
+  // Beyond the table, this approximation is less than 1 % too large.
+  const t = studentT[degrees - 1] ?? 1.96 + 2.7 / degrees;
+  const margin = t * Math.sqrt(variance / logs.length);
+  return { mean: Math.exp(mean), low: Math.exp(mean - margin), high: Math.exp(mean + margin) };
+}

@@ -10,7 +10,7 @@ import type { Environment } from "../report/machine.ts";
 import { describeEnvironment } from "../report/report.ts";
 import { median } from "../report/statistics.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
-import { Admin } from "../servers/admin.ts";
+import { disableReshaping } from "../servers/admin.ts";
 import type { Kvorum } from "../servers/kvorum.ts";
 import { cpuUs } from "../servers/proc.ts";
 import { isCompleteDataGrowth, isCompleteShardGrowth, type Part, type Settings } from "../settings.ts";
@@ -130,13 +130,6 @@ export async function measureGrowth(
     }
   }
   return samples;
-}
-
-/** Disables splits and rebalancing, which would distort the results at some sizes only. */
-async function disableReshaping(kvorum: Kvorum): Promise<void> {
-  const settings = { split_bytes: 2 ** 40, split_qps: 10_000_000, rebalance_enabled: false };
-  const { status, body } = await new Admin(kvorum).send("PATCH", "/v1/admin/config", settings);
-  if (status !== 200) throw new Error(`the settings were rejected: ${status} ${body}`);
 }
 
 /** Includes the CPU time of the compactions that follow the writes. */

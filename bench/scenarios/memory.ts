@@ -1,5 +1,4 @@
 /** Whether a node stays within its memory budget while many times as much is written and read. @module */
-import { readFileSync } from "node:fs";
 import { readAll, writeAll } from "../load/bulk.ts";
 import type { Workload } from "../load/mixes.ts";
 import type { Environment } from "../report/machine.ts";
@@ -7,7 +6,7 @@ import { describeEnvironment } from "../report/report.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
 import { Admin } from "../servers/admin.ts";
 import type { Kvorum } from "../servers/kvorum.ts";
-import { residentBytes } from "../servers/proc.ts";
+import { peakBytes, residentBytes } from "../servers/proc.ts";
 import { urlOf } from "../servers/served.ts";
 import { measure, type ThroughputOptions } from "./throughput.ts";
 
@@ -18,7 +17,6 @@ export interface MemoryPhase {
   readonly name: string;
   readonly seconds: number;
   readonly residentBytes: number;
-  /** The kernel's record of the largest resident size so far, which misses no short peak. */
   readonly peakBytes: number;
   readonly rowCacheBytes: number;
   readonly blockCacheBytes: number;
@@ -52,14 +50,13 @@ export async function measureMemory(
     const metrics = await (await fetch(`${urlOf(host)}/metrics`)).text();
     const capacityOf = (cache: string): number =>
       Number(new RegExp(`^kvorum_cache_capacity_bytes\\{.*"${cache}".*\\} (\\d+)$`, "m").exec(metrics)?.[1]);
-    const peakBytes =
-      1024 * Number(/^VmHWM:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1]);
-    options.log(`memory: ${name}: peak ${Math.round(peakBytes / mebibyte)} MiB`);
+    const peak = peakBytes(pid);
+    options.log(`memory: ${name}: peak ${Math.round(peak / mebibyte)} MiB`);
     phases.push({
       name,
       seconds: (performance.now() - startMs) / 1000,
       residentBytes: residentBytes(pid),
-      peakBytes,
+      peakBytes: peak,
       rowCacheBytes: capacityOf("row"),
       blockCacheBytes: capacityOf("block"),
     });

@@ -91,6 +91,13 @@ export class Admin {
   }
 }
 
+/** Disables splits and rebalancing, which would distort the results at some sizes only. */
+export async function disableReshaping(kvorum: AdminTarget): Promise<void> {
+  const settings = { split_bytes: 2 ** 40, split_qps: 10_000_000, rebalance_enabled: false };
+  const { status, body } = await new Admin(kvorum).send("PATCH", "/v1/admin/config", settings);
+  if (status !== 200) throw new Error(`the settings were rejected: ${status} ${body}`);
+}
+
 /** Returns the node that leads the most shards. @throws Error if there are no nodes */
 export function busiestLeader<Node extends Pick<NodeRow, "name">>(
   nodes: readonly Node[],

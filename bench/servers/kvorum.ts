@@ -1,5 +1,13 @@
 import { mkdirSync } from "node:fs";
-import { Dev, devPorts, type HttpClient, inheritedEnvironment, root, type Scope } from "#test/support";
+import {
+  assertHistory,
+  Dev,
+  devPorts,
+  type HttpClient,
+  inheritedEnvironment,
+  root,
+  type Scope,
+} from "#test/support";
 import { processTree } from "./proc.ts";
 import type { RunningSystem } from "./served.ts";
 import { slowSyncEnvironment } from "./slow-sync.ts";
@@ -21,6 +29,8 @@ export interface KvorumOptions {
   readonly redisPort?: number;
   /** The memory budget of each node. By default the nodes choose it. */
   readonly memoryMib?: number;
+  /** Whether `default` keeps key history. By default it does not. */
+  readonly history?: boolean;
   /** The `kvorum` command of another build. */
   readonly main?: string;
 }
@@ -46,6 +56,7 @@ export async function startKvorum(options: KvorumOptions, scope: Scope): Promise
     "--shards",
     `${shards}`,
     restart ? "--restart" : "--no-restart",
+    ...(options.history === true ? ["--history", "24h"] : []),
     ...(redisPort === undefined ? [] : ["--redis", `127.0.0.1:${redisPort}`]),
     ...(options.memoryMib === undefined ? [] : ["--memory", `${options.memoryMib}MiB`]),
   ];
@@ -58,13 +69,15 @@ export async function startKvorum(options: KvorumOptions, scope: Scope): Promise
     return dev.process.stop();
   });
   await dev.untilReady(readyLimitMs);
+  const readyMs = performance.now() - startedMs;
+  for (const client of dev.clients.slice(0, 1)) await assertHistory(client, options.history === true);
   const supervisor = dev.process.pid;
   return {
     system: "kvorum",
     version,
     clients: dev.clients,
     hosts: dev.clients.map(({ host, port }) => ({ host, port })),
-    readyMs: performance.now() - startedMs,
+    readyMs,
     supervisor,
     assertAlive: () => dev.process.assertAlive(),
     lastOutput: () => [...dev.lines.slice(-20), dev.process.logTail].join("\n"),

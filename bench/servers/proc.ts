@@ -59,8 +59,17 @@ export function descendants(root: number, all: readonly ProcessState[]): readonl
 
 /** The resident set size. */
 export function residentBytes(pid: number): number {
-  const kibibytes = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, "utf8"))?.[1];
-  return Number(kibibytes ?? Number.NaN) * 1024;
+  return statusBytes(pid, "VmRSS");
+}
+
+/** The kernel's record of the largest resident size so far, which misses no short peak. */
+export function peakBytes(pid: number): number {
+  return statusBytes(pid, "VmHWM");
+}
+
+function statusBytes(pid: number, field: string): number {
+  const status = readFileSync(`/proc/${pid}/status`, "utf8");
+  return Number(new RegExp(`^${field}:\\s+(\\d+) kB$`, "m").exec(status)?.[1] ?? Number.NaN) * 1024;
 }
 
 let ticksPerSecond: number | undefined;

@@ -22,7 +22,10 @@ export interface ApplicationSpec {
 }
 
 export interface Round {
-  readonly call: ClientCall;
+  /** An `insert` puts a new key, at a random place in the key order. */
+  readonly call: ClientCall | "insert";
+  /** The only key of a `put` or `get`. By default keys are drawn uniformly. */
+  readonly key?: string;
   readonly inFlight: number;
   readonly warmUpMs: number;
   readonly measureMs: number;
@@ -53,7 +56,8 @@ const valueSource = seededRandom("values");
 const values = Array.from({ length: 1024 }, () => Buffer.from(valueSource.hex(spec.valueBytes), "hex"));
 
 /** A closed loop: each of `inFlight` callers starts its next call when its previous one has ended. */
-async function run({ call, inFlight, warmUpMs, measureMs, seed, serverPids }: Round): Promise<RoundResult> {
+async function run(round: Round): Promise<RoundResult> {
+  const { call, inFlight, warmUpMs, measureMs, seed, serverPids } = round;
   const random = seededRandom(seed);
   let latencies = new Histogram();
   let failures = 0;
@@ -66,10 +70,14 @@ async function run({ call, inFlight, warmUpMs, measureMs, seed, serverPids }: Ro
   };
   const caller = async (_: unknown, at: number): Promise<void> => {
     while (running) {
-      const key = keys[random.below(keys.length)] as string;
+      const key =
+        call === "insert"
+          ? `new/${random.hex(8)}`
+          : (round.key ?? (keys[random.below(keys.length)] as string));
       const startMs = performance.now();
       try {
-        if (call === "put") await store.put(key, values[random.below(values.length)] as Buffer);
+        if (call === "put" || call === "insert")
+          await store.put(key, values[random.below(values.length)] as Buffer);
         else if (call !== "get") await transfer(call === "transfer" ? Math.max(2, keys.length) : hotAccounts);
         else if ((await store.get(key)) !== spec.valueBytes) throw new Error(`${key} has a wrong value`);
         latencies.record((performance.now() - startMs) * 1000);
@@ -105,7 +113,7 @@ async function run({ call, inFlight, warmUpMs, measureMs, seed, serverPids }: Ro
     serverCpuUs: cpuUs(serverPids) - serverBefore,
   };
   await Promise.all(callers);
-  return { ...result, sum: call === "put" || call === "get" ? 0 : await settledSum() };
+  return { ...result, sum: call.endsWith("transfer") ? await settledSum() : 0 };
 }
 
 /** A transfer whose call timed out may still commit during the first scan. */
