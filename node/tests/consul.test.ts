@@ -82,9 +82,13 @@ class Fixture extends TestCluster {
     return settle(this.clock, work);
   }
 
+  fetch(path: string, init: RequestInit = {}, node = 0): Promise<Response> {
+    return fetch(`http://127.0.0.1:${this.#ports[node]}/v1/${path}`, init);
+  }
+
   async send(method: string, path: string, body?: string, node = 0): Promise<Reply> {
     const init = { method, ...(body === undefined ? {} : { body }) };
-    const response = await fetch(`http://127.0.0.1:${this.#ports[node]}/v1/${path}`, init);
+    const response = await this.fetch(path, init, node);
     return { status: response.status, text: await response.text() };
   }
 
@@ -330,6 +334,25 @@ describe("R73: a read of several pages shows no part of a transaction", () => {
       }
     });
   });
+});
+
+it("a blocking list of sessions reports one that ends while its watch opens", async () => {
+  const f = await new Fixture().listen();
+  const session = await f.session();
+  const listed = await f.settle(f.fetch("session/list"));
+  const { router } = f.node("n1");
+  const watch = router.watch.bind(router);
+  // The shards respond to the watch only after the session has ended.
+  router.watch = (intent, listener) => {
+    listener.started({ close() {}, resume() {}, shards: [] });
+    f.clock.after(1_000, () => {
+      void f.send("PUT", `session/destroy/${session}`, undefined, 1).then(() => watch(intent, listener));
+    });
+  };
+  const startMs = f.clock.nowMs();
+  const index = listed.headers.get("x-consul-index");
+  expect((await f.settle(f.send("GET", `session/list?index=${index}&wait=30s`))).text).toBe("[]");
+  expect(f.clock.nowMs() - startMs).toBeLessThan(30_000);
 });
 
 describe("a session that has ended holds no lock, although its keys are not yet released", () => {

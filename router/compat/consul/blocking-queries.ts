@@ -7,7 +7,7 @@ const waitsMax = 5_000;
 /** The keys that a query waits on. Its client knows all changes up to the revision `after`. */
 export type WaitTarget = { readonly keyspace: string; readonly range: KeyRange } & (
   | { readonly after: number }
-  /** Called once the watch has started, to find a change that came before. */
+  /** Called once the watch has opened, to find a change that came before. */
   | { readonly isChanged: () => Promise<boolean> }
 );
 
@@ -55,17 +55,20 @@ export class BlockingQueries {
           ...from,
           timeoutMs: waitMs,
         };
+        let isOpen = false;
         backend.router.watch(intent, {
           started: (watch) => {
             close = () => watch.close();
-            if ("isChanged" in target)
+          },
+          event: ({ kind }) => {
+            if (kind === "change") resolve(true);
+            // The first event fixes where the watch begins. An earlier check could miss a change in between.
+            else if (!isOpen && "isChanged" in target)
               target.isChanged().then(
                 (isChanged) => isChanged && resolve(true),
                 () => resolve(true),
               );
-          },
-          event: ({ kind }) => {
-            if (kind === "change") resolve(true);
+            isOpen = true;
             return true;
           },
           ended: (code) => resolve(code !== "timeout"),
