@@ -33,6 +33,8 @@ x-node: &node
 x-environment: &environment
   KVORUM_CLUSTER: compose
   KVORUM_BOOTSTRAP_EXPECT: "3"
+  # Applies when the cluster is created, and not to existing volumes.
+  KVORUM_HISTORY: ${KVORUM_HISTORY:-24h}
   KVORUM_NATS: nats://nats:4222
   KVORUM_NATS_TOKEN_FILE: /nats-token
   KVORUM_TOKEN_FILE: /tokens

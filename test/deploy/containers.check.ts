@@ -10,7 +10,7 @@ import { until } from "../support/wait.ts";
 import { buildImage, Container, type ContainerSpec, type Image } from "./container.ts";
 import { Network } from "./machine.ts";
 import { metricNamesIn, monitoringQueries } from "./monitoring.ts";
-import { dataOf, type Pod, parseManifests, podsOf, probeCommand } from "./pods.ts";
+import { dataOf, deployedPod, type Pod, parseManifests, podsOf, probeCommand } from "./pods.ts";
 import { requireTools, tool } from "./tools.ts";
 
 const images = fileScope();
@@ -101,6 +101,7 @@ it("the Compose file forms a cluster on loopback ports, which keeps its data acr
   const first = await up();
   const id = await untilHealthy(first[0]!, login);
   await run(first[0]!, "kvorum put a kept", login);
+  expect(await run(first[0]!, "kvorum history a", login)).toContain("put");
   await expect(run(first[0]!, "kvorum get a")).rejects.toThrow("unauthenticated");
   for (const container of first.slice(0, 3)) expect(await container.stop()).toBe(0);
   await first[3]!.stop();
@@ -112,20 +113,21 @@ it("the Compose file forms a cluster on loopback ports, which keeps its data acr
 });
 
 it.each([{ tls: true }, { tls: false }])(
-  "the chart forms a cluster, and a pod drains, restarts and leads again (TLS: $tls)",
+  "the chart forms a cluster, and a pod drains, restarts and leads again, and the backup follows (TLS: $tls)",
   async ({ tls }) => {
-    const values = `image.repository=kvorum,tls.enabled=${tls}`;
+    const values = `image.repository=kvorum,tls.enabled=${tls},backup.destination=/backup/archive,backup.existingClaim=archive`;
     const manifests = parseManifests(
       await tool(["helm", "template", "db", "deploy/helm/kvorum", "-n", "ns", "--set", values]),
     );
     const pods = podsOf(scope, manifests, "ns");
     const service = "db-kvorum.ns.svc";
+    const backup = deployedPod(scope, manifests, "db-kvorum-backup");
     const network = await Network.create(
       scope,
-      pods.map(({ spec, dnsName }) => [
+      [...pods, backup].map(({ spec, dnsName }) => [
         spec.name,
         dnsName,
-        ...(spec.name === "db-kvorum-1" ? [service] : []),
+        ...(spec.name === "db-kvorum-1" ? [service, `${service}.cluster.local`] : []),
       ]),
     );
     const running = new Map<Pod, Container>();
@@ -146,7 +148,7 @@ it.each([{ tls: true }, { tls: false }])(
     const [first, second, last] = pods.filter(({ spec }) => !spec.name.includes("nats")) as [Pod, Pod, Pod];
 
     // Without the last pod, the others are alive but not ready.
-    await Promise.all(pods.filter((pod) => pod !== last).map(start));
+    await Promise.all([...pods, backup].filter((pod) => pod !== last).map(start));
     expect([await passes(first, "livenessProbe"), await passes(first, "readinessProbe")]).toEqual([
       true,
       false,
@@ -158,7 +160,16 @@ it.each([{ tls: true }, { tls: false }])(
     const id = await untilHealthy(client);
     const url = `${tls ? "https" : "http"}://${service}:7401`;
     const tokens = dataOf(manifests, "Secret", "db-kvorum-auth");
-    await run(client, `kvorum put a kept --url ${url}`, { KVORUM_TOKEN: tokens["write-token"] });
+    const put = await run(client, `kvorum put a kept --json --url ${url}`, {
+      KVORUM_TOKEN: tokens["write-token"],
+    });
+    expect(JSON.parse(await run(client, "kvorum history a --json"))).toMatchObject({ by: "write" });
+    const isArchived = async (): Promise<boolean> => {
+      const report = await run(running.get(backup)!, "kvorum backup verify /backup/archive --json");
+      return JSON.parse(report).ranges.at(-1).to >= JSON.parse(put).revision;
+    };
+    await until("the archive has the write", isArchived, slowly);
+    expect(await passes(backup, "readinessProbe")).toBe(true);
 
     const nodeOf = async (pod: Pod) =>
       JSON.parse(await run(client, `kvorum nodes show ${pod.spec.name} --json`));
@@ -189,7 +200,8 @@ it.each([{ tls: true }, { tls: false }])(
     expect(await run(running.get(second)!, "kvorum get a --timeout 1m")).toContain("kept");
 
     const scrape = ["curl", "-sSfk", "-H", `Authorization: Bearer ${tokens["read-token"]}`, `${url}/metrics`];
-    const { out } = await client.exec(scrape);
+    const out =
+      (await client.exec(scrape)).out + (await run(client, `curl -sSf ${backup.dnsName}:7490/metrics`));
     expect(metricNamesIn(monitoringQueries()).filter((name) => !out.includes(`# TYPE ${name} `))).toEqual([]);
   },
 );

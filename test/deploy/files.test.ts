@@ -7,17 +7,19 @@ import { root } from "../support/launcher/root.ts";
 const read = (path: string): string => readFileSync(join(root, path), "utf8");
 
 // A node ignores an unknown variable, so a misspelt one would go unnoticed.
-it.each(["Dockerfile", "compose.yaml", "helm/kvorum/templates/nodes.yaml"])(
-  "each KVORUM_ variable in %s stands for a flag",
-  (file) => {
-    const flags = [...read(`deploy/${file}`).matchAll(/KVORUM_(\w+)/g)].map(([, name = ""]) =>
-      name.toLowerCase().replaceAll("_", "-"),
-    );
-    expect(flags.length).toBeGreaterThan(0);
-    const reference = read("docs/reference/cli.md");
-    expect(flags.filter((flag) => !reference.includes(`| \`--${flag} `))).toEqual([]);
-  },
-);
+it.each([
+  "Dockerfile",
+  "compose.yaml",
+  "helm/kvorum/templates/nodes.yaml",
+  "helm/kvorum/templates/backup.yaml",
+])("each KVORUM_ variable in %s stands for a flag", (file) => {
+  const flags = [...read(`deploy/${file}`).matchAll(/KVORUM_(\w+)/g)].map(([, name = ""]) =>
+    name.toLowerCase().replaceAll("_", "-"),
+  );
+  expect(flags.length).toBeGreaterThan(0);
+  const reference = read("docs/reference/cli.md");
+  expect(flags.filter((flag) => !reference.includes(`| \`--${flag} `))).toEqual([]);
+});
 
 it("the chart and the guides' commands name the package's version", () => {
   const { version } = JSON.parse(read("package.json"));

@@ -1,7 +1,7 @@
 /** Follows the deployment guide: from the tarball, over ssh, to hosts in network namespaces. @module */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { beforeAll, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 import { printFigure } from "../support/figures.ts";
 import { inheritedEnvironment } from "../support/launcher/processes.ts";
 import { root } from "../support/launcher/root.ts";
@@ -11,7 +11,7 @@ import { Machine, Network, npmAccess } from "./machine.ts";
 import { requireTools, tool } from "./tools.ts";
 
 const scope = fileScope();
-const names = ["operator", "a.example", "b.example", "c.example", "d.example"];
+const names = ["operator", "a.example", "b.example", "c.example", "d.example", "e.example", "f.example"];
 const machines = new Map<string, Machine>();
 /** Starts a fresh machine with that name. */
 let boot: (name: string) => Promise<void>;
@@ -182,4 +182,81 @@ it("the guide's commands replace the lost host under its old name", async () => 
   await asOperator(commandsOf("deployment.md", "Replace a host").join("\n"));
   await untilHealthy(4);
   expect(await asOperator("kvorum get greeting --url https://b.example:7401")).toContain("again");
+});
+
+describe("another cluster, with a backup", () => {
+  const operate = (script: string): Promise<string> =>
+    asOperator(`export KVORUM_CONFIG=/root/kvorum-saved/admin.json; ${script}`);
+  const verifyUnit = async (host: string): Promise<void> =>
+    expect(await machine(host).exec(["systemd-analyze", "verify", "kvorum-backup.service"])).toEqual({
+      code: 0,
+      out: "",
+      err: "",
+    });
+
+  beforeAll(async () => {
+    await machine("operator").sh("command -v kvorum || npm install --global ./kvorum-*.tgz", {
+      workdir: "/root",
+    });
+  });
+
+  it("has key history, and an archive in a directory that restores a write", async () => {
+    const host = machine("e.example");
+    await machine("operator").sh(
+      "kvorum init --cluster saved --shards 2 --backup /mnt/disk/archive e.example",
+      { workdir: "/root" },
+    );
+    const deploy = "kvorum-saved/deploy.sh kvorum-*.tgz";
+    await expect(operate(deploy)).rejects.toThrow("/mnt/disk does not exist");
+    await host.sh("mkdir -p /mnt/disk");
+    expect(await operate(deploy)).toContain("the backup runs on e.example");
+    await verifyUnit("e.example");
+    const { revision } = JSON.parse(await operate("kvorum put a archived --json"));
+    expect(JSON.parse(await operate("kvorum history a --json"))).toMatchObject({ by: "admin" });
+    await until(
+      "the archive has the write",
+      async () => {
+        const { ranges } = JSON.parse(await host.sh("kvorum backup verify /mnt/disk/archive --json"));
+        return ranges.at(-1).to >= revision;
+      },
+      { everyMs: 1_000 },
+    );
+    const admin = `--url https://e.example:7401 --tls-ca /etc/kvorum/ca.pem --token ${(await operate("cat kvorum-saved/admin.token")).trim()}`;
+    await host.sh(`kvorum restore /mnt/disk/archive --keyspace default --into copy ${admin}`);
+    expect(await operate("kvorum get a --keyspace copy")).toContain("archived");
+    await expect(host.sh("kvorum put a b --config /etc/kvorum/backup.json")).rejects.toThrow("forbidden");
+    expect(await host.sh("cd /etc/kvorum; stat -c '%U %a' backup.json /mnt/disk/archive")).toBe(
+      "kvorum-backup 600\nkvorum-backup 700\n",
+    );
+  });
+
+  it("gives an added host's follower its S3 credentials, and keeps those that were rotated there", async () => {
+    const host = machine("f.example");
+    await operate("kvorum init --cluster saved --add --backup s3://backups/saved f.example");
+    await expect(operate("kvorum-saved/deploy.sh kvorum-*.tgz f.example")).rejects.toThrow(
+      "has no value for AWS_ACCESS_KEY_ID",
+    );
+    // The store only records who calls it. test/s3 has a real one.
+    const store = `require("http").createServer((request, response) => {
+      console.log(request.url, request.headers.authorization);
+      response.writeHead(503).end();
+    }).listen(9000, "127.0.0.1")`;
+    const requests = host.spawn(["node", "-e", store]);
+    machine("operator").write(
+      "/root/kvorum-saved/hosts/f.example/backup.env",
+      "AWS_ACCESS_KEY_ID=first\nAWS_SECRET_ACCESS_KEY=secret\nAWS_REGION=\nAWS_ENDPOINT_URL=http://127.0.0.1:9000\n",
+      0o600,
+    );
+    await operate("kvorum-saved/deploy.sh kvorum-*.tgz f.example");
+    await verifyUnit("f.example");
+    await requests.untilLogged(/^\/backups.*Credential=first\//m);
+    await host.sh("sed -i s/first/rotated/ /etc/kvorum/backup.env");
+    expect(await operate("kvorum-saved/deploy.sh f.example")).toContain("kept /etc/kvorum/backup.env");
+    await requests.untilLogged(/Credential=rotated\//);
+    expect(await host.sh("stat -c '%U %a' /etc/kvorum/backup.env")).toBe("root 600\n");
+    const read = "kvorum get a --config /etc/kvorum/backup.json";
+    expect(await until("the follower's token works", () => host.sh(read), { everyMs: 1_000 })).toContain(
+      "archived",
+    );
+  });
 });

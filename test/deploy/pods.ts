@@ -1,6 +1,6 @@
 /**
- * Turns the chart's manifests into containers, as the StatefulSet controller, the kubelet and DNS
- * would. @module
+ * Turns the chart's manifests into containers, as the controllers, the kubelet and DNS would.
+ * @module
  */
 import { chmodSync, chownSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -23,6 +23,7 @@ interface PodContainer {
       readonly secretKeyRef?: { readonly name: string; readonly key: string };
     };
   }[];
+  readonly envFrom?: { readonly secretRef: { readonly name: string } }[];
   readonly ports: { readonly name: string; readonly containerPort: number }[];
   readonly volumeMounts: { readonly name: string; readonly mountPath: string }[];
   readonly securityContext: { readonly readOnlyRootFilesystem: boolean };
@@ -41,7 +42,11 @@ interface PodSpec {
   };
   readonly volumes: {
     readonly name: string;
-    readonly secret?: { readonly secretName: string; readonly defaultMode: number };
+    readonly secret?: {
+      readonly secretName: string;
+      readonly defaultMode: number;
+      readonly items?: { readonly key: string }[];
+    };
     readonly configMap?: { readonly name: string };
   }[];
 }
@@ -104,6 +109,12 @@ export function podsOf(scope: Scope, manifests: readonly Manifest[], namespace: 
     });
 }
 
+/** The pod of a Deployment. Its claim is an empty folder. */
+export function deployedPod(scope: Scope, manifests: readonly Manifest[], name: string): Pod {
+  const pod = find(manifests, "Deployment", name).spec.template.spec;
+  return { spec: containerOf(scope, manifests, name, pod), dnsName: name, container: pod.containers[0] };
+}
+
 function containerOf(
   scope: Scope,
   manifests: readonly Manifest[],
@@ -132,6 +143,7 @@ function containerOf(
     };
     const folder = scope.folder();
     for (const [file, text] of Object.entries(files)) {
+      if (secret?.items?.every(({ key }) => key !== file) === true) continue;
       writeFileSync(join(folder, file), text, { mode: secret?.defaultMode ?? 0o644 });
       chownSync(join(folder, file), 0, fsGroup);
     }

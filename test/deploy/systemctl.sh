@@ -1,6 +1,6 @@
 #!/bin/sh
 # Stands in for systemctl on a Machine, where no systemd runs. It runs a unit's own ExecStart and ExecReload lines with the
-# unit's user, groups, environment and state directory. It does not apply the unit's other restrictions.
+# unit's user, groups, environment, environment file and state directory. It does not apply the unit's other restrictions.
 set -eu
 verb=$1
 shift
@@ -13,9 +13,11 @@ start() {
   user=$(field User)
   state=$(field StateDirectory)
   [ -z "$state" ] || install -d -o "$user" -g "$user" -m "$(field StateDirectoryMode)" "/var/lib/$state"
+  file=$(field EnvironmentFile)
   # shellcheck disable=SC2046 # the fields are lists of words
   setsid setpriv --reuid "$user" --regid "$user" --groups "$(field SupplementaryGroups | grep . || echo "$user")" --no-new-privs \
-    env -i -C / PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin $(field Environment) $(field ExecStart) \
+    env -i -C / PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin $(field Environment) \
+    $([ -z "$file" ] || grep -v '^#' "$file") $(field ExecStart) \
     >>"/var/log/$unit.log" 2>&1 </dev/null &
   echo $! >"/run/$unit.pid"
 }
@@ -32,7 +34,7 @@ esac
 for unit in "$@"; do
   case "$verb" in
   is-active) is_active ;;
-  restart) stop && start ;;
+  restart) if is_active; then stop; fi && start ;;
   reload-or-restart) if is_active; then MAINPID=$(cat "/run/$unit.pid") sh -c "$(field ExecReload)"; else start; fi ;;
   *) echo "systemctl: $verb is not supported" >&2 && exit 1 ;;
   esac

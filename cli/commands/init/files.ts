@@ -3,10 +3,11 @@ import { isIPv6 } from "node:net";
 import { join } from "node:path";
 import { addressText } from "#node/config";
 import { type NatsUser, natsConfiguration, newSecret } from "../server/nats-config.ts";
+import type { Backup } from "./backup.ts";
 import { createAuthority, issueCertificate, type KeyedCertificate } from "./certificates.ts";
 import { type Host, nodeIdsOf } from "./hosts.ts";
 import { deployScript, installScript } from "./scripts.ts";
-import { natsUnit, nodeUnit } from "./units.ts";
+import { backupUnit, natsUnit, nodeUnit } from "./units.ts";
 
 export interface File {
   readonly text: string;
@@ -29,7 +30,19 @@ export interface Cluster {
   readonly hosts: readonly Host[];
 }
 
-type Labels = Readonly<Record<string, string>>;
+/** Applies to the hosts that one command adds. */
+export interface HostOptions {
+  readonly labels: Readonly<Record<string, string>>;
+  readonly backup: Backup | undefined;
+}
+
+export interface ClusterOptions extends HostOptions {
+  /** The absolute path that the folder will have. */
+  readonly dir: string;
+  readonly shards: number | undefined;
+  /** 0 for no key history. */
+  readonly historyMs: number;
+}
 
 const httpPort = 7401;
 const natsPort = 4222;
@@ -39,15 +52,20 @@ const secret = (text: string): File => ({ text, mode: 0o600 });
 const script = (text: string): File => ({ text, mode: 0o755 });
 const json = (value: object): string => `${JSON.stringify(value, null, 2)}\n`;
 
-/** @param dir - the absolute path that the folder will have */
+const credentialsTemplate = `# The credentials of the continuous backup. install.sh copies this file to /etc/kvorum/backup.env unless that
+# exists, so make later changes on the host.
+AWS_ACCESS_KEY_ID=
+AWS_SECRET_ACCESS_KEY=
+# For AWS, such as eu-west-1:
+AWS_REGION=
+# For another store, such as https://s3.example:9000:
+AWS_ENDPOINT_URL=
+`;
+
 export async function newClusterFiles(
   name: string,
   hosts: readonly Host[],
-  {
-    dir,
-    shards,
-    labels,
-  }: { readonly dir: string; readonly shards: number | undefined; readonly labels: Labels },
+  { dir, shards, historyMs, ...options }: ClusterOptions,
 ): Promise<Files> {
   const authority = await createAuthority(name);
   const tokens = { admin: newSecret(), write: newSecret(), read: newSecret() };
@@ -62,6 +80,7 @@ export async function newClusterFiles(
       bootstrap_expect: hosts.length,
       ...(shards === undefined ? {} : { shards }),
       ...(hosts.length < 3 ? { replicas: 1 } : {}),
+      ...(historyMs === 0 ? {} : { history: durationText(historyMs) }),
       data: "/var/lib/kvorum",
       token_file: "/etc/kvorum/tokens",
       tls_cert: "/etc/kvorum/cert.pem",
@@ -73,7 +92,7 @@ export async function newClusterFiles(
     hosts: [],
   };
   const url = hosts.map(({ host }) => httpUrlOf(host));
-  const hostFiles = Object.entries(await newHostFiles(cluster, hosts, labels));
+  const hostFiles = Object.entries(await newHostFiles(cluster, hosts, options));
   return {
     ".gitignore": plain("*\n"),
     "ca.pem": plain(authority.cert),
@@ -87,20 +106,34 @@ export async function newClusterFiles(
   };
 }
 
+/** Uses the largest unit that loses nothing. */
+function durationText(ms: number): string {
+  const [unit, size] = Object.entries({ h: 3_600_000, m: 60_000, s: 1_000 }).find(
+    ([, each]) => ms % each === 0,
+  ) ?? ["ms", 1];
+  return `${ms / size}${unit}`;
+}
+
 export function httpUrlOf(host: string): string {
   return `https://${addressText({ host, port: httpPort })}`;
 }
 
 /**
  * Returns a folder for each added host. Its NATS server opens the routes to all others. Its nodes log in only
- * to the servers that are added with it, because the older servers do not know them. No existing host
- * therefore changes.
+ * to the servers that are added with it, because the older servers do not know them. For the same reason, a
+ * backup calls only the added hosts. No existing host therefore changes.
  */
-export async function newHostFiles(cluster: Cluster, added: readonly Host[], labels: Labels): Promise<Files> {
+export async function newHostFiles(
+  cluster: Cluster,
+  added: readonly Host[],
+  { labels, backup }: HostOptions,
+): Promise<Files> {
   const users = [...cluster.hosts, ...added].map(
     (each): NatsUser => ({ host: each.host, addresses: nodeIdsOf(each).map(String) }),
   );
   const natsServer = secret(natsConfiguration(cluster.name, users, users, cluster.routeSecret));
+  const backupToken = newSecret();
+  const tokens = secret(cluster.tokens + (backup === undefined ? "" : `${backupToken} backup:read\n`));
   const files: Record<string, File> = {};
   for (const each of added) {
     const { host, nodeId, nodes } = each;
@@ -121,14 +154,24 @@ export async function newHostFiles(cluster: Cluster, added: readonly Host[], lab
       "ca.pem": plain(cluster.authority.cert),
       "cert.pem": plain(cert),
       "key.pem": secret(key),
-      tokens: secret(cluster.tokens),
+      tokens,
       "kvorum.json": plain(json(settings)),
       "nats-server.conf": natsServer,
       "kvorum.service": plain(nodeUnit(each)),
       "kvorum-nats.service": plain(natsUnit(each)),
       "install.sh": script(installScript),
+      ...(backup?.host === host ? backupFiles(backup, added, backupToken) : {}),
     };
     for (const [name, file] of Object.entries(own)) files[`${host}/${name}`] = file;
   }
   return files;
+}
+
+function backupFiles(backup: Backup, hosts: readonly Host[], token: string): Files {
+  const url = hosts.map(({ host }) => httpUrlOf(host));
+  return {
+    "backup.json": secret(json({ url, tls_ca: "/etc/kvorum/ca.pem", token })),
+    "kvorum-backup.service": plain(backupUnit(backup)),
+    ...(backup.isS3 ? { "backup.env": secret(credentialsTemplate) } : {}),
+  };
 }

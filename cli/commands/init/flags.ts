@@ -20,6 +20,25 @@ export const initNodeId: Setting<number> = {
   ...set.nodeId,
   help: "with --add: ID of the first new node (default: the highest ID in the folder, plus 1)",
 };
+export const initHistory: Setting<number> = {
+  ...set.bootstrapHistory,
+  help: "how long the default keyspace keeps old versions of keys, or off (default 24h)",
+};
+export const initBackup: Setting<string> = textSetting({
+  flag: "backup",
+  value: "DEST",
+  help: "run a continuous backup on one host, to s3://bucket/path or to an absolute directory there",
+});
+export const initBackupHost: Setting<string> = textSetting({
+  flag: "backup-host",
+  value: "HOST",
+  help: "with --backup: the host that runs it (default: the last one)",
+});
+export const initBackupKeep: Setting<string> = textSetting({
+  flag: "backup-keep",
+  value: "TIME",
+  help: "with --backup: how far back a restore can go, or forever (default 14d)",
+});
 export const initLabels: Setting<Readonly<Record<string, string>>> = {
   ...set.labels,
   help: "further labels for the nodes of these hosts, such as zone=b",

@@ -24,7 +24,7 @@ import { type Host, parseHost } from "./hosts.ts";
  * Only the first hosts may found a cluster. Added hosts that could would found a second one if they were cut
  * off.
  */
-const foundingKeys = ["bootstrap", "bootstrap_expect", "shards", "replicas", "partition"];
+const foundingKeys = ["bootstrap", "bootstrap_expect", "shards", "replicas", "partition", "history"];
 
 /**
  * Creates the files' top-level folders in `parent`: all of them, or after an error none.

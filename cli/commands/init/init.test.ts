@@ -64,7 +64,7 @@ describe("a new cluster", () => {
       http: { host: "::", port: 7401 },
       advertise: "2001:db8::3",
       natsUrls: ["tls://a.example:4222", "tls://10.0.0.2:4222", "tls://[2001:db8::3]:4222"],
-      founding: { expect: 3, shards: 8, replicas: 3 },
+      founding: { expect: 3, shards: 8, replicas: 3, historyMs: 24 * 3_600_000 },
     });
     valuesOf("status", "admin.json");
     const { token, url, tls_ca: ca } = JSON.parse(read("admin.json"));
@@ -141,6 +141,15 @@ describe("a new cluster", () => {
     expect(JSON.parse(read("hosts/a/kvorum.json"))).toMatchObject({ replicas: 1, bootstrap_expect: 2 });
   });
 
+  it.each([
+    ["7d", 7 * 86_400_000],
+    ["1500ms", 1_500],
+    ["off", undefined],
+  ])("is founded with --history %s", async (history, ms) => {
+    await init("--history", history, "a");
+    expect(nodeOptions(valuesOf("node", "hosts/a/kvorum.json")).founding?.historyMs).toBe(ms);
+  });
+
   it("is never written over an existing folder", async () => {
     await init(...three);
     const before = contents();
@@ -176,6 +185,18 @@ describe("a new cluster", () => {
     [["0.0.0.0"], "not the address of one host"],
     [["--node-id", "2", "a"], "--node-id needs --add"],
     [["--labels", "host=h", "a"], "the label host"],
+    [["--history", "2y", "a"], "from 1s to 365d"],
+    ...["archive", "/", "/a b", "/a/../etc", "/a%h", "/a\nUser=root", "/$HOME", "https://u:p@h/x"].map(
+      (path): [string[], string] => [["--backup", path, "a"], "or an absolute path"],
+    ),
+    [["--backup", "", "a"], "--backup"],
+    [["--backup", "/tmp/archive", "a"], "cannot keep an archive in /tmp"],
+    [["--backup", "/var/lib/kvorum/", "a"], "cannot keep an archive in /var/lib/kvorum"],
+    [["--backup", "s3://key:secret@bucket", "a"], "no login"],
+    [["--backup", "s3://bucket/a%h", "a"], "the path in s3://bucket"],
+    [["--backup", "/mnt/a", "--backup-host", "b", "a"], "b is not among the hosts"],
+    [["--backup", "/mnt/a", "--backup-keep", "14", "a"], "or forever"],
+    [["--backup-keep", "14d", "a"], "--backup-keep needs --backup"],
     [Array.from({ length: 100 }, (_, at) => `h${at}`), "at most 99 hosts"],
   ])("is not written for the arguments %j", async (args, message) => {
     expect(await init(...args)).toMatchObject({ code: 2, err: expect.stringContaining(message) });
@@ -212,7 +233,65 @@ describe("a new cluster", () => {
   });
 });
 
+describe("--backup", () => {
+  const backupFiles = (): string[] =>
+    Object.keys(contents())
+      .filter((path) => path.includes("backup"))
+      .sort();
+  const commandOf = (host: string): string =>
+    /^ExecStart=\S+ (.*)/m.exec(read(`hosts/${host}/kvorum-backup.service`))![1]!;
+
+  it("gives the last host a follower with a read token of its own, which every node knows", async () => {
+    const { out } = await init("--backup", "s3://backups/prod", "a", "b", "c");
+    expect(out).toContain(`Enter the credentials in ${join(dir, "hosts/c/backup.env")}`);
+    expect(backupFiles()).toEqual(
+      ["backup.env", "backup.json", "kvorum-backup.service"].map((name) => `hosts/c/${name}`),
+    );
+    for (const name of ["backup.env", "backup.json"])
+      expect(statSync(join(dir, "hosts/c", name)).mode & 0o777).toBe(0o600);
+    expect(commandOf("c")).toBe(
+      "backup s3://backups/prod --follow --keep 14d --metrics 127.0.0.1:7490 --config /etc/kvorum/backup.json",
+    );
+    valuesOf("backup", "hosts/c/backup.json");
+    const { token, url } = JSON.parse(read("hosts/c/backup.json"));
+    expect(url).toEqual(["https://a:7401", "https://b:7401", "https://c:7401"]);
+    expect(out + read("read.token") + read("hosts/c/kvorum-backup.service")).not.toContain(token);
+    for (const host of ["a", "b", "c"])
+      expect(read(`hosts/${host}/tokens`)).toContain(`${token} backup:read\n`);
+  });
+
+  it("lets the follower of a directory write only there, and only once it is mounted", async () => {
+    await init("--backup", "/mnt/archive/", "--backup-host", "A", "--backup-keep", "forever", "a", "b");
+    expect(backupFiles()).toEqual(["hosts/a/backup.json", "hosts/a/kvorum-backup.service"]);
+    expect(commandOf("a")).toMatch(/^backup \/mnt\/archive --follow --metrics /);
+    expect(read("hosts/a/kvorum-backup.service").split("\n")).toEqual(
+      expect.arrayContaining([
+        "ProtectSystem=strict",
+        "ReadWritePaths=/mnt/archive",
+        "RequiresMountsFor=/mnt/archive",
+      ]),
+    );
+  });
+
+  it("with --add changes no other host, and calls only the nodes that know its token", async () => {
+    await init("a", "b", "c");
+    expect(backupFiles()).toEqual([]);
+    const before = contents();
+    await init("--add", "--backup", "/mnt/archive", "d");
+    expect(contents()).toMatchObject(before);
+    const { token, url } = JSON.parse(read("hosts/d/backup.json"));
+    expect(url).toEqual(["https://d:7401"]);
+    expect(read("hosts/d/tokens")).toBe(`${read("hosts/a/tokens")}${token} backup:read\n`);
+  });
+});
+
 describe("--add", () => {
+  it("gives a host no setting for key history, which an earlier release would reject", async () => {
+    await init(...three);
+    await init("--add", "d.example");
+    expect(JSON.parse(read("hosts/d.example/kvorum.json"))).not.toHaveProperty("history");
+  });
+
   it("gives a host the next ID, the cluster's secrets and edited settings, and changes no other file", async () => {
     await init("--shards", "8", ...three);
     const edited = { ...JSON.parse(read("hosts/a.example/kvorum.json")), log_level: "warn" };
@@ -239,6 +318,8 @@ describe("--add", () => {
     [["--node-id", "3", "d.example"], "ID 3 is taken"],
     [["--cluster", "other", "d.example"], "belongs to the cluster prod"],
     [["--shards", "4", "d.example"], "only to a new cluster"],
+    [["--history", "1h", "d.example"], "use kvorum keyspaces set"],
+    [["--backup", "/mnt/a", "--backup-host", "a.example", "d.example"], "not among the hosts"],
   ])("writes nothing for the arguments %j", async (args, message) => {
     await init(...three);
     const before = contents();

@@ -18,6 +18,14 @@ setTimeout(() => { console.error(String(problem)); process.exit(1); }, process.a
 poll();`;
 }
 
+/** A program for `node - HOST:PORT` on a host, which waits until the follower there has reached its store. */
+const waitForBackup = `const poll = () => fetch("http://" + process.argv[2] + "/metrics")
+  .then((response) => response.text())
+  .catch(() => "")
+  .then((page) => (/^kvorum_backup_(active|stored_objects_total) [1-9]/m.test(page) ? process.exit(0) : setTimeout(poll, 200)));
+setTimeout(() => process.exit(1), 60000);
+poll();`;
+
 /** Runs on the operator's machine. */
 export const deployScript: string = `#!/bin/sh
 # Copies each host's folder to that host over ssh, and runs its install.sh as root.
@@ -105,13 +113,24 @@ done
 [ "$named" = 0 ] || exit 0
 for host in "$@"; do await_ready "$host" 60; done
 echo "the cluster is ready"
+
+for host in "$@"; do
+  [ -f "$host/kvorum-backup.service" ] || continue
+  address=$(sed -n 's/^ExecStart=.* --metrics \\([^ ]*\\).*/\\1/p' "$host/kvorum-backup.service")
+  [ -n "$address" ] || continue
+  on "$host" "node - '$address'" <<'END' || fail "the backup has not started: see journalctl -u kvorum-backup on $host"
+${waitForBackup}
+END
+  echo "the backup runs on $host"
+done
 `;
 
 /** Runs on a host. Its checks come before its first change. */
 export const installScript: string = `#!/bin/sh
 # Installs this folder on its host, and starts the services. Run it as root:
 #   sh install.sh [kvorum-VERSION.tgz]      (default: a tarball in this folder, if there is one)
-# It can be repeated. Running services reload their tokens and certificates, and are not restarted.
+# It can be repeated. Running services reload their tokens and certificates, and are not restarted;
+# only the backup, if this host has it, restarts and continues its archive.
 set -eu
 umask 022
 # The services find their programs in these folders only.
@@ -136,6 +155,18 @@ fi
 if [ -f /etc/kvorum/ca.pem ] && [ "$(cat /etc/kvorum/ca.pem)" != "$(cat "$here/ca.pem")" ]; then
   fail "/etc/kvorum belongs to a cluster with another certificate authority"
 fi
+users="kvorum kvorum-nats"
+archive=
+if [ -f "$here/kvorum-backup.service" ]; then
+  users="$users kvorum-backup"
+  archive=$(sed -n 's/^ReadWritePaths=//p' "$here/kvorum-backup.service")
+fi
+[ -z "$archive" ] || [ -d "$(dirname "$archive")" ] || fail "$(dirname "$archive") does not exist: mount the backup's storage"
+if [ -f "$here/backup.env" ] && [ ! -e /etc/kvorum/backup.env ]; then
+  for name in AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY "AWS_REGION|AWS_DEFAULT_REGION|AWS_ENDPOINT_URL|AWS_ENDPOINT_URL_S3"; do
+    grep -Eq "^($name)=[[:space:]]*[^[:space:]]" "$here/backup.env" || fail "backup.env in this host's folder has no value for $name"
+  done
+fi
 
 if ! has nats-server; then
   apt-get update -qq
@@ -147,8 +178,8 @@ fi
 # npm may skip this hook, and ignores its failure. It has nothing to do if the library of this platform is in place.
 node /usr/local/lib/node_modules/kvorum/dist/storage/rocks/rocks-install.js
 
-# Two users, so that neither program can read the other's secret.
-for user in kvorum kvorum-nats; do
+# Each program has its own user, so that it cannot read the others' secrets.
+for user in $users; do
   id "$user" >/dev/null 2>&1 || useradd --system --user-group --home-dir /nonexistent --shell /usr/sbin/nologin "$user"
 done
 cd "$here"
@@ -158,6 +189,19 @@ install -m 640 -g kvorum key.pem /etc/kvorum
 install -m 600 -o kvorum tokens /etc/kvorum
 install -m 600 -o kvorum-nats nats-server.conf /etc/kvorum
 install -m 644 kvorum.service kvorum-nats.service /etc/systemd/system
+if [ -f kvorum-backup.service ]; then
+  install -m 600 -o kvorum-backup backup.json /etc/kvorum
+  install -m 644 kvorum-backup.service /etc/systemd/system
+fi
+# The credentials may have been rotated on the host. Only systemd reads them.
+if [ -f backup.env ]; then
+  [ -e /etc/kvorum/backup.env ] || install -m 600 backup.env /etc/kvorum
+  cmp -s backup.env /etc/kvorum/backup.env || echo "kept /etc/kvorum/backup.env, which differs from the folder's"
+fi
+# A directory with contents keeps its owner, because it may have another use.
+if [ -n "$archive" ] && { [ ! -e "$archive" ] || [ -z "$(find "$archive/" -mindepth 1 -maxdepth 1 ! -name lost+found)" ]; }; then
+  install -d -m 700 -o kvorum-backup -g kvorum-backup "$archive"
+fi
 
 systemctl daemon-reload
 systemctl enable --quiet kvorum-nats kvorum
@@ -167,4 +211,8 @@ node - 60 <<'END' || fail "the node has not started: see journalctl -u kvorum -u
 ${waitFor("/healthz")}
 END
 echo "the node is running"
+if [ -f kvorum-backup.service ]; then
+  systemctl enable --quiet kvorum-backup
+  systemctl restart kvorum-backup
+fi
 `;

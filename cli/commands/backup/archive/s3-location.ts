@@ -18,12 +18,8 @@ export interface S3Location {
   };
 }
 
-/**
- * Parses `s3://bucket/path`, and reads the `AWS_*` variables. An empty one counts as unset. No message
- * repeats an input, which may hold a secret.
- * @throws UsageError
- */
-export function s3LocationOf(url: string, environment: Context["environment"]): S3Location {
+/** Parses `s3://bucket/path`. @throws UsageError that does not repeat the URL, which may hold a secret */
+export function parseS3Url(url: string): Pick<S3Location, "bucket" | "prefix"> {
   const [, bucket, path = ""] = /^s3:\/\/([a-z\d][a-z\d.-]{1,61}[a-z\d])(?:\/(.*?))?\/?$/s.exec(url) ?? [];
   if (bucket === undefined || /\.\.|^[\d.]+$/.test(bucket))
     throw new UsageError(
@@ -34,6 +30,16 @@ export function s3LocationOf(url: string, environment: Context["environment"]): 
     const rule = `names of letters, digits and "_.=-" between single slashes, and at most ${pathLengthMax} characters`;
     throw new UsageError(`the path in s3://${bucket} must have ${rule}`);
   }
+  return { bucket, prefix: path === "" ? "" : `${path}/` };
+}
+
+/**
+ * Parses the URL, and reads the `AWS_*` variables. An empty one counts as unset. No message repeats an input,
+ * which may hold a secret.
+ * @throws UsageError
+ */
+export function s3LocationOf(url: string, environment: Context["environment"]): S3Location {
+  const { bucket, prefix } = parseS3Url(url);
   const variable = (name: string): string | undefined => environment[`AWS_${name}`]?.trim() || undefined;
   const [accessKey, secretKey] = [variable("ACCESS_KEY_ID"), variable("SECRET_ACCESS_KEY")];
   if (accessKey === undefined || secretKey === undefined)
@@ -55,12 +61,5 @@ export function s3LocationOf(url: string, environment: Context["environment"]): 
     );
   const sessionToken = variable("SESSION_TOKEN");
   const credentials = { accessKey, secretKey, ...(sessionToken === undefined ? {} : { sessionToken }) };
-  return {
-    url,
-    bucket,
-    prefix: path === "" ? "" : `${path}/`,
-    region,
-    endpoint: new URL(endpoint),
-    credentials,
-  };
+  return { url, bucket, prefix, region, endpoint: new URL(endpoint), credentials };
 }

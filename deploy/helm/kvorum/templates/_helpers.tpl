@@ -83,6 +83,24 @@ securityContext:
 {{ .Values.tls.existingSecret | default (printf "%s-tls" (include "kvorum.name" .)) }}
 {{- end -}}
 
+{{/*
+The value of --history; empty for none. YAML reads a bare `off` as false, and an upgrade with --reuse-values may have no
+value. The bounds are checked here, because a node with a bad value would not start.
+*/}}
+{{- define "kvorum.history" -}}
+{{- $text := .Values.history | default "off" | toString -}}
+{{- if not (has $text (list "off" "0")) -}}
+{{- $seconds := 0 -}}
+{{- if regexMatch "^[1-9][0-9]{0,7}[smhd]$" $text -}}
+{{- $seconds = mul (regexFind "[0-9]+" $text) (get (dict "s" 1 "m" 60 "h" 3600 "d" 86400) (trunc -1 $text)) -}}
+{{- end -}}
+{{- if or (eq $seconds 0) (gt $seconds 31536000) -}}
+{{- fail (printf "history: expected a duration from 1s to 365d, such as 24h, or off, got %q" $text) -}}
+{{- end -}}
+{{- $text -}}
+{{- end -}}
+{{- end -}}
+
 {{/* The names by which clients call the cluster, separated by commas. */}}
 {{- define "kvorum.hosts" -}}
 {{- $name := include "kvorum.name" . -}}

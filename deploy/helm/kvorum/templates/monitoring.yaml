@@ -1,5 +1,6 @@
 {{- $name := include "kvorum.name" . }}
 {{- $node := list . "node" }}
+{{- $hasBackup := (.Values.backup).destination }}
 {{- if .Values.serviceMonitor.enabled }}
 ---
 apiVersion: monitoring.coreos.com/v1
@@ -24,9 +25,25 @@ spec:
         ca:
           secret: { name: {{ include "kvorum.tlsSecret" . | quote }}, key: ca.crt }
       {{- end }}
+{{- if $hasBackup }}
+{{- $backup := list . "backup" }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: ServiceMonitor
+metadata:
+  name: {{ $name }}-backup
+  labels: {{- merge (include "kvorum.labels" $backup | fromYaml) .Values.serviceMonitor.labels | toYaml | nindent 4 }}
+spec:
+  selector:
+    matchLabels: {{- include "kvorum.selector" $backup | nindent 6 }}
+  endpoints:
+    - port: metrics
+      interval: {{ quote .Values.serviceMonitor.interval }}
+{{- end }}
 {{- end }}
 {{- if .Values.prometheusRule.enabled }}
-{{- $own := printf `job="%s-nodes", namespace="%s"` $name .Release.Namespace }}
+{{- $jobs := printf (empty $hasBackup | ternary `job="%s-nodes"` `job=~"%s-(nodes|backup)"`) $name }}
+{{- $own := printf `%s, namespace="%s"` $jobs .Release.Namespace }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

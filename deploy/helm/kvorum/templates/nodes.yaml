@@ -45,6 +45,9 @@ spec:
             - { name: KVORUM_BOOTSTRAP_EXPECT, value: {{ quote .Values.replicaCount }} }
             - { name: KVORUM_SHARDS, value: {{ quote .Values.shards }} }
             - { name: KVORUM_REPLICAS, value: {{ $isReplicated | ternary 3 1 | quote }} }
+            {{- with include "kvorum.history" . }}
+            - { name: KVORUM_HISTORY, value: {{ quote . }} }
+            {{- end }}
             - { name: KVORUM_HTTP, value: "0.0.0.0:7401" }
             - { name: KVORUM_ADVERTISE, value: "$(KVORUM_NAME).{{ $name }}-nodes.{{ include "kvorum.domain" . }}" }
             - { name: KVORUM_HOST, value: {{ include "kvorum.hosts" . | quote }} }

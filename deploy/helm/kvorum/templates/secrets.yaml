@@ -1,13 +1,26 @@
 {{- $name := include "kvorum.name" . }}
 {{- if not .Values.auth.existingSecret }}
 {{- $data := (lookup "v1" "Secret" .Release.Namespace (include "kvorum.authSecret" .)).data }}
+{{- /* During an upgrade, a pod with the older image may restart, and could not parse a name. */}}
+{{- $isNamed := dig "namedTokens" (and .Release.IsInstall (not $data)) .Values.auth }}
+{{- $roles := list "admin" "write" "read" }}
 {{- if not $data }}
 {{- $data = dict "nats-token" (randAlphaNum 43 | b64enc) }}
 {{- $file := "" }}
-{{- range $role := list "admin" "write" "read" }}
+{{- range $role := $roles }}
 {{- $token := randAlphaNum 43 }}
 {{- $_ := set $data (printf "%s-token" $role) (b64enc $token) }}
 {{- $file = printf "%s%s %s\n" $file $token $role }}
+{{- end }}
+{{- $_ := set $data "tokens" (b64enc $file) }}
+{{- end }}
+{{- if or $isNamed (hasKey .Values.auth "namedTokens") }}
+{{- $file := b64dec $data.tokens }}
+{{- range $role := $roles }}
+{{- $token := get $data (printf "%s-token" $role) | b64dec }}
+{{- $plain := printf "%s %s\n" $token $role }}
+{{- $named := printf "%s %s:%s\n" $token $role $role }}
+{{- $file = $isNamed | ternary (replace $plain $named $file) (replace $named $plain $file) }}
 {{- end }}
 {{- $_ := set $data "tokens" (b64enc $file) }}
 {{- end }}
