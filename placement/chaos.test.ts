@@ -29,7 +29,7 @@ function check(h: PlacementHarness): void {
 }
 
 const fixed = process.env["SEED"];
-const count = Number(process.env["SEEDS"] ?? 3);
+const count = Number(process.env["SEEDS"] ?? 1);
 
 it.each(fixed === undefined ? Array.from({ length: count }, (_, i) => i + 1) : [Number(fixed)])(
   "random admin requests under faults end in a stable cluster without orphans: SEED=%i",

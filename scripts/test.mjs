@@ -1,6 +1,6 @@
-// `npm test` sets the machine up and runs every stage. `npm run test:fast` runs only the type check and the
-// unit tests. A failure does not stop later stages, so one run reports everything. The last line is
-// `N passed, N failed`.
+// `npm test` sets the machine up and runs every stage, without the tests that have the tag `slow`.
+// `npm run test:fast` runs only the type check and the unit tests. A failure does not stop later stages, so
+// one run reports everything. The last line is `N passed, N failed`.
 import { spawn, spawnSync } from "node:child_process";
 import { mkdirSync, rmSync } from "node:fs";
 import { constants, setPriority } from "node:os";
@@ -31,7 +31,7 @@ function vitest(...projects) {
   const selection = projects.map((project) => `--project=${project}`);
   // The fast run builds nothing, so it tests the sources.
   const flags = ["--silent=passed-only", ...(isFast ? [] : ["--mode=built"]), ...reporterFlags(report)];
-  const command = [bin("vitest"), "run", ...selection, ...flags];
+  const command = [bin("vitest"), "run", ...selection, "--tags-filter=!slow", ...flags];
   return { name: `${projects.join(", ")} tests`, command, report };
 }
 

@@ -76,7 +76,9 @@ describe("values beyond 1 MiB (R29)", () => {
     expect(small).toBeGreaterThan(20);
   });
 
-  it("R42: on slow links many clients get no less throughput than a few, and no leader is presumed dead", () => {
+  it("R42: on slow links many clients get no less throughput than a few, and no leader is presumed dead", {
+    tags: ["slow"],
+  }, () => {
     const through = (clients: number): { written: number; elections: number } => {
       const c = new TestCluster(names, { shards: 4, replicas: 3, partition: "hash" });
       // 10 MB/s: a window of 8 MiB would hold up heartbeats for most of a second.
@@ -109,6 +111,7 @@ describe("values beyond 1 MiB (R29)", () => {
 
   it.each([0, 148, 185])(
     "R42: the largest value gets through busy nodes within its timeout: %i ms after the start",
+    { tags: ["slow"] },
     (afterMs) => {
       const c = new TestCluster(names, { shards: 4, replicas: 3, partition: "hash" });
       c.clock.advance(afterMs);

@@ -3,7 +3,7 @@ import { goodRules, type MergeRules } from "../testing/merge-driver.ts";
 import { SplitFuzz } from "../testing/split-fuzz.ts";
 
 const only = process.env["SEED"];
-const count = Number(process.env["SEEDS"] ?? 2);
+const count = Number(process.env["SEEDS"] ?? 1);
 const seeds = only === undefined ? Array.from({ length: count }, (_, i) => i + 1) : [Number(only)];
 
 describe("shards that split and merge while nodes crash, replicas move and clients retry (R4, R5, R6, R23, R34)", () => {

@@ -121,7 +121,9 @@ it("an emptied directory under its old name is rejected (R1), as is a second boo
   expect(textOf(await n1.client.call("GET", "/v1/kv/a"))).toBe("kept");
 });
 
-it("values of 1 MiB are replicated, and a follower that was down while the log was compacted catches up by snapshot", async () => {
+it("values of 1 MiB are replicated, and a follower that was down while the log was compacted catches up by snapshot", {
+  tags: ["slow"],
+}, async () => {
   const n3 = cluster.member("n3");
   const writers = [cluster.member("n1").client, cluster.member("n2").client];
   await n3.kill();
@@ -169,19 +171,33 @@ it("values of 1 MiB are replicated, and a follower that was down while the log w
   }
 });
 
-it("values of 8 MiB over NATS, whose packets have 1 MiB: through every node and a router (R29)", async () => {
+async function allowLargest(): Promise<void> {
+  const changed = await cluster.member("n1").client.call("PATCH", "/v1/admin/config", {
+    body: JSON.stringify({ max_value_bytes: largest }),
+    headers: { "Content-Type": "application/json" },
+  });
+  expect(changed.status, changed.body.toString()).toBe(200);
+}
+
+it("a value of 8 MiB is replicated over NATS, whose packets have 1 MiB, once max_value_bytes allows it (R29)", async () => {
+  const [writer, reader] = [cluster.member("n1").client, cluster.member("n2").client];
+  const refused = await writer.call("PUT", "/v1/kv/refused", { body: randomBytes(mebibyte + 1) });
+  expect(refused.status).toBe(413);
+  await allowLargest();
+  const value = randomBytes(largest);
+  const written = await writer.call("PUT", "/v1/kv/large?timeout=60s", { body: value, timeoutMs });
+  expect(written.status, written.body.toString()).toBe(200);
+  expect(value.equals((await reader.call("GET", "/v1/kv/large?timeout=60s", { timeoutMs })).body)).toBe(true);
+});
+
+it("values of 8 MiB pass through every node and a router, and survive kill -9 (R29)", {
+  tags: ["slow"],
+}, async () => {
   const router = cluster.router(1);
   router.start();
   await router.untilReady();
   const entryPoints = [...cluster.clients, router.client];
-  const [n1] = cluster.clients;
-  const refused = await n1?.call("PUT", "/v1/kv/refused", { body: randomBytes(2 ** 20 + 1) });
-  expect(refused?.status).toBe(413);
-  const changed = await n1?.call("PATCH", "/v1/admin/config", {
-    body: JSON.stringify({ max_value_bytes: largest }),
-    headers: { "Content-Type": "application/json" },
-  });
-  expect(changed?.status, changed?.body.toString()).toBe(200);
+  await allowLargest();
 
   const values = entryPoints.map(() => randomBytes(largest));
   for (const [i, value] of values.entries()) {

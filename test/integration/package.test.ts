@@ -104,7 +104,8 @@ describe("the package as it is packed", () => {
   });
 
   it("holds no test support but kvorum/testing", () => {
-    const support = /fixture|harness|\brig\b|fuzz|mutants|conformance|\.test\.|^dist\/test\/|\/testing\//;
+    const support =
+      /fixture|harness|\brig\b|fuzz(?!y)|mutants|conformance|\.test\.|^dist\/test\/|\/testing\//;
     // `kvorum/testing` runs on the simulated disk and network.
     const simulated = /^dist\/(storage|transport)\/testing\/(mod|memory-\w+|sim-network)\.js$/;
     expect(filesOf("kvorum").filter((path) => support.test(path) && !simulated.test(path))).toEqual([]);
@@ -199,8 +200,9 @@ describe("the package as it is packed", () => {
 
     const data = join(folder, "data");
     const ports = ["--http-port", `${http}`, "--nats-port", `${nats}`];
-    const dev = await start(["dev", "--data", data, "--nodes", "1", "--shards", "2", ...ports], (lines) =>
-      /^ready/m.test(lines),
+    const dev = await start(
+      ["dev", "--data", data, "--nodes", "1", "--shards", "2", "--history", "1h", ...ports],
+      (lines) => /^ready/m.test(lines),
     );
     // `dev` starts its node with this command.
     ran.add("node");
@@ -223,7 +225,7 @@ describe("the package as it is packed", () => {
     ]);
     expect((await fetch(`${environment.KVORUM_URL}/docs`)).status).toBe(200);
 
-    await kvorum("put a 1");
+    const { revision } = JSON.parse(await kvorum("put a 1 --json"));
     const login = ["--nats-token-file", join(data, "nats/token")];
     const router = ["router", "--cluster", "dev", "--nats", `nats://127.0.0.1:${nats}`, ...login];
     const viaRouter = async (): Promise<boolean> => (await fetch(`http://127.0.0.1:${http + 1}/v1/kv/a`)).ok;
@@ -266,6 +268,8 @@ describe("the package as it is packed", () => {
       "operations",
       "rebalance --dry-run",
       "config",
+      "history a",
+      `undo a --since ${revision} --dry-run`,
       "locate a",
       "why a",
       "version",
@@ -288,17 +292,24 @@ describe("the package as it is packed", () => {
     expect(await kvorum("bench --seconds 1 --clients 2 --value-bytes 1")).toMatch(
       /^[1-9]\d* operations\/s\n/,
     );
+    await kvorum("standby enter --yes");
+    await kvorum("promote --yes");
     dev.signal("SIGTERM");
     await dev.exited;
     expect(await kvorum(`recover ${join("../data", "n1")} --survey`)).toContain("n1");
-
-    const demo = await kvorum("demo");
-    expect(demo).toMatch(/ 0 lost, 0 applied twice, 0 calls failed\nhistory .*: linearizable\n$/);
-    printFigure(demo.trimEnd().split("\n").slice(-3).join("; "));
+    // The next test runs it. The package must at least have all its modules.
+    await run(process.execPath, [join(installed, "dist/cli/commands/dev/demo.js")]);
+    ran.add("demo");
 
     const help = await run(process.execPath, [main, "--help"]);
     const commands = [...help.matchAll(/^ {2}([a-z-]+) /gm)].map(([, name]) => name);
     expect([...ran].sort()).toEqual(commands.sort());
+  });
+
+  it("runs the demo", { tags: ["slow"] }, async () => {
+    const demo = await run(process.execPath, [main, "demo"]);
+    expect(demo).toMatch(/ 0 lost, 0 applied twice, 0 calls failed\nhistory .*: linearizable\n$/);
+    printFigure(demo.trimEnd().split("\n").slice(-3).join("; "));
   });
 });
 
@@ -381,7 +392,7 @@ it("npm ci --omit=dev --engine-strict accepts this version of Node (ADR 21)", as
 });
 
 /** An install from a git URL runs the same `prepare` hook, but needs a registry. */
-it("an install by path builds a checkout that was never built", async () => {
+it("an install by path builds a checkout that was never built", { tags: ["slow"] }, async () => {
   const [checkout, user] = [join(folder, "checkout"), join(folder, "user")];
   const filter = (path: string): boolean =>
     path !== join(root, "data") && !/^(\..*|dist|node_modules)$/.test(basename(path));

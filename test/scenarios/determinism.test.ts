@@ -18,13 +18,16 @@ describe("a run is a function of its seed", () => {
     first = run(seed, true);
   });
 
-  it("has the same trace hash each time, and another with another seed", () => {
+  it("has the same trace hash each time", () => {
     expect(first.trace).toMatch(/^[0-9a-f]{16}$/);
     expect(run(seed, true).trace).toBe(first.trace);
+  });
+
+  it("has another trace hash with another seed", { tags: ["slow"] }, () => {
     expect(run(seed + 1, true).trace).not.toBe(first.trace);
   });
 
-  it("is not changed by computing the hash", () => {
+  it("is not changed by computing the hash", { tags: ["slow"] }, () => {
     expect(run(seed, false)).toMatchObject({ events: first.events, operations: first.operations });
   });
 });

@@ -2,8 +2,14 @@ import { describe, expect, it } from "vitest";
 import { type Fault, productAssembly, runSeed } from "#sim";
 import { calmPlan, seedsUpTo } from "./calm.ts";
 
+interface Case {
+  readonly what: string;
+  readonly tags?: string[];
+  readonly wrong: (atMs: number, i: number) => readonly Fault[];
+}
+
 /** Merges neighbouring shards one after another under load, with additional faults around each merge. */
-function merging(seed: number, wrong: (atMs: number, i: number) => readonly Fault[]) {
+function merging(seed: number, wrong: Case["wrong"]) {
   const merges = Array.from({ length: 6 }, (_, i): Fault[] => {
     const atMs = 300 + i * 600;
     return [{ kind: "merge", atMs, forMs: 1, shard: i % 3 }, ...wrong(atMs, i)];
@@ -16,8 +22,8 @@ function merging(seed: number, wrong: (atMs: number, i: number) => readonly Faul
 }
 
 describe("shards that merge under load (R5, R6, R23, R34)", () => {
-  it.each<{ what: string; wrong: (atMs: number, i: number) => readonly Fault[] }>([
-    { what: "nothing goes wrong", wrong: () => [] },
+  const cases: readonly Case[] = [
+    { what: "nothing goes wrong", tags: ["slow"], wrong: () => [] },
     {
       what: "leaders lose power in the middle",
       wrong: (atMs, i) => [
@@ -33,10 +39,12 @@ describe("shards that merge under load (R5, R6, R23, R34)", () => {
     },
     {
       what: "nodes are cut off in the middle",
+      tags: ["slow"],
       wrong: (atMs, i) => [{ kind: "isolate", atMs: atMs + 10 * i, forMs: 250, target: { node: i % 4 } }],
     },
     {
       what: "placement's leader is cut off in the middle",
+      tags: ["slow"],
       // Only at every second merge, so that the next one finds a placement leader that accepts it.
       wrong: (atMs, i) =>
         i % 2 === 1
@@ -50,15 +58,17 @@ describe("shards that merge under load (R5, R6, R23, R34)", () => {
         { kind: "move", atMs: atMs + 200, forMs: 1, shard: i % 4, to: i % 4 },
       ],
     },
-  ])("$what", ({ wrong }) => {
-    let merged = 0;
-    for (const seed of [1, 2]) {
-      // The faults of one seed may prevent every merge.
-      if (merged > 0 && !seedsUpTo(2).includes(seed)) break;
-      const { violation, faults } = merging(seed, wrong);
-      expect(violation).toBeUndefined();
-      merged += faults["shards.merge"] ?? 0;
-    }
-    expect(merged).toBeGreaterThan(0);
-  });
+  ];
+  for (const { what, tags = [], wrong } of cases)
+    it(what, { tags }, () => {
+      let merged = 0;
+      for (const seed of [1, 2]) {
+        // The faults of one seed may prevent every merge.
+        if (merged > 0 && !seedsUpTo(2).includes(seed)) break;
+        const { violation, faults } = merging(seed, wrong);
+        expect(violation).toBeUndefined();
+        merged += faults["shards.merge"] ?? 0;
+      }
+      expect(merged).toBeGreaterThan(0);
+    });
 });

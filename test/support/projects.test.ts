@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect, it } from "vitest";
-import { filesByProject, projectOf, projects } from "./projects.ts";
+import { filesByProject, projectOf, projects, slowFiles } from "./projects.ts";
 
 const root = new URL("../../", import.meta.url);
 const read = (path: string): string => readFileSync(new URL(path, root), "utf8");
@@ -51,4 +51,12 @@ it.each([
 
 it("an override that names no project is an error", () => {
   expect(() => projectOf("a/x.test.ts", () => "// test project: slow")).toThrow(/unknown test project/);
+});
+
+it("finds the files that have the tag slow, on all their tests or on some", () => {
+  const files = slowFiles(fileURLToPath(root));
+  expect(files).toEqual(
+    expect.arrayContaining(["test/integration/hosts.test.ts", "test/integration/disks.test.ts"]),
+  );
+  expect(files).not.toContain("test/releases/releases.test.ts");
 });

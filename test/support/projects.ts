@@ -36,6 +36,7 @@ const systemModule = /^(node:(child_process|https?|net|os|tls|v8|worker_threads)
 const globalChange =
   /\bvi\.(mock|doMock|resetModules|stubEnv|stubGlobal|useFakeTimers|spyOn\((globalThis|process))/;
 const clusterModule = /^(#sim|kvorum\/testing)$|^\..*(cluster|harness)\.ts$/;
+const testFile = /\.test\.(ts|mjs)$/;
 const supportFile = /(^|\/)(testing|support)\/|(fixture|harness)\.ts$/;
 
 /** @throws Error if an override names an unknown project */
@@ -77,11 +78,17 @@ function valueImportsOf(source: string): string[] {
   return [...imports].map((match) => match[1] ?? "");
 }
 
+/** @returns the test files that use the tag `slow`. To filter by a tag, vitest would load all others too. */
+export function slowFiles(root: string): string[] {
+  const isTagged = (file: string): boolean =>
+    /^\/\/ @module-tag slow$|\btags: \[[^\]]*"slow"/m.test(readFileSync(join(root, file), "utf8"));
+  return listFiles(root).filter((file) => testFile.test(file) && isTagged(file));
+}
+
 /** @returns the test files of each project */
 export function filesByProject(root: string): ReadonlyMap<Project, readonly string[]> {
   const read: ReadFile = (path) => readFileSync(join(root, path), "utf8");
   const files = new Map(projects.map((project): [Project, string[]] => [project, []]));
-  for (const file of listFiles(root))
-    if (/\.test\.(ts|mjs)$/.test(file)) files.get(projectOf(file, read))?.push(file);
+  for (const file of listFiles(root)) if (testFile.test(file)) files.get(projectOf(file, read))?.push(file);
   return files;
 }
