@@ -35,7 +35,14 @@ export function* runUndo(client: StoreClient, context: PastContext): Procedure<U
     const page: UndoOutcome | undefined = yield* client.send<UndoOutcome>(
       action,
       (router, done) => router.undo(intent, done),
-      (failure) => isValidRejection(client, context, keyspace, failure),
+      // `since` is inclusive, so the earliest one that an undo reports is 1 µs after the window's start.
+      ({ earliestMicros: since, ...failure }) =>
+        isValidRejection(
+          client,
+          context,
+          keyspace,
+          since ? { ...failure, earliestMicros: since - 1 } : failure,
+        ),
     );
     if (page?.kind !== "undone") {
       // A repetition of a first page without `until` would select other changes.
