@@ -122,6 +122,12 @@ function timedParts({ minutes }: Options): readonly Part[] {
     bank("power", "power losses", volumes),
     bank("disks", "slow and full disks", [...volumes, programs.compiler]),
     bank("clocks", "clock jumps and drift", [probes.linux, programs.compiler]),
+    timed(
+      "chaos-history",
+      "Check past times, restores and a standby of the bank under kills",
+      [chaos, "history"],
+      [natsServer],
+    ),
     timed("chaos-keys", "Check linearizability and watches under kills and pauses", [chaos], [natsServer]),
     timed("chaos-counter", "Count increments under kills", ["dist/test/chaos/counter.js"], [natsServer]),
   ];
