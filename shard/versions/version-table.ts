@@ -52,6 +52,8 @@ export class VersionTable {
   /** What this replica has saved since it was opened. It paces the sweep, and is not replicated. */
   readonly saved = { rows: 0, bytes: 0 };
   readonly #group: GroupId;
+  /** Written with every batch that saves a version. Most shards never need it. */
+  #openBucketRow: Uint8Array | undefined;
   #limits: HistoryLimits | undefined;
   #sinceMicros = 0;
   /** The lowest commit time of a version that the sweep does not have ahead of it; 0 requests a sweep. */
@@ -240,7 +242,8 @@ export class VersionTable {
     if (this.#dirty === "none") return;
     const state = this.#dirty === "all" ? this.#encodeState() : undefined;
     this.#dirty = "none";
-    tx.put("meta", stateRow(this.#group, stateParts.openVersionBucket), this.#encodeOpenBucket());
+    this.#openBucketRow ??= stateRow(this.#group, stateParts.openVersionBucket);
+    tx.put("meta", this.#openBucketRow, this.#encodeOpenBucket());
     if (state !== undefined) tx.put("meta", stateRow(this.#group, stateParts.versions), state);
     if (state !== undefined || this.#isOverLimit) this.onChange();
   }
