@@ -16,8 +16,6 @@ import { Watch } from "./watch.ts";
  * parts.
  */
 const sharesMin = 4;
-/** How far the start of an ordered watch may be ahead of this process's clock, in µs. */
-const aheadMicrosMax = 5_000_000;
 
 export interface WatchIntent {
   readonly keyspace: string;
@@ -125,8 +123,6 @@ export class Watches {
     if (after === undefined) return undefined;
     if (after < (keyspace.recoveredMicros ?? 0))
       return { code: "compacted", detail: "the time precedes a recovery of the keyspace" };
-    if (after > this.#context.clock.wallMicros() + aheadMicrosMax)
-      return { code: "bad_parameter", detail: "the time is in the future" };
     return { last: endOfTime(after), readyMicros: 0 };
   }
 

@@ -301,8 +301,43 @@ describe("idle shards", () => {
     b.put("a");
     b.clock.advance(500);
     expect(deliveredOf(client.received)).toEqual(transactionsOf(b).slice(1));
-    expect(follow(b, undefined, { after: after + 60_000_000 }).ended).toBe("bad_parameter");
+    const early = follow(b, undefined, { after: after + 60_000_000 });
+    b.clock.advance(100);
+    expect([early.ended, b.shardOf("z").clock < after + 5_000_000]).toEqual(["bad_parameter", true]);
   });
+});
+
+it("R79: a watch starts after a reported time, also if the shards' clocks are far ahead, as after a recovery", () => {
+  const b = new WatchFixture(seededRandom(1), ["m"]);
+  for (const shard of b.shards.values()) shard.clock += 60_000_000;
+  const after = timeOf(opened(b).received[0]);
+  b.put("a");
+  const client = follow(b, undefined, { after });
+  b.clock.advance(500);
+  expect([client.ended, deliveredOf(client.received).length]).toEqual([undefined, 1]);
+});
+
+it("a watch that cannot start names the shards that it waits for", () => {
+  const b = new WatchFixture(seededRandom(1), ["f", "m"]);
+  const detailOf = (more: Partial<WatchIntent>): string => {
+    let detail = "";
+    const intent = { keyspace: "default", ranges: everything, values: true, initial: false, timeoutMs: 500 };
+    const listener = {
+      started: () => {},
+      event: () => true,
+      ended: (_: string, text: string) => (detail = text),
+    };
+    b.front.watch({ ...intent, ordered: {}, ...more }, listener);
+    b.clock.advance(600);
+    return detail;
+  };
+  b.shardOf("z").isDown = true;
+  expect(detailOf({})).toBe("shard 3 did not respond before the deadline");
+  expect(detailOf({ after: b.clock.wallMicros() })).toBe("shard 3 did not respond before the deadline");
+  b.shardOf("z").isDown = false;
+  b.transact(["a", "g"]);
+  b.clock.advance(10);
+  expect(detailOf({ after: b.clock.wallMicros() })).toMatch(/^shards 1, 2 did not reach the start/);
 });
 
 it("a start from another history, or a token of a plain watch, is rejected", () => {

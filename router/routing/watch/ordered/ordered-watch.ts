@@ -32,6 +32,9 @@ const bumpAfterMsMin = 16;
 const bumpAfterMsMax = 256;
 /** How long the progress event of an idle watch waits for the bumps that precede it. */
 const progressAfterMs = 250;
+/** How far a start that no shard has reached may be ahead of this process's clock, in µs. */
+const aheadMicrosMax = 5_000_000;
+const shardsNamedMax = 4;
 
 export interface OrderedScope extends WatchScope {
   readonly bumps: ClockBumps;
@@ -125,7 +128,7 @@ export class OrderedWatch extends BaseWatch {
     // First, so that cursors learn the resolved times of their feeds.
     this.#read();
     this.#resolve();
-    if (this.#phase === "opening" && this.#canOpen()) this.#open();
+    if (this.#phase === "opening" && this.haveAllStarted()) this.#tryToOpen();
     if (this.#phase === "open" && this.#deliverPages()) this.#deliverTransactions();
     if (this.isClosed) return;
     if (this.#horizon !== undefined && compareCommits(this.#last, this.#horizon) >= 0)
@@ -201,9 +204,15 @@ export class OrderedWatch extends BaseWatch {
 
   // Delivery
 
-  /** A write that is acknowledged after the first event has a later time than the start. */
-  #canOpen(): boolean {
-    return this.haveAllStarted() && (this.#spec.isToken || this.#resolvedMicros >= this.#last.timeMicros);
+  /**
+   * A write that is acknowledged after the first event has a later time than the start. Only the shards can
+   * tell that a start is in the future, because their clocks may be far ahead of the wall clock (R43).
+   */
+  #tryToOpen(): void {
+    const { timeMicros } = this.#last;
+    if (this.#spec.isToken || this.#resolvedMicros >= timeMicros) this.#open();
+    else if (timeMicros > Math.max(this.#seenMicros, this.context.clock.wallMicros() + aheadMicrosMax))
+      this.fail("bad_parameter", "the time is in the future");
   }
 
   #open(): void {
@@ -319,13 +328,23 @@ export class OrderedWatch extends BaseWatch {
 
   /** Skips the shards that writes, or the watches of other routers, have advanced recently. */
   #tick(nowMs: number): void {
-    if (this.#phase !== "open")
-      return this.fail("timeout", "some shards did not respond, or were not resolved, before the deadline");
+    if (this.#phase !== "open") return this.fail("timeout", `${this.#obstacle()} before the deadline`);
     const { progressMs } = this.#spec;
     if (!this.isFull && this.#pages === undefined)
       this.#bump(this.context.clock.wallMicros() - 500 * progressMs);
     this.#tickAtMs = nowMs + progressMs;
     this.#progressAtMs = nowMs + Math.min(progressAfterMs, progressMs / 2);
+  }
+
+  /** Names the shards that keep the watch from opening. */
+  #obstacle(): string {
+    const silent = this.cursors.filter(({ hasStarted, isPolling }) => !hasStarted && isPolling);
+    const behind = this.cursors.filter(({ resolvedMicros }) => resolvedMicros < this.#last.timeMicros);
+    const ids = [...new Set((silent.length > 0 ? silent : behind).map(({ shard }) => shard))];
+    if (ids.length === 0) return "the routes of the keyspace were not complete";
+    const more = ids.length > shardsNamedMax ? " and others" : "";
+    const shards = `${ids.length > 1 ? "shards" : "shard"} ${ids.slice(0, shardsNamedMax).join(", ")}${more}`;
+    return `${shards} ${silent.length > 0 ? "did not respond" : "did not reach the start of the watch"}`;
   }
 
   /** Bumps the shards that are not resolved up to `micros`. */
