@@ -149,8 +149,8 @@ describe("watch -- CMD", () => {
   async function ran(
     script: string,
     argv: readonly string[] = [],
+    body = ndjson(progress("t0"), put("a", 1), gone("b", 2), put("end", 3)),
   ): Promise<{ written: string; err: string }> {
-    const body = ndjson(progress("t0"), put("a", 1), gone("b", 2), put("end", 3));
     fixture.respond = () => ({ body, afterBody: "go on" });
     const file = join(folder, "written");
     const watching = fixture.kvorum(["watch", ...argv, "--", "sh", "-c", script, "sh", file]);
@@ -172,6 +172,18 @@ describe("watch -- CMD", () => {
     expect((await ran('cat >> "$1"', ["--json"])).written).toBe(
       ndjson(put("a", 1), gone("b", 2), put("end", 3)),
     );
+  });
+
+  it("runs it once for each transaction, with the event on stdin, and once when the initial state is exact", async () => {
+    const changes = [put("a", 9), gone("end", 10)];
+    const transaction = { type: "transaction", token: "t3", time: 9, id: "x", changes };
+    const ready = { ...progress("t2"), time: 8, ready: true };
+    const { written } = await ran(
+      'echo "$KVORUM_WATCH_TYPE,$KVORUM_WATCH_KEY,$KVORUM_WATCH_TIME,$KVORUM_WATCH_ID <$(cat)>" >> "$1"',
+      ["--order", "commit", "--initial"],
+      ndjson({ ...progress("t0"), time: 7 }, put("a", 1), ready, transaction),
+    );
+    expect(written).toBe(`put,a,, <a!>\nready,,8, <>\ntransaction,,9,x <${JSON.stringify(transaction)}>\n`);
   });
 
   it("reports a failure, and continues with the next change", async () => {
