@@ -24,6 +24,7 @@ interface ModelKeyspace {
 }
 
 const tickMs = 125;
+const idleProgressMs = 4_000;
 
 /** The source of a follower as its contract describes it, with every past state, under a virtual clock. */
 export class ModelCluster implements Source {
@@ -33,6 +34,8 @@ export class ModelCluster implements Source {
   faults = 0;
   /** Characters of transactions that feeds have delivered. */
   delivered = 0;
+  /** Progress events without a transaction. Each costs every idle shard of its keyspace a log entry. */
+  idleProgress = 0;
   readonly #states: { readonly micros: number; readonly state: State }[] = [];
   readonly #keyspaces = new Map<string, ModelKeyspace>();
   readonly #clock: VirtualClock;
@@ -118,21 +121,28 @@ export class ModelCluster implements Source {
     return Promise.resolve(cluster.startsWith(`${earlier}+`));
   }
 
-  async feed(name: string, afterMicros: number | undefined): Promise<AsyncIterable<readonly string[]>> {
+  async feed(
+    name: string,
+    afterMicros: number | undefined,
+    isHurried: boolean,
+  ): Promise<AsyncIterable<readonly string[]>> {
     const keyspace = await this.#find(name);
     keyspace.keptMicros ??= this.#clock.wallMicros();
-    return this.#events(name, keyspace, afterMicros ?? this.#clock.wallMicros());
+    return this.#events(name, keyspace, afterMicros ?? this.#clock.wallMicros(), isHurried);
   }
 
   async *#events(
     name: string,
     keyspace: ModelKeyspace,
     startMicros: number,
+    isHurried: boolean,
   ): AsyncIterable<readonly string[]> {
+    let progressAtMs = 0;
     for (let after = startMicros, time = after; ; time = this.#clock.wallMicros()) {
       if (this.#keyspaces.get(name) !== keyspace) throw failure("unavailable");
       if (after < (keyspace.keptMicros ?? 0)) throw failure("compacted");
-      for (const transaction of keyspace.log.filter((one) => one.time > after && one.time <= time)) {
+      const burst = keyspace.log.filter((one) => one.time > after && one.time <= time);
+      for (const transaction of burst) {
         this.#mayFail();
         const line = JSON.stringify({ type: "transaction", ...transaction });
         this.delivered += line.length;
@@ -140,7 +150,11 @@ export class ModelCluster implements Source {
       }
       this.#mayFail();
       after = Math.max(after, time);
-      yield [JSON.stringify({ type: "progress", time: after })];
+      if (burst.length > 0 || isHurried || this.#clock.nowMs() >= progressAtMs) {
+        progressAtMs = this.#clock.nowMs() + idleProgressMs;
+        if (burst.length === 0) this.idleProgress += 1;
+        yield [JSON.stringify({ type: "progress", time: after })];
+      }
       await sleep(this.#clock, tickMs);
     }
   }

@@ -143,7 +143,8 @@ function unrestorable(coverage: Coverage): readonly Gap[] {
       reason: `keyspace ${span.keyspace.name}: ${reasonOf(coverage, span, hole)}`,
     }));
   };
-  const reason = "a keyspace was created and deleted without being archived";
+  // A recovery skips ids, which looks the same.
+  const reason = "a keyspace may have been created and deleted without being archived";
   return [...spans.flatMap(ofSpan), ...unseen.map((range) => ({ ...range, reason }))];
 }
 

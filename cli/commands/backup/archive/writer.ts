@@ -10,7 +10,7 @@ import {
   seal,
   segmentName,
 } from "./objects.ts";
-import type { SegmentHead, Tail } from "./segments.ts";
+import { type SegmentHead, segmentNumbers, type Tail } from "./segments.ts";
 import type { Store } from "./store.ts";
 
 /** An unchanged index is repeated this often, which bounds what the loss of one copy hides. */
@@ -74,6 +74,14 @@ export class SegmentWriter {
   /** The number of the last segment; 0 if there is none. */
   get segment(): number {
     return this.#tail?.head.segment ?? 0;
+  }
+
+  /**
+   * Whether no later segment exists. A successful append does not prove it, because pruning frees numbers.
+   */
+  async isAtEnd(): Promise<boolean> {
+    for await (const number of segmentNumbers(this.#store, "descending")) return number <= this.segment;
+    return true;
   }
 
   /**

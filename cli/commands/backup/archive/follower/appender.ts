@@ -7,7 +7,7 @@ import type { Store } from "../store.ts";
 import type { SegmentWriter } from "../writer.ts";
 import { BaseJob } from "./base-job.ts";
 import { FeedBuffer, type FeedOwner, mergedLines } from "./feed-buffer.ts";
-import { FatalError, type Retries, type Timers } from "./retries.ts";
+import { FatalError, type Retries, sleep, type Timers } from "./retries.ts";
 import type { Source } from "./source.ts";
 import { type SweepScope, sweep } from "./sweep.ts";
 
@@ -18,6 +18,9 @@ const smallFeedSize = 128 * 2 ** 10;
 const idlePauseMsMax = 30_000;
 /** A periodic base waits for all others. A first base ends a gap, so several may run. */
 const firstBasesMax = 3;
+/** After a longer time without a segment, another follower may have gone on and pruned the next number. */
+const absentMsMax = 2 * idlePauseMsMax;
+const settlePollMs = 50;
 
 export interface FollowOptions {
   /** The time between two segments while there are changes. */
@@ -105,8 +108,14 @@ export class Appender {
         pauseMs: isLast ? 0 : Math.max(intervalMs, this.#pauseMs),
       };
       if (!(await retries.run("a segment", () => this.#writer.append(content)))) return false;
+      const wasAbsent = clock.nowMs() - this.#appendedMs > absentMsMax;
       this.#appendedMs = clock.nowMs();
-      if (index !== before) this.#logChanges(before);
+      if (wasAbsent && !(await retries.run("the archive", () => this.#writer.isAtEnd()))) return false;
+      if (index !== before) {
+        this.#logChanges(before);
+        // A new base is restorable, and a gap ends, only once the feeds have passed its time.
+        this.#hurry();
+      }
       this.#sweepIf(this.#hasGarbage || index !== before);
     }
     this.#updateSafeTime();
@@ -114,6 +123,14 @@ export class Appender {
     this.#matchFeeds(round.compacted);
     if (!isLast) this.#startBases();
     return true;
+  }
+
+  /** Waits at most `limitMs` until the next round can archive all transactions that have been received. */
+  async settle(limitMs: number): Promise<void> {
+    const { clock } = this.#parts;
+    const micros = Math.max(0, ...[...this.#feeds.values()].map((feed) => feed.latestMicros));
+    const endMs = clock.nowMs() + limitMs;
+    while (this.#resolvedMicros < micros && clock.nowMs() < endMs) await sleep(clock, settlePollMs);
   }
 
   close(): void {
@@ -194,13 +211,21 @@ export class Appender {
   #matchFeeds(compacted: ReadonlySet<number>): void {
     const spans = new Map(liveSpans(this.#writer.index).map((span) => [span.id, span]));
     for (const id of [...this.#feeds.keys()]) if (!spans.has(id) || compacted.has(id)) this.#drop(id);
-    const owner: FeedOwner = { ...this.#parts, hasRoom: (feed) => this.#hasRoom(feed) };
+    const owner: FeedOwner = {
+      ...this.#parts,
+      hasRoom: (feed) => this.#hasRoom(feed),
+      hurryOthers: (feed) => this.#hurry(feed),
+    };
     for (const span of spans.values()) {
       if (this.#feeds.has(span.id)) continue;
       const feed = new FeedBuffer(span, this.#takenMicros, owner);
       this.#feeds.set(span.id, feed);
       feed.run().catch(this.#parts.fail);
     }
+  }
+
+  #hurry(except?: FeedBuffer): void {
+    for (const feed of this.#feeds.values()) if (feed !== except) feed.hurry();
   }
 
   #drop(span: number): void {

@@ -10,6 +10,10 @@ import type { Source } from "./source.ts";
 
 /** A feed whose time stands still for this long is opened again, on another node. */
 const stalledMs = 10_000;
+/** How long a feed stays hurried. Each change of pace costs a new connection. */
+const hurryMs = 10_000;
+/** A feed with transactions hurries the others at most this often. */
+const hurryEveryMs = 1_000;
 /** The memory of a buffered transaction besides its text. */
 const overheadSize = 100;
 
@@ -26,12 +30,16 @@ export interface FeedOwner {
   readonly retries: Retries;
   /** Whether the feed may read on. If not, it waits for `resume`. */
   hasRoom(feed: FeedBuffer): boolean;
+  /** The feed has transactions, which wait until all other feeds are resolved up to them. */
+  hurryOthers(feed: FeedBuffer): void;
   /** The feed has started, or is compacted. */
   wake(): void;
 }
 
 /**
  * Reads the ordered feed of one span, across any number of connections, until a segment takes the changes.
+ * Each progress event of an idle feed costs its shards a log entry, so frequent ones are requested only while
+ * the feed is *hurried*: while the archive waits for its time to advance.
  */
 export class FeedBuffer {
   readonly span: number;
@@ -47,14 +55,24 @@ export class FeedBuffer {
   #buffered: Buffered[] = [];
   #isClosed = false;
   #resume = (): void => {};
+  #hurriedMs: number;
+  #hurriedOthersMs = Number.NEGATIVE_INFINITY;
+  /** Ends the wait for the next lines of a connection that is not hurried. */
+  #interrupt = (): void => {};
 
   /** @param untilMicros - the end of the archive */
   constructor({ id, keyspace, bases }: Span, untilMicros: number, owner: FeedOwner) {
     this.span = id;
     this.keyspace = keyspace.name;
     this.#owner = owner;
+    this.#hurriedMs = owner.clock.nowMs();
     // No restore needs a change from before the span's first base.
     this.#afterMicros = bases[0] === undefined ? undefined : Math.max(untilMicros, bases[0].afterMicros);
+  }
+
+  /** The time of the last buffered transaction; 0 if there is none. */
+  get latestMicros(): number {
+    return this.#buffered.at(-1)?.timeMicros ?? 0;
   }
 
   /** Resolves when the feed is closed or compacted. */
@@ -63,6 +81,7 @@ export class FeedBuffer {
       const before = this.resolvedMicros;
       try {
         await this.#read();
+        failures = -1;
       } catch (error) {
         if (this.#isClosed) return;
         this.isCompacted = error instanceof RequestError && error.problem.code === "compacted";
@@ -71,6 +90,11 @@ export class FeedBuffer {
         await this.#owner.retries.backOff(`the feed of keyspace ${this.keyspace}`, error, failures);
       }
     }
+  }
+
+  hurry(): void {
+    this.#hurriedMs = this.#owner.clock.nowMs();
+    this.#interrupt();
   }
 
   resume(): void {
@@ -93,25 +117,50 @@ export class FeedBuffer {
     return this.#buffered.findLastIndex(({ timeMicros }) => timeMicros <= micros) + 1;
   }
 
+  get #isHurried(): boolean {
+    return this.#owner.clock.nowMs() - this.#hurriedMs < hurryMs;
+  }
+
+  /** Returns when the feed is closed, or needs a connection with the other pace. */
   async #read(): Promise<void> {
     const { source, clock } = this.#owner;
     // The new connection delivers these again, with any others of the same time.
     this.size -= sizeOf(this.#buffered.splice(this.#countUpTo(this.resolvedMicros)));
     let movedMs = clock.nowMs();
-    for await (const lines of await source.feed(this.keyspace, this.#afterMicros)) {
-      if (this.#isClosed) return;
-      const [before, size] = [this.resolvedMicros, this.size];
-      for (const line of lines) this.#add(documentOf(line));
-      if (before === 0 && this.resolvedMicros > 0) this.#owner.wake();
-      if (this.resolvedMicros === before && this.size === size) {
-        if (clock.nowMs() - movedMs < stalledMs) continue;
-        throw new CommandError(exitCodes.unavailable, "its time stands still: is a shard unavailable?");
-      }
-      while (!this.#isClosed && !this.#owner.hasRoom(this))
-        await new Promise<void>((resolve) => (this.#resume = resolve));
-      movedMs = clock.nowMs();
+    const isHurried = this.#isHurried;
+    const stream = (await source.feed(this.keyspace, this.#afterMicros, isHurried))[Symbol.asyncIterator]();
+    try {
+      do {
+        const next = await new Promise<IteratorResult<readonly string[]> | undefined>((resolve, reject) => {
+          this.#interrupt = () => isHurried || resolve(undefined);
+          stream.next().then(resolve, reject);
+        });
+        if (next === undefined || this.#isClosed) return;
+        if (next.done === true) throw new CommandError(exitCodes.unavailable, "the response ended");
+        if (this.#receive(next.value)) {
+          while (!this.#isClosed && !this.#owner.hasRoom(this))
+            await new Promise<void>((resolve) => (this.#resume = resolve));
+          movedMs = clock.nowMs();
+        } else if (clock.nowMs() - movedMs >= stalledMs)
+          throw new CommandError(exitCodes.unavailable, "its time stands still: is a shard unavailable?");
+      } while (isHurried === this.#isHurried);
+    } finally {
+      // Not awaited: after an interruption, the connection closes only with its next event.
+      stream.return?.().catch(() => {});
     }
-    throw new CommandError(exitCodes.unavailable, "the response ended");
+  }
+
+  /** @returns whether the feed has advanced */
+  #receive(lines: readonly string[]): boolean {
+    const [before, size] = [this.resolvedMicros, this.size];
+    for (const line of lines) this.#add(documentOf(line));
+    if (before === 0 && this.resolvedMicros > 0) this.#owner.wake();
+    const nowMs = this.#owner.clock.nowMs();
+    if (this.size > size && nowMs - this.#hurriedOthersMs >= hurryEveryMs) {
+      this.#hurriedOthersMs = nowMs;
+      this.#owner.hurryOthers(this);
+    }
+    return this.resolvedMicros > before || this.size > size;
   }
 
   #add(event: Document): void {

@@ -1,6 +1,8 @@
 import { setImmediate as flush } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
 import { type Random, seededRandom, VirtualClock } from "#runtime";
+import { RequestError } from "../../../../api/request.ts";
+import { exitCodes } from "../../../../exit-codes.ts";
 import { MemoryStore } from "../../../../testing/archive-fixture.ts";
 import { stateAt } from "../../../../testing/archive-state.ts";
 import { ModelCluster } from "../../../../testing/model-cluster.ts";
@@ -18,6 +20,8 @@ type Fault = "fail before" | "fail after" | "kill after";
 interface Process {
   readonly follower: Follower;
   isKilled: boolean;
+  /** It cannot reach the store. */
+  isCutOff?: boolean;
   /** `stopped`, or the message of its error. */
   end?: string;
 }
@@ -34,6 +38,7 @@ class Fixture {
   readonly cluster: ModelCluster;
   /** Creations and removals so far. */
   writes = 0;
+  readonly logged: string[] = [];
   fault: (write: number) => Fault | undefined = () => undefined;
 
   constructor(seed = 1) {
@@ -47,7 +52,7 @@ class Fixture {
       await sleep(clock, 1 + random.below(20));
       const fault = isWrite && !process.isKilled ? this.fault(++this.writes) : undefined;
       if (process.isKilled) return new Promise(() => {});
-      if (fault === "fail before") throw new StoreError("down", true);
+      if (fault === "fail before" || process.isCutOff) throw new StoreError("down", true);
       const result = await run();
       if (fault === "fail after") throw new StoreError("no response", true);
       process.isKilled = fault === "kill after";
@@ -69,7 +74,7 @@ class Fixture {
         wallMicros: () => clock.wallMicros(),
         after: (ms, run) => clock.after(ms, () => process.isKilled || run()),
       },
-      log: () => {},
+      log: (text) => this.logged.push(text),
       nonce: (bytes) => random.hex(bytes),
     });
     const process: Process = { follower, isKilled: false };
@@ -153,12 +158,58 @@ describe("a follower (R80)", () => {
     expect(await stateAt(await fixture.check(), "latest")).toMatchObject({ default: { last: "final" } });
   });
 
-  it("writes few segments for an idle cluster, and reports no lag", async () => {
+  it("writes few segments for an idle cluster, and reports little lag", async () => {
     const [fixture, { follower }] = await started({ intervalMs: 2_000 });
     const before = fixture.writes;
     await fixture.run(120_000);
     expect(fixture.writes - before).toBeLessThan(10);
-    expect(follower.status.lagMs).toBeLessThan(2_500);
+    expect(follower.status.lagMs).toBeLessThan(6_500);
+  });
+
+  it("rarely advances idle shards, and still archives the next write within a second, or at a stop", async () => {
+    const fixture = new Fixture();
+    const { cluster } = fixture;
+    cluster.create("other");
+    const process = fixture.start();
+    await fixture.run(15_000);
+    const before = cluster.idleProgress;
+    await fixture.run(20_000);
+    expect(cluster.idleProgress - before).toBeLessThanOrEqual(2 * 5);
+    for (const value of ["1", "2", "3", "final"]) {
+      await fixture.run(13_100);
+      cluster.write([{ keyspace: "default", key: "a", value }]);
+      if (value === "final") process.follower.stop();
+      await fixture.run(1_000);
+      expect(await stateAt(await fixture.check(), "latest")).toEqual({ default: { a: value }, other: {} });
+    }
+    expect([process.end, process.follower.status.errors]).toEqual(["stopped", { store: 0, cluster: 0 }]);
+  });
+
+  it("logs the shard that stops a feed, reports the lag, and loses nothing when it returns", async () => {
+    const fixture = new Fixture();
+    const { cluster, clock } = fixture;
+    const feed = cluster.feed.bind(cluster);
+    let isDown = false;
+    async function* stalling(events: AsyncIterable<readonly string[]>): AsyncIterable<readonly string[]> {
+      for await (const lines of events) {
+        for (; isDown; await sleep(clock, 4_000)) yield ['{"type":"progress","time":1}'];
+        yield lines;
+      }
+    }
+    cluster.feed = async (...args) => {
+      if (isDown) throw new RequestError(exitCodes.unavailable, "shard 3 is down", { code: "timeout" });
+      return stalling(await feed(...args));
+    };
+    const { follower } = fixture.start();
+    await fixture.run(12_000);
+    isDown = true;
+    await fixture.load(20_000);
+    expect(fixture.logged).toContain("the feed of keyspace default: shard 3 is down; retrying");
+    expect(follower.status.lagMs).toBeGreaterThan(20_000);
+    isDown = false;
+    await fixture.load(6_000);
+    const archive = await fixture.check();
+    expect([archive.gaps(), fixture.ageMs(archive) < 1_000]).toEqual([[], true]);
   });
 
   it.each<Fault>(["fail before", "fail after", "kill after"])("survives a %s at any write", async (fault) => {
@@ -195,7 +246,7 @@ describe("a follower (R80)", () => {
     fixture.fault = () => undefined;
     await fixture.run(6_000);
     const archive = await openArchive(fixture.store);
-    expect([archive.gaps(), follower.status.lagMs < 1_000]).toEqual([[], true]);
+    expect([archive.gaps(), follower.status.lagMs < 5_000]).toEqual([[], true]);
     expect(fixture.cluster.delivered).toBeGreaterThan(20 * 2 ** 20);
   });
 
@@ -238,6 +289,21 @@ describe("a follower (R80)", () => {
     await fixture.load(8_000);
     const archive = await fixture.check();
     expect([archive.gaps(), fixture.ageMs(archive) < 1_000]).toEqual([[], true]);
+  });
+
+  it("does not append among pruned numbers after another follower has gone on without it", async () => {
+    const options = { baseEveryMs: 5_000, keepMs: 1_000 };
+    const [fixture, first] = await started(options);
+    first.isCutOff = true;
+    const second = fixture.start(options);
+    await fixture.load(10_000);
+    await fixture.run(55_000);
+    first.isCutOff = false;
+    await fixture.load(6_000);
+    expect([first.follower.status.isActive, second.follower.status.isActive]).toEqual([false, true]);
+    second.isKilled = true;
+    await fixture.load(8_000);
+    expect(fixture.ageMs(await fixture.check())).toBeLessThan(1_000);
   });
 
   it("archives only the keyspace of --keyspace, also after it is re-created", async () => {

@@ -1,6 +1,6 @@
 import { formatTime } from "#proto/times";
 import { CommandError, exitCodes } from "../../../../exit-codes.ts";
-import { Archive } from "../reader.ts";
+import { Archive, openArchive } from "../reader.ts";
 import type { Store } from "../store.ts";
 import { ensureArchive, SegmentWriter } from "../writer.ts";
 import { Appender, type AppenderParts, type FollowOptions } from "./appender.ts";
@@ -8,7 +8,7 @@ import { FatalError, Retries, sleep } from "./retries.ts";
 
 /** A waiting follower takes over when the other one's next segment is this much overdue. */
 const takeOverMs = 5_000;
-/** After a stop, the feeds get at most this long to deliver the last writes. */
+/** After a stop, the feeds get at most this long to deliver the last writes, and again to resolve them. */
 const lastWritesMs = 1_000;
 /** A stop gives up on the last segment after this long. */
 const stopMsMax = 5_000;
@@ -94,7 +94,7 @@ export class Follower {
 
   async #follow(): Promise<void> {
     const { store, retries, log, nonce } = this.#parts;
-    const archive = await this.#open();
+    let archive = await this.#open();
     this.#archive = archive;
     while (!this.#isStopping) {
       const { tail, tailDamage } = archive;
@@ -108,6 +108,9 @@ export class Follower {
       if (await this.#append(new SegmentWriter(store, archive.id, tail, nonce(8)))) return;
       log(`another follower writes to ${store.location}; waiting until it stops`);
       retries.hasWorked = true;
+      // The known tail may be pruned, so that no later segment follows it.
+      archive = await retries.run("the archive", () => openArchive(store));
+      this.#archive = archive;
       await this.#awaitTurn(archive);
     }
   }
@@ -139,7 +142,10 @@ export class Follower {
     this.#appender = appender;
     for (;;) {
       const isLast = this.#isStopping;
-      if (isLast) await sleep(clock, Math.min(intervalMs, lastWritesMs));
+      if (isLast) {
+        await sleep(clock, Math.min(intervalMs, lastWritesMs));
+        await appender.settle(lastWritesMs);
+      }
       const startMs = clock.nowMs();
       this.#isWoken = false;
       if (!(await appender.round(isLast))) break;

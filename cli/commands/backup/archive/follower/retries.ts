@@ -5,7 +5,7 @@ import { StoreError } from "../store.ts";
 
 const firstPauseMs = 100;
 const pauseMsMax = 5_000;
-/** A failure that goes on is logged again after this long. */
+/** A failure that goes on is logged again after this long, or when the cluster reports another code. */
 const repeatLogMs = 60_000;
 
 export type Timers = Pick<Clock, "nowMs" | "wallMicros" | "after">;
@@ -48,8 +48,9 @@ export class Retries {
     this.lastError = `${what}: ${error.message}`;
     const nowMs = this.#clock.nowMs();
     for (const [task, atMs] of this.#loggedMs) if (nowMs - atMs >= repeatLogMs) this.#loggedMs.delete(task);
-    if (!this.#loggedMs.has(what)) {
-      this.#loggedMs.set(what, nowMs);
+    const failure = `${what} ${error instanceof RequestError ? error.problem.code : ""}`;
+    if (!this.#loggedMs.has(failure)) {
+      this.#loggedMs.set(failure, nowMs);
       this.#log(`${this.lastError}; retrying`);
     }
     await sleep(this.#clock, Math.min(pauseMsMax, firstPauseMs * 2 ** failures));

@@ -20,13 +20,17 @@ export interface Source {
   /** The wall clock of a node. */
   nowMicros(): Promise<number>;
   isRecoveryOf(cluster: string, earlier: string): Promise<boolean>;
-  /** The ordered feed of a keyspace, as NDJSON. @param afterMicros - undefined starts at the present */
-  feed(keyspace: string, afterMicros: number | undefined): Promise<Lines>;
+  /**
+   * The ordered feed of a keyspace, as NDJSON.
+   * @param afterMicros - undefined starts at the present
+   * @param isHurried - without it, an idle feed reports its resolved time only every 4 s
+   */
+  feed(keyspace: string, afterMicros: number | undefined, isHurried: boolean): Promise<Lines>;
   /** One part of a backup. @param start - in hex; empty for the first part */
   part(keyspace: string, start: string): Promise<Lines>;
 }
 
-/** @param progressMs - how often an idle feed reports its resolved time */
+/** @param progressMs - how often an idle, hurried feed reports its resolved time */
 export function clusterSource(context: Context, progressMs: number): Source {
   const urls = context.values.get(url, defaultUrls);
   let streams = 0;
@@ -54,11 +58,11 @@ export function clusterSource(context: Context, progressMs: number): Source {
     },
     nowMicros: () => serverTimeMicros(openApi(context)),
     isRecoveryOf: async (cluster, earlier) => (await import("#node/recovery")).supersedes(cluster, earlier),
-    feed: (keyspace, afterMicros) =>
+    feed: (keyspace, afterMicros, isHurried) =>
       open(`${basePath(keyspace)}/watch`, {
         prefix: "",
         order: "commit",
-        progress: durationOf(progressMs),
+        progress: isHurried ? durationOf(progressMs) : undefined,
         // A shard without any entry is at time 0, which the parameter cannot express.
         after: afterMicros ? String(afterMicros) : undefined,
       }),
