@@ -204,6 +204,7 @@ describe("R11: the steps of a router of cluster version 5", () => {
     const shard = new Shard();
     const micros = shard.clockMicros;
     shard.step(prepareStep("p", { then: [getOp("l")] }));
+    expect(shard.replica.machine.versions.sinceMicros).toBe(micros + 1);
     shard.step({ kind: "finish", txnId: "p", verdict: "then" });
     expect([shard.clockMicros, shard.replica.machine.versions.sinceMicros]).toEqual([micros + 2, micros + 2]);
     expect(shard.decide({ provenance: undefined })).not.toHaveProperty("commitMicros");

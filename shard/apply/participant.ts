@@ -54,6 +54,8 @@ export function prepare(
   const expiresMs = Math.min(checked.expiresMs, part.expiresMs);
   const stored = { key, prepare: step, sinceMicros: shard.clockMicros, wallMicros, expiresMs };
   shard.transactions.addPart(stored, commandTxn(command), tx);
+  // Without a commit time, the home may decide at an earlier time. A read at it would not wait for this part.
+  if (step.provenance === undefined) shard.versions.raiseStart(shard.clockMicros, tx);
   return { kind: "voted", holds, then: thenTrial, else: elseTrial, isLocked: true, counts };
 }
 
