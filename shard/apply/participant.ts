@@ -55,7 +55,7 @@ export function prepare(
   const stored = { key, prepare: step, sinceMicros: shard.clockMicros, wallMicros, expiresMs };
   shard.transactions.addPart(stored, commandTxn(command), tx);
   // Without a commit time, the home may decide at an earlier time. A read at it would not wait for this part.
-  if (step.provenance === undefined) shard.versions.raiseStart(shard.clockMicros, tx);
+  if (step.provenance === undefined) shard.versions.raiseStart(shard.clockMicros);
   return { kind: "voted", holds, then: thenTrial, else: elseTrial, isLocked: true, counts };
 }
 
