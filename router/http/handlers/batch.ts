@@ -1,4 +1,11 @@
-import { type Attribution, batchIdempotencyKey, latin1Of, type TxnOp, type TxnOpSuccess } from "#proto";
+import {
+  type Attribution,
+  batchIdempotencyKey,
+  latin1Of,
+  type TxnOp,
+  type TxnOpSuccess,
+  txnsSince,
+} from "#proto";
 import {
   executeInBulk,
   executeOps,
@@ -28,7 +35,7 @@ const operationsMax = 1_000;
 const readBytesMax = 16 * 1024 * 1024;
 
 export interface BatchOptions {
-  readonly router: Pick<Router, "read" | "execute">;
+  readonly router: Pick<Router, "read" | "execute" | "clusterVersion">;
   readonly cache: Pick<RouteCache, "keyspace" | "lookup">;
   readonly nodeName: NodeName;
   readonly clock: Clock;
@@ -53,7 +60,8 @@ export class BatchHandler {
     );
     const id = idempotencyKey(exchange);
     const attribution = readAttribution(exchange);
-    const isBulk = readBulk(exchange);
+    // An earlier cluster version has no command for several operations (R11).
+    const isBulk = readBulk(exchange) && this.#options.router.clusterVersion() >= txnsSince;
     const freshness = readFreshness(query);
     const operations = listOf(parse()).map((value, i) => readOperation(value, `ops[${i}]`, rules));
     if (operations.every(({ name }) => name === "get"))
