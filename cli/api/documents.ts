@@ -4,6 +4,7 @@ import type { Context } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";
 import { type Column, facts, table } from "../output/table.ts";
 import { type Api, openApi } from "./api.ts";
+import type { Query } from "./request.ts";
 import type { Received } from "./response-types.ts";
 
 /** A JSON object whose fields are read by name. */
@@ -26,22 +27,27 @@ export async function fetchOne<Name extends SchemaName>(
   return asDocument(await openApi(context).json({ method: "GET", path, query })) as Received<Name>;
 }
 
-/** Fetches all pages of a list. */
-export async function fetchAll<Name extends SchemaName>(
-  api: Api,
-  path: string,
-  query: Readonly<Record<string, string>> = {},
-): Promise<readonly Received<Name>[]> {
-  const items: Received<Name>[] = [];
+/** The items of each page of a list or a scan. */
+export async function* pagesOf<Item>(api: Api, path: string, query: Query): AsyncIterable<readonly Item[]> {
   let cursor: string | undefined;
   do {
     const more = cursor === undefined ? query : { ...query, cursor };
     const page = asDocument(await api.json({ method: "GET", path, query: more }));
     if (!Array.isArray(page["items"]))
       throw new CommandError(exitCodes.failed, `${path}: the response has no list of items`);
-    items.push(...page["items"]);
+    yield page["items"];
     cursor = typeof page["cursor"] === "string" && page["cursor"] !== "" ? page["cursor"] : undefined;
   } while (cursor !== undefined);
+}
+
+/** Fetches all pages of a list. */
+export async function fetchAll<Name extends SchemaName>(
+  api: Api,
+  path: string,
+  query: Query = {},
+): Promise<readonly Received<Name>[]> {
+  const items: Received<Name>[] = [];
+  for await (const page of pagesOf<Received<Name>>(api, path, query)) items.push(...page);
   return items;
 }
 

@@ -2,13 +2,14 @@ import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import type { ApiType } from "#proto";
+import { type ApiType, standbyPositionKey, systemKeyspace } from "#proto";
 import { ConsulService, RedisServer } from "#router/compat";
 import { HttpServer } from "#router/http";
 import type { Failure, StandbyApi } from "#router/routing";
 import { nodeValues } from "../server/metrics.ts";
 import { TestCluster } from "../testing/cluster.ts";
 import { LeaseCluster } from "../testing/leases.ts";
+import { Cluster as RecoverableCluster } from "../testing/recovery.ts";
 import { ServedCluster } from "../testing/served-cluster.ts";
 import { add, bytes, get, of, TxnCluster } from "../testing/txn-cluster.ts";
 
@@ -24,7 +25,7 @@ function apply(cluster: TxnCluster, changes: Parameters<StandbyApi["apply"]>[0])
 }
 
 describe("a standby accepts no other write (R82)", () => {
-  const cluster = new ServedCluster("range");
+  const cluster = new ServedCluster("range", 1, 1);
   const tokens = (["admin", "write"] as const).map((level) => ({
     level,
     digest: createHash("sha256").update(level).digest(),
@@ -187,7 +188,36 @@ it("a position is advanced once, and not after a promotion (R82)", () => {
   expect(cluster.any.router.standby.gauges).toEqual({ isStandby: false, isLoading: false, lagMs: 0 });
   const late = { name: "late", standby_serial: 1 };
   expect(cluster.admin("keyspaces.create", late)).toMatchObject({ code: "conflict" });
-  expect(cluster.admin("standby.set", { on: true, serial: 0 })).toMatchObject({ code: "conflict" });
+  expect(cluster.admin("standby.set", { on: true, serial: 1 })).toMatchObject({ code: "conflict" });
+});
+
+it("a recovered standby may have lost writes, so it is loading (R82)", () => {
+  const cluster = new RecoverableCluster(["n1", "n2", "n3"], { shards: 1, replicas: 3, partition: "hash" });
+  const position = { id: "a", serial: 1, phase: "following", archive: "x", time: 5 } as const;
+  const advance = (revision: number): unknown =>
+    cluster.wait("apply", (done) =>
+      cluster.any.router.standby.apply({ revision, position, ops: [] }, 9_000, done),
+    );
+  const status = () =>
+    cluster.wait<Status>("status", (done) => cluster.any.router.standby.status(9_000, done));
+  call(cluster, "enter");
+  const { revision } = advance(0) as { revision: number };
+  for (const name of ["n1", "n2", "n3"]) cluster.stop(name);
+  cluster.recover(cluster.plan("n1"), "n1");
+  cluster.start("n1");
+  cluster.until("the status", () => cluster.nodes.has("n1") && "state" in status());
+  expect(status()).toMatchObject({ state: "loading", position: { id: "a", archive: "x" } });
+  expect(status()).not.toHaveProperty("position.time");
+  expect(call(cluster, "promote")).toMatchObject({ code: "conflict" });
+  advance(revision);
+  expect(call(cluster, "promote")).toMatchObject({ state: "primary", position: { time: 5 } });
+
+  // A recovery can also lose the position's shard.
+  const txn = of({ kind: "delete", key: standbyPositionKey });
+  cluster.wait("lost", (done) =>
+    cluster.any.router.execute({ keyspace: systemKeyspace, txn, timeoutMs: 9_000 }, done),
+  );
+  expect(status()).toMatchObject({ state: "primary", revision: 0, position: { phase: "promoted" } });
 });
 
 it("a follower's transaction may have more shards than a user's", () => {

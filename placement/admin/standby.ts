@@ -6,19 +6,23 @@ import { standbySince, standbyText } from "#proto";
 import { type AdminContext, type Handler, type RawParameters, type Respond, submit } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 
-/** `{on, serial?}`. With `serial`, a delayed request cannot change a later state. */
+/**
+ * `{on, serial?}`. `serial` is the one that the cluster has afterwards, so a delayed request cannot change a
+ * later state: not even by entering again after a promotion, which leaves the serial as it is.
+ */
 export function changeStandby(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { standby, cluster } = context.model.state;
   const on = parameters.take("on") === true;
-  const serial = parameters.integer("serial", 0) ?? standby.serial;
+  const next = standby.serial + Number(on && !standby.on);
+  const serial = parameters.integer("serial", 1) ?? next;
   parameters.end();
   const version = cluster?.version ?? 1;
   if (version < standbySince) {
     const reason = `a standby needs cluster version ${standbySince}, but the cluster is at version ${version}: upgrade every node and router first`;
     throw new AdminError("blocked", reason, { blockers: [{ reason }] });
   }
-  if (serial !== standby.serial)
-    throw new AdminError("conflict", `the standby's serial is ${standby.serial}, not ${serial}`);
+  if (serial !== next)
+    throw new AdminError("conflict", `the standby's serial would be ${next}, not ${serial}`);
   if (standby.on === on) return respond({ kind: "ok", status: 200, body: {} });
   const command = { name: "cluster.standby", on } as const;
   submit(context, { command, status: 200, body: {}, isOperation: false }, respond);

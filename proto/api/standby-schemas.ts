@@ -53,7 +53,11 @@ export const standbySchemas = {
     type: "object",
     additionalProperties: false,
     properties: {
-      serial: { description: "the `serial` that the cluster must still have", type: "integer", minimum: 0 },
+      serial: {
+        description: "the `serial` that the cluster must have afterwards",
+        type: "integer",
+        minimum: 1,
+      },
     },
     examples: [{}],
   },

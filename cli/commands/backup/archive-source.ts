@@ -3,7 +3,7 @@ import { formatTime } from "#proto/times";
 import type { Context } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import type { Row } from "../data/rows.ts";
-import { DamageError } from "./archive/objects.ts";
+import { readIntactPlan } from "./archive/intact-plan.ts";
 import type { Archive, Plan, PlannedKeyspace } from "./archive/reader.ts";
 import { type RestoreOptions, type Selection, selectsKey } from "./restore-options.ts";
 import type { Restored } from "./restore-report.ts";
@@ -19,53 +19,26 @@ import { SortedRows } from "./sorted-rows.ts";
  * @returns the time, the keyspaces, and what was done in each
  * @throws CommandError; if the time cannot be restored, it lists those that can
  */
-export async function restoreArchive(
+export function restoreArchive(
   context: Context,
   archive: Archive,
   at: number | "latest",
   options: RestoreOptions,
 ): Promise<Restored> {
-  let plan = await planOf(context, archive, at, options);
   async function* source(onKeys: (keys: number) => void): AsyncIterable<Section> {
-    for (;;) {
-      const rows = new SortedRows();
-      try {
-        const damage = await reduce(archive, plan, options, rows, onKeys).catch(onlyDamage);
-        if (damage === undefined) return yield await sectionOf(plan, rows);
-        plan = await planOf(context, archive, plan.timeMicros, options, damage);
-      } finally {
+    let rows = new SortedRows();
+    try {
+      yield await readIntactPlan(context, archive, at, options.keyspace, async (plan) => {
         await rows.close();
-      }
+        rows = new SortedRows();
+        await reduce(archive, plan, options, rows, onKeys);
+        return sectionOf(plan, rows);
+      });
+    } finally {
+      await rows.close();
     }
   }
   return restoreFrom(context, source, options);
-}
-
-/** The archive remembers each damaged object, so every further plan has fewer bases to choose from. */
-async function planOf(
-  { io }: Context,
-  archive: Archive,
-  at: number | "latest",
-  { keyspace }: Selection,
-  known?: DamageError,
-): Promise<Plan> {
-  for (let damage = known; ; ) {
-    try {
-      const plan = await archive.plan(at, keyspace);
-      if (damage !== undefined)
-        io.err(`kvorum: warning: ${damage.object} ${damage.why}; using an older base\n`);
-      return plan;
-    } catch (error) {
-      // Only the first damage explains why the time is not restorable.
-      if (!(error instanceof DamageError) || error.object === damage?.object) throw damage ?? error;
-      damage = error;
-    }
-  }
-}
-
-function onlyDamage(error: unknown): DamageError {
-  if (error instanceof DamageError) return error;
-  throw error;
 }
 
 /** Leaves in `rows` the last selected row of each key. A key whose TTL had ended by then is absent. */
@@ -75,7 +48,7 @@ async function reduce(
   selection: Selection,
   rows: SortedRows,
   onKeys: (keys: number) => void,
-): Promise<undefined> {
+): Promise<void> {
   const put = (keyspace: string, row: Row, revision: number): void => {
     const hasEnded = row.expiresMs !== undefined && row.expiresMs * 1_000 <= plan.timeMicros;
     if (selectsKey(selection, row.key))

@@ -1,6 +1,6 @@
 /** Reads the keys that a restore would change, and compares them with the source's. @module */
 import type { Api } from "../../api/api.ts";
-import { asDocument, type Document } from "../../api/documents.ts";
+import { asDocument, type Document, pagesOf } from "../../api/documents.ts";
 import type { Context } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { bytesOf } from "../../output/values.ts";
@@ -68,18 +68,8 @@ export class StoredRows {
   }
 
   /** The keys with a prefix, in order and in pages. */
-  async *scan(prefix: JsonBytes = "", limit: number = pageRows): AsyncIterable<readonly ScannedRow[]> {
-    let cursor: string | undefined;
-    do {
-      const query = { prefix: bytesOf(prefix), limit: String(limit), cursor };
-      const { items, cursor: next } = asDocument(
-        await this.#api.json({ method: "GET", path: `${this.#base}/scan`, query }),
-      );
-      if (!Array.isArray(items))
-        throw new CommandError(exitCodes.failed, "the response lacks the keys: is this a Kvorum node?");
-      yield items;
-      cursor = typeof next === "string" ? next : undefined;
-    } while (cursor !== undefined);
+  scan(prefix: JsonBytes = "", limit: number = pageRows): AsyncIterable<readonly ScannedRow[]> {
+    return pagesOf(this.#api, `${this.#base}/scan`, { prefix: bytesOf(prefix), limit: String(limit) });
   }
 
   /** @param rows - at most one batch @returns for each row its key's state; undefined if the key is absent */

@@ -16,7 +16,7 @@ const accounts = ["a", "b", "y", "z"];
 
 /** A cluster, and the archive of a bank whose accounts are in two shards and always hold 400. */
 class Fixture {
-  readonly cluster = new ServedCluster("range");
+  readonly cluster = new ServedCluster("range", 1, 1);
   readonly folder = mkdtempSync(join(tmpdir(), "kvorum-standby-"));
   readonly balances = [100, 100, 100, 100];
   archive!: ArchiveFixture;
@@ -175,6 +175,54 @@ it("a promotion fences the follower, and only a fresh decision makes it follow a
   expect(await fixture.kvorum(`promote --yes --until ${fixture.time}`)).toMatchObject({ code: 0 });
   expect((await fixture.follow(reloadOf(out))).out).toContain("was promoted");
   expect(cluster.put("mine")).toMatchObject({ kind: "put" });
+});
+
+it("a promotion while a reload is being verified leaves the cluster writable (R82)", async () => {
+  const fixture = await Fixture.open();
+  const { cluster } = fixture;
+  await fixture.follow();
+  const { position } = JSON.parse((await fixture.kvorum("standby --json")).out);
+  const { standby } = cluster.front.router;
+  const enter = standby.enter.bind(standby);
+  standby.enter = (...request) => {
+    cluster.wait("promoted", (done) => cluster.any.router.standby.promote({}, 9_000, done));
+    enter(...request);
+  };
+  expect((await fixture.follow(`--reload ${position.id}`)).out).toContain("was promoted");
+  expect([cluster.put("mine").kind, fixture.stored]).toEqual(["put", fixture.balances]);
+});
+
+it("changes nothing for a damaged archive, and replaces a damaged base by an older one (R81)", async () => {
+  const fixture = await Fixture.open();
+  const { archive } = fixture;
+  const rows = accounts.map((key, i) => ({ key, value: String(fixture.balances[i]) }));
+  await archive.base("default", rows, fixture.time + 1);
+  await fixture.transfers(1);
+  const [older = "", newer = ""] = (await archive.store.list("bases")).map(
+    (name) => `bases/${name}/000001.ndjson.gz`,
+  );
+  const bytes = (await archive.store.read(older))!;
+  for (const name of [older, newer]) await archive.store.remove(name);
+  expect(await fixture.follow()).toMatchObject(failure(1, "is missing"));
+  expect((await fixture.kvorum("standby")).out).toContain("not a standby");
+  await archive.store.create(older, bytes);
+  const stopped = await fixture.kvorum("restore DIR/a --follow", () => true);
+  for (const outcome of [stopped, await fixture.follow()])
+    expect(outcome).toMatchObject(failure(0, "using an older base"));
+  expect(fixture.stored).toEqual(fixture.balances);
+});
+
+it("loads the archive again after a recovery of the standby (R82)", async () => {
+  const fixture = await Fixture.open();
+  const { cluster } = fixture;
+  await fixture.follow();
+  const { revision, position } = JSON.parse((await fixture.kvorum("standby --json")).out);
+  const lost = [{ kind: "delete", keyspace: "default", key: Buffer.from("a") }] as const;
+  const recovered = { revision, position: { ...position, phase: "loading", time: undefined }, ops: lost };
+  cluster.wait("recovered", (done) => cluster.any.router.standby.apply(recovered, 9_000, done));
+  expect((await fixture.kvorum("standby")).out).toContain("loading the latest state");
+  await fixture.follow();
+  expect(fixture.stored).toEqual(fixture.balances);
 });
 
 it("a second follower takes over, and the first one exits", async () => {

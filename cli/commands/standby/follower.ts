@@ -7,7 +7,7 @@ import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { DamageError } from "../backup/archive/objects.ts";
 import { type Archive, openArchive } from "../backup/archive/reader.ts";
 import type { Store } from "../backup/archive/store.ts";
-import { advance, GapError, verify } from "./replay.ts";
+import { advance, GapError, planLoad } from "./replay.ts";
 import {
   confirm,
   fetchStatus,
@@ -133,7 +133,7 @@ export class Follower {
   }
 
   /** Checks everything that can be checked, and only then makes the cluster reject writes. */
-  async #begin(archive: Archive, { position, serial }: Status): Promise<Position> {
+  async #begin(archive: Archive, { position, serial, state }: Status): Promise<Position> {
     const context = this.#context;
     const { location } = archive.store;
     const { cluster, cluster_id: id } = await fetchOne<"Cluster">(context, "/v1/admin/cluster");
@@ -143,20 +143,21 @@ export class Follower {
     }
     if (archive.restorableRanges().length === 0 && archive.tailDamage === undefined)
       throw new CommandError(exitCodes.unavailable, `${location} has no complete base yet`);
-    const plan = await archive.plan("latest");
     const occupied = await occupiedKeyspace(context);
-    if (occupied !== undefined) {
-      if (position === undefined) await this.#confirmOverwrite(`cluster ${cluster}`, occupied);
-      await verify({ context, archive, checkStop: this.#checkStop }, plan);
-    }
-    const entered = (await sendJson(context, "PUT", standbyPath, { serial })) as Status;
+    if (occupied !== undefined && position === undefined)
+      await this.#confirmOverwrite(`cluster ${cluster}`, occupied);
+    this.#report(`verifying ${location}`);
+    const { start } = await planLoad({ context, archive, checkStop: this.#checkStop }, "latest");
+    // The verification takes long, and a promotion during it must not be reversed.
+    const wanted = { serial: state === "primary" ? serial + 1 : serial };
+    const entered = (await sendJson(context, "PUT", standbyPath, wanted)) as Status;
     const written = occupied === undefined ? await occupiedKeyspace(context) : undefined;
     if (written !== undefined && position === undefined) {
       this.#report("a client has written meanwhile; to accept writes again: kvorum promote");
       await this.#confirmOverwrite(`cluster ${cluster}`, written);
     }
     const identity = { id: randomBytes(4).toString("hex"), archive: archive.id, follower: this.#id };
-    return { ...identity, serial: entered.serial, phase: "loading" };
+    return { ...identity, serial: entered.serial, phase: "loading", load: start };
   }
 
   async #confirmOverwrite(cluster: string, keyspace: string): Promise<void> {

@@ -4,6 +4,7 @@ import { formatTime } from "../../args/times.ts";
 import type { Context } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { includes, lifeOf, type Span } from "../backup/archive/archive-index.ts";
+import { readIntactPlan } from "../backup/archive/intact-plan.ts";
 import type { Archive, Plan, PlannedKeyspace } from "../backup/archive/reader.ts";
 import { RowSummary } from "../backup/saved-keyspace.ts";
 import { checkValueSize } from "../data/bulk-put.ts";
@@ -11,6 +12,13 @@ import type { Position } from "./state.ts";
 import { type Change, keyspacesOf, type Progress, putOf, type Target } from "./target.ts";
 
 type Load = NonNullable<Position["load"]>;
+
+/** A load whose objects have been verified. */
+interface PlannedLoad {
+  readonly plan: Plan;
+  /** The progress before its first part. */
+  readonly start: Load;
+}
 
 /** The keyspaces whose changes are applied, by span, each from a time on. */
 type Selection = ReadonlyMap<number, { readonly name: string; readonly afterMicros: number }>;
@@ -53,9 +61,7 @@ export async function advance(replay: Replay): Promise<boolean> {
     const selection = new Map(held.map(({ id, keyspace }) => [id, { name: keyspace.name, afterMicros: 0 }]));
     await applyTransactions(replay, selection, untilMicros, { phase: "following" });
   } else {
-    const plan = await archive.plan(Math.max(next.fromMicros, time + 1));
-    await verify(replay, plan, time);
-    await load(replay, plan, time);
+    await load(replay, await planLoad(replay, Math.max(next.fromMicros, time + 1), time));
   }
   return true;
 }
@@ -103,8 +109,29 @@ function divide(archive: Archive, plan: Plan, fromMicros: number | undefined) {
   return { fresh, selection, afterMicros };
 }
 
-/** Reads all that a load needs, so that a standby gives up its state only for one that it can get (R81). */
-export async function verify(replay: Omit<Replay, "target">, plan: Plan, fromMicros?: number): Promise<void> {
+/**
+ * Reads all that a load needs, so that a cluster gives up its state only for one that it can get (R81).
+ * @param fromMicros - the time of the standby's state; without it, the load replaces any data
+ * @param verified - the `bases` of a load that has begun, which are not read again
+ * @throws GapError, DamageError, CommandError
+ */
+export function planLoad(
+  replay: Omit<Replay, "target">,
+  at: number | "latest",
+  fromMicros?: number,
+  verified?: string,
+): Promise<PlannedLoad> {
+  const { context, archive } = replay;
+  return readIntactPlan(context, archive, at, undefined, async (plan) => {
+    const names = divide(archive, plan, fromMicros).fresh.map(({ base }) => base.name);
+    const bases = createHash("sha256").update(`${plan.timeMicros} ${names}`).digest("hex").slice(0, 16);
+    if (bases !== verified) await verify(replay, plan, fromMicros);
+    const from = fromMicros === undefined ? {} : { from: fromMicros };
+    return { plan, start: { ...from, to: plan.timeMicros, bases, parts: 0 } };
+  });
+}
+
+async function verify(replay: Omit<Replay, "target">, plan: Plan, fromMicros?: number): Promise<void> {
   const { context, archive, checkStop } = replay;
   const { fresh, selection, afterMicros } = divide(archive, plan, fromMicros);
   const rows = new RowSummary();
@@ -125,25 +152,21 @@ export async function verify(replay: Omit<Replay, "target">, plan: Plan, fromMic
 /** A first load starts again, with the latest state, if its own has been pruned meanwhile. */
 async function resumeLoad(replay: Replay, progress: Load | undefined): Promise<void> {
   const { archive } = replay;
-  const { from, to = 0 } = progress ?? {};
+  const { from, to = 0, bases } = progress ?? {};
   spansAt(archive, from);
   const isKept = from !== undefined || archive.restorableRanges().some((range) => includes(range, to));
-  await load(replay, await archive.plan(isKept ? to : "latest"), from);
+  await load(replay, await planLoad(replay, isKept ? to : "latest", from, bases));
 }
 
 /**
- * Leads from the state at `fromMicros`, or from any data, to the state of the plan. The standby is loading
+ * Leads from the state at `start.from`, or from any data, to the state of the plan. The standby is loading
  * meanwhile. Each step can be repeated, because a later change replaces all of a key.
  */
-async function load(replay: Replay, plan: Plan, fromMicros: number | undefined): Promise<void> {
+async function load(replay: Replay, { plan, start }: PlannedLoad): Promise<void> {
   const { archive, target } = replay;
+  const { from: fromMicros, bases } = start;
   const { fresh, selection, afterMicros } = divide(archive, plan, fromMicros);
-  const names = fresh.map(({ base }) => base.name).join();
-  const bases = createHash("sha256").update(`${plan.timeMicros} ${names}`).digest("hex").slice(0, 16);
-  const loaded = (parts: number): Progress & { load: Load } => ({
-    phase: "loading",
-    load: { ...(fromMicros === undefined ? {} : { from: fromMicros }), to: plan.timeMicros, bases, parts },
-  });
+  const loaded = (parts: number): Progress => ({ phase: "loading", load: { ...start, parts } });
   if (target.position.load?.bases !== bases) await target.flush(loaded(0));
   const done = target.position.load?.parts ?? 0;
   if (done === 0 && target.position.time === undefined)

@@ -50,7 +50,8 @@ export function describeStatus({ state, position, lag_ms: lagMs = 0 }: Status): 
     case "promoting":
       return "its promotion was interrupted, so it still rejects writes: run kvorum promote again";
     case "loading": {
-      const goal = load === undefined ? "a large transaction" : `the state at ${formatTime(load.to)}`;
+      const unplanned = time === undefined ? "the latest state" : "a large transaction";
+      const goal = load === undefined ? unplanned : `the state at ${formatTime(load.to)}`;
       return `loading ${goal} from archive ${archive}; its data is incomplete`;
     }
     default: {

@@ -1,6 +1,6 @@
 import { type ApiType, standbyChangeBytesMax, txnOpsMax } from "#proto";
 import { openApi } from "../../api/api.ts";
-import { asDocument, documentsOf, fetchAll } from "../../api/documents.ts";
+import { asDocument, fetchAll, pagesOf } from "../../api/documents.ts";
 import { basePath } from "../../api/keys.ts";
 import type { Context } from "../../command.ts";
 import { bytesOf } from "../../output/values.ts";
@@ -115,16 +115,9 @@ export async function keyspacesOf(context: Context): Promise<readonly string[]> 
 
 /** The pages of a keyspace's keys that are not empty. */
 export async function* keysOf(context: Context, name: string, limit: number): AsyncIterable<JsonBytes[]> {
-  let cursor: string | undefined;
-  do {
-    const query = { keys_only: "true", limit: String(limit), cursor };
-    const page = asDocument(
-      await openApi(context).json({ method: "GET", path: `${basePath(name)}/scan`, query }),
-    );
-    const keys = documentsOf(page["items"]).map(({ key }) => key as JsonBytes);
-    if (keys.length > 0) yield keys;
-    cursor = typeof page["cursor"] === "string" ? page["cursor"] : undefined;
-  } while (cursor !== undefined);
+  const query = { keys_only: "true", limit: String(limit) };
+  for await (const items of pagesOf<Pick<Row, "key">>(openApi(context), `${basePath(name)}/scan`, query))
+    if (items.length > 0) yield items.map(({ key }) => key);
 }
 
 function sizeOf({ key, value = "" }: Change): number {

@@ -95,7 +95,10 @@ export class Standby {
   *#status(calls: Calls): Procedure<Status> {
     const { on, serial } = (yield* admin(calls, "standby.get", {})) as { on: boolean; serial: number };
     // A read would create the internal keyspace in a cluster that needs none.
-    const { revision, position } = serial === 0 ? noPosition : yield* readPosition(calls);
+    const { revision, position: stored } = serial === 0 ? noPosition : yield* this.#readPosition(calls);
+    // A recovery can lose the row, and without one a follower could overwrite the promoted cluster.
+    const promoted: Position = { id: `promoted${serial}`, serial, phase: "promoted" };
+    const position = stored ?? (on || serial === 0 ? undefined : promoted);
     const phase = position?.serial === serial ? position.phase : "read_only";
     const state = !on ? "primary" : phase === "promoted" ? "promoting" : phase;
     const time = this.#options.clock.wallMicros();
@@ -155,7 +158,7 @@ export class Standby {
     const { state, serial } = status;
     if (serial === 0) throw rejection("conflict", notStandbyText);
     if (state === "primary" || state === "promoting") return status;
-    for (let { revision, position } = status; ; { revision, position } = yield* readPosition(calls)) {
+    for (let { revision, position } = status; ; { revision, position } = yield* this.#readPosition(calls)) {
       if (position !== undefined && position.serial > serial) throw rejection("conflict", movedText);
       const current = position?.serial === serial ? position : undefined;
       if (current?.phase === "promoted") return status;
@@ -171,12 +174,24 @@ export class Standby {
     }
   }
 
+  /** A recovery keeps each shard up to another point, so an earlier position is that of a load's start. */
+  *#readPosition(calls: Calls): Procedure<PositionRow> {
+    const row = yield* calls.read(standbyPositionKey);
+    if (row === undefined) return noPosition;
+    const { revision } = row;
+    const position = JSON.parse(Buffer.from(row.value).toString()) as Position;
+    const recoveredMicros = this.#options.cache.keyspace(systemKeyspace)?.descriptor.recoveredMicros ?? 0;
+    if (revision >= recoveredMicros || position.phase === "promoted") return { revision, position };
+    const { time: _, beyond: __, load: ___, ...identity } = position;
+    return { revision, position: { ...identity, phase: "loading" } };
+  }
+
   #sample(): void {
     const { cache, clock } = this.#options;
     this.#cancelSample = undefined;
     if (this.#isClosed || !cache.isStandby || cache.keyspace(systemKeyspace) === undefined) return;
     this.#cancelSample = clock.after(sampleEveryMs, () => this.#sample());
-    run(readPosition(new Calls(this.#options, sampleEveryMs)), (read) => {
+    run(this.#readPosition(new Calls(this.#options, sampleEveryMs)), (read) => {
       if (!isFailure(read)) this.#sampled = read.position;
     });
   }
@@ -193,12 +208,6 @@ interface PositionRow {
 }
 
 const noPosition: PositionRow = { revision: 0 };
-
-function* readPosition(calls: Calls): Procedure<PositionRow> {
-  const row = yield* calls.read(standbyPositionKey);
-  if (row === undefined) return noPosition;
-  return { revision: row.revision, position: JSON.parse(Buffer.from(row.value).toString()) as Position };
-}
 
 /** @returns the new revision of the position, or undefined if it did not have the expected one */
 function* advance(calls: Calls, { revision, position, ops }: StandbyChanges): Procedure<number | undefined> {
