@@ -344,15 +344,21 @@ it("a blocking list of sessions reports one that ends while its watch opens", as
   const watch = router.watch.bind(router);
   // The shards respond to the watch only after the session has ended.
   router.watch = (intent, listener) => {
-    listener.started({ close() {}, resume() {}, shards: [] });
+    let close = (): void => {};
+    listener.started({ close: () => close(), resume() {}, shards: [] });
+    const started = (real: { close(): void }): void => {
+      close = () => real.close();
+    };
     f.clock.after(1_000, () => {
-      void f.send("PUT", `session/destroy/${session}`, undefined, 1).then(() => watch(intent, listener));
+      void f
+        .send("PUT", `session/destroy/${session}`, undefined, 1)
+        .then(() => watch(intent, { ...listener, started }));
     });
   };
   const startMs = f.clock.nowMs();
   const index = listed.headers.get("x-consul-index");
-  expect((await f.settle(f.send("GET", `session/list?index=${index}&wait=30s`))).text).toBe("[]");
-  expect(f.clock.nowMs() - startMs).toBeLessThan(30_000);
+  expect((await f.settle(f.send("GET", `session/list?index=${index}&wait=5s`))).text).toBe("[]");
+  expect(f.clock.nowMs() - startMs).toBeLessThan(5_000);
 });
 
 describe("a session that has ended holds no lock, although its keys are not yet released", () => {
