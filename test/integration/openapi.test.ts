@@ -145,7 +145,9 @@ const provocations: Readonly<Record<string, (operation: DocumentedOperation) => 
   not_acceptable: (operation) => withHeaders(operation, { accept: "image/png" }),
   unsupported_media_type: (operation) =>
     withHeaders(operation, { "content-type": "text/csv", "content-encoding": "gzip" }, "a"),
-  request_too_large: (operation) => ({ ...example(operation), announced: 17_000_000 }),
+  // A listing of history has this error only for more versions than it can read in its timeout.
+  request_too_large: (operation) =>
+    operation.path.endsWith("/history") ? undefined : { ...example(operation), announced: 17_000_000 },
   value_too_large: (operation) =>
     operation.path.includes("/kv") ? { ...example(operation), announced: 9_000_000 } : undefined,
   no_such_keyspace: (operation) => {
@@ -154,7 +156,8 @@ const provocations: Readonly<Record<string, (operation: DocumentedOperation) => 
     if (path === "/v1/admin/standby/changes") return undefined;
     if (path === "/v1/snapshots") return json(path, { keyspaces: ["nowhere"] });
     if (path === "/v1/txn") return json(path, { if: [{ keyspace: "nowhere", key: "k", exists: true }] });
-    return example(operation, { keyspace: "nowhere", name: "nowhere" });
+    const since = path.endsWith("/undo") ? { since: "2026-01-01T00:00:00Z" } : {};
+    return example(operation, { keyspace: "nowhere", name: "nowhere", ...since });
   },
   key_empty: (operation) => (takesKey(operation) ? example(operation, { key: "" }) : undefined),
   key_too_large: (operation) =>
