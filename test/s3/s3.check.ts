@@ -1,4 +1,4 @@
-/** The continuous backup against SeaweedFS, which must be on the PATH as `weed`. @module */
+/** Backup, restore and standby against SeaweedFS, which must be on the PATH as `weed`. @module */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Client } from "minio";
@@ -15,6 +15,7 @@ const folder = scope.folder();
 let port: number;
 let client: Client;
 let server: ManagedProcess;
+let environment: Readonly<Record<string, string>>;
 let cluster: FollowedCluster;
 
 async function startServer(): Promise<void> {
@@ -47,7 +48,7 @@ beforeAll(async () => {
   const identities = [{ name: "test", credentials: [keys], actions: ["Admin", "Read", "Write", "List"] }];
   writeFileSync(join(folder, "s3.json"), JSON.stringify({ identities }));
   client = new Client({ ...keys, endPoint: "127.0.0.1", port, useSSL: false, region: "us-east-1" });
-  const environment = {
+  environment = {
     AWS_ENDPOINT_URL: `http://127.0.0.1:${port}`,
     AWS_ACCESS_KEY_ID: keys.accessKey,
     AWS_SECRET_ACCESS_KEY: keys.secretKey,
@@ -93,6 +94,60 @@ it("lets one of two followers write, and prunes", async () => {
   await Promise.all(both.map((follower) => follower.stop()));
   expect(both.map(({ exit }) => exit?.code)).toEqual([0, 0]);
   expect(await cluster.untilArchived(archive, 0)).toMatchObject({ gaps: [], damaged: 0 });
+});
+
+it("a standby follows through restarts, takes over from a lost primary, and is archived (R82)", async () => {
+  const [archive, next] = ["s3://backups/a", "s3://backups/b"];
+  const [primary, standby] = await Promise.all([
+    FollowedCluster.start(scope, environment),
+    FollowedCluster.start(scope, environment),
+  ]);
+  const untilApplied = (time: number): Promise<unknown> =>
+    until(
+      `the standby has reached ${time}`,
+      async () => {
+        const { state, position } = JSON.parse((await standby.run("standby --json")).out);
+        return state === "following" && position.time >= time;
+      },
+      { everyMs: 500 },
+    );
+  await primary.put("in-base", "1");
+  const backup = primary.follow(archive);
+  await backup.untilLogged(/archiving to/);
+  const first = standby.standBy(archive);
+  await untilApplied(await primary.put("before", "2"));
+  expect(await standby.run("put foreign 1")).toMatchObject({ err: expect.stringContaining("is a standby") });
+
+  await server.stop();
+  const during = await primary.put("during", "3");
+  await first.untilLogged(/cannot (read|list) .*; retrying/);
+  await startServer();
+  await untilApplied(during);
+  await first.kill();
+  expect(await primary.run("keyspaces create users --shards 1")).toMatchObject({ code: 0 });
+  expect(await primary.run("put u 1 --keyspace users")).toMatchObject({ code: 0 });
+  const last = await primary.put("in-base", "4");
+  await primary.untilArchived(archive, last);
+  await primary.kill();
+  await backup.kill();
+
+  const second = standby.standBy(archive);
+  await untilApplied(last);
+  expect((await standby.run("promote --yes")).out).toContain("the cluster accepts writes; it has every");
+  await until("the follower exits", () => !second.running);
+  expect(second.exit, second.logTail).toEqual({ code: 0, signal: null });
+  const written = await standby.put("after", "5");
+  expect((await standby.run(`restore ${archive} --follow --overwrite --yes`)).out).toContain("was promoted");
+  const values = { "in-base": "4", before: "2", during: "3", after: "5" };
+  expect([await standby.values(), await standby.values("users")]).toEqual([values, { u: "1" }]);
+
+  const follower = standby.follow(next);
+  await standby.untilArchived(next, written);
+  await follower.stop();
+  await standby.put("after", "6");
+  await standby.put("extra", "7");
+  expect((await standby.run(`restore ${next} --overwrite --yes`)).out).toContain("restored 1 key, deleted 1");
+  expect(await standby.values()).toEqual(values);
 });
 
 it.each<[string, string, Record<string, string>]>([

@@ -2,7 +2,7 @@ import { join } from "node:path";
 import { until } from "../wait.ts";
 import { type CommandResult, runCommand } from "./command.ts";
 import { Dev, devPorts } from "./dev.ts";
-import { ManagedProcess } from "./processes.ts";
+import { killAll, ManagedProcess } from "./processes.ts";
 import { kvorumMain } from "./root.ts";
 import type { Scope } from "./scope.ts";
 
@@ -12,15 +12,18 @@ export class FollowedCluster {
   readonly #folder: string;
   readonly #url: string;
   readonly #environment: Readonly<Record<string, string>>;
+  readonly #dev: Dev;
   #followers = 0;
 
   private constructor(
     scope: Scope,
+    dev: Dev,
     folder: string,
     url: string,
     environment: Readonly<Record<string, string>>,
   ) {
     this.#scope = scope;
+    this.#dev = dev;
     this.#folder = folder;
     this.#url = url;
     this.#environment = { ...environment, KVORUM_URL: url };
@@ -35,7 +38,7 @@ export class FollowedCluster {
     const dev = new Dev({ folder, ports, flags: ["--nodes", "1", "--shards", "2"] });
     scope.defer(() => dev.close());
     await dev.untilReady();
-    return new FollowedCluster(scope, folder, `http://127.0.0.1:${ports.http}`, environment);
+    return new FollowedCluster(scope, dev, folder, `http://127.0.0.1:${ports.http}`, environment);
   }
 
   run(command: string, environment: Readonly<Record<string, string>> = {}): Promise<CommandResult> {
@@ -43,9 +46,23 @@ export class FollowedCluster {
     return runCommand(process.execPath, [kvorumMain, ...command.split(" ")], options);
   }
 
+  /** Kills all its processes at once. */
+  kill(): Promise<void> {
+    return killAll(this.#dev.pids());
+  }
+
   follow(...args: readonly string[]): ManagedProcess {
+    return this.#follow("backup", args);
+  }
+
+  /** Makes the cluster a standby. */
+  standBy(...args: readonly string[]): ManagedProcess {
+    return this.#follow("restore", args);
+  }
+
+  #follow(command: string, args: readonly string[]): ManagedProcess {
     const follower = new ManagedProcess({
-      command: [process.execPath, kvorumMain, "backup", "--follow", ...args],
+      command: [process.execPath, kvorumMain, command, "--follow", ...args],
       environment: this.#environment,
       logPath: join(this.#folder, `follower-${++this.#followers}.log`),
     });
@@ -74,7 +91,11 @@ export class FollowedCluster {
   async restored(archive: string, time: number): Promise<Readonly<Record<string, string>>> {
     const restore = await this.run(`restore ${archive} --at ${time} --keyspace default --into at-${time}`);
     if (restore.code !== 0) throw new Error(restore.err);
-    const response = await fetch(`${this.#url}/v1/ks/at-${time}/scan`);
+    return this.values(`at-${time}`);
+  }
+
+  async values(keyspace = "default"): Promise<Readonly<Record<string, string>>> {
+    const response = await fetch(`${this.#url}/v1/ks/${keyspace}/scan`);
     const { items } = (await response.json()) as { items: { key: string; value: string }[] };
     return Object.fromEntries(items.map(({ key, value }) => [key, value]));
   }
