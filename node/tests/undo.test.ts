@@ -189,6 +189,31 @@ describe("R78: an undo in a hash keyspace", () => {
     expect(f.contents("a/")).toEqual(mistaken);
   });
 
+  it("keeps a later delete that found its key already deleted by the action", () => {
+    const keys = ["alone", "several", "txn", "raced", "repeated", "untouched"].map((key) => `d/${key}`);
+    f.each(
+      "good",
+      keys.map((key) => put(key)),
+    );
+    const mistake = (key: string) =>
+      f.execute(of(remove(key)), { attribution: { by: "bad", action: "delete-1" } });
+    for (const key of [...keys, "d/repeated"]) mistake(key);
+    expect(f.execute(of(remove("d/alone")))).toMatchObject({ results: [{ deleted: false }] });
+    f.each("good", [remove("d/several"), remove("d/several"), remove("d/never")]);
+    f.as("good", remove("d/txn"), ...numbered("beside-d/", 8).map((key) => put(key)));
+    f.raceWith(remove("d/raced"));
+    expect(f.undo("d/", { action: "delete-1" })).toEqual({
+      "d/alone": "changed",
+      "d/several": "changed",
+      "d/txn": "changed",
+      "d/raced": "changed",
+      "d/repeated": "restored",
+      "d/untouched": "restored",
+    });
+    expect(f.contents("d/")).toEqual({ "d/repeated": "old", "d/untouched": "old" });
+    expect(f.undo("d/", { by: "good", type: "delete", isDryRun: true })).not.toHaveProperty("d/never");
+  });
+
   it("selects by time and type", () => {
     f.as("bad", put("t/early"));
     f.clock.advance(10);

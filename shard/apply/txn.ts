@@ -274,6 +274,7 @@ export class TxnEvaluator {
   #delete(key: Uint8Array, current: StoredValue | undefined): TxnOpResult {
     const revision = this.#writes.nextRevision();
     if (current !== undefined) this.#writes.delete(key, revision);
+    else this.#writes.deleteAbsent(key, revision);
     return { kind: "deleted", deleted: current !== undefined, revision };
   }
 

@@ -25,3 +25,22 @@ export function isLatestChange(
     start = keyAfter(last);
   }
 }
+
+/**
+ * The action that removed a key, if that is the key's latest version and later than `sinceMicros`. An undo
+ * does not count, because it removes only keys that were absent before the changes that it reverts.
+ */
+export function deletingActionOf(
+  batch: OverlayBatch,
+  keyspace: number,
+  key: Uint8Array,
+  sinceMicros: number,
+): string | undefined {
+  const start = versionRow(keyspace, key, sinceMicros + 1);
+  const end = versionRow(keyspace, key, Number.POSITIVE_INFINITY);
+  const [, latest] = batch.scan({ family: "meta", start, end }, { limit: 1, reverse: true }).rows;
+  if (latest === undefined) return undefined;
+  const { kind, action, previous } = decodeVersion(latest);
+  const hasRemoved = kind === "delete" && previous !== undefined;
+  return hasRemoved && action !== "" && !action.startsWith("undo-") ? action : undefined;
+}

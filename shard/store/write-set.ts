@@ -17,6 +17,7 @@ import {
 import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import type { LoggedCommit } from "./change-log.ts";
+import { deletingActionOf } from "./latest-change.ts";
 import { expiryRow, expiryValue, indexedExpiryMs, markOf } from "./ttl-index.ts";
 import { storedExpiryMs } from "./user-rows.ts";
 import { amendVersion, type Version, type VersionKind, versionRow } from "./versions.ts";
@@ -57,6 +58,7 @@ export interface WriteTarget {
   /** Key history, which must save every row before it is replaced. */
   readonly versions: {
     readonly isActive: boolean;
+    readonly sinceMicros: number;
     extentOf(keys: readonly Uint8Array[]): Extent;
     save(batch: OverlayBatch, keyspace: number, key: Uint8Array, micros: number, version: Version): void;
   };
@@ -76,6 +78,8 @@ type StagedChange = { readonly key: Uint8Array; readonly revision: number } & (
   /** `isStored`: the row is known to exist. Otherwise the key may have been created in this write set. */
   | { readonly kind: "delete"; readonly isStored: boolean }
   | { readonly kind: "expire" }
+  /** Saves a version and changes nothing else. */
+  | { readonly kind: "absentDelete" }
 );
 
 /**
@@ -138,6 +142,18 @@ export class WriteSet {
   /** Deletes a key that `get` has returned. */
   delete(key: Uint8Array, revision: number): void {
     this.#stage({ kind: "delete", key, revision, isStored: this.#staged(key) === undefined });
+  }
+
+  /**
+   * Deletes a key that `get` has not found. If another action has deleted it, the delete gets a version;
+   * otherwise an undo of that action would bring back a key whose later delete was acknowledged (R78).
+   */
+  deleteAbsent(key: Uint8Array, revision: number): void {
+    const { versions } = this.#shard;
+    if (!versions.isActive || this.#staged(key) !== undefined) return;
+    const action = deletingActionOf(this.#batch, this.#keyspace, key, versions.sinceMicros);
+    if (action === undefined || action === this.#origin.action) return;
+    this.#stage({ kind: "absentDelete", key, revision });
   }
 
   /** Deletes a stored key whose TTL has ended, and its entry in the TTL index. */
@@ -249,6 +265,7 @@ export class WriteSet {
 
   #kindOf({ kind, revision }: StagedChange): VersionKind {
     if (kind === "delete" || kind === "expire") return kind;
+    if (kind === "absentDelete") return "delete";
     return revision >= this.#firstNewRevision ? "put" : "touch";
   }
 
@@ -275,6 +292,7 @@ export class WriteSet {
     const { key, revision } = change;
     const row = dataKey(this.#keyspace, key);
     if (saved !== undefined) this.#saveVersion(change, row, saved);
+    if (change.kind === "absentDelete") return;
     const { cuts } = this.#shard;
     if (cuts.isActive) cuts.beforeChange(this.#batch, this.#keyspace, key);
     const lease = change.kind === "put" ? change.stored.lease : undefined;
