@@ -33,5 +33,10 @@ export const backupCommand: Run = async (context) => {
     );
   if (isArchive(target))
     throw new UsageError(`backup: ${target} holds an archive: continue it with --follow`);
+  // An unset variable in `backup verify $DEST` leads here, and the success would pass for a check.
+  if (target === "verify")
+    context.io.err(
+      "kvorum: this checks nothing, and writes a backup to ./verify; to check one: kvorum backup verify DEST\n",
+    );
   return (await import("./backup.ts")).backup(context);
 };

@@ -65,7 +65,7 @@ bases: 2, segments: 2, transactions: 2, damaged objects: 0
 
   it("is a backup into the directory verify if no other argument follows", async () => {
     cli.respond = () => problem(403, "forbidden");
-    expect((await cli.kvorum(["backup", "verify"])).err).toContain("forbidden");
+    expect((await cli.kvorum(["backup", "verify"])).err).toMatch(/this checks nothing.*forbidden/s);
   });
 });
 

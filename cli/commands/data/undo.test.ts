@@ -88,6 +88,13 @@ describe("undo", () => {
     expect(err).toContain(`left in the window: kvorum undo --all --since ${untilText} --until ${untilText}`);
   });
 
+  it("names both times if --since and --until are swapped", async () => {
+    expect(await fixture.kvorum(["undo", "k", "--since", untilText, "--until", sinceText])).toMatchObject({
+      code: 2,
+      err: expect.stringContaining(`--until (${sinceText}) is before --since (${untilText})`),
+    });
+  });
+
   it("exits with 4 if a transaction is reverted in part, and with 2 for a start in the future", async () => {
     respondWith(last, ok({ ...page, counts: { partial: 1 } }), ok({ ...page, until: since - 1, counts: {} }));
     expect((await fixture.kvorum([...argv, "--yes"])).code).toBe(4);

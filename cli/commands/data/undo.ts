@@ -137,7 +137,10 @@ async function argumentsOf(context: Context): Promise<UndoArguments> {
       "undo: give --since, such as --since 10m, or --action; kvorum history lists the changes",
     );
   const timeOf = timeResolver(values, () => serverTimeMicros(openApi(context)));
-  return { ...keys, since: await timeOf(set.since), until: await timeOf(set.until), by, action, type };
+  const [since, until] = [await timeOf(set.since), await timeOf(set.until)];
+  if (since !== undefined && until !== undefined && until < since)
+    throw new UsageError(`undo: --until (${formatTime(until)}) is before --since (${formatTime(since)})`);
+  return { ...keys, since, until, by, action, type };
 }
 
 async function* pagesOf(
