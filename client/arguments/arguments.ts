@@ -236,11 +236,14 @@ const call: Table<Call & Pick<Write, "idempotencyKey">> = {
 };
 
 /** The server checks the text or number, and names a time in seconds or milliseconds. */
-const time: Check = (given, own) =>
-  (classOf(given) === "Date"
-    ? (given as Date).toJSON()
-    : (isString(given) || Number.isSafeInteger(given)) && given) ||
-  mismatch(own, "a Date, RFC 3339 or a commit time", given);
+const time: Check = (given, own) => {
+  if (classOf(given) === "Date") {
+    if (Number.isNaN(Number(given))) throw badParameter(`${own} is an invalid Date`);
+    return (given as Date).toJSON();
+  }
+  const isTime = (isString(given) || Number.isSafeInteger(given)) && given;
+  return isTime ? given : mismatch(own, "a Date, RFC 3339 or a commit time", given);
+};
 
 const read: Table<Read> = {
   ...call,

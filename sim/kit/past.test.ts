@@ -154,6 +154,7 @@ it("R66: a time is never ignored", async () => {
   );
   for (const invalid of [new Date(Number.NaN), "", null, 1.5])
     await expect(kv.get("w", { at: invalid as never })).rejects.toMatchObject({ ...rejected, status: 0 });
+  await expect(kv.get("w", { at: new Date(Number.NaN) })).rejects.toThrow("at is an invalid Date");
   expect(() => kv.scan({ prefix: "w", at } as never)).toThrow("range.at is unknown");
   expect(await kv.get("w")).toBeNull();
 });
