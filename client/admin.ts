@@ -79,6 +79,13 @@ export interface Admin {
   listSnapshots(fields?: { readonly keyspace?: string }, options?: Call): List<"ListedSnapshot">;
   /** @param snapshot - an `id` from `listSnapshots` */
   removeSnapshot(snapshot: string, fields?: None, options?: Call): Returns<"DeletedSnapshot">;
+  getStandby(fields?: None, options?: Call): Returns<"Standby">;
+  /** Makes the cluster reject writes until `promote`. */
+  enterStandby(fields: Fields<"NewStandby">, options?: Call): Returns<"Standby">;
+  /** For the follower of a standby, like `changeStandbyKeyspace`. */
+  applyStandbyChanges(fields: Fields<"StandbyChanges">, options?: Call): Returns<"StandbyRevision">;
+  changeStandbyKeyspace(fields: Fields<"StandbyKeyspace">, options?: Call): Returns<"StandbyRevision">;
+  promote(fields?: Fields<"Promotion">, options?: Call): Returns<"Standby">;
   listEvents(fields?: { readonly since?: number; readonly last?: number }, options?: Call): List<"Event">;
   listShardEvents(shard: number, fields?: { readonly since?: number }, options?: Call): List<"Event">;
   /**
@@ -129,6 +136,11 @@ const routes: Readonly<Record<Exclude<keyof Admin, "waitForOperation">, string>>
   compactLogs: "POST snapshot?shard",
   listSnapshots: "GET snapshots",
   removeSnapshot: "DELETE snapshots/*",
+  getStandby: "GET standby",
+  enterStandby: "PUT standby",
+  applyStandbyChanges: "POST standby/changes",
+  changeStandbyKeyspace: "POST standby/keyspaces",
+  promote: "POST promote",
   listEvents: "GET events",
   listShardEvents: "GET shards/*/events",
 };
