@@ -12,3 +12,4 @@ export { KeyOrder } from "./store/key-order.ts";
 export { initialRows, putDescriptor, routerSessionsRange } from "./store/state-rows.ts";
 export { allVersionBytes } from "./store/stored-sizes.ts";
 export { readExpiryRow } from "./store/ttl-index.ts";
+export { decodeVersion } from "./store/versions.ts";

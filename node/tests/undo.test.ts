@@ -214,6 +214,24 @@ describe("R78: an undo in a hash keyspace", () => {
     expect(f.undo("d/", { by: "good", type: "delete", isDryRun: true })).not.toHaveProperty("d/never");
   });
 
+  it("keeps a later delete also after a mistake without an action, and after a put in the same command", () => {
+    const keys = ["alone", "batch", "txn", "untouched"].map((key) => `x/${key}`);
+    f.each(
+      "good",
+      keys.map((key) => put(key)),
+    );
+    f.each(
+      "bad",
+      keys.map((key) => remove(key)),
+    );
+    f.as("good", remove("x/alone"));
+    f.each("good", [put("x/batch"), remove("x/batch")]);
+    f.as("good", put("x/txn"), remove("x/txn"));
+    const skipped = { "x/alone": "changed", "x/batch": "changed", "x/txn": "changed" };
+    expect(f.undo("x/", { by: "bad" })).toEqual({ ...skipped, "x/untouched": "restored" });
+    expect(f.contents("x/")).toEqual({ "x/untouched": "old" });
+  });
+
   it("selects by time and type", () => {
     f.as("bad", put("t/early"));
     f.clock.advance(10);

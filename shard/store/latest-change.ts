@@ -26,21 +26,15 @@ export function isLatestChange(
   }
 }
 
-/**
- * The action that removed a key, if that is the key's latest version and later than `sinceMicros`. An undo
- * does not count, because it removes only keys that were absent before the changes that it reverts.
- */
-export function deletingActionOf(
+/** Whether a key has a version with a commit time between two times, both excluded. */
+export function hasVersionBetween(
   batch: OverlayBatch,
   keyspace: number,
   key: Uint8Array,
-  sinceMicros: number,
-): string | undefined {
-  const start = versionRow(keyspace, key, sinceMicros + 1);
-  const end = versionRow(keyspace, key, Number.POSITIVE_INFINITY);
-  const [, latest] = batch.scan({ family: "meta", start, end }, { limit: 1, reverse: true }).rows;
-  if (latest === undefined) return undefined;
-  const { kind, action, previous } = decodeVersion(latest);
-  const hasRemoved = kind === "delete" && previous !== undefined;
-  return hasRemoved && action !== "" && !action.startsWith("undo-") ? action : undefined;
+  afterMicros: number,
+  beforeMicros: number,
+): boolean {
+  if (afterMicros + 1 >= beforeMicros) return false;
+  const [start, end] = [versionRow(keyspace, key, afterMicros + 1), versionRow(keyspace, key, beforeMicros)];
+  return batch.scan({ family: "meta", start, end }, { limit: 1 }).rows.length > 0;
 }

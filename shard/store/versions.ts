@@ -58,18 +58,20 @@ export function withoutPrevious(value: Uint8Array): Uint8Array {
 /**
  * Saves another change of a key under the same commit time, from a later operation of a batch. The version
  * keeps the row from before the first change, and describes the last.
+ * @param isKeptIfVoid - whether the version stays if the key is absent before and after
  * @returns false if there is no such version
  */
 export function amendVersion(
   batch: OverlayBatch,
   row: Uint8Array,
   { kind, revision }: Pick<Version, "kind" | "revision">,
+  isKeptIfVoid: () => boolean,
 ): boolean {
   const value = batch.get("meta", row);
   if (value === undefined) return false;
   const first = decodeVersion(value);
   if (kind === "touch") return true;
-  if (kind !== "put" && first.previous === undefined) batch.delete("meta", row);
+  if (kind !== "put" && first.previous === undefined && !isKeptIfVoid()) batch.delete("meta", row);
   else batch.put("meta", row, encodeVersion({ ...first, kind, revision }));
   return true;
 }

@@ -17,7 +17,7 @@ import {
 import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import type { LoggedCommit } from "./change-log.ts";
-import { deletingActionOf } from "./latest-change.ts";
+import { hasVersionBetween } from "./latest-change.ts";
 import { expiryRow, expiryValue, indexedExpiryMs, markOf } from "./ttl-index.ts";
 import { storedExpiryMs } from "./user-rows.ts";
 import { amendVersion, type Version, type VersionKind, versionRow } from "./versions.ts";
@@ -144,16 +144,10 @@ export class WriteSet {
     this.#stage({ kind: "delete", key, revision, isStored: this.#staged(key) === undefined });
   }
 
-  /**
-   * Deletes a key that `get` has not found. If another action has deleted it, the delete gets a version;
-   * otherwise an undo of that action would bring back a key whose later delete was acknowledged (R78).
-   */
+  /** Deletes a key that `get` has not found. Only key history can show that. */
   deleteAbsent(key: Uint8Array, revision: number): void {
-    const { versions } = this.#shard;
-    if (!versions.isActive || this.#staged(key) !== undefined) return;
-    const action = deletingActionOf(this.#batch, this.#keyspace, key, versions.sinceMicros);
-    if (action === undefined || action === this.#origin.action) return;
-    this.#stage({ kind: "absentDelete", key, revision });
+    if (this.#shard.versions.isActive && this.#staged(key) === undefined && this.#hasEarlierVersion(key))
+      this.#stage({ kind: "absentDelete", key, revision });
   }
 
   /** Deletes a stored key whose TTL has ended, and its entry in the TTL index. */
@@ -245,16 +239,27 @@ export class WriteSet {
 
   /** @param row - the key of the row in `data` that the change is about to replace */
   #saveVersion(change: StagedChange, row: Uint8Array, { micros, by, action, extent }: Commit): void {
-    if (this.#isVoid(change)) return;
     const { key, revision } = change;
+    if (this.#isVoid(change) && !this.#hasEarlierVersion(key)) return;
     const kind = this.#kindOf(change);
     // The first version under a commit time has the row that earlier times need.
     const isAmended =
       this.#savedKeys?.has(latin1Of(key)) === true &&
-      amendVersion(this.#batch, versionRow(this.#keyspace, key, micros), { kind, revision });
+      amendVersion(this.#batch, versionRow(this.#keyspace, key, micros), { kind, revision }, () =>
+        this.#hasEarlierVersion(key),
+      );
     if (isAmended) return;
     const version = { kind, extent, revision, by, action, previous: this.#batch.get("data", row) };
     this.#shard.versions.save(this.#batch, this.#keyspace, key, micros, version);
+  }
+
+  /**
+   * If so, a delete gets a version even though it leaves an absent key absent. Otherwise an undo of the
+   * earlier change would bring back a key whose later delete was acknowledged (R78).
+   */
+  #hasEarlierVersion(key: Uint8Array): boolean {
+    const { sinceMicros } = this.#shard.versions;
+    return hasVersionBetween(this.#batch, this.#keyspace, key, sinceMicros, this.#commitMicros);
   }
 
   #extentOf(changes: readonly StagedChange[]): Extent {

@@ -1,7 +1,7 @@
-import { decodeValueRow, encodedKeyOf, type WriteResponse } from "#proto";
+import { decodeValueRow, encodedKeyOf, metaTags, unescapeKey, type WriteResponse } from "#proto";
 import type { Entry } from "#raft/core";
 import type { StateMachine, TakeOver } from "#raft/host";
-import { decodeEntry, type ShardStateMachine } from "#shard";
+import { decodeEntry, decodeVersion, type ShardStateMachine } from "#shard";
 import type { OverlayBatch } from "#storage";
 import { rowOf } from "../checker/past/ledger.ts";
 import type { Recorder, RowWrite } from "../checker/past/recorder.ts";
@@ -40,6 +40,9 @@ export class LedgerProbe extends MachineWrapper {
     const { put, delete: remove } = tx;
     tx.put = (family, row, value) => {
       if (family === "data") note(row, value);
+      const key = family === "meta" ? absentKeyOf(row, value) : undefined;
+      if (key !== undefined)
+        writes.push({ key, after: undefined, clockMicros: shard.clockMicros, watermarkMs: 0 });
       put.call(tx, family, row, value);
     };
     tx.delete = (family, row) => {
@@ -83,4 +86,14 @@ export class LedgerProbe extends MachineWrapper {
       });
     }
   }
+}
+
+/**
+ * The key of a version row that records the delete of an absent key (R78). Such a delete writes no user row,
+ * so it is the only change that the ledger takes from key history.
+ */
+function absentKeyOf(row: Uint8Array, value: Uint8Array): Uint8Array | undefined {
+  if (row[0] !== metaTags.shardVersions) return undefined;
+  const { kind, previous } = decodeVersion(value);
+  return kind === "delete" && previous === undefined ? unescapeKey(row.subarray(5))?.key : undefined;
 }

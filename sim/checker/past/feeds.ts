@@ -1,6 +1,6 @@
 /** Compares what consumers of the ordered feed have received with the ledger (R79). @module */
 import { Violation } from "../violation.ts";
-import type { Change, Ledger, Row, Transaction } from "./ledger.ts";
+import { type Change, isAbsentDelete, type Ledger, type Row, type Transaction } from "./ledger.ts";
 import { areSameRows, describeRow, unexpired } from "./past-reads.ts";
 
 export type FeedEvent =
@@ -39,7 +39,8 @@ class FeedCheck {
     this.#feed = feed;
     this.#ids = ids;
     this.#rows = new Map(feed.base?.rows);
-    const isDue = ({ transaction }: Change): boolean => transaction.micros > (feed.events[0]?.micros ?? 0);
+    const isDue = (change: Change): boolean =>
+      !isAbsentDelete(change) && change.transaction.micros > (feed.events[0]?.micros ?? 0);
     for (const name of ledger.namesWith(`${feed.keyspace}:`))
       this.#due.set(name, ledger.changesOf(name).filter(isDue));
   }
@@ -68,7 +69,8 @@ class FeedCheck {
       return due.transaction;
     });
     const [source] = sources;
-    const whole = source?.changes.filter(({ name }) => this.#due.has(name)) ?? [];
+    const whole =
+      source?.changes.filter((change) => this.#due.has(change.name) && !isAbsentDelete(change)) ?? [];
     if (source === undefined || sources.some((other) => other !== source) || whole.length !== sources.length)
       this.#fail(
         `${what} has ${changes.map(({ name }) => name).join(" ")}, not ${whole.map(({ name }) => name).join(" ")}`,

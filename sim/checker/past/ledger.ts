@@ -46,6 +46,11 @@ export interface Change {
   readonly serial: number;
 }
 
+/** It has a version, which protects the key from an undo, but no watch delivers it. */
+export function isAbsentDelete({ before, after }: Change): boolean {
+  return before === undefined && after === undefined;
+}
+
 /** A user row that a command has written or deleted. */
 export interface Write {
   /** Encoded. */

@@ -1,7 +1,7 @@
 /** Compares reads of the past and listings of versions with the ledger (R76, R77). @module */
 import type { VersionSelection } from "#proto";
 import { Violation } from "../violation.ts";
-import type { Change, Ledger, Row } from "./ledger.ts";
+import { type Change, isAbsentDelete, type Ledger, type Row } from "./ledger.ts";
 
 /** What a client has read at a time. */
 export interface PastRead {
@@ -91,7 +91,7 @@ export function versionsOf(changes: readonly Change[]): Change[] {
     const { micros } = last.transaction;
     if (changes[i + 1]?.transaction.micros === micros) return [];
     const { before } = changes.find(({ transaction }) => transaction.micros === micros) ?? last;
-    if (before === undefined && last.after === undefined) return [];
+    if (before === undefined && last.after === undefined && !isAbsentDelete(last)) return [];
     const kind = last.kind === "touch" && last.after?.revision !== before?.revision ? "put" : last.kind;
     return [{ ...last, kind, before }];
   });
