@@ -135,7 +135,7 @@ export function encodedKeyOf(row: Uint8Array): Uint8Array {
  * separate them from their key (R23).
  * @param beforeBytes - left uninitialised before it, and `afterBytes` after it, for the rest of a row's key
  */
-export function escapeKey(key: Uint8Array, beforeBytes = 0, afterBytes = 0): Buffer {
+export function escapeKey(key: Uint8Array, beforeBytes = 0, afterBytes = 0): Uint8Array {
   let zeros = 0;
   for (let i = 0; i < key.length; i++) if (key[i] === 0) zeros += 1;
   const escaped = Buffer.allocUnsafe(beforeBytes + key.length + zeros + 2 + afterBytes);

@@ -148,7 +148,8 @@ function mergeRows(first: Rows, second: Rows, options: ScanOptions): Rows {
 
 /** A big-endian double that is not negative sorts like its number. */
 export function savedRow(tag: number, keyspace: number, key: Uint8Array, micros: number): Uint8Array {
-  const row = escapeKey(key, keyAt, timeBytes);
+  // The declared type is Uint8Array, because the client ships these declarations to browsers.
+  const row = escapeKey(key, keyAt, timeBytes) as Buffer;
   row[0] = tag;
   row.writeUInt32BE(keyspace, 1);
   row.writeDoubleBE(micros, row.length - timeBytes);
