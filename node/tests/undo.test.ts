@@ -215,7 +215,7 @@ describe("R78: an undo in a hash keyspace", () => {
   });
 
   it("keeps a later delete also after a mistake without an action, and after a put in the same command", () => {
-    const keys = ["alone", "batch", "txn", "untouched"].map((key) => `x/${key}`);
+    const keys = ["alone", "batch", "txn", "untouched"].map((key) => `gone/${key}`);
     f.each(
       "good",
       keys.map((key) => put(key)),
@@ -224,12 +224,12 @@ describe("R78: an undo in a hash keyspace", () => {
       "bad",
       keys.map((key) => remove(key)),
     );
-    f.as("good", remove("x/alone"));
-    f.each("good", [put("x/batch"), remove("x/batch")]);
-    f.as("good", put("x/txn"), remove("x/txn"));
-    const skipped = { "x/alone": "changed", "x/batch": "changed", "x/txn": "changed" };
-    expect(f.undo("x/", { by: "bad" })).toEqual({ ...skipped, "x/untouched": "restored" });
-    expect(f.contents("x/")).toEqual({ "x/untouched": "old" });
+    f.as("good", remove("gone/alone"));
+    f.each("good", [put("gone/batch"), remove("gone/batch")]);
+    f.as("good", put("gone/txn"), remove("gone/txn"));
+    const skipped = { "gone/alone": "changed", "gone/batch": "changed", "gone/txn": "changed" };
+    expect(f.undo("gone/", { by: "bad" })).toEqual({ ...skipped, "gone/untouched": "restored" });
+    expect(f.contents("gone/")).toEqual({ "gone/untouched": "old" });
   });
 
   it("selects by time and type", () => {

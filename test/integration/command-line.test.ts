@@ -146,7 +146,9 @@ it("get loads no server code and no npm package", async () => {
   });
   const files = out.split("\n").filter((loaded) => loaded.startsWith("file:"));
   expect(files.length).toBeGreaterThan(10);
-  expect(files.filter((file) => !/\/dist\/(cli\/|client\/|node\/main\.js$)/.test(file))).toEqual([]);
+  expect(
+    files.filter((file) => !/\/dist\/(cli\/|client\/|proto\/times\.js$|node\/main\.js$)/.test(file)),
+  ).toEqual([]);
 });
 
 it("bench measures in a keyspace of its own, which is gone afterwards", async () => {
