@@ -458,6 +458,7 @@ describe("keyspaces", () => {
     const h = stableCluster();
     expect(h.adminOk("keyspaces.create", { name: "logs", partition: "range", shards: 3 })).toEqual({
       name: "logs",
+      history_ms: 0,
       tier: "warm",
       partition: "range",
       shards: 3,
