@@ -149,9 +149,17 @@ describe("an undo", () => {
     first: noon,
     until: noon + 9,
     resolved: noon + 10,
+    earliest: noon - 1,
+    near_limit: false,
     action: "undo-1",
     cursor: null,
     ...more,
+  });
+
+  it("remembers that any page was near the byte limit", () => {
+    const first = withPage(noPages, page({ cursor: "a" }));
+    expect(first.isNearLimit).toBe(false);
+    expect(withPage(withPage(first, page({ near_limit: true })), page({})).isNearLimit).toBe(true);
   });
 
   it("counts all keys, and keeps a bounded number of each result", () => {

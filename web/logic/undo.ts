@@ -23,6 +23,8 @@ export interface Tally {
   readonly skipped: readonly UndoneKey[];
   /** The commit time of the first selected change. */
   readonly first?: number | undefined;
+  /** A shard is near `history_keep_bytes`, so the undo's own writes may shorten the window and stop it. */
+  readonly isNearLimit?: boolean;
   /** Absent before the first page. */
   readonly last?: Pick<UndoPage, "until" | "resolved" | "cursor">;
 }
@@ -51,6 +53,7 @@ export function withPage(tally: Tally, page: UndoPage): Tally {
     samples: firstOfEach([...tally.samples, ...page.samples], samplesMax),
     skipped: firstOfEach([...tally.skipped, ...page.skipped], skippedMax),
     first: first === undefined ? undefined : Math.min(first, tally.first ?? first),
+    isNearLimit: tally.isNearLimit === true || page.near_limit,
     last: { until, resolved, cursor },
   };
 }

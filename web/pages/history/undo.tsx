@@ -50,6 +50,12 @@ export function Preview({ preview }: { readonly preview: Undoing }) {
             Checking… {plural(keys, "key")} so far.
           </p>
         )}
+        {request !== undefined && tally.isNearLimit === true && (
+          <Notice tone="warning">
+            The history is near its byte limit. The undo's own writes may shorten the window, which would stop
+            it halfway. Raise <code>history_keep_bytes</code> first.
+          </Notice>
+        )}
         {job.state === "done" &&
           (keys === 0 ? (
             <Empty>No change matches, so there is nothing to undo.</Empty>
