@@ -9,11 +9,11 @@ import {
 } from "#proto";
 import { invariant } from "#runtime";
 import type { Engine, OverlayBatch } from "#storage";
+import { ChangeLog } from "../change-log/change-log.ts";
 import { ClientSessionTable } from "../dedup/clients/clients.ts";
 import { IdempotencyRecords } from "../dedup/idempotency/records.ts";
 import type { Effect } from "../dedup/sessions/effect.ts";
 import { RouterSessionTable } from "../dedup/sessions/sessions.ts";
-import { History } from "../history/history.ts";
 import {
   loadClock,
   loadDescriptor,
@@ -68,7 +68,7 @@ export class ShardState {
   readonly clients: ClientSessionTable;
   readonly idempotency: IdempotencyRecords;
   readonly ttls: TtlObserver | undefined;
-  readonly history: History;
+  readonly changeLog: ChangeLog;
   readonly transactions: TransactionState;
   readonly cuts: CutTable;
   readonly versions: VersionTable;
@@ -101,7 +101,7 @@ export class ShardState {
     this.ttls = ttls;
     this.routerSessions = new RouterSessionTable(group);
     this.clients = new ClientSessionTable(group);
-    this.history = new History(group, engine);
+    this.changeLog = new ChangeLog(group, engine);
     this.cuts = new CutTable(group);
     this.versions = new VersionTable(group);
     this.idempotency = new IdempotencyRecords(group);
@@ -216,7 +216,7 @@ export class ShardState {
    * unrelated times, so no earlier time shows it whole.
    */
   noteUntimedCommit(tx: RowWriter): void {
-    this.history.raiseTimedStart(this.#clockMicros, tx);
+    this.changeLog.raiseTimedStart(this.#clockMicros, tx);
     this.versions.raiseStart(this.#clockMicros);
   }
 
@@ -243,13 +243,13 @@ export class ShardState {
   ): (child: ShardDescriptor, tx: RowWriter) => void {
     this.setDescriptor(parent, tx);
     this.#children = children;
-    return this.history.split(parent, this.#clockMicros, tx);
+    return this.changeLog.split(parent, this.#clockMicros, tx);
   }
 
   /** Starts or extends the change log for watchers. Has no effect on a frozen shard. */
   keepHistory(retention: KeepHistory, tx: RowWriter): void {
     if (this.#frozen === undefined)
-      this.history.keep(retention, this.currentDescriptor, this.#clockMicros, tx);
+      this.changeLog.keep(retention, this.currentDescriptor, this.#clockMicros, tx);
   }
 
   /** Freezes the shard, or thaws it if `frozen` is undefined. */
@@ -257,7 +257,7 @@ export class ShardState {
     putFrozen(tx, this.group, frozen);
     this.#frozen = frozen;
     this.cuts.endHold();
-    this.history.wakeWatchers();
+    this.changeLog.wakeWatchers();
   }
 
   /** Becomes `merged` and takes over the state of `source`, whose user rows are in place (R23, R25). */
@@ -275,7 +275,7 @@ export class ShardState {
     this.raiseWatermark(source.#watermarkMs, tx);
     this.ttls?.keysMerged(this.group);
     const ranges = { source: source.currentDescriptor, merged };
-    this.history.merge(source.history, source.#clockMicros, ranges, this.#clockMicros, tx);
+    this.changeLog.merge(source.changeLog, source.#clockMicros, ranges, this.#clockMicros, tx);
   }
 
   checkpoint(tx: OverlayBatch): void {
@@ -285,7 +285,7 @@ export class ShardState {
       this.#writtenMicros = this.#unrecordedMicros;
     }
     if (this.#descriptor !== undefined) this.routerSessions.checkpoint(tx, this.#descriptor);
-    this.history.checkpoint(this.#clockMicros, tx);
+    this.changeLog.checkpoint(this.#clockMicros, tx);
     this.clients.checkpoint(tx);
     this.idempotency.checkpoint(tx);
     this.cuts.checkpoint(tx);
@@ -305,7 +305,7 @@ export class ShardState {
     this.#unrecordedMicros = this.#writtenMicros;
     this.#clockMicros = Math.max(this.#writtenMicros, this.routerSessions.load(engine, this.#descriptor));
     this.#isClockRecorded = true;
-    this.history.load(this.#clockMicros);
+    this.changeLog.load(this.#clockMicros);
     this.clients.load(engine);
     this.idempotency.load(engine);
     this.transactions.load(engine);

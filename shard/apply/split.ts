@@ -85,7 +85,7 @@ function split(
       : "the shard is being merged";
   if (reason !== undefined) return { kind: "void", reason, current };
   const { parent, children } = splitDescriptors(command, current);
-  const history = shard.split(parent, children, tx);
+  const changeLog = shard.split(parent, children, tx);
   const copies = [
     shard.routerSessions.copy(),
     shard.clients.copy(),
@@ -99,7 +99,7 @@ function split(
   for (const [i, child] of children.entries()) {
     const localReplica = localReplicaOf(command.children[i], replica);
     const own = [...copies, shard.transactions.splitOff(child, tx)];
-    childInits.push(childInitOf(child, localReplica, shard.clockMicros, { copies: own, history }));
+    childInits.push(childInitOf(child, localReplica, shard.clockMicros, { copies: own, changeLog }));
   }
   return { kind: "split", shards: [parent, ...children] };
 }
@@ -119,7 +119,7 @@ function childInitOf(
   clockMicros: number,
   inherited: {
     readonly copies: readonly RowsCopy[];
-    readonly history: (child: ShardDescriptor, tx: RowWriter) => void;
+    readonly changeLog: (child: ShardDescriptor, tx: RowWriter) => void;
   },
 ): ChildInit {
   const state = initialRows(child, clockMicros);
@@ -132,7 +132,7 @@ function childInitOf(
     rows: (tx) => {
       state(tx);
       for (const copy of inherited.copies) copy(child.id, tx);
-      inherited.history(child, tx);
+      inherited.changeLog(child, tx);
     },
     ranges: keyedRanges(child),
   };

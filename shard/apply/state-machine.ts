@@ -204,7 +204,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   }
 
   #notifyWatchers(): void {
-    if (this.history.takeUpdates()) this.#observer?.changesReady?.(this);
+    if (this.changeLog.takeUpdates()) this.#observer?.changesReady?.(this);
   }
 
   takeChildren(): readonly ChildInit[] {
@@ -226,7 +226,7 @@ export class ShardStateMachine extends ShardState implements StateMachine {
   }
 
   snapshotRanges(): readonly Range[] {
-    return [...ownedRanges(this.group, this.descriptor), ...this.history.adopted.ranges()];
+    return [...ownedRanges(this.group, this.descriptor), ...this.changeLog.adopted.ranges()];
   }
 
   nodeOf(replica: ReplicaId): NodeId | undefined {

@@ -196,14 +196,14 @@ class World {
 
   ask(request: ChangesRequest, node: 0 | 1): ChangesResult {
     const shard = this.replicas[node].machines.get(request.shard);
-    const [descriptor, terms] = [shard?.descriptor, shard?.history.retention];
+    const [descriptor, terms] = [shard?.descriptor, shard?.changeLog.retention];
     if (shard === undefined || descriptor === undefined) return { kind: "no_replica" };
     if (terms === undefined || terms.untilMicros < shard.clockMicros) return { kind: "not_now", detail: "" };
     const kept = { shard, descriptor, retention: terms };
     const place = resolvePosition(kept, request, request.after ?? { revision: shard.clockMicros });
     if (typeof place !== "number") return place;
     const { clockMicros, resolvedMicros } = shard;
-    const log = { retention: terms, chunks: shard.history.chunks, clockMicros, resolvedMicros };
+    const log = { retention: terms, chunks: shard.changeLog.chunks, clockMicros, resolvedMicros };
     const reading = readChanges(log, request, place, this.nowMicros);
     if (reading.kind !== "changes") return reading;
     const { changes, upTo, more } = reading;

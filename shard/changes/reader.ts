@@ -10,9 +10,9 @@ import {
 } from "#proto";
 import { invariant } from "#runtime";
 import type { ShardState } from "../apply/shard-state.ts";
-import type { AdoptedLog } from "../history/adopted-logs.ts";
-import type { Chunks } from "../history/chunks.ts";
-import { type Retention, revisionAt } from "../history/retention.ts";
+import type { AdoptedLog } from "../change-log/adopted-logs.ts";
+import type { Chunks } from "../change-log/chunks.ts";
+import { type Retention, revisionAt } from "../change-log/retention.ts";
 import { changesOfChunk, type StoredChange } from "../store/change-log.ts";
 
 /** Limits the bytes read for one response, including changes that are filtered out (R13). */
@@ -73,7 +73,7 @@ export function readAdopted(
 
 /** Finds a position in the log of `group`, or names the log that has the changes after it. */
 function placeIn(
-  { history }: ShardState,
+  { changeLog }: ShardState,
   group: GroupId,
   retention: Retention,
   request: ChangesRequest,
@@ -82,7 +82,7 @@ function placeIn(
   const { until = Number.POSITIVE_INFINITY, log } = request;
   // Checked first: if keys were split off and merged back, the merged shard's position overrides this one's.
   const merge =
-    log === undefined ? undefined : history.adopted.lastMerge(group, request, after.revision, until);
+    log === undefined ? undefined : changeLog.adopted.lastMerge(group, request, after.revision, until);
   if (merge !== undefined)
     return { kind: "merged", group: merge.group, at: merge.at, start: merge.start, end: merge.end };
   const { origin, spans } = retention;
@@ -111,7 +111,7 @@ function redirectToHolder(
 }
 
 /** A change log that is complete up to revision `clockMicros`. */
-interface ChangeLog {
+interface ReadableLog {
   readonly retention: Retention;
   readonly chunks: Chunks;
   readonly clockMicros: number;
@@ -126,7 +126,7 @@ interface ChangeLog {
  * @param nowMicros - enforces the retention time, because older chunks may not be deleted yet
  */
 export function readChanges(
-  { retention, chunks, clockMicros, resolvedMicros }: ChangeLog,
+  { retention, chunks, clockMicros, resolvedMicros }: ReadableLog,
   request: ChangesRequest,
   place: number,
   nowMicros: number,

@@ -48,7 +48,7 @@ class Shard extends ReplicaFixture {
     after: number,
     more: Partial<ChangesRequest> = {},
   ): { lines: string[]; resolved?: number | undefined } | string {
-    const { history, clockMicros, resolvedMicros } = this.machine;
+    const { changeLog, clockMicros, resolvedMicros } = this.machine;
     const { id, keyspace, start, end, epoch } = testDescriptor;
     const range = { shard: id, version: epoch.version, keyspace, start, end };
     const request = {
@@ -61,8 +61,8 @@ class Shard extends ReplicaFixture {
       ...more,
     };
     const log = {
-      retention: history.retention ?? expect.unreachable(),
-      chunks: history.chunks,
+      retention: changeLog.retention ?? expect.unreachable(),
+      chunks: changeLog.chunks,
       clockMicros,
       resolvedMicros,
     };

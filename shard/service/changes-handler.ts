@@ -13,10 +13,10 @@ import {
 import type { GroupHost, ReadOutcome } from "#raft/host";
 import type { Clock } from "#runtime";
 import type { Responder } from "#transport";
+import { isExtensionDue, waitMsMax } from "../change-log/retention.ts";
 import { LongPolls, type Waiter } from "../changes/long-polls.ts";
 import { lagging, readAdopted, readChanges, resolvePosition } from "../changes/reader.ts";
-import { isExtensionDue, waitMsMax } from "../history/retention.ts";
-import { HistoryCleaner } from "./history-cleaner.ts";
+import { ChangeLogCleaner } from "./change-log-cleaner.ts";
 import type { LocalShards, ReadyShard } from "./local-shards.ts";
 import { noopProposal, type Proposer, retentionProposal } from "./proposer.ts";
 
@@ -53,7 +53,7 @@ export class ChangesHandler {
   readonly #proposer: Proposer;
   readonly #gate: ChangesGate;
   readonly #polls: LongPolls<Poll>;
-  readonly #cleaner: HistoryCleaner;
+  readonly #cleaner: ChangeLogCleaner;
   /** The shards whose polls are checked after this turn. */
   readonly #due: Set<GroupId> = new Set();
   #closed = false;
@@ -64,7 +64,7 @@ export class ChangesHandler {
     this.#proposer = proposer;
     this.#gate = gate;
     this.#polls = new LongPolls(gate.clock, (poll) => this.#check(poll));
-    this.#cleaner = new HistoryCleaner(shards, gate.clock, (group) =>
+    this.#cleaner = new ChangeLogCleaner(shards, gate.clock, (group) =>
       proposer.propose(group, noopProposal, () => {}),
     );
   }
@@ -105,7 +105,7 @@ export class ChangesHandler {
     const machine = this.#shards.get(request.shard)?.machine;
     if (request.after === undefined) return true;
     if (machine === undefined || request.log === undefined) return false;
-    if (request.log !== request.shard) return machine.history.adopted.find(request.log) === undefined;
+    if (request.log !== request.shard) return machine.changeLog.adopted.find(request.log) === undefined;
     return request.after.revision > machine.clockMicros;
   }
 
@@ -116,7 +116,7 @@ export class ChangesHandler {
     if (this.#isInstalling(group)) return respond(poll, installing);
     if (this.#gate.clockBad()) return respond(poll, skewed);
     const { machine, descriptor } = shard;
-    const log = machine.history.adopted.find(source);
+    const log = machine.changeLog.adopted.find(source);
     const { version } = descriptor.epoch;
     if (log !== undefined) respond(poll, readAdopted(machine, log, request, this.#gate.clock.wallMicros()));
     else if (version < request.version) respond(poll, lagging);
@@ -152,7 +152,7 @@ export class ChangesHandler {
     if (request.after === undefined && request.log !== undefined && machine.frozen !== undefined)
       return respond(poll, notNow("the shard is being merged"));
     const wanted = { ...retention(), isTimed: request.resolvedMicros !== undefined };
-    const isDue = isExtensionDue(machine.history.retention, wanted, clock.wallMicros());
+    const isDue = isExtensionDue(machine.changeLog.retention, wanted, clock.wallMicros());
     const { floorMicros } = request;
     const needsNoop = request.floor || machine.clockMicros < (floorMicros ?? 0);
     if (!isDue && !needsNoop) return this.#check(poll);
@@ -171,7 +171,7 @@ export class ChangesHandler {
     if (local === undefined) return respond(poll, this.#redirect(poll));
     if (this.#isInstalling(poll.group)) return respond(poll, installing);
     const { machine: shard, descriptor } = local;
-    const { retention, chunks } = shard.history;
+    const { retention, chunks } = shard.changeLog;
     const { clockMicros } = shard;
     if (retention === undefined || retention.untilMicros < clockMicros)
       return respond(poll, redirectToLeader(local));

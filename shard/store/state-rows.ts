@@ -25,7 +25,7 @@ export const stateParts = {
   takenOver: 3,
   routerSessions: 4,
   idempotency: 5,
-  history: 6,
+  changeLog: 6,
   watermark: 7,
   abortedThrough: 8,
   parts: 9,

@@ -44,7 +44,7 @@ export interface WriteTarget {
   /** Advances the clock to `entryMicros`, and by at least 1 µs. */
   nextTimestamp(entryMicros: number): void;
   /** The change log. `row` is the key of the row in `data`. */
-  readonly history: {
+  readonly changeLog: {
     isTimedAt(clockMicros: number): boolean;
     put(row: Uint8Array, value: Uint8Array, commit?: LoggedCommit): void;
     touch(row: Uint8Array, value: Uint8Array, revision: number, commit: LoggedCommit): void;
@@ -191,7 +191,7 @@ export class WriteSet {
     const first = this.#first;
     if (first !== undefined) {
       const saved = this.#shard.versions.isActive ? this.#savedCommit(first) : undefined;
-      const logged = this.#shard.history.isTimedAt(this.#shard.clockMicros)
+      const logged = this.#shard.changeLog.isTimedAt(this.#shard.clockMicros)
         ? this.#loggedCommit()
         : undefined;
       if (this.#others === undefined) this.#write(first, logged, saved);
@@ -222,7 +222,7 @@ export class WriteSet {
     for (const change of changes) {
       if (change.kind !== "put" || change.revision >= this.#firstNewRevision) continue;
       const row = dataKey(this.#keyspace, change.key);
-      this.#shard.history.touch(row, encodeValueRow(change.stored), this.nextRevision(), commit);
+      this.#shard.changeLog.touch(row, encodeValueRow(change.stored), this.nextRevision(), commit);
     }
   }
 
@@ -307,7 +307,7 @@ export class WriteSet {
       else this.#clearMark(key);
       if (this.#isVoid(change)) return;
       this.#batch.delete("data", row);
-      this.#shard.history.recordRemoval(change.kind, row, revision, logged);
+      this.#shard.changeLog.recordRemoval(change.kind, row, revision, logged);
       this.#shard.ttls?.keyRemoved?.(this.#shard.group, key);
       return;
     }
@@ -315,7 +315,7 @@ export class WriteSet {
     const expiresMs = change.kind === "put" ? change.stored.expiresMs : undefined;
     this.#batch.put("data", row, value);
     // A new value without a TTL is written blind: an old index entry stays until its time (R26).
-    if (revision >= this.#firstNewRevision) this.#shard.history.put(row, value, logged);
+    if (revision >= this.#firstNewRevision) this.#shard.changeLog.put(row, value, logged);
     else if (expiresMs === undefined) this.#clearMark(key);
     if (expiresMs !== undefined) this.#index(key, expiresMs);
   }

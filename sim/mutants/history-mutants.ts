@@ -11,9 +11,9 @@ const withWatchers = using({ watchers: 8, faultMs: 1500 });
 /** After a split, the children do not know about the changes retained for watchers of their keys. */
 function dropsChildHistory(machine: StateMachine): StateMachine {
   if (!(machine instanceof ShardStateMachine)) return machine;
-  const { history } = machine;
-  const part = history.split.bind(history);
-  history.split = (...split) => {
+  const { changeLog } = machine;
+  const part = changeLog.split.bind(changeLog);
+  changeLog.split = (...split) => {
     part(...split);
     return () => {};
   };
@@ -22,7 +22,7 @@ function dropsChildHistory(machine: StateMachine): StateMachine {
 
 /** After a merge, the target does not know about the source's changes. */
 function dropsSourceHistory(machine: StateMachine): StateMachine {
-  if (machine instanceof ShardStateMachine) machine.history.adopted.adopt = () => {};
+  if (machine instanceof ShardStateMachine) machine.changeLog.adopted.adopt = () => {};
   return machine;
 }
 

@@ -229,8 +229,8 @@ export const pastMutants: readonly Mutant[] = [
     name: "feed-loses-touches",
     about: "R79: the change log omits a new TTL, as it does for plain watches",
     plan: withFeedOfEdits,
-    machine: patching(({ history }) => {
-      history.touch = () => {};
+    machine: patching(({ changeLog }) => {
+      changeLog.touch = () => {};
     }),
   },
 ];

@@ -149,7 +149,7 @@ export function revisionAt(
 const format = 1;
 
 export function putRetention(tx: RowWriter, group: GroupId, retention: Retention): void {
-  tx.put("meta", stateRow(group, stateParts.history), encode([format, ...retentionFields(retention)]));
+  tx.put("meta", stateRow(group, stateParts.changeLog), encode([format, ...retentionFields(retention)]));
 }
 
 export function retentionFields(t: Retention): readonly unknown[] {
@@ -166,7 +166,7 @@ export function retentionFields(t: Retention): readonly unknown[] {
 
 /** @throws ProtocolError */
 export function loadRetention(engine: Engine, group: GroupId): Retention | undefined {
-  const f = loadPart(engine, group, stateParts.history);
+  const f = loadPart(engine, group, stateParts.changeLog);
   return f && readRetention(f);
 }
 

@@ -19,7 +19,7 @@ import {
  * A shard's change log, for watchers. It is written only while the shard is watched (ADR 10); otherwise
  * recording a change costs one flag test.
  */
-export class History {
+export class ChangeLog {
   readonly #group: GroupId;
   readonly #engine: Engine;
   readonly chunks: Chunks;
@@ -99,7 +99,7 @@ export class History {
 
   /** Merges `source`, whose last change is at or before `last`, and adopts its log. */
   merge(
-    source: History,
+    source: ChangeLog,
     last: number,
     ranges: { readonly source: KeyRange; readonly merged: KeyRange },
     clockMicros: number,

@@ -11,7 +11,7 @@ const sliceEveryMs = 100;
  * Proposes no-op entries in shards whose retention has lapsed. Chunks are deleted only while entries are
  * applied, so an idle shard would otherwise keep them permanently.
  */
-export class HistoryCleaner {
+export class ChangeLogCleaner {
   readonly #shards: LocalShards;
   readonly #clock: Clock;
   readonly #proposeNoop: (group: GroupId) => void;
@@ -32,7 +32,7 @@ export class HistoryCleaner {
     const nowMicros = this.#clock.wallMicros();
     const lapsed = this.#shards
       .led()
-      .filter((group) => this.#shards.find(group)?.machine.history.hasLapsedChunks(nowMicros));
+      .filter((group) => this.#shards.find(group)?.machine.changeLog.hasLapsedChunks(nowMicros));
     this.#cancel = this.#clock.after(lapsed.length > 0 ? sliceEveryMs : pollEveryMs, () => this.#poll());
     for (const group of lapsed) this.#proposeNoop(group);
   }

@@ -6,7 +6,7 @@ import { MemoryDisk, openMemory } from "#storage/testing";
 import { ShardStateMachine } from "../apply/state-machine.ts";
 import { readAdopted, readChanges } from "../changes/reader.ts";
 import { writeRows } from "../testing/replica-fixture.ts";
-import { History } from "./history.ts";
+import { ChangeLog } from "./change-log.ts";
 import { childRetention, extended, mergedRetention, revisionAt } from "./retention.ts";
 
 const all: KeyRange = { start: noBytes, end: noBytes };
@@ -30,21 +30,21 @@ beforeEach(() => {
 });
 
 /** A history that is retained after revision 1. */
-function watched(group: GroupId): History {
-  const history = new History(group, engine);
-  writeRows(engine, (tx) => history.keep(limits, all, 1, tx));
-  return history;
+function watched(group: GroupId): ChangeLog {
+  const changeLog = new ChangeLog(group, engine);
+  writeRows(engine, (tx) => changeLog.keep(limits, all, 1, tx));
+  return changeLog;
 }
 
 /** Records one put of `bytes` for each revision, in one turn. */
-function write(history: History, revisions: readonly number[], bytes: number): void {
+function write(changeLog: ChangeLog, revisions: readonly number[], bytes: number): void {
   const value = Buffer.alloc(bytes);
   for (const revision of revisions)
-    history.put(dataKey(1, Buffer.from("a")), encodeValueRow({ revision, contentType: "", value }));
-  writeRows(engine, (tx) => history.checkpoint(Math.max(...revisions), tx));
+    changeLog.put(dataKey(1, Buffer.from("a")), encodeValueRow({ revision, contentType: "", value }));
+  writeRows(engine, (tx) => changeLog.checkpoint(Math.max(...revisions), tx));
 }
 
-function read({ retention, chunks }: History, after: number, clockMicros: number): unknown {
+function read({ retention, chunks }: ChangeLog, after: number, clockMicros: number): unknown {
   if (retention === undefined) throw new Error("the history is not retained");
   return readChanges(
     { retention, chunks, clockMicros, resolvedMicros: clockMicros },
@@ -55,22 +55,22 @@ function read({ retention, chunks }: History, after: number, clockMicros: number
 }
 
 it("R13: a large turn is stored in several chunks, and a response reads a limited number of bytes", () => {
-  const history = watched(1);
-  write(history, [2, 3, 4], 2 ** 19);
-  expect([...history.chunks.after(1)].map(({ from }) => from)).toEqual([1, 3]);
-  expect(read(history, 1, 4)).toMatchObject({
+  const changeLog = watched(1);
+  write(changeLog, [2, 3, 4], 2 ** 19);
+  expect([...changeLog.chunks.after(1)].map(({ from }) => from)).toEqual([1, 3]);
+  expect(read(changeLog, 1, 4)).toMatchObject({
     changes: [{ revision: 2 }, { revision: 3 }],
     upTo: 3,
     more: true,
   });
-  expect(read(history, 3, 4)).toMatchObject({ changes: [{ revision: 4 }], upTo: 4, more: false });
+  expect(read(changeLog, 3, 4)).toMatchObject({ changes: [{ revision: 4 }], upTo: 4, more: false });
 });
 
 it("R27: chunks that are no longer among the recent ones are still read", () => {
-  const history = watched(1);
-  for (let revision = 2; revision < 1_030; revision++) write(history, [revision], 1_024);
-  expect([...history.chunks.after(1)]).toHaveLength(1_028);
-  expect([...history.chunks.after(1_000)]).toHaveLength(29);
+  const changeLog = watched(1);
+  for (let revision = 2; revision < 1_030; revision++) write(changeLog, [revision], 1_024);
+  expect([...changeLog.chunks.after(1)]).toHaveLength(1_028);
+  expect([...changeLog.chunks.after(1_000)]).toHaveLength(29);
 });
 
 it("R25: changes that are out of revision order stop the node", () => {
@@ -81,20 +81,20 @@ it("R27: an adopted log is compacted if its shard was not watched, or if its cha
   const [target, source] = [watched(1), watched(3)];
   write(source, [2], 1);
   writeRows(engine, (tx) => {
-    target.merge(new History(2, engine), 2, ranges, 3, tx);
+    target.merge(new ChangeLog(2, engine), 2, ranges, 3, tx);
     target.merge(source, 2, ranges, 4, tx);
   });
   const shard = new ShardStateMachine({ group: 1, replica: 1, engine, clock: new VirtualClock() });
-  shard.history.load(4);
+  shard.changeLog.load(4);
   const readAt = (group: GroupId, nowMicros: number): string | undefined => {
-    const log = shard.history.adopted.find(group);
+    const log = shard.changeLog.adopted.find(group);
     return log && readAdopted(shard, log, { ...request, after: { revision: 1 } }, nowMicros).kind;
   };
   expect([readAt(2, 4), readAt(3, 4), readAt(3, 10 ** 7)]).toEqual(["compacted", "changes", "compacted"]);
 });
 
 it("R27: a target that was not watched retains its history from the merge of a watched source", () => {
-  const [target, source] = [new History(1, engine), watched(2)];
+  const [target, source] = [new ChangeLog(1, engine), watched(2)];
   writeRows(engine, (tx) => target.merge(source, 5, ranges, 6, tx));
   expect(target.retention).toMatchObject({ spans: [{ from: 6 }], joined: [{ group: 2, last: 5, at: 6 }] });
 });
@@ -102,7 +102,7 @@ it("R27: a target that was not watched retains its history from the merge of a w
 it("a shard adopts at most 256 logs", () => {
   const target = watched(1);
   writeRows(engine, (tx) => {
-    for (let id = 2; id <= 258; id++) target.merge(new History(id, engine), id, ranges, id, tx);
+    for (let id = 2; id <= 258; id++) target.merge(new ChangeLog(id, engine), id, ranges, id, tx);
     target.checkpoint(258, tx);
   });
   expect([2, 3].map((id) => target.adopted.find(id)?.group)).toEqual([undefined, 3]);
