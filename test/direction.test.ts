@@ -140,7 +140,7 @@ describe("the direction of imports", () => {
   it.each(["client", "raft/host", "shard", "placement", "storage"])(
     "folders of %s import only from those below them in its README",
     (module) => {
-      const rows = read(`${module}/README.md`).matchAll(/^\| \**`([a-z/]+)\/`/gm);
+      const rows = read(`${module}/README.md`).matchAll(/^\| \**`([a-z/-]+)\/`/gm);
       const order = [...rows].map(([, folder]) => `${module}/${folder}`);
       // A subfolder that has no row of its own counts as part of its parent.
       const rank = (file: string): number =>

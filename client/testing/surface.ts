@@ -112,7 +112,7 @@ const views = { at: { prefix, codec }, keyspace: { name } };
 function adminMethods(admin: object): Record<string, Parameters> {
   const common = { fields: { dry_run: flag }, options: call };
   const subjectOf = (method: string): string | undefined =>
-    /^(list(?!ShardEvents)|create|getShardMap)/.test(method)
+    /^(list(?!ShardEvents)|create|getShardMap|changeStandby)/.test(method)
       ? undefined
       : /node|shard|keyspace|operation|snapshot/i
           .exec(method.replace(/Leader|Replica/, "Shard"))?.[0]
