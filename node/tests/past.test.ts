@@ -20,8 +20,8 @@ function textOf(outcome: ReadOutcome): string {
 }
 
 class Cluster extends TxnCluster {
-  constructor(partition: "hash" | "range" = "range") {
-    super(partition);
+  constructor(partition: "hash" | "range" = "range", shards?: number) {
+    super(partition, shards);
     this.until("the version", () => this.front.router.clusterVersion() >= 6);
     this.setHistory(hourMs);
     this.run(100);
@@ -253,6 +253,17 @@ it("a listing that cannot pass its keys in time names the other order, which mak
     detail: expect.stringContaining("order=key"),
   });
   expect(c.versions({ ...intent, order: "key" })).toMatchObject({ versions: [], rest: expect.anything() });
+});
+
+it("a listing of few versions that runs out of time is not too large, so the caller retries", () => {
+  // The shards are read in three rounds, and some timeouts end in the last.
+  const c = new Cluster("hash", 24);
+  c.set("a", "1");
+  const outcomes = [0.5, 1, 1.5, 2, 3, 4, 6, 8, 12, 100].map((timeoutMs) => {
+    const outcome = c.versions({ timeoutMs });
+    return outcome.kind === "failed" ? outcome.code : outcome.kind;
+  });
+  expect(new Set(outcomes)).toEqual(new Set(["unavailable", "timeout", "versions"]));
 });
 
 it("R43: a time before a recovery is compacted, and history continues after it", () => {

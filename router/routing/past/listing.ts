@@ -26,6 +26,8 @@ const pageBytesMax = 4 * 1024 * 1024;
 const versionOverheadBytes = 128;
 /** The shards that the order `time` reads concurrently. */
 const concurrentShardsMax = 8;
+/** With fewer slices that ended before their part did, a timeout is due to slow shards and not to the work. */
+const partialSlicesMin = 2;
 
 export interface VersionsIntent extends VersionSelection {
   readonly keyspace: string;
@@ -76,6 +78,7 @@ export class Listing {
   #failure: Failure | undefined;
   /** Whether a slice has failed that had half of the timeout or more. */
   #hasStalled = false;
+  #partialSlices = 0;
   /** The bytes charged to the router's in-flight limit. */
   #bytes: number;
 
@@ -132,7 +135,8 @@ export class Listing {
       const last = this.#isTruncated ? this.#versions.at(-1) : undefined;
       return this.#page(last && { key: last.key, micros: last.micros });
     }
-    if (this.#hasStalled || this.#context.clock.nowMs() < this.#deadlineMs) return failure;
+    const isLarge = this.#partialSlices >= partialSlicesMin && !this.#hasStalled;
+    if (!isLarge || this.#context.clock.nowMs() < this.#deadlineMs) return failure;
     // The shards have kept responding, so a retry would only repeat the work.
     const detail =
       "the keys have too many versions to find the newest within the timeout: use order=key, a narrower prefix or a longer timeout";
@@ -165,6 +169,7 @@ export class Listing {
         }
         this.#keepNewest(slice);
         from = slice.rest;
+        if (from !== undefined) this.#partialSlices += 1;
       }
     }
   }
