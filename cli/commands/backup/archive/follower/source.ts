@@ -40,10 +40,17 @@ export function clusterSource(context: Context, progressMs: number): Source {
     const api = openApi(context, [...urls.slice(first), ...urls.slice(0, first)]);
     return api.lines({ method: "GET", path, query }, true);
   };
+  const list = (): Promise<readonly Received<"Keyspace">[]> =>
+    fetchAll<"Keyspace">(openApi(context), "/v1/admin/keyspaces");
+  let known: Omit<Survey, "keyspaces"> | undefined;
   return {
     async survey() {
-      // The count is read first, so that the list lacks a counted keyspace only if it was deleted.
-      const status = await fetchOne<"Cluster">(context, "/v1/admin/cluster");
+      // The list must be read after its count, so that it lacks a counted keyspace only if that was deleted.
+      // The count rarely changes, so both are requested together: each survey delays a segment.
+      const [status, early] = await Promise.all([
+        fetchOne<"Cluster">(context, "/v1/admin/cluster"),
+        known === undefined ? undefined : list(),
+      ]);
       const { cluster_id: cluster, version, keyspaces_created: lastKeyspace } = status;
       if (cluster == null || version == null)
         throw new CommandError(exitCodes.unavailable, "the cluster is still being bootstrapped");
@@ -53,7 +60,9 @@ export function clusterSource(context: Context, progressMs: number): Source {
           status: 400,
         });
       }
-      const listed = await fetchAll<"Keyspace">(openApi(context), "/v1/admin/keyspaces");
+      const isCurrent = known?.cluster === cluster && known.lastKeyspace === lastKeyspace;
+      const listed = isCurrent && early !== undefined ? early : await list();
+      known = { cluster, lastKeyspace };
       return { cluster, lastKeyspace, keyspaces: listed.map(factsOf) };
     },
     nowMicros: () => serverTimeMicros(openApi(context)),
