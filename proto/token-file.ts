@@ -2,8 +2,8 @@
 import { isName } from "./ids.ts";
 import { attributionBytesMax } from "./log/provenance.ts";
 
-/** Each level includes the ones before it. */
-export const accessLevels = ["read", "write", "admin"] as const;
+/** Each level includes the ones before it. `metrics` allows only `/metrics`. */
+export const accessLevels = ["metrics", "read", "write", "admin"] as const;
 export type AccessLevel = (typeof accessLevels)[number];
 
 /** Matches where a comment may start in a line. */
@@ -20,7 +20,7 @@ export interface TokenLine {
 }
 
 /**
- * Parses lines of `TOKEN [NAME:]read|write|admin[@KEYSPACE] [PREFIX] [# comment]`. A prefix without a
+ * Parses lines of `TOKEN [NAME:]metrics|read|write|admin[@KEYSPACE] [PREFIX] [# comment]`. A prefix without a
  * keyspace belongs to the keyspace `default`.
  * @returns the tokens, or a message that names the bad line and never the token
  */
@@ -45,7 +45,8 @@ function parseLine(line: string): TokenLine | string {
   const name = colon < 0 ? undefined : access.slice(0, colon);
   const [levelText, named, ...more] = access.slice(colon + 1).split("@");
   const level = accessLevels.find((candidate) => candidate === levelText);
-  if (level === undefined) return "the second word must be read, write or admin, or NAME:LEVEL with no space";
+  if (level === undefined)
+    return "the second word must be read, write or admin, or metrics, or NAME:LEVEL with no space";
   if (name !== undefined && !(/^[a-z\d][\w.@+-]*$/i.test(name) && name.length <= attributionBytesMax))
     return `a name has 1 to ${attributionBytesMax} ASCII letters, digits and . _ @ + -, and starts with a letter or digit`;
   if (name === token) return "the name must not be the token, because every reader of the history sees it";
@@ -61,6 +62,7 @@ function parseLine(line: string): TokenLine | string {
     return "an invisible character or a no-break space is in the prefix: type the line again";
   const prefix = word?.replace(/^\\#/, "#");
   const keyspace = named ?? (prefix === undefined ? undefined : "default");
+  if (level === "metrics" && keyspace !== undefined) return "metrics takes no keyspace and no prefix";
   return {
     token,
     ...(name === undefined ? {} : { name }),

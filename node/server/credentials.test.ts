@@ -55,7 +55,7 @@ it("a prefix that starts with # is escaped", async () => {
     logger,
     tokenFile: fileOf("tokens", "one read \\#ci\ntwo read a#b"),
   });
-  expect(tokens?.map(({ prefix }) => String(prefix))).toEqual(["#ci", "a#b"]);
+  expect(tokens?.map(({ scopes }) => String(scopes[0]?.prefix))).toEqual(["#ci", "a#b"]);
 });
 
 it("reads PEM files in UTF-16, and rejects a list of authorities that has none", async () => {

@@ -1,10 +1,9 @@
-import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { type ApiType, standbyPositionKey, systemKeyspace } from "#proto";
 import { ConsulService, RedisServer } from "#router/compat";
-import { HttpServer } from "#router/http";
+import { HttpServer, parseTokenFile, type TokenRule } from "#router/http";
 import type { Failure, StandbyApi } from "#router/routing";
 import { nodeValues } from "../server/metrics.ts";
 import { TestCluster } from "../testing/cluster.ts";
@@ -26,10 +25,7 @@ function apply(cluster: TxnCluster, changes: Parameters<StandbyApi["apply"]>[0])
 
 describe("a standby accepts no other write (R82)", () => {
   const cluster = new ServedCluster("range", 1, 1);
-  const tokens = (["admin", "write"] as const).map((level) => ({
-    level,
-    digest: createHash("sha256").update(level).digest(),
-  }));
+  const tokens = parseTokenFile("admin admin\nwrite write") as TokenRule[];
   let url = "";
   const send = (method: string, path: string, body?: object, token = "admin") =>
     cluster.settled(

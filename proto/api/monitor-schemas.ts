@@ -1,13 +1,27 @@
 /** Responses that the dashboard needs beyond the admin API's listings. */
 export const monitorSchemas = {
+  Grant: {
+    description: "One permission of a token",
+    type: "object",
+    required: ["role"],
+    additionalProperties: false,
+    properties: {
+      role: { type: "string", enum: ["metrics", "read", "write", "admin"] },
+      keyspace: { description: "The grant covers only keys of this keyspace", type: "string" },
+      prefix: { description: "The grant covers only keys with this prefix", type: "string" },
+    },
+  },
   Access: {
-    description: "The permissions of the request's token",
+    description:
+      "The permissions of the request's token. `level`, `keyspace` and `prefix` are its first grant.",
     type: "object",
     required: ["level", "token_required", "server", "version"],
     properties: {
-      level: { type: "string", enum: ["read", "write", "admin"] },
+      level: { type: "string", enum: ["metrics", "read", "write", "admin"] },
       keyspace: { description: "The token covers only keys of this keyspace", type: "string" },
       prefix: { description: "The token covers only keys with this prefix", type: "string" },
+      grants: { type: "array", items: { $ref: "#/components/schemas/Grant" } },
+      name: { description: "The token's name, if it has one", type: "string" },
       token_required: { description: "False if the server has no token file", type: "boolean" },
       server: { description: "The name of the node or router that responded", type: "string" },
       version: { type: "string" },

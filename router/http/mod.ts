@@ -9,11 +9,13 @@ export { Problem } from "./api/problem.ts";
 export {
   type AccessLevel,
   authorise,
+  authoriseLevel,
   authoriseRange,
   fullGrant,
   type Grant,
   grantWithin,
   isSameGrant,
+  type Principal,
   parseTokenFile,
   ruleOfToken,
   type TokenRule,

@@ -1,5 +1,5 @@
 import { isLeaseId, consulKeyspace as keyspace, type LeaseId, systemKeyspace } from "#proto";
-import { type AccessLevel, authorise, deletableBy, Problem } from "#router/http";
+import { type AccessLevel, authorise, authoriseLevel, deletableBy, Problem } from "#router/http";
 import { type Lease, leaseRange } from "#router/routing";
 import type { CompatRequest, CompatRoute } from "../service.ts";
 import type { BlockingQueries } from "./blocking-queries.ts";
@@ -36,14 +36,14 @@ export async function findLease({ calls }: CompatRequest, id: string): Promise<L
 }
 
 async function create(request: CompatRequest): Promise<void> {
-  authoriseLevel(request, "write");
+  authoriseSession(request, "write");
   const { lease } = await request.calls.leases("grant", readSession(request.body, request.backend.name));
   request.exchange.json(200, "", { ID: lease });
 }
 
 /** As in Consul, destroying a session that does not exist succeeds. */
 async function destroy(request: CompatRequest): Promise<void> {
-  authoriseLevel(request, "write");
+  authoriseSession(request, "write");
   const { exchange, calls } = request;
   const lease = idOf(request);
   if (isLeaseId(lease)) await calls.leases("revoke", { lease, mayDelete: deletableBy(exchange.grant) });
@@ -51,7 +51,7 @@ async function destroy(request: CompatRequest): Promise<void> {
 }
 
 async function renew(request: CompatRequest): Promise<void> {
-  authoriseLevel(request, "write");
+  authoriseSession(request, "write");
   const lease = idOf(request);
   if ((await findSession(request, lease)) === undefined)
     throw new Problem("no_such_lease", `Session id '${lease.slice(0, 64)}' not found`);
@@ -59,7 +59,7 @@ async function renew(request: CompatRequest): Promise<void> {
 }
 
 async function info(request: CompatRequest, blocking: BlockingQueries): Promise<void> {
-  authoriseLevel(request, "read");
+  authoriseSession(request, "read");
   const id = idOf(request);
   await serveQuery(request, blocking, isLeaseId(id) ? id : undefined, async () => {
     const found = await findSession(request, id);
@@ -120,8 +120,8 @@ function indexOf(sessions: readonly Lease[]): number {
 }
 
 /** A session is not a key, so a token for any part of the keyspace may use it. @throws Problem forbidden */
-function authoriseLevel(request: CompatRequest, wanted: AccessLevel): void {
-  authorise({ level: request.grantIn(keyspace).level }, wanted);
+function authoriseSession(request: CompatRequest, wanted: AccessLevel): void {
+  authoriseLevel({ ...request.grantIn(keyspace), within: keyspace }, wanted);
 }
 
 function idOf(request: CompatRequest): string {
@@ -132,7 +132,7 @@ function idOf(request: CompatRequest): string {
 export const consulAgent: CompatRoute = {
   paths: ["/v1/agent/self"],
   GET: (request) => {
-    authoriseLevel(request, "read");
+    authoriseSession(request, "read");
     const { name } = request.backend;
     const Config = { Datacenter: "dc1", NodeName: name, Server: true };
     request.exchange.json(200, "", {

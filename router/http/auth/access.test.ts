@@ -1,6 +1,15 @@
 import { expect, it, onTestFinished } from "vitest";
+import { resources } from "../api/resources.ts";
 import { httpFixtures } from "../testing/fixture.ts";
-import { parseTokenFile, type TokenRule } from "./access.ts";
+import {
+  authorise,
+  authoriseRange,
+  fullGrant,
+  type Grant,
+  grantWithin,
+  parseTokenFile,
+  type TokenRule,
+} from "./access.ts";
 
 const createFixture = httpFixtures(onTestFinished);
 
@@ -37,4 +46,41 @@ it("a token for one keyspace gives no access to any other resource", async () =>
     const { statusCode } = await fixture.server.inject({ url, headers: { authorization: "Bearer t" } });
     expect(statusCode, url).toBe(403);
   }
+});
+
+it("a metrics token reads /metrics and its own permissions, and nothing else", async () => {
+  const fixture = createFixture({ tokens: parseTokenFile("m prometheus:metrics") as TokenRule[] });
+  const allowed: string[] = [];
+  for (const { path, isOpen, methods } of Object.values(resources)) {
+    if (isOpen === true || !methods.includes("GET")) continue;
+    const url = path.replace(/\{\w+\}/g, "1");
+    const { statusCode } = await fixture.server.inject({ url, headers: { authorization: "Bearer m" } });
+    // A route may reject its missing parameters first.
+    if (statusCode !== 403 && statusCode !== 400) allowed.push(`${path} ${statusCode}`);
+  }
+  expect(allowed.sort()).toEqual(["/metrics 200", "/v1/access 200"]);
+  expect(parseTokenFile("m metrics@users")).toContain("metrics takes no keyspace");
+});
+
+it("each grant of a token keeps its own level, keyspace and prefix", () => {
+  const key = (text: string) => Buffer.from(text);
+  const grant: Grant = {
+    ...fullGrant,
+    scopes: [
+      { level: "read", keyspace: "users" },
+      { level: "write", keyspace: "users", prefix: key("a/") },
+      { level: "write", keyspace: "users", prefix: key("c/") },
+      { level: "admin", keyspace: "logs" },
+    ],
+  };
+  const users = grantWithin(grant, "users");
+  authorise(users, "read", key("b/1"));
+  authorise(users, "write", key("c/1"));
+  authoriseRange(users, "write", { start: key("c/"), end: key("c0") });
+  expect(() => authorise(users, "write", key("b/1"))).toThrow("has read access");
+  expect(() => authorise(users, "admin", key("a/1"))).toThrow("has write access");
+  expect(() => authoriseRange(users, "write", { start: key("a/"), end: key("c0") })).toThrow("beyond");
+  expect(() => authorise(grant, "read")).toThrow("keys of the keyspaces users, logs");
+  expect(() => grantWithin(users, "default")).toThrow("restricted to the keyspaces users, logs");
+  expect(() => authorise(grantWithin(grantWithin(grant, "logs"), "users"), "admin")).toThrow("write access");
 });

@@ -12,35 +12,55 @@ import { Problem } from "../api/problem.ts";
 
 export type { AccessLevel };
 
-export interface TokenRule {
-  /** SHA-256 of the token. The token itself is not kept. */
-  readonly digest: Buffer;
+/** One permission of a token. */
+export interface Scope {
   readonly level: AccessLevel;
-  /** Restricts the token to this keyspace. If absent, it covers all keyspaces and all other resources. */
+  /** If absent, the scope covers all keyspaces and all other resources. */
   readonly keyspace?: string;
-  /** Restricts the token to keys with this prefix. */
+  /** If absent, the scope covers all keys. */
   readonly prefix?: Buffer;
+}
+
+/** The identity to which requests are attributed in limits, statistics and the audit log. It is no secret. */
+export interface Principal {
+  /** The token's name, or a description in parentheses, which no name can equal. */
+  readonly name: string;
+  /** The rates for the whole cluster. Absent: unlimited. */
+  readonly requestsPerS?: number;
+  readonly bytesPerS?: number;
+}
+
+/** The permissions of a request. */
+export interface Grant {
+  /** Not empty. A key or range is allowed if a single scope covers it. */
+  readonly scopes: readonly Scope[];
+  readonly principal: Principal;
   /** Names the token as the author of its writes. Absent if it has no name. */
-  readonly attribution?: Attribution;
+  readonly attribution?: Attribution | undefined;
+  /** SHA-256 of the token. The token itself is not kept. */
+  readonly digest?: Buffer | undefined;
+  /** The only keyspace that the request touches; see `grantWithin`. */
+  readonly within?: string;
+}
+
+export interface TokenRule extends Grant {
+  readonly digest: Buffer;
 }
 
 /** @returns the rules of a token file, or a message that names the bad line and never the token */
 export function parseTokenFile(text: string): TokenRule[] | string {
   const lines = parseTokenLines(text);
   if (typeof lines === "string") return lines;
-  return lines.map(({ token, name, prefix, ...scope }) => ({
+  return lines.map(({ token, name, prefix, ...scope }, i) => ({
     digest: digestOf(token),
-    ...scope,
-    ...(prefix === undefined ? {} : { prefix: Buffer.from(prefix) }),
+    scopes: [prefix === undefined ? scope : { ...scope, prefix: Buffer.from(prefix) }],
+    principal: { name: name ?? `(file token ${i + 1})` },
     ...(name === undefined ? {} : { attribution: { by: name, action: "" } }),
   }));
 }
 
-/** The permissions of a request. */
-export type Grant = Omit<TokenRule, "digest"> & Partial<Pick<TokenRule, "digest">>;
-
 /** The grant of every request if the server has no token file. */
-export const fullGrant: Grant = { level: "admin" };
+export const fullGrant: Grant = { scopes: [{ level: "admin" }], principal: { name: "(anonymous)" } };
 
 /** @throws Problem unauthenticated */
 export function authenticate(rules: readonly TokenRule[], authorization: string | undefined): Grant {
@@ -68,7 +88,7 @@ export function hasSameRights(
 
 /** Whether two rules give one token the same permissions. A new name disconnects no client. */
 export function isSameGrant(a: TokenRule | undefined, b: TokenRule | undefined): boolean {
-  return isDeepStrictEqual({ ...a, attribution: undefined }, { ...b, attribution: undefined });
+  return isDeepStrictEqual([a?.digest, a?.scopes], [b?.digest, b?.scopes]);
 }
 
 function tokenIn(authorization = ""): string | undefined {
@@ -85,18 +105,25 @@ export function ruleOfToken(rules: readonly TokenRule[], token: string | undefin
 }
 
 /**
- * Narrows a grant for a request that touches only keys of `keyspace`. A grant that is restricted to a
- * keyspace allows nothing until it has passed through this function, so a handler that forgets to call it
- * fails closed.
+ * Narrows a grant for a request that touches only keys of `keyspace`. A scope that is restricted to a
+ * keyspace allows nothing until its grant has passed through this function, so a handler that forgets to
+ * call it fails closed.
  * @throws Problem forbidden
  */
 export function grantWithin(grant: Grant, keyspace: string): Grant {
-  if (grant.keyspace === undefined) return grant;
-  if (grant.keyspace !== keyspace) {
-    throw new Problem("forbidden", `the token is restricted to the keyspace ${grant.keyspace}`);
+  const { scopes, principal, attribution, digest } = grant;
+  let isCovered = false;
+  for (const scope of scopes) {
+    if (scope.keyspace === keyspace) return { scopes, principal, attribution, digest, within: keyspace };
+    isCovered ||= scope.keyspace === undefined;
   }
-  const { keyspace: _, ...rest } = grant;
-  return rest;
+  if (!isCovered) throw new Problem("forbidden", `the token is restricted to ${keyspacesText(scopes)}`);
+  return grant.within === undefined ? grant : { ...grant, within: keyspace };
+}
+
+/** The scopes that apply to the request and have at least the wanted level. */
+export function scopesFor(grant: Grant, wanted: AccessLevel): readonly Scope[] {
+  return grant.scopes.filter((scope) => applies(scope, grant) && includes(scope, wanted));
 }
 
 /**
@@ -105,19 +132,25 @@ export function grantWithin(grant: Grant, keyspace: string): Grant {
  * @throws Problem forbidden
  */
 export function authorise(grant: Grant, wanted: AccessLevel, key?: Uint8Array): void {
-  if (accessLevels.indexOf(grant.level) < accessLevels.indexOf(wanted)) {
-    throw new Problem(
-      "forbidden",
-      `the token has ${grant.level} access, but this request needs ${wanted} access`,
-    );
-  }
-  const { keyspace, prefix } = grant;
-  if (keyspace !== undefined) {
-    throw new Problem("forbidden", `the token is restricted to keys of the keyspace ${keyspace}`);
-  }
-  if (prefix === undefined) return;
-  const inside = key !== undefined && prefix.equals(key.subarray(0, prefix.length));
-  if (!inside) throw new Problem("forbidden", "the token is restricted to a key prefix");
+  for (const scope of grant.scopes)
+    if (includes(scope, wanted) && applies(scope, grant) && covers(scope, key)) return;
+  authoriseLevel(grant, wanted);
+  if (scopesFor(grant, wanted).length === 0)
+    throw new Problem("forbidden", `the token is restricted to keys of ${keyspacesText(grant.scopes)}`);
+  const covering = grant.scopes.filter((scope) => applies(scope, grant) && covers(scope, key));
+  throw covering.length > 0
+    ? lacksLevel(covering, wanted)
+    : new Problem("forbidden", "the token is restricted to a key prefix");
+}
+
+/**
+ * Checks access to something that belongs to no key, such as a lease, and that a token for any keys may use.
+ * After `grantWithin`, only the scopes of that keyspace count.
+ * @throws Problem forbidden
+ */
+export function authoriseLevel(grant: Grant, wanted: AccessLevel): void {
+  const scopes = grant.scopes.filter((scope) => grant.within === undefined || applies(scope, grant));
+  if (!scopes.some((scope) => includes(scope, wanted))) throw lacksLevel(scopes, wanted);
 }
 
 /**
@@ -130,9 +163,34 @@ export function authoriseRange(
   { start, end }: { readonly start: Uint8Array; readonly end: Uint8Array },
 ): void {
   authorise(grant, wanted, start);
-  const last = grant.prefix && prefixEnd(grant.prefix);
-  if (last === undefined || (end.length > 0 && compareBytes(end, last) <= 0)) return;
+  for (const scope of scopesFor(grant, wanted)) {
+    const last = scope.prefix && prefixEnd(scope.prefix);
+    if (covers(scope, start) && (last === undefined || (end.length > 0 && compareBytes(end, last) <= 0)))
+      return;
+  }
   throw new Problem("forbidden", "the token is restricted to a key prefix, and the range extends beyond it");
+}
+
+function includes({ level }: Scope, wanted: AccessLevel): boolean {
+  return accessLevels.indexOf(level) >= accessLevels.indexOf(wanted);
+}
+
+function applies({ keyspace }: Scope, { within }: Grant): boolean {
+  return keyspace === undefined || keyspace === within;
+}
+
+function covers({ prefix }: Scope, key: Uint8Array | undefined): boolean {
+  return prefix === undefined || (key !== undefined && prefix.equals(key.subarray(0, prefix.length)));
+}
+
+function lacksLevel(scopes: readonly Scope[], wanted: AccessLevel): Problem {
+  const level = accessLevels.findLast((one) => scopes.some((scope) => scope.level === one));
+  return new Problem("forbidden", `the token has ${level} access, but this request needs ${wanted} access`);
+}
+
+function keyspacesText(scopes: readonly Scope[]): string {
+  const names = [...new Set(scopes.flatMap(({ keyspace }) => keyspace ?? []))];
+  return `the keyspace${names.length > 1 ? "s" : ""} ${names.join(", ")}`;
 }
 
 function digestOf(token: string): Buffer {

@@ -87,11 +87,18 @@ export class DashboardHandlers {
   /** Any valid token may ask, however restricted it is. */
   access(exchange: Exchange): void {
     exchange.query();
-    const { level, keyspace, prefix } = exchange.grant;
-    const access: ApiType<"Access"> = {
-      level,
+    const { scopes, attribution } = exchange.grant;
+    const grants = scopes.map(({ level, keyspace, prefix }) => ({
+      role: level,
       ...(keyspace === undefined ? {} : { keyspace }),
       ...(prefix === undefined ? {} : { prefix: prefix.toString() }),
+    }));
+    const { role, ...first } = grants[0] ?? { role: "metrics" };
+    const access: ApiType<"Access"> = {
+      level: role,
+      ...first,
+      grants,
+      ...(attribution === undefined ? {} : { name: attribution.by }),
       token_required: exchange.grant !== fullGrant,
       server: this.#options.name,
       version: this.#options.version,

@@ -2,7 +2,14 @@ import { createHash } from "node:crypto";
 import { type ApiType, isLeaseId, type LeaseId, type LeaseMember } from "#proto";
 import type { Failure, Lease, LeaseApi } from "#router/routing";
 import { Problem } from "../api/problem.ts";
-import { type AccessLevel, authorise, type Grant, grantWithin } from "../auth/access.ts";
+import {
+  type AccessLevel,
+  authorise,
+  authoriseLevel,
+  type Grant,
+  grantWithin,
+  scopesFor,
+} from "../auth/access.ts";
 import { requireType } from "../request/accept.ts";
 import { jsonOfBytes } from "../request/byte-values.ts";
 import { idempotencyKey } from "../request/idempotency-key.ts";
@@ -104,13 +111,19 @@ export class LeaseHandlers {
 
 /** The `mayDelete` of a revocation; undefined if the token is not restricted to some keys. */
 export function deletableBy(grant: Grant): ((member: LeaseMember) => boolean) | undefined {
-  if (grant.keyspace === undefined && grant.prefix === undefined) return undefined;
+  if (isUnrestricted(grant)) return undefined;
   return (member) => allows(grant, "write", member);
+}
+
+function isUnrestricted(grant: Grant): boolean {
+  return scopesFor(grant, "write").some(
+    (scope) => scope.keyspace === undefined && scope.prefix === undefined,
+  );
 }
 
 /** Checks the token's level and the requests' common parts. @returns the timeout in ms @throws Problem */
 function begin(exchange: Exchange, wanted: AccessLevel): number {
-  authorise({ level: exchange.grant.level }, wanted);
+  authoriseLevel(exchange.grant, wanted);
   requireType(exchange, "application/json");
   exchange.timeoutMs = exchange.query().timeoutMs();
   return exchange.timeoutMs;
@@ -148,9 +161,10 @@ function fail(exchange: Exchange, failure: Failure): void {
  */
 function scopedKey(exchange: Exchange): string | undefined {
   const key = idempotencyKey(exchange);
-  const { keyspace, prefix } = exchange.grant;
-  if (key === undefined || (keyspace === undefined && prefix === undefined)) return key;
+  const { grant } = exchange;
+  if (key === undefined || isUnrestricted(grant)) return key;
+  const scopes = grant.scopes.flatMap(({ keyspace, prefix }) => [keyspace, prefix?.toString("hex")]);
   return createHash("sha256")
-    .update(JSON.stringify([keyspace, prefix?.toString("hex"), key]))
+    .update(JSON.stringify([...scopes, key]))
     .digest("hex");
 }

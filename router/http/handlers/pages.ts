@@ -73,7 +73,7 @@ export class Pages {
   }
 
   async metrics(exchange: Exchange): Promise<void> {
-    authorise(exchange.grant, "read");
+    authorise(exchange.grant, "metrics");
     exchange.query();
     const { router, cache, collect } = this.#options;
     const { metrics, streams, bodyBytes, unreadBytes } = this.#own;

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { Code, TxnOp, TxnOpSuccess } from "#proto";
 import { Problem } from "../api/problem.ts";
-import { fullGrant, type Grant } from "../auth/access.ts";
+import { fullGrant, type Scope } from "../auth/access.ts";
 import { resultFields } from "../handlers/results.ts";
 import { bytesIn, jsonOfBytes } from "./byte-values.ts";
 import { readOperation } from "./operations.ts";
@@ -109,11 +109,12 @@ describe("parsing an operation", () => {
     expect(() => readOperation(from, "ops[3]", rules)).toThrow(/^ops\[3\] must be an object with one of/);
   });
 
-  it.each<{ grant: Grant; good: readonly string[] }>([
-    { grant: { level: "read" }, good: ["get"] },
-    { grant: { level: "write" }, good: ["put", "get", "delete", "increment", "touch"] },
-    { grant: { level: "write", prefix: Buffer.from("other/") }, good: [] },
-  ])("$grant.level: what the token allows", ({ grant, good }) => {
+  it.each<{ scope: Scope; good: readonly string[] }>([
+    { scope: { level: "read" }, good: ["get"] },
+    { scope: { level: "write" }, good: ["put", "get", "delete", "increment", "touch"] },
+    { scope: { level: "write", prefix: Buffer.from("other/") }, good: [] },
+  ])("$scope.level: what the token allows", ({ scope, good }) => {
+    const grant = { ...fullGrant, scopes: [scope] };
     const all = [
       { put: { key: "k", value: "v" } },
       { get: { key: "k" } },

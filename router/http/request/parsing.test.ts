@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseDurationMs } from "#proto";
 import { Problem } from "../api/problem.ts";
-import { authenticate, authorise, grantWithin, parseTokenFile } from "../auth/access.ts";
+import { authenticate, authorise, fullGrant, grantWithin, parseTokenFile } from "../auth/access.ts";
 import { OriginGuard } from "../auth/origin.ts";
 import { negotiate } from "./accept.ts";
 import { matches, parseConditions } from "./conditions.ts";
@@ -183,7 +183,7 @@ describe("token files", () => {
     { header: "bearer   w-token", want: "write" },
     { header: "Bearer a-token ", want: "admin" },
   ])("$header: $want", ({ header, want }) => {
-    expect(grant(header)?.level).toBe(want);
+    expect(grant(header)?.scopes[0]?.level).toBe(want);
   });
 
   it.each([undefined, "", "Bearer", "Bearer x", "Basic r-token", "r-token", "Bearer r-token extra"])(
@@ -205,7 +205,11 @@ describe("token files", () => {
   ] as const)("$level $prefix for $wanted of $key: $code", (row) => {
     const { level, wanted, key, code } = row;
     const prefix = "prefix" in row ? { prefix: Buffer.from(row.prefix) } : {};
-    expect(codeOf(() => authorise({ level, ...prefix }, wanted, key && Buffer.from(key)))).toBe(code);
+    expect(
+      codeOf(() =>
+        authorise({ ...fullGrant, scopes: [{ level, ...prefix }] }, wanted, key && Buffer.from(key)),
+      ),
+    ).toBe(code);
   });
 
   it.each([

@@ -38,7 +38,10 @@ it.each([
   expect(() => read({ if: [condition] })).toThrow(expect.objectContaining({ code, message }));
 });
 
-const restricted: Grant = { level: "write", keyspace: "app", prefix: bytes("p/") };
+const restricted: Grant = {
+  ...fullGrant,
+  scopes: [{ level: "write", keyspace: "app", prefix: bytes("p/") }],
+};
 
 it.each([
   { if: [{ keyspace: "other", key: "p/k", exists: true }] },
