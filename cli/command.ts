@@ -22,6 +22,8 @@ export interface Io {
   readFile(path: string): Promise<Uint8Array>;
   /** Calls `run` on every SIGINT, SIGTERM and SIGHUP. */
   onStop(run: () => void): void;
+  /** Collects garbage sooner, so that the memory of a long stream stays near its live size. */
+  limitHeapGrowth?(): Promise<void>;
 }
 
 /** The input of a command. */

@@ -21,6 +21,8 @@ export function processIo(): Io {
     input: (path) => (path === undefined ? process.stdin : createReadStream(path)),
     ask,
     readFile: (path) => readFile(path),
+    // By default V8 lets the heap grow to four times its live size on a machine with free memory.
+    limitHeapGrowth: async () => (await import("node:v8")).setFlagsFromString("--heap-growing-percent=30"),
     onStop(run) {
       // One Ctrl-C may arrive twice: from the terminal, and forwarded by npm or timeout.
       for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, run);

@@ -77,10 +77,7 @@ async function reduce(
 
 async function sectionOf({ timeMicros, keyspaces: planned }: Plan, sorted: SortedRows): Promise<Section> {
   const keyspaces = new Map(planned.map((keyspace) => [keyspace.name, shapeOf(keyspace)]));
-  for await (const { keyspace, rows } of sorted.rows()) {
-    const summary = keyspaces.get(keyspace)?.rows;
-    for (const row of rows) summary?.add(row);
-  }
+  await sorted.summarize((name) => keyspaces.get(name)?.rows);
   return {
     time: timeMicros,
     asOf: formatTime(timeMicros),

@@ -29,6 +29,7 @@ import { sectionsOf } from "./source.ts";
  */
 export const restore: Run = async (context) => {
   const { io, values } = context;
+  await io.limitHeapGrowth?.();
   if (values.get(followArchive, false))
     return (await import("../standby/follow.ts")).restoreAndFollow(context);
   if (values.source(reload) === "flag") throw new UsageError("restore: --reload needs --follow");

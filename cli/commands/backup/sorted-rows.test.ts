@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterEach, expect, it, vi } from "vitest";
+import { RowSummary } from "./saved-keyspace.ts";
 import { SortedRows } from "./sorted-rows.ts";
 
 afterEach(() => void vi.unstubAllEnvs());
@@ -11,7 +12,20 @@ it("keeps the last row of each key, in byte order, through runs of several level
   const folder = mkdtempSync(join(tmpdir(), "kvorum-sort-"));
   vi.stubEnv("TMPDIR", folder);
   // In UTF-16 the last two of the texts have the opposite order.
-  const keys = ["a", "a b", "a\n", "ab", "\uffff", "\u{10000}", { base64: "/w==" }];
+  const keys = [
+    "a",
+    "a b",
+    "a\n",
+    "a!",
+    'a"',
+    "ab",
+    "a}",
+    "a~",
+    "a~0",
+    "\uffff",
+    "\u{10000}",
+    { base64: "/w==" },
+  ];
   const bytes = (key: (typeof keys)[number]) => (typeof key === "string" ? Buffer.from(key) : Buffer.of(255));
   const names = ["k", "k-1", "k_"];
   const change = fc.tuple(fc.constantFrom(...names), fc.constantFrom(...keys), fc.boolean());
@@ -36,6 +50,9 @@ it("keeps the last row of each key, in byte order, through runs of several level
           found.push(...rows.map((row) => ({ name, ...row })));
         expect(found).toEqual(expected);
       }
+      const summary = new RowSummary();
+      await sorter.summarize(() => summary);
+      expect([summary.keys, summary.largest.bytes]).toEqual([expected.length, expected.length > 0 ? 4 : 0]);
       expect(readdirSync(folder)).toEqual([]);
       await sorter.close();
     }),

@@ -4,8 +4,9 @@
  */
 import type { TextLine } from "#runtime";
 import { bytesOf } from "../../output/values.ts";
-import type { JsonBytes } from "../data/rows.ts";
+import { byteLength, type JsonBytes } from "../data/rows.ts";
 import { Spool } from "../data/spool.ts";
+import type { RowSummary } from "./saved-keyspace.ts";
 import type { SavedRow, SavedRows } from "./section.ts";
 
 export interface SortLimits {
@@ -15,27 +16,43 @@ export interface SortLimits {
   readonly runsMax: number;
 }
 
-const defaultLimits: SortLimits = { runLength: 2 ** 23, runsMax: 32 };
+/** A run this small mostly dies in the young generation, where it costs the garbage collector little. */
+const defaultLimits: SortLimits = { runLength: 2 ** 21, runsMax: 64 };
 /** The approximate memory of an entry apart from its text. */
 const entryLength = 128;
 /** The characters of merged entries that are passed on together. */
-const chunkLength = 2 ** 18;
+const chunkLength = 2 ** 17;
 
-/** A key's place in the order, and its row as JSON, which is empty if the key is deleted. */
+/** A key's place in the order, and its row as the JSON of `Fields`, which is empty if the key is deleted. */
 type Entry = readonly [place: string, json: string];
-/** Entries in order, with each place at most once. */
+type Fields = readonly [
+  valueBytes: number,
+  key: JsonBytes,
+  value: JsonBytes,
+  revision: number,
+  contentType: string | null,
+  ttlMs: number | null,
+  expiresMs: number | null,
+];
+/** Entries in order. Of those with one place, the latest is first. */
 type Run = AsyncIterable<readonly Entry[]> | Iterable<readonly Entry[]>;
 
-/** A key as text that sorts like its bytes. */
+/**
+ * A key as text without white space that sorts like its bytes. The bytes from `"` to `}` stand for themselves;
+ * the others are escaped by the character below or above that range.
+ */
 export function orderOf(key: JsonBytes): string {
+  if (typeof key === "string" && /^["-}]*$/.test(key)) return key;
   const bytes = bytesOf(key);
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("hex");
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+    .toString("latin1")
+    .replace(/[^"-}]/g, (one) => (one < '"' ? "!" : "~") + one.charCodeAt(0).toString(16).padStart(2, "0"));
 }
 
 /** Its files are unlinked from the start, so none outlasts the process. */
 export class SortedRows {
   readonly #limits: SortLimits;
-  #recent = new Map<string, string>();
+  #recent: Entry[] = [];
   #recentLength = 0;
   /** The oldest first, so levels never rise along the list. */
   readonly #runs: { readonly level: number; readonly spool: Spool }[] = [];
@@ -48,10 +65,9 @@ export class SortedRows {
   set(keyspace: string, key: JsonBytes, row: SavedRow | undefined): void {
     // The separator sorts before every character of a name.
     const place = `${keyspace}!${orderOf(key)}`;
-    const json = row === undefined ? "" : JSON.stringify(row);
-    const before = this.#recent.get(place);
-    this.#recentLength += json.length + (before === undefined ? place.length + entryLength : -before.length);
-    this.#recent.set(place, json);
+    const json = row === undefined ? "" : jsonOf(row);
+    this.#recentLength += json.length + place.length + entryLength;
+    this.#recent.push([place, json]);
   }
 
   /** Writes a run if enough rows are in memory. @throws CommandError if $TMPDIR has no space */
@@ -59,7 +75,7 @@ export class SortedRows {
     const { runLength, runsMax } = this.#limits;
     if (this.#recentLength < runLength) return;
     await this.#write(0, merge([this.#recentRun()]));
-    this.#recent = new Map();
+    this.#recent = [];
     this.#recentLength = 0;
     for (let level = 0; this.#runs.at(-runsMax)?.level === level; level++) {
       await this.#write(level + 1, merge(this.#runs.slice(-runsMax).map(({ spool }) => entriesOf(spool))));
@@ -69,17 +85,28 @@ export class SortedRows {
 
   /** The rows in the order of keyspace names and keys. It can be called repeatedly, and writes no file. */
   async *rows(): AsyncIterable<SavedRows> {
-    const runs = [...this.#runs.map(({ spool }) => entriesOf(spool)), this.#recentRun()];
-    for await (const entries of merge(runs)) {
+    for await (const entries of this.#merged()) {
       const groups = new Map<string, SavedRow[]>();
       for (const [place, json] of entries) {
         if (json === "") continue;
-        const keyspace = place.slice(0, place.indexOf("!"));
+        const keyspace = keyspaceOf(place);
         const rows = groups.get(keyspace) ?? [];
         groups.set(keyspace, rows);
-        rows.push(JSON.parse(json));
+        rows.push(rowOf(json));
       }
       for (const [keyspace, rows] of groups) yield { keyspace, rows };
+    }
+  }
+
+  /** Adds every row to the summary of its keyspace, and parses only those that may be the largest. */
+  async summarize(summaryOf: (keyspace: string) => RowSummary | undefined): Promise<void> {
+    for await (const entries of this.#merged()) {
+      for (const [place, json] of entries) {
+        const summary = json === "" ? undefined : summaryOf(keyspaceOf(place));
+        if (summary === undefined) continue;
+        if (Number(json.slice(1, json.indexOf(","))) > summary.largest.bytes) summary.add(rowOf(json));
+        else summary.keys += 1;
+      }
     }
   }
 
@@ -88,8 +115,12 @@ export class SortedRows {
     for (const { spool } of this.#runs.splice(0)) await spool.clear();
   }
 
+  #merged(): AsyncIterable<readonly Entry[]> {
+    return merge([...this.#runs.map(({ spool }) => entriesOf(spool)), this.#recentRun()]);
+  }
+
   #recentRun(): Run {
-    return [[...this.#recent].sort((a, b) => (a[0] < b[0] ? -1 : 1))];
+    return [this.#recent.toReversed().sort((a, b) => (a[0] < b[0] ? -1 : Number(a[0] > b[0])))];
   }
 
   async #write(level: number, run: Run): Promise<void> {
@@ -100,6 +131,35 @@ export class SortedRows {
       await spool.flush();
     }
   }
+}
+
+function jsonOf({ key, value, revision, contentType, ttlMs, expiresMs }: SavedRow): string {
+  const fields: Fields = [
+    byteLength(value),
+    key,
+    value,
+    revision,
+    contentType ?? null,
+    ttlMs ?? null,
+    expiresMs ?? null,
+  ];
+  return JSON.stringify(fields);
+}
+
+function rowOf(json: string): SavedRow {
+  const [, key, value, revision, contentType, ttlMs, expiresMs]: Fields = JSON.parse(json);
+  return {
+    key,
+    value,
+    contentType: contentType ?? undefined,
+    ttlMs: ttlMs ?? undefined,
+    expiresMs: expiresMs ?? undefined,
+    revision,
+  };
+}
+
+function keyspaceOf(place: string): string {
+  return place.slice(0, place.indexOf("!"));
 }
 
 async function* entriesOf(spool: Spool): AsyncIterable<readonly Entry[]> {

@@ -7,7 +7,7 @@ import { CommandError, exitCodes } from "../../exit-codes.ts";
 
 /** Characters kept in memory. A smaller input needs no temporary file. */
 const memoryLengthMax = 8 * 2 ** 20;
-const chunkBytes = 2 ** 17;
+const chunkBytes = 2 ** 15;
 
 /** Buffers the lines of a stream, so that all of them can be checked before the first one is used. */
 export class Spool {

@@ -28,6 +28,7 @@ const clock: Timers = {
 /** `kvorum backup DEST --follow` */
 export const followCluster: Run = async (context) => {
   const { args, values, environment, io } = context;
+  await io.limitHeapGrowth?.();
   const keepMs = values.get(keep);
   const options: FollowOptions = {
     intervalMs: values.get(interval, 500),
