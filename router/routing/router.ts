@@ -50,6 +50,7 @@ import { openPastPart, type PartIntent } from "./snapshots/backup-part.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { isForeignWrite, standbyFailure } from "./standby/gate.ts";
 import { Standby } from "./standby/standby.ts";
+import { Accounts } from "./tenants/accounts.ts";
 import { keyspacesOf } from "./transactions/request.ts";
 import { Resolver } from "./transactions/resolver.ts";
 import { Transactions } from "./transactions/transactions.ts";
@@ -109,6 +110,8 @@ export class Router {
   readonly transactions: Transactions;
   readonly leases: Leases;
   readonly standby: Standby;
+  /** The listeners admit each request of a client here, before they call this router. */
+  readonly accounts: Accounts = new Accounts();
   /** Lets the shards that this node leads settle the transactions of failed routers. */
   readonly resolver: TxnResolver;
   readonly #context: Context;

@@ -173,7 +173,9 @@ async function serveOperation(
 
 /** `PUT /v1/txn` */
 async function serveTransaction(request: CompatRequest, shared: Coordination): Promise<void> {
-  const outcome = await transact(request, readOperations(request.body), shared);
+  const operations = readOperations(request.body);
+  request.exchange.countOperations(operations.length);
+  const outcome = await transact(request, operations, shared);
   if (outcome.kind === "done") {
     const results = outcome.results.map(resultJson).join(",");
     request.exchange.respond(

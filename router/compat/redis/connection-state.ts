@@ -1,6 +1,6 @@
 import { latin1Of, marksSince } from "#proto";
 import { authorise, checkKey, type Grant, grantWithin, type SlowLog } from "#router/http";
-import type { ReadSpec } from "#router/routing";
+import type { Account, AccountedRequest, ReadSpec } from "#router/routing";
 import type { Clock, Random } from "#runtime";
 import { type ClientContext, checkArity, clientCommands } from "./client-commands.ts";
 import { ClientState, type TokenStore } from "./client-state.ts";
@@ -17,11 +17,11 @@ import type { Command } from "./command-reader.ts";
 import type { Cursors } from "./cursors.ts";
 import { databaseCommands } from "./database-commands.ts";
 import { type DatabaseRouter, databasesCount, keyspaceOf } from "./databases.ts";
-import { rejectionOf } from "./errors.ts";
+import { errorOf, rejectionOf } from "./errors.ts";
 import { keyCommands } from "./key-commands.ts";
 import { integerIn } from "./numbers.ts";
 import { Pipeline, type PipelineOptions, replyOf } from "./pipeline.ts";
-import { ok, type Reply, ReplyError } from "./reply.ts";
+import { bytesOf, ok, type Reply, ReplyError } from "./reply.ts";
 import { Transaction } from "./transaction.ts";
 
 /** Dependencies that all connections share. */
@@ -83,8 +83,20 @@ export class RedisConnectionState {
   #inFlight = 0;
   /** A command on an entire database is in flight. */
   #isExclusive = false;
+  /** The last command waits for its account. Later ones must not overtake it. */
+  #isWaiting = false;
+  /** The account of the data command that was started last. */
+  #account: Account | undefined;
+  readonly #reader: { resume(): void } | undefined;
 
-  constructor(id: number, socket: { readonly destroyed: boolean }, options: ConnectionOptions) {
+  /** @param reader - is resumed when a command has stopped waiting for its account, and calls `dispatch` */
+  constructor(
+    id: number,
+    socket: { readonly destroyed: boolean },
+    options: ConnectionOptions,
+    reader?: { resume(): void },
+  ) {
+    this.#reader = reader;
     this.#socket = socket;
     this.#options = options;
     this.#client = new ClientState(id, options.tokens);
@@ -114,7 +126,7 @@ export class RedisConnectionState {
 
   /** Whether no command may start now, so that parsing the next one would only take memory (R41). */
   get isBlocked(): boolean {
-    return this.#inFlight > 0 && (this.#isExclusive || this.#pipeline.isReadWindowFull);
+    return this.#inFlight > 0 && (this.#isExclusive || this.#isWaiting || this.#pipeline.isReadWindowFull);
   }
 
   /** Whether the command may start now, unless `isBlocked`. Some commands wait for all earlier ones. */
@@ -141,14 +153,74 @@ export class RedisConnectionState {
       if (this.#inFlight === 0) this.#isExclusive = false;
       responder.respond(reply);
     };
-    let isAdmitted = false;
     try {
       this.#admit(name, command);
-      isAdmitted = true;
-      this.#serve(name, command, { respond, reserve: responder.reserve, isBlocking: responder.isBlocking });
     } catch (error) {
-      respond(this.#reject(name, rejectionOf(error), isAdmitted));
+      respond(this.#reject(name, rejectionOf(error), false));
+      return;
     }
+    if (this.#usesData(name)) this.#serveAccounted(name, command, startMs, responder, respond);
+    else this.#run(name, command, responder, respond);
+  }
+
+  /** A queued command is accounted by its `EXEC`, so that a transaction of any size passes as a whole. */
+  #usesData(name: string): boolean {
+    if (this.#isInMulti) return name === "EXEC";
+    return name in keyCommands || name in databaseCommands || name === "WATCH";
+  }
+
+  /** The admission and completion points of Redis. */
+  #serveAccounted(
+    name: string,
+    command: Command,
+    startMs: number,
+    responder: Responder,
+    respond: Responder["respond"],
+  ): void {
+    const account = this.#options.router.accounts.of(this.#grant().principal);
+    let isDeferred = false;
+    const request: AccountedRequest = {
+      isRenewal: false,
+      start: () => {
+        this.#isWaiting = false;
+        this.#account = account;
+        this.#run(name, command, responder, (reply) => {
+          account.sent(bytesOf(reply));
+          account.complete(request);
+          respond(reply);
+        });
+        if (isDeferred) this.#resume();
+      },
+      reject: (failure) => {
+        this.#isWaiting = false;
+        respond(this.#reject(name, errorOf(failure), false));
+      },
+    };
+    this.#isWaiting = true;
+    account.admit(request, command.bytes + (name === "EXEC" ? this.queuedBytes : 0), startMs);
+    isDeferred = true;
+  }
+
+  #resume(): void {
+    if (this.#reader === undefined) this.dispatch(true);
+    else this.#reader.resume();
+  }
+
+  #run(
+    name: string,
+    command: Command,
+    { reserve, isBlocking }: Responder,
+    respond: Responder["respond"],
+  ): void {
+    try {
+      this.#serve(name, command, { respond, reserve, isBlocking });
+    } catch (error) {
+      respond(this.#reject(name, rejectionOf(error), true));
+    }
+  }
+
+  #countOperations(count: number): void {
+    if (count > 1) this.#account?.addOperations(count - 1);
   }
 
   /** @param mayRead - false while the client is not consuming its replies */
@@ -193,6 +265,7 @@ export class RedisConnectionState {
     else {
       const work = this.#workOf(name, args);
       this.#check(work);
+      this.#countOperations(work.ops.length);
       this.#pipeline.add(work, responder);
     }
   }
@@ -306,6 +379,7 @@ export class RedisConnectionState {
     const kind = this.#options.clusterVersion() >= marksSince ? "mark" : "get";
     const ops = keys.map((key) => ({ kind, key }) as const);
     this.#check({ ops });
+    this.#countOperations(ops.length);
     this.#transaction ??= new Transaction();
     const reply = this.#transaction.watch(keys);
     this.#pipeline.add({ ops, reply }, responder);
@@ -349,6 +423,7 @@ export class RedisConnectionState {
     this.#transaction = undefined;
     transaction.check();
     const { works, keys } = transaction;
+    this.#countOperations(keys.length);
     if (keys.length === 0) respond(works.map((work) => replyOf(work, [])));
     else this.#pipeline.transact(works, { keys, conditions: () => transaction.conditions }, respond);
   }

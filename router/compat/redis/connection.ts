@@ -3,7 +3,7 @@ import { stalledMs, type UnreadResponses, unreadBytesSoftMax } from "#router/htt
 import { CommandReader } from "./command-reader.ts";
 import { type ConnectionOptions, nameOf, RedisConnectionState } from "./connection-state.ts";
 import { rejectionOf } from "./errors.ts";
-import { type Protocol, type Reply, ReplyWriter } from "./reply.ts";
+import { bytesOf, type Protocol, type Reply, ReplyWriter } from "./reply.ts";
 
 /** Reading pauses when the commands that await replies reach this count or size. */
 const waitingMax = 1_024;
@@ -51,7 +51,7 @@ export class Connection {
   constructor(socket: Socket, id: number, options: ConnectionOptions) {
     this.#socket = socket;
     this.#unread = options.unread;
-    this.#state = new RedisConnectionState(id, socket, options);
+    this.#state = new RedisConnectionState(id, socket, options, this);
     this.#reader = new CommandReader(() =>
       this.#state.client.grant === undefined
         ? unauthenticatedBytesMax
@@ -76,6 +76,11 @@ export class Connection {
   /** Closes the connection after the commands in flight have been replied to. */
   end(): void {
     this.#isEnding = true;
+    this.#read();
+  }
+
+  /** Continues after a command has waited for its principal's account. */
+  resume(): void {
     this.#read();
   }
 
@@ -216,8 +221,3 @@ function destroySocket(this: Socket): void {
 }
 
 function ignoreError(): void {}
-
-function bytesOf(reply: Reply): number {
-  if (reply instanceof Uint8Array) return reply.length + 16;
-  return Array.isArray(reply) ? reply.reduce((sum: number, one: Reply) => sum + bytesOf(one), 16) : 16;
-}

@@ -85,3 +85,9 @@ export class ReplyWriter {
 function oneLine(text: string): string {
   return latin1Of(Buffer.from(text.replace(/[\r\n]/g, " ")));
 }
+
+/** The approximate size of a reply. */
+export function bytesOf(reply: Reply): number {
+  if (reply instanceof Uint8Array) return reply.length + 16;
+  return Array.isArray(reply) ? reply.reduce((sum: number, one: Reply) => sum + bytesOf(one), 16) : 16;
+}

@@ -11,7 +11,7 @@ import {
   unreadBytesSoftMax,
 } from "#router/http";
 import { countAlive, txnOutcomeOf, type WriteOutcome } from "#router/http/fixture";
-import { type Failure, plainWriteOf, type ReadIntent, type TxnIntent } from "#router/routing";
+import { Accounts, type Failure, plainWriteOf, type ReadIntent, type TxnIntent } from "#router/routing";
 import { realClock, seededRandom, silentLogger } from "#runtime";
 import { clientCommands } from "./client-commands.ts";
 import { CommandReader } from "./command-reader.ts";
@@ -68,6 +68,7 @@ class Fixture {
         });
       },
       admin: () => {},
+      accounts: new Accounts(),
     };
     const rules = tokens === undefined ? undefined : parseTokenFile(tokens);
     if (typeof rules === "string") throw new Error(rules);

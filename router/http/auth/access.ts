@@ -8,9 +8,10 @@ import {
   parseTokenLines,
   prefixEnd,
 } from "#proto";
+import type { Principal } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 
-export type { AccessLevel };
+export type { AccessLevel, Principal };
 
 /** One permission of a token. */
 export interface Scope {
@@ -19,15 +20,6 @@ export interface Scope {
   readonly keyspace?: string;
   /** If absent, the scope covers all keys. */
   readonly prefix?: Buffer;
-}
-
-/** The identity to which requests are attributed in limits, statistics and the audit log. It is no secret. */
-export interface Principal {
-  /** The token's name, or a description in parentheses, which no name can equal. */
-  readonly name: string;
-  /** The rates for the whole cluster. Absent: unlimited. */
-  readonly requestsPerS?: number;
-  readonly bytesPerS?: number;
 }
 
 /** The permissions of a request. */

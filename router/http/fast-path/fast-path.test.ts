@@ -9,6 +9,7 @@ import { connect as connectSecurely } from "node:tls";
 import { fileURLToPath } from "node:url";
 import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { Accounts } from "#router/routing";
 import { realClock, silentLogger } from "#runtime";
 import { fullGrant, parseTokenFile, type TokenRule } from "../auth/access.ts";
 import { BodyBudget } from "../request/body.ts";
@@ -542,6 +543,7 @@ describe("idle connections", () => {
       budget,
       unread,
       streams: new Set<never>(),
+      accounts: new Accounts(),
       closing: false,
     };
     const left: Buffer[] = [];

@@ -135,7 +135,8 @@ class BackupLines {
     if (!page.isLast) return this.#write(text);
     this.#opened.dump.close();
     const sha256 = this.#hash.update(text).digest("hex");
-    response.end(`${text}${JSON.stringify({ keys: this.#keys, sha256 })}\n`);
+    this.#exchange.write(`${text}${JSON.stringify({ keys: this.#keys, sha256 })}\n`);
+    response.end();
   }
 }
 

@@ -64,6 +64,7 @@ export class BatchHandler {
     const isBulk = readBulk(exchange) && this.#options.router.clusterVersion() >= txnsSince;
     const freshness = readFreshness(query);
     const operations = listOf(parse()).map((value, i) => readOperation(value, `ops[${i}]`, rules));
+    exchange.countOperations(operations.length);
     if (operations.every(({ name }) => name === "get"))
       exchange.serveAgain = () => this.serve(exchange, body);
     else if (freshness.snapshot !== undefined || freshness.at !== undefined)

@@ -55,7 +55,7 @@ export class ScanLines {
     const { method, response } = this.#exchange;
     this.#left -= items.length;
     if (rest === undefined || this.#left === 0 || method === "HEAD") {
-      this.#exchange.write(text, () => {});
+      this.#exchange.write(text);
       response.end();
       return;
     }

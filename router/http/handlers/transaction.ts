@@ -33,6 +33,9 @@ export class TransactionHandler {
       maxValueBytes,
     );
     const txn = readTransaction(parse(), rules, exchange.grant);
+    exchange.countOperations(
+      txn.if.length + (txn.counts?.length ?? 0) + Math.max(txn.then.length, txn.else.length),
+    );
     const { router } = this.#options;
     const identity = readWriteIdentity(exchange, query);
     const attribution = readAttribution(exchange);

@@ -1,16 +1,18 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { type Code, errorCodes, noBytes, type Outcome } from "#proto";
-import type { CallTiming } from "#router/routing";
+import type { Account, AccountedRequest, Accounts, CallTiming, Failure } from "#router/routing";
 import type { Clock, Logger } from "#runtime";
 import type { Operation } from "../api/operation.ts";
 import { type QueryName, responseHeaders } from "../api/parameters.ts";
 import { Problem, problemFields } from "../api/problem.ts";
 import { operationOf, type Registered, resources } from "../api/resources.ts";
 import { fullGrant, type Grant } from "../auth/access.ts";
+import { problemOf } from "../handlers/failures.ts";
 import type { BodyBudget } from "../request/body.ts";
 import { Query } from "../request/query.ts";
 import type { Target } from "../request/target.ts";
 import { readTraceparent } from "../request/traceparent.ts";
+import { meteringOf } from "./metering.ts";
 import type { HttpMetrics } from "./metrics.ts";
 import type { SlowLog } from "./slow-log.ts";
 import { tooMuchUnreadText, type UnreadResponses } from "./unread.ts";
@@ -19,6 +21,7 @@ import { tooMuchUnreadText, type UnreadResponses } from "./unread.ts";
 export interface ExchangeOptions {
   /** The value of `Kvorum-Served-By` if no replica served the request. */
   readonly ownName: string;
+  readonly accounts: Accounts;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: HttpMetrics;
@@ -52,7 +55,7 @@ export interface RequestFields {
  * A `head` is a string of header lines in wire format, each ending in CRLF. Untrusted text must pass through
  * `fieldValue` before it is added to one.
  */
-export abstract class Exchange {
+export abstract class Exchange implements AccountedRequest {
   readonly method: string;
   readonly headers: IncomingHttpHeaders;
   readonly contentType: string | undefined;
@@ -73,6 +76,14 @@ export abstract class Exchange {
   statusOf: ((code: Code) => number) | undefined = undefined;
   /** The request waits on purpose, so it is never slow. */
   isLongPoll = false;
+  /** The principal's account, from `admit` on. Absent if the request is exempt. */
+  account: Account | undefined = undefined;
+  isRenewal = false;
+  /** The handler, while the request waits for its account. */
+  #serve: (() => void) | undefined = undefined;
+  /** The account has started the request, and awaits its completion. */
+  #isInFlight = false;
+  #countedOperations = 1;
   #lastCall: CallTiming | undefined = undefined;
   #failedOutcome: Outcome | undefined = undefined;
   #admissionDeadlineMs: number | undefined = undefined;
@@ -132,6 +143,50 @@ export abstract class Exchange {
     return isStateful && method !== "GET" && method !== "HEAD" && method !== "OPTIONS";
   }
 
+  /**
+   * The admission point of HTTP: runs the handler when the principal's account starts the request, or
+   * responds with the account's rejection. Never throws.
+   */
+  admit(bodyBytes: number, serve: () => void): void {
+    if (this.method === "GET") this.serveAgain = serve;
+    this.#serve = serve;
+    const metering = meteringOf(this.target, this.method);
+    if (metering === "exempt") return this.start();
+    this.isRenewal = metering === "renewal";
+    this.account = this.#options.accounts.of(this.grant.principal);
+    this.account.admit(this, bodyBytes, this.#startMs);
+  }
+
+  start(): void {
+    const serve = this.#serve;
+    this.#serve = undefined;
+    this.#isInFlight = true;
+    try {
+      serve?.();
+    } catch (error) {
+      this.failWith(error);
+    }
+  }
+
+  reject(failure: Failure): void {
+    this.account = undefined;
+    this.fail(problemOf(failure, ""));
+  }
+
+  /** Reports how many operations the request has. A handler that runs again may repeat the call. */
+  countOperations(count: number): void {
+    if (count <= this.#countedOperations) return;
+    this.account?.addOperations(count - this.#countedOperations);
+    this.#countedOperations = count;
+  }
+
+  /** The completion point of HTTP; see `Account.complete`. Only the first call counts. */
+  protected complete(): void {
+    if (!this.#isInFlight) return;
+    this.#isInFlight = false;
+    this.account?.complete(this);
+  }
+
   /** Sends the response, unless one was already sent. For HEAD only the length of the body is sent. */
   respond(status: number, head: string, body: Uint8Array | string): void {
     if (this.#ended) return;
@@ -141,6 +196,7 @@ export abstract class Exchange {
     }
     const bytes = typeof body === "string" ? Buffer.byteLength(body) : body.length;
     if (status === 200 && this.#readsData && !this.admitRead(bytes)) return;
+    if (this.method !== "HEAD") this.account?.sent(bytes);
     const completeHead = this.completeResponseHead(status, `${head}Content-Length: ${bytes}\r\n`);
     this.send(status, completeHead, this.method === "HEAD" ? noBytes : body, this.last);
   }
@@ -228,6 +284,7 @@ export abstract class Exchange {
     const { slowLog } = this.#options;
     if (slowLog !== undefined && ms >= slowLog.thresholdMs) this.#logSlow(slowLog, status, head);
     this.release();
+    this.complete();
     let completeHead = `${head}Kvorum-Request-Id: ${this.requestId}\r\n`;
     if (this.allowedOrigin !== undefined) completeHead += originHead(this.allowedOrigin);
     if (this.headers["kvorum-trace"] === "1") completeHead += timingHead(ms, head);

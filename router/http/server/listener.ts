@@ -123,8 +123,7 @@ export class HttpListener {
       if (body.length > 0) checkContentEncoding(exchange.headers);
       this.#checkLength(exchange, body.length);
       this.#options.shared.budget.take(exchange, body.length);
-      if (exchange.method === "GET") exchange.serveAgain = serve;
-      serve();
+      exchange.admit(body.length, serve);
     } catch (error) {
       exchange.failWith(error);
     }

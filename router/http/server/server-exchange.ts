@@ -51,6 +51,7 @@ export class ServerExchange extends Exchange implements OpenStream {
     // A client that disconnects gets no response, but the memory reserved for it must be released.
     this.response.once("close", () => {
       this.release();
+      this.complete();
       this.#detach();
     });
     const serve = (): void => {
@@ -60,8 +61,11 @@ export class ServerExchange extends Exchange implements OpenStream {
         this.failWith(error);
       }
     };
-    if (this.method === "GET") this.serveAgain = serve;
-    serve();
+    this.admit(body instanceof Uint8Array ? body.length : 0, () => {
+      serve();
+      // The connection may have closed while the request waited for its account.
+      if (this.response.destroyed) this.complete();
+    });
   }
 
   /** Sends the head of a streamed response. @returns false if a response was already sent */
@@ -76,6 +80,7 @@ export class ServerExchange extends Exchange implements OpenStream {
   /** Registers a long-lived request. It ends if its token's permissions change, and is not logged as slow. */
   disconnectOnRevocation(): void {
     this.isLongPoll = true;
+    this.complete();
     if (this.response.destroyed) return;
     this.#streams.add(this);
     this.response.once("close", () => this.#streams.delete(this));
@@ -120,13 +125,16 @@ export class ServerExchange extends Exchange implements OpenStream {
   }
 
   /** Writes a chunk of a streamed response. @param onWritten - called when the next chunk may be written */
-  write(part: string | Uint8Array, onWritten: () => void): void {
+  write(part: string | Uint8Array, onWritten?: () => void): void {
     const chunk = chunkOf(part);
     const bytes = chunkOverheadBytes + chunk.length;
     this.#count(bytes);
+    this.account?.sent(chunk.length);
     this.response.write(chunk, () => {
       this.#uncount(bytes);
-      onWritten();
+      if (onWritten === undefined) return;
+      if (this.account === undefined) onWritten();
+      else this.account.pace(onWritten);
     });
   }
 

@@ -56,6 +56,7 @@ export class HttpServer {
     const pipelined = new UnreadResponses(clock);
     this.#shared = {
       ownName: name,
+      accounts: options.router.accounts,
       clock,
       logger,
       metrics,

@@ -36,6 +36,7 @@ export interface Backend {
     | "admin"
     | "clusterVersion"
     | "stats"
+    | "accounts"
     | "inFlight"
     | "inFlightBytes"
   > & { readonly leases: LeaseApi; readonly standby: StandbyApi } & {

@@ -139,7 +139,7 @@ export class HttpFixture {
     const cache = new RouteCache({ ...common, seeds: () => [], self: "1" });
     cache.applyTable(routeTable);
     this.cache = cache;
-    const { leases, stats, snapshots, standby } = new Router({
+    const { accounts, leases, stats, snapshots, standby } = new Router({
       ...common,
       cache,
       lastSeenMs: () => undefined,
@@ -149,6 +149,7 @@ export class HttpFixture {
       name: "n1",
       version: "0.0.1",
       router: {
+        accounts,
         stats,
         leases,
         snapshots,

@@ -1,0 +1,27 @@
+import { resources } from "../api/resources.ts";
+import type { RouteName } from "../request/target.ts";
+
+/** How a request passes its principal's account. One that is `exempt` is neither limited nor counted. */
+export type Metering = "data" | "renewal" | "exempt";
+
+const exceptions: Readonly<Record<string, Metering>> = {
+  // Each request inside is admitted by itself.
+  multiplex: "exempt",
+  leaseRenewal: "renewal",
+  snapshotRenewal: "renewal",
+  consulSessionRenew: "renewal",
+  // The health checks of the compatibility APIs.
+  consulStatus: "exempt",
+  consulAgent: "exempt",
+  raftStatus: "exempt",
+  riotAdmin: "exempt",
+};
+
+/** Pages and the admin API are exempt: an operator needs them most when the node is overloaded. */
+export function meteringOf({ name, compatRoute }: RouteName, method: string): Metering {
+  if (method === "OPTIONS") return "exempt";
+  if (name === "key") return "data";
+  if (name === undefined) return compatRoute === undefined ? "exempt" : (exceptions[compatRoute] ?? "data");
+  const { kind, path } = resources[name];
+  return kind !== "data" || path.startsWith("/v1/admin/") ? "exempt" : (exceptions[name] ?? "data");
+}

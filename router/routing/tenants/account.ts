@@ -1,0 +1,84 @@
+import type { Failure } from "../outcome.ts";
+
+/** The identity to which requests are attributed in limits, statistics and the audit log. It is no secret. */
+export interface Principal {
+  /** The token's name, or a description in parentheses, which no name can equal. */
+  readonly name: string;
+  /** The rates for the whole cluster. Absent: unlimited. */
+  readonly requestsPerS?: number;
+  readonly bytesPerS?: number;
+}
+
+/** A data request of any protocol. Its account calls one of the two methods, once, at once or later. */
+export interface AccountedRequest {
+  /** It renews a lease or a snapshot, which ends if the request is held back for long. */
+  readonly isRenewal: boolean;
+  /** Serves the request, and calls `Account.complete` afterwards. Never throws. */
+  start(): void;
+  /** Responds with the failure. Nothing was applied, and `Account.complete` is not called. */
+  reject(failure: Failure): void;
+}
+
+/** What a principal has used in this process. The counters never decrease. */
+export interface Usage {
+  /** Requests that were started. */
+  requests: number;
+  /** Like `requests`, but a batch, a transaction or a command on several keys counts once per operation. */
+  operations: number;
+  /** The bodies of requests, and Redis commands. */
+  bytesIn: number;
+  /** The bodies of responses, streams included, and Redis replies. */
+  bytesOut: number;
+}
+
+/**
+ * The requests of one principal in one process. Every data request of every protocol passes `admit`, so this
+ * is the only place that limits, orders and counts them.
+ */
+export class Account {
+  readonly name: string;
+  readonly usage: Usage = { requests: 0, operations: 0, bytesIn: 0, bytesOut: 0 };
+  /** Requests that were started and are not complete. */
+  inFlight = 0;
+
+  constructor(name: string) {
+    this.name = name;
+  }
+
+  /**
+   * Starts or rejects a request that is authenticated and has arrived, but is not parsed yet.
+   * @param bytes - the size of its body
+   * @param _nowMs - when it arrived, by the monotonic clock
+   */
+  admit(request: AccountedRequest, bytes: number, _nowMs: number): void {
+    const { usage } = this;
+    usage.requests += 1;
+    usage.operations += 1;
+    usage.bytesIn += bytes;
+    this.inFlight += 1;
+    request.start();
+  }
+
+  /** Counts the operations of a started request beyond its first, after it has been parsed. */
+  addOperations(count: number): void {
+    this.usage.operations += count;
+  }
+
+  /**
+   * Called once for each started request: when its response or stream begins, when it starts to block on
+   * purpose, or when its client has gone.
+   */
+  complete(_request: AccountedRequest): void {
+    this.inFlight -= 1;
+  }
+
+  /** Counts a response before `complete`, or a chunk of a stream after it. */
+  sent(bytes: number): void {
+    this.usage.bytesOut += bytes;
+  }
+
+  /** Calls `resume`, at once or later, when a stream may produce its next chunk. */
+  pace(resume: () => void): void {
+    resume();
+  }
+}
