@@ -529,6 +529,7 @@ export {
 export {
   changeSettings,
   defaultSettings,
+  describeSettings,
   knownSettings,
   type Settings,
   valueBytesMax,

@@ -1,94 +1,37 @@
 import { ProtocolError } from "./codec/msgpack.ts";
 import { initialIdempotencyLimits } from "./log/idempotency.ts";
+import { settingMeanings } from "./setting-meanings.ts";
 
-/** The cluster's run-time settings. Placement stores them and distributes them to every node and router. */
+/**
+ * The cluster's run-time settings. Placement stores them and distributes them to every node and router.
+ * `settingMeanings` describes each.
+ */
 export interface Settings {
-  /** Number of voting replicas of each shard, unless its keyspace was created with an explicit number. */
   readonly replicas: number;
-  /** Number of voting replicas of the placement group, which holds the cluster's metadata. */
   readonly placement_replicas: number;
-  /** A shard that is larger than this is split. */
   readonly split_bytes: number;
-  /** A shard that sustains more requests per second than this, summed over its replicas, is split. */
   readonly split_qps: number;
-  /**
-   * With `merge_enabled`, two adjacent shards are merged if together they are smaller than this and than half
-   * of `split_bytes`, and serve less than half of `split_qps`.
-   */
   readonly merge_bytes: number;
-  /** Whether small adjacent shards are merged automatically. */
   readonly merge_enabled: boolean;
-  /**
-   * Whether the cluster is rebalanced in the background. Repairs and changes that an operator requests run
-   * regardless.
-   */
   readonly rebalance_enabled: boolean;
-  /** Maximum number of concurrent replica moves in which one node is the source or the target. */
   readonly max_concurrent_moves: number;
-  /** Rate limit of the replica data that each node sends during moves and repairs. */
   readonly move_bytes_per_s: number;
-  /** A node that has not reported for this long is considered suspect. */
   readonly suspect_after_ms: number;
-  /**
-   * A node that has not reported for this long is considered down, and its replicas are rebuilt on other
-   * nodes. Must be at least `suspect_after_ms`.
-   */
   readonly down_after_ms: number;
-  /** How long a shard retains the result of a write with an `Idempotency-Key`. */
   readonly idempotency_keep_ms: number;
-  /**
-   * Maximum number of such results per shard. The oldest are dropped first, even before `idempotency_keep_ms`
-   * has passed.
-   */
   readonly idempotency_keep_per_shard: number;
-  /** Maximum size of a value. */
   readonly max_value_bytes: number;
-  /**
-   * Limit of the request data that a node or router holds in memory. Further requests are rejected with
-   * `too_busy`.
-   */
   readonly max_inflight_bytes: number;
-  /**
-   * A node whose clock is further than this from the clocks of most live nodes gives up its leaderships and
-   * proposes no writes.
-   */
   readonly max_clock_skew_ms: number;
-  /**
-   * How long a shard retains changes for watches. A watch that resumes from an older position gets
-   * `compacted`.
-   */
   readonly watch_keep_ms: number;
-  /** Size limit of the changes that a shard retains for watches. The oldest are dropped first. */
   readonly watch_keep_bytes: number;
-  /** Maximum number of open snapshots that cover one shard. Each token may have 4 more for backups. */
   readonly max_open_snapshots: number;
-  /**
-   * The longest time for which opening a snapshot may pause a shard's writes, for each 256 shards that it
-   * covers and at most 10 s in all. The pause then ends, and the router tries again.
-   */
   readonly snapshot_pause_ms: number;
-  /**
-   * Size limit of the old values that a shard keeps for one snapshot. A snapshot that needs more is closed.
-   */
   readonly snapshot_keep_bytes: number;
-  /**
-   * Size limit of the versions that a shard keeps as key history. The oldest are dropped first, which
-   * shortens the window below the keyspace's `history_ms`.
-   */
   readonly history_keep_bytes: number;
-  /** A shard of a keyspace with the tier `auto` moves to cold nodes after it has been quiet for this long. */
   readonly cold_after_ms: number;
-  /**
-   * A cold shard of a keyspace with the tier `auto` returns to warm nodes after it has been busy for this
-   * long.
-   */
   readonly warm_after_ms: number;
-  /** A shard is quiet while its writes and its reads that miss memory are fewer than this per second. */
   readonly cold_qps: number;
-  /**
-   * A shard is busy while its writes and its reads that miss memory reach this per second. Must be above
-   * `cold_qps`.
-   */
   readonly warm_qps: number;
 }
 
@@ -160,6 +103,26 @@ const rules: Readonly<Record<SettingName, Rule>> = {
 export const defaultSettings: Settings = Object.fromEntries(
   Object.entries(rules).map(([name, { defaultValue }]) => [name, defaultValue]),
 ) as unknown as Settings;
+
+export interface SettingDescription {
+  readonly name: string;
+  readonly default: number | boolean;
+  /** The valid values, in words. */
+  readonly valid: string;
+  readonly meaning: string;
+}
+
+/** Describes every setting of this build. */
+export function describeSettings(): SettingDescription[] {
+  return Object.keys(rules)
+    .filter(isSettingName)
+    .map((name) => ({
+      name,
+      default: rules[name].defaultValue,
+      valid: rules[name].validate(null) ?? "",
+      meaning: settingMeanings[name],
+    }));
+}
 
 function isSettingName(name: string): name is SettingName {
   return Object.hasOwn(rules, name);

@@ -1,6 +1,5 @@
 /** The configuration reference, from the declarations of the flags and of the cluster settings. @module */
-import { readFileSync } from "node:fs";
-import { changeSettings, defaultSettings } from "#proto";
+import { describeSettings } from "#proto";
 import { natsSettings, tlsSettings } from "../../cli/args/flags.ts";
 import { byteUnits } from "../../cli/args/setting.ts";
 import { flagTable, serverCommands } from "./cli.ts";
@@ -50,31 +49,15 @@ export function configurationPage(): string {
 }
 
 function settingsTable(): string {
-  const source = readFileSync(new URL("../../proto/settings.ts", import.meta.url), "utf8");
   return table(
     ["setting", "default", "valid values", "description"],
-    Object.entries(defaultSettings).map(([name, value]) => [
+    describeSettings().map(({ name, default: value, valid, meaning }) => [
       code(name),
       withUnits(name, String(value)),
-      withUnits(name, validValues(name)),
-      docstringOf(name, source),
+      withUnits(name, valid.replace(/^(.* from |one of )/, "")),
+      meaning,
     ]),
   );
-}
-
-/** The validator describes the valid values when it rejects one. */
-function validValues(name: string): string {
-  const message = changeSettings(defaultSettings, { [name]: null });
-  const values =
-    typeof message === "string" ? /must be (?:.* from |one of )?(.+)/.exec(message)?.[1] : undefined;
-  if (values === undefined) throw new Error(`cannot determine the valid values of ${name}`);
-  return values;
-}
-
-function docstringOf(name: string, source: string): string {
-  const text = new RegExp(String.raw`/\*\*((?:(?!\*/)[^])*)\*/\s*readonly ${name}:`).exec(source)?.[1];
-  if (text === undefined) throw new Error(`the setting ${name} has no docstring`);
-  return text.replaceAll(/\s*\n\s*\*?\s*/g, " ").trim();
 }
 
 /** Writes each number in `text` in the largest unit that divides it. The setting's name selects the units. */

@@ -1,0 +1,47 @@
+/** What each setting means, for the reference and the dashboard. Backticks mark names. */
+export const settingMeanings = {
+  replicas:
+    "Number of voting replicas of each shard, unless its keyspace was created with an explicit number.",
+  placement_replicas: "Number of voting replicas of the placement group, which holds the cluster's metadata.",
+  split_bytes: "A shard that is larger than this is split.",
+  split_qps: "A shard that sustains more requests per second than this, summed over its replicas, is split.",
+  merge_bytes:
+    "With `merge_enabled`, two adjacent shards are merged if together they are smaller than this and than half of `split_bytes`, and serve less than half of `split_qps`.",
+  merge_enabled: "Whether small adjacent shards are merged automatically.",
+  rebalance_enabled:
+    "Whether the cluster is rebalanced in the background. Repairs and changes that an operator requests run regardless.",
+  max_concurrent_moves:
+    "Maximum number of concurrent replica moves in which one node is the source or the target.",
+  move_bytes_per_s: "Rate limit of the replica data that each node sends during moves and repairs.",
+  suspect_after_ms: "A node that has not reported for this long is considered suspect.",
+  down_after_ms:
+    "A node that has not reported for this long is considered down, and its replicas are rebuilt on other nodes. Must be at least `suspect_after_ms`.",
+  idempotency_keep_ms: "How long a shard retains the result of a write with an `Idempotency-Key`.",
+  idempotency_keep_per_shard:
+    "Maximum number of such results per shard. The oldest are dropped first, even before `idempotency_keep_ms` has passed.",
+  max_value_bytes: "Maximum size of a value.",
+  max_inflight_bytes:
+    "Limit of the request data that a node or router holds in memory. Further requests are rejected with `too_busy`.",
+  max_clock_skew_ms:
+    "A node whose clock is further than this from the clocks of most live nodes gives up its leaderships and proposes no writes.",
+  watch_keep_ms:
+    "How long a shard retains changes for watches. A watch that resumes from an older position gets `compacted`.",
+  watch_keep_bytes:
+    "Size limit of the changes that a shard retains for watches. The oldest are dropped first.",
+  max_open_snapshots:
+    "Maximum number of open snapshots that cover one shard. Each token may have 4 more for backups.",
+  snapshot_pause_ms:
+    "The longest time for which opening a snapshot may pause a shard's writes, for each 256 shards that it covers and at most 10 s in all. The pause then ends, and the router tries again.",
+  snapshot_keep_bytes:
+    "Size limit of the old values that a shard keeps for one snapshot. A snapshot that needs more is closed.",
+  history_keep_bytes:
+    "Size limit of the versions that a shard keeps as key history. The oldest are dropped first, which shortens the window below the keyspace's `history_ms`.",
+  cold_after_ms:
+    "A shard of a keyspace with the tier `auto` moves to cold nodes after it has been quiet for this long.",
+  warm_after_ms:
+    "A cold shard of a keyspace with the tier `auto` returns to warm nodes after it has been busy for this long.",
+  cold_qps:
+    "A shard is quiet while its writes and its reads that miss memory are fewer than this per second.",
+  warm_qps:
+    "A shard is busy while its writes and its reads that miss memory reach this per second. Must be above `cold_qps`.",
+} as const;
