@@ -1,7 +1,5 @@
 import {
-  type Address,
   type ApiType,
-  addressOf,
   decodeActivity,
   decodeMonitorRequest,
   decodeNodeView,
@@ -12,39 +10,18 @@ import {
   monitorMethod,
   monitorSince,
   type NodeView,
-  ProtocolError,
   placementGroup,
-  type RouteNode,
 } from "#proto";
 import { type ClusterMonitor, latencyBoundsMs } from "#router/http";
-import type { Cancel, Clock } from "#runtime";
-import type { AssembledNode } from "../assembly/node.ts";
+import type { Cancel } from "#runtime";
 import { ActivityLog, type ActivityTotals, rounded, sampleIntervalMs, sumSamples } from "./activity.ts";
+import { Peers, type PeersOptions, type Question } from "./peers.ts";
 
-/** How long a request waits for a process that does not respond. */
-const timeoutMs = 1_000;
-/** How long the list of stateless routers is reused. */
-const routersMaxAgeMs = 30_000;
-
-export interface MonitorOptions {
+export interface MonitorOptions extends PeersOptions {
   readonly name: string;
-  readonly service: Pick<AssembledNode, "mesh" | "rpc" | "router" | "clusterVersion">;
-  readonly clock: Clock;
   readonly totals: () => Omit<ActivityTotals, "latencies">;
-  /** The nodes of the cluster, as far as this process knows them without a quorum. */
-  readonly knownNodes: () => readonly RouteNode[];
   /** Returns undefined on a stateless router. */
   readonly localView: () => ApiType<"LocalView"> | undefined;
-}
-
-interface Peer {
-  readonly name: string;
-  readonly address: Address;
-}
-
-interface Gathered<T> {
-  readonly found: readonly (readonly [name: string, value: T])[];
-  readonly missing: readonly string[];
 }
 
 /**
@@ -54,11 +31,11 @@ interface Gathered<T> {
 export class Monitor implements ClusterMonitor {
   readonly #options: MonitorOptions;
   readonly #log: ActivityLog;
-  #routers: readonly Peer[] = [];
-  #routersAtMs = Number.NEGATIVE_INFINITY;
+  readonly #peers: Peers;
 
   constructor(options: MonitorOptions) {
     this.#options = options;
+    this.#peers = new Peers(options);
     this.#log = new ActivityLog(options.clock);
     options.service.rpc.serve(monitorMethod, (_from, body, reply) => {
       const request = decodeMonitorRequest(body);
@@ -77,82 +54,41 @@ export class Monitor implements ClusterMonitor {
   }
 
   activity(afterMs: number, done: (activity: ApiType<"Activity">) => void): void {
-    this.#withRouters((routers) => {
-      const peers = [...this.#nodes(), ...routers];
-      this.#gather(peers, { kind: "activity", afterMs }, decodeActivity, ({ found, missing }) => {
-        const all = [[this.#options.name, this.#log.after(afterMs)] as const, ...found];
-        const sources = all.map(([name, samples]) => {
-          const last = samples.at(-1);
-          return { name, requests_per_s: last === undefined ? null : rounded(last.reads + last.writes) };
-        });
-        const samples = sumSamples(
-          all.flatMap(([, own]) => own),
-          latencyBoundsMs,
-        );
-        done({ interval_ms: sampleIntervalMs, samples, sources, missing });
-      });
+    this.#peers.all((peers) => {
+      this.#peers.gather(
+        peers,
+        questionOf({ kind: "activity", afterMs }, decodeActivity),
+        ({ found, missing }) => {
+          const all = [[this.#options.name, this.#log.after(afterMs)] as const, ...found];
+          const sources = all.map(([name, samples]) => {
+            const last = samples.at(-1);
+            return { name, requests_per_s: last === undefined ? null : rounded(last.reads + last.writes) };
+          });
+          const samples = sumSamples(
+            all.flatMap(([, own]) => own),
+            latencyBoundsMs,
+          );
+          done({ interval_ms: sampleIntervalMs, samples, sources, missing });
+        },
+      );
     });
   }
 
   views(done: (views: ApiType<"Views">) => void): void {
-    this.#gather(this.#nodes(), { kind: "view" }, decodeNodeView, ({ found, missing }) => {
-      const own = this.#options.localView();
-      const views = [...(own === undefined ? [] : [summarise(own)]), ...found.map(([, view]) => view)];
-      done({ views: views.map(viewJson), missing });
-    });
-  }
-
-  #nodes(): Peer[] {
-    return this.#options.knownNodes().map(({ id, name }) => ({ name, address: addressOf(id) }));
-  }
-
-  /** Only placement knows the stateless routers. Without it, the last list stays in use. */
-  #withRouters(done: (routers: readonly Peer[]) => void): void {
-    const { clock, service } = this.#options;
-    const isFresh = clock.nowMs() - this.#routersAtMs < routersMaxAgeMs;
-    if (isFresh || service.clusterVersion() < monitorSince) return done(this.#routers);
-    this.#routersAtMs = clock.nowMs();
-    service.router.admin({ operation: "routers.list", parameters: {} }, timeoutMs, (outcome) => {
-      if (outcome.kind === "ok" && Array.isArray(outcome.body)) {
-        const addresses = outcome.body.filter((address): address is Address => typeof address === "string");
-        this.#routers = addresses.map((address) => ({ name: `router ${address.slice(1)}`, address }));
-      }
-      done(this.#routers);
-    });
-  }
-
-  /** Sends a request to all of `peers` but this process. An older build cannot serve it (R11). */
-  #gather<T>(
-    peers: readonly Peer[],
-    request: MonitorRequest,
-    decode: (bytes: Uint8Array) => T,
-    done: (gathered: Gathered<T>) => void,
-  ): void {
-    const { mesh, rpc, clusterVersion } = this.#options.service;
-    const others = peers.filter(({ address }) => address !== mesh.self);
-    if (others.length === 0 || clusterVersion() < monitorSince)
-      return done({ found: [], missing: others.map(({ name }) => name) });
-    const found: [string, T][] = [];
-    const missing: string[] = [];
-    const body = encodeMonitorRequest(request);
-    for (const { name, address } of others) {
-      rpc.call(address, monitorMethod, body, timeoutMs, (result) => {
-        const value = result.ok ? decodeOrSkip(decode, result.body) : undefined;
-        if (value === undefined) missing.push(name);
-        else found.push([name, value]);
-        if (found.length + missing.length === others.length) done({ found, missing: missing.sort() });
-      });
-    }
+    this.#peers.gather(
+      this.#peers.nodes(),
+      questionOf({ kind: "view" }, decodeNodeView),
+      ({ found, missing }) => {
+        const own = this.#options.localView();
+        const views = [...(own === undefined ? [] : [summarise(own)]), ...found.map(([, view]) => view)];
+        done({ views: views.map(viewJson), missing });
+      },
+    );
   }
 }
 
-function decodeOrSkip<T>(decode: (bytes: Uint8Array) => T, bytes: Uint8Array): T | undefined {
-  try {
-    return decode(bytes);
-  } catch (error) {
-    if (error instanceof ProtocolError) return undefined;
-    throw error;
-  }
+function questionOf<T>(request: MonitorRequest, decode: Question<T>["decode"]): Question<T> {
+  return { method: monitorMethod, since: monitorSince, body: encodeMonitorRequest(request), decode };
 }
 
 function summarise({ node, nodes, groups }: ApiType<"LocalView">): NodeView {

@@ -1,0 +1,98 @@
+import { type Address, addressOf, monitorSince, ProtocolError, type RouteNode } from "#proto";
+import type { Clock } from "#runtime";
+import type { AssembledNode } from "../assembly/node.ts";
+
+/** How long a request waits for a process that does not respond. */
+const timeoutMs = 1_000;
+/** How long the list of stateless routers is reused. */
+const routersMaxAgeMs = 30_000;
+
+export interface PeersOptions {
+  readonly service: Pick<AssembledNode, "mesh" | "rpc" | "router" | "clusterVersion">;
+  readonly clock: Clock;
+  /** The nodes of the cluster, as far as this process knows them without a quorum. */
+  readonly knownNodes: () => readonly RouteNode[];
+}
+
+export interface Peer {
+  readonly name: string;
+  readonly address: Address;
+}
+
+/** A request for several processes. */
+export interface Question<T> {
+  readonly method: number;
+  /** The cluster version from which every process can read the request. */
+  readonly since: number;
+  readonly body: Uint8Array;
+  /** @throws ProtocolError */
+  readonly decode: (bytes: Uint8Array) => T;
+}
+
+export interface Gathered<T> {
+  readonly found: readonly (readonly [name: string, value: T])[];
+  readonly missing: readonly string[];
+}
+
+/** The processes of the cluster, and requests to many of them. It needs no quorum. */
+export class Peers {
+  readonly #options: PeersOptions;
+  #routers: readonly Peer[] = [];
+  #routersAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(options: PeersOptions) {
+    this.#options = options;
+  }
+
+  nodes(): Peer[] {
+    return this.#options.knownNodes().map(({ id, name }) => ({ name, address: addressOf(id) }));
+  }
+
+  /** The nodes and stateless routers. Only placement knows the routers; without it, the last list is used. */
+  all(done: (peers: readonly Peer[]) => void): void {
+    const { clock, service } = this.#options;
+    const respond = (): void => done([...this.nodes(), ...this.#routers]);
+    const isFresh = clock.nowMs() - this.#routersAtMs < routersMaxAgeMs;
+    if (isFresh || service.clusterVersion() < monitorSince) return respond();
+    this.#routersAtMs = clock.nowMs();
+    service.router.admin({ operation: "routers.list", parameters: {} }, timeoutMs, (outcome) => {
+      if (outcome.kind === "ok" && Array.isArray(outcome.body)) {
+        const addresses = outcome.body.filter((address): address is Address => typeof address === "string");
+        this.#routers = addresses.map((address) => ({ name: routerName(address), address }));
+      }
+      respond();
+    });
+  }
+
+  /** Sends a request to all of `peers` but this process, or to none while one may be too old (R11). */
+  gather<T>(peers: readonly Peer[], question: Question<T>, done: (gathered: Gathered<T>) => void): void {
+    const { mesh, rpc, clusterVersion } = this.#options.service;
+    const others = peers.filter(({ address }) => address !== mesh.self);
+    if (others.length === 0 || clusterVersion() < question.since)
+      return done({ found: [], missing: others.map(({ name }) => name) });
+    const found: [string, T][] = [];
+    const missing: string[] = [];
+    for (const { name, address } of others) {
+      rpc.call(address, question.method, question.body, timeoutMs, (result) => {
+        const value = result.ok ? decodeOrSkip(question.decode, result.body) : undefined;
+        if (value === undefined) missing.push(name);
+        else found.push([name, value]);
+        if (found.length + missing.length === others.length) done({ found, missing: missing.sort() });
+      });
+    }
+  }
+}
+
+/** The name under which other processes list a stateless router. */
+export function routerName(address: Address): string {
+  return `router ${address.slice(1)}`;
+}
+
+function decodeOrSkip<T>(decode: (bytes: Uint8Array) => T, bytes: Uint8Array): T | undefined {
+  try {
+    return decode(bytes);
+  } catch (error) {
+    if (error instanceof ProtocolError) return undefined;
+    throw error;
+  }
+}
