@@ -512,6 +512,17 @@ export {
   type ScanResponse,
 } from "./rpc/scan.ts";
 export {
+  type KeyHead,
+  type KeyRate,
+  keyIdOf,
+  type LargeValue,
+  parseKeyId,
+  type TokenRate,
+  type TopReport,
+  topReportCodec,
+  topSince,
+} from "./rpc/top.ts";
+export {
   appendVersionsSlice,
   compareNewestFirst,
   decodeVersionsRequest,

@@ -33,9 +33,10 @@ export function executeOps(
 ): void {
   const first = ops[0];
   if (first !== undefined && ops.every(({ kind }) => kind === "get")) {
-    router.read({ keyspace, key: first.key, timeoutMs, ...freshness }, (outcome) => {
+    const onRead = (outcome: OpOutcome): void => {
       for (let i = 0; i < ops.length; i++) done(outcome, i);
-    });
+    };
+    router.read({ keyspace, key: first.key, timeoutMs, ...freshness }, onRead, ops.length);
     return;
   }
   const txn = { if: none, then: ops, else: none, mode: "independent" } as const;

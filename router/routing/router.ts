@@ -51,6 +51,7 @@ import { Snapshots } from "./snapshots/snapshots.ts";
 import { isForeignWrite, standbyFailure } from "./standby/gate.ts";
 import { Standby } from "./standby/standby.ts";
 import { Accounts } from "./tenants/accounts.ts";
+import { KeyTraffic } from "./traffic/key-traffic.ts";
 import { keyspacesOf } from "./transactions/request.ts";
 import { Resolver } from "./transactions/resolver.ts";
 import { Transactions } from "./transactions/transactions.ts";
@@ -112,6 +113,8 @@ export class Router {
   readonly standby: Standby;
   /** The listeners admit each request of a client here, before they call this router. */
   readonly accounts: Accounts = new Accounts();
+  /** The keys of the requests, for `/v1/top`. */
+  readonly traffic: KeyTraffic;
   /** Lets the shards that this node leads settle the transactions of failed routers. */
   readonly resolver: TxnResolver;
   readonly #context: Context;
@@ -124,6 +127,7 @@ export class Router {
   constructor(options: RouterOptions) {
     const { clock, random, logger, rpc, cache } = options;
     this.clusterVersion = options.clusterVersion ?? (() => 1);
+    this.traffic = new KeyTraffic(random.fork("traffic"));
     this.#context = {
       clock,
       random,
@@ -133,6 +137,7 @@ export class Router {
       peers: new Peers(clock, options.lastSeenMs),
       wheel: new TimerWheel(clock),
       stats: this.stats,
+      traffic: this.traffic,
       inFlight: new InFlight(options.limits ?? defaultRouterLimits),
       shards: new CallsByShard(random),
       hedges: new RetryBudget(),
@@ -207,8 +212,9 @@ export class Router {
    * commit.
    */
   execute(intent: TxnIntent, done: (outcome: TxnOutcome) => void): void {
-    if (attachesKeys(intent.txn)) this.leases.attach(intent, done);
-    else this.#execute(intent, true, done);
+    const executed = this.traffic.countTxn(intent, done);
+    if (attachesKeys(intent.txn)) this.leases.attach(intent, executed);
+    else this.#execute(intent, true, executed);
   }
 
   #execute(intent: TxnIntent, maySpan: boolean, done: (outcome: TxnOutcome) => void): void {
@@ -246,9 +252,11 @@ export class Router {
     });
   }
 
-  read(intent: ReadIntent, done: (outcome: ReadOutcome) => void): void {
+  /** @param gets - the number of a client's operations that share this read */
+  read(intent: ReadIntent, done: (outcome: ReadOutcome) => void, gets = 1): void {
     this.stats.reads++;
     const { key } = intent;
+    for (let i = 0; i < gets; i++) this.traffic.count(intent.keyspace, key, false);
     const bytes = overheadBytes + key.length;
     this.#admit(intent, bytes, done, (keyspace, timeoutMs) => {
       if (

@@ -14,6 +14,7 @@ import { Request, type Rpc, type RpcFailure } from "#transport";
 import type { RouterStats, Served } from "../outcome.ts";
 import type { RouteCache } from "../routes/route-cache.ts";
 import type { KeyspaceRoutes, RouteEntry } from "../routes/route-map.ts";
+import type { KeyTraffic } from "../traffic/key-traffic.ts";
 import type { InFlight } from "./in-flight.ts";
 import type { Peers } from "./peers.ts";
 import type { RetryBudget } from "./retry-budget.ts";
@@ -49,6 +50,7 @@ export interface Context {
   readonly peers: Peers;
   readonly wheel: TimerWheel;
   readonly stats: RouterStats;
+  readonly traffic: KeyTraffic;
   readonly inFlight: InFlight;
   readonly shards: CallsByShard;
   /** Budget for reads sent to a second replica. */

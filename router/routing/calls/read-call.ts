@@ -10,6 +10,7 @@ type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 /** Reads one key. */
 export class ReadCall extends ReplicaReadCall<ReadOutcome> {
   readonly method: number = kvMethods.read;
+  readonly #userKey: Uint8Array;
 
   constructor(
     context: Context,
@@ -21,6 +22,7 @@ export class ReadCall extends ReplicaReadCall<ReadOutcome> {
     done: (outcome: ReadOutcome) => void,
   ) {
     super(context, keyspace, encodedIn(keyspace, key), spec, timeoutMs, bytes, done);
+    this.#userKey = key;
   }
 
   override append(attempt: Attempt, to: ByteWriter): void {
@@ -32,6 +34,8 @@ export class ReadCall extends ReplicaReadCall<ReadOutcome> {
     this.recordResponse(attempt, clockMicros);
     if (result.kind !== "found" && result.kind !== "absent") return this.onRejection(attempt, result);
     this.context.hedges.recordResponse();
+    const valueBytes = result.kind === "found" ? result.stored.value.length : 0;
+    this.context.traffic.countValue(this.keyspace.descriptor.name, this.#userKey, valueBytes, false);
     const { shard, node: servedBy } = attempt;
     const { attempts } = this;
     const outcome: Mutable<Success> =

@@ -105,6 +105,9 @@ export class Scan {
 
   #finish(): void {
     const { items, rest } = this.#merge.page(this.#params);
+    const { name } = this.#keyspace.descriptor;
+    for (const { key, stored } of items)
+      this.#context.traffic.countValue(name, key, stored.value.length, false);
     this.#leave();
     this.#done({
       kind: "scanned",
