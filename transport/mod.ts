@@ -11,7 +11,13 @@ export { Mesh } from "./mesh/mesh.ts";
 export { Notices } from "./mesh/notices.ts";
 export { inboxSubject } from "./mesh/subjects.ts";
 export type { NatsAccess, NatsLogin } from "./nats/access.ts";
-export { authoritiesProblem, identityProblem } from "./nats/certificates.ts";
+export {
+  authoritiesProblem,
+  authorityExpiryMs,
+  certificatesOf,
+  identityExpiryMs,
+  identityProblem,
+} from "./nats/certificates.ts";
 export { connectNats } from "./nats/nats-wire.ts";
 export {
   findNatsServer,

@@ -633,6 +633,10 @@ export const tlsClientCa: Setting<string> = textSetting({
   value: "FILE",
   help: "require client certificates signed by these CAs (PEM)",
 });
+export const watchCredentials: Setting<boolean> = switchSetting({
+  flag: "watch-credentials",
+  help: "load the token file and the certificates within seconds of a change, without SIGHUP",
+});
 export const compat: Setting<"seeds-strict"> = choiceSetting(
   {
     flag: "compat",
@@ -781,6 +785,7 @@ export const serverSettings: readonly Setting<unknown>[] = [
   corsOrigin,
   host,
   tokenFile,
+  watchCredentials,
   insecure,
   compat,
   slowRequest,

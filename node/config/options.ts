@@ -21,6 +21,8 @@ export interface ServerOptions {
    * of its CAs.
    */
   readonly tls?: { readonly certFile: string; readonly keyFile: string; readonly clientCaFile?: string };
+  /** Loads `tokenFile` and the files of `tls` when they change. Otherwise only `reload` does. */
+  readonly watchesCredentials?: boolean;
   /** The legacy APIs reproduce the original responses exactly. */
   readonly hasStrictForms: boolean;
   /** The address of the Consul listener, if any. */

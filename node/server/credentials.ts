@@ -12,8 +12,9 @@ export interface Credentials {
   readonly tls?: TlsIdentity;
 }
 
-type Files = Pick<ServerOptions, "tokenFile" | "tls">;
-type TlsFiles = NonNullable<Files["tls"]>;
+export type CredentialFiles = Pick<ServerOptions, "tokenFile" | "tls">;
+type TlsFiles = NonNullable<CredentialFiles["tls"]>;
+type Read = (path: string) => Promise<Uint8Array>;
 
 /**
  * Reads the files at start-up. A certificate that clients will reject is only logged: the node's replicas
@@ -21,12 +22,12 @@ type TlsFiles = NonNullable<Files["tls"]>;
  * @throws Error that names the invalid file; the message never contains a secret
  */
 export async function readCredentials(
-  { tokenFile, tls: files, logger }: Files & { readonly logger: Logger },
+  { tokenFile, tls: files, logger }: CredentialFiles & { readonly logger: Logger },
   wallMs: number = Date.now(),
 ): Promise<Credentials> {
-  const tokens = tokenFile === undefined ? {} : { tokens: await readTokens(tokenFile) };
+  const tokens = tokenFile === undefined ? {} : { tokens: await readTokens(tokenFile, readBytes) };
   if (files === undefined) return tokens;
-  const tls = await readTls(files);
+  const tls = await readTls(files, readBytes);
   const problem = tlsProblem(files, tls, wallMs);
   if (problem !== undefined) logger.error({ problem }, "TLS connections to this server will fail");
   return { ...tokens, tls };
@@ -38,22 +39,23 @@ export async function readCredentials(
  * @throws Error that says what was kept and why; the message never contains a secret
  */
 export async function reloadCredentials(
-  { tokenFile, tls: files }: Files,
+  { tokenFile, tls: files }: CredentialFiles,
   replace: (credentials: Credentials) => void,
   wallMs: number = Date.now(),
+  read: Read = readBytes,
 ): Promise<void> {
   const failures: string[] = [];
   const kept = (what: string) => (error: Error) =>
     failures.push(`kept the current ${what}: ${error.message}`);
   if (tokenFile !== undefined)
-    await readTokens(tokenFile).then((tokens) => replace({ tokens }), kept("tokens"));
+    await readTokens(tokenFile, read).then((tokens) => replace({ tokens }), kept("tokens"));
   if (files !== undefined) {
     const replaceTls = (tls: TlsIdentity): void => {
       const problem = tlsProblem(files, tls, wallMs);
       if (problem !== undefined) throw new Error(problem);
       replace({ tls });
     };
-    await readTls(files).then(replaceTls).catch(kept("certificates"));
+    await readTls(files, read).then(replaceTls).catch(kept("certificates"));
   }
   if (failures.length > 0) throw new Error(failures.join("; "));
 }
@@ -65,13 +67,14 @@ function tlsProblem(files: TlsFiles, tls: TlsIdentity, wallMs: number): string |
   return authorities === undefined ? undefined : `${files.clientCaFile}: ${authorities}`;
 }
 
-async function readTokens(path: string): Promise<TokenRule[]> {
-  const rules = parseTokenFile(decodeText(path, await readBytes(path), tokenComment));
+async function readTokens(path: string, read: Read): Promise<TokenRule[]> {
+  const rules = parseTokenFile(decodeText(path, await read(path), tokenComment));
   if (typeof rules === "string") throw new Error(`the token file ${path}: ${rules}`);
   return rules;
 }
 
-async function readTls({ certFile, keyFile, clientCaFile }: TlsFiles): Promise<TlsIdentity> {
+async function readTls({ certFile, keyFile, clientCaFile }: TlsFiles, read: Read): Promise<TlsIdentity> {
+  const readPem = async (path: string): Promise<string> => decodePem(path, await read(path));
   const [cert, key] = [await readPem(certFile), await readPem(keyFile)];
   const clientCa = clientCaFile === undefined ? {} : { clientCa: await readPem(clientCaFile) };
   try {
@@ -83,11 +86,8 @@ async function readTls({ certFile, keyFile, clientCaFile }: TlsFiles): Promise<T
   return { cert, key, ...clientCa };
 }
 
-async function readPem(path: string): Promise<string> {
-  return decodePem(path, await readBytes(path));
-}
-
-async function readBytes(path: string): Promise<Uint8Array> {
+/** @throws Error that names the file */
+export async function readBytes(path: string): Promise<Uint8Array> {
   try {
     return await readFile(path);
   } catch (error) {

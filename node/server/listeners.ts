@@ -9,6 +9,8 @@ import { addressText, type HostPort } from "../config/address.ts";
 import type { ServerOptions } from "../config/options.ts";
 import { packageVersion } from "../config/version.ts";
 import type { AssembledNode, AssembledRouter } from "../mod.ts";
+import { expiryValues } from "./certificate-expiry.ts";
+import { watchCredentials } from "./credential-watch.ts";
 import { type Credentials, reloadCredentials } from "./credentials.ts";
 import { nodeValues, transportValues } from "./metrics.ts";
 import { createMonitor } from "./monitor.ts";
@@ -44,6 +46,7 @@ export async function startListeners(
   const clock = realClock();
   const ownView = () => (backend.kind === "node" ? localView(backend.node, backend.name, clock) : undefined);
   const monitor = createMonitor({ name: backend.name, service, clock, localView: ownView });
+  let current = credentials;
   const settings: HttpServerOptions = {
     clock,
     name: backend.name,
@@ -70,6 +73,7 @@ export async function startListeners(
     localView: ownView,
     collect: () => [
       transportValues(service),
+      expiryValues(current.tls, options.natsAccess, clock.wallMicros() / 1000),
       ...(backend.kind === "node"
         ? [nodeValues(backend.node, backend.memoryBytes), healthValues(backend.node)]
         : []),
@@ -95,18 +99,24 @@ export async function startListeners(
     throw error;
   }
   const stopSampling = monitor.start(() => server.dataLatencies);
+  const replace = (changed: Credentials): void => {
+    for (const one of [server, redis]) {
+      if (changed.tls !== undefined) one?.replaceTls(changed.tls);
+      if (changed.tokens !== undefined) one?.replaceTokens(changed.tokens);
+    }
+    current = { ...current, ...changed };
+  };
+  const stopWatching =
+    options.watchesCredentials === true
+      ? watchCredentials({ files: options, clock, logger, current: () => current, replace })
+      : undefined;
   const scheme = credentials.tls === undefined ? "http" : "https";
   return {
     url: `${scheme}://${addressText({ host: http.host, port })}`,
-    reload: () =>
-      reloadCredentials(options, ({ tokens, tls }) => {
-        for (const one of [server, redis]) {
-          if (tls !== undefined) one?.replaceTls(tls);
-          if (tokens !== undefined) one?.replaceTokens(tokens);
-        }
-      }),
+    reload: () => reloadCredentials(options, replace),
     close: async () => {
       stopSampling();
+      stopWatching?.();
       await Promise.all([server.close(), redis?.close()]);
     },
   };

@@ -34,10 +34,35 @@ export function authoritiesProblem(pem: string, wallMs: number): string | undefi
   return authorities.length === 0 ? unreadable : noneValid(authorities, "the authority", wallMs);
 }
 
+/** @returns when the certificate or its issuer in the same file expires, or undefined if there is none */
+export function identityExpiryMs(cert: string): number | undefined {
+  const [own, ...chain] = certificatesOf(cert);
+  if (own === undefined) return undefined;
+  const issuers = chain.filter((issuer) => own.checkIssued(issuer)).map(expiryMs);
+  return Math.min(expiryMs(own), issuers.length === 0 ? Number.POSITIVE_INFINITY : Math.max(...issuers));
+}
+
+/**
+ * Of several authorities, the issuer of `cert` is the one in use. Without it, any may be, so the next to
+ * expire counts.
+ * @returns when the authority in use expires, or undefined if `pem` has none
+ */
+export function authorityExpiryMs(pem: string, cert: string, wallMs: number): number | undefined {
+  const [authorities, chain] = [certificatesOf(pem), certificatesOf(cert)];
+  const issuers = authorities.filter((authority) => chain.some((each) => each.checkIssued(authority)));
+  if (issuers.length > 0) return Math.max(...issuers.map(expiryMs));
+  const times = authorities.map(expiryMs).sort((a, b) => a - b);
+  return times.find((ms) => ms >= wallMs) ?? times.at(-1);
+}
+
+function expiryMs({ validTo }: X509Certificate): number {
+  return Date.parse(validTo);
+}
+
 const unreadable = "the file has no certificate, or a damaged one";
 
 /** Empty if any certificate is damaged or cut off, as in a file that is still being written. */
-function certificatesOf(pem: string): X509Certificate[] {
+export function certificatesOf(pem: string): X509Certificate[] {
   try {
     const blocks = pem
       .split(/^(?=-----BEGIN )/m)

@@ -92,6 +92,7 @@ function serverOptions(values: Values, logFields: object): ServerOptions {
     hosts: values.get(set.host, []),
     ...(tokenFile === undefined ? {} : { tokenFile: resolvePath(tokenFile) }),
     ...(tls === undefined ? {} : { tls }),
+    ...(values.get(set.watchCredentials, false) ? { watchesCredentials: true } : {}),
     insecure,
     hasStrictForms: values.get(set.compat) === "seeds-strict",
     ...(consulHttp === undefined ? {} : { consulHttp }),

@@ -27,6 +27,11 @@ export const commonMetrics = {
     type: "gauge",
     help: "Memory held for slow clients: large responses not yet read, and queued pipelined requests.",
   },
+  kvorum_certificate_expiry_timestamp_seconds: {
+    type: "gauge",
+    help: "Unix time at which a certificate or authority in use expires, by the setting that names its file.",
+    labels: ["file"],
+  },
 
   kvorum_leases_granted_total: {
     type: "counter",
