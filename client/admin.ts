@@ -86,6 +86,16 @@ export interface Admin {
   applyStandbyChanges(fields: Fields<"StandbyChanges">, options?: Call): Returns<"StandbyRevision">;
   changeStandbyKeyspace(fields: Fields<"StandbyKeyspace">, options?: Call): Returns<"StandbyRevision">;
   promote(fields?: Fields<"Promotion">, options?: Call): Returns<"Standby">;
+  /** Lists all matching records of the audit log, newest first. Times are RFC 3339, or µs since 1970. */
+  listAudit(
+    fields?: {
+      readonly since?: string | number;
+      readonly until?: string | number;
+      readonly by?: string;
+      readonly type?: Fields<"AuditRecord">["type"];
+    },
+    options?: Call,
+  ): List<"AuditRecord">;
   listEvents(fields?: { readonly since?: number; readonly last?: number }, options?: Call): List<"Event">;
   listShardEvents(shard: number, fields?: { readonly since?: number }, options?: Call): List<"Event">;
   /**
@@ -141,6 +151,7 @@ const routes: Readonly<Record<Exclude<keyof Admin, "waitForOperation">, string>>
   applyStandbyChanges: "POST standby/changes",
   changeStandbyKeyspace: "POST standby/keyspaces",
   promote: "POST promote",
+  listAudit: "GET audit",
   listEvents: "GET events",
   listShardEvents: "GET shards/*/events",
 };

@@ -235,6 +235,11 @@ export class Placement {
     };
     const leader = this.#leader;
     if (leader === undefined) return redirect();
+    const { audit: entries } = request;
+    if (request.operation === "audit.append")
+      return leader.appendAudit(entries ?? [], (isStored) =>
+        isStored ? respond({ kind: "ok", status: 200, body: {} }) : redirect(),
+      );
     leader.whenCurrent((model) => {
       if (model === undefined) return redirect();
       const context: AdminContext = {
@@ -243,7 +248,8 @@ export class Placement {
         plans: leader.plans,
         loads: leader.loads,
         routers: () => leader.routers,
-        command: leader.command.bind(leader),
+        command: (command, done) =>
+          leader.command(entries === undefined ? command : { name: "audit", entries, command }, done),
         compact: leader.compact.bind(leader),
         storage: (...call) => callStorage(this.#parts.rpc, ...call),
         standbyPending: leader.standbyPending.bind(leader),

@@ -328,6 +328,7 @@ export {
   type TxnResponse,
   type TxnResult,
 } from "./log/txn-result.ts";
+export { type AuditEntry, type AuditType, auditRecords, auditSince, auditTypes } from "./placement/audit.ts";
 export {
   type Membership,
   type PlacementTypes,

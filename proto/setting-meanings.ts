@@ -44,4 +44,8 @@ export const settingMeanings = {
     "A shard is quiet while its writes and its reads that miss memory are fewer than this per second.",
   warm_qps:
     "A shard is busy while its writes and its reads that miss memory reach this per second. Must be above `cold_qps`.",
+  audit_keep_ms: "How long the audit log retains a record.",
+  audit_keep_records:
+    "Maximum number of audit records of each type. The oldest of the token with the most records is dropped first.",
+  audit_keep_bytes: "Size limit of the audit records of each type.",
 } as const;

@@ -33,6 +33,9 @@ export interface Settings {
   readonly warm_after_ms: number;
   readonly cold_qps: number;
   readonly warm_qps: number;
+  readonly audit_keep_ms: number;
+  readonly audit_keep_records: number;
+  readonly audit_keep_bytes: number;
 }
 
 type SettingName = keyof Settings;
@@ -98,6 +101,9 @@ const rules: Readonly<Record<SettingName, Rule>> = {
   warm_after_ms: integer(300_000, 1_000, 30 * 86_400_000),
   cold_qps: integer(1, 1, 10_000_000),
   warm_qps: integer(10, 2, 10_000_000),
+  audit_keep_ms: integer(400 * 86_400_000, 3_600_000, 3_650 * 86_400_000),
+  audit_keep_records: integer(10_000, 100, 100_000),
+  audit_keep_bytes: integer(4 * mib, 64 * kib, 32 * mib),
 };
 
 export const defaultSettings: Settings = Object.fromEntries(

@@ -1,6 +1,7 @@
 import { type AdminResponse, systemKeyspace } from "#proto";
 import { mismatchDetail } from "../state/apply/apply.ts";
 import { stateSchema } from "../state/records.ts";
+import { listAudit } from "./audit.ts";
 import { canStopNode } from "./can-stop.ts";
 import { awaitSettingsDelivered, setConfig } from "./config.ts";
 import {
@@ -184,6 +185,7 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
       return jobView(model, job, { steps: true });
     }),
     "operations.cancel": cancelOperation,
+    "audit.list": readOnly(listAudit),
     "events.list": readOnly(({ model, events }, parameters) => {
       const since = parameters.integer("since", 0) ?? 0;
       const shard = parameters.integer("shard", 1);

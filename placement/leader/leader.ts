@@ -1,5 +1,6 @@
 import {
   type Address,
+  type AuditEntry,
   addressOf,
   buildTooOldError,
   encode,
@@ -304,6 +305,18 @@ export class Leader {
   /** Proposes a command for an admin request. */
   command(command: Command, done: (result: ProposalOutcome) => void): void {
     this.#propose(command, done);
+  }
+
+  /**
+   * Stores audit records. They do not count as proposals in flight, or a steady flow of them would keep the
+   * leader from planning and from serving admin requests.
+   */
+  appendAudit(entries: readonly AuditEntry[], done: (isStored: boolean) => void): void {
+    const command = { name: "audit", entries } as const;
+    if (!this.#active || checkClusterVersion(command, this.#clusterVersion) !== undefined) return done(false);
+    this.#parts
+      .host()
+      .propose(placementGroup, encodeCommand(command), ({ kind }) => done(kind === "applied"));
   }
 
   /** Compacts the logs of these shards' replicas. */

@@ -1,4 +1,11 @@
-import { commitTimesSince, type Settings, snapshotsSince, standbySince, tiersSince } from "#proto";
+import {
+  auditSince,
+  commitTimesSince,
+  type Settings,
+  snapshotsSince,
+  standbySince,
+  tiersSince,
+} from "#proto";
 import type { Command } from "./commands.ts";
 
 /**
@@ -38,6 +45,7 @@ const since: Readonly<Record<Command["name"], number>> = {
   "job.extend": 1,
   "job.task": 1,
   "job.end": 1,
+  audit: auditSince,
   once: 1,
 };
 
@@ -51,6 +59,9 @@ const settingsSince: ReadonlyMap<string, number> = new Map<keyof Settings, numbe
   ["warm_after_ms", tiersSince],
   ["cold_qps", tiersSince],
   ["warm_qps", tiersSince],
+  ["audit_keep_ms", auditSince],
+  ["audit_keep_records", auditSince],
+  ["audit_keep_bytes", auditSince],
 ]);
 
 /** Names what a command uses, each with the version that it needs. */
@@ -70,6 +81,8 @@ function needsOf(command: Command): (readonly [string, number])[] {
 /** Returns the reason why a command may not be proposed yet, or undefined if it may. */
 export function checkClusterVersion(command: Command, clusterVersion: number): string | undefined {
   if (command.name === "once") return checkClusterVersion(command.command, clusterVersion);
+  if (command.name === "audit" && command.command !== undefined && clusterVersion >= auditSince)
+    return checkClusterVersion(command.command, clusterVersion);
   const [what, needed] = needsOf(command).find(([, version]) => version > clusterVersion) ?? [];
   if (what === undefined) return undefined;
   return `${what} needs cluster version ${needed}, but the cluster is at version ${clusterVersion}: upgrade every node first`;

@@ -71,7 +71,9 @@ export class PlacementMachine implements StateMachine {
       for (const event of events) this.#options.onEvent(event);
       return result;
     });
-    this.#options.onApplied();
+    // Audit records can arrive at a high rate, and no decision depends on them.
+    if (!commands.every((one) => one.name === "audit" && one.command === undefined))
+      this.#options.onApplied();
     return results;
   }
 

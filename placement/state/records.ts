@@ -1,4 +1,4 @@
-import { type PlacementTypes, placementTypes, type TypeOf } from "#proto";
+import { auditRecords, type PlacementTypes, placementTypes, type TypeOf } from "#proto";
 
 /**
  * The rows of placement's replicated state, and the records that rows and commands share. The order of the
@@ -221,10 +221,12 @@ const records = {
     /** The command's result, such as an operation id. */
     value: "uint",
   },
+  /** A record of the audit log. Its age counts from `storedMicros`, which increases with the id. */
+  AuditRow: { id: "positive", storedMicros: "uint", entry: "AuditEntry" },
 } as const;
 
-export type StateSchema = PlacementTypes & typeof records;
-export const stateSchema: StateSchema = { ...placementTypes, ...records };
+export type StateSchema = PlacementTypes & typeof auditRecords & typeof records;
+export const stateSchema: StateSchema = { ...placementTypes, ...auditRecords, ...records };
 
 export type KeyspaceSpec = TypeOf<StateSchema, "KeyspaceSpec">;
 export type ClusterRow = TypeOf<StateSchema, "ClusterRow">;
@@ -241,5 +243,6 @@ export type MoveInfo = TypeOf<StateSchema, "MoveInfo">;
 export type OperationRow = TypeOf<StateSchema, "OperationRow">;
 export type Task = TypeOf<StateSchema, "Task">;
 export type JobRow = TypeOf<StateSchema, "JobRow">;
+export type AuditRow = TypeOf<StateSchema, "AuditRow">;
 export type Decision = TypeOf<StateSchema, "Decision">;
 export type IdempotencyRow = TypeOf<StateSchema, "IdempotencyRow">;

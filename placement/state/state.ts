@@ -8,6 +8,7 @@ import {
   type Settings,
   type ShardDescriptor,
 } from "#proto";
+import { AuditRows } from "./audit-rows.ts";
 import type {
   ClusterRow,
   Counters,
@@ -47,6 +48,7 @@ export interface PlacementState {
   /** The latest decisions about each shard, oldest first. */
   readonly decisions: Map<GroupId, readonly Decision[]>;
   readonly once: Map<string, IdempotencyRow>;
+  readonly audit: AuditRows;
 }
 
 const nothing = new Uint8Array(0);
@@ -82,6 +84,7 @@ export function emptyState(): PlacementState {
     jobs: new Map(),
     decisions: new Map(),
     once: new Map(),
+    audit: new AuditRows(),
   };
 }
 

@@ -12,6 +12,7 @@ import {
 } from "#proto";
 import type { Engine, Family, Range } from "#storage";
 import {
+  type AuditRow,
   type ClusterRow,
   type Counters,
   type Decision,
@@ -54,6 +55,7 @@ const tables = {
   once: { tag: 13, ...codecOf(stateSchema, "IdempotencyRow") },
   deletedNode: { tag: 14, ...codecOf(stateSchema, "DeletedNodeRow") },
   standby: { tag: 15, ...codecOf(stateSchema, "StandbyRow") },
+  audit: { tag: 16, ...codecOf(stateSchema, "AuditRow") },
 };
 
 interface Table<T> extends Codec<T> {
@@ -198,6 +200,16 @@ export class Tables {
     this.#delete(tables.once, row.sequence);
   }
 
+  putAuditRow(row: AuditRow): void {
+    this.state.audit.put(row);
+    this.#put(tables.audit, row.id, row);
+  }
+
+  deleteAuditRow(row: AuditRow): void {
+    this.state.audit.delete(row);
+    this.#delete(tables.audit, row.id);
+  }
+
   #put<T>(table: Table<T>, id: number, row: NoInfer<T>): void {
     this.#tx.put("meta", rowKey(table.tag, id), table.encode(row));
   }
@@ -274,6 +286,8 @@ function readRow(state: PlacementState, key: Uint8Array, value: Uint8Array): voi
       state.once.set(row.key, row);
       return;
     }
+    case tables.audit.tag:
+      return state.audit.put(tables.audit.decode(value));
     default:
       throw new ProtocolError(`placement row belongs to unknown table ${key[1]}`);
   }

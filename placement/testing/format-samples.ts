@@ -166,6 +166,20 @@ const layout = {
 } as const;
 const request = { key: "k", fingerprint: "f", status: 202, body: { operation: null } };
 
+const audited = {
+  key: "k",
+  version: 2,
+  type: "data",
+  atMicros: 11,
+  by: "ci",
+  address: "::1",
+  server: "n1",
+  protocol: "http",
+  operation: "undo",
+  target: "t",
+  outcome: "ok",
+} as const;
+
 export const commands: readonly Command[] = [
   { name: "node.join", nonce: "abc", node: "n1", ...build },
   { name: "node.refresh", id: 3, ...build },
@@ -208,6 +222,8 @@ export const commands: readonly Command[] = [
   { name: "keyspace.create", keyspace: "k", ...layout, reason: "r", historyMs: 60_000 },
   { name: "keyspace.history", id: 3, keepMs: 60_000, tier: "cold" },
   { name: "cluster.standby", on: true },
+  { name: "audit", entries: [audited, { ...audited, code: "c", count: 3, action: "a" }] },
+  { name: "audit", entries: [audited], command: { name: "cluster.standby", on: true } },
 ];
 
 const identity = { id: 3, name: "n3", nonce: "abc", joinedMicros: 11 };
@@ -248,5 +264,6 @@ export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
     t.putShard({ descriptor: shard });
     t.recordDecision(4, { atMicros: 11, kind: "split", reason: "r" });
   },
+  audit: (t) => t.putAuditRow({ id: 5, storedMicros: 12, entry: audited }),
   once: (t) => t.putIdempotencyRow({ ...request, sequence: 2, atMicros: 11, value: 6 }),
 };

@@ -1,4 +1,5 @@
 import { adminSchemas } from "./admin-schemas.ts";
+import { auditSchemas } from "./audit-schemas.ts";
 import { dataSchemas } from "./data-schemas.ts";
 import { historySchemas } from "./history-schemas.ts";
 import { leaseSchemas } from "./lease-schemas.ts";
@@ -10,6 +11,7 @@ import { standbySchemas } from "./standby-schemas.ts";
 import { undoSchemas } from "./undo-schemas.ts";
 
 type Schemas = typeof adminSchemas &
+  typeof auditSchemas &
   typeof snapshotSchemas &
   typeof standbySchemas &
   typeof dataSchemas &
@@ -34,6 +36,7 @@ export const apiSchemas: Schemas = {
   ...requestSchemas,
   ...adminSchemas,
   ...standbySchemas,
+  ...auditSchemas,
   ...monitorSchemas,
 };
 

@@ -1,6 +1,7 @@
 import { encode, FieldReader } from "../codec/msgpack.ts";
 import { type Code, errorCodes } from "../errors.ts";
 import type { NodeId } from "../ids.ts";
+import { type AuditEntry, auditEntriesCodec } from "../placement/audit.ts";
 
 /** The RPC method for admin requests, which any node or router sends to the placement leader. */
 export const adminMethod = 12;
@@ -9,6 +10,11 @@ export const adminMethod = 12;
 export interface AdminRequest {
   readonly operation: string;
   readonly parameters: Readonly<Record<string, unknown>>;
+  /**
+   * Stored in the log entry of the request's change, if that is applied; for `audit.append`, by themselves.
+   * They are no parameter, so a retry from another address has the same fingerprint. Needs `auditSince`.
+   */
+  readonly audit?: readonly AuditEntry[] | undefined;
 }
 
 /**
@@ -36,13 +42,15 @@ export type AdminResponse =
   | { readonly kind: "pending"; readonly detail: string };
 
 export function encodeAdminRequest(r: AdminRequest): Uint8Array {
-  return encode([r.operation, r.parameters]);
+  return encode([r.operation, r.parameters, ...(r.audit ? [auditEntriesCodec.encode(r.audit)] : [])]);
 }
 
 /** @throws ProtocolError */
 export function decodeAdminRequest(bytes: Uint8Array): AdminRequest {
   const f = FieldReader.of(bytes, "admin request");
-  return { operation: f.text(), parameters: f.record() };
+  const request = { operation: f.text(), parameters: f.record() };
+  const audit = f.optional((r) => auditEntriesCodec.decode(r.bytes()));
+  return audit === undefined ? request : { ...request, audit };
 }
 
 export function encodeAdminResponse(r: AdminResponse): Uint8Array {

@@ -9,6 +9,7 @@ import type { FastifyInstance } from "fastify";
 import { noBytes, type SchemaName } from "#proto";
 import { type HandledName, operationOf, resourceNames, resources, variantsOf } from "./api/resources.ts";
 import { AdminHandlers, type JsonObject, readAdminHead } from "./handlers/admin.ts";
+import { serveAudit } from "./handlers/audit.ts";
 import { BackupHandler } from "./handlers/backup.ts";
 import { BatchHandler } from "./handlers/batch.ts";
 import { DashboardHandlers, type DashboardOptions } from "./handlers/dashboard.ts";
@@ -88,6 +89,7 @@ export class ApiService implements Service {
       standbyChanges: (exchange, body) => standby.apply(exchange, body),
       standbyKeyspaces: (exchange, body) => standby.keyspace(exchange, body),
       promotion: (exchange, body) => standby.promote(exchange, body),
+      audit: (exchange) => serveAudit(exchange, router, nodeName),
       start: (exchange) => dashboard.start(exchange),
       dashboardFile: (exchange) => dashboard.file(exchange),
       access: (exchange) => dashboard.access(exchange),

@@ -2,6 +2,7 @@ import { changeSettings, knownSettings } from "#proto";
 import type { Command, CommandOf } from "../commands.ts";
 import type { NewEvent } from "../events.ts";
 import type { Tables } from "../tables.ts";
+import { recordAudit } from "./audit.ts";
 import { beginJob, endJob, extendJob, settleTask } from "./jobs.ts";
 import { setKeyspaceHistory } from "./key-history.ts";
 import { decideMerge } from "./merges.ts";
@@ -112,6 +113,8 @@ function applyOne(tables: Tables, command: Command, stampMicros: number): Applie
       return settleTask(tables, command, stampMicros);
     case "job.end":
       return endJob(tables, command, stampMicros);
+    case "audit":
+      return audited(tables, command, stampMicros);
     case "once":
       return once(tables, command, stampMicros);
   }
@@ -123,6 +126,12 @@ function recordRecovery(tables: Tables, c: CommandOf<"cluster.recovered">, atMic
   if (shard === undefined) return done(0, event);
   tables.recordDecision(shard, event);
   return done(0, { ...event, shard });
+}
+
+function audited(tables: Tables, { entries, command }: CommandOf<"audit">, stampMicros: number): Applied {
+  const applied = command === undefined ? done() : applyCommand(tables, command, stampMicros);
+  if (applied.result.ok && applied.result.replayed !== true) recordAudit(tables, entries, stampMicros);
+  return applied;
 }
 
 /** Applies a command at most once per idempotency key. No rejection is recorded: a retry may succeed. */

@@ -31,6 +31,7 @@ export const queryKinds = {
       "Reads the state at this time: RFC 3339 with a zone, or a commit time in µs since 1970. Needs key history. Cannot be combined with `snapshot` or a consistency parameter",
   },
   by: { kind: "text", description: "Selects the changes of this author" },
+  "by.audit": { kind: "text", description: "Selects the records of the token with this name" },
   consistency: {
     kind: "choice",
     choices: ["linearizable", "leader", "stale"],
@@ -148,6 +149,10 @@ export const queryKinds = {
     max: 9_007_199_254_740_991,
     description: "Returns the events after the one with this id. The Last-Event-ID header takes precedence",
   },
+  "since.audit": {
+    kind: "time",
+    description: "Selects the records from this time on: RFC 3339 with a zone, or µs since 1970",
+  },
   "since.time": {
     kind: "time",
     description:
@@ -177,10 +182,19 @@ export const queryKinds = {
     choices: ["put", "delete", "expire"],
     description: "Selects the changes of this type",
   },
+  "type.audit": {
+    kind: "choice",
+    choices: ["admin", "data", "denied", "auth"],
+    description: "Selects the records of this type",
+  },
   until: {
     kind: "time",
     description:
       "Selects the changes up to and including this time: RFC 3339 with a zone, or a commit time in µs since 1970",
+  },
+  "until.audit": {
+    kind: "time",
+    description: "Selects the records up to and including this time: RFC 3339 with a zone, or µs since 1970",
   },
   values: {
     kind: "choice",

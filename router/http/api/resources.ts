@@ -1,4 +1,5 @@
 import { adminResources } from "./admin.ts";
+import { auditResources } from "./audit.ts";
 import { dashboardResources } from "./dashboard.ts";
 import { dataResources } from "./data.ts";
 import { keyResources } from "./keys.ts";
@@ -16,7 +17,7 @@ export type Kind = "key" | "data" | "admin" | "page";
 
 const kinds: Readonly<Record<Kind, Readonly<Record<string, Resource>>>> = {
   key: keyResources,
-  data: { ...dataResources, ...leaseResources, ...snapshotResources, ...standbyResources },
+  data: { ...dataResources, ...leaseResources, ...snapshotResources, ...standbyResources, ...auditResources },
   admin: adminResources,
   page: { ...pageResources, ...dashboardResources },
 };
@@ -28,6 +29,7 @@ export type HandledName =
   | keyof typeof leaseResources
   | keyof typeof snapshotResources
   | keyof typeof standbyResources
+  | keyof typeof auditResources
   | keyof typeof dashboardResources
   | keyof typeof pageResources;
 export type ResourceName = HandledName | keyof typeof adminResources;

@@ -199,7 +199,8 @@ export class AdminCall {
 }
 
 /** Adds a random idempotency key unless the caller supplied one. */
-function withIdempotencyKey({ operation, parameters }: AdminRequest, { random }: Context): AdminRequest {
-  if (parameters["idempotency_key"] !== undefined) return { operation, parameters };
-  return { operation, parameters: { ...parameters, idempotency_key: `router-${random.hex(16)}` } };
+function withIdempotencyKey(request: AdminRequest, { random }: Context): AdminRequest {
+  const { parameters } = request;
+  if (parameters["idempotency_key"] !== undefined) return request;
+  return { ...request, parameters: { ...parameters, idempotency_key: `router-${random.hex(16)}` } };
 }

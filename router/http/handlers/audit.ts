@@ -1,0 +1,33 @@
+import { auditSince } from "#proto";
+import { Problem } from "../api/problem.ts";
+import { authorise } from "../auth/access.ts";
+import { requireType } from "../request/accept.ts";
+import { badParameter } from "../request/query.ts";
+import type { Exchange } from "../server/exchange.ts";
+import type { Backend } from "../server/service.ts";
+import { type NodeName, problemOf } from "./failures.ts";
+
+/** `GET /v1/admin/audit`. @throws Problem if the request is invalid */
+export function serveAudit(exchange: Exchange, router: Backend["router"], nodeName: NodeName): void {
+  authorise(exchange.grant, "admin");
+  requireType(exchange, "application/json");
+  const query = exchange.query();
+  const [since, until, by] = [query.take("since.audit"), query.take("until.audit"), query.take("by.audit")];
+  if (until !== undefined && until < (since ?? 0)) throw badParameter("until", "must not be before since");
+  if (by === "") throw badParameter("by", "must not be empty");
+  const [type, limit, cursor] = [query.take("type.audit"), query.take("limit"), query.take("cursor")];
+  if (cursor !== undefined && !/^[1-9]\d{0,14}$/.test(cursor))
+    throw badParameter("cursor", "must be the cursor of a page of audit records");
+  const timeoutMs = query.timeoutMs();
+  const version = router.clusterVersion();
+  if (version < auditSince) {
+    const reason = `the audit log needs cluster version ${auditSince}, but the cluster is at version ${version}: upgrade every node and router first`;
+    throw new Problem("blocked", reason, { fields: { blockers: [{ reason }] } });
+  }
+  const request = { operation: "audit.list", parameters: { since, until, by, type, limit, cursor } };
+  router.admin(request, timeoutMs, (outcome) => {
+    const head = `Kvorum-Served-By: ${nodeName(outcome.servedBy)}\r\n`;
+    if (outcome.kind === "ok") exchange.json(200, `${head}Cache-Control: no-store\r\n`, outcome.body);
+    else exchange.fail(problemOf({ ...outcome, kind: "failed", attempts: 0 }, head));
+  });
+}
