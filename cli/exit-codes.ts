@@ -36,6 +36,7 @@ export type Problem = Received<"Problem">;
  */
 export function exitCodeOf(problem: Problem, writes: boolean): ExitCode {
   if (problem.outcome === "unknown") return exitCodes.unknown;
+  if (problem.code === "keyspace_full") return exitCodes.failed;
   switch (problem.status) {
     case 404:
       return exitCodes.notFound;

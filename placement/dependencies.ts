@@ -28,6 +28,8 @@ export interface ShardStats {
   /** The size and the number of keys are estimates. */
   readonly bytes: number;
   readonly keys: number;
+  /** The part of `bytes` that is key history. */
+  readonly versionBytes?: number;
   readonly isOneKey?: true;
 }
 
@@ -35,7 +37,9 @@ export interface ShardStats {
 export interface ShardReporter {
   /** Undefined while the replica is uninitialised. */
   descriptorOf(group: GroupId): ShardDescriptor | undefined;
-  statsOf(group: GroupId): ShardStats | undefined;
+  /** @param isLimited - the keyspace has a size limit, so the result must reflect every write */
+  statsOf(group: GroupId, isLimited: boolean): ShardStats | undefined;
+  hasSizeLimit?(keyspace: number): boolean;
   /** Undefined while the local replica has no load. Cheap to call. */
   ratesOf(group: GroupId): ShardRates | undefined;
   /** Defined while the shard is frozen for a merge. */

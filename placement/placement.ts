@@ -25,6 +25,7 @@ import type { Sender } from "#transport";
 import { handleAdmin } from "./admin/admin.ts";
 import type { AdminContext } from "./admin/context.ts";
 import { tiersView } from "./admin/tier-views.ts";
+import { keyspaceView } from "./admin/views.ts";
 import { Agent } from "./agent/agent.ts";
 import { serveJoins } from "./agent/join.ts";
 import type { PlacementDependencies } from "./dependencies.ts";
@@ -140,6 +141,14 @@ export class Placement {
     return model === undefined ? undefined : tiersView(model);
   }
 
+  /** The keyspaces with their sizes. Empty unless this node is the placement leader. */
+  get keyspaces(): readonly ApiType<"Keyspace">[] {
+    const { model } = this;
+    return model === undefined
+      ? []
+      : [...model.state.keyspaces.values()].map((one) => keyspaceView(model, one));
+  }
+
   /** The placement leader, if known. */
   get leader(): NodeId | undefined {
     return this.#leader === undefined ? this.#agent.leader : this.#parts.nodeId;
@@ -253,6 +262,7 @@ export class Placement {
         compact: leader.compact.bind(leader),
         storage: (...call) => callStorage(this.#parts.rpc, ...call),
         standbyPending: leader.standbyPending.bind(leader),
+        published: () => leader.table,
         waitFor: leader.waitFor.bind(leader),
       };
       handleAdmin(context, request.operation, request.parameters, respond);

@@ -41,13 +41,15 @@ export type Code =
   | "idempotency_conflict"
   | "standby"
   | "too_busy"
+  | "rate_limited"
   | "too_slow"
   | "headers_too_large"
   | "internal"
   | "not_implemented"
   | "unavailable"
   | "timeout"
-  | "storage_full";
+  | "storage_full"
+  | "keyspace_full";
 
 /** Every error code with its HTTP status. A test checks that the documentation has a section for each. */
 export const errorCodes: Readonly<Record<Code, CodePolicy>> = {
@@ -80,6 +82,7 @@ export const errorCodes: Readonly<Record<Code, CodePolicy>> = {
   idempotency_conflict: { status: 422, title: "The idempotency key was already used", retryable: false },
   standby: { status: 423, title: "The cluster is a standby", retryable: false },
   too_busy: { status: 429, title: "The node is overloaded", retryable: true },
+  rate_limited: { status: 429, title: "The token exceeds its rate", retryable: true },
   too_slow: { status: 429, title: "The client reads the stream too slowly", retryable: true },
   headers_too_large: { status: 431, title: "The headers are too large", retryable: false },
   internal: { status: 500, title: "An internal error occurred", retryable: true },
@@ -87,6 +90,7 @@ export const errorCodes: Readonly<Record<Code, CodePolicy>> = {
   unavailable: { status: 503, title: "No leader or quorum is reachable", retryable: true },
   timeout: { status: 504, title: "The request timed out", retryable: true },
   storage_full: { status: 507, title: "The disk is nearly full", retryable: true },
+  keyspace_full: { status: 507, title: "The keyspace has reached its size limit", retryable: false },
 };
 
 /** The details of an error. `detail` is for people; the other fields are for programs. */

@@ -482,6 +482,16 @@ export {
   readPurgeResponse,
 } from "./rpc/purge.ts";
 export {
+  decodeRateDemands,
+  decodeRateParts,
+  encodeRateDemands,
+  encodeRateParts,
+  type RateDemand,
+  type RatePart,
+  ratesMethod,
+  wholeRate,
+} from "./rpc/rates.ts";
+export {
   appendRelayHeader,
   type RelayHeader,
   readRelayHeader,
@@ -546,6 +556,7 @@ export {
   type Settings,
   valueBytesMax,
 } from "./settings.ts";
+export { type SizeLimit, sizeLimitBytesMin, sizeLimitsSince } from "./size-limit.ts";
 export {
   isWriteOp,
   standbyChangeBytesMax,

@@ -6,7 +6,7 @@ import { pair, UsageError } from "../args/setting.ts";
 import type { Context } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";
 import { linesOf } from "./lines.ts";
-import { errorCode, type Request, RetryPolicy, targetOf } from "./request.ts";
+import { errorCode, type Request, RequestError, RetryPolicy, targetOf } from "./request.ts";
 
 export const defaultUrls: readonly string[] = ["http://127.0.0.1:7401"];
 const defaultTimeoutMs = 5000;
@@ -17,6 +17,8 @@ const defaultTimeoutMs = 5000;
 const attemptMsMax = 60_500;
 /** An idle stream sends a heartbeat every 5 s. */
 const silenceMsMax = 15_000;
+/** Without `--timeout`, how long one request waits for its token's rate. */
+const rateWaitMsMax = 600_000;
 
 /**
  * The cluster at `--url`, through the client's retry loop. `--timeout` bounds all requests of one `Api`
@@ -49,7 +51,29 @@ export function openApi(
     return () => {};
   };
 
+  let hasReportedRate = false;
+
+  /** A large batch can use up a rate for longer than the default timeout, so that wait is not part of it. */
   async function send<T>(request: Request, read: (response: NodeResponse) => Promise<T>): Promise<T> {
+    const untilMs = Number.isFinite(endMs) ? endMs : io.nowMs() + rateWaitMsMax;
+    for (;;) {
+      try {
+        return await sendWithinTimeout(request, read);
+      } catch (error) {
+        if (!(error instanceof RequestError) || error.problem.code !== "rate_limited") throw error;
+        const waitMs = error.problem.retry_after_ms ?? 1_000;
+        if (io.nowMs() + waitMs >= untilMs) throw error;
+        if (!hasReportedRate) io.err(`waiting: ${error.problem.detail}\n`);
+        hasReportedRate = true;
+        await io.sleep(waitMs);
+      }
+    }
+  }
+
+  async function sendWithinTimeout<T>(
+    request: Request,
+    read: (response: NodeResponse) => Promise<T>,
+  ): Promise<T> {
     const tls = await readTls();
     const policy = new RetryPolicy(request, bases);
     const timeoutMs = Number.isFinite(endMs) ? endMs - io.nowMs() : defaultTimeoutMs;

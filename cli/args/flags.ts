@@ -14,6 +14,7 @@ import {
   listSetting,
   numberChoiceSetting,
   type Setting,
+  sizeLimitSetting,
   switchSetting,
   type TimeArgument,
   textSetting,
@@ -406,6 +407,11 @@ export const keyspaceTier: Setting<"warm" | "cold" | "auto"> = choiceSetting(
 export const keyspaceHistory: Setting<number> = historySetting(
   "how long old versions of keys are kept, such as 24h, or off; shortening it needs --yes (default off)",
 );
+export const keyspaceMaxBytes: Setting<number> = sizeLimitSetting({
+  flag: "max-bytes",
+  value: "SIZE",
+  help: "reject writes that add data once the keyspace has this size, such as 10GiB, or off (default off)",
+});
 export const slots: Setting<number> = integerSetting(
   {
     flag: "slots",
@@ -850,6 +856,7 @@ export const keyspaceActionSettings: readonly Setting<unknown>[] = [
   keyspaceReplicas,
   keyspaceTier,
   keyspaceHistory,
+  keyspaceMaxBytes,
   yes,
   wait,
 ];

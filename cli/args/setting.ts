@@ -347,12 +347,28 @@ export const byteUnits: Readonly<Record<string, number>> = {
 /** A size such as `64MiB` or `67108864`, in bytes. */
 export function bytesSetting(named: Valued, lowest: number): Setting<number> {
   return single(named, (text) => {
-    const match = /^(\d{1,15})(KiB|MiB|GiB)?$/.exec(text);
-    const bytes = Number(match?.[1]) * (byteUnits[match?.[2] ?? ""] ?? Number.NaN);
+    const bytes = bytesIn(text);
     if (Number.isSafeInteger(bytes) && bytes >= lowest) return bytes;
     const least = lowest % 2 ** 20 === 0 ? `${lowest / 2 ** 20}MiB` : `${lowest} bytes`;
     throw new BadValue(`expected a size of at least ${least}, in bytes, KiB, MiB or GiB, got ${quote(text)}`);
   });
+}
+
+/** A keyspace's size limit in bytes, which is 0 for `off`. */
+export function sizeLimitSetting(named: Valued): Setting<number> {
+  return single(named, (text) => {
+    if (text === "off") return 0;
+    const bytes = bytesIn(text);
+    if (Number.isSafeInteger(bytes) && bytes >= 1_024) return bytes;
+    throw new BadValue(
+      `expected a size of at least 1KiB, in bytes, KiB, MiB or GiB, or off, got ${quote(text)}`,
+    );
+  });
+}
+
+function bytesIn(text: string): number {
+  const match = /^(\d{1,15})(KiB|MiB|GiB)?$/.exec(text);
+  return Number(match?.[1]) * (byteUnits[match?.[2] ?? ""] ?? Number.NaN);
 }
 
 function quote(text: string): string {

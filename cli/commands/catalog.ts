@@ -180,6 +180,7 @@ export const commands: readonly Command[] = [
       "kvorum keyspaces create users --shards 4",
       "kvorum keyspaces set events --tier auto",
       "kvorum keyspaces set default --history 24h",
+      "kvorum keyspaces set users --max-bytes 10GiB",
       "kvorum keyspaces rm users --yes",
     ],
     actions: ["create", "set", "rm"],

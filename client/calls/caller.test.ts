@@ -22,6 +22,18 @@ describe("a call", () => {
     expect(other).not.toBe(first);
   });
 
+  it("R85: waits for a rate before it tries any address", async () => {
+    const fixture = new ClientFixture();
+    const limited = problem(429, "rate_limited", {
+      retryable: true,
+      retry_after_ms: 700,
+      outcome: "not_applied",
+    });
+    fixture.answer = ({ atMs }) => (atMs < 1_400 ? limited : { body: { revision: 7 } });
+    expect(await fixture.settle(fixture.kv.put("a", "x"))).toEqual({ ok: true, revision: 7 });
+    expect(fixture.received.map(({ atMs }) => atMs)).toEqual([0, 700, 1_400]);
+  });
+
   it("leaves time for other addresses if one hangs, and gives the server a shorter timeout", async () => {
     const fixture = new ClientFixture({ timeout: "9s" });
     fixture.answer = ({ server }) => (server === "n3" ? { body: { revision: 7 } } : "silence");

@@ -242,8 +242,10 @@ export class Caller<R extends HttpResponse = HttpResponse> {
           state.id = this.#ids.next();
         } else if (!(goesOn?.(tried, url) ?? (retry && tried.retryable))) throw state.failure(tried);
         retryAtMs[at] = nowMs() + tried.retryAfterMs;
-        const isRound = (turn + 1) % urls.length === 0;
-        const retryInMs = (retryAtMs[(at + 1) % urls.length] ?? 0) - nowMs();
+        // A token's rate holds for all addresses.
+        const isLimited = tried.code === "rate_limited";
+        const isRound = isLimited || (turn + 1) % urls.length === 0;
+        const retryInMs = (retryAtMs[isLimited ? at : (at + 1) % urls.length] ?? 0) - nowMs();
         const waitMs = Math.max(retryInMs, isRound && !isReplaced ? this.jittered(pauseMs) : 0);
         if (isRound) pauseMs = Math.min(2 * pauseMs, pauseMsMax);
         if (nowMs() + waitMs >= endMs) throw state.failure(tried);

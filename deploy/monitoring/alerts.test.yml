@@ -203,6 +203,24 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: kvorum_keyspace_bytes{job="kvorum", instance="a", keyspace="users"}
+        values: 800x10 950x10
+      - series: kvorum_keyspace_max_bytes{job="kvorum", instance="a", keyspace="users"}
+        values: 1000x21
+      - series: kvorum_keyspace_bytes{job="kvorum", instance="a", keyspace="default"}
+        values: 5000x21
+    alert_rule_test:
+      - { alertname: KvorumKeyspaceNearlyFull, eval_time: 14m }
+      - alertname: KvorumKeyspaceNearlyFull
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, keyspace: users }
+            exp_annotations:
+              summary: The keyspace users has over 90 % of its size limit.
+              runbook: docs/guides/monitoring.md#kvorumkeyspacenearlyfull
+
+  - interval: 1m
+    input_series:
       - series: kvorum_router_unavailable_total{job="kvorum", instance="a"}
         values: 0+1x40
       - series: kvorum_router_timeouts_total{job="kvorum", instance="a"}

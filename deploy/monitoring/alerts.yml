@@ -102,6 +102,15 @@ groups:
         annotations:
           summary: "The standby is loading, and cannot be promoted."
           runbook: docs/guides/monitoring.md#kvorumstandbyloading
+      - alert: KvorumKeyspaceNearlyFull
+        expr: |
+          max by (job, namespace, keyspace) (
+            kvorum_keyspace_bytes{job=~".*kvorum.*"} / kvorum_keyspace_max_bytes{job=~".*kvorum.*"}) > 0.9
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The keyspace {{ $labels.keyspace }} has over 90 % of its size limit."
+          runbook: docs/guides/monitoring.md#kvorumkeyspacenearlyfull
   - name: kvorum-requests
     rules:
       - alert: KvorumRequestsFailing

@@ -17,6 +17,7 @@ import {
   type NodeInfo,
   nodeStorageMethod,
   placementGroup,
+  ratesMethod,
   relayMethod,
   type Settings,
   storageRequestCodec,
@@ -25,7 +26,7 @@ import {
 } from "#proto";
 import type { GroupView } from "#raft/host";
 import { defaultLimits, defaultTiming, Host, type HostLimits, type HostTiming } from "#raft/host";
-import { RouteCache, Router } from "#router/routing";
+import { DemandLedger, RouteCache, Router } from "#router/routing";
 import type { Cancel } from "#runtime";
 import { allVersionBytes, initialRows, ShardService, type ShardSettings, snapshotSettingsOf } from "#shard";
 import { JoinExchange, Mesh, Rpc, windowsFor } from "#transport";
@@ -107,6 +108,7 @@ export class AssembledNode {
       clusterVersion: this.clusterVersion,
       lastSeenMs: (node) => this.mesh.lastSeenMs(addressOf(node)),
     });
+    this.rpc.serve(ratesMethod, new DemandLedger(clock).serve);
     this.rpc.receive(relayMethod, (...request) => this.router.relay(...request));
     // No limits until the real settings arrive: the defaults could make shards drop idempotency records or
     // versions early.
@@ -234,7 +236,8 @@ export class AssembledNode {
       capacity: () => this.#capacity(),
       shards: {
         descriptorOf: (group) => this.shards.machineOf(group)?.descriptor,
-        statsOf: (group) => this.shards.reportOf(group),
+        statsOf: (group, isLimited) => this.shards.reportOf(group, isLimited),
+        hasSizeLimit: (keyspace) => this.routes.keyspaceById(keyspace)?.descriptor.sizeLimit !== undefined,
         ratesOf: (group) => this.shards.ratesOf(group),
         frozenOf: (group) => this.shards.machineOf(group)?.frozen,
         historySerialOf: (group) => this.shards.machineOf(group)?.versions.limits?.serial,

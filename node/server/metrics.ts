@@ -39,7 +39,7 @@ export function nodeValues(
   memoryBytes: number,
 ): MetricValues {
   const { lockStats, historyStats } = shards;
-  const tiers = placement.tiers;
+  const { tiers, keyspaces } = placement;
   const caches = Object.entries(engine.caches.usage());
   const { garbageBytes, compactions } = engine.maintenance.reclamation();
   const byCache = (field: keyof CacheUsage): Record<string, number> =>
@@ -95,6 +95,10 @@ export function nodeValues(
       cold: tiers?.cold.bytes ?? 0,
     },
     kvorum_tier_misplaced_replicas: tiers?.misplaced_replicas ?? 0,
+    kvorum_keyspace_bytes: Object.fromEntries(keyspaces.map(({ name, bytes = 0 }) => [name, bytes])),
+    kvorum_keyspace_max_bytes: Object.fromEntries(
+      keyspaces.flatMap(({ name, max_bytes: max }) => (max === undefined ? [] : [[name, max]])),
+    ),
     kvorum_standby: Number(router.standby.gauges.isStandby),
     kvorum_standby_loading: Number(router.standby.gauges.isLoading),
     kvorum_placement_leader: placement.leads ? 1 : 0,

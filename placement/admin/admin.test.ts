@@ -117,6 +117,7 @@ describe("bodies", () => {
         replicas: 3,
         tier: "warm",
         history_ms: 0,
+        bytes: 16_000,
       },
     ]);
     expect(h.adminOk("config.get")).toMatchObject({ max_value_bytes: 1_048_576, merge_enabled: false });

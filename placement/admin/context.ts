@@ -1,4 +1,4 @@
-import type { AdminResponse, GroupId, NodeId, StorageRequest, StorageStatus } from "#proto";
+import type { AdminResponse, GroupId, NodeId, RouteTable, StorageRequest, StorageStatus } from "#proto";
 import type { LoadHistory } from "../model/load-history.ts";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
 import type { PlanCache } from "../schedulers/plan-cache.ts";
@@ -24,6 +24,8 @@ export interface AdminContext {
   readonly waitFor: (missing: PendingCheck, done: (missing: string | undefined) => void) => void;
   /** Names the live nodes and routers that may not know yet whether the cluster is a standby. */
   readonly standbyPending: PendingCheck;
+  /** The route table that was pushed last. */
+  readonly published?: () => RouteTable | undefined;
   /** The request's idempotency key and fingerprint. */
   readonly once?: { readonly key: string; readonly fingerprint: string };
 }

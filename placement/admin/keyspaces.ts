@@ -1,7 +1,9 @@
 import { defaultSlots, isName, type KeyspaceTier, keyspaceTiers, systemKeyspace, tiersSince } from "#proto";
 import { defaultKeyspace, planKeyspace } from "../checkers/keyspaces.ts";
+import { keyspaceSize } from "../checkers/size-limits.ts";
 import type { Model } from "../model/model.ts";
 import { nameRule } from "../state/apply/result.ts";
+import { withSizeLimit } from "../state/apply/size-limits.ts";
 import type { Command } from "../state/commands.ts";
 import { findKeyspace } from "../state/state.ts";
 import {
@@ -14,6 +16,7 @@ import {
 } from "./context.ts";
 import { missingHistory, takeHistoryMs } from "./key-history.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
+import { missingSizeLimit, takeMaxBytes } from "./size-limits.ts";
 import { keyspaceView } from "./views.ts";
 
 const slotsMax = 65_536;
@@ -21,8 +24,8 @@ const slotsMax = 65_536;
 const shardsMax = 65_536;
 
 /**
- * `{name, partition?, slots?, shards?, replicas?, tier?, history_ms?}`. Defaults come from the bootstrap and
- * the `replicas` setting.
+ * `{name, partition?, slots?, shards?, replicas?, tier?, history_ms?, max_bytes?}`. Defaults come from the
+ * bootstrap and the `replicas` setting.
  */
 export function createKeyspace(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
@@ -37,6 +40,7 @@ export function createKeyspace(context: AdminContext, parameters: Parameters, re
   const replicas = own ?? model.settings.replicas;
   const tier = parameters.choice("tier", keyspaceTiers);
   const historyMs = takeHistoryMs(model, parameters) ?? 0;
+  const maxBytes = takeMaxBytes(model, parameters) ?? 0;
   parameters.end();
   if (!isName(keyspace)) throw new AdminError("bad_parameter", `name: must be ${nameRule}`);
   if (replicas % 2 === 0) throw new AdminError("bad_parameter", "replicas: must be one of 1, 3, 5");
@@ -67,41 +71,57 @@ export function createKeyspace(context: AdminContext, parameters: Parameters, re
     replicas,
     tier: tier ?? "warm",
     history_ms: historyMs,
+    ...(maxBytes === 0 ? {} : { max_bytes: maxBytes }),
   };
-  submit(context, { command, status: 201, body, isOperation: false }, respond);
+  const limited = maxBytes === 0 ? command : { ...command, maxBytes };
+  submit(context, { command: limited, status: 201, body, isOperation: false }, respond);
 }
 
-/** `{name, tier?, history_ms?}`. The schedulers then move the replicas to their tier. */
+/** `{name, tier?, history_ms?, max_bytes?}`. The schedulers then move the replicas to their tier. */
 export function patchKeyspace(context: AdminContext, parameters: Parameters, respond: Respond): void {
   const { model } = context;
   const name = parameters.requiredText("name");
   const tier = parameters.choice("tier", keyspaceTiers);
   const historyMs = takeHistoryMs(model, parameters);
+  const maxBytes = takeMaxBytes(model, parameters);
   parameters.end();
-  if (tier === undefined && historyMs === undefined)
-    throw new AdminError("bad_parameter", "tier or history_ms: missing");
+  if (tier === undefined && historyMs === undefined && maxBytes === undefined)
+    throw new AdminError("bad_parameter", "tier, history_ms or max_bytes: missing");
   if (name === systemKeyspace) throw new AdminError("no_such_keyspace", `keyspace ${name} not found`);
   const keyspace = requireKeyspace(model, name);
-  const { id, history } = keyspace;
-  const view = keyspaceView(model, keyspace);
+  const { id, history, sizeLimit } = keyspace;
+  const { bytes } = keyspaceSize(model, id);
+  const view = keyspaceView(
+    model,
+    maxBytes === undefined ? keyspace : withSizeLimit(keyspace, maxBytes, bytes),
+  );
   const body = { ...view, tier: tier ?? view.tier, history_ms: historyMs ?? view.history_ms };
   const change = (command: Command): void =>
     submit(context, { command, status: 200, body, isOperation: false }, respond);
   const logged = isLogged(model, tier) ? { tier } : undefined;
-  if (historyMs !== undefined && (historyMs > 0 || history !== undefined))
-    change({ name: "keyspace.history", id, keepMs: historyMs, ...logged });
+  const kept =
+    historyMs !== undefined && (historyMs > 0 || history !== undefined) ? { keepMs: historyMs } : undefined;
+  if (maxBytes !== undefined && (maxBytes > 0 || sizeLimit !== undefined))
+    change({ name: "keyspace.limit", id, maxBytes, ...kept, ...logged });
+  else if (kept !== undefined) change({ name: "keyspace.history", id, ...kept, ...logged });
   else if (logged !== undefined) change({ name: "keyspace.tier", id, ...logged });
   else respond({ kind: "ok", status: 200, body });
 }
 
-/** Delays the response until every shard has applied `history_ms`, so that each later write has a version. */
+/**
+ * Delays the response until every shard has applied `history_ms`, so that each later write has a version, and
+ * until `max_bytes` has been pushed to the routers.
+ */
 export function awaitKeyspacePatched(
-  { waitFor }: AdminContext,
-  { name, history_ms }: RawParameters,
+  { waitFor, published }: AdminContext,
+  { name, history_ms, max_bytes }: RawParameters,
   respond: Respond,
 ): Respond {
-  if (history_ms == null) return respond;
-  return whenComplete(waitFor, (model) => missingHistory(model, String(name)), respond);
+  if (history_ms == null && max_bytes == null) return respond;
+  const missing: PendingCheck = (model) =>
+    (history_ms == null ? undefined : missingHistory(model, String(name))) ??
+    (max_bytes == null ? undefined : missingSizeLimit(model, published?.(), String(name)));
+  return whenComplete(waitFor, missing, respond);
 }
 
 /**

@@ -1,5 +1,6 @@
 import { type ApiType, hexOf, type KeyspaceDescriptor, type ReplicaDescriptor, systemKeyspace } from "#proto";
 import { remainingWork, taskBlocker } from "../checkers/jobs.ts";
+import { keyspaceSize } from "../checkers/size-limits.ts";
 import { loadOf } from "../model/load.ts";
 import { type GroupModel, type Model, type NodeModel, nameOf } from "../model/model.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
@@ -149,6 +150,10 @@ export function keyspaceView(model: Model, keyspace: KeyspaceDescriptor): ApiTyp
     replicas: keyspace.replicas,
     tier: keyspace.tier ?? "warm",
     history_ms: keyspace.history?.keepMs ?? 0,
+    bytes: keyspaceSize(model, keyspace.id).bytes,
+    ...(keyspace.sizeLimit === undefined
+      ? {}
+      : { max_bytes: keyspace.sizeLimit.maxBytes, full: keyspace.sizeLimit.fullBytes !== undefined }),
   };
 }
 

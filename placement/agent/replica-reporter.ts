@@ -100,16 +100,41 @@ export class ReplicaReporter {
         else removed.push(group);
         continue;
       }
+      const measured = this.#stats.get(group)?.stats;
       const report = this.#describe(view, previous, nowMs);
       if (report === undefined) continue;
+      const size = this.#limitedSizeState(previous?.lead, measured, report.lead);
       const hasChanged =
         previous === undefined ||
         differs(previous, report) ||
+        size === "due" ||
         (this.reportsTemperatures && temperatureDiffers(previous, report));
       if (hasChanged) replicas.push(report);
-      else if (report.load === undefined && report.lead?.splitHint === undefined) this.#touched.delete(group);
+      else if (size === "reported" && report.load === undefined && report.lead?.splitHint === undefined)
+        this.#touched.delete(group);
     }
     return { replicas, removed };
+  }
+
+  /**
+   * Under a size limit, a shard reports each change of 1 %, and its exact size once that has stopped
+   * changing, so that any deletion makes room (R85).
+   * @param measured - at the previous inspection
+   */
+  #limitedSizeState(
+    reported: LeadReport | undefined,
+    measured: ShardStats | undefined,
+    now: LeadReport | undefined,
+  ): "reported" | "changing" | "due" {
+    if (reported === undefined || now === undefined || !this.#isLimited(now.descriptor)) return "reported";
+    const change = Math.abs(liveBytes(now) - liveBytes(reported));
+    if (change === 0) return "reported";
+    const isSteady = measured !== undefined && liveBytes(measured) === liveBytes(now);
+    return isSteady || change > liveBytes(now) / 100 ? "due" : "changing";
+  }
+
+  #isLimited({ keyspace }: ShardDescriptor): boolean {
+    return this.#parts.shards.hasSizeLimit?.(keyspace) === true;
   }
 
   #takeSweep(): GroupId[] {
@@ -185,6 +210,7 @@ export class ReplicaReporter {
       ...(frozen === undefined ? {} : { frozen }),
       ...(historySerial === undefined ? {} : { historySerial }),
       ...(stats?.isOneKey === true ? { isOneKey: true } : {}),
+      ...(stats?.versionBytes ? { versionBytes: Math.round(stats.versionBytes) } : {}),
     };
   }
 
@@ -226,15 +252,27 @@ export class ReplicaReporter {
     return peers;
   }
 
-  #statsOf(group: GroupId, { epoch }: ShardDescriptor, nowMs: number): ShardStats | undefined {
-    const cached = this.#stats.get(group);
+  #statsOf(group: GroupId, descriptor: ShardDescriptor, nowMs: number): ShardStats | undefined {
+    const { epoch } = descriptor;
+    const isLimited = this.#isLimited(descriptor);
+    const cached = isLimited ? undefined : this.#stats.get(group);
     // The size from before a split would trigger another split.
     if (cached?.stats?.descriptor.epoch.version === epoch.version && nowMs - cached.atMs < statsIntervalMs)
       return cached.stats;
-    const stats = this.#parts.shards.statsOf(group);
+    const stats = this.#parts.shards.statsOf(group, isLimited);
     this.#stats.set(group, { atMs: nowMs, stats });
     return stats;
   }
+}
+
+function liveBytes({
+  bytes,
+  versionBytes = 0,
+}: {
+  readonly bytes: number;
+  readonly versionBytes?: number;
+}): number {
+  return Math.round(bytes) - Math.round(versionBytes);
 }
 
 /** Whether every replica has durably stored the log up to `index`. */
@@ -263,6 +301,7 @@ export function differs(previous: ReplicaReport, now: ReplicaReport): boolean {
     a.isOneKey !== b.isOneKey ||
     hintDiffers(a.splitHint, b.splitHint) ||
     differsEnough(a.bytes, b.bytes, 4_096) ||
+    differsEnough(liveBytes(a), liveBytes(b), 4_096) ||
     differsEnough(a.keys, b.keys, 10) ||
     (a.keys === 0) !== (b.keys === 0) ||
     differsEnough(a.writesPerSecond, b.writesPerSecond, 5) ||

@@ -5,6 +5,7 @@ import { checkMerges } from "../checkers/merges.ts";
 import { checkRepair } from "../checkers/repair.ts";
 import { checkReplicaCount } from "../checkers/replica-count.ts";
 import { raiseClusterVersion, recordEpochs, recordNodes } from "../checkers/reports.ts";
+import { recordFullKeyspaces } from "../checkers/size-limits.ts";
 import { checkSplits, recordSplits } from "../checkers/splits.ts";
 import { checkTemperatures } from "../checkers/temperatures.ts";
 import type { Checker, Model } from "../model/model.ts";
@@ -24,6 +25,7 @@ const recorders: readonly Checker[] = [
   recordSplits,
   recordMerges,
   recordCreatedShards,
+  recordFullKeyspaces,
 ];
 
 /**

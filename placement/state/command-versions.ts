@@ -2,6 +2,7 @@ import {
   auditSince,
   commitTimesSince,
   type Settings,
+  sizeLimitsSince,
   snapshotsSince,
   standbySince,
   tiersSince,
@@ -25,6 +26,8 @@ const since: Readonly<Record<Command["name"], number>> = {
   "keyspace.delete": 1,
   "keyspace.tier": tiersSince,
   "keyspace.history": commitTimesSince,
+  "keyspace.limit": sizeLimitsSince,
+  "keyspace.full": sizeLimitsSince,
   "shards.tier": tiersSince,
   "shards.quiet": tiersSince,
   "shards.report": 1,
@@ -72,6 +75,8 @@ function needsOf(command: Command): (readonly [string, number])[] {
       own,
       ...Object.keys(command.changes).map((name) => [name, settingsSince.get(name) ?? 1] as const),
     ];
+  if (command.name === "keyspace.create" && command.maxBytes !== undefined)
+    return [["max_bytes", sizeLimitsSince]];
   if (command.name === "keyspace.create" && command.historyMs !== undefined)
     return [["history_ms", commitTimesSince]];
   if (command.name === "keyspace.create" && command.tier !== undefined) return [["tier", tiersSince]];

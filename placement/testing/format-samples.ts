@@ -224,6 +224,9 @@ export const commands: readonly Command[] = [
   { name: "cluster.standby", on: true },
   { name: "audit", entries: [audited, { ...audited, code: "c", count: 3, action: "a" }] },
   { name: "audit", entries: [audited], command: { name: "cluster.standby", on: true } },
+  { name: "keyspace.create", keyspace: "k", ...layout, reason: "r", maxBytes: 4_096 },
+  { name: "keyspace.limit", id: 3, maxBytes: 4_096, keepMs: 60_000, tier: "cold" },
+  { name: "keyspace.full", id: 3, bytes: 5_000 },
 ];
 
 const identity = { id: 3, name: "n3", nonce: "abc", joinedMicros: 11 };

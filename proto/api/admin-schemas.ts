@@ -360,6 +360,13 @@ export const adminSchemas = {
       replicas: { type: "integer" },
       tier: { type: "string", enum: ["warm", "cold", "auto"] },
       history_ms: { description: "How long old versions are kept; 0 without key history", type: "integer" },
+      bytes: {
+        description:
+          "The estimated size of one replica, without key history and without shards that have no leader",
+        type: "integer",
+      },
+      max_bytes: { description: "The size limit; absent without one", type: "integer" },
+      full: { description: "With a limit: whether writes that add data are rejected", type: "boolean" },
     },
     examples: [
       { name: "users", partition: "hash", slots: 256, shards: 16, replicas: 3, tier: "warm", history_ms: 0 },

@@ -83,6 +83,12 @@ export const requestSchemas = {
         type: "integer",
         minimum: 0,
       },
+      max_bytes: {
+        description:
+          "The size from which writes that add data are rejected: at least 1024, or 0 for no limit",
+        type: "integer",
+        minimum: 0,
+      },
     },
     examples: [{ name: "users", partition: "hash", shards: 16 }],
   },
@@ -97,8 +103,14 @@ export const requestSchemas = {
         type: "integer",
         minimum: 0,
       },
+      max_bytes: {
+        description:
+          "The size from which writes that add data are rejected: at least 1024, or 0 for no limit",
+        type: "integer",
+        minimum: 0,
+      },
     },
-    examples: [{ tier: "auto" }, { history_ms: 86400000 }],
+    examples: [{ tier: "auto" }, { history_ms: 86400000 }, { max_bytes: 1073741824 }],
   },
   NoFields: { type: "object", additionalProperties: false, properties: {}, examples: [{}] },
 } as const;

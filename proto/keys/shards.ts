@@ -1,6 +1,7 @@
 import { compareBytes, noBytes } from "../codec/bytes.ts";
 import { FieldReader } from "../codec/msgpack.ts";
 import type { GroupId, NodeId, ReplicaId } from "../ids.ts";
+import type { SizeLimit } from "../size-limit.ts";
 import type { KeyspaceTier } from "../tiers.ts";
 import type { Partition } from "./keys.ts";
 
@@ -57,6 +58,7 @@ export interface KeyspaceDescriptor {
   readonly tier?: Exclude<KeyspaceTier, "warm">;
   /** Absent if history was never switched on. `keepMs` is 0 while it is off; each change raises `serial`. */
   readonly history?: { readonly keepMs: number; readonly serial: number };
+  readonly sizeLimit?: SizeLimit;
 }
 
 export function keepsHistory({ history }: KeyspaceDescriptor): boolean {
@@ -95,6 +97,11 @@ export function readDescriptor(value: unknown): ShardDescriptor {
 
 export function keyspaceFields(k: KeyspaceDescriptor): unknown[] {
   const fields = [k.id, k.name, k.partition, k.slots, k.replicas, k.ownReplicas ?? false];
+  if (k.sizeLimit !== undefined) {
+    const history = k.history === undefined ? [null] : [k.history.keepMs, k.history.serial];
+    const { maxBytes, fullBytes = null } = k.sizeLimit;
+    return [...fields, k.recoveredMicros ?? null, k.tier ?? null, ...history, maxBytes, fullBytes];
+  }
   if (k.history !== undefined)
     return [...fields, k.recoveredMicros ?? null, k.tier ?? null, k.history.keepMs, k.history.serial];
   if (k.tier !== undefined) return [...fields, k.recoveredMicros ?? null, k.tier];
@@ -115,12 +122,17 @@ export function readKeyspace(value: unknown): KeyspaceDescriptor {
   const recoveredMicros = f.optional((r) => r.integer());
   const tier = f.optional((r) => r.choice(["cold", "auto"] as const));
   const history = f.optional((r) => ({ keepMs: r.integer(), serial: r.integer() }));
+  const maxBytes = f.optional((r) => r.integer(1));
+  const fullBytes = f.optional((r) => r.integer());
   return {
     ...keyspace,
     ...(own ? { ownReplicas: true } : {}),
     ...(recoveredMicros === undefined ? {} : { recoveredMicros }),
     ...(tier === undefined ? {} : { tier }),
     ...(history === undefined ? {} : { history }),
+    ...(maxBytes === undefined
+      ? {}
+      : { sizeLimit: fullBytes === undefined ? { maxBytes } : { maxBytes, fullBytes } }),
   };
 }
 

@@ -54,6 +54,8 @@ const records = {
     historySerial: "uint?",
     /** All bytes belong to one key and its versions, so no split can divide them. */
     isOneKey: "flag",
+    /** The part of `bytes` that is key history. Absent if there is none. */
+    versionBytes: "uint?",
   },
   /** The requests that one replica serves, whether it is the leader or not. */
   LoadReport: {

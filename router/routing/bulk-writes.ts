@@ -5,6 +5,7 @@ import type { TxnOutcome, WrittenTimes } from "./outcome.ts";
 import { all, type Procedure } from "./procedure.ts";
 import type { RouteCache } from "./routes/route-cache.ts";
 import { encodedIn } from "./routes/route-map.ts";
+import { addsData, failedForOthers } from "./tenants/size-gate.ts";
 
 /** Limits of one command, which a shard applies without yielding (R13). */
 const commandOpsMax = 250;
@@ -35,6 +36,8 @@ export function* writeByShard(
 ): Procedure<BulkOutcome[]> {
   function* write(part: readonly TxnOp[]): Procedure<BulkOutcome[]> {
     const outcome = yield* execute({ ...emptyTxn, then: part, mode: "independent" });
+    if (failedForOthers(outcome, part))
+      return [{ ops: part.filter(addsData), outcome }, ...(yield* write(part.filter((op) => !addsData(op))))];
     if (outcome.kind !== "failed" || outcome.code !== "cross_shard" || part.length === 1)
       return [{ ops: part, outcome }];
     // A split has separated the keys.

@@ -6,6 +6,7 @@ import type { Failure, Served, TxnOutcome } from "./outcome.ts";
 import { isFailure, type Procedure, run, wait } from "./procedure.ts";
 import type { Router } from "./router.ts";
 import type { RouteCache } from "./routes/route-cache.ts";
+import { addsData, failedForOthers } from "./tenants/size-gate.ts";
 import type { TxnIntent } from "./txn.ts";
 
 /** The outcome of one independent operation. */
@@ -41,6 +42,20 @@ export function executeOps(
   }
   const txn = { if: none, then: ops, else: none, mode: "independent" } as const;
   router.execute({ keyspace, txn, timeoutMs, id, client, attribution }, (outcome) => {
+    if (failedForOthers(outcome, ops)) {
+      const others = ops.flatMap((op, i) => (addsData(op) ? [] : [i]));
+      const request = {
+        keyspace,
+        ops: ops.filter((op) => !addsData(op)),
+        timeoutMs,
+        id,
+        client,
+        attribution,
+      };
+      for (const [i, op] of ops.entries()) if (addsData(op)) done(outcomeOfOp(outcome, i), i);
+      executeOps(router, request, (own, i) => done(own, others[i] ?? 0));
+      return;
+    }
     const isStandby = outcome.kind === "failed" && outcome.code === "standby";
     for (let i = 0; i < ops.length; i++) {
       const op = ops[i];

@@ -51,6 +51,8 @@ import { Snapshots } from "./snapshots/snapshots.ts";
 import { isForeignWrite, standbyFailure } from "./standby/gate.ts";
 import { Standby } from "./standby/standby.ts";
 import { Accounts } from "./tenants/accounts.ts";
+import { RateLimits } from "./tenants/rate-limits.ts";
+import { sizeLimitFailure } from "./tenants/size-gate.ts";
 import { KeyTraffic } from "./traffic/key-traffic.ts";
 import { keyspacesOf } from "./transactions/request.ts";
 import { Resolver } from "./transactions/resolver.ts";
@@ -113,6 +115,7 @@ export class Router {
   readonly standby: Standby;
   /** The listeners admit each request of a client here, before they call this router. */
   readonly accounts: Accounts = new Accounts();
+  readonly rates: RateLimits;
   /** The keys of the requests, for `/v1/top`. */
   readonly traffic: KeyTraffic;
   /** Lets the shards that this node leads settle the transactions of failed routers. */
@@ -147,6 +150,7 @@ export class Router {
       self: options.self,
     };
     this.#watches = new Watches(this.#context, this.clusterVersion);
+    this.rates = new RateLimits(this.accounts, { clock, rpc, cache });
     this.#relay = new Relay(this.#context);
     const admin: Admin = (...request) => this.admin(...request);
     const isClosed = (): boolean => this.#closed;
@@ -220,6 +224,8 @@ export class Router {
   #execute(intent: TxnIntent, maySpan: boolean, done: (outcome: TxnOutcome) => void): void {
     this.stats.writes++;
     if (this.#context.cache.isStandby && isForeignWrite(intent)) return done(standbyFailure);
+    const full = sizeLimitFailure(this.#context.cache, intent);
+    if (full !== undefined) return done(full);
     const reject = (failure: Failure): void => done({ ...failure, outcome: "not_applied" });
     const version = this.clusterVersion();
     if (intent.client !== undefined && version < clientSessionsSince) {
@@ -368,6 +374,7 @@ export class Router {
     this.#closed = true;
     this.leases.reaper.close();
     this.standby.close();
+    this.rates.close();
     this.transactions.sender.close();
     this.snapshots.expire("this node is shutting down");
     for (const call of this.#context.shards.all()) call.expire("this node is shutting down");

@@ -37,6 +37,8 @@ export interface ShardReport {
   readonly clockMicros: number;
   readonly bytes: number;
   readonly keys: number;
+  /** The part of `bytes` that is key history. */
+  readonly versionBytes?: number;
   /** One key has all the shard's rows, so its versions cannot be divided. */
   readonly isOneKey?: true;
 }
@@ -216,14 +218,14 @@ export class LocalShards implements StateMachineFactory {
     return { bytes: allVersionBytes(this.#engine), windowMs, limitedShards };
   }
 
-  reportOf(group: GroupId): ShardReport | undefined {
+  reportOf(group: GroupId, isLimited = false): ShardReport | undefined {
     const shard = this.get(group);
     if (shard === undefined) return undefined;
     const { machine, descriptor, size } = shard;
     return {
       descriptor,
       clockMicros: machine.clockMicros,
-      ...size.get(this.#clock.nowMs(), this.#led.size),
+      ...size.get(this.#clock.nowMs(), this.#led.size, isLimited),
     };
   }
 

@@ -289,8 +289,8 @@ export class ShardService implements StateMachineFactory {
   }
 
   /** Undefined unless this node has an initialised replica. */
-  reportOf(group: GroupId): ShardReport | undefined {
-    return this.#shards.reportOf(group);
+  reportOf(group: GroupId, isLimited = false): ShardReport | undefined {
+    return this.#shards.reportOf(group, isLimited);
   }
 
   /** The request rates of the local replica, leader or not; undefined while it has no load. */

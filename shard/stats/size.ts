@@ -28,14 +28,17 @@ export class ShardSize {
     this.#machine = machine;
   }
 
-  /** @param shards - the number of shards that this node reports on */
-  get(nowMs: number, shards: number): Size {
+  /**
+   * @param shards - the number of shards that this node reports on
+   * @param isLimited - measures after any write: a few bytes of deletes can make room under a size limit
+   */
+  get(nowMs: number, shards: number, isLimited = false): Size {
     const { descriptor, appliedBytes } = this.#machine;
     const last = this.#last;
     // A split, a merge or a snapshot replaces the descriptor.
     if (last !== undefined && last.descriptor === descriptor) {
       const newBytes = appliedBytes - last.appliedBytes;
-      const mayWait = newBytes < remeasureBytes && nowMs - last.atMs < shards * intervalMs;
+      const mayWait = newBytes < (isLimited ? 1 : remeasureBytes) && nowMs - last.atMs < shards * intervalMs;
       if (mayWait) return last.size;
     }
     const size = this.#machine.approximateSize();

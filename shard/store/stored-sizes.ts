@@ -14,6 +14,8 @@ export interface StoredSize {
   readonly bytes: number;
   /** Only keys that exist. */
   readonly keys: number;
+  /** The part of `bytes` that is key history. */
+  readonly versionBytes?: number;
   /** One key has all the rows, so its versions cannot be divided. */
   readonly isOneKey?: true;
 }
@@ -22,7 +24,8 @@ export interface StoredSize {
 export function estimateSize(engine: Engine, keys: KeyRange, hasVersions: boolean): StoredSize {
   const live = engine.approximateSize(dataRange(keys));
   if (!hasVersions) return live;
-  const size = { keys: live.keys, bytes: live.bytes + engine.approximateSize(versionsRange(keys)).bytes };
+  const versionBytes = engine.approximateSize(versionsRange(keys)).bytes;
+  const size = { keys: live.keys, bytes: live.bytes + versionBytes, versionBytes };
   const first = live.keys <= 1 ? edgeKey(engine, keys, "first") : undefined;
   if (first === undefined) return size;
   const start = keyAfter(first);

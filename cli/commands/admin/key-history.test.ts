@@ -20,7 +20,7 @@ it.each([
   { flags: "--history 0 --yes", sent: 0 },
   { flags: "--history 24", error: "expected a duration" },
   { flags: "--history=", error: "expected a duration" },
-  { flags: "--yes", error: "give --tier or --history" },
+  { flags: "--yes", error: "give --tier, --history or --max-bytes" },
 ])(
   "keyspaces set $flags, with 24h of history and KVORUM_HISTORY=off",
   async ({ flags, sent, error = "" }) => {

@@ -5,7 +5,7 @@ import { type Action, withActions } from "../../args/actions.ts";
 import * as set from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
-import type { Column } from "../../output/table.ts";
+import { bytesText, type Column } from "../../output/table.ts";
 import { change } from "./change.ts";
 
 const columns: readonly Column<Received<"Keyspace">>[] = [
@@ -16,7 +16,13 @@ const columns: readonly Column<Received<"Keyspace">>[] = [
   { title: "REPLICAS", cell: (keyspace) => keyspace.replicas, right: true },
   { title: "TIER", cell: (keyspace) => keyspace.tier },
   { title: "HISTORY", cell: (keyspace) => historyText(keyspace.history_ms ?? 0) },
+  { title: "SIZE", cell: (keyspace) => bytesText(keyspace.bytes), right: true },
+  { title: "LIMIT", cell: limitText },
 ];
+
+function limitText({ max_bytes: maxBytes, full }: Received<"Keyspace">): string {
+  return maxBytes === undefined ? "none" : `${bytesText(maxBytes)}${full === true ? " (full)" : ""}`;
+}
 
 const unitsMs = { d: 86_400_000, h: 3_600_000, m: 60_000, s: 1_000 } as const;
 
@@ -43,6 +49,7 @@ const create: Action = {
     set.keyspaceReplicas,
     set.keyspaceTier,
     set.keyspaceHistory,
+    set.keyspaceMaxBytes,
   ],
   run: (context, name) => {
     const { values } = context;
@@ -54,6 +61,7 @@ const create: Action = {
       replicas: values.get(set.keyspaceReplicas),
       tier: values.get(set.keyspaceTier),
       history_ms: values.get(set.keyspaceHistory),
+      max_bytes: values.get(set.keyspaceMaxBytes),
     };
     return change(context, { method: "POST", path: "/v1/admin/keyspaces", body }, `created keyspace ${name}`);
   },
@@ -65,21 +73,26 @@ function pathOf(name: string): string {
 
 const setKeyspace: Action = {
   names: "keyspace",
-  flags: [set.keyspaceTier, set.keyspaceHistory, set.yes],
+  flags: [set.keyspaceTier, set.keyspaceHistory, set.keyspaceMaxBytes, set.yes],
   run: async (context, name) => {
     const { values } = context;
     const tier = values.get(set.keyspaceTier);
     // A variable or a file with this name configures a new cluster, and must not change a keyspace.
     const historyMs =
       values.source(set.keyspaceHistory) === "flag" ? values.get(set.keyspaceHistory) : undefined;
-    if (tier === undefined && historyMs === undefined)
-      throw new UsageError("keyspaces set: give --tier or --history");
+    const maxBytes =
+      values.source(set.keyspaceMaxBytes) === "flag" ? values.get(set.keyspaceMaxBytes) : undefined;
+    if (tier === undefined && historyMs === undefined && maxBytes === undefined)
+      throw new UsageError("keyspaces set: give --tier, --history or --max-bytes");
     const done = tier === undefined ? [] : [`has the tier ${tier}; its replicas move in the background`];
     if (historyMs !== undefined) {
       if (!values.get(set.yes, false)) await checkKeepsHistory(context, name, historyMs);
       done.push(historyMs === 0 ? "keeps no history" : `keeps ${historyText(historyMs)} of history`);
     }
-    const what = { method: "PATCH", path: pathOf(name), body: { tier, history_ms: historyMs } } as const;
+    if (maxBytes !== undefined)
+      done.push(maxBytes === 0 ? "has no size limit" : `has a size limit of ${bytesText(maxBytes)}`);
+    const body = { tier, history_ms: historyMs, max_bytes: maxBytes };
+    const what = { method: "PATCH", path: pathOf(name), body } as const;
     return change(context, what, done.map((text) => `keyspace ${name} ${text}`).join("\n"));
   },
 };

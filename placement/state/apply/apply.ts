@@ -18,6 +18,7 @@ import {
   retireShards,
   splitShard,
 } from "./shards.ts";
+import { setKeyspaceFull, setKeyspaceLimit } from "./size-limits.ts";
 import { setStandby } from "./standby.ts";
 import { setKeyspaceTier, setShardsQuiet, setShardsTier } from "./tiers.ts";
 
@@ -47,6 +48,7 @@ function cancelOperationsOfEndedJobs(tables: Tables, stampMicros: number): NewEv
 }
 
 function applyOne(tables: Tables, command: Command, stampMicros: number): Applied {
+  if (isOfKeyspace(command)) return applyToKeyspace(tables, command, stampMicros);
   switch (command.name) {
     case "node.join":
       return join(tables, command, stampMicros);
@@ -60,14 +62,6 @@ function applyOne(tables: Tables, command: Command, stampMicros: number): Applie
       return changeMembership(tables, command, stampMicros);
     case "node.delete":
       return deleteNode(tables, command, stampMicros);
-    case "keyspace.create":
-      return createKeyspace(tables, command, stampMicros);
-    case "keyspace.delete":
-      return deleteKeyspace(tables, command, stampMicros);
-    case "keyspace.tier":
-      return setKeyspaceTier(tables, command, stampMicros);
-    case "keyspace.history":
-      return setKeyspaceHistory(tables, command, stampMicros);
     case "shards.tier":
       return setShardsTier(tables, command, stampMicros);
     case "shards.quiet":
@@ -117,6 +111,29 @@ function applyOne(tables: Tables, command: Command, stampMicros: number): Applie
       return audited(tables, command, stampMicros);
     case "once":
       return once(tables, command, stampMicros);
+  }
+}
+
+type KeyspaceCommand = Extract<Command, { readonly name: `keyspace.${string}` }>;
+
+function isOfKeyspace(command: Command): command is KeyspaceCommand {
+  return command.name.startsWith("keyspace.");
+}
+
+function applyToKeyspace(tables: Tables, command: KeyspaceCommand, stampMicros: number): Applied {
+  switch (command.name) {
+    case "keyspace.create":
+      return createKeyspace(tables, command, stampMicros);
+    case "keyspace.delete":
+      return deleteKeyspace(tables, command, stampMicros);
+    case "keyspace.tier":
+      return setKeyspaceTier(tables, command, stampMicros);
+    case "keyspace.history":
+      return setKeyspaceHistory(tables, command, stampMicros);
+    case "keyspace.limit":
+      return setKeyspaceLimit(tables, command, stampMicros);
+    case "keyspace.full":
+      return setKeyspaceFull(tables, command, stampMicros);
   }
 }
 

@@ -46,6 +46,7 @@ export function createKeyspace(
     slots: c.slots,
     replicas: c.replicas,
     ...(c.ownReplicas === true ? { ownReplicas: true } : {}),
+    ...(c.maxBytes === undefined ? {} : { sizeLimit: { maxBytes: c.maxBytes } }),
   };
   tables.putKeyspace(withHistory(withTier(keyspace, c.tier ?? "warm"), c.historyMs ?? 0, stampMicros));
   if (c.tier !== undefined) obeyTierLabels(tables);

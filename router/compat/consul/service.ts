@@ -77,8 +77,12 @@ export class ConsulService extends CompatService {
     return token === undefined ? undefined : `Bearer ${token}`;
   }
 
-  /** Consul's clients retry only 500, its status for an outage. On any other, Patroni demotes its primary. */
-  readonly statusOf = (code: Code): number => (errorCodes[code].retryable ? 500 : errorCodes[code].status);
+  /**
+   * Consul's clients retry only 500, its status for an outage. On any other, Patroni demotes its primary. A
+   * rate is no outage, and an immediate retry is what it must prevent.
+   */
+  readonly statusOf = (code: Code): number =>
+    errorCodes[code].retryable && code !== "rate_limited" ? 500 : errorCodes[code].status;
 
   close(): void {
     this.#isClosed = true;

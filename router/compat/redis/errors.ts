@@ -22,6 +22,8 @@ export function errorOf(cause: Failure | TxnOpRejection): ReplyError {
   if (cause.kind === "rejected") return new ReplyError(texts[cause.reason] ?? `ERR ${detailOf(cause)}`);
   const { code, detail, outcome } = cause;
   if (outcome === "unknown") return new ReplyError(`TRYAGAIN outcome unknown: ${detail}`);
+  if (code === "rate_limited") return new ReplyError(`THROTTLED ${detail}`);
+  if (code === "keyspace_full") return new ReplyError(`OOM ${detail}`);
   if (code === "request_too_large") return new ReplyError(`ERR ${detail}`);
   return new ReplyError(texts[code] ?? `CLUSTERDOWN ${detail}`);
 }

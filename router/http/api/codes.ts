@@ -40,6 +40,9 @@ export function codesOf(
   const changesKeys = (kind === "key" || kind === "data") && !/^\/v1\/(admin|snapshots)/.test(path);
   const changesKeyspaces = path.startsWith("/v1/admin/keyspaces") && method !== "PATCH";
   if (!reads && (changesKeys || changesKeyspaces)) add("standby");
+  if (changesKeys && codes.includes("storage_full") && !path.startsWith("/v1/leases")) add("keyspace_full");
+  if (path.endsWith("/batch")) add("keyspace_full");
+  if ((kind === "key" || kind === "data") && !/^\/v1\/(admin|multiplex)/.test(path)) add("rate_limited");
   if (query.includes("snapshot")) add("snapshot_gone");
   if (query.includes("at")) add("compacted");
   if (kind === "admin") {

@@ -50,6 +50,8 @@ export const errorTexts: Readonly<Record<Code, string>> = {
     "The cluster is a standby: it serves reads, but accepts no writes. Send the write to the primary cluster, or promote this one with `kvorum promote`.",
   too_busy:
     "Too many requests or bytes are in flight. Nothing was applied. Retry after `Retry-After`, with exponential backoff.",
+  rate_limited:
+    "The token has used its `requests_per_s` or `bytes_per_s`. Nothing was applied. Retry after `Retry-After`, or the more exact `retry_after_ms`. The rates hold for the whole cluster, so another node does not help.",
   too_slow:
     "The server ended a stream because the client read nothing for a minute, or because slow clients held too much memory. Read faster or watch fewer keys, and resume after the last event received.",
   headers_too_large: "The headers exceed 64 KiB in total.",
@@ -63,6 +65,8 @@ export const errorTexts: Readonly<Record<Code, string>> = {
     "No response arrived before the deadline (`?timeout=`). A write may have been applied, or may still be applied. A data write or cluster change that had an `Idempotency-Key` is safe to repeat with the same key. Otherwise read the key first, or make the write conditional.",
   storage_full:
     "Too few replicas of the shard have free disk space to form a quorum. Writes that add data are rejected; reads and deletes still work. Free up space or add a node.",
+  keyspace_full:
+    "The keyspace has reached its `max_bytes`. Writes that add data are rejected; reads and deletes still work. Delete keys, or raise the limit with `kvorum keyspaces set NAME --max-bytes SIZE`.",
 };
 
 export function errorsPage(): string {

@@ -86,6 +86,11 @@ export const commonMetrics = {
     type: "counter",
     help: "Stale reads retried as linearizable because the replica lagged too far.",
   },
+  kvorum_router_rate_limited_total: {
+    type: "counter",
+    help: "Requests that were rejected with rate_limited, for each token that has a rate.",
+    labels: ["token"],
+  },
   kvorum_router_too_busy_total: { type: "counter", help: "Requests that failed with too_busy." },
   kvorum_router_unavailable_total: { type: "counter", help: "Requests that failed with unavailable." },
   kvorum_router_timeouts_total: { type: "counter", help: "Requests that failed with timeout." },
@@ -389,6 +394,16 @@ export const nodeMetrics = {
   kvorum_tier_misplaced_replicas: {
     type: "gauge",
     help: "Replicas that are not on their shard's tier. 0 except on the placement leader.",
+  },
+  kvorum_keyspace_bytes: {
+    type: "gauge",
+    help: "Estimated size of one replica of a keyspace, without key history. Only placement's leader exports it.",
+    labels: ["keyspace"],
+  },
+  kvorum_keyspace_max_bytes: {
+    type: "gauge",
+    help: "The size limit of a keyspace that has one. Only placement's leader exports it.",
+    labels: ["keyspace"],
   },
   kvorum_standby: {
     type: "gauge",

@@ -135,8 +135,7 @@ class BackupLines {
     if (!page.isLast) return this.#write(text);
     this.#opened.dump.close();
     const sha256 = this.#hash.update(text).digest("hex");
-    this.#exchange.write(`${text}${JSON.stringify({ keys: this.#keys, sha256 })}\n`);
-    response.end();
+    this.#exchange.end(`${text}${JSON.stringify({ keys: this.#keys, sha256 })}\n`);
   }
 }
 

@@ -22,7 +22,10 @@ export interface PagesOptions {
   /** The name of this node or stateless router. */
   readonly name: string;
   readonly version: string;
-  readonly router: Pick<Backend["router"], "stats" | "inFlight" | "inFlightBytes" | "leases" | "standby">;
+  readonly router: Pick<
+    Backend["router"],
+    "stats" | "accounts" | "inFlight" | "inFlightBytes" | "leases" | "standby"
+  >;
   readonly cache: Pick<RouteCache, "stats">;
   readonly readiness: () => Readiness;
   /** Returns undefined on a stateless router. */

@@ -42,7 +42,11 @@ export class ScanLines {
     if (this.#options.isClosing())
       return this.#fail(new Problem("unavailable", "this node is shutting down"));
     const limit = Math.min(this.#left, chunkLimits.limit);
-    this.#options.router.scan({ ...this.#spec, ...chunkLimits, limit }, (outcome) => this.#take(outcome));
+    const maxBytes = Math.min(
+      chunkLimits.maxBytes,
+      this.#exchange.account?.sliceBytes ?? Number.POSITIVE_INFINITY,
+    );
+    this.#options.router.scan({ ...this.#spec, limit, maxBytes }, (outcome) => this.#take(outcome));
   }
 
   #take(outcome: ScanOutcome): void {
@@ -52,11 +56,10 @@ export class ScanLines {
     if (!this.#isOpen && !this.#exchange.admitRead(bytesOfItems(items))) return;
     const text = items.map((item) => `${write(item)}\n`).join("");
     if (!this.#isOpen && !this.#open(outcome)) return;
-    const { method, response } = this.#exchange;
+    const { method } = this.#exchange;
     this.#left -= items.length;
     if (rest === undefined || this.#left === 0 || method === "HEAD") {
-      this.#exchange.write(text);
-      response.end();
+      this.#exchange.end(method === "HEAD" ? "" : text);
       return;
     }
     const { range, reverse } = this.#spec;

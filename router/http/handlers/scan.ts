@@ -73,7 +73,8 @@ export class ScanHandler {
       new ScanLines(options, exchange, spec, limit ?? Number.POSITIVE_INFINITY).next();
       return;
     }
-    const intent = { ...spec, ...pageSize, ...(limit === undefined ? {} : { limit }) };
+    const maxBytes = Math.min(pageSize.maxBytes, exchange.account?.sliceBytes ?? Number.POSITIVE_INFINITY);
+    const intent = { ...spec, limit: limit ?? pageSize.limit, maxBytes };
     this.#options.router.scan(intent, (outcome) => {
       if (outcome.kind === "failed") return this.#fail(exchange, outcome);
       if (!exchange.admitRead(bytesOfItems(outcome.items))) return;

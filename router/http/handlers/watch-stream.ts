@@ -4,6 +4,7 @@ import type { Clock } from "#runtime";
 import { Problem, problemFields } from "../api/problem.ts";
 import { jsonOfBytes } from "../request/byte-values.ts";
 import { clientEndedText, type ServerExchange } from "../server/server-exchange.ts";
+import { stalledMs } from "../server/unread.ts";
 import { shardsHead } from "./failures.ts";
 import { headFields } from "./results.ts";
 
@@ -45,7 +46,7 @@ export class WatchStream implements WatchListener {
     exchange.response.on("drain", () => {
       if (!this.#isFull) return;
       this.#setFull(false);
-      this.#watch?.resume();
+      if (!this.#pauseForRate()) this.#watch?.resume();
     });
   }
 
@@ -69,10 +70,24 @@ export class WatchStream implements WatchListener {
     }
     const isLines = this.#options.type === watchTypes.lines;
     const [type, fields] = this.#describe(event);
-    this.#exchange.write(isLines ? line(type, token, fields) : message(type, token, fields), () => {});
-    if (this.unreadBytes <= unreadBytesMax) return true;
+    this.#exchange.write(isLines ? line(type, token, fields) : message(type, token, fields));
+    if (this.unreadBytes <= unreadBytesMax) return !this.#pauseForRate();
     this.#setFull(true);
     return false;
+  }
+
+  /** @returns whether the token's byte rate is used up. The watch then resumes later, and loses nothing. */
+  #pauseForRate(): boolean {
+    const { account, response } = this.#exchange;
+    if (account?.limiter?.isOverByteRate !== true) return false;
+    // The server causes this silence, so it must not count against the client.
+    response.socket?.setTimeout?.(0);
+    account.limiter.pause(() => {
+      if (this.#isEnded) return;
+      response.socket?.setTimeout?.(stalledMs);
+      this.#watch?.resume();
+    });
+    return true;
   }
 
   /** An error before the first event is an ordinary error response. A later one becomes the last event. */

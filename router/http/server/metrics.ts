@@ -167,11 +167,12 @@ function processValues(): MetricValues {
 export function routerValues(
   {
     stats,
+    accounts,
     inFlight,
     inFlightBytes,
     leases,
     standby: { gauges },
-  }: Pick<Router, "stats" | "inFlight" | "inFlightBytes"> & {
+  }: Pick<Router, "stats" | "accounts" | "inFlight" | "inFlightBytes"> & {
     readonly leases: LeaseApi;
     readonly standby: StandbyApi;
   },
@@ -196,6 +197,9 @@ export function routerValues(
     kvorum_router_epoch_mismatches_total: stats.epochMismatches,
     kvorum_router_deadlines_renewed_total: stats.deadlinesRenewed,
     kvorum_router_stale_fallbacks_total: stats.staleFallbacks,
+    kvorum_router_rate_limited_total: Object.fromEntries(
+      [...accounts.all()].flatMap(({ name, limiter, usage }) => (limiter ? [[name, usage.throttled]] : [])),
+    ),
     kvorum_router_too_busy_total: stats.tooBusy,
     kvorum_router_unavailable_total: stats.unavailable,
     kvorum_router_timeouts_total: stats.timeouts,

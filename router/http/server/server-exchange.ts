@@ -126,10 +126,33 @@ export class ServerExchange extends Exchange implements OpenStream {
 
   /** Writes a chunk of a streamed response. @param onWritten - called when the next chunk may be written */
   write(part: string | Uint8Array, onWritten?: () => void): void {
+    if (onWritten === undefined) this.#write(part);
+    else this.#writeSliced(part, (last) => this.#write(last, onWritten));
+  }
+
+  /** Writes the last chunk of a streamed response. */
+  end(part: string | Uint8Array): void {
+    this.#writeSliced(part, (last) => {
+      this.#write(last);
+      this.response.end();
+    });
+  }
+
+  /** Under a byte rate, a chunk is sent in slices, because clients take a long silence for a failure. */
+  #writeSliced(part: string | Uint8Array, writeLast: (last: string | Uint8Array) => void): void {
+    const sliceBytes = this.account?.sliceBytes ?? Number.POSITIVE_INFINITY;
+    if (part.length <= sliceBytes || this.response.destroyed) return writeLast(part);
+    const bytes = typeof part === "string" ? Buffer.from(part) : part;
+    this.#write(bytes.subarray(0, sliceBytes), () =>
+      this.#writeSliced(bytes.subarray(sliceBytes), writeLast),
+    );
+  }
+
+  #write(part: string | Uint8Array, onWritten?: () => void): void {
     const chunk = chunkOf(part);
     const bytes = chunkOverheadBytes + chunk.length;
     this.#count(bytes);
-    this.account?.sent(chunk.length);
+    if (!this.response.destroyed) this.account?.sent(chunk.length);
     this.response.write(chunk, () => {
       this.#uncount(bytes);
       if (onWritten === undefined) return;

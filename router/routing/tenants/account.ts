@@ -1,4 +1,5 @@
 import type { Failure } from "../outcome.ts";
+import type { Limiter } from "./limiter.ts";
 
 /** The identity to which requests are attributed in limits, statistics and the audit log. It is no secret. */
 export interface Principal {
@@ -29,6 +30,8 @@ export interface Usage {
   bytesIn: number;
   /** The bodies of responses, streams included, and Redis replies. */
   bytesOut: number;
+  /** Requests that were rejected for a rate. */
+  throttled: number;
 }
 
 /**
@@ -37,9 +40,11 @@ export interface Usage {
  */
 export class Account {
   readonly name: string;
-  readonly usage: Usage = { requests: 0, operations: 0, bytesIn: 0, bytesOut: 0 };
+  readonly usage: Usage = { requests: 0, operations: 0, bytesIn: 0, bytesOut: 0, throttled: 0 };
   /** Requests that were started and are not complete. */
   inFlight = 0;
+  /** Present while the principal has a rate. */
+  limiter: Limiter | undefined = undefined;
 
   constructor(name: string) {
     this.name = name;
@@ -48,9 +53,16 @@ export class Account {
   /**
    * Starts or rejects a request that is authenticated and has arrived, but is not parsed yet.
    * @param bytes - the size of its body
-   * @param _nowMs - when it arrived, by the monotonic clock
+   * @param nowMs - when it arrived, by the monotonic clock
    */
-  admit(request: AccountedRequest, bytes: number, _nowMs: number): void {
+  admit(request: AccountedRequest, bytes: number, nowMs: number): void {
+    const failure = this.limiter?.admit(request.isRenewal, bytes, nowMs);
+    if (failure === undefined) return this.#start(request, bytes);
+    this.usage.throttled += 1;
+    request.reject(failure);
+  }
+
+  #start(request: AccountedRequest, bytes: number): void {
     const { usage } = this;
     usage.requests += 1;
     usage.operations += 1;
@@ -62,6 +74,7 @@ export class Account {
   /** Counts the operations of a started request beyond its first, after it has been parsed. */
   addOperations(count: number): void {
     this.usage.operations += count;
+    this.limiter?.charge(count, 0);
   }
 
   /**
@@ -75,10 +88,21 @@ export class Account {
   /** Counts a response before `complete`, or a chunk of a stream after it. */
   sent(bytes: number): void {
     this.usage.bytesOut += bytes;
+    this.limiter?.charge(0, bytes);
+  }
+
+  /** The most that a page or a write to a stream should have, so that a byte rate causes no long silence. */
+  get sliceBytes(): number {
+    return this.limiter?.sliceBytes ?? Number.POSITIVE_INFINITY;
   }
 
   /** Calls `resume`, at once or later, when a stream may produce its next chunk. */
   pace(resume: () => void): void {
+    if (this.limiter?.isOverByteRate === true) this.limiter.pause(() => this.#resume(resume));
+    else this.#resume(resume);
+  }
+
+  #resume(resume: () => void): void {
     resume();
   }
 }

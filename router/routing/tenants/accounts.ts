@@ -1,5 +1,8 @@
 import { Account, type Principal } from "./account.ts";
 
+/** Token names come and go, so idle accounts are dropped when there are this many. */
+const accountsMax = 4_096;
+
 /** The accounts of one process, by principal. All its listeners share them. */
 export class Accounts {
   readonly #byName = new Map<string, Account>();
@@ -10,11 +13,17 @@ export class Accounts {
     if (this.#last?.name === name) return this.#last;
     let account = this.#byName.get(name);
     if (account === undefined) {
+      if (this.#byName.size >= accountsMax) this.#dropIdle();
       account = new Account(name);
       this.#byName.set(name, account);
     }
     this.#last = account;
     return account;
+  }
+
+  #dropIdle(): void {
+    for (const [name, { inFlight, limiter }] of this.#byName)
+      if (inFlight === 0 && limiter === undefined) this.#byName.delete(name);
   }
 
   all(): Iterable<Account> {

@@ -1,0 +1,37 @@
+import type { Checker, Model } from "../model/model.ts";
+import type { Command } from "../state/commands.ts";
+
+/** The size of a full keyspace is logged again after it has changed by this share, for error messages. */
+const relogShare = 0.05;
+
+export interface KeyspaceSize {
+  /** One replica of each shard that has a leader, without key history. */
+  readonly bytes: number;
+  readonly isComplete: boolean;
+}
+
+export function keyspaceSize({ shards }: Model, keyspace: number): KeyspaceSize {
+  let bytes = 0;
+  let isComplete = true;
+  for (const { descriptor, lead } of shards.values()) {
+    if (descriptor.keyspace !== keyspace) continue;
+    // After a split that is not recorded yet, the report lacks the children.
+    if (lead?.descriptor.epoch.version !== descriptor.epoch.version) isComplete = false;
+    bytes += (lead?.bytes ?? 0) - (lead?.versionBytes ?? 0);
+  }
+  return { bytes: Math.round(bytes), isComplete };
+}
+
+/**
+ * Records which keyspaces have reached their size limits (R85). A full keyspace stays full while the size of
+ * a shard is unknown, so that an election does not open it.
+ */
+export const recordFullKeyspaces: Checker = (model) =>
+  [...model.state.keyspaces.values()].flatMap(({ id, sizeLimit }): Command[] => {
+    if (sizeLimit === undefined) return [];
+    const { maxBytes, fullBytes } = sizeLimit;
+    const { bytes, isComplete } = keyspaceSize(model, id);
+    if (fullBytes === undefined) return bytes < maxBytes ? [] : [{ name: "keyspace.full", id, bytes }];
+    const hasChanged = bytes < maxBytes || Math.abs(bytes - fullBytes) > fullBytes * relogShare;
+    return isComplete && hasChanged ? [{ name: "keyspace.full", id, bytes }] : [];
+  });
