@@ -6,6 +6,14 @@ export type Protocol = 2 | 3;
 /** An error reply. The message starts with an upper-case code by which clients classify it. */
 export class ReplyError extends Error {
   override readonly name = "ReplyError";
+
+  /** A stack trace would cost more than the rest of a rejected command. */
+  constructor(message: string) {
+    const { stackTraceLimit } = Error;
+    Error.stackTraceLimit = 0;
+    super(message);
+    Error.stackTraceLimit = stackTraceLimit;
+  }
 }
 
 /** RESP2's null array: the reply to an aborted transaction. */
