@@ -47,7 +47,7 @@ const config: ViteUserConfigFnObject = ({ mode }) => ({
       test: {
         name,
         include: [...files],
-        tags: [{ name: "slow", description: "npm run verify runs these tests, and npm test does not" }],
+        tags: [{ name: "slow", description: "npm run test:slow runs these tests, and npm test does not" }],
         pool: "forks",
         // The files of a project share their workers, so that each module is compiled once per core.
         isolate: false,

@@ -1,6 +1,6 @@
 // `npm test` sets the machine up and runs every stage, without the tests that have the tag `slow`.
-// `npm run test:fast` runs only the type check and the unit tests. A failure does not stop later stages, so
-// one run reports everything. The last line is `N passed, N failed`.
+// `npm run test:slow` runs those, and `npm run test:fast` only the type check and the unit tests. A failure
+// does not stop later stages, so one run reports everything. The last line is `N passed, N failed`.
 import { spawn, spawnSync } from "node:child_process";
 import { mkdirSync, rmSync } from "node:fs";
 import { constants, setPriority } from "node:os";
@@ -33,6 +33,14 @@ function vitest(...projects) {
   const flags = ["--silent=passed-only", ...(isFast ? [] : ["--mode=built"]), ...reporterFlags(report)];
   const command = [bin("vitest"), "run", ...selection, "--tags-filter=!slow", ...flags];
   return { name: `${projects.join(", ")} tests`, command, report };
+}
+
+/** @returns {Promise<Stage>} needs the build */
+async function slowTests() {
+  const { slowFiles } = await import(new URL("../dist/test/support/projects.js", import.meta.url).href);
+  const report = join(reports, "slow");
+  const flags = ["--tags-filter=slow", "--silent=passed-only", "--mode=built", ...reporterFlags(report)];
+  return { name: "slow tests", command: [bin("vitest"), "run", ...flags, ...slowFiles(root)], report };
 }
 
 /** @type {Stage} */
@@ -126,7 +134,8 @@ results.push({
 rmSync(reports, { recursive: true, force: true });
 mkdirSync(reports, { recursive: true });
 const outputs = [];
-for (const stage of isFast ? [typeCheck, vitest("unit")] : allStages) {
+const stages = isFast ? [typeCheck, vitest("unit")] : allStages;
+for (const stage of process.argv[2] === "slow" ? [await slowTests()] : stages) {
   if (interrupted !== undefined) break;
   outputs.push(stage.isBackground ? perform(stage) : await perform(stage));
 }

@@ -132,7 +132,9 @@ class Fixture extends TestCluster {
 }
 
 describe("R73: a transaction over a tree is serializable", () => {
-  it("of concurrent replacements of a tree, only the last one's key remains", async () => {
+  it("of concurrent replacements of a tree, only the last one's key remains", {
+    tags: ["slow"],
+  }, async () => {
     const f = await new Fixture().listen();
     for (const count of [2, 12]) {
       const replace = (i: number) => f.txn([op("delete-tree", "t/"), set(`t/${count}-${i}`)], i % 2);
@@ -322,7 +324,9 @@ describe("R73: a read of several pages shows no part of a transaction", () => {
     expect(results.map(({ Value }) => Value)).toEqual([btoa("new"), btoa("new")]);
   });
 
-  it("more readers than max_open_snapshots finish, and leave no snapshot open", async () => {
+  it("more readers than max_open_snapshots finish, and leave no snapshot open", {
+    tags: ["slow"],
+  }, async () => {
     const f = await new Fixture().listen();
     expect(f.admin("config.set", { changes: { max_open_snapshots: 4 } }).kind).toBe("ok");
     for (const part of numbers(2)) await f.settle(f.commit(numbers(510).map((i) => put(`t/m${part}-${i}`))));

@@ -95,7 +95,7 @@ describe("R61: a key is attached only to a live lease that lists it", () => {
     expect(cluster.present([...keys, "more"])).toEqual(["key-1"]);
   });
 
-  it("concurrent short-lived keys never fill a lease", () => {
+  it("concurrent short-lived keys never fill a lease", { tags: ["slow"] }, () => {
     const cluster = new LeaseCluster();
     const lease = cluster.grant(hourMs);
     for (let round = 0; round < 8; round++) {

@@ -151,7 +151,7 @@ it("get loads no server code and no npm package", async () => {
   ).toEqual([]);
 });
 
-it("bench measures in a keyspace of its own, which is gone afterwards", async () => {
+it("bench measures in a keyspace of its own, which is gone afterwards", { tags: ["slow"] }, async () => {
   const { code, out } = await shell("kvorum bench --clients 4 --seconds 1 --json && kvorum keyspaces --json");
   const [result = "", ...keyspaces] = out.trimEnd().split("\n");
   expect({ code, ...JSON.parse(result) }).toMatchObject({ code: 0, workload: "a", failures: 0 });

@@ -1,3 +1,4 @@
+// @module-tag slow
 import { expect, it } from "vitest";
 import { nodesOf, shardsOf } from "../support/client/admin.ts";
 import { type HttpClient, header, type Reply } from "../support/client/http.ts";

@@ -1,8 +1,6 @@
 /** The parts, in the order in which they run. @module */
 import process from "node:process";
 import { releases } from "../releases/list.ts";
-import { root as checkout } from "../support/launcher/root.ts";
-import { slowFiles } from "../support/projects.ts";
 import { buildStampOf } from "../upgrade/release-build.ts";
 import { minutesMs } from "./host.ts";
 import type { Need } from "./needs.ts";
@@ -44,14 +42,7 @@ export function listParts(options: Options): readonly Part[] {
       summary: "Run the tests with the tag slow, which npm test leaves out",
       needs: [natsServer],
       limitMs: minutesMs(20),
-      argv: [
-        node,
-        "node_modules/vitest/vitest.mjs",
-        "run",
-        "--mode=built",
-        "--tags-filter=slow",
-        ...slowFiles(checkout),
-      ],
+      argv: ["npm", "run", "test:slow"],
     }),
     ...timedParts(options),
     ...releases.map(upgradePart),
