@@ -69,7 +69,7 @@ const real: readonly RegExp[] = [
   /^runtime\/(clock|random)\.ts$/,
   /^cli\//,
   /^node\/(server\/|config\/version\.ts$)/,
-  /^node\/(packets\/main|testing\/settle)\.ts$/,
+  /^node\/(packets\/main|testing\/(settle|tenants))\.ts$/,
   /^router\/http\//,
   /^router\/compat\/redis\/(server|connection)\.ts$/,
   /^transport\/nats\//,

@@ -448,7 +448,9 @@ describe("key history in a shard (R77)", () => {
     for (const key of ["b", "c", "k"]) f.put(key);
     for (let i = 0; i < 50; i++) f.put("p", size);
     const shard = f.shardOf("p");
-    expect(shard.approximateSize()).toEqual({ keys: 4, bytes: expect.toSatisfy((n: number) => n > 50_000) });
+    const large = expect.toSatisfy((n: number) => n > 40_000);
+    const bytes = expect.toSatisfy((n: number) => n > 50_000);
+    expect(shard.approximateSize()).toEqual({ keys: 4, bytes, versionBytes: large });
     f.write("p", { kind: "delete" });
     const spec = { ways: 2, partition: "range", slots: 0 } as const;
     const suggested = splitBySize(f.node.engine, shard.currentDescriptor, spec);

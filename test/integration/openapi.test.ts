@@ -201,14 +201,16 @@ const special: Readonly<Record<string, readonly Sent[]>> = {
 };
 
 /**
- * These need a full disk, a silent leader, a server bug, an older node, a held lock, a standby or an hour of
- * waiting. Unit tests cover them.
+ * These need a full disk, a silent leader, a server bug, an older node, a held lock, a standby, a limit or an
+ * hour of waiting. Unit tests cover them.
  */
 const unprovoked = [
   "compacted",
   "contention",
   "cross_shard",
   "internal",
+  "keyspace_full",
+  "rate_limited",
   "standby",
   "storage_full",
   "timeout",
