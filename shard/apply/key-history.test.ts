@@ -449,8 +449,8 @@ describe("key history in a shard (R77)", () => {
     for (let i = 0; i < 50; i++) f.put("p", size);
     const shard = f.shardOf("p");
     const large = expect.toSatisfy((n: number) => n > 40_000);
-    const bytes = expect.toSatisfy((n: number) => n > 50_000);
-    expect(shard.approximateSize()).toEqual({ keys: 4, bytes, versionBytes: large });
+    const total = expect.toSatisfy((n: number) => n > 50_000);
+    expect(shard.approximateSize()).toEqual({ keys: 4, bytes: total, versionBytes: large });
     f.write("p", { kind: "delete" });
     const spec = { ways: 2, partition: "range", slots: 0 } as const;
     const suggested = splitBySize(f.node.engine, shard.currentDescriptor, spec);
