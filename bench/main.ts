@@ -30,6 +30,7 @@ import { measureScale, scaleReport, shardsFor } from "./scenarios/scale.ts";
 import { measureShards, type ShardsResult } from "./scenarios/shards.ts";
 import { measureIdleOpenings, measureSnapshotsUnderLoad, snapshotsReport } from "./scenarios/snapshots.ts";
 import { measureSpace, spaceReport } from "./scenarios/space.ts";
+import { measureTenants } from "./scenarios/tenants.ts";
 import { measureThroughput, type ThroughputOptions } from "./scenarios/throughput.ts";
 import { measureTiers } from "./scenarios/tiers/measure.ts";
 import { tiersReport, tiersShortfalls } from "./scenarios/tiers/report.ts";
@@ -50,6 +51,7 @@ import {
   isCompleteScale,
   isCompleteShards,
   isCompleteSnapshots,
+  isCompleteTenants,
   isCompleteThroughput,
   isCompleteTiers,
   isCompleteWatchers,
@@ -104,6 +106,7 @@ async function run(requested: Settings): Promise<void> {
     if (settings.only.includes("reshape")) await runReshape(settings, directory, environment);
     if (settings.only.includes("memory")) await runMemory(settings, directory, environment);
     if (settings.only.includes("history")) await runHistory(settings, directory, environment);
+    if (settings.only.includes("tenants")) await runTenants(settings, directory, environment);
   } finally {
     await scope.end();
   }
@@ -248,6 +251,13 @@ async function runMemory(settings: Settings, directory: string, environment: Env
 async function runHistory(settings: Settings, directory: string, environment: Environment): Promise<void> {
   const report = await measureHistory({ ...measuring(settings, []), directory, scope }, environment);
   publish("history", report, settings.docs && isCompleteHistory(settings));
+}
+
+async function runTenants(settings: Settings, directory: string, environment: Environment): Promise<void> {
+  const options = { ...settings, directory: join(directory, "tenants"), version: versionOf(root), log };
+  const report = await measureTenants(options, environment, scope);
+  await scope.end();
+  publish("tenants", report, settings.docs && isCompleteTenants(settings));
 }
 
 async function runShards(settings: Settings, directory: string, environment: Environment): Promise<void> {

@@ -45,6 +45,7 @@ describe("the command line", () => {
         "memory",
         "dashboard",
         "history",
+        "tenants",
       ],
       systems: ["kvorum", "etcd"],
       repetitions: 5,

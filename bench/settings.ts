@@ -7,6 +7,7 @@ import { clientCalls } from "./scenarios/client/measure.ts";
 import type { ClientCall } from "./scenarios/client/process.ts";
 import { type HistoryRow, historyRows } from "./scenarios/history/fixture.ts";
 import type { ReshapePart } from "./scenarios/reshape/measure.ts";
+import { tenantsRows } from "./scenarios/tenants.ts";
 
 export type Part =
   | "client"
@@ -24,6 +25,7 @@ export type Part =
   | "snapshots"
   | "leases"
   | "dashboard"
+  | "tenants"
   | "tiers"
   | "space"
   | "redis";
@@ -79,6 +81,9 @@ export interface Settings {
   readonly historyWarmUpSeconds: number;
   readonly historyVersions: number;
   readonly historyKeys: number;
+  readonly tenantsRows: readonly (typeof tenantsRows)[number][];
+  readonly tenantsRounds: number;
+  readonly tenantsSeconds: number;
   readonly seed: number;
   /** The directory for the servers' data during the run. */
   readonly data: string;
@@ -108,6 +113,7 @@ const parts: readonly Part[] = [
   "memory",
   "dashboard",
   "history",
+  "tenants",
 ];
 /** `builds` runs only if `--only` names it. */
 const namedParts: readonly Part[] = [...parts, "builds"];
@@ -181,7 +187,9 @@ export function parseSettings(argv: readonly string[]): Settings {
       "only print the results; by default each complete section of docs/benchmarks.md is updated",
     )
     .exitOverride();
-  return withStorageOptions(withReshapeOptions(withLeaseOptions(withHistoryOptions(command))))
+  return withStorageOptions(
+    withReshapeOptions(withLeaseOptions(withHistoryOptions(withTenantsOptions(command)))),
+  )
     .parse(argv, { from: "user" })
     .opts<Settings>();
 }
@@ -198,6 +206,18 @@ function withHistoryOptions(command: Command): Command {
     .option("--history-warm-up-seconds <N>", "history: warm-up of each cluster", positive, 12)
     .option("--history-versions <N>", "history: versions of one key", count, 1_000_000)
     .option("--history-keys <N>", "history: keys to restore and to undo", atMost(keysMax), 200_000);
+}
+
+function withTenantsOptions(command: Command): Command {
+  return command
+    .option(
+      "--tenants-rows <NAMES>",
+      `tenants: any of ${tenantsRows.join(", ")}`,
+      someOf(tenantsRows),
+      tenantsRows,
+    )
+    .option("--tenants-rounds <N>", "tenants: rounds of all cases", count, 2)
+    .option("--tenants-seconds <N>", "tenants: length of each case", positive, 8);
 }
 
 function withLeaseOptions(command: Command): Command {
@@ -312,6 +332,10 @@ export function isCompleteHistory(settings: Settings): boolean {
   const { historyRows: rows, historyTurns, historyVersions, historyKeys, baseline } = settings;
   const isFullSize = historyTurns >= 16 && historyVersions >= 1_000_000 && historyKeys >= 200_000;
   return isFullSize && baseline === undefined && historyRows.every((row) => rows.includes(row));
+}
+
+export function isCompleteTenants({ tenantsRows: rows, tenantsRounds, tenantsSeconds }: Settings): boolean {
+  return tenantsRounds * tenantsSeconds >= 16 && tenantsRows.every((row) => rows.includes(row));
 }
 
 export function isCompleteTiers({ tiersMib }: Settings): boolean {

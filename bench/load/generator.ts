@@ -1,4 +1,8 @@
-/** Closed-loop load: each connection sends its next request when it gets the previous response. @module */
+/**
+ * Closed-loop load: each connection sends its next request when it gets the previous response. With
+ * `perSecond`, the loop is open.
+ * @module
+ */
 import { type Random, seededRandom } from "#runtime";
 import { Histogram } from "../report/histogram.ts";
 import { Connection, type Tls } from "./connection.ts";
@@ -17,7 +21,7 @@ import {
 export interface LoadSpec {
   readonly system: System;
   /** "fill" writes every key once. */
-  readonly workload: Workload | "fill";
+  readonly workload: Workload | "long-scan" | "fill";
   /** Connections are spread over them evenly. */
   readonly hosts: readonly HostPort[];
   readonly connections: number;
@@ -31,6 +35,11 @@ export interface LoadSpec {
   readonly tls?: Tls;
   /** The pause between a response and the connection's next request. Defaults to 0. */
   readonly pauseMs?: number;
+  /**
+   * The requests of all connections fall due at random times with this mean rate, whatever the responses. The
+   * latency of one that has to wait for its connection counts from when it was due.
+   */
+  readonly perSecond?: number;
 }
 
 /** Counts since the last `reset`. */
@@ -128,7 +137,7 @@ export class Generator {
   onOpen(): void {
     if (++this.#open < this.#workers.length) return;
     this.reset();
-    for (const worker of this.#workers) worker.next();
+    for (const worker of this.#workers) worker.schedule();
   }
 
   /**
@@ -176,6 +185,8 @@ class Worker {
   #step = 0;
   #key = 0;
   #sentMs = 0;
+  /** In an open loop: when the latest request was due. */
+  #dueMs: number | undefined;
 
   constructor(generator: Generator, host: HostPort, random: Random) {
     this.#generator = generator;
@@ -196,13 +207,24 @@ class Worker {
     this.#connection = new Connection(this.#host, events, this.#generator.spec.tls);
   }
 
-  next(): void {
+  /** Sends the next request when it is due. */
+  schedule(): void {
+    const { perSecond, connections } = this.#generator.spec;
+    if (perSecond === undefined) return this.#next();
+    const nowMs = performance.now();
+    const gaps = -Math.log((1 + this.#random.below(2 ** 30)) / 2 ** 30);
+    this.#dueMs = (this.#dueMs ?? nowMs) + (gaps * 1000 * connections) / perSecond;
+    if (this.#dueMs <= nowMs) this.#next(this.#dueMs);
+    else this.#timer = setTimeout(() => this.#next(), this.#dueMs - nowMs);
+  }
+
+  #next(dueMs?: number): void {
     this.#operation = drawOperation(this.#generator.mix, this.#random);
     const key = this.#generator.nextKey(this.#operation, this.#random);
     if (key === undefined) return;
     this.#key = key;
     this.#step = 0;
-    this.#sentMs = performance.now();
+    this.#sentMs = dueMs ?? performance.now();
     this.#send();
   }
 
@@ -237,14 +259,14 @@ class Worker {
     if (!isSuccess(spec.system, this.#kind, status, body.length, corpus.valueLength)) {
       this.#generator.onFailure(`status ${status}: ${Buffer.from(body).toString("utf8", 0, 300)}`);
       if (spec.workload === "fill") this.#send();
-      else this.next();
+      else this.schedule();
       return;
     }
     this.#step += 1;
     if (this.#step < this.#operation.requests.length) return this.#send();
     this.#generator.onDone(this.#operation, (performance.now() - this.#sentMs) * 1000);
-    if (spec.pauseMs === undefined) this.next();
-    else this.#timer = setTimeout(() => this.next(), spec.pauseMs);
+    if (spec.pauseMs === undefined) this.schedule();
+    else this.#timer = setTimeout(() => this.schedule(), spec.pauseMs);
   }
 
   #onLost(reason: string): void {

@@ -26,11 +26,12 @@ const read: Operation = { requests: ["get"] };
 const update: Operation = { requests: ["put"] };
 const insert: Operation = { requests: ["put"], inserts: true };
 
-export const mixes: Readonly<Record<Workload, Mix>> = {
+export const mixes: Readonly<Record<Workload | "long-scan", Mix>> = {
   put: { keys: "uniform", common: update },
   "put-keyed": { keys: "uniform", common: { requests: ["put-keyed"] } },
   get: { keys: "uniform", common: read },
   stale: { keys: "uniform", common: { requests: ["stale"] } },
+  "long-scan": { keys: "uniform", common: { requests: ["long-scan"] } },
   "ycsb-a": { keys: "zipfian", common: read, other: update, otherPercent: 50 },
   "ycsb-b": { keys: "zipfian", common: read, other: update, otherPercent: 5 },
   "ycsb-c": { keys: "zipfian", common: read },

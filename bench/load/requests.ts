@@ -3,8 +3,8 @@ import { randomUUID } from "node:crypto";
 import type { Random } from "#runtime";
 
 export type System = "kvorum" | "etcd";
-/** `put-keyed` is a PUT with a new `Idempotency-Key`. */
-export type RequestKind = "put" | "put-keyed" | "get" | "stale" | "scan";
+/** `put-keyed` is a PUT with a new `Idempotency-Key`. Only Kvorum has `long-scan`. */
+export type RequestKind = "put" | "put-keyed" | "get" | "stale" | "scan" | "long-scan";
 
 export interface HostPort {
   readonly host: string;
@@ -24,6 +24,8 @@ export interface Access {
 export const keysMax = 9_000_000;
 /** A scan's limit is drawn uniformly from 1 to this. */
 export const scanRowsMax = 100;
+/** The limit of a long scan. */
+export const longScanRows = 1_000;
 /** Enough distinct values that compression on disk gains nothing. */
 const valueCount = 1024;
 
@@ -123,6 +125,8 @@ function kvorumRequest(
   const head = token === undefined ? host : `${host}Authorization: Bearer ${token}\r\n`;
   if (kind === "scan")
     return `GET ${path}/scan?start=${key}&limit=${rowsPlaceholder} HTTP/1.1\r\n${head}\r\n`;
+  if (kind === "long-scan")
+    return `GET ${path}/scan?start=${key}&limit=${longScanRows} HTTP/1.1\r\n${head}\r\n`;
   if (kind === "put" || kind === "put-keyed") {
     const id = kind === "put" ? "" : `Idempotency-Key: ${idPlaceholder}\r\n`;
     return `PUT ${path}/kv/${key} HTTP/1.1\r\n${head}${id}Content-Length: ${value.length}\r\n\r\n${value}`;
@@ -158,5 +162,5 @@ export function isSuccess(
 ): boolean {
   if (status !== 200) return false;
   if (kind === "put" || kind === "put-keyed") return bytes > 0;
-  return system === "etcd" || kind === "scan" ? bytes > value : bytes === value;
+  return system === "etcd" || kind === "scan" || kind === "long-scan" ? bytes > value : bytes === value;
 }

@@ -31,6 +31,8 @@ export interface KvorumOptions {
   readonly memoryMib?: number;
   /** Whether `default` keeps key history. By default it does not. */
   readonly history?: boolean;
+  /** It must have an admin token. By default requests need no token. */
+  readonly tokenFile?: string;
   /** The `kvorum` command of another build. */
   readonly main?: string;
 }
@@ -59,6 +61,7 @@ export async function startKvorum(options: KvorumOptions, scope: Scope): Promise
     ...(options.history === true ? ["--history", "24h"] : []),
     ...(redisPort === undefined ? [] : ["--redis", `127.0.0.1:${redisPort}`]),
     ...(options.memoryMib === undefined ? [] : ["--memory", `${options.memoryMib}MiB`]),
+    ...(options.tokenFile === undefined ? [] : ["--token-file", options.tokenFile]),
   ];
   const environment = { ...inheritedEnvironment(), ...slowSyncEnvironment(root, directory, syncDelayMs) };
   const startedMs = performance.now();
@@ -70,7 +73,9 @@ export async function startKvorum(options: KvorumOptions, scope: Scope): Promise
   });
   await dev.untilReady(readyLimitMs);
   const readyMs = performance.now() - startedMs;
-  for (const client of dev.clients.slice(0, 1)) await assertHistory(client, options.history === true);
+  // These clients send no token.
+  if (options.tokenFile === undefined)
+    for (const client of dev.clients.slice(0, 1)) await assertHistory(client, options.history === true);
   const supervisor = dev.process.pid;
   return {
     system: "kvorum",
