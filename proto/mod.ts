@@ -182,6 +182,7 @@ export {
 } from "./log/commit-step.ts";
 export { type Condition, conditionRevisionsMax } from "./log/condition.ts";
 export {
+  type CutClaim,
   type CutCommand,
   type CutLabel,
   type CutLimits,

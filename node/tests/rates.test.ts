@@ -29,7 +29,11 @@ class Fixture extends TxnCluster {
           passed[i] = (passed[i] ?? 0) + 1;
         };
         for (let n = Math.floor((step * perS) / 50); n < Math.floor(((step + 1) * perS) / 50); n++)
-          account.admit({ isRenewal: false, start, reject: () => {} }, 0, this.clock.nowMs());
+          account.admit(
+            { isRenewal: false, work: "read", patienceMs: () => 5_000, start, reject: () => {} },
+            0,
+            this.clock.nowMs(),
+          );
       }
       this.clock.advance(20);
     }

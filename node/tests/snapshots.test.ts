@@ -236,6 +236,23 @@ describe("a snapshot over all shards", () => {
     expect(listed.every(({ shards, keptBytes }) => shards === 2 && keptBytes > 0)).toBe(true);
   });
 
+  it("R86: keeps a reserve for other principals when one holds all places, also after a restart", () => {
+    const c = new Cluster(1);
+    c.configure({ max_open_snapshots: 2 });
+    const rejected = { code: "conflict", detail: expect.stringContaining("max_open_snapshots") };
+    for (let i = 0; i < 2; i++) c.open({ owner: "greedy" });
+    expect(c.tryOpen({ owner: "greedy" })).toMatchObject(rejected);
+    c.open({ owner: "greedy", backupOf: "greedy" });
+    c.remove(c.open({ owner: "other", backupOf: "other" }));
+    for (const name of ["n1", "n2", "n3"]) c.crash(name);
+    for (const name of ["n1", "n2", "n3"]) c.start(name);
+    c.until("healthy", () => c.nodes.size === 3 && c.isHealthy);
+    expect(c.tryOpen({ owner: "greedy" })).toMatchObject(rejected);
+    c.open({ owner: "other" });
+    expect(c.tryOpen({ owner: "other" })).toMatchObject(rejected);
+    expect(c.list()).toHaveLength(4);
+  });
+
   it.each([5, 6])("R43: opened at version %i takes no place after a recovery, and is closed", (version) => {
     const c = new Cluster(2, "hash", undefined, version);
     c.configure({ max_open_snapshots: 2 });

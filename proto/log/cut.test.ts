@@ -12,6 +12,11 @@ it.each<[string, CutTtl, string]>([
     { name, ttlMs: 9, label: { cluster: "c", id: "i", backupOf: "t" } },
     `${head}95${nameAndTtl}a163a169a1744001`,
   ],
+  [
+    "with an owner",
+    { name, ttlMs: 9, label: { cluster: "c", id: "i", owner: "o" } },
+    `${head}96${nameAndTtl}a163a169c0a16f4001`,
+  ],
 ])("R11: the bytes of a release %s", (_, cut, hex) => {
   const command: CutCommand = { kind: "release", heldMicros: 7, cuts: [cut], openMax: 64, keepBytes: 1 };
   expect(Buffer.from(encodeCutCommand(command)).toString("hex")).toBe(hex);

@@ -15,14 +15,20 @@ export const snapshotTtlMsMax = 3_600_000;
 /** The length of a cut's name, which is lower-case hex. */
 export const cutNameLength = 32;
 
+/** Whose places a cut takes. */
+export interface CutClaim {
+  /** Identifies the token, if the cut takes one of its places for backups. */
+  readonly backupOf?: string | undefined;
+  /** Identifies the principal. A cut without one cannot take a place of the reserve (R86). */
+  readonly owner?: string | undefined;
+}
+
 /** What a shard stores about a cut for its leader and for administrators. It has no effect at apply. */
-export interface CutLabel {
+export interface CutLabel extends CutClaim {
   /** The cluster that opened the cut. A recovery changes the cluster's id. */
   readonly cluster: string;
   /** The snapshot's id; empty if it is too long to store. */
   readonly id: string;
-  /** Identifies the token, if the cut takes one of its places for backups. */
-  readonly backupOf: string | undefined;
 }
 
 /** A cut, and how long it stays open from now. */
@@ -92,14 +98,25 @@ export function cutTtlFields({ name, ttlMs, label }: CutTtl): unknown[] {
 
 /** The trailing fields of a cut, which are none without a label. */
 export function cutLabelFields(label: CutLabel | undefined): unknown[] {
-  return label === undefined ? [] : [label.cluster, label.id, label.backupOf ?? null];
+  return label === undefined ? [] : [label.cluster, label.id, ...cutClaimFields(label)];
+}
+
+/** The trailing fields of a label or of a step. */
+export function cutClaimFields({ backupOf, owner }: CutClaim): unknown[] {
+  if (owner !== undefined) return [backupOf ?? null, owner];
+  return backupOf === undefined ? [] : [backupOf];
+}
+
+/** @throws ProtocolError */
+export function readCutClaim(f: FieldReader): CutClaim {
+  return { backupOf: f.optional((r) => r.text()), owner: f.optional((r) => r.text()) };
 }
 
 /** @throws ProtocolError */
 export function readCutLabel(f: FieldReader): { readonly label?: CutLabel } {
   const cluster = f.optional((r) => r.text());
   if (cluster === undefined) return {};
-  return { label: { cluster, id: f.text(), backupOf: f.optional((r) => r.text()) } };
+  return { label: { cluster, id: f.text(), ...readCutClaim(f) } };
 }
 
 /** @throws ProtocolError */

@@ -1,6 +1,14 @@
 import type { ByteWriter } from "../codec/byte-writer.ts";
 import { encode, FieldReader } from "../codec/msgpack.ts";
-import { type CutTtl, cutTtlFields, readCutName, readCutTtl } from "../log/cut.ts";
+import {
+  type CutClaim,
+  type CutTtl,
+  cutClaimFields,
+  cutTtlFields,
+  readCutClaim,
+  readCutName,
+  readCutTtl,
+} from "../log/cut.ts";
 import { type ReadRequest, type RejectedRead, readReadRejection } from "./kv.ts";
 
 /**
@@ -13,15 +21,12 @@ export const cutMethod = 40;
  * A *barrier* is one try to open snapshots. It takes the first four steps in order, or ends with `cancel`.
  */
 export type CutStep =
-  /**
-   * Changes nothing. `shards` is the number of shards in the barrier. `backupOf` is as in the labels of its
-   * cuts.
-   */
-  | { readonly kind: "probe"; readonly shards: number; readonly backupOf?: string | undefined }
+  /** Changes nothing. `shards` is the number of shards in the barrier. The claim is that of its cuts. */
+  | ({ readonly kind: "probe"; readonly shards: number } & CutClaim)
   /** Stops new transactions from locking keys, and waits until the present ones have finished. */
   | { readonly kind: "drain"; readonly barrier: string; readonly shards: number }
   /** Pauses writes. */
-  | { readonly kind: "hold"; readonly barrier: string; readonly backupOf?: string | undefined }
+  | ({ readonly kind: "hold"; readonly barrier: string } & CutClaim)
   /** Opens the cuts and resumes writes. */
   | {
       readonly kind: "release";
@@ -83,9 +88,9 @@ export function encodeCutRequest({ shard, version, keyspace, key, step }: CutReq
 function stepFields(step: CutStep): readonly unknown[] {
   switch (step.kind) {
     case "probe":
-      return step.backupOf === undefined ? [step.shards] : [step.shards, step.backupOf];
+      return [step.shards, ...cutClaimFields(step)];
     case "hold":
-      return step.backupOf === undefined ? [step.barrier] : [step.barrier, step.backupOf];
+      return [step.barrier, ...cutClaimFields(step)];
     case "list":
       return [];
     case "drain":
@@ -112,9 +117,9 @@ function readStep(f: FieldReader): CutStep {
   const kind = f.choice(["probe", "drain", "hold", "release", "cancel", "renew", "close", "list"] as const);
   switch (kind) {
     case "probe":
-      return { kind, shards: f.integer(1), backupOf: f.optional((r) => r.text()) };
+      return { kind, shards: f.integer(1), ...readCutClaim(f) };
     case "hold":
-      return { kind, barrier: f.text(), backupOf: f.optional((r) => r.text()) };
+      return { kind, barrier: f.text(), ...readCutClaim(f) };
     case "list":
       return { kind };
     case "drain":

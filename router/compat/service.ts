@@ -116,7 +116,10 @@ export class CompatService implements Service {
           const handler = route[(method === "HEAD" ? "GET" : method) as Method];
           return {
             serve: (exchange, body) =>
-              this.serve(async () => await handler?.(new CompatRequest(exchange, body, this.#backend))),
+              this.serve(
+                exchange,
+                async () => await handler?.(new CompatRequest(exchange, body, this.#backend)),
+              ),
           };
         },
       );
@@ -124,7 +127,7 @@ export class CompatService implements Service {
   }
 
   /** Runs the handler of one request. A subclass can override this to add a policy for all its routes. */
-  protected serve(handle: () => Promise<void>): Promise<void> {
+  protected serve(_exchange: ServerExchange, handle: () => Promise<void>): Promise<void> {
     return handle();
   }
 }

@@ -55,6 +55,8 @@ export type { StandbyApi } from "./standby/standby.ts";
 export type { Account, AccountedRequest, Principal, Usage } from "./tenants/account.ts";
 export { Accounts } from "./tenants/accounts.ts";
 export { DemandLedger } from "./tenants/demand-ledger.ts";
+export { fitsReserve, Places } from "./tenants/reserve.ts";
+export type { Work } from "./tenants/share.ts";
 export { type KeyInterval, KeyTraffic } from "./traffic/key-traffic.ts";
 export type { InKeyspace, RangeCount, TxnRequest } from "./transactions/request.ts";
 export { type PlainWrite, plainWriteOf, type TxnIntent } from "./txn.ts";

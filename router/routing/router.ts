@@ -52,6 +52,7 @@ import { isForeignWrite, standbyFailure } from "./standby/gate.ts";
 import { Standby } from "./standby/standby.ts";
 import { Accounts } from "./tenants/accounts.ts";
 import { RateLimits } from "./tenants/rate-limits.ts";
+import { Sharing } from "./tenants/sharing.ts";
 import { sizeLimitFailure } from "./tenants/size-gate.ts";
 import { KeyTraffic } from "./traffic/key-traffic.ts";
 import { keyspacesOf } from "./transactions/request.ts";
@@ -114,7 +115,7 @@ export class Router {
   readonly leases: Leases;
   readonly standby: Standby;
   /** The listeners admit each request of a client here, before they call this router. */
-  readonly accounts: Accounts = new Accounts();
+  readonly accounts: Accounts;
   readonly rates: RateLimits;
   /** The keys of the requests, for `/v1/top`. */
   readonly traffic: KeyTraffic;
@@ -149,6 +150,7 @@ export class Router {
       clocks: new ObservedClocks(() => this.#context),
       self: options.self,
     };
+    this.accounts = new Accounts(new Sharing(clock, this.#context.inFlight));
     this.#watches = new Watches(this.#context, this.clusterVersion);
     this.rates = new RateLimits(this.accounts, { clock, rpc, cache });
     this.#relay = new Relay(this.#context);

@@ -1,6 +1,7 @@
 import {
   appendCutResponse,
   appendReadRejection,
+  type CutClaim,
   type CutCommand,
   type CutCount,
   type CutLimits,
@@ -111,7 +112,7 @@ export class CutHandler {
     switch (step.kind) {
       case "probe": {
         const times = { waitMs: pauses.waitMs(group), stepMs: this.#stepMs(step.shards) };
-        return respond(pending, { kind: "probed", ...times, ...this.#countOf(machine, step.backupOf) });
+        return respond(pending, { kind: "probed", ...times, ...this.#countOf(machine, step) });
       }
       case "drain":
         if (!pauses.begin(group, step.barrier, this.#stepMs(step.shards))) return respond(pending, resting);
@@ -123,7 +124,7 @@ export class CutHandler {
         return this.#apply(pending, { kind: "hold" });
       case "release": {
         const places = placesOf(machine, origin);
-        const limit = limitOf(places, openMax, step.cuts[0]?.label?.backupOf) + places.inherited.length;
+        const limit = limitOf(places, openMax, step.cuts[0]?.label ?? {}) + places.inherited.length;
         return this.#apply(pending, { ...step, openMax: limit, keepBytes });
       }
       case "list": {
@@ -151,11 +152,11 @@ export class CutHandler {
     pauses.onEnd(machine.group, barrier, admitPrepares);
   }
 
-  #countOf(machine: ShardStateMachine, backupOf: string | undefined): CutCount {
+  #countOf(machine: ShardStateMachine, claim: CutClaim): CutCount {
     const places = placesOf(machine, this.#options.origin);
     return {
       open: places.usable.length,
-      openMax: limitOf(places, this.#options.settings().openMax, backupOf),
+      openMax: limitOf(places, this.#options.settings().openMax, claim),
     };
   }
 
@@ -169,8 +170,8 @@ export class CutHandler {
       if (applied === undefined) return reject(pending, redirectFrom(machine));
       const { cut, shard } = applied;
       if (cut === undefined) return reject(pending, { kind: "epoch_mismatch", current: [shard] });
-      const backupOf = request.step.kind === "hold" ? request.step.backupOf : undefined;
-      respond(pending, cut.kind === "held" ? { ...cut, ...this.#countOf(machine, backupOf) } : cut, shard);
+      const claim = request.step.kind === "hold" ? request.step : {};
+      respond(pending, cut.kind === "held" ? { ...cut, ...this.#countOf(machine, claim) } : cut, shard);
     });
   }
 }

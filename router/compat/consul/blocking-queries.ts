@@ -1,5 +1,5 @@
 import { Problem } from "#router/http";
-import type { KeyRange } from "#router/routing";
+import { type KeyRange, Places } from "#router/routing";
 import type { CompatRequest } from "../service.ts";
 
 const waitsMax = 5_000;
@@ -14,9 +14,14 @@ export type WaitTarget = { readonly keyspace: string; readonly range: KeyRange }
 /** The blocking queries that are waiting for a change. */
 export class BlockingQueries {
   readonly #ends = new Set<() => void>();
+  readonly #places = new Places(waitsMax);
 
   get count(): number {
     return this.#ends.size;
+  }
+
+  countOf(principal: string): number {
+    return this.#places.heldBy(principal);
   }
 
   /** Ends every wait, so that each query responds with the current state. */
@@ -31,11 +36,13 @@ export class BlockingQueries {
    * @throws Problem too_busy
    */
   async changed(request: CompatRequest, target: WaitTarget, waitMs: number): Promise<boolean> {
-    if (this.#ends.size >= waitsMax)
-      throw new Problem("too_busy", `${waitsMax} blocking queries are already waiting on this node`, {
+    const { backend, exchange } = request;
+    const { name } = exchange.grant.principal;
+    if (!this.#places.hasPlaceFor(name))
+      throw new Problem("too_busy", this.#places.fullText(name, "blocking queries are already waiting"), {
         retryAfterMs: 1_000,
       });
-    const { backend, exchange } = request;
+    const free = this.#places.take(name);
     let close = (): void => {};
     let end = (): void => {};
     const cancel = backend.clock.after(waitMs, () => end());
@@ -76,6 +83,7 @@ export class BlockingQueries {
       });
     } finally {
       cancel();
+      free();
       this.#ends.delete(end);
       exchange.response.off("close", end);
       close();

@@ -1,5 +1,6 @@
 import { type Code, errorCodes, consulKeyspace as keyspace } from "#proto";
 import { authorise, type Backend, Problem, type ServerExchange, splitUrl } from "#router/http";
+import { fitsReserve, Places } from "#router/routing";
 import { addressesOf } from "../cluster.ts";
 import { ensureKeyspace, isMissingKeyspace } from "../keyspaces.ts";
 import { Parameters } from "../parameters.ts";
@@ -28,10 +29,9 @@ export class ConsulService extends CompatService {
     "this port serves only /v1/kv, /v1/txn, /v1/session, /v1/status and /v1/agent/self of the Consul API";
   readonly #backend: Backend;
   readonly #blocking: BlockingQueries;
-  readonly #requestsMax: number;
   #isClosed = false;
   /** Requests in flight, including blocked queries. */
-  #requests = 0;
+  readonly #requests: Places;
 
   constructor(backend: Backend, requestsMax: number = defaultRequestsMax) {
     const blocking = new BlockingQueries();
@@ -48,19 +48,27 @@ export class ConsulService extends CompatService {
     };
     super({ consulKv, consulTxn, consulStatus, consulAgent, ...sessionRoutes(blocking) }, backend);
     this.#blocking = blocking;
-    this.#requestsMax = requestsMax;
+    this.#requests = new Places(requestsMax);
     this.#backend = backend;
     void this.#createKeyspace();
   }
 
   /** @throws Problem */
-  protected override async serve(handle: () => Promise<void>): Promise<void> {
-    if (this.#requests - this.#blocking.count >= this.#requestsMax)
-      throw new Problem("too_busy", `${this.#requestsMax} Consul requests are in flight on this node`, {
-        retryAfterMs: 1_000,
-        close: true,
-      });
-    this.#requests += 1;
+  protected override async serve({ grant }: ServerExchange, handle: () => Promise<void>): Promise<void> {
+    const { name } = grant.principal;
+    const { limit, count } = this.#requests;
+    const used = count - this.#blocking.count;
+    const own = this.#requests.heldBy(name) - this.#blocking.countOf(name);
+    if (used >= limit && !fitsReserve(limit, used, own, 1))
+      throw new Problem(
+        "too_busy",
+        `${used} Consul requests are in flight on this node; the limit is ${limit}`,
+        {
+          retryAfterMs: 1_000,
+          close: true,
+        },
+      );
+    const free = this.#requests.take(name);
     try {
       await handle();
     } catch (error) {
@@ -68,7 +76,7 @@ export class ConsulService extends CompatService {
       if (!isMissingKeyspace(error)) throw error;
       throw new Problem("unavailable", `the keyspace ${keyspace} is being created`, { retryAfterMs: 1_000 });
     } finally {
-      this.#requests -= 1;
+      free();
     }
   }
 

@@ -3,6 +3,8 @@ import { type Backend, problemOf } from "#router/http";
 
 /** The router tries this long to close a snapshot. The TTL ends one that it misses. */
 const closeTimeoutMs = 5_000;
+/** The snapshots serve all tokens, so they take their places under a name of their own. */
+const owner = "consul";
 
 /** The requests that read in one snapshot. */
 interface Group {
@@ -54,7 +56,7 @@ export class SharedSnapshots {
 
   #open(timeoutMs: number): Promise<string> {
     return new Promise((resolve, reject) =>
-      this.#snapshots.open({ keyspaces: [keyspace], ttlMs: timeoutMs, timeoutMs }, (outcome) => {
+      this.#snapshots.open({ keyspaces: [keyspace], ttlMs: timeoutMs, owner, timeoutMs }, (outcome) => {
         if (outcome.kind === "failed") reject(problemOf(outcome, ""));
         else resolve(outcome.id);
       }),

@@ -1,6 +1,6 @@
 import { latin1Of, marksSince } from "#proto";
 import { authorise, checkKey, type Grant, grantWithin, type SlowLog } from "#router/http";
-import type { Account, AccountedRequest, ReadSpec } from "#router/routing";
+import type { Account, AccountedRequest, ReadSpec, Work } from "#router/routing";
 import type { Clock, Random } from "#runtime";
 import { type ClientContext, checkArity, clientCommands } from "./client-commands.ts";
 import { ClientState, type TokenStore } from "./client-state.ts";
@@ -16,7 +16,7 @@ import {
 import type { Command } from "./command-reader.ts";
 import type { Cursors } from "./cursors.ts";
 import { databaseCommands } from "./database-commands.ts";
-import { type DatabaseRouter, databasesCount, keyspaceOf } from "./databases.ts";
+import { type DatabaseRouter, databasesCount, keyspaceOf, timeoutMs } from "./databases.ts";
 import { errorOf, rejectionOf } from "./errors.ts";
 import { keyCommands } from "./key-commands.ts";
 import { integerIn } from "./numbers.ts";
@@ -65,6 +65,16 @@ export const allCommands: ReadonlyMap<string, CommandSpec> = new Map<string, Com
   ...Object.entries(clientCommands),
   ...Object.entries(stateCommands),
 ]);
+
+/** What each command on keys or on a database costs, for the sharing of an overloaded process. */
+const workOfCommand = new Map<string, Work>([
+  ...Object.entries(keyCommands).map(([name, { flags }]): [string, Work] => [
+    name,
+    flags.includes("write") ? "write" : "read",
+  ]),
+  ...Object.keys(databaseCommands).map((name): [string, Work] => [name, "range"]),
+]);
+const patienceMs = (): number => timeoutMs;
 
 /**
  * Dispatches the commands of one client. Key commands run concurrently through the `Pipeline`. A command on
@@ -181,12 +191,14 @@ export class RedisConnectionState {
     let isDeferred = false;
     const request: AccountedRequest = {
       isRenewal: false,
+      work: workOfCommand.get(name) ?? "operations",
+      patienceMs,
       start: () => {
         this.#isWaiting = false;
         this.#account = account;
         this.#run(name, command, responder, (reply) => {
           account.sent(bytesOf(reply));
-          account.complete(request);
+          account.complete(request, !(reply instanceof ReplyError));
           respond(reply);
         });
         if (isDeferred) this.#resume();

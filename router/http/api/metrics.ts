@@ -91,6 +91,18 @@ export const commonMetrics = {
     help: "Requests that were rejected with rate_limited, for each token that has a rate.",
     labels: ["token"],
   },
+  kvorum_share_window: {
+    type: "gauge",
+    help: "The work that each heavy principal may have in flight, in small requests. 0 while none is limited.",
+  },
+  kvorum_share_held_total: {
+    type: "counter",
+    help: "Requests and chunks of scans that were held because their principal was above its share.",
+  },
+  kvorum_share_rejected_total: {
+    type: "counter",
+    help: "Requests and chunks of scans that failed with too_busy because they could be held no longer.",
+  },
   kvorum_router_too_busy_total: { type: "counter", help: "Requests that failed with too_busy." },
   kvorum_router_unavailable_total: { type: "counter", help: "Requests that failed with unavailable." },
   kvorum_router_timeouts_total: { type: "counter", help: "Requests that failed with timeout." },

@@ -1,5 +1,5 @@
 import { type AdminRequest, type ApiType, type NodeId, noBytes } from "#proto";
-import type { AdminOutcome, Router } from "#router/routing";
+import { type AdminOutcome, Places, type Router } from "#router/routing";
 import type { Clock } from "#runtime";
 import type { Operation } from "../api/operation.ts";
 import type { QueryName } from "../api/parameters.ts";
@@ -35,8 +35,8 @@ export interface AdminOptions {
 export class AdminHandlers {
   readonly #options: AdminOptions;
   readonly #streams: EventStreams;
-  /** The number of event streams that are still fetching their first events. */
-  #opening = 0;
+  /** The event streams, including those that are still fetching their first events. */
+  readonly #places = new Places(streamsMax);
 
   constructor(options: AdminOptions) {
     this.#options = options;
@@ -111,12 +111,13 @@ export class AdminHandlers {
     const timeoutMs = query.timeoutMs();
     const since = lastEventId(headers["last-event-id"]) ?? query.take("since") ?? 0;
     const streams = type === "text/event-stream";
-    if (streams && this.#streams.count + this.#opening >= streamsMax) {
-      throw new Problem("too_busy", `${streamsMax} event streams are open on this node`, {
+    const { name } = exchange.grant.principal;
+    if (streams && !this.#places.hasPlaceFor(name)) {
+      throw new Problem("too_busy", this.#places.fullText(name, "event streams are open"), {
         retryAfterMs: 1_000,
       });
     }
-    if (streams) this.#opening += 1;
+    if (streams && !response.destroyed) response.once("close", this.#places.take(name));
     const last = query.take("last");
     const parameters = {
       since,
@@ -124,7 +125,6 @@ export class AdminHandlers {
       ...(last === undefined ? {} : { last }),
     };
     this.#options.router.admin({ operation: "events.list", parameters }, timeoutMs, (outcome) => {
-      if (streams) this.#opening -= 1;
       if (!streams || outcome.kind !== "ok") {
         this.#respond(exchange, outcome);
         return;

@@ -1,6 +1,7 @@
 import type { Router, ScanIntent, ScannedItem, ScanOutcome } from "#router/routing";
 import { Problem, problemFields } from "../api/problem.ts";
 import { cursorOf } from "../request/key-range.ts";
+import type { Exchange } from "../server/exchange.ts";
 import type { ServerExchange } from "../server/server-exchange.ts";
 import { headOfMany, type NodeName, problemOf, servedHead } from "./failures.ts";
 
@@ -9,6 +10,8 @@ const chunkLimits = { limit: 1_000, maxBytes: 1024 * 1024 };
 
 /** A scan without its per-chunk limits. */
 export type ScanSpec = Omit<ScanIntent, "limit" | "maxBytes">;
+
+export type Scanned = Exclude<ScanOutcome, { kind: "failed" }>;
 
 export interface LinesOptions {
   readonly router: Pick<Router, "scan">;
@@ -46,7 +49,8 @@ export class ScanLines {
       chunkLimits.maxBytes,
       this.#exchange.account?.sliceBytes ?? Number.POSITIVE_INFINITY,
     );
-    this.#options.router.scan({ ...this.#spec, limit, maxBytes }, (outcome) => this.#take(outcome));
+    const intent = { ...this.#spec, limit, maxBytes };
+    readChunk(this.#options.router, this.#exchange, intent, false, (outcome) => this.#take(outcome));
   }
 
   #take(outcome: ScanOutcome): void {
@@ -67,7 +71,7 @@ export class ScanLines {
     this.#exchange.write(text, () => this.next());
   }
 
-  #open(outcome: Exclude<ScanOutcome, { kind: "failed" }>): boolean {
+  #open(outcome: Scanned): boolean {
     const head = scannedHead(outcome, this.#options.nodeName);
     this.#isOpen = this.#exchange.open(200, `${head}Content-Type: application/x-ndjson\r\n`);
     return this.#isOpen;
@@ -83,13 +87,39 @@ export class ScanLines {
   }
 }
 
+/**
+ * Reads through the principal's account, which under overload may delay the read and reduce its size (R86).
+ * @param isUrgent - see `ScanChunk`
+ */
+export function readChunk(
+  router: Pick<Router, "scan">,
+  { account }: Exchange,
+  intent: ScanIntent,
+  isUrgent: boolean,
+  take: (outcome: ScanOutcome, isReduced: boolean) => void,
+): void {
+  if (account === undefined) return router.scan(intent, (outcome) => take(outcome, false));
+  account.scanChunk({
+    size: intent,
+    timeoutMs: intent.timeoutMs,
+    isUrgent,
+    read: ({ limit, maxBytes }, done) =>
+      router.scan({ ...intent, limit, maxBytes }, (outcome) => {
+        // Formatting the items is part of the chunk's work.
+        take(outcome, limit < intent.limit || maxBytes < intent.maxBytes);
+        done(outcome.kind === "failed" ? undefined : bytesOfItems(outcome.items));
+      }),
+    reject: (failure) => take(failure, false),
+  });
+}
+
 /** The size of the items' keys and values. */
 export function bytesOfItems(items: readonly ScannedItem[]): number {
   return items.reduce((sum, { key, stored }) => sum + key.length + stored.value.length, 0);
 }
 
 /** The headers of a scan response, except for `Content-Type`. */
-export function scannedHead(outcome: Exclude<ScanOutcome, { kind: "failed" }>, nodeName: NodeName): string {
+export function scannedHead(outcome: Scanned, nodeName: NodeName): string {
   const { stalenessMs } = outcome;
   const staleness = stalenessMs === undefined ? "" : `Kvorum-Staleness-Ms: ${Math.ceil(stalenessMs)}\r\n`;
   return `${headOfMany(outcome, nodeName)}${staleness}Cache-Control: no-cache\r\n`;

@@ -27,7 +27,8 @@ import type { ServerExchange } from "../server/server-exchange.ts";
 import { headOfMany, type NodeName, problemOf, servedHead } from "./failures.ts";
 import { type PurgeOptions, PurgeRequest, purgeCursorOf, readPurgeCursor, unfinishedPurge } from "./purge.ts";
 import { headFields } from "./results.ts";
-import { bytesOfItems, ScanLines, scannedHead } from "./scan-lines.ts";
+import { ScanLines } from "./scan-lines.ts";
+import { ScanPage } from "./scan-page.ts";
 
 const types = { page: "application/json", lines: "application/x-ndjson" } as const;
 const pageSize = { limit: 100, maxBytes: 4 * 1024 * 1024 };
@@ -75,14 +76,7 @@ export class ScanHandler {
     }
     const maxBytes = Math.min(pageSize.maxBytes, exchange.account?.sliceBytes ?? Number.POSITIVE_INFINITY);
     const intent = { ...spec, limit: limit ?? pageSize.limit, maxBytes };
-    this.#options.router.scan(intent, (outcome) => {
-      if (outcome.kind === "failed") return this.#fail(exchange, outcome);
-      if (!exchange.admitRead(bytesOfItems(outcome.items))) return;
-      const items = outcome.items.map(write).join(",");
-      const page = `{"items":[${items}],"cursor":${JSON.stringify(cursorOf(outcome.rest))}}`;
-      const head = scannedHead(outcome, this.#options.nodeName);
-      exchange.respond(200, `${head}Content-Type: ${types.page}\r\n`, page);
-    });
+    new ScanPage({ ...this.#options, write }, exchange, intent).next();
   }
 
   #delete(exchange: Exchange): void {

@@ -57,7 +57,8 @@ export class SnapshotHandlers {
       );
     const backupOf = isBackup ? fingerprintOf(exchange.grant) : undefined;
     const { snapshots } = this.#options.router;
-    snapshots.open({ ...scope, ttlMs, backupOf, timeoutMs }, (outcome) => {
+    const owner = shortHashOf(exchange.grant.principal.name);
+    snapshots.open({ ...scope, ttlMs, backupOf, owner, timeoutMs }, (outcome) => {
       if (outcome.kind === "failed") return this.#fail(exchange, outcome);
       const { id, expiresMs } = outcome;
       // The caller has gone without the id, so the snapshot would take a place until its TTL ends.
@@ -156,7 +157,11 @@ export class SnapshotHandlers {
 
 /** Tells tokens apart. Shards store it, so it is too short to stand for the token. */
 function fingerprintOf({ digest }: Grant): string {
-  return digest === undefined ? "" : createHash("sha256").update(digest).digest("hex").slice(0, 8);
+  return digest === undefined ? "" : shortHashOf(digest);
+}
+
+function shortHashOf(input: string | Uint8Array): string {
+  return createHash("sha256").update(input).digest("hex").slice(0, 8);
 }
 
 /** Checks the headers and the query. @returns the timeout in ms @throws Problem */

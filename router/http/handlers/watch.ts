@@ -1,5 +1,5 @@
 import { compareBytes, keyAfter, noBytes, prefixEnd } from "#proto";
-import type { KeyRange, Router, WatchIntent } from "#router/routing";
+import { type KeyRange, Places, type Router, type WatchIntent } from "#router/routing";
 import type { Cancel, Clock } from "#runtime";
 import { Problem } from "../api/problem.ts";
 import { authoriseRange } from "../auth/access.ts";
@@ -26,6 +26,7 @@ export interface WatchOptions {
 export class WatchHandler {
   readonly #options: WatchOptions;
   readonly #streams = new Set<WatchStream>();
+  readonly #places = new Places(streamsMax);
   /** Blocked streams, longest blocked first, each with the function that cancels its timeout. */
   readonly #full = new Map<WatchStream, Cancel>();
 
@@ -48,9 +49,9 @@ export class WatchHandler {
     const { keyspace, grant, query, timeoutMs } = readRequest(exchange);
     const ranges = readRanges(query);
     for (const range of ranges) authoriseRange(grant, "read", range);
-    if (this.#streams.size >= streamsMax) {
-      throw new Problem("too_busy", `${streamsMax} watches are open on this node`, { retryAfterMs: 1_000 });
-    }
+    const { name } = grant.principal;
+    if (!this.#places.hasPlaceFor(name))
+      throw new Problem("too_busy", this.#places.fullText(name, "watches are open"), { retryAfterMs: 1_000 });
     const lastId = exchange.headers["last-event-id"];
     const from = typeof lastId === "string" ? lastId : query.take("from");
     const values = query.take("values") !== "false";
@@ -66,10 +67,12 @@ export class WatchHandler {
       onFull: (isFull) => this.#setBlocked(stream, isFull),
       onEnd: () => {
         this.#streams.delete(stream);
+        free();
         this.#setBlocked(stream, false);
       },
     });
     this.#streams.add(stream);
+    const free = this.#places.take(name);
     const intent = { keyspace, ranges, values, initial, timeoutMs, ...order };
     this.#options.router.watch(from === undefined ? intent : { ...intent, from }, stream);
   }

@@ -1,5 +1,6 @@
 import type { Readable } from "node:stream";
 import { noBytes } from "#proto";
+import { fitsReserve, type Principal } from "#router/routing";
 import type { Clock } from "#runtime";
 import { Problem } from "../api/problem.ts";
 import type { Registered } from "../api/resources.ts";
@@ -7,6 +8,8 @@ import type { Registered } from "../api/resources.ts";
 /** Holds a reservation in the budget. */
 export interface Holder {
   reservedBytes: number;
+  /** Must not change while bytes are reserved. Absent if the request is not authenticated yet. */
+  readonly grant?: { readonly principal: Principal } | undefined;
 }
 
 /** A holder whose body is still arriving. */
@@ -26,12 +29,25 @@ const largeBytesMin = 64 * 1024;
 /** The share of the limit that large bodies may use, so that they cannot starve small ones. */
 const largeShare = 7 / 8;
 
-/** Limits the memory of request bodies that are being received or served, across all connections. */
+interface PrincipalBytes {
+  readonly name: string;
+  bytes: number;
+}
+
+/**
+ * Limits the memory of request bodies that are being received or served, across all connections. A reserve
+ * above the limit is for principals that hold little (R86).
+ */
 export class BodyBudget {
   readonly #clock: Clock;
   #usedBytes = 0;
   /** The time at which each incomplete body began to arrive, in ms. */
   readonly #receiving = new Map<Receiver, number>();
+  readonly #byPrincipal = new Map<string, PrincipalBytes>();
+  /** Consecutive requests usually have one token, so the last lookup is cached. */
+  #last: PrincipalBytes | undefined;
+  /** The bytes of the holders that have a principal. */
+  #attributedBytes = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -45,14 +61,18 @@ export class BodyBudget {
    * A body that exceeds the whole limit is admitted if it is the only one.
    * @param ownBytes - what the requester has already reserved
    */
-  fits(bytes: number, limitBytes: number, ownBytes = 0): boolean {
+  fits(bytes: number, limitBytes: number, ownBytes = 0, principal?: Principal): boolean {
     const share = ownBytes + bytes > largeBytesMin ? largeShare : 1;
-    return this.#usedBytes === ownBytes || this.#usedBytes + bytes <= limitBytes * share;
+    if (this.#usedBytes === ownBytes || this.#usedBytes + bytes <= limitBytes * share) return true;
+    if (principal === undefined) return false;
+    // Bytes without a principal may be this one's.
+    const heldBytes = this.#usedBytes - this.#attributedBytes + this.#bytesOf(principal).bytes;
+    return fitsReserve(limitBytes, this.#usedBytes, heldBytes, bytes);
   }
 
   /** @returns false if the bytes do not fit */
   reserve(holder: Holder, bytes: number, limitBytes: number): boolean {
-    if (!this.fits(bytes, limitBytes, holder.reservedBytes)) return false;
+    if (!this.fits(bytes, limitBytes, holder.reservedBytes, holder.grant?.principal)) return false;
     this.take(holder, bytes);
     return true;
   }
@@ -63,7 +83,7 @@ export class BodyBudget {
    */
   receive(receiver: Receiver, bytes: number, limitBytes: number): boolean {
     if (!this.#receiving.has(receiver)) this.#receiving.set(receiver, this.#clock.nowMs());
-    if (!this.makeSpace(bytes, limitBytes, receiver)) return false;
+    if (!this.makeSpace(bytes, limitBytes, receiver.grant?.principal, receiver)) return false;
     this.take(receiver, bytes);
     return true;
   }
@@ -80,8 +100,8 @@ export class BodyBudget {
    * @param requester - may evict only receivers that are slower than itself
    * @returns whether the bytes fit now
    */
-  makeSpace(bytes: number, limitBytes: number, requester?: Receiver): boolean {
-    const fits = (): boolean => this.fits(bytes, limitBytes, requester?.reservedBytes);
+  makeSpace(bytes: number, limitBytes: number, principal?: Principal, requester?: Receiver): boolean {
+    const fits = (): boolean => this.fits(bytes, limitBytes, requester?.reservedBytes, principal);
     if (fits()) return true;
     for (const receiver of this.#slowest()) {
       if (receiver === requester) return false;
@@ -105,13 +125,23 @@ export class BodyBudget {
 
   /** Reserves unconditionally. Only for bytes that have arrived, never for an announced length (R41). */
   take(holder: Holder, bytes: number): void {
+    if (bytes === 0) return;
     this.#usedBytes += bytes;
     holder.reservedBytes += bytes;
+    if (holder.grant === undefined) return;
+    this.#attributedBytes += bytes;
+    this.#bytesOf(holder.grant.principal).bytes += bytes;
   }
 
   release(holder: Holder): void {
-    this.#usedBytes -= holder.reservedBytes;
-    holder.reservedBytes = 0;
+    this.take(holder, -holder.reservedBytes);
+  }
+
+  #bytesOf({ name }: Principal): PrincipalBytes {
+    if (this.#last?.name === name) return this.#last;
+    this.#last = this.#byPrincipal.get(name) ?? { name, bytes: 0 };
+    this.#byPrincipal.set(name, this.#last);
+    return this.#last;
   }
 }
 
@@ -127,10 +157,14 @@ export function tooLarge({ resource }: Pick<BodyOwner, "resource">, limitBytes: 
 }
 
 export function overBudget(): Problem {
-  return new Problem("too_busy", "too many request bytes are in flight on this node", {
-    retryAfterMs: 200,
-    close: true,
-  });
+  return new Problem(
+    "too_busy",
+    "too many request bytes are in flight on this node: see max_inflight_bytes",
+    {
+      retryAfterMs: 200,
+      close: true,
+    },
+  );
 }
 
 /**
@@ -146,7 +180,7 @@ export function collectBody(
 ): void {
   const chunks: Buffer[] = [];
   let bytes = 0;
-  const receiver: Receiver = { reservedBytes: 0, evict: () => stop(overBudget()) };
+  const receiver: Receiver = { reservedBytes: 0, grant: request.grant, evict: () => stop(overBudget()) };
   const stop = (result: Uint8Array | Problem): void => {
     stream.off("data", onData);
     stream.off("end", onEnd);

@@ -43,7 +43,7 @@ export function readKeyed(exchange: Exchange): KeyedRequest {
 function requestOf(exchange: Exchange, query: Query): DataRequest {
   const keyspace = readKeyspace(exchange.target.captured["keyspace"]);
   const grant = grantWithin(exchange.grant, keyspace);
-  exchange.timeoutMs = query.timeoutMs();
+  exchange.timeoutMs = exchange.remainderOf(query.timeoutMs());
   return { keyspace, grant, query, timeoutMs: exchange.timeoutMs };
 }
 

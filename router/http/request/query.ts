@@ -75,6 +75,15 @@ export class Query {
   timeoutMs(): number {
     return this.take("timeout") ?? defaultTimeoutMs;
   }
+
+  /** The timeout of a query that has not been checked. If it is invalid, this returns the default. */
+  static timeoutMsIn(query: string): number {
+    try {
+      return Query.parse(/(?:^|&)(timeout=[^&]*)/.exec(query)?.[1] ?? "", ["timeout"]).timeoutMs();
+    } catch {
+      return defaultTimeoutMs;
+    }
+  }
 }
 
 function read(name: QueryName, raw: string): Buffer | string | number | boolean {

@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { type Code, errorCodes, noBytes, type Outcome } from "#proto";
-import type { Account, AccountedRequest, Accounts, CallTiming, Failure } from "#router/routing";
+import type { Account, AccountedRequest, Accounts, CallTiming, Failure, Work } from "#router/routing";
 import type { Clock, Logger } from "#runtime";
 import type { Operation } from "../api/operation.ts";
 import { type QueryName, responseHeaders } from "../api/parameters.ts";
@@ -12,7 +12,7 @@ import type { BodyBudget } from "../request/body.ts";
 import { Query } from "../request/query.ts";
 import type { Target } from "../request/target.ts";
 import { readTraceparent } from "../request/traceparent.ts";
-import { meteringOf } from "./metering.ts";
+import { meteringOf, workOf } from "./metering.ts";
 import type { HttpMetrics } from "./metrics.ts";
 import type { SlowLog } from "./slow-log.ts";
 import { tooMuchUnreadText, type UnreadResponses } from "./unread.ts";
@@ -79,6 +79,8 @@ export abstract class Exchange implements AccountedRequest {
   /** The principal's account, from `admit` on. Absent if the request is exempt. */
   account: Account | undefined = undefined;
   isRenewal = false;
+  /** When the request must have its response, if its account has held it. */
+  #heldDeadlineMs: number | undefined = undefined;
   /** The handler, while the request waits for its account. */
   #serve: (() => void) | undefined = undefined;
   /** The account has started the request, and awaits its completion. */
@@ -157,6 +159,23 @@ export abstract class Exchange implements AccountedRequest {
     this.account.admit(this, bodyBytes, this.#startMs);
   }
 
+  get work(): Work {
+    return workOf(this.target, this.method);
+  }
+
+  patienceMs(): number {
+    // The handler reports a malformed query, and each compatibility API parses its own.
+    const timeoutMs = Query.timeoutMsIn(this.target.query);
+    this.#heldDeadlineMs = this.#startMs + timeoutMs;
+    return timeoutMs;
+  }
+
+  /** Deducts from the request's timeout the time for which its account has held it. */
+  remainderOf(timeoutMs: number): number {
+    if (this.#heldDeadlineMs === undefined) return timeoutMs;
+    return Math.max(1, Math.floor(this.#heldDeadlineMs - this.clock.nowMs()));
+  }
+
   start(): void {
     const serve = this.#serve;
     this.#serve = undefined;
@@ -181,10 +200,10 @@ export abstract class Exchange implements AccountedRequest {
   }
 
   /** The completion point of HTTP; see `Account.complete`. Only the first call counts. */
-  protected complete(): void {
+  protected complete(isServed = false): void {
     if (!this.#isInFlight) return;
     this.#isInFlight = false;
-    this.account?.complete(this);
+    this.account?.complete(this, isServed);
   }
 
   /** Sends the response, unless one was already sent. For HEAD only the length of the body is sent. */
@@ -284,7 +303,7 @@ export abstract class Exchange implements AccountedRequest {
     const { slowLog } = this.#options;
     if (slowLog !== undefined && ms >= slowLog.thresholdMs) this.#logSlow(slowLog, status, head);
     this.release();
-    this.complete();
+    this.complete(status < 429);
     let completeHead = `${head}Kvorum-Request-Id: ${this.requestId}\r\n`;
     if (this.allowedOrigin !== undefined) completeHead += originHead(this.allowedOrigin);
     if (this.headers["kvorum-trace"] === "1") completeHead += timingHead(ms, head);

@@ -255,7 +255,8 @@ export class HttpListener {
     if (bytes === 0) return;
     const { bodyBytes, inflightBytes } = this.bodyLimits(exchange);
     if (bytes > bodyBytes) throw closeIfLarge(tooLarge(exchange, bodyBytes), bytes);
-    if (!this.#options.shared.budget.makeSpace(bytes, inflightBytes)) throw closeIfLarge(overBudget(), bytes);
+    if (!this.#options.shared.budget.makeSpace(bytes, inflightBytes, exchange.grant.principal))
+      throw closeIfLarge(overBudget(), bytes);
   }
 }
 

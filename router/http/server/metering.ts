@@ -1,3 +1,4 @@
+import type { Work } from "#router/routing";
 import { resources } from "../api/resources.ts";
 import type { RouteName } from "../request/target.ts";
 
@@ -16,6 +17,26 @@ const exceptions: Readonly<Record<string, Metering>> = {
   raftStatus: "exempt",
   riotAdmin: "exempt",
 };
+
+const workOfRoute: Readonly<Record<string, Work>> = {
+  batch: "operations",
+  txn: "operations",
+  consulTxn: "operations",
+  standbyChanges: "operations",
+  backup: "range",
+  history: "range",
+  undo: "range",
+  snapshots: "range",
+  watch: "range",
+};
+
+/** What a request costs, for the sharing of an overloaded process. */
+export function workOf({ name, compatRoute }: RouteName, method: string): Work {
+  const isRead = method === "GET" || method === "HEAD";
+  if (name === "key") return isRead ? "read" : "write";
+  if (name === "scan") return isRead ? "scan" : "range";
+  return workOfRoute[name ?? compatRoute ?? ""] ?? (isRead ? "read" : "write");
+}
 
 /** Pages and the admin API are exempt: an operator needs them most when the node is overloaded. */
 export function meteringOf({ name, compatRoute }: RouteName, method: string): Metering {

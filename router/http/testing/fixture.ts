@@ -125,6 +125,7 @@ export class HttpFixture {
   delayMs = 0;
   readonly server: HttpServer;
   readonly cache: RouteCache;
+  readonly accounts: Router["accounts"];
   readonly #pendingAdmin: ((outcome: AdminOutcome) => void)[] = [];
   #pendingRead: (outcome: ReadOutcome) => void = () => {};
 
@@ -144,6 +145,7 @@ export class HttpFixture {
       cache,
       lastSeenMs: () => undefined,
     });
+    this.accounts = accounts;
     this.server = new HttpServer({
       clock: serverClock,
       name: "n1",

@@ -1,3 +1,5 @@
+import { reserveShare } from "../tenants/reserve.ts";
+
 export interface RouterLimits {
   /** Maximum number of requests in flight. */
   readonly requests: number;
@@ -12,6 +14,8 @@ export class InFlight {
   limits: RouterLimits;
   requests = 0;
   bytes = 0;
+  /** Raises the limits by their reserves. The accounts then keep the largest users out of those (R86). */
+  hasReserve = false;
 
   constructor(limits: RouterLimits) {
     this.limits = limits;
@@ -20,8 +24,8 @@ export class InFlight {
   /** @returns false if a limit is reached. An oversized request is admitted if nothing else is in flight. */
   enter(bytes: number): boolean {
     const { limits } = this;
-    const fits = this.bytes + bytes <= limits.bytes || this.requests === 0;
-    if (this.requests >= limits.requests || !fits) return false;
+    const fits = this.bytes + bytes <= limits.bytes * this.#scale || this.requests === 0;
+    if (this.requests >= limits.requests * this.#scale || !fits) return false;
     this.requests += 1;
     this.bytes += bytes;
     return true;
@@ -38,7 +42,7 @@ export class InFlight {
    * @returns false if that would exceed the limit and other requests hold bytes too
    */
   grow(bytes: number, own: number): boolean {
-    if (this.bytes > own && this.bytes + bytes > this.limits.bytes) return false;
+    if (this.bytes > own && this.bytes + bytes > this.limits.bytes * this.#scale) return false;
     this.bytes += bytes;
     return true;
   }
@@ -46,5 +50,14 @@ export class InFlight {
   leave(bytes: number): void {
     this.requests -= 1;
     this.bytes -= bytes;
+  }
+
+  /** Whether a further request would need the reserve. */
+  isAtLimit(bytes: number): boolean {
+    return this.requests >= this.limits.requests || this.bytes + bytes > this.limits.bytes;
+  }
+
+  get #scale(): number {
+    return this.hasReserve ? 1 + reserveShare : 1;
   }
 }

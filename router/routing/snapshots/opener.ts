@@ -1,4 +1,4 @@
-import type { Code, CutCount, CutStep, CutTtl } from "#proto";
+import type { Code, CutClaim, CutCount, CutStep, CutTtl } from "#proto";
 import type { Cancel } from "#runtime";
 import type { Context } from "../calls/call.ts";
 import { type Failure, failureOf } from "../outcome.ts";
@@ -28,8 +28,7 @@ interface Caller {
 export interface OpenerOptions {
   readonly keyspaces: readonly KeyspaceRoutes[];
   readonly range: KeyRange;
-  /** Identifies the token whose places for backups the snapshots may take. */
-  readonly backupOf: string | undefined;
+  readonly claim: CutClaim;
   /** Whether every node understands the labels of cuts (R11). */
   readonly hasLabels: () => boolean;
   readonly isClosed: () => boolean;
@@ -89,11 +88,11 @@ export class Opener {
   }
 
   *#serve(): Procedure {
-    const { backupOf } = this.#options;
+    const { claim } = this.#options;
     while (this.#callers.size > 0) {
       const spans = this.#spans();
       const callers = [...this.#callers];
-      const probe = { kind: "probe", shards: spans.length, backupOf } as const;
+      const probe = { kind: "probe", shards: spans.length, ...claim } as const;
       const results = yield* this.#take(each(spans, probe), this.#leftMs());
       const probed = results?.flatMap(({ result }) => (result.kind === "probed" ? [result] : [])) ?? [];
       const fullest = fullestOf(probed);
@@ -115,7 +114,7 @@ export class Opener {
     const barrier = this.#context.random.hex(8);
     const spans = this.#spans();
     const drained = yield* this.#take(each(spans, { kind: "drain", barrier, shards: spans.length }), stepMs);
-    const hold = { kind: "hold", barrier, backupOf: this.#options.backupOf } as const;
+    const hold = { kind: "hold", barrier, ...this.#options.claim } as const;
     const holds = drained?.map(({ span }): SpanStep => ({ span, step: hold }));
     const held = holds && (yield* this.#take(holds, stepMs));
     if (held !== undefined && (yield* this.#release(barrier, held))) return;
@@ -148,13 +147,13 @@ export class Opener {
 
   #newSnapshot({ ttlMs }: Caller): { id: string; cut: CutTtl; expiresMs: number } {
     const { cache, clock, random } = this.#context;
-    const { keyspaces, range, backupOf, hasLabels } = this.#options;
+    const { keyspaces, range, claim, hasLabels } = this.#options;
     const nonce = Buffer.from(random.hex(16), "hex");
     const id = encodeSnapshotId({ nonce, ttlMs, keyspaces: keyspaces.map((k) => k.descriptor.id), range });
     const expiresMs = Math.floor(clock.wallMicros() / 1000) + ttlMs;
     const { clusterId: cluster } = cache;
     const label = hasLabels()
-      ? { cluster, id: id.length > storedIdLengthMax ? "" : id, backupOf }
+      ? { cluster, id: id.length > storedIdLengthMax ? "" : id, ...claim }
       : undefined;
     return { id, cut: { name: cutNameOf(cluster, id), ttlMs, label }, expiresMs };
   }

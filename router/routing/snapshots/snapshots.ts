@@ -1,5 +1,6 @@
 import {
   type Code,
+  type CutClaim,
   type CutStep,
   compareBytes,
   cutLabelsSince,
@@ -26,6 +27,8 @@ export interface OpenIntent {
   readonly ttlMs: number;
   /** Identifies the token, if the snapshot is for a backup. It may then exceed `max_open_snapshots`. */
   readonly backupOf?: string | undefined;
+  /** Identifies the principal. If others hold the places, it may use the reserve above that limit (R86). */
+  readonly owner?: string | undefined;
   readonly timeoutMs: number;
 }
 
@@ -75,8 +78,8 @@ export class Snapshots {
     const isTtlValid = Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= snapshotTtlMsMax;
     const invalid = isTtlValid ? scopeError(keyspaces.length, range) : "the TTL of a snapshot is at most 1h";
     if (invalid !== undefined) return done(this.#failure("bad_parameter", invalid));
-    const backupOf = this.#hasLabels() ? intent.backupOf : undefined;
-    this.#run(this.#open({ ...intent, keyspaces, range, backupOf }), done);
+    const claim = this.#hasLabels() ? { backupOf: intent.backupOf, owner: intent.owner } : {};
+    this.#run(this.#open({ ...intent, keyspaces }, range, claim), done);
   }
 
   /** Keeps a snapshot open for its TTL from now. */
@@ -135,12 +138,16 @@ export class Snapshots {
     for (const opener of [...this.#openers.values()]) opener.expire(detail);
   }
 
-  *#open({ keyspaces, range, ttlMs, backupOf, timeoutMs }: Required<OpenIntent>): Procedure<OpenOutcome> {
+  *#open(
+    { keyspaces, ttlMs, timeoutMs }: OpenIntent,
+    range: KeyRange,
+    claim: CutClaim,
+  ): Procedure<OpenOutcome> {
     const { clock } = this.#context;
     const deadlineMs = clock.nowMs() + timeoutMs;
     const found: KeyspaceRoutes[] = [];
     for (const name of keyspaces) found.push(yield* this.#find(name, deadlineMs));
-    const opener = this.#openerOf(found, range, backupOf);
+    const opener = this.#openerOf(found, range, claim);
     return yield* wait<OpenOutcome>((done) => opener.add(ttlMs, deadlineMs - clock.nowMs(), done));
   }
 
@@ -166,15 +173,15 @@ export class Snapshots {
     return found;
   }
 
-  #openerOf(unsorted: readonly KeyspaceRoutes[], range: KeyRange, backupOf: string | undefined): Opener {
+  #openerOf(unsorted: readonly KeyspaceRoutes[], range: KeyRange, claim: CutClaim): Opener {
     const keyspaces = [...unsorted].sort((a, b) => a.descriptor.id - b.descriptor.id);
-    const scope = `${keyspaces.map(({ descriptor }) => descriptor.id)} ${hexOf(range.start)} ${hexOf(range.end)} ${backupOf}`;
+    const scope = `${keyspaces.map(({ descriptor }) => descriptor.id)} ${hexOf(range.start)} ${hexOf(range.end)} ${claim.backupOf} ${claim.owner}`;
     let opener = this.#openers.get(scope);
     if (opener === undefined) {
       const onIdle = (): void => void this.#openers.delete(scope);
       const { isClosed } = this.#options;
       const hasLabels = this.#hasLabels;
-      opener = new Opener(this.#context, { keyspaces, range, backupOf, hasLabels, isClosed, onIdle });
+      opener = new Opener(this.#context, { keyspaces, range, claim, hasLabels, isClosed, onIdle });
       this.#openers.set(scope, opener);
     }
     return opener;

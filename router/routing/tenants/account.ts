@@ -1,5 +1,10 @@
 import type { Failure } from "../outcome.ts";
 import type { Limiter } from "./limiter.ts";
+import { overShare, type ScanChunk, Share, type SharedRequest } from "./share.ts";
+import type { Sharing } from "./sharing.ts";
+
+/** A principal with this many requests in flight cannot use the reserve of a full router (R86). */
+const reserveRequestsMax = 256;
 
 /** The identity to which requests are attributed in limits, statistics and the audit log. It is no secret. */
 export interface Principal {
@@ -11,9 +16,7 @@ export interface Principal {
 }
 
 /** A data request of any protocol. Its account calls one of the two methods, once, at once or later. */
-export interface AccountedRequest {
-  /** It renews a lease or a snapshot, which ends if the request is held back for long. */
-  readonly isRenewal: boolean;
+export interface AccountedRequest extends SharedRequest {
   /** Serves the request, and calls `Account.complete` afterwards. Never throws. */
   start(): void;
   /** Responds with the failure. Nothing was applied, and `Account.complete` is not called. */
@@ -45,9 +48,14 @@ export class Account {
   inFlight = 0;
   /** Present while the principal has a rate. */
   limiter: Limiter | undefined = undefined;
+  readonly #sharing: Sharing | undefined;
+  readonly #share: Share | undefined;
 
-  constructor(name: string) {
+  /** @param sharing - without it, no request is held for the sake of another principal */
+  constructor(name: string, sharing?: Sharing) {
     this.name = name;
+    this.#sharing = sharing;
+    this.#share = sharing && new Share(name, sharing);
   }
 
   /**
@@ -57,9 +65,34 @@ export class Account {
    */
   admit(request: AccountedRequest, bytes: number, nowMs: number): void {
     const failure = this.limiter?.admit(request.isRenewal, bytes, nowMs);
-    if (failure === undefined) return this.#start(request, bytes);
-    this.usage.throttled += 1;
-    request.reject(failure);
+    if (failure !== undefined) {
+      this.usage.throttled += 1;
+      return request.reject(failure);
+    }
+    const share = this.#share;
+    if (share !== undefined && this.#sharing?.notice(share, nowMs) === true)
+      this.#submit(share, request, bytes);
+    else this.#start(request, bytes);
+  }
+
+  #submit(share: Share, request: AccountedRequest, bytes: number): void {
+    if (this.#sharing?.isFull(bytes) === true && (share.isLimited || this.inFlight >= reserveRequestsMax)) {
+      const detail = `this router has too many requests or bytes in flight, and ${this.name} has its share of them`;
+      return request.reject(overShare(detail));
+    }
+    share.submit(
+      request,
+      bytes,
+      () => this.#start(request, bytes),
+      (failure) => request.reject(failure),
+    );
+  }
+
+  /** Reads one chunk of a scan: at once and whole, unless the principal is limited to its share. */
+  scanChunk(chunk: ScanChunk): void {
+    const [share, sharing] = [this.#share, this.#sharing];
+    if (share !== undefined && sharing?.notice(share, sharing.clock.nowMs()) === true) share.scanChunk(chunk);
+    else chunk.read(chunk.size, () => {});
   }
 
   #start(request: AccountedRequest, bytes: number): void {
@@ -80,15 +113,18 @@ export class Account {
   /**
    * Called once for each started request: when its response or stream begins, when it starts to block on
    * purpose, or when its client has gone.
+   * @param isServed - its response is no failure from overload or an outage
    */
-  complete(_request: AccountedRequest): void {
+  complete(request: AccountedRequest, isServed = false): void {
     this.inFlight -= 1;
+    this.#share?.finish(request, isServed);
   }
 
   /** Counts a response before `complete`, or a chunk of a stream after it. */
   sent(bytes: number): void {
     this.usage.bytesOut += bytes;
     this.limiter?.charge(0, bytes);
+    if (this.#sharing?.isContended === true) this.#share?.sent(bytes);
   }
 
   /** The most that a page or a write to a stream should have, so that a byte rate causes no long silence. */
@@ -103,6 +139,7 @@ export class Account {
   }
 
   #resume(resume: () => void): void {
-    resume();
+    if (this.#share === undefined) resume();
+    else this.#share.pace(resume);
   }
 }

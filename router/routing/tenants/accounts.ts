@@ -1,4 +1,5 @@
 import { Account, type Principal } from "./account.ts";
+import type { Sharing } from "./sharing.ts";
 
 /** Token names come and go, so idle accounts are dropped when there are this many. */
 const accountsMax = 4_096;
@@ -8,13 +9,18 @@ export class Accounts {
   readonly #byName = new Map<string, Account>();
   /** Consecutive requests usually have one token, so the last lookup is cached. */
   #last: Account | undefined;
+  readonly sharing: Sharing | undefined;
+
+  constructor(sharing?: Sharing) {
+    this.sharing = sharing;
+  }
 
   of({ name }: Principal): Account {
     if (this.#last?.name === name) return this.#last;
     let account = this.#byName.get(name);
     if (account === undefined) {
       if (this.#byName.size >= accountsMax) this.#dropIdle();
-      account = new Account(name);
+      account = new Account(name, this.sharing);
       this.#byName.set(name, account);
     }
     this.#last = account;

@@ -1,0 +1,94 @@
+import type { Router, ScanIntent, ScannedItem, ScanOutcome } from "#router/routing";
+import type { Clock } from "#runtime";
+import { cursorOf } from "../request/key-range.ts";
+import type { Exchange } from "../server/exchange.ts";
+import { type NodeName, problemOf, servedHead } from "./failures.ts";
+import { bytesOfItems, readChunk, type Scanned, scannedHead } from "./scan-lines.ts";
+
+/** What the router adds to an item's key and value when it fits items into a page. */
+const itemOverheadBytes = 64;
+
+export interface PageOptions {
+  readonly router: Pick<Router, "scan">;
+  readonly clock: Clock;
+  readonly nodeName: NodeName;
+  /** Formats an item as JSON. */
+  readonly write: (item: ScannedItem) => string;
+}
+
+/**
+ * Responds with one page of a scan. It is one read, unless the principal is limited to its share (R86). It is
+ * then read and formatted in chunks, between which the process serves others.
+ */
+export class ScanPage {
+  readonly #options: PageOptions;
+  readonly #exchange: Exchange;
+  readonly #deadlineMs: number;
+  readonly #texts: string[] = [];
+  /** The remainder of the page. */
+  #intent: ScanIntent;
+  /** The chunks so far, without their items. */
+  #scanned: Scanned | undefined;
+  #bytes = 0;
+
+  constructor(options: PageOptions, exchange: Exchange, intent: ScanIntent) {
+    this.#options = options;
+    this.#exchange = exchange;
+    this.#intent = intent;
+    this.#deadlineMs = options.clock.nowMs() + intent.timeoutMs;
+  }
+
+  next(): void {
+    const isUrgent = this.#scanned !== undefined;
+    readChunk(this.#options.router, this.#exchange, this.#intent, isUrgent, (outcome, isReduced) =>
+      this.#take(outcome, isReduced),
+    );
+  }
+
+  #take(outcome: ScanOutcome, isReduced: boolean): void {
+    const { clock, nodeName, write } = this.#options;
+    const earlier = this.#scanned;
+    if (outcome.kind === "failed") {
+      // As in the router, a failure after the first rows makes the page short.
+      if (earlier !== undefined) this.#respond(earlier);
+      else this.#exchange.fail(problemOf(outcome, servedHead(outcome, nodeName)));
+      return;
+    }
+    const { items, rest } = outcome;
+    const bytes = bytesOfItems(items);
+    const limit = this.#intent.limit - items.length;
+    const maxBytes = this.#intent.maxBytes - bytes - items.length * itemOverheadBytes;
+    // The first item of a chunk may have any size, but only that of a page may exceed the page's.
+    if (maxBytes < 0 && earlier !== undefined) return this.#respond(earlier);
+    this.#bytes += bytes;
+    if (!this.#exchange.admitRead(this.#bytes)) return;
+    if (items.length > 0) this.#texts.push(items.map(write).join(","));
+    const scanned = joined(earlier, outcome);
+    const timeoutMs = isReduced ? Math.floor(this.#deadlineMs - clock.nowMs()) : 0;
+    if (rest === undefined || Math.min(limit, maxBytes, timeoutMs) <= 0) return this.#respond(scanned);
+    const { range, reverse } = this.#intent;
+    const remainder = reverse ? { ...range, end: rest } : { ...range, start: rest };
+    this.#scanned = scanned;
+    this.#intent = { ...this.#intent, range: remainder, limit, maxBytes, timeoutMs };
+    this.next();
+  }
+
+  #respond(scanned: Scanned): void {
+    const page = `{"items":[${this.#texts.join(",")}],"cursor":${JSON.stringify(cursorOf(scanned.rest))}}`;
+    const head = scannedHead(scanned, this.#options.nodeName);
+    this.#exchange.respond(200, `${head}Content-Type: application/json\r\n`, page);
+  }
+}
+
+/** Describes two consecutive chunks together, without their items. */
+function joined(earlier: Scanned | undefined, later: Scanned): Scanned {
+  if (earlier === undefined) return { ...later, items: [] };
+  const { stalenessMs } = later;
+  return {
+    ...later,
+    items: [],
+    shards: [...new Set([...earlier.shards, ...later.shards])],
+    nodes: [...new Set([...earlier.nodes, ...later.nodes])],
+    ...(stalenessMs === undefined ? {} : { stalenessMs: Math.max(stalenessMs, earlier.stalenessMs ?? 0) }),
+  };
+}

@@ -1,0 +1,247 @@
+import { describe, expect, it } from "vitest";
+import { VirtualClock } from "#runtime";
+import { defaultRouterLimits, InFlight, type RouterLimits } from "../calls/in-flight.ts";
+import type { Failure } from "../outcome.ts";
+import type { AccountedRequest } from "./account.ts";
+import { Accounts } from "./accounts.ts";
+import { Sharing } from "./sharing.ts";
+
+/** A clock whose event loop is busy while the server is. */
+class BusyClock extends VirtualClock {
+  busyMs = 0;
+  freeMs = 0;
+
+  override idleMs(): number {
+    return this.nowMs() - this.busyMs + Math.max(0, this.freeMs - this.nowMs());
+  }
+}
+
+interface Count {
+  readonly latenciesMs: number[];
+  readonly failures: Failure[];
+}
+
+interface Shape {
+  readonly isRenewal?: boolean;
+  /** The request never ends, as at a shard without a quorum. */
+  readonly isStuck?: boolean;
+  readonly timeoutMs?: number;
+}
+
+/** A server that works on one request at a time, for 0.5 ms, and responds after a delay. */
+class Fixture {
+  readonly clock = new BusyClock();
+  readonly inFlight: InFlight;
+  readonly sharing: Sharing;
+  readonly accounts: Accounts;
+  delayMs = 2;
+  #counts = new Map<string, Count>();
+  readonly #stopped = new Set<string>();
+
+  constructor(limits: RouterLimits = defaultRouterLimits) {
+    this.inFlight = new InFlight(limits);
+    this.sharing = new Sharing(this.clock, this.inFlight);
+    this.accounts = new Accounts(this.sharing);
+  }
+
+  of(name: string): Count {
+    const count = this.#counts.get(name) ?? { latenciesMs: [], failures: [] };
+    this.#counts.set(name, count);
+    return count;
+  }
+
+  served(name: string): number {
+    return this.of(name).latenciesMs.length;
+  }
+
+  p99Ms(name: string): number {
+    return (
+      this.of(name).latenciesMs.toSorted((a, b) => a - b)[Math.floor(this.served(name) * 0.99)] ?? Number.NaN
+    );
+  }
+
+  /** Discards the counts so far, and runs. */
+  run(ms: number): void {
+    this.#counts = new Map();
+    this.clock.advance(ms);
+  }
+
+  stop(name: string): void {
+    this.#stopped.add(name);
+  }
+
+  send(
+    name: string,
+    { isRenewal = false, isStuck, timeoutMs = 5_000 }: Shape = {},
+    then = (): void => {},
+  ): void {
+    const { clock, inFlight } = this;
+    const [account, sentMs] = [this.accounts.of({ name }), clock.nowMs()];
+    const request: AccountedRequest = {
+      isRenewal,
+      work: "write",
+      patienceMs: () => timeoutMs,
+      start: () => {
+        if (!inFlight.enter(0)) {
+          account.complete(request);
+          return request.reject({ kind: "failed", code: "too_busy", detail: "full", attempts: 0 });
+        }
+        if (isStuck === true) return;
+        this.work(0.5, () => {
+          inFlight.leave(0);
+          account.complete(request, true);
+          this.of(name).latenciesMs.push(clock.nowMs() - sentMs);
+          then();
+        });
+      },
+      reject: (failure) => {
+        this.of(name).failures.push(failure);
+        clock.after(1, then);
+      },
+    };
+    account.admit(request, 0, sentMs);
+  }
+
+  work(ms: number, done: () => void): void {
+    const { clock } = this;
+    clock.freeMs = Math.max(clock.freeMs, clock.nowMs()) + ms;
+    clock.busyMs += ms;
+    clock.after(clock.freeMs - clock.nowMs() + this.delayMs, done);
+  }
+
+  flood(name: string, connections: number, shape: Shape = {}): void {
+    const next = (): void => void (this.#stopped.has(name) || this.send(name, shape, next));
+    for (let i = 0; i < connections; i++) next();
+  }
+
+  /** Scans of 1,000 rows, which take 0.05 ms each. */
+  scan(name: string): void {
+    this.accounts.of({ name }).scanChunk({
+      size: { limit: 1_000, maxBytes: 2 ** 20 },
+      timeoutMs: 5_000,
+      isUrgent: false,
+      read: ({ limit }, done) =>
+        this.work(limit / 20, () => {
+          this.of(`${name} rows`).latenciesMs.push(limit);
+          done(limit * 200);
+          this.scan(name);
+        }),
+      reject: () => this.scan(name),
+    });
+  }
+
+  trickle(name: string, everyMs = 13): void {
+    if (this.#stopped.has(name)) return;
+    this.send(name);
+    this.clock.after(everyMs, () => this.trickle(name, everyMs));
+  }
+}
+
+/** The requests that the server can serve in 8 s. */
+const capacity = 16_000;
+
+/** A flood that has been limited for a while. */
+function limited(connections = 200): Fixture {
+  const f = new Fixture();
+  f.flood("flood", connections);
+  f.run(500);
+  f.trickle("victim");
+  f.run(2_500);
+  return f;
+}
+
+describe("R86: sharing a process", () => {
+  it("holds nothing and sets no timer while one principal floods", () => {
+    const f = new Fixture();
+    f.flood("flood", 500);
+    f.run(1_000);
+    expect([f.inFlight.requests, f.clock.pending, f.sharing.isContended]).toEqual([500, 500, false]);
+  });
+
+  it("keeps a light principal within 3 times its latency, and leaves the flood most of the capacity", () => {
+    const f = limited();
+    f.run(8_000);
+    expect(f.p99Ms("victim")).toBeLessThan(3 * 2.5);
+    expect(f.served("flood")).toBeGreaterThan(0.75 * capacity);
+    expect([f.of("victim").failures, f.of("flood").failures]).toEqual([[], []]);
+  });
+
+  it("reads a flood's scans in small chunks, with pauses", () => {
+    const f = new Fixture();
+    f.trickle("victim");
+    f.scan("flood");
+    f.run(3_000);
+    f.run(8_000);
+    // A whole scan takes 50 ms, and the smallest chunk 6.4 ms.
+    expect(f.p99Ms("victim")).toBeLessThan(10);
+    expect(Math.max(...f.of("flood rows").latenciesMs)).toBeLessThan(200);
+    expect(f.served("flood rows")).toBeGreaterThan(100);
+  });
+
+  it("gives two heavy principals about equal parts of all the capacity", () => {
+    const f = new Fixture();
+    f.flood("larger", 800);
+    f.flood("smaller", 50);
+    f.run(3_000);
+    f.run(8_000);
+    expect(f.served("smaller")).toBeGreaterThan(0.4 * capacity);
+    expect(f.served("larger")).toBeGreaterThan(0.45 * capacity);
+  });
+
+  it("does not starve a heavy principal for a latency that it does not cause", () => {
+    const f = new Fixture();
+    f.delayMs = 40;
+    f.flood("flood", 40);
+    f.trickle("victim");
+    f.run(4_000);
+    f.sharing.stats.held = 0;
+    f.run(8_000);
+    expect([f.sharing.window, f.sharing.stats.held]).toEqual([undefined, 0]);
+  });
+
+  it("does not limit a flood for single requests of another principal", () => {
+    const f = new Fixture();
+    f.flood("flood", 200);
+    f.trickle("operator", 1_500);
+    f.run(5_000);
+    expect(f.sharing.stats.held).toBe(0);
+  });
+
+  it("lifts the limit after the light principal has stopped", () => {
+    const f = limited();
+    expect(f.inFlight.requests).toBeLessThan(20);
+    f.stop("victim");
+    f.run(1_200);
+    expect([f.inFlight.requests, f.clock.pending, f.sharing.isContended]).toEqual([200, 200, false]);
+  });
+
+  it("rejects a held request within its timeout, and starts a renewal ahead of the others", () => {
+    const f = limited(1_000);
+    let isRenewed = false;
+    f.send("flood", { timeoutMs: 100 });
+    f.send("flood", { isRenewal: true }, () => {
+      isRenewed = true;
+    });
+    f.run(100);
+    const detail = "this node is overloaded, and flood has sent more than its share";
+    expect([isRenewed, f.of("flood").failures]).toMatchObject([true, [{ code: "too_busy", detail }]]);
+  });
+
+  it("serves a limited principal's other requests while some are stuck", () => {
+    const f = limited();
+    for (let i = 0; i < 8; i++) f.send("flood", { isStuck: true });
+    f.run(2_000);
+    expect(f.served("flood")).toBeGreaterThan(capacity / 4 / 2);
+  });
+
+  it("keeps a reserve of the router's requests in flight for other principals", () => {
+    const f = new Fixture({ requests: 1_000, bytes: 2 ** 20 });
+    for (let i = 0; i < 1_001; i++) f.send("greedy", { isStuck: true });
+    expect([f.inFlight.requests, f.of("greedy").failures.length]).toEqual([1_000, 1]);
+    f.trickle("other", 100);
+    f.send("greedy", { isStuck: true });
+    expect(f.of("greedy").failures).toHaveLength(2);
+    f.run(3_050);
+    expect([f.served("other"), f.inFlight.requests]).toEqual([31, 1_000]);
+  });
+});

@@ -1,0 +1,268 @@
+import type { Clock } from "#runtime";
+import type { InFlight } from "../calls/in-flight.ts";
+import { LatencySignal } from "./latency-signal.ts";
+import type { Share, ShareContext } from "./share.ts";
+
+/** The interval at which the window is adjusted. */
+const periodMs = 50;
+/** The interval at which the delay of the event loop is sampled, while a principal is heavy. */
+const pulseMs = 10;
+/** A principal is active for this long after a request, and a signal counts for this long after a sample. */
+const activeMs = 1_000;
+/** A principal is protected from this many requests on, so that a single one slows down no other. */
+const requestsMin = 3;
+/** The least demand of a heavy principal, in units. */
+const heavyUnitsMin = 4;
+/** A light principal has at most this fraction of the largest demand. */
+const lightShareMax = 2 / 3;
+/** A light principal may exceed the window by this many units, and by twice its demand. */
+const lightBurstUnits = 64;
+/** In units. Below 1, a heavy principal has pauses between its requests. */
+const windowMin = 0.5;
+const firstWindowMax = 16;
+/**
+ * The tolerated latency as a multiple of the baseline. It falls from `light` towards `heavy` as the protected
+ * principal's demand grows, so that two heavy ones share a busy node about equally.
+ */
+const tolerance = { light: 1.8, heavy: 1.2 };
+/**
+ * The event loop's utilization below which it has capacity to spare, and above which it may be overloaded.
+ */
+const utilization = { spare: 0.25, busy: 0.7 };
+/** With this demand, a principal may overload a disk or another node while this event loop is idle. */
+const overloadUnitsMin = 32;
+/** A period counts towards an overload if a mean latency exceeds the tolerated one by this much. */
+const overloadExcessMs = 2;
+/** Limiting starts when the count of such periods, which decays in each period, reaches `strikes`. */
+const onset = { strikes: 1.5, decay: 0.9 };
+/**
+ * Baselines are taken at the same wall-clock times on all nodes. A node that took one alone would include the
+ * queueing that the others allow, and all would raise their windows in turn. Samples count after `settleMs`.
+ */
+const baseline = { everyMs: 4_000, settleMs: 50, forMs: 250 };
+/** The first baseline must wait for the queues of the overload to empty. */
+const firstBaseline = { settleMs: 300, forMs: 600 };
+
+type State =
+  /** At most one principal is active. Nothing is counted. */
+  | { readonly kind: "alone" }
+  | { readonly kind: "observing"; strikes: number }
+  /** `limitedMs` is when the window last delayed any work. */
+  | { readonly kind: "limiting"; readonly firstBaselineMs: number; window: number; limitedMs: number };
+
+/** How the active principals compare in one period. */
+interface Contest {
+  /** The greatest demand of a light principal. */
+  readonly lightUnitsMax: number;
+  readonly largestUnits: number;
+  /** No heavy principal gets less than the lightest one takes. */
+  readonly windowMin: number;
+  readonly factor: number;
+  /** The latencies of the light principals, and the delay of the event loop. */
+  readonly signals: readonly LatencySignal[];
+}
+
+/**
+ * Shares a process between principals under overload (R86, ADR 56). While the latency of a light principal is
+ * well above its baseline, the heavy ones get a window of work in flight, which shrinks until it no longer
+ * is. The queue then forms before admission, where it delays only its own principal, instead of in event
+ * loops, logs and disks, where it delays all.
+ */
+export class Sharing implements ShareContext {
+  readonly clock: Clock;
+  /** Requests and chunks of scans. */
+  readonly stats = { held: 0, rejected: 0 };
+  /** Several principals are active, so their requests must pass their shares. */
+  isContended = false;
+  readonly #inFlight: InFlight;
+  readonly #active = new Set<Share>();
+  readonly #loop = new LatencySignal();
+  #state: State = { kind: "alone" };
+  #last: Share | undefined;
+  #pulseDueMs = 0;
+  #periodStartMs = 0;
+  #idleMs = 0;
+
+  constructor(clock: Clock, inFlight: InFlight) {
+    this.clock = clock;
+    this.#inFlight = inFlight;
+  }
+
+  /** The window of the heavy principals in units; undefined if they have none. */
+  get window(): number | undefined {
+    return this.#state.kind === "limiting" ? this.#state.window : undefined;
+  }
+
+  /** Whether the router's requests or bytes in flight have reached their reserve. */
+  isFull(bytes: number): boolean {
+    return this.#inFlight.isAtLimit(bytes);
+  }
+
+  /** Records a request. @returns whether it must pass its share */
+  notice(share: Share, nowMs: number): boolean {
+    if (!this.isContended) {
+      const last = this.#last;
+      if (last === share) return false;
+      this.#last = share;
+      if (last === undefined) return false;
+      this.#begin(nowMs);
+      this.#activate(last, nowMs);
+    }
+    if (share.requests === 0) this.#activate(share, nowMs);
+    else share.requests += 1;
+    share.seenMs = nowMs;
+    return true;
+  }
+
+  #begin(nowMs: number): void {
+    this.#setState({ kind: "observing", strikes: 0 });
+    this.#periodStartMs = nowMs;
+    this.#idleMs = this.clock.idleMs();
+    this.#pulseAfter(periodMs, nowMs);
+  }
+
+  #activate(share: Share, nowMs: number): void {
+    this.#active.add(share);
+    share.requests = 1;
+    share.seenMs = nowMs;
+    share.demand = 0;
+    share.setWindow((this.window ?? Number.POSITIVE_INFINITY) + lightBurstUnits, false, nowMs);
+  }
+
+  #deactivate(share: Share, nowMs: number): void {
+    this.#active.delete(share);
+    share.requests = 0;
+    share.setWindow(Number.POSITIVE_INFINITY, false, nowMs);
+  }
+
+  #setState(state: State): void {
+    this.#state = state;
+    this.isContended = state.kind !== "alone";
+    this.#inFlight.hasReserve = this.isContended;
+  }
+
+  #pulseAfter(delayMs: number, nowMs: number): void {
+    this.#pulseDueMs = nowMs + delayMs;
+    this.clock.after(delayMs, this.#pulse);
+  }
+
+  readonly #pulse = (): void => {
+    const nowMs = this.clock.nowMs();
+    this.#loop.add(Math.max(0, nowMs - this.#pulseDueMs));
+    // A real timer can be early by a fraction of a millisecond.
+    if (nowMs - this.#periodStartMs > periodMs - pulseMs / 2) this.#endPeriod(nowMs);
+    if (!this.isContended) return;
+    const hasHeavy = [...this.#active].some(({ demand }) => demand >= heavyUnitsMin);
+    this.#pulseAfter(hasHeavy ? pulseMs : periodMs, this.clock.nowMs());
+  };
+
+  #endPeriod(nowMs: number): void {
+    const [tookMs, idleMs] = [nowMs - this.#periodStartMs, this.clock.idleMs()];
+    const busy = 1 - (idleMs - this.#idleMs) / tookMs;
+    this.#periodStartMs = nowMs;
+    this.#idleMs = idleMs;
+    let wasLimiting = false;
+    for (const share of this.#active) {
+      if (share.endPeriod(nowMs, tookMs)) wasLimiting = true;
+      else if (nowMs - share.seenMs > activeMs) this.#deactivate(share, nowMs);
+    }
+    const contest = this.#contest(busy);
+    const state = this.#state;
+    if (contest === undefined) this.#setState({ kind: "observing", strikes: 0 });
+    else if (state.kind === "observing") this.#observe(state, contest, busy, nowMs);
+    else if (state.kind === "limiting") this.#limit(state, contest, wasLimiting, nowMs);
+    this.#loop.endPeriod(nowMs);
+    for (const share of this.#active) {
+      for (const signal of Object.values(share.signals)) signal.endPeriod(nowMs);
+      this.#assignWindow(share, contest, nowMs);
+    }
+    // The principal that has filled the router may have stopped sending, but the other still needs the
+    // reserve.
+    if (this.#active.size > 1 || (this.#active.size > 0 && this.isFull(0))) return;
+    for (const share of this.#active) {
+      this.#last = share;
+      this.#deactivate(share, nowMs);
+    }
+    this.#setState({ kind: "alone" });
+  }
+
+  /** @returns undefined unless there is a heavy principal and a lighter one */
+  #contest(busy: number): Contest | undefined {
+    const steady = [...this.#active].filter(({ requests }) => requests >= requestsMin);
+    const largestUnits = Math.max(0, ...[...this.#active].map(({ demand }) => demand));
+    const leastUnits = Math.min(...steady.map(({ demand }) => demand));
+    const lightUnitsMax = Math.min(largestUnits * lightShareMax, Math.max(2 * leastUnits, heavyUnitsMin));
+    if (largestUnits < heavyUnitsMin || leastUnits > lightUnitsMax) return undefined;
+    const light = steady.filter(({ demand }) => demand <= lightUnitsMax);
+    const lightness = busy < utilization.spare ? 1 : 1 / (1 + leastUnits);
+    return {
+      lightUnitsMax,
+      largestUnits,
+      windowMin: Math.max(windowMin, leastUnits),
+      factor: tolerance.heavy + (tolerance.light - tolerance.heavy) * lightness,
+      signals: [this.#loop, ...light.flatMap(({ signals }) => Object.values(signals))],
+    };
+  }
+
+  #observe(state: State & { kind: "observing" }, contest: Contest, busy: number, nowMs: number): void {
+    const { largestUnits, factor, signals } = contest;
+    const sampled = signals.filter(({ hasSamples }) => hasSamples);
+    const isLoaded = busy >= utilization.busy || largestUnits >= overloadUnitsMin;
+    const isLate = sampled.some((signal) => signal.excessMs(factor) > overloadExcessMs);
+    state.strikes = state.strikes * onset.decay + (isLoaded && isLate ? 1 : 0);
+    if (state.strikes < onset.strikes) return;
+    const window = Math.max(contest.windowMin, Math.min(firstWindowMax, largestUnits / 4));
+    for (const signal of signals) signal.window = window;
+    const isKnown = sampled.every(({ hasBaseline }) => hasBaseline);
+    this.#setState({
+      kind: "limiting",
+      firstBaselineMs: isKnown ? Number.NEGATIVE_INFINITY : nowMs,
+      window: isKnown ? window : contest.windowMin,
+      limitedMs: nowMs,
+    });
+  }
+
+  #limit(state: State & { kind: "limiting" }, contest: Contest, wasLimiting: boolean, nowMs: number): void {
+    const sinceFirstMs = nowMs - state.firstBaselineMs;
+    const isFirst = sinceFirstMs < firstBaseline.forMs + periodMs;
+    const { settleMs, forMs } = isFirst ? firstBaseline : baseline;
+    const phaseMs = isFirst ? sinceFirstMs : (this.clock.wallMicros() / 1000) % baseline.everyMs;
+    const sampled = contest.signals.filter(({ hasSamples }) => hasSamples);
+    if (wasLimiting) state.limitedMs = nowMs;
+    if (phaseMs < forMs + periodMs) {
+      // The period that has ended began before `phaseMs`, and the window was reduced up to a period late.
+      if (phaseMs >= settleMs + (isFirst ? 0 : periodMs)) for (const signal of sampled) signal.learn(isFirst);
+    } else if (nowMs - state.limitedMs > activeMs) {
+      this.#setState({ kind: "observing", strikes: 0 });
+      return;
+    } else this.#adjust(sampled, contest, this.#allowed(contest, nowMs), wasLimiting);
+    state.window = Math.max(contest.windowMin, phaseMs < forMs ? 0 : this.#allowed(contest, nowMs));
+  }
+
+  #allowed({ signals }: Contest, nowMs: number): number {
+    const current = signals.filter(
+      ({ hasBaseline, sampledMs }) => hasBaseline && nowMs - sampledMs < activeMs,
+    );
+    return Math.min(this.#loop.window, ...current.map(({ window }) => window));
+  }
+
+  /**
+   * Each signal has its own window, and the least one applies. With one window for all, the noise of each
+   * would shrink it.
+   */
+  #adjust(sampled: readonly LatencySignal[], contest: Contest, window: number, wasLimiting: boolean): void {
+    for (const signal of sampled) {
+      const gain = signal.hasBaseline ? signal.gain(contest.factor) : 2;
+      const next = Math.min(signal.window, 2 * window) * (wasLimiting ? gain : Math.min(1, gain));
+      signal.window = Math.max(contest.windowMin, next);
+    }
+  }
+
+  #assignWindow(share: Share, contest: Contest | undefined, nowMs: number): void {
+    const { window } = this;
+    if (window === undefined || contest === undefined)
+      share.setWindow(Number.POSITIVE_INFINITY, false, nowMs);
+    else if (share.demand > contest.lightUnitsMax) share.setWindow(window, true, nowMs);
+    else share.setWindow(window + lightBurstUnits + 2 * share.demand, false, nowMs);
+  }
+}
