@@ -124,7 +124,10 @@ export function errorCode(error: unknown): string {
   return (error as NodeJS.ErrnoException).code ?? errorCode(error.cause ?? error.message);
 }
 
+export const expiredHint = "the server's certificate or its authority has expired";
+
 function hintOf(code: string): string {
+  if (code === "CERT_HAS_EXPIRED") return expiredHint;
   if (/ALERT/.test(code))
     return "the server requires a trusted client certificate: pass --tls-cert and --tls-key";
   if (/ALTNAME/.test(code)) return "the server's certificate is for another name";

@@ -2,7 +2,7 @@ import * as set from "../args/flags.ts";
 import type { Command } from "../command.ts";
 import { within } from "./admin/flags.ts";
 import { dataCommands } from "./data/catalog.ts";
-import { initCommand } from "./init/command.ts";
+import { certsCommand, initCommand } from "./init/command.ts";
 import { standbyCommands } from "./standby/catalog.ts";
 
 const client = { passes: false, settings: set.clientSettings };
@@ -118,6 +118,7 @@ export const commands: readonly Command[] = [
     load: async () => (await import("./server/server.ts")).router,
   },
   initCommand,
+  certsCommand,
   {
     name: "nats-config",
     summary: "Print a nats-server.conf for a cluster's hosts: a full mesh with mutual TLS",

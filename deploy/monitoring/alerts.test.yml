@@ -367,6 +367,21 @@ tests:
 
   - interval: 1m
     input_series:
+      # 30 days and an hour after the test's start.
+      - series: kvorum_certificate_expiry_timestamp_seconds{job="kvorum", instance="a", file="tls_cert"}
+        values: 2595600x90
+    alert_rule_test:
+      - { alertname: KvorumCertificateExpiring, eval_time: 60m }
+      - alertname: KvorumCertificateExpiring
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a, file: tls_cert }
+            exp_annotations:
+              summary: The tls_cert of a expires within 30 days.
+              runbook: docs/guides/monitoring.md#kvorumcertificateexpiring
+
+  - interval: 1m
+    input_series:
       - series: kvorum_backup_lag_seconds{job="kvorum-backup", instance="a"}
         values: 0x10 60+60x20
     alert_rule_test:

@@ -188,6 +188,15 @@ groups:
         annotations:
           summary: "Most block reads of {{ $labels.instance }} miss its cache."
           runbook: docs/guides/monitoring.md#kvorumcachetoosmall
+  - name: kvorum-certificates
+    rules:
+      - alert: KvorumCertificateExpiring
+        expr: kvorum_certificate_expiry_timestamp_seconds{job=~".*kvorum.*"} - time() < 30 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.file }} of {{ $labels.instance }} expires within 30 days."
+          runbook: docs/guides/monitoring.md#kvorumcertificateexpiring
   - name: kvorum-backup
     rules:
       - alert: KvorumBackupLagging

@@ -7,13 +7,15 @@ import { inheritedEnvironment } from "../support/launcher/processes.ts";
 import { root } from "../support/launcher/root.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
 import { until } from "../support/wait.ts";
+import { Load } from "./load.ts";
 import { Machine, Network, npmAccess } from "./machine.ts";
-import { requireTools, tool } from "./tools.ts";
+import { newerNatsServer, requireTools, tool } from "./tools.ts";
 
 const scope = fileScope();
 const names = ["operator", "a.example", "b.example", "c.example", "d.example", "e.example", "f.example"];
 const machines = new Map<string, Machine>();
 /** Starts a fresh machine with that name. */
+let network: Network;
 let boot: (name: string) => Promise<void>;
 
 function machine(name: string): Machine {
@@ -46,7 +48,7 @@ function untilHealthy(up: number): Promise<unknown> {
 }
 
 beforeAll(async () => {
-  requireTools("ssh", "ssh-keygen", "sshd", "sudo", "nats-server", "systemd-analyze", "shellcheck");
+  requireTools("curl", "ssh", "ssh-keygen", "sshd", "sudo", "nats-server", "systemd-analyze", "shellcheck");
   const shared = scope.folder();
   await tool(["npm", "pack", "--pack-destination", shared]);
   const [tarball = ""] = readdirSync(shared);
@@ -59,7 +61,7 @@ beforeAll(async () => {
   const { registry, copies } = await npmAccess();
   await tool(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", join(shared, "key")]);
   const [key, publicKey] = [readFileSync(join(shared, "key")), readFileSync(join(shared, "key.pub"), "utf8")];
-  const network = await Network.create(
+  network = await Network.create(
     scope,
     names.map((name) => [name]),
   );
@@ -126,13 +128,110 @@ it("each service can read only its own secret, and no other copy stays on the ho
   );
 });
 
-it("the guide's commands add a host, through sudo, without a change to the others", async () => {
+it("deploy.sh --restart restarts every host with its edited configuration", async () => {
+  const pid = await machine("c.example").sh("cat /run/kvorum.pid");
+  await asOperator(`sed -i '1a "redis": "0.0.0.0:6379",' kvorum-prod/hosts/*/kvorum.json`);
+  const out = await asOperator("kvorum-prod/deploy.sh --restart");
+  for (const line of ["kvorum.json has changed", "n3 can be stopped"]) expect(out).toContain(line);
+  expect(await machine("c.example").sh("cat /run/kvorum.pid")).not.toBe(pid);
+  await untilHealthy(3);
+});
+
+describe("under load, without a failed request", () => {
+  const hosts = ["a.example", "b.example", "c.example"];
+  const onAll = (script: string): Promise<string[]> =>
+    Promise.all(hosts.map((host) => machine(host).sh(script)));
+  const follow = (heading: string): Promise<string> =>
+    asOperator(commandsOf("certificates.md", heading).join("\n"));
+  const untilMeshed = (): Promise<unknown> =>
+    until(
+      "each NATS server has a route to every other",
+      async () =>
+        (await onAll("ss -Htn state established '( sport = :6222 or dport = :6222 )'")).every((sockets) =>
+          hosts.every((host) => sockets.includes(`${network.addressOf(host)}`)),
+        ),
+      { everyMs: 1_000 },
+    );
+  let load: Load;
+
+  beforeAll(async () => {
+    load = await Load.start(machine("operator"), "/root/kvorum-prod", hosts);
+    return () => load.stop();
+  });
+
+  it("one command renews the certificates, and restarts nothing", async () => {
+    const [pids, certificates] = [
+      await onAll("cat /run/kvorum*.pid"),
+      await onAll("cat /etc/kvorum/cert.pem"),
+    ];
+    expect(commandsOf("certificates.md", "Renew the certificates")).toHaveLength(1);
+    await follow("Renew the certificates");
+    for (const renewed of await onAll("cat /etc/kvorum/cert.pem"))
+      expect(certificates).not.toContain(renewed);
+    expect(await onAll("cat /run/kvorum*.pid")).toEqual(pids);
+    expect(await asOperator("kvorum doctor")).toMatch(/^ok +certificates: .*in 82\d days/m);
+    const scraper = "--cacert kvorum-prod/ca.pem --oauth2-bearer $(cat kvorum-prod/metrics.token)";
+    expect(await asOperator(`curl -sSf ${scraper} https://a.example:7401/metrics`)).toContain(
+      'file="nats_tls_ca"',
+    );
+    await expect(asOperator(`curl -sSf ${scraper} https://a.example:7401/v1/kv/greeting`)).rejects.toThrow(
+      "403",
+    );
+    printFigure(`renewal: ${await load.check()}`);
+  });
+
+  it("three steps rotate the authority, and wait for a host that is out of reach", async () => {
+    const [add = "", change = "", drop = ""] = commandsOf("certificates.md", "Rotate the authority");
+    const pids = await onAll("cat /run/kvorum.pid");
+    await asOperator(`cp kvorum-prod/ca.pem old-ca.pem; cp -a kvorum-prod old-folder; ${add}`);
+    await load.trust();
+    await machine("b.example").sh("kill $(cat /run/sshd.pid)");
+    await expect(asOperator(change)).rejects.toThrow("b.example is out of date: cert.pem key.pem\n");
+    await expect(asOperator(drop)).rejects.toThrow("the previous step has not reached b.example:");
+    // Routes and clients connect again while the hosts have certificates of different authorities.
+    await machine("c.example").sh("systemctl restart kvorum-nats");
+    await untilMeshed();
+    await machine("b.example").sh("/usr/sbin/sshd");
+    await asOperator(`kvorum-prod/deploy.sh b.example; ${drop}`);
+    await load.trust();
+    expect(await onAll("grep -c BEGIN /etc/kvorum/ca.pem")).toEqual(["1\n", "1\n", "1\n"]);
+    await expect(asOperator("kvorum status --tls-ca old-ca.pem")).rejects.toThrow("not trusted");
+    await expect(asOperator("old-folder/deploy.sh a.example")).rejects.toThrow(
+      "another certificate authority",
+    );
+    expect(await onAll("cat /run/kvorum.pid")).toEqual(pids);
+    printFigure(`rotation: ${await load.check()}`);
+  });
+
+  // Each restarted server also connects to servers that have only reloaded the new authority.
+  it("the guide's command upgrades NATS, one server at a time", async () => {
+    const [before] = await onAll("nats-server --version");
+    const program = readFileSync(await newerNatsServer(scope.folder()));
+    for (const host of hosts) machine(host).write("/usr/local/sbin/nats-server", program, 0o755);
+    const out = await asOperator(commandsOf("deployment.md", "Upgrade NATS").join("\n"));
+    const [after = ""] = await onAll("nats-server --version");
+    expect(after).not.toBe(before);
+    expect(out.match(/(?<=^NATS )\S+/gm)).toEqual(hosts.map(() => /[\d.]+$/m.exec(after)?.[0]));
+    for (const log of await onAll("cat /var/log/kvorum-nats.log"))
+      expect(log).toContain("Entering lame duck mode");
+    await untilMeshed();
+    printFigure(`${before?.trim()} to ${after.trim()}: ${await load.check()}`);
+  });
+});
+
+it("the guide's commands add a host, through sudo, whose node outlives its own NATS server", async () => {
   await machine("d.example").sh(
     "useradd -m -p '*' ops; echo 'ops ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/ops",
   );
-  await asOperator(["export SSH_USER=ops", ...commandsOf("deployment.md", "Add a host")].join("\n"));
+  const [add, deploy, ...rest] = commandsOf("deployment.md", "Add a host");
+  await asOperator([add, `SSH_USER=ops ${deploy}`, ...rest].join("\n"));
   await untilHealthy(4);
-  expect(await asOperator("kvorum get greeting --url https://d.example:7401")).toContain("hello");
+  expect(await asOperator("cat kvorum-prod/admin.json")).toContain("https://d.example:7401");
+  await machine("d.example").sh("kill $(cat /run/kvorum-nats.pid)");
+  expect(await asOperator("kvorum get greeting --timeout 1m --url https://d.example:7401")).toContain(
+    "hello",
+  );
+  await machine("d.example").sh("systemctl restart kvorum-nats");
 });
 
 it("a repeated deploy.sh reloads the tokens, and another cluster's folder is rejected", async () => {
@@ -147,13 +246,6 @@ it("a repeated deploy.sh reloads the tokens, and another cluster's folder is rej
   await expect(asOperator("kvorum init --dir other a.example; other/deploy.sh")).rejects.toThrow(
     "another certificate authority",
   );
-});
-
-it("deploy.sh --restart restarts every host", async () => {
-  const pid = await machine("c.example").sh("cat /run/kvorum.pid");
-  expect(await asOperator("kvorum-prod/deploy.sh --restart")).toContain("n3 can be stopped");
-  expect(await machine("c.example").sh("cat /run/kvorum.pid")).not.toBe(pid);
-  await untilHealthy(4);
 });
 
 it("a host rejoins after a restart of its services, and the cluster then survives the loss of another", async () => {
@@ -194,6 +286,18 @@ describe("another cluster, with a backup", () => {
       err: "",
     });
 
+  const untilArchived = (written: string): Promise<unknown> =>
+    until(
+      "the archive has the write",
+      async () => {
+        const { ranges } = JSON.parse(
+          await machine("e.example").sh("kvorum backup verify /mnt/disk/archive --json"),
+        );
+        return ranges.at(-1).to >= JSON.parse(written).revision;
+      },
+      { everyMs: 1_000 },
+    );
+
   beforeAll(async () => {
     await machine("operator").sh("command -v kvorum || npm install --global ./kvorum-*.tgz", {
       workdir: "/root",
@@ -211,16 +315,8 @@ describe("another cluster, with a backup", () => {
     await host.sh("mkdir -p /mnt/disk");
     expect(await operate(deploy)).toContain("the backup runs on e.example");
     await verifyUnit("e.example");
-    const { revision } = JSON.parse(await operate("kvorum put a archived --json"));
+    await untilArchived(await operate("kvorum put a archived --json"));
     expect(JSON.parse(await operate("kvorum history a --json"))).toMatchObject({ by: "admin" });
-    await until(
-      "the archive has the write",
-      async () => {
-        const { ranges } = JSON.parse(await host.sh("kvorum backup verify /mnt/disk/archive --json"));
-        return ranges.at(-1).to >= revision;
-      },
-      { everyMs: 1_000 },
-    );
     const admin = `--url https://e.example:7401 --tls-ca /etc/kvorum/ca.pem --token ${(await operate("cat kvorum-saved/admin.token")).trim()}`;
     await host.sh(`kvorum restore /mnt/disk/archive --keyspace default --into copy ${admin}`);
     expect(await operate("kvorum get a --keyspace copy")).toContain("archived");
@@ -228,6 +324,16 @@ describe("another cluster, with a backup", () => {
     expect(await host.sh("cd /etc/kvorum; stat -c '%U %a' backup.json /mnt/disk/archive")).toBe(
       "kvorum-backup 600\nkvorum-backup 700\n",
     );
+  });
+
+  it("continues its archive through a rotation of the authority, without a restart", async () => {
+    const host = machine("e.example");
+    const pid = await host.sh("cat /run/kvorum-backup.pid");
+    const steps = commandsOf("certificates.md", "Rotate the authority");
+    await operate(["export KVORUM_CLUSTER=saved", ...steps].join("\n"));
+    await untilArchived(await operate("kvorum put b rotated --json"));
+    expect(await host.sh("cat /run/kvorum-backup.pid")).toBe(pid);
+    expect(await host.sh("cat /var/log/kvorum-backup.log")).not.toContain("certificate");
   });
 
   it("gives an added host's follower its S3 credentials, and keeps those that were rotated there", async () => {

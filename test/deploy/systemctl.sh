@@ -28,12 +28,14 @@ stop() {
 }
 
 case "$verb" in
+show) unit=$4 && if is_active; then cat "/run/$unit.pid"; else echo 0; fi && exit ;;
 daemon-reload) exit ;;
 enable) exec /usr/bin/systemctl --root=/ enable --quiet "$@" ;;
 esac
 for unit in "$@"; do
   case "$verb" in
   is-active) is_active ;;
+  start) is_active || start ;;
   restart) if is_active; then stop; fi && start ;;
   reload-or-restart) if is_active; then MAINPID=$(cat "/run/$unit.pid") sh -c "$(field ExecReload)"; else start; fi ;;
   *) echo "systemctl: $verb is not supported" >&2 && exit 1 ;;

@@ -1,7 +1,8 @@
 /** The outside programs that the checks need. @module */
-import { existsSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { runCommand } from "../support/launcher/command.ts";
+import { inheritedEnvironment } from "../support/launcher/processes.ts";
 import { root } from "../support/launcher/root.ts";
 import type { DeployProgram } from "../verify/programs.ts";
 
@@ -25,4 +26,30 @@ export async function tool(
   const { code, out, err } = await runCommand(program, args, { folder: root, environment });
   if (code !== 0) throw new Error(`${command.join(" ")}: exit code ${code}\n${out}${err}`);
   return out;
+}
+
+/**
+ * Unpacks the nats-server of Debian 13 from this machine's mirror. It changes none of apt's own files.
+ * @returns the program's path
+ */
+export async function newerNatsServer(folder: string): Promise<string> {
+  const mirrors = await tool(["apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian"]);
+  const keys = "/usr/share/keyrings/debian-archive-keyring.gpg";
+  writeFileSync(
+    join(folder, "sources.list"),
+    `deb [signed-by=${keys}] ${mirrors.split("\n")[0]} trixie main\n`,
+  );
+  mkdirSync(join(folder, "lists/partial"), { recursive: true });
+  const options = [
+    `Dir::Etc::sourcelist=${folder}/sources.list`,
+    "Dir::Etc::sourceparts=-",
+    `Dir::State::lists=${folder}/lists`,
+    `Dir::Cache=${folder}`,
+    "Acquire::Languages=none",
+  ].flatMap((option) => ["-o", option]);
+  for (const command of [["update"], ["download", "nats-server"]])
+    await tool(["env", "-C", folder, "apt-get", ...options, ...command], inheritedEnvironment());
+  const archive = readdirSync(folder).find((name) => name.endsWith(".deb")) ?? "";
+  await tool(["dpkg-deb", "--extract", join(folder, archive), folder]);
+  return join(folder, "usr/sbin/nats-server");
 }

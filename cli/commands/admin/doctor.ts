@@ -5,10 +5,12 @@ import { defaultUrls, openApi } from "../../api/api.ts";
 import { fetchOne } from "../../api/documents.ts";
 import type { Received } from "../../api/response-types.ts";
 import { json, url } from "../../args/flags.ts";
+import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { bytesText } from "../../output/table.ts";
 import { describeStatus, fetchStatus } from "../standby/state.ts";
+import { certificateVerdicts } from "./doctor-certificates.ts";
 import { localViews, report } from "./without-quorum.ts";
 
 interface Finding {
@@ -24,7 +26,13 @@ const standbyLagMsMax = 60_000;
 
 /** `kvorum doctor`: exits with 1 if a check fails; warnings do not affect the exit code. */
 export const doctor: Run = async (context) => {
-  const findings = [nodeVersion(), natsServer(), disk(), ...(await cluster(context))];
+  const findings = [
+    nodeVersion(),
+    natsServer(),
+    disk(),
+    ...(await cluster(context)),
+    ...(await certificates(context)),
+  ];
   const asJson = context.values.get(json, false);
   for (const finding of findings) {
     const line = `${finding.verdict.padEnd(7)}  ${finding.check}: ${finding.detail}`;
@@ -86,6 +94,15 @@ async function cluster(context: Context): Promise<readonly Finding[]> {
     const lines = views.length === 0 ? [] : report(views).filter((line) => line !== "");
     return [detail, ...lines].map((line) => ({ check: "cluster", verdict: "failed", detail: line }));
   }
+}
+
+async function certificates(context: Context): Promise<readonly Finding[]> {
+  // The check of the cluster has reported an unusable TLS flag.
+  const verdicts = await certificateVerdicts(context).catch((error: unknown) => {
+    if (error instanceof UsageError) return [];
+    throw error;
+  });
+  return verdicts.map((verdict) => ({ check: "certificates", ...verdict }));
 }
 
 async function standbyHealth(context: Context): Promise<Finding> {

@@ -1,7 +1,13 @@
 /** A private certificate authority, and the certificates that it issues to hosts. @module */
 // @peculiar/x509 needs this polyfill to be loaded first.
 import "reflect-metadata";
-import { createPrivateKey, KeyObject, X509Certificate as NodeCertificate, webcrypto } from "node:crypto";
+import {
+  createPrivateKey,
+  KeyObject,
+  X509Certificate as NodeCertificate,
+  randomBytes,
+  webcrypto,
+} from "node:crypto";
 import { isIP } from "node:net";
 import {
   AuthorityKeyIdentifierExtension,
@@ -15,6 +21,7 @@ import {
   X509Certificate,
   X509CertificateGenerator,
 } from "@peculiar/x509";
+import { certificatesOf } from "#transport";
 
 /** A certificate and its private key, in PEM. */
 export interface KeyedCertificate {
@@ -24,18 +31,21 @@ export interface KeyedCertificate {
 
 const algorithm = { name: "ECDSA", namedCurve: "P-256", hash: "SHA-256" };
 const dayMs = 86_400_000;
-const validDays = 3_650;
+const authorityDays = 3_650;
+/** Apple's clients reject a server certificate that is valid for longer, even from a private authority. */
+const certificateDays = 825;
 /** The longest common name that RFC 5280 allows. */
 const commonNameMax = 64;
 
 export async function createAuthority(cluster: string): Promise<KeyedCertificate> {
   const keys = await generateKeys();
   const certificate = await X509CertificateGenerator.createSelfSigned({
-    name: [{ O: ["Kvorum"] }, { CN: [cluster] }],
+    // The authorities of a rotation differ in name, because some clients find an issuer by its name alone.
+    name: [{ O: ["Kvorum"] }, { OU: [randomBytes(4).toString("hex")] }, { CN: [cluster] }],
     keys,
     signingAlgorithm: algorithm,
     notBefore: yesterday(),
-    notAfter: new Date(Date.now() + validDays * dayMs),
+    notAfter: new Date(Date.now() + authorityDays * dayMs),
     extensions: [
       new BasicConstraintsExtension(true, 0, true),
       new KeyUsagesExtension(KeyUsageFlags.keyCertSign | KeyUsageFlags.cRLSign, true),
@@ -45,9 +55,24 @@ export async function createAuthority(cluster: string): Promise<KeyedCertificate
   return toPem(certificate, keys.privateKey);
 }
 
-/** Issues a certificate for the host's servers and its NATS login. It expires with the authority. */
-export async function issueCertificate(authority: KeyedCertificate, host: string): Promise<KeyedCertificate> {
+/**
+ * Issues a certificate for the host's servers and its NATS login. It expires with the authority at the
+ * latest.
+ * @param previous - the certificate that it replaces, whose names it keeps
+ */
+export async function issueCertificate(
+  authority: KeyedCertificate,
+  host: string,
+  previous?: string,
+): Promise<KeyedCertificate> {
   const issuer = new X509Certificate(authority.cert);
+  const notBefore = yesterday();
+  // The period includes its last second.
+  const endMs = notBefore.getTime() + certificateDays * dayMs - 1_000;
+  const names =
+    previous === undefined
+      ? null
+      : new X509Certificate(previous).getExtension(SubjectAlternativeNameExtension);
   const der = createPrivateKey(authority.key).export({ type: "pkcs8", format: "der" });
   const keys = await generateKeys();
   const certificate = await X509CertificateGenerator.create({
@@ -58,13 +83,13 @@ export async function issueCertificate(authority: KeyedCertificate, host: string
     publicKey: keys.publicKey,
     signingKey: await webcrypto.subtle.importKey("pkcs8", der, algorithm, false, ["sign"]),
     signingAlgorithm: algorithm,
-    notBefore: yesterday(),
-    notAfter: issuer.notAfter,
+    notBefore,
+    notAfter: new Date(Math.min(endMs, issuer.notAfter.getTime())),
     extensions: [
       new BasicConstraintsExtension(false, undefined, true),
       new KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),
       new ExtendedKeyUsageExtension([ExtendedKeyUsage.serverAuth, ExtendedKeyUsage.clientAuth]),
-      new SubjectAlternativeNameExtension([{ type: isIP(host) === 0 ? "dns" : "ip", value: host }]),
+      names ?? new SubjectAlternativeNameExtension([{ type: isIP(host) === 0 ? "dns" : "ip", value: host }]),
       await SubjectKeyIdentifierExtension.create(keys.publicKey),
       await AuthorityKeyIdentifierExtension.create(issuer.publicKey),
     ],
@@ -74,16 +99,31 @@ export async function issueCertificate(authority: KeyedCertificate, host: string
 
 /** @returns why `issueCertificate` cannot use this authority, or undefined if it can */
 export function authorityProblem({ cert, key }: KeyedCertificate): string | undefined {
+  if (Date.parse(new NodeCertificate(cert).validTo) < Date.now())
+    return "it has expired: replace it, starting with kvorum certs add-authority";
+  const isSupported = createPrivateKey(key).asymmetricKeyDetails?.namedCurve === "prime256v1";
+  return isSupported ? undefined : "its key is not a P-256 key";
+}
+
+/** Finds the key's authority among several. @returns the reason if there is none */
+export function findAuthority(authorities: string, key: string): KeyedCertificate | string {
   try {
-    const [certificate, privateKey] = [new NodeCertificate(cert), createPrivateKey(key)];
-    if (!certificate.checkPrivateKey(privateKey)) return "the key does not belong to the certificate";
-    if (Date.parse(certificate.validTo) < Date.now()) return "the certificate has expired";
-    return privateKey.asymmetricKeyDetails?.namedCurve === "prime256v1"
-      ? undefined
-      : "the key is not a P-256 key";
+    const privateKey = createPrivateKey(key);
+    const found = certificatesOf(authorities).findLast((each) => each.checkPrivateKey(privateKey));
+    return found === undefined
+      ? "the key does not belong to the certificate"
+      : { cert: found.toString(), key };
   } catch {
-    return "they are not a certificate and an unencrypted key";
+    return "the key is damaged or encrypted";
   }
+}
+
+/** Removes every certificate with the public key of `cert`, and keeps all other text. */
+export function withoutCertificate(pem: string, cert: string): string {
+  const { publicKey } = new NodeCertificate(cert);
+  return pem.replaceAll(/^-----BEGIN CERTIFICATE-----$.*?^-----END CERTIFICATE-----\n/gms, (block) =>
+    new NodeCertificate(block).publicKey.equals(publicKey) ? "" : block,
+  );
 }
 
 function generateKeys(): Promise<webcrypto.CryptoKeyPair> {

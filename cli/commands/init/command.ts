@@ -1,6 +1,9 @@
 import * as set from "../../args/flags.ts";
 import type { Command } from "../../command.ts";
 import {
+  certsDeploy,
+  certsDir,
+  certsInstalled,
   initAdd,
   initBackup,
   initBackupHost,
@@ -39,4 +42,20 @@ export const initCommand: Command = {
     set.config,
   ],
   load: async () => (await import("./init.ts")).init,
+};
+
+export const certsCommand: Command = {
+  name: "certs",
+  summary: "List, renew or issue the certificates in a folder of kvorum init, or rotate their authority",
+  args: ["[action]", "[host]"],
+  examples: [
+    "kvorum certs",
+    "kvorum certs renew --deploy",
+    "kvorum certs add-authority --deploy    # then switch-authority, then drop-authority",
+    "kvorum certs issue web.example         # for a router or another client",
+  ],
+  actions: ["renew", "add-authority", "switch-authority", "drop-authority", "issue"],
+  passes: false,
+  settings: [initCluster, certsDir, certsDeploy, certsInstalled, set.json, set.config],
+  load: async () => (await import("./certs.ts")).certs,
 };

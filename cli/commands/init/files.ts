@@ -5,8 +5,9 @@ import { addressText } from "#node/config";
 import { type NatsUser, natsConfiguration, newSecret } from "../server/nats-config.ts";
 import type { Backup } from "./backup.ts";
 import { createAuthority, issueCertificate, type KeyedCertificate } from "./certificates.ts";
+import { deployScript } from "./deploy-script.ts";
 import { type Host, nodeIdsOf } from "./hosts.ts";
-import { deployScript, installScript } from "./scripts.ts";
+import { installScript } from "./install-script.ts";
 import { backupUnit, natsUnit, nodeUnit } from "./units.ts";
 
 export interface File {
@@ -20,14 +21,17 @@ export type Files = Readonly<Record<string, File>>;
 /** What a new host takes over from its cluster. */
 export interface Cluster {
   readonly name: string;
+  /** The authority that issues certificates. */
   readonly authority: KeyedCertificate;
+  /** The text of `ca.pem`: that authority, and any others. */
+  readonly trusted: string;
   readonly routeSecret: string;
   /** The text of the token file. */
   readonly tokens: string;
   /** Keys of the configuration file; a host's own keys override them. */
   readonly settings: Readonly<Record<string, unknown>>;
-  /** The hosts that already have a folder. */
-  readonly hosts: readonly Host[];
+  /** The hosts that already have a folder, with its path in the cluster's. */
+  readonly hosts: readonly (Host & { readonly path: string })[];
 }
 
 /** Applies to the hosts that one command adds. */
@@ -47,10 +51,10 @@ export interface ClusterOptions extends HostOptions {
 const httpPort = 7401;
 const natsPort = 4222;
 
-const plain = (text: string): File => ({ text, mode: 0o644 });
-const secret = (text: string): File => ({ text, mode: 0o600 });
-const script = (text: string): File => ({ text, mode: 0o755 });
-const json = (value: object): string => `${JSON.stringify(value, null, 2)}\n`;
+export const plain = (text: string): File => ({ text, mode: 0o644 });
+export const secret = (text: string): File => ({ text, mode: 0o600 });
+export const script = (text: string): File => ({ text, mode: 0o755 });
+export const json = (value: object): string => `${JSON.stringify(value, null, 2)}\n`;
 
 const credentialsTemplate = `# The credentials of the continuous backup. install.sh copies this file to /etc/kvorum/backup.env unless that
 # exists, so make later changes on the host.
@@ -68,10 +72,11 @@ export async function newClusterFiles(
   { dir, shards, historyMs, ...options }: ClusterOptions,
 ): Promise<Files> {
   const authority = await createAuthority(name);
-  const tokens = { admin: newSecret(), write: newSecret(), read: newSecret() };
+  const tokens = { admin: newSecret(), write: newSecret(), read: newSecret(), metrics: newSecret() };
   const cluster: Cluster = {
     name,
     authority,
+    trusted: authority.cert,
     routeSecret: newSecret(),
     tokens: Object.entries(tokens)
       .map(([role, token]) => `${token} ${role}:${role}\n`)
@@ -118,19 +123,24 @@ export function httpUrlOf(host: string): string {
   return `https://${addressText({ host, port: httpPort })}`;
 }
 
+export function natsUrlOf(host: string): string {
+  return `tls://${addressText({ host, port: natsPort })}`;
+}
+
+export function natsUserOf(host: Host): NatsUser {
+  return { host: host.host, addresses: nodeIdsOf(host).map(String) };
+}
+
 /**
- * Returns a folder for each added host. Its NATS server opens the routes to all others. Its nodes log in only
- * to the servers that are added with it, because the older servers do not know them. For the same reason, a
- * backup calls only the added hosts. No existing host therefore changes.
+ * Returns a folder for each added host. Its NATS server opens the routes to all others, and its nodes may log
+ * in to any server. A backup calls only the added hosts, because only they get its token.
  */
 export async function newHostFiles(
   cluster: Cluster,
   added: readonly Host[],
   { labels, backup }: HostOptions,
 ): Promise<Files> {
-  const users = [...cluster.hosts, ...added].map(
-    (each): NatsUser => ({ host: each.host, addresses: nodeIdsOf(each).map(String) }),
-  );
+  const users = [...cluster.hosts, ...added].map(natsUserOf);
   const natsServer = secret(natsConfiguration(cluster.name, users, users, cluster.routeSecret));
   const backupToken = newSecret();
   const tokens = secret(cluster.tokens + (backup === undefined ? "" : `${backupToken} backup:read\n`));
@@ -148,10 +158,10 @@ export async function newHostFiles(
       // A host's own name may resolve to loopback there, or to the address of a NAT.
       http: addressText({ host: isIPv6(host) ? "::" : "0.0.0.0", port: httpPort }),
       advertise: host,
-      nats: added.map((server) => `tls://${addressText({ host: server.host, port: natsPort })}`),
+      nats: users.map((server) => natsUrlOf(server.host)),
     };
     const own: Files = {
-      "ca.pem": plain(cluster.authority.cert),
+      "ca.pem": plain(cluster.trusted),
       "cert.pem": plain(cert),
       "key.pem": secret(key),
       tokens,

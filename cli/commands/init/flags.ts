@@ -1,6 +1,6 @@
-/** The flags of `kvorum init`. @module */
+/** The flags of `kvorum init` and `kvorum certs`. @module */
 import * as set from "../../args/flags.ts";
-import { type Setting, switchSetting, textSetting } from "../../args/setting.ts";
+import { listSetting, type Setting, switchSetting, textSetting } from "../../args/setting.ts";
 
 export const initCluster: Setting<string> = { ...set.cluster, help: "name of the cluster (default prod)" };
 export const initDir: Setting<string> = textSetting({
@@ -10,7 +10,7 @@ export const initDir: Setting<string> = textSetting({
 });
 export const initAdd: Setting<boolean> = switchSetting({
   flag: "add",
-  help: "add the hosts to the cluster of an existing folder; no other host needs a change",
+  help: "add the hosts to the cluster of an existing folder",
 });
 export const initNodes: Setting<number> = {
   ...set.hostNodes,
@@ -43,3 +43,16 @@ export const initLabels: Setting<Readonly<Record<string, string>>> = {
   ...set.labels,
   help: "further labels for the nodes of these hosts, such as zone=b",
 };
+export const certsDir: Setting<string> = {
+  ...initDir,
+  help: "folder of kvorum init (default: kvorum- and the cluster's name)",
+};
+export const certsDeploy: Setting<boolean> = switchSetting({
+  flag: "deploy",
+  help: "then run the folder's deploy.sh, which reloads every host",
+});
+export const certsInstalled: Setting<readonly string[]> = listSetting({
+  flag: "installed",
+  value: "HOST",
+  help: "count this host as having the previous step, because you installed its files without deploy.sh",
+});

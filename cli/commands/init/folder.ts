@@ -12,19 +12,44 @@ import {
 import { dirname, join } from "node:path";
 import { tokenComment } from "#proto";
 import { decodePem, decodeText } from "#runtime";
+import { certificatesOf } from "#transport";
 import { parseConfigFile } from "../../args/config-file.ts";
 import * as set from "../../args/flags.ts";
-import { resolve } from "../../args/setting.ts";
+import { resolve, UsageError, type Values } from "../../args/setting.ts";
+import type { Context } from "../../command.ts";
+import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { routeSecretOf } from "../server/nats-config.ts";
-import { authorityProblem } from "./certificates.ts";
-import type { Cluster, Files } from "./files.ts";
+import { findAuthority, type KeyedCertificate } from "./certificates.ts";
+import { finishChanges } from "./changes.ts";
+import { deployScript } from "./deploy-script.ts";
+import { type Cluster, type File, type Files, plain, script } from "./files.ts";
+import { initCluster, initDir } from "./flags.ts";
 import { type Host, parseHost } from "./hosts.ts";
+import { installScript } from "./install-script.ts";
 
 /**
  * Only the first hosts may found a cluster. Added hosts that could would found a second one if they were cut
  * off.
  */
 const foundingKeys = ["bootstrap", "bootstrap_expect", "shards", "replicas", "partition", "history"];
+
+export function folderOf(values: Values): string {
+  return values.get(initDir, `kvorum-${values.get(initCluster, "prod")}`);
+}
+
+/** Runs a command's work on a folder, and prints the text that it returns. */
+export async function changingFolder({ io }: Context, work: () => Promise<string>): Promise<number> {
+  // The work takes a moment, and a signal must not end it between its writes.
+  io.onStop(() => {});
+  try {
+    io.out(await work());
+  } catch (error) {
+    if (error instanceof UsageError || error instanceof CommandError || !(error instanceof Error))
+      throw error;
+    throw new CommandError(exitCodes.failed, `${error.message}; nothing was written`);
+  }
+  return exitCodes.ok;
+}
 
 /**
  * Creates the files' top-level folders in `parent`: all of them, or after an error none.
@@ -57,28 +82,77 @@ export function exists(path: string): boolean {
   return lstatSync(path, { throwIfNoEntry: false }) !== undefined;
 }
 
+/** Reads the cluster that the flags name, after it has finished an interrupted change. */
+export function openCluster(values: Values): Cluster {
+  const dir = folderOf(values);
+  if (!exists(join(dir, "hosts")))
+    throw new Error(`${dir} is not a folder of kvorum init: name one with --dir`);
+  finishChanges(dir);
+  const cluster = readCluster(dir);
+  const wanted = values.get(initCluster, cluster.name);
+  if (wanted !== cluster.name)
+    throw new Error(`${dir} belongs to the cluster ${cluster.name}, not ${wanted}`);
+  return cluster;
+}
+
+export function readPem(path: string): string {
+  return decodePem(path, readFileSync(path));
+}
+
+/** @throws Error unless the file has certificates, all of them intact */
+export function readAuthorities(path: string): string {
+  const pem = readPem(path);
+  if (certificatesOf(pem).length === 0) throw new Error(`${path} has no certificate, or a damaged one`);
+  return pem;
+}
+
+/** Pairs a key of the folder with its certificate in `ca.pem`. */
+export function readAuthority(dir: string, keyName: string): KeyedCertificate {
+  const found = findAuthority(readAuthorities(join(dir, "ca.pem")), readPem(join(dir, keyName)));
+  if (typeof found === "string") throw new Error(`ca.pem and ${keyName} in ${dir}: ${found}`);
+  return found;
+}
+
+/**
+ * Replaces the scripts that differ from this build's, because older ones reject a second authority and record
+ * no deployment. Each stays as NAME.old, in case the operator has edited it.
+ */
+export function scriptUpdates(
+  dir: string,
+  { hosts }: Cluster,
+): { readonly files: Files; readonly note: string } {
+  const files: Record<string, File> = {};
+  for (const path of ["deploy.sh", ...hosts.map((host) => `${host.path}/install.sh`)]) {
+    const text = path === "deploy.sh" ? deployScript : installScript;
+    const saved = exists(join(dir, path)) ? readFileSync(join(dir, path), "utf8") : undefined;
+    if (saved === text) continue;
+    files[path] = script(text);
+    if (saved !== undefined) files[`${path}.old`] = plain(saved);
+  }
+  const note = "Updated the folder's scripts, and kept the previous ones as *.sh.old.\n";
+  return { files, note: Object.keys(files).length === 0 ? "" : note };
+}
+
 /**
  * Reads the cluster from its folder. The host with the lowest ID supplies the settings and the tokens, so
  * that an operator's edits carry over to new hosts.
  * @throws Error that names the missing or invalid file, and quotes no secret
  */
-export function readCluster(dir: string): Cluster {
+function readCluster(dir: string): Cluster {
   const hosts = readdirSync(join(dir, "hosts"), { withFileTypes: true })
     .filter((entry) => !entry.isFile() && !entry.name.startsWith("."))
     .map(({ name }) => readHost(join(dir, "hosts", name), name))
     .sort((a, b) => a.nodeId - b.nodeId);
   const [first] = hosts;
   if (first === undefined) throw new Error(`${join(dir, "hosts")} has no host`);
-  const pem = (name: string): string => decodePem(join(dir, name), readFileSync(join(dir, name)));
-  const authority = { cert: pem("ca.pem"), key: pem("ca.key") };
-  const problem = authorityProblem(authority);
-  if (problem !== undefined) throw new Error(`ca.pem and ca.key in ${dir}: ${problem}`);
+  const authority = readAuthority(dir, "ca.key");
   const [natsFile, tokenFile] = [join(first.folder, "nats-server.conf"), join(first.folder, "tokens")];
   const routeSecret = routeSecretOf(decodeText(natsFile, readFileSync(natsFile)));
   if (routeSecret === undefined) throw new Error(`${natsFile} has no password for the user "server"`);
   return {
     name: first.cluster,
     authority,
+    trusted: readAuthorities(join(dir, "ca.pem")),
     routeSecret,
     tokens: `${decodeText(tokenFile, readFileSync(tokenFile), tokenComment).trimEnd()}\n`,
     settings: Object.fromEntries(Object.entries(first.keys).filter(([key]) => !foundingKeys.includes(key))),
@@ -88,6 +162,7 @@ export function readCluster(dir: string): Cluster {
 
 interface SavedHost extends Host {
   readonly folder: string;
+  readonly path: string;
   readonly cluster: string;
   readonly keys: Readonly<Record<string, unknown>>;
 }
@@ -104,6 +179,7 @@ function readHost(folder: string, name: string): SavedHost {
     nodeId,
     nodes: values.get(set.hostNodes, 1),
     folder,
+    path: `hosts/${name}`,
     cluster,
     keys: file.keys,
   };

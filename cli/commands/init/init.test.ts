@@ -69,6 +69,7 @@ describe("a new cluster", () => {
     valuesOf("status", "admin.json");
     const { token, url, tls_ca: ca } = JSON.parse(read("admin.json"));
     expect(read("hosts/a.example/tokens")).toContain(`${token} admin:admin\n`);
+    expect(read("hosts/a.example/tokens")).toContain(`${read("metrics.token").trim()} metrics:metrics\n`);
     expect([url[2], ca]).toEqual(["https://[2001:db8::3]:7401", join(dir, "ca.pem")]);
   });
 
@@ -77,7 +78,7 @@ describe("a new cluster", () => {
     const isSecret = /PRIVATE KEY|[\da-f]{64}/;
     expect(out).not.toMatch(isSecret);
     const secrets = Object.entries(contents()).filter(([, text]) => isSecret.test(text));
-    expect(secrets).toHaveLength(5 + 3 * 3);
+    expect(secrets).toHaveLength(6 + 3 * 3);
     for (const [path] of secrets) expect(statSync(join(dir, path)).mode & 0o777, path).toBe(0o600);
     expect(statSync(dir).mode & 0o777).toBe(0o700);
     expect(secrets.filter(([, text]) => text === read("ca.key")).map(([path]) => path)).toEqual(["ca.key"]);
@@ -215,7 +216,10 @@ describe("a new cluster", () => {
     await init("--nodes", "2", "a.example", "b.example", "c.example");
     const record = (name: string, code: string): void =>
       writeFileSync(join(parent, name), `#!/bin/sh\n${code}\n`, { mode: 0o755 });
-    record("ssh", 'cat >/dev/null; case "$3" in *"restart kvorum"*) echo "did restart $2" ;; esac');
+    record(
+      "ssh",
+      'shift $(($# - 2)); if grep "^systemctl restart kvorum$" >/dev/null; then echo "did restart $1"; fi',
+    );
     record("kvorum", 'echo "did $2 $3"; [ "$3" != n3-2 ]');
     const env = { PATH: `${parent}:${process.env["PATH"]}` };
     const { status, stdout, stderr } = spawnSync(join(dir, "deploy.sh"), ["--restart"], {
@@ -273,12 +277,10 @@ describe("--backup", () => {
     );
   });
 
-  it("with --add changes no other host, and calls only the nodes that know its token", async () => {
+  it("with --add calls only the nodes that know its token", async () => {
     await init("a", "b", "c");
     expect(backupFiles()).toEqual([]);
-    const before = contents();
     await init("--add", "--backup", "/mnt/archive", "d");
-    expect(contents()).toMatchObject(before);
     const { token, url } = JSON.parse(read("hosts/d/backup.json"));
     expect(url).toEqual(["https://d:7401"]);
     expect(read("hosts/d/tokens")).toBe(`${read("hosts/a/tokens")}${token} backup:read\n`);
@@ -292,7 +294,7 @@ describe("--add", () => {
     expect(JSON.parse(read("hosts/d.example/kvorum.json"))).not.toHaveProperty("history");
   });
 
-  it("gives a host the next ID, the cluster's secrets and edited settings, and changes no other file", async () => {
+  it("gives a host the next ID, the cluster's secrets and edited settings, and all NATS servers", async () => {
     await init("--shards", "8", ...three);
     const edited = { ...JSON.parse(read("hosts/a.example/kvorum.json")), log_level: "warn" };
     writeFileSync(join(dir, "hosts/a.example/kvorum.json"), `\ufeff${JSON.stringify(edited)}\r\n`);
@@ -301,9 +303,18 @@ describe("--add", () => {
       code: 0,
       out: expect.stringContaining("node 4"),
     });
-    expect(contents()).toMatchObject(before);
+    expect(Object.keys(before).filter((path) => before[path] !== read(path))).toEqual(
+      Object.keys(before).filter((path) => /admin.json|kvorum.json|nats-server.conf/.test(path)),
+    );
+    expect(JSON.parse(read("admin.json")).url.slice(2)).toEqual([
+      "https://[2001:db8::3]:7401",
+      "https://d.example:7401",
+    ]);
+    expect(statSync(join(dir, "admin.json")).mode & 0o777).toBe(0o600);
     const options = nodeOptions(valuesOf("node", "hosts/d.example/kvorum.json"));
-    expect(options).toMatchObject({ name: "n4", nodeId: 4, natsUrls: ["tls://d.example:4222"] });
+    expect(options).toMatchObject({ name: "n4", nodeId: 4 });
+    expect(options.natsUrls).toHaveLength(4);
+    expect(nodeOptions(valuesOf("node", "hosts/a.example/kvorum.json")).natsUrls).toEqual(options.natsUrls);
     expect(options.founding).toBeUndefined();
     expect(read("hosts/d.example/kvorum.json")).toContain('"log_level": "warn"');
     expect(read("hosts/d.example/tokens")).toBe(read("hosts/a.example/tokens"));
@@ -311,6 +322,24 @@ describe("--add", () => {
     expect(read("hosts/d.example/nats-server.conf")).toContain(route);
     const certificate = new X509Certificate(read("hosts/d.example/cert.pem"));
     expect(certificate.verify(new X509Certificate(read("ca.pem")).publicKey)).toBe(true);
+  });
+
+  it("authorizes a replaced host under its new ID on the other servers, and keeps their edits", async () => {
+    await init(...three);
+    const path = "hosts/a.example/nats-server.conf";
+    writeFileSync(join(dir, path), read(path).replace("256MB", "512MB"));
+    rmSync(join(dir, "hosts/10.0.0.2"), { recursive: true });
+    await init("--add", "10.0.0.2");
+    expect(read(path)).toContain("512MB");
+    expect(read(path).match(/(?<=user: ").*(?=")|(?<=\["kvorum.prod.\*.)\d+/g)).toEqual([
+      "CN=10.0.0.2",
+      "4",
+      "a.example",
+      "1",
+      "CN=2001:db8::3",
+      "3",
+    ]);
+    expect(JSON.parse(read("admin.json")).url).toHaveLength(3);
   });
 
   it.each([

@@ -3,32 +3,26 @@ import { packageVersion } from "#node/config";
 import { shards } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
-import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { shellWord } from "../../output/shell.ts";
+import { planAdditions } from "./additions.ts";
 import { type Backup, planBackup } from "./backup.ts";
+import { authorityProblem } from "./certificates.ts";
+import { commitChanges } from "./changes.ts";
 import { httpUrlOf, newClusterFiles, newHostFiles } from "./files.ts";
-import { initAdd, initCluster, initDir, initHistory, initLabels, initNodeId, initNodes } from "./flags.ts";
-import { createFolders, exists, readCluster } from "./folder.ts";
+import { initAdd, initCluster, initHistory, initLabels, initNodeId, initNodes } from "./flags.ts";
+import { changingFolder, createFolders, exists, folderOf, openCluster, scriptUpdates } from "./folder.ts";
 import { type Host, planHosts } from "./hosts.ts";
 
 const historyMsDefault = 24 * 3_600_000;
 
 /** `kvorum init` */
-export const init: Run = async (context) => {
-  const { values, io } = context;
-  const dir = values.get(initDir, `kvorum-${values.get(initCluster, "prod")}`);
+export const init: Run = (context) => {
+  const { values } = context;
+  const dir = folderOf(values);
   if (dir === "") throw new UsageError("--dir: expected a path");
   if (values.get(initLabels)?.["host"] !== undefined)
     throw new UsageError("--labels: the label host is set to each host's name");
-  // The command takes a moment, and a signal must not end it between its writes.
-  io.onStop(() => {});
-  try {
-    io.out(await (values.get(initAdd, false) ? addHosts : createCluster)(context, dir));
-  } catch (error) {
-    if (error instanceof UsageError || !(error instanceof Error)) throw error;
-    throw new CommandError(exitCodes.failed, `${error.message}; nothing was written`);
-  }
-  return exitCodes.ok;
+  return changingFolder(context, () => (values.get(initAdd, false) ? addHosts : createCluster)(context, dir));
 };
 
 /** @returns the text for the operator */
@@ -67,22 +61,29 @@ async function addHosts({ values, args }: Context, dir: string): Promise<string>
     throw new UsageError(
       "--history applies only to a new cluster: use kvorum keyspaces set default --history",
     );
-  if (!exists(join(dir, "hosts")))
-    throw new Error(`${dir} is not a folder of kvorum init: name one with --dir`);
-  const cluster = readCluster(dir);
-  const wanted = values.get(initCluster, cluster.name);
-  if (wanted !== cluster.name)
-    throw new Error(`${dir} belongs to the cluster ${cluster.name}, not ${wanted}`);
+  const cluster = openCluster(values);
+  const problem = authorityProblem(cluster.authority);
+  if (problem !== undefined) throw new Error(`the authority cannot issue certificates: ${problem}`);
   const hosts = planHosts(args, cluster.hosts, {
     nodes: values.get(initNodes, 1),
     firstId: values.get(initNodeId),
   });
   const backup = planBackup(values, hosts);
-  createFolders(
-    join(dir, "hosts"),
-    await newHostFiles(cluster, hosts, { labels: values.get(initLabels, {}), backup }),
-  );
-  return `${hostLines(dir, hosts)}${backupLines(dir, backup)}\nNext:\n\n  ${deployCommand(dir)} ${hosts.map(({ host }) => host).join(" ")}\n`;
+  const own = await newHostFiles(cluster, hosts, { labels: values.get(initLabels, {}), backup });
+  const { files, unchanged } = planAdditions(dir, cluster, hosts);
+  const scripts = scriptUpdates(dir, cluster);
+  commitChanges(dir, {
+    ...scripts.files,
+    ...files,
+    ...Object.fromEntries(Object.entries(own).map(([path, file]) => [`hosts/${path}`, file])),
+  });
+  const warnings = unchanged.map((path) => `${path} has no list of users: authorize the new hosts there.\n`);
+  return `${hostLines(dir, hosts)}${backupLines(dir, backup)}${scripts.note}${warnings.join("")}
+Next:
+
+  ${deployCommand(dir)} ${hosts.map(({ host }) => host).join(" ")}
+  ${deployPath(dir)}    # lets the new nodes use the other hosts' NATS servers
+`;
 }
 
 function hostLines(dir: string, hosts: readonly Host[]): string {
@@ -102,6 +103,10 @@ function backupLines(dir: string, backup: Backup | undefined): string {
   return `${host} backs up to ${destination}, and keeps ${keep ?? "everything"}.\n${task}\n`;
 }
 
+function deployPath(dir: string): string {
+  return shellWord(`${dir.replace(/\/+$/, "")}/deploy.sh`);
+}
+
 function deployCommand(dir: string): string {
-  return `${shellWord(`${dir.replace(/\/+$/, "")}/deploy.sh`)} kvorum-${packageVersion()}.tgz`;
+  return `${deployPath(dir)} kvorum-${packageVersion()}.tgz`;
 }

@@ -117,6 +117,31 @@ ${hosts.map((host) => `    "nats-route://server:${secret}@${addressText({ host, 
 `;
 }
 
+/**
+ * Adds users to a file of `natsConfiguration`, in place of any with the same host.
+ * @returns undefined if the file has no list of users
+ */
+export function withNatsUsers(
+  configuration: string,
+  cluster: string,
+  users: readonly NatsUser[],
+): string | undefined {
+  const list = /^[ \t]*users[ \t]*[:=]?[ \t]*\[.*\n/m;
+  if (!list.test(configuration)) return undefined;
+  const names = users.map(({ host }) => userNameOf(host));
+  return configuration
+    .replaceAll(
+      /^[ \t]*\{\s*user: "([^"]*)",?\s*permissions: \{[^{}]*\}\s*\},?\n/gm,
+      (block, name: string) => (names.includes(name) ? "" : block),
+    )
+    .replace(list, (line) => line + users.map((user) => userLines(cluster, user)).join(""));
+}
+
+/** nats-server maps a certificate to a user by its DNS names or its subject, but not by its IP addresses. */
+function userNameOf(host: string): string {
+  return isIP(host) === 0 ? host : `CN=${host}`;
+}
+
 function userLines(cluster: string, { host, addresses }: NatsUser): string {
   const publish = addresses.flatMap((each) => [
     `kvorum.${cluster}.*.${each}`,
@@ -128,9 +153,7 @@ function userLines(cluster: string, { host, addresses }: NatsUser): string {
   ]);
   // Only nodes respond to join requests.
   if (!addresses.some((each) => each.startsWith("x"))) subscribe.push(`kvorum.${cluster}.join.*`);
-  // nats-server maps a certificate to a user by its DNS names or its subject, but not by its IP addresses.
-  const user = isIP(host) === 0 ? host : `CN=${host}`;
-  return `    { user: "${user}", permissions: {
+  return `    { user: "${userNameOf(host)}", permissions: {
       publish: ${JSON.stringify(publish)}
       subscribe: ${JSON.stringify(subscribe)}
     } }

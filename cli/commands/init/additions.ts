@@ -1,0 +1,46 @@
+/** The edits that introduce added hosts to the rest of a cluster's folder. @module */
+import { readFileSync, statSync } from "node:fs";
+import { join } from "node:path";
+import { decodeText } from "#runtime";
+import { parseConfigFile } from "../../args/config-file.ts";
+import { withNatsUsers } from "../server/nats-config.ts";
+import { type Cluster, type File, type Files, httpUrlOf, json, natsUrlOf, natsUserOf } from "./files.ts";
+import { exists } from "./folder.ts";
+import type { Host } from "./hosts.ts";
+
+export interface Additions {
+  readonly files: Files;
+  /** The configurations that have no list of users to extend. */
+  readonly unchanged: readonly string[];
+}
+
+/**
+ * The files are edited, not generated again, so that an operator's changes stay. No route is added, because
+ * an added NATS server opens its own.
+ * @throws Error that names an invalid file
+ */
+export function planAdditions(dir: string, cluster: Cluster, added: readonly Host[]): Additions {
+  const files: Record<string, File> = {};
+  const unchanged: string[] = [];
+  const edit = (path: string, text: string): void => {
+    files[path] = { text, mode: statSync(join(dir, path)).mode & 0o777 };
+  };
+  const addUrls = (path: string, key: string, urlOf: (host: string) => string): void => {
+    const { keys } = parseConfigFile(join(dir, path), readFileSync(join(dir, path)));
+    const listed = [keys[key] ?? []].flat().flatMap((urls) => String(urls).split(/\s*,\s*/));
+    edit(path, json({ ...keys, [key]: [...new Set([...listed, ...added.map(({ host }) => urlOf(host))])] }));
+  };
+  if (exists(join(dir, "admin.json"))) addUrls("admin.json", "url", httpUrlOf);
+  for (const { path } of cluster.hosts) {
+    addUrls(`${path}/kvorum.json`, "nats", natsUrlOf);
+    const file = join(dir, path, "nats-server.conf");
+    const text = withNatsUsers(
+      decodeText(file, readFileSync(file), /#/),
+      cluster.name,
+      added.map(natsUserOf),
+    );
+    if (text === undefined) unchanged.push(file);
+    else edit(`${path}/nats-server.conf`, `${text}\n`);
+  }
+  return { files, unchanged };
+}

@@ -1,0 +1,170 @@
+/** deploy.sh, which runs on the operator's machine. It is the same for every cluster. @module */
+import { waitFor, waitForBackup } from "./host-programs.ts";
+
+/** In a host's folder: a line "SHA-256 NAME" for each file, as deploy.sh last installed it. */
+export const receiptName = ".deployed";
+
+export const deployScript: string = `#!/bin/sh
+# Copies each host's folder to that host over ssh, and runs its install.sh as root.
+#   deploy.sh [--restart | --restart-nats] [kvorum-VERSION.tgz] [HOST...]
+# Without a tarball, only the configuration is installed. Without hosts, it installs all, and waits until they are ready.
+# It continues past a host that fails, then lists what is out of date there, and exits with 1.
+# --restart then restarts one host's nodes at a time, each as soon as the cluster can do without them.
+# --restart-nats does the same with the NATS servers, through their lame duck mode.
+# SSH_USER names the login, which must be root or be allowed to use sudo without a password.
+set -eu
+trap 'exit 130' INT
+
+fail() { echo "deploy.sh: $*" >&2; exit 1; }
+
+restart=
+case "\${1:-}" in
+--restart | --restart-nats)
+  restart=$1
+  shift
+  command -v kvorum >/dev/null || fail "$restart needs the kvorum command on this machine"
+  ;;
+esac
+tarball=
+case "\${1:-}" in
+*.tgz)
+  [ -f "$1" ] || fail "$1 does not exist"
+  tarball=$(CDPATH='' cd -- "$(dirname -- "$1")" && pwd)/$(basename -- "$1")
+  shift
+  ;;
+esac
+CDPATH='' cd -- "$(dirname -- "$0")/hosts"
+[ ! -e ../.pending ] || kvorum certs --dir .. >/dev/null || fail "a kvorum command was interrupted: run kvorum certs to finish it"
+named=$#
+[ "$named" -gt 0 ] || set -- *
+for host in "$@"; do
+  case "$host" in -* | */*) fail "$host is neither a host nor a tarball (.tgz)" ;; esac
+  [ -f "$host/install.sh" ] || fail "$host has no folder: create it with kvorum init --add"
+done
+
+on() { ssh -o ConnectTimeout=10 -o ServerAliveInterval=5 -o ServerAliveCountMax=6 -- "\${SSH_USER:+$SSH_USER@}$1" "$2"; }
+
+# Runs the script on standard input as root.
+# shellcheck disable=SC2016 # the host's shell expands these variables
+as_root() { on "$1" 'if [ "$(id -u)" = 0 ]; then sh -es; else sudo -n sh -es; fi'; }
+
+digests() {
+  node - "$1" <<'END'
+const [fs, folder] = [require("fs"), process.argv[2] + "/"];
+for (const name of fs.readdirSync(folder))
+  if (!/^[.]|[.]old$/.test(name) && fs.statSync(folder + name).isFile())
+    console.log(require("crypto").createHash("sha256").update(fs.readFileSync(folder + name)).digest("hex"), name);
+END
+}
+
+# Prints the files that the host has not received.
+outdated() {
+  [ -f "$1/${receiptName}" ] || { echo "all files"; return; }
+  digests "$1" | grep -vxFf "$1/${receiptName}" | cut -d ' ' -f 2- | paste -s -d ' ' -
+}
+
+pack() {
+  if [ -z "$tarball" ]; then
+    tar -cf - -C "$1" .
+  else
+    tar -cf - -C "$1" . -C "$(dirname "$tarball")" "./$(basename "$tarball")"
+  fi
+}
+
+failed=
+for host in "$@"; do
+  echo "== $host"
+  # Taken before the files are sent, so that a later edit counts as not received.
+  receipt=$(digests "$host")
+  # shellcheck disable=SC2016 # the host's shell expands these variables
+  if pack "$host" | on "$host" '
+    set -e
+    folder=$(mktemp -d)
+    trap "rm -rf $folder" EXIT
+    tar -xmof - -C "$folder"
+    if [ "$(id -u)" = 0 ]; then sh "$folder/install.sh"; else sudo -n sh "$folder/install.sh"; fi
+  '; then
+    echo "$receipt" >"$host/${receiptName}"
+  else
+    echo "deploy.sh: $host is not installed; continuing" >&2
+    failed="$failed $host"
+  fi
+done
+
+for host in $failed; do
+  files=$(outdated "$host")
+  echo "deploy.sh: $host is out of date: \${files:-no file has changed}\${tarball:+, and the tarball}" >&2
+done
+[ "$named" = 0 ] || for host in *; do
+  case " $* " in *" $host "*) continue ;; esac
+  [ -f "$host/install.sh" ] || continue
+  files=$(outdated "$host")
+  [ -z "$files" ] || echo "$host was not named, and is out of date: $files"
+done
+[ -z "$failed" ] || fail "not installed:$failed. \${restart:+No host was restarted. }Correct the cause, and repeat this command."
+
+await_ready() {
+  on "$1" "node - $2" <<'END' || fail "$1 is not ready: see journalctl -u kvorum -u kvorum-nats there"
+${waitFor("/readyz")}
+END
+}
+
+nodes_of() {
+  node - "$1/kvorum.json" <<'END'
+const { name, nodes = 1 } = JSON.parse(require("fs").readFileSync(process.argv[2], "utf8").trim());
+for (let i = 1; i <= nodes; i++) console.log(nodes > 1 ? name + "-" + i : name);
+END
+}
+
+# In lame duck mode, a server closes its clients one by one, and exits. They connect to the other servers.
+# The next host must wait until this one accepts clients again.
+restart_nats() {
+  as_root "$1" <<'END'
+pid=$(systemctl show --property MainPID --value kvorum-nats)
+if [ "$pid" != 0 ]; then
+  kill -USR2 "$pid"
+  while kill -0 "$pid" 2>/dev/null; do sleep 1; done
+fi
+systemctl start kvorum-nats
+node -e '
+const poll = () => require("net").connect(4222, "127.0.0.1").on("error", () => setTimeout(poll, 200)).once("data", (info) => {
+  console.log("NATS " + /"version":"(.*?)"/.exec(info)[1] + " is running");
+  process.exit(0);
+});
+setTimeout(() => process.exit(1), 60000);
+poll();' </dev/null
+END
+}
+
+# These would override admin.json, and may belong to another cluster.
+unset KVORUM_URL KVORUM_TOKEN KVORUM_TLS_CA
+[ -z "$restart" ] || for host in "$@"; do
+  echo "== restarting $host"
+  names=$(nodes_of "$host")
+  for name in $names; do
+    kvorum nodes can-stop "$name" --within 10m --config ../admin.json ||
+      fail "$host and the hosts after it are not restarted"
+  done
+  if [ "$restart" = --restart ]; then
+    echo 'systemctl restart kvorum' | as_root "$host" || fail "$host has not restarted"
+  else
+    restart_nats "$host" || fail "NATS has not restarted on $host: see journalctl -u kvorum-nats there"
+  fi
+  await_ready "$host" 600
+done
+
+# Named hosts may be only some of the founders, which cannot be ready without the others.
+[ "$named" = 0 ] || exit 0
+for host in "$@"; do await_ready "$host" 60; done
+echo "the cluster is ready"
+
+for host in "$@"; do
+  [ -f "$host/kvorum-backup.service" ] || continue
+  address=$(sed -n 's/^ExecStart=.* --metrics \\([^ ]*\\).*/\\1/p' "$host/kvorum-backup.service")
+  [ -n "$address" ] || continue
+  on "$host" "node - '$address'" <<'END' || fail "the backup has not started: see journalctl -u kvorum-backup on $host"
+${waitForBackup}
+END
+  echo "the backup runs on $host"
+done
+`;
