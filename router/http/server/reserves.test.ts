@@ -60,3 +60,19 @@ describe("R86: a principal that has reached a limit leaves a reserve to the othe
     expect((await put("greedy")).statusCode).toBe(429);
   });
 });
+
+it("R86: the time for which a request was held counts towards its timeout", async () => {
+  const fixture = createFixture();
+  const account = fixture.accounts.of({ name: "(anonymous)" });
+  const patienceMs: number[] = [];
+  account.admit = (request) => {
+    patienceMs.push(request.patienceMs());
+    setTimeout(() => request.start(), 5);
+  };
+  const get = (query: string) =>
+    fixture.server.inject({ url: `/v1/kv/a?${query}`, headers: { host: "localhost" } });
+  expect((await get("consistency=stale&timeout=30s")).statusCode).toBe(200);
+  expect((await get("timeout=soon")).json()).toMatchObject({ code: "bad_parameter" });
+  expect(patienceMs).toEqual([30_000, 5_000]);
+  expect(fixture.reads[0]?.timeoutMs).toBeLessThan(30_000);
+});

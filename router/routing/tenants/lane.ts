@@ -25,6 +25,7 @@ const burstMs = 2;
 const pauseMsMax = 100;
 /** An older job no longer occupies the window: it waits for an election or a lock, and takes no capacity. */
 const stuckMs = 250;
+const backlogUnitsMin = 8;
 const heldMax = 10_000;
 
 /**
@@ -72,11 +73,11 @@ export class Lane {
   /** @param moreUnits - the work that the job has turned out to be, beyond its own units */
   finish(job: Job, nowMs: number, moreUnits = 0): void {
     const units = this.#started.get(job);
-    if (units === undefined) return;
     const tookMs = nowMs - job.startMs;
+    this.#unitMs += ((units ?? 0) + moreUnits) * Math.max(unitMsMin, Math.min(stuckMs, tookMs));
+    if (units === undefined) return;
     this.#started.delete(job);
     this.#startedUnits -= units;
-    this.#unitMs += (units + moreUnits) * Math.max(unitMsMin, tookMs);
     if (units > this.#window)
       this.#readyMs = Math.max(
         this.#readyMs,
@@ -112,7 +113,10 @@ export class Lane {
    * @returns the units that were in flight or held, on average, and whether the window has delayed any
    */
   takeLoad(nowMs: number, periodMs: number): { readonly units: number; readonly wasLimiting: boolean } {
-    const units = Math.max(this.#startedUnits, this.#unitMs / periodMs) + this.#heldUnits;
+    const counted = Math.max(this.#startedUnits, this.#unitMs / periodMs) + this.#heldUnits;
+    // A client that is held back leaves its further requests in its socket, where they cannot be counted.
+    const isBacklogged = this.#held.length > 0 && Number.isFinite(this.#window);
+    const units = isBacklogged ? Math.max(counted, 2 * this.#window + backlogUnitsMin) : counted;
     const wasLimiting = this.#wasLimiting || this.#held.length > 0;
     this.#unitMs = 0;
     this.#wasLimiting = false;

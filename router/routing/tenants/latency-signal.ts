@@ -1,9 +1,11 @@
 /** The samples that make up a baseline. */
 const baselineSamplesMax = 64;
+/** A new measurement of the baseline drops the samples that are older than this. */
+const baselineKeepMs = 10_000;
 /** Differences below this are noise of timers and of the scheduler. */
 const slackMs = 1;
 /** A sample is very late above this multiple of the tolerated latency, and of the baseline's maximum. */
-const veryLate = { ofTolerated: 2.5, ofMaximum: 1.25 };
+const veryLate = { ofTolerated: 2, ofMaximum: 1.25 };
 /**
  * What a sample adds to the score of a period, beside 1 for one in time. The score is zero if a quarter of
  * the samples are late, or one in 40 very late.
@@ -11,6 +13,8 @@ const veryLate = { ofTolerated: 2.5, ofMaximum: 1.25 };
 const scores = { late: -3, veryLate: -39 };
 /** The window's growth in a period without late samples. */
 const step = 0.1;
+/** A period with fewer samples changes the window less, so that each sample has the same weight. */
+const fullPeriodSamples = 5;
 const shrinkMax = 0.5;
 
 /**
@@ -24,7 +28,7 @@ export class LatencySignal {
   /** When the last period with a sample ended. */
   sampledMs: number = Number.NEGATIVE_INFINITY;
   #samples: number[] = [];
-  #baseline: number[] = [];
+  #baseline: { readonly ms: number; readonly takenMs: number }[] = [];
   /** The baseline was taken while other nodes may not have limited their heavy principals yet. */
   #isProvisional = false;
   /** The baseline's upper quartile and maximum. */
@@ -56,15 +60,18 @@ export class LatencySignal {
     let score = 0;
     for (const ms of this.#samples)
       score += ms > veryLateMs ? scores.veryLate : ms > lateMs ? scores.late : 1;
-    return Math.max(shrinkMax, 1 + (step * score) / this.#samples.length);
+    return Math.max(shrinkMax, 1 + (step * score) / Math.max(fullPeriodSamples, this.#samples.length));
   }
 
   /** Adds the samples of this period to the baseline. */
-  learn(isProvisional: boolean): void {
+  learn(isProvisional: boolean, nowMs: number): void {
     const kept = this.#isProvisional && !isProvisional ? [] : this.#baseline;
     this.#isProvisional = isProvisional;
-    this.#baseline = [...kept, ...this.#samples].slice(-baselineSamplesMax);
-    const sorted = this.#baseline.toSorted((a, b) => a - b);
+    this.#baseline = [
+      ...kept.filter(({ takenMs }) => nowMs - takenMs < baselineKeepMs),
+      ...this.#samples.map((ms) => ({ ms, takenMs: nowMs })),
+    ].slice(-baselineSamplesMax);
+    const sorted = this.#baseline.map(({ ms }) => ms).sort((a, b) => a - b);
     this.#usualMs = sorted[Math.floor(sorted.length * 0.75)] ?? 0;
     this.#maximumMs = sorted.at(-1) ?? 0;
   }
@@ -74,7 +81,7 @@ export class LatencySignal {
     // The queues of the overload had not emptied when the baseline was taken.
     if (this.#isProvisional && Math.max(...this.#samples) + slackMs < this.#usualMs / 2) {
       this.#baseline = [];
-      this.learn(true);
+      this.learn(true, nowMs);
     }
     this.sampledMs = nowMs;
     this.#samples = [];

@@ -153,11 +153,8 @@ export class Share {
       this.#requests.takeLoad(nowMs, periodMs),
       this.#scans.takeLoad(nowMs, periodMs),
     ];
-    const wasLimiting = requests.wasLimiting || scans.wasLimiting;
-    const demand = this.demand + (requests.units + scans.units - this.demand) * demandWeight;
-    // A client that is held back leaves its further requests in its socket, where they cannot be counted.
-    this.demand = wasLimiting ? Math.max(this.demand, demand) : demand;
-    return wasLimiting;
+    this.demand += (requests.units + scans.units - this.demand) * demandWeight;
+    return requests.wasLimiting || scans.wasLimiting;
   }
 
   #chunkSize(wanted: PageSize): PageSize {

@@ -114,6 +114,21 @@ class Fixture {
     for (let i = 0; i < connections; i++) next();
   }
 
+  /** Like a Redis connection, which reads no further command while one is held. */
+  pipeline(name: string, depth: number): void {
+    let open = 0;
+    const fill = (): void => {
+      while (open < depth && open === this.accounts.of({ name }).inFlight) {
+        open += 1;
+        this.send(name, {}, () => {
+          open -= 1;
+        });
+      }
+      this.clock.after(0.25, fill);
+    };
+    fill();
+  }
+
   /** Scans of 1,000 rows, which take 0.05 ms each. */
   scan(name: string): void {
     this.accounts.of({ name }).scanChunk({
@@ -176,6 +191,26 @@ describe("R86: sharing a process", () => {
     expect(f.p99Ms("victim")).toBeLessThan(10);
     expect(Math.max(...f.of("flood rows").latenciesMs)).toBeLessThan(200);
     expect(f.served("flood rows")).toBeGreaterThan(100);
+  });
+
+  it("protects a principal that has a few requests in flight at all times", () => {
+    const f = new Fixture();
+    f.flood("victim", 4);
+    f.flood("flood", 200);
+    f.run(3_000);
+    f.run(8_000);
+    expect(f.p99Ms("victim")).toBeLessThan(3 * 2.5);
+    expect(f.served("victim") + f.served("flood")).toBeGreaterThan(0.9 * capacity);
+  });
+
+  it("keeps limiting a pipeline, which shows only one held request at a time", () => {
+    const f = new Fixture();
+    f.trickle("victim");
+    f.pipeline("flood", 200);
+    f.run(3_000);
+    f.run(8_000);
+    expect(f.p99Ms("victim")).toBeLessThan(3 * 2.5);
+    expect(f.served("flood")).toBeGreaterThan(0.75 * capacity);
   });
 
   it("gives two heavy principals about equal parts of all the capacity", () => {

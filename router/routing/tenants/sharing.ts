@@ -18,7 +18,12 @@ const lightShareMax = 2 / 3;
 /** A light principal may exceed the window by this many units, and by twice its demand. */
 const lightBurstUnits = 64;
 /** In units. Below 1, a heavy principal has pauses between its requests. */
-const windowMin = 0.5;
+const windowMin = 0.25;
+/**
+ * A protected principal with this demand is halfway between a light one, whose latency matters, and a heavy
+ * one, with which the others share equally.
+ */
+const halfHeavyUnits = 6;
 const firstWindowMax = 16;
 /**
  * The tolerated latency as a multiple of the baseline. It falls from `light` towards `heavy` as the protected
@@ -48,14 +53,20 @@ type State =
   | { readonly kind: "alone" }
   | { readonly kind: "observing"; strikes: number }
   /** `limitedMs` is when the window last delayed any work. */
-  | { readonly kind: "limiting"; readonly firstBaselineMs: number; window: number; limitedMs: number };
+  | {
+      readonly kind: "limiting";
+      readonly sinceMs: number;
+      readonly needsBaseline: boolean;
+      window: number;
+      limitedMs: number;
+    };
 
 /** How the active principals compare in one period. */
 interface Contest {
   /** The greatest demand of a light principal. */
   readonly lightUnitsMax: number;
   readonly largestUnits: number;
-  /** No heavy principal gets less than the lightest one takes. */
+  /** It approaches the demand of the lightest principal as that grows. */
   readonly windowMin: number;
   readonly factor: number;
   /** The latencies of the light principals, and the delay of the event loop. */
@@ -194,11 +205,12 @@ export class Sharing implements ShareContext {
     const lightUnitsMax = Math.min(largestUnits * lightShareMax, Math.max(2 * leastUnits, heavyUnitsMin));
     if (largestUnits < heavyUnitsMin || leastUnits > lightUnitsMax) return undefined;
     const light = steady.filter(({ demand }) => demand <= lightUnitsMax);
-    const lightness = busy < utilization.spare ? 1 : 1 / (1 + leastUnits);
+    const heaviness = leastUnits / (leastUnits + halfHeavyUnits);
+    const lightness = busy < utilization.spare ? 1 : 1 - heaviness;
     return {
       lightUnitsMax,
       largestUnits,
-      windowMin: Math.max(windowMin, leastUnits),
+      windowMin: Math.max(windowMin, leastUnits * heaviness),
       factor: tolerance.heavy + (tolerance.light - tolerance.heavy) * lightness,
       signals: [this.#loop, ...light.flatMap(({ signals }) => Object.values(signals))],
     };
@@ -216,22 +228,25 @@ export class Sharing implements ShareContext {
     const isKnown = sampled.every(({ hasBaseline }) => hasBaseline);
     this.#setState({
       kind: "limiting",
-      firstBaselineMs: isKnown ? Number.NEGATIVE_INFINITY : nowMs,
+      sinceMs: nowMs,
+      needsBaseline: !isKnown,
       window: isKnown ? window : contest.windowMin,
       limitedMs: nowMs,
     });
   }
 
   #limit(state: State & { kind: "limiting" }, contest: Contest, wasLimiting: boolean, nowMs: number): void {
-    const sinceFirstMs = nowMs - state.firstBaselineMs;
-    const isFirst = sinceFirstMs < firstBaseline.forMs + periodMs;
+    const ageMs = nowMs - state.sinceMs;
+    const isProvisional = ageMs < firstBaseline.forMs + periodMs;
+    const isFirst = isProvisional && state.needsBaseline;
     const { settleMs, forMs } = isFirst ? firstBaseline : baseline;
-    const phaseMs = isFirst ? sinceFirstMs : (this.clock.wallMicros() / 1000) % baseline.everyMs;
+    const phaseMs = isFirst ? ageMs : (this.clock.wallMicros() / 1000) % baseline.everyMs;
     const sampled = contest.signals.filter(({ hasSamples }) => hasSamples);
     if (wasLimiting) state.limitedMs = nowMs;
     if (phaseMs < forMs + periodMs) {
       // The period that has ended began before `phaseMs`, and the window was reduced up to a period late.
-      if (phaseMs >= settleMs + (isFirst ? 0 : periodMs)) for (const signal of sampled) signal.learn(isFirst);
+      if (phaseMs >= settleMs + (isFirst ? 0 : periodMs))
+        for (const signal of sampled) signal.learn(isProvisional, nowMs);
     } else if (nowMs - state.limitedMs > activeMs) {
       this.#setState({ kind: "observing", strikes: 0 });
       return;
