@@ -28,12 +28,10 @@ export interface KeyInterval {
  * keyspace are no keys of a user, and are left out.
  */
 export class KeyTraffic {
-  readonly #random: Random;
-  #keys: Reservoir<KeySample>;
+  readonly #keys: Reservoir<KeySample>;
   #values = new LargestValues();
 
   constructor(random: Random) {
-    this.#random = random;
     this.#keys = new Reservoir(keySamplesMax, random);
   }
 
@@ -43,7 +41,7 @@ export class KeyTraffic {
   }
 
   startInterval(): void {
-    this.#keys = new Reservoir(keySamplesMax, this.#random);
+    this.#keys.restart();
     this.#values = new LargestValues();
   }
 

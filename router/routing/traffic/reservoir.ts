@@ -6,7 +6,7 @@ import type { Random } from "#runtime";
  * `size * (1 + ln(n / size))` are kept for a while.
  */
 export class Reservoir<Item> {
-  readonly items: Item[] = [];
+  items: Item[] = [];
   /** The length of the stream so far. */
   seen = 0;
   readonly #size: number;
@@ -37,6 +37,14 @@ export class Reservoir<Item> {
     if (items.length < this.#size) return;
     this.#chance *= this.#fraction() ** (1 / this.#size);
     this.#nextAt += Math.floor(Math.log(this.#fraction()) / Math.log1p(-this.#chance));
+  }
+
+  /** Begins another stream. The array of the earlier items stays as it is. */
+  restart(): void {
+    this.items = [];
+    this.seen = 0;
+    this.#nextAt = 1;
+    this.#chance = 1;
   }
 
   /** Uniform in (0, 1). */
