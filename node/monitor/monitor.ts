@@ -11,11 +11,15 @@ import {
   monitorSince,
   type NodeView,
   placementGroup,
+  topReportCodec,
+  topSince,
 } from "#proto";
-import { type ClusterMonitor, latencyBoundsMs } from "#router/http";
+import { type ClusterMonitor, type ClusterTop, latencyBoundsMs } from "#router/http";
 import type { Cancel } from "#runtime";
 import { ActivityLog, type ActivityTotals, rounded, sampleIntervalMs, sumSamples } from "./activity.ts";
 import { Peers, type PeersOptions, type Question } from "./peers.ts";
+import { SharedTop } from "./top.ts";
+import { TopLog } from "./top-log.ts";
 
 export interface MonitorOptions extends PeersOptions {
   readonly name: string;
@@ -32,14 +36,26 @@ export class Monitor implements ClusterMonitor {
   readonly #options: MonitorOptions;
   readonly #log: ActivityLog;
   readonly #peers: Peers;
+  readonly #topLog: TopLog;
+  readonly #top: SharedTop;
 
   constructor(options: MonitorOptions) {
     this.#options = options;
     this.#peers = new Peers(options);
     this.#log = new ActivityLog(options.clock);
+    this.#topLog = new TopLog(options.service.router, options.clock);
+    const topQuestion = { ...questionOf({ kind: "top" }, topReportCodec.decode), since: topSince };
+    this.#top = new SharedTop(options.clock, (done) =>
+      this.#peers.all((peers) =>
+        this.#peers.gather(peers, topQuestion, ({ found, missing }) =>
+          done({ found: [[options.name, this.#topLog.report()], ...found], missing, isStored: () => false }),
+        ),
+      ),
+    );
     options.service.rpc.serve(monitorMethod, (_from, body, reply) => {
       const request = decodeMonitorRequest(body);
       if (request.kind === "activity") return reply(encodeActivity(this.#log.after(request.afterMs)));
+      if (request.kind === "top") return reply(topReportCodec.encode(this.#topLog.report()));
       const view = options.localView();
       if (view !== undefined) reply(encodeNodeView(summarise(view)));
     });
@@ -50,7 +66,16 @@ export class Monitor implements ClusterMonitor {
    * @param latencies - the HTTP server's counts of data requests, by the buckets of `latencyBoundsMs`
    */
   start(latencies: () => readonly number[]): Cancel {
-    return this.#log.start(() => ({ ...this.#options.totals(), latencies: latencies() }));
+    const stopLog = this.#log.start(() => ({ ...this.#options.totals(), latencies: latencies() }));
+    const stopTop = this.#topLog.start();
+    return () => {
+      stopLog();
+      stopTop();
+    };
+  }
+
+  top(done: (top: ClusterTop) => void): void {
+    this.#top.get(done);
   }
 
   activity(afterMs: number, done: (activity: ApiType<"Activity">) => void): void {

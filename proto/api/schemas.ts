@@ -8,6 +8,7 @@ import { operationSchemas } from "./operation-schemas.ts";
 import { requestSchemas } from "./request-schemas.ts";
 import { snapshotSchemas } from "./snapshot-schemas.ts";
 import { standbySchemas } from "./standby-schemas.ts";
+import { topSchemas } from "./top-schemas.ts";
 import { undoSchemas } from "./undo-schemas.ts";
 
 type Schemas = typeof adminSchemas &
@@ -19,6 +20,7 @@ type Schemas = typeof adminSchemas &
   typeof undoSchemas &
   typeof leaseSchemas &
   typeof monitorSchemas &
+  typeof topSchemas &
   typeof operationSchemas &
   typeof requestSchemas;
 
@@ -38,6 +40,7 @@ export const apiSchemas: Schemas = {
   ...standbySchemas,
   ...auditSchemas,
   ...monitorSchemas,
+  ...topSchemas,
 };
 
 export type SchemaName = keyof Schemas;

@@ -9,6 +9,8 @@ export const monitorSince = 5;
 
 export type MonitorRequest =
   | { readonly kind: "activity"; readonly afterMs: number }
+  /** From `topSince`. The response is a `TopReport`. */
+  | { readonly kind: "top" }
   | { readonly kind: "view" };
 
 /**
@@ -46,8 +48,8 @@ export function encodeMonitorRequest(r: MonitorRequest): Uint8Array {
 /** @throws ProtocolError */
 export function decodeMonitorRequest(bytes: Uint8Array): MonitorRequest {
   const f = FieldReader.of(bytes, "monitor request");
-  const kind = f.choice(["activity", "view"] as const);
-  return kind === "view" ? { kind } : { kind, afterMs: f.integer() };
+  const kind = f.choice(["activity", "view", "top"] as const);
+  return kind === "activity" ? { kind, afterMs: f.integer() } : { kind };
 }
 
 export function encodeActivity(samples: readonly ActivitySample[]): Uint8Array {

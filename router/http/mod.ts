@@ -25,6 +25,7 @@ export { type NodeName, nodeNames, problemOf, servedHead } from "./handlers/fail
 export { sandboxHead } from "./handlers/key.ts";
 export { deletableBy } from "./handlers/leases.ts";
 export { KeyScheduler, readsMaxOf, type Task } from "./handlers/sequence.ts";
+export type { ClusterTop, HotKey } from "./handlers/top.ts";
 export { readAttribution } from "./request/attribution.ts";
 export { base64OfBytes, bufferOf, bytesIn, jsonOfBytes, textIn } from "./request/byte-values.ts";
 export { checkKey, defaultContentType, readContentType } from "./request/data-request.ts";

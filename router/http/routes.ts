@@ -94,6 +94,7 @@ export class ApiService implements Service {
       dashboardFile: (exchange) => dashboard.file(exchange),
       access: (exchange) => dashboard.access(exchange),
       activity: (exchange) => dashboard.activity(exchange),
+      top: (exchange) => dashboard.top(exchange),
       views: (exchange) => dashboard.views(exchange),
       healthz: (exchange) => pages.healthz(exchange),
       readyz: (exchange) => pages.readyz(exchange),

@@ -150,7 +150,7 @@ export class Router {
       clocks: new ObservedClocks(() => this.#context),
       self: options.self,
     };
-    this.accounts = new Accounts(new Sharing(clock, this.#context.inFlight));
+    this.accounts = new Accounts(new Sharing(clock, this.#context.inFlight), random.fork("clients"));
     this.#watches = new Watches(this.#context, this.clusterVersion);
     this.rates = new RateLimits(this.accounts, { clock, rpc, cache });
     this.#relay = new Relay(this.#context);

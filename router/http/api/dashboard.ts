@@ -28,6 +28,15 @@ export const dashboardResources = {
       responses: { 200: "Activity" },
     },
   },
+  top: {
+    path: "/v1/top",
+    GET: {
+      id: "getTop",
+      summary: "Get the hottest keys, the largest values and the busiest tokens of the last minute",
+      query: ["limit.top", "timeout"],
+      responses: { 200: "Top" },
+    },
+  },
   views: {
     path: "/v1/views",
     GET: {

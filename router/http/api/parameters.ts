@@ -93,6 +93,7 @@ export const queryKinds = {
       "Attaches the key to this lease, whose end deletes it. Cannot be combined with `ttl` or `keep_ttl`",
   },
   limit: { kind: "integer", min: 1, max: 10_000, description: "The maximum number of items per page" },
+  "limit.top": { kind: "integer", min: 1, max: 100, description: "The length of each list. Default: 10" },
   max_staleness: {
     kind: "duration",
     minMs: 0,

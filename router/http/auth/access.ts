@@ -118,14 +118,20 @@ export function scopesFor(grant: Grant, wanted: AccessLevel): readonly Scope[] {
   return grant.scopes.filter((scope) => applies(scope, grant) && includes(scope, wanted));
 }
 
+/** Whether `authorise` would pass. */
+export function allows(grant: Grant, wanted: AccessLevel, key?: Uint8Array): boolean {
+  for (const scope of grant.scopes)
+    if (includes(scope, wanted) && applies(scope, grant) && covers(scope, key)) return true;
+  return false;
+}
+
 /**
  * Checks that the grant allows the wanted access.
  * @param key - absent for a resource that is not a key, which a restricted token may not access
  * @throws Problem forbidden
  */
 export function authorise(grant: Grant, wanted: AccessLevel, key?: Uint8Array): void {
-  for (const scope of grant.scopes)
-    if (includes(scope, wanted) && applies(scope, grant) && covers(scope, key)) return;
+  if (allows(grant, wanted, key)) return;
   authoriseLevel(grant, wanted);
   if (scopesFor(grant, wanted).length === 0)
     throw new Problem("forbidden", `the token is restricted to keys of ${keyspacesText(grant.scopes)}`);

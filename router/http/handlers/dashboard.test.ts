@@ -19,7 +19,7 @@ function getter() {
     tokens: parseTokenFile("reader read\napp write@users app/") as TokenRule[],
     dashboard: {
       folder,
-      monitor: { activity: () => {}, views: (done) => done({ views: [], missing: [] }) },
+      monitor: { activity: () => {}, top: () => {}, views: (done) => done({ views: [], missing: [] }) },
     },
   });
   return (url: string, headers: Record<string, string> = {}) =>

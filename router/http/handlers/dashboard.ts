@@ -3,15 +3,17 @@ import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
 import type { ApiType } from "#proto";
 import { Problem } from "../api/problem.ts";
-import { authorise, fullGrant } from "../auth/access.ts";
+import { authorise, authoriseLevel, fullGrant } from "../auth/access.ts";
 import { negotiate, weightOfCoding } from "../request/accept.ts";
 import type { Exchange } from "../server/exchange.ts";
+import { type ClusterTop, topFor } from "./top.ts";
 
 /** Collects from all processes of the cluster. Calls `done` within about 2 s, with what has arrived. */
 export interface ClusterMonitor {
   /** @param afterMs - omits the samples up to this wall-clock time */
   activity(afterMs: number, done: (activity: ApiType<"Activity">) => void): void;
   views(done: (views: ApiType<"Views">) => void): void;
+  top(done: (top: ClusterTop) => void): void;
 }
 
 export interface DashboardOptions {
@@ -116,6 +118,12 @@ export class DashboardHandlers {
     authorise(exchange.grant, "read");
     exchange.query();
     this.#dashboard.monitor.views((views) => exchange.json(200, noStore, views));
+  }
+
+  top(exchange: Exchange): void {
+    authoriseLevel(exchange.grant, "read");
+    const rows = exchange.query().take("limit.top") ?? 10;
+    this.#dashboard.monitor.top((top) => exchange.json(200, noStore, topFor(exchange.grant, top, rows)));
   }
 
   get #dashboard(): NonNullable<DashboardOptions["dashboard"]> {

@@ -1,10 +1,13 @@
+import { type Random, seededRandom } from "#runtime";
 import type { Failure } from "../outcome.ts";
+import { Reservoir } from "../traffic/reservoir.ts";
 import type { Limiter } from "./limiter.ts";
 import { overShare, type ScanChunk, Share, type SharedRequest } from "./share.ts";
 import type { Sharing } from "./sharing.ts";
 
 /** A principal with this many requests in flight cannot use the reserve of a full router (R86). */
 const reserveRequestsMax = 256;
+const addressSamplesMax = 32;
 
 /** The identity to which requests are attributed in limits, statistics and the audit log. It is no secret. */
 export interface Principal {
@@ -17,6 +20,8 @@ export interface Principal {
 
 /** A data request of any protocol. Its account calls one of the two methods, once, at once or later. */
 export interface AccountedRequest extends SharedRequest {
+  /** The IP address of the client. */
+  readonly address?: string | undefined;
   /** Serves the request, and calls `Account.complete` afterwards. Never throws. */
   start(): void;
   /** Responds with the failure. Nothing was applied, and `Account.complete` is not called. */
@@ -35,6 +40,8 @@ export interface Usage {
   bytesOut: number;
   /** Requests that were rejected for a rate. */
   throttled: number;
+  /** Requests that were rejected for the principal's share. */
+  shed: number;
 }
 
 /**
@@ -43,16 +50,19 @@ export interface Usage {
  */
 export class Account {
   readonly name: string;
-  readonly usage: Usage = { requests: 0, operations: 0, bytesIn: 0, bytesOut: 0, throttled: 0 };
+  readonly usage: Usage = { requests: 0, operations: 0, bytesIn: 0, bytesOut: 0, throttled: 0, shed: 0 };
   /** Requests that were started and are not complete. */
   inFlight = 0;
   /** Present while the principal has a rate. */
   limiter: Limiter | undefined = undefined;
+  /** A sample of the addresses of its requests, which the process's monitor restarts. */
+  readonly clients: Reservoir<string>;
   readonly #sharing: Sharing | undefined;
   readonly #share: Share | undefined;
 
   /** @param sharing - without it, no request is held for the sake of another principal */
-  constructor(name: string, sharing?: Sharing) {
+  constructor(name: string, sharing?: Sharing, random: Random = seededRandom(name)) {
+    this.clients = new Reservoir(addressSamplesMax, random);
     this.name = name;
     this.#sharing = sharing;
     this.#share = sharing && new Share(name, sharing);
@@ -64,6 +74,7 @@ export class Account {
    * @param nowMs - when it arrived, by the monotonic clock
    */
   admit(request: AccountedRequest, bytes: number, nowMs: number): void {
+    if (request.address !== undefined && this.clients.wants()) this.clients.keep(request.address);
     const failure = this.limiter?.admit(request.isRenewal, bytes, nowMs);
     if (failure !== undefined) {
       this.usage.throttled += 1;
@@ -78,14 +89,19 @@ export class Account {
   #submit(share: Share, request: AccountedRequest, bytes: number): void {
     if (this.#sharing?.isFull(bytes) === true && (share.isLimited || this.inFlight >= reserveRequestsMax)) {
       const detail = `this router has too many requests or bytes in flight, and ${this.name} has its share of them`;
-      return request.reject(overShare(detail));
+      return this.#shed(request, overShare(detail));
     }
     share.submit(
       request,
       bytes,
       () => this.#start(request, bytes),
-      (failure) => request.reject(failure),
+      (failure) => this.#shed(request, failure),
     );
+  }
+
+  #shed(request: AccountedRequest, failure: Failure): void {
+    this.usage.shed += 1;
+    request.reject(failure);
   }
 
   /** Reads one chunk of a scan: at once and whole, unless the principal is limited to its share. */

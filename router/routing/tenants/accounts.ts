@@ -1,3 +1,4 @@
+import type { Random } from "#runtime";
 import { Account, type Principal } from "./account.ts";
 import type { Sharing } from "./sharing.ts";
 
@@ -10,8 +11,11 @@ export class Accounts {
   /** Consecutive requests usually have one token, so the last lookup is cached. */
   #last: Account | undefined;
   readonly sharing: Sharing | undefined;
+  readonly #random: Random | undefined;
 
-  constructor(sharing?: Sharing) {
+  /** @param random - samples the addresses of clients; by default, seeded by each principal's name */
+  constructor(sharing?: Sharing, random?: Random) {
+    this.#random = random;
     this.sharing = sharing;
   }
 
@@ -20,7 +24,7 @@ export class Accounts {
     let account = this.#byName.get(name);
     if (account === undefined) {
       if (this.#byName.size >= accountsMax) this.#dropIdle();
-      account = new Account(name, this.sharing);
+      account = new Account(name, this.sharing, this.#random);
       this.#byName.set(name, account);
     }
     this.#last = account;
