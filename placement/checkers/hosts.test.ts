@@ -51,3 +51,14 @@ describe("R60: one replica per host", () => {
     expect(balanceReplicas(model)).toEqual([]);
   });
 });
+
+it.each([
+  { zones: "aabc", want: ["n1, n3, n4"] },
+  { zones: "aaabc", want: ["n1, n4, n5"] },
+  { zones: "aabb", want: [] },
+  { zones: "abca", want: [] },
+])("placement's voters n1 to n3 in the zones $zones become $want", ({ zones, want }) => {
+  const labels = (id: number) => ({ zone: zones[id - 1] ?? "" });
+  const commands = checkPlacementVoters(modelOf(zones.length, [], { labels, voters: [1, 2, 3] }));
+  expect(commands.map((command) => ("reason" in command ? command.reason.split(": ")[1] : ""))).toEqual(want);
+});

@@ -10,7 +10,13 @@ import {
   nameOf,
 } from "../model/model.ts";
 import { goneSteps, leave, stepsTo } from "../operators/create.ts";
-import { conflictsWith, type Located, needsDistinctHosts, sharesHost } from "../planner/failure-domains.ts";
+import {
+  conflictsWith,
+  type Located,
+  needsDistinctHosts,
+  sharesHost,
+  sharesZone,
+} from "../planner/failure-domains.ts";
 import { lowest } from "../planner/rank.ts";
 import type { Command } from "../state/commands.ts";
 import type { Step } from "../state/records.ts";
@@ -60,7 +66,8 @@ export const checkLearners: Checker = (model) => {
 /**
  * Keeps the placement group at 1, 3 or 5 voters: as many as `placement_replicas` and the available hosts
  * allow. A voter on a node that is down or leaving is removed only when another node can replace it. So is a
- * voter on a cold node, by a healthy node that shares no more zones and hosts with the others.
+ * voter on a cold node, by a healthy node that shares no more zones and hosts with the others, and a voter
+ * that shares a zone, by a healthy node that shares fewer.
  */
 export const checkPlacementVoters: Checker = (model) => {
   const { placement } = model;
@@ -118,7 +125,7 @@ function chooseVoters(
       candidates.filter((node) => !chosen.includes(node)),
       (node) => {
         const [isKept, isCold] = [kept.includes(node), tierOfNode(model.state, node.id) === "cold"];
-        if (isKept && !isCold) return [Number(sharesHost(node, chosen)), 0];
+        if (isKept && !isCold && !sharesZone(node, chosen)) return [Number(sharesHost(node, chosen)), 0];
         const isAiling = !isKept && model.nodes.get(node.id)?.reported?.ailment !== undefined;
         const conflicts = conflictsWith(node, chosen);
         return [

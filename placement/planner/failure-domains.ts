@@ -34,6 +34,10 @@ export function sharesHost(node: Located, others: readonly Located[]): boolean {
   return others.some((other) => shares(node, other, "host"));
 }
 
+export function sharesZone(node: Located, others: readonly Located[]): boolean {
+  return others.some((other) => shares(node, other, "zone"));
+}
+
 /** Counts the hosts. A node without a `host` label counts as a host of its own. */
 export function countHosts(nodes: readonly Located[]): number {
   return new Set(nodes.map(({ id, labels }) => labels["host"] ?? id)).size;
