@@ -64,6 +64,15 @@ export async function buildImage(scope: Scope): Promise<Image> {
   return image;
 }
 
+/** An image that runs a build on this machine, which its containers must mount at /opt/kvorum. */
+export async function imageOfMountedBuild(scope: Scope): Promise<Image> {
+  const machine = await Machine.start(scope, { name: "build" });
+  await machine.sh("ln -sf /opt/kvorum/dist/node/main.js /usr/local/bin/kvorum");
+  await machine.stop();
+  const environment = { KVORUM_DATA: "/var/lib/kvorum/data" };
+  return { folder: machine.folder, environment, user: "1000:1000", workdir: "/", entrypoint: ["kvorum"] };
+}
+
 /** Git ignores the same generated files as .dockerignore. */
 async function copyContext(target: string): Promise<void> {
   const files = await tool(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
@@ -117,9 +126,13 @@ export class Container {
     });
   }
 
+  get process(): ManagedProcess {
+    return this.#process;
+  }
+
   /** Sends SIGTERM. @returns the exit code */
   async stop(): Promise<number | null> {
-    process.kill(childOf(this.#process.pid), "SIGTERM");
+    if (this.#process.running) process.kill(childOf(this.#process.pid), "SIGTERM");
     const { code } = await this.#process.exited;
     await this.#machine.stop();
     return code;

@@ -199,7 +199,13 @@ it.each([{ tls: true }, { tls: false }])(
     await running.get(pods.find(({ spec }) => spec.name.endsWith("nats-0"))!)!.stop();
     expect(await run(running.get(second)!, "kvorum get a --timeout 1m")).toContain("kept");
 
-    const scrape = ["curl", "-sSfk", "-H", `Authorization: Bearer ${tokens["read-token"]}`, `${url}/metrics`];
+    const scrape = [
+      "curl",
+      "-sSfk",
+      "-H",
+      `Authorization: Bearer ${tokens["metrics-token"]}`,
+      `${url}/metrics`,
+    ];
     const out =
       (await client.exec(scrape)).out + (await run(client, `curl -sSf ${backup.dnsName}:7490/metrics`));
     expect(metricNamesIn(monitoringQueries()).filter((name) => !out.includes(`# TYPE ${name} `))).toEqual([]);

@@ -18,7 +18,7 @@ it.each([
   );
   expect(flags.length).toBeGreaterThan(0);
   const reference = read("docs/reference/cli.md");
-  expect(flags.filter((flag) => !reference.includes(`| \`--${flag} `))).toEqual([]);
+  expect(flags.filter((flag) => !new RegExp(`^\\| \`--${flag}[ \`]`, "m").test(reference))).toEqual([]);
 });
 
 it("the chart and the guides' commands name the package's version", () => {

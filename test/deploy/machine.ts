@@ -151,18 +151,27 @@ export function childOf(pid: number): number {
 export class Network {
   readonly #switch: Machine;
   readonly #names: readonly (readonly string[])[];
+  readonly #family: 4 | 6;
   #links = 0;
 
-  private constructor(machine: Machine, names: readonly (readonly string[])[]) {
+  private constructor(machine: Machine, names: readonly (readonly string[])[], family: 4 | 6) {
+    this.#family = family;
     this.#switch = machine;
     this.#names = names;
   }
 
-  /** @param names - for each machine, the names that resolve to it */
-  static async create(scope: Scope, names: readonly (readonly string[])[]): Promise<Network> {
+  /**
+   * @param names - for each machine, the names that resolve to it
+   * @param family - with 6, each machine also has an IPv6 address, and its names resolve only to that
+   */
+  static async create(
+    scope: Scope,
+    names: readonly (readonly string[])[],
+    family: 4 | 6 = 4,
+  ): Promise<Network> {
     const machine = await Machine.start(scope, { name: "switch" });
     await machine.sh("ip link add br0 up type bridge");
-    return new Network(machine, names);
+    return new Network(machine, names, family);
   }
 
   addressOf(name: string): string {
@@ -195,7 +204,10 @@ export class Network {
     await machine.sh(
       `ip link set lo up; ip address add ${address}/24 dev eth0; ip link set eth0 up; rm -f /etc/resolv.conf`,
     );
-    const lines = this.#names.map((names, at) => `10.77.0.${at + 1} ${names.join(" ")}\n`);
+    const prefix = this.#family === 6 ? "fd77::" : "10.77.0.";
+    if (this.#family === 6)
+      await machine.sh(`ip address add ${prefix}${address.split(".")[3]}/64 dev eth0 nodad`);
+    const lines = this.#names.map((names, at) => `${prefix}${at + 1} ${names.join(" ")}\n`);
     machine.write("/etc/hosts", `127.0.0.1 localhost\n${lines.join("")}`);
     await until(`${machine.name} has a link`, async () =>
       (await machine.sh("ip link show eth0")).includes("state UP"),

@@ -2,7 +2,7 @@
  * Turns the chart's manifests into containers, as the controllers, the kubelet and DNS would.
  * @module
  */
-import { chmodSync, chownSync, writeFileSync } from "node:fs";
+import { chmodSync, chownSync, existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseAllDocuments } from "yaml";
 import type { Scope } from "../support/launcher/scope.ts";
@@ -12,9 +12,10 @@ interface Probe {
   readonly httpGet: { readonly path: string; readonly port: string; readonly scheme?: string };
 }
 
-interface PodContainer {
+export interface PodContainer {
+  readonly image: string;
   readonly command?: string[];
-  readonly args: string[];
+  readonly args?: string[];
   readonly env: {
     readonly name: string;
     readonly value?: string;
@@ -23,7 +24,7 @@ interface PodContainer {
       readonly secretKeyRef?: { readonly name: string; readonly key: string };
     };
   }[];
-  readonly envFrom?: { readonly secretRef: { readonly name: string } }[];
+  readonly envFrom?: { readonly configMapRef?: { readonly name: string } }[];
   readonly ports: { readonly name: string; readonly containerPort: number }[];
   readonly volumeMounts: { readonly name: string; readonly mountPath: string }[];
   readonly securityContext: { readonly readOnlyRootFilesystem: boolean };
@@ -33,7 +34,8 @@ interface PodContainer {
   readonly lifecycle?: { readonly preStop: { readonly exec: { readonly command: string[] } } };
 }
 
-interface PodSpec {
+export interface PodSpec {
+  readonly initContainers?: PodContainer[];
   readonly containers: [PodContainer];
   readonly securityContext: {
     readonly runAsUser: number;
@@ -45,9 +47,11 @@ interface PodSpec {
     readonly secret?: {
       readonly secretName: string;
       readonly defaultMode: number;
+      readonly optional?: boolean;
       readonly items?: { readonly key: string }[];
     };
     readonly configMap?: { readonly name: string };
+    readonly persistentVolumeClaim?: { readonly claimName: string };
   }[];
 }
 
@@ -90,6 +94,12 @@ export function dataOf(
   return Object.fromEntries(entries.map(([key, value]) => [key, kind === "Secret" ? atob(value) : value]));
 }
 
+/** The token file of the release `db`, without its tokens. */
+export function grantsOf(manifests: readonly Manifest[]): string {
+  const file = dataOf(manifests, "Secret", "db-kvorum-auth")["tokens"]!;
+  return file.replaceAll(/^\S+ /gm, "").replaceAll("\n", " ").trim();
+}
+
 /** @throws Error if a pod would wait for another, or would have no DNS name before it is ready */
 export function podsOf(scope: Scope, manifests: readonly Manifest[], namespace: string): Pod[] {
   return manifests
@@ -101,7 +111,7 @@ export function podsOf(scope: Scope, manifests: readonly Manifest[], namespace: 
       return Array.from({ length: spec.replicas }, (_, at) => {
         const name = `${metadata.name}-${at}`;
         return {
-          spec: containerOf(scope, manifests, name, spec.template.spec),
+          spec: mainContainerOf(scope, manifests, name, spec.template.spec),
           dnsName: `${name}.${spec.serviceName}.${namespace}.svc.cluster.local`,
           container: spec.template.spec.containers[0],
         };
@@ -112,19 +122,67 @@ export function podsOf(scope: Scope, manifests: readonly Manifest[], namespace: 
 /** The pod of a Deployment. Its claim is an empty folder. */
 export function deployedPod(scope: Scope, manifests: readonly Manifest[], name: string): Pod {
   const pod = find(manifests, "Deployment", name).spec.template.spec;
-  return { spec: containerOf(scope, manifests, name, pod), dnsName: name, container: pod.containers[0] };
+  return { spec: mainContainerOf(scope, manifests, name, pod), dnsName: name, container: pod.containers[0] };
 }
 
-function containerOf(
+function mainContainerOf(
   scope: Scope,
   manifests: readonly Manifest[],
   name: string,
   pod: PodSpec,
 ): ContainerSpec {
   const [container] = pod.containers;
-  const { runAsUser, runAsGroup, fsGroup } = pod.securityContext;
-  const fields: Record<string, string> = { "metadata.name": name, "spec.nodeName": `machine-of-${name}` };
+  const folders = new Map(container.volumeMounts.map((mount) => [mount.name, scope.folder()]));
+  fillVolumes(manifests, pod, folders);
+  const fields = { "metadata.name": name, "spec.nodeName": `machine-of-${name}` };
+  return containerOf(manifests, name, pod, container, fields, folders);
+}
+
+/**
+ * Writes the files of Secrets and ConfigMaps that have changed, each atomically.
+ * @param folders - by the name of the volume
+ * @throws Error if a required one does not exist
+ */
+export function fillVolumes(
+  manifests: readonly Manifest[],
+  pod: PodSpec,
+  folders: ReadonlyMap<string, string>,
+): void {
+  const { fsGroup } = pod.securityContext;
+  for (const [volume, folder] of folders) {
+    chownSync(folder, 0, fsGroup);
+    chmodSync(folder, 0o770);
+    const { secret, configMap } = pod.volumes.find((each) => each.name === volume) ?? {};
+    if (secret?.optional === true && manifests.every(({ metadata }) => metadata.name !== secret.secretName))
+      continue;
+    const files = {
+      ...(secret && dataOf(manifests, "Secret", secret.secretName)),
+      ...(configMap && dataOf(manifests, "ConfigMap", configMap.name)),
+    };
+    for (const [file, text] of Object.entries(files)) {
+      const [path, draft] = [join(folder, file), join(folder, "..draft")];
+      if (secret?.items?.every(({ key }) => key !== file) === true) continue;
+      if (existsSync(path) && readFileSync(path, "utf8") === text) continue;
+      writeFileSync(draft, text, { mode: secret?.defaultMode ?? 0o644 });
+      chownSync(draft, 0, fsGroup);
+      renameSync(draft, path);
+    }
+  }
+}
+
+/** @param fields - the pod's fields, by their path in the downward API */
+export function containerOf(
+  manifests: readonly Manifest[],
+  name: string,
+  pod: PodSpec,
+  container: PodContainer,
+  fields: Readonly<Record<string, string>>,
+  folders: ReadonlyMap<string, string>,
+): ContainerSpec {
+  const { runAsUser, runAsGroup } = pod.securityContext;
   const environment: Record<string, string> = {};
+  for (const { configMapRef } of container.envFrom ?? [])
+    Object.assign(environment, configMapRef && dataOf(manifests, "ConfigMap", configMapRef.name));
   const expand = (text: string): string =>
     text.replaceAll(/\$\((\w+)\)/g, (whole, key) => environment[key] ?? whole);
   for (const { name: variable, value, valueFrom: { fieldRef, secretKeyRef: secret } = {} } of container.env) {
@@ -135,26 +193,14 @@ function containerOf(
     if (text === undefined) throw new Error(`${variable} has no value`);
     environment[variable] = text;
   }
-  const mounts = container.volumeMounts.map(({ name: volume, mountPath }) => {
-    const { secret, configMap } = pod.volumes.find((each) => each.name === volume) ?? {};
-    const files = {
-      ...(secret && dataOf(manifests, "Secret", secret.secretName)),
-      ...(configMap && dataOf(manifests, "ConfigMap", configMap.name)),
-    };
-    const folder = scope.folder();
-    for (const [file, text] of Object.entries(files)) {
-      if (secret?.items?.every(({ key }) => key !== file) === true) continue;
-      writeFileSync(join(folder, file), text, { mode: secret?.defaultMode ?? 0o644 });
-      chownSync(join(folder, file), 0, fsGroup);
-    }
-    chownSync(folder, 0, fsGroup);
-    chmodSync(folder, 0o770);
-    return [mountPath, folder];
-  });
+  const mounts = container.volumeMounts.map(({ name: volume, mountPath }) => [
+    mountPath,
+    folders.get(volume),
+  ]);
   return {
     name,
     entrypoint: container.command,
-    args: container.args.map(expand),
+    args: (container.args ?? []).map(expand),
     environment,
     mounts: Object.fromEntries(mounts),
     user: `${runAsUser}:${runAsGroup}`,

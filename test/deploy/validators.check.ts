@@ -1,14 +1,10 @@
-/** Validates the chart and the monitoring files with Helm, a Kubernetes API server and promtool. @module */
-import { generateKeyPairSync, X509Certificate } from "node:crypto";
+/** Validates the chart and the monitoring files with Helm and promtool, without a cluster. @module */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { root } from "../support/launcher/root.ts";
 import { testScope } from "../support/launcher/test-scope.ts";
-import { until } from "../support/wait.ts";
-import { Machine, Network } from "./machine.ts";
 import { alerts, panelQueries } from "./monitoring.ts";
-import { dataOf, find, type Manifest, parseManifests } from "./pods.ts";
+import { dataOf, find, grantsOf, type Manifest, parseManifests } from "./pods.ts";
 import { requireTools, tool } from "./tools.ts";
 
 const scope = testScope();
@@ -29,16 +25,6 @@ function variablesOf({ spec }: Manifest): Record<string, unknown> {
   const { env } = spec.template.spec.containers[0];
   return Object.fromEntries(env.map(({ name, value, valueFrom }) => [name, value ?? valueFrom]));
 }
-
-/** The token file without its tokens. */
-function grantsOf(manifests: readonly Manifest[]): string {
-  return dataOf(manifests, "Secret", "db-kvorum-auth")
-    ["tokens"]!.replaceAll(/^\S+ /gm, "")
-    .replaceAll("\n", " ")
-    .trim();
-}
-const named = "admin:admin write:write read:read";
-const unnamed = "admin write read";
 
 async function checkRules(rules: unknown): Promise<string> {
   requireTools("promtool");
@@ -79,13 +65,70 @@ it.each([
   ["history=365d", "365d"],
   ...["off", "false", "0", "null"].map((value) => [`history=${value}`, undefined]),
 ])("with %s, the nodes found a cluster with the history %s", async (values = "", history) => {
-  expect(variablesOf(find(await render(values), "StatefulSet", "db-kvorum"))["KVORUM_HISTORY"]).toBe(history);
+  expect(dataOf(await render(values), "ConfigMap", "db-kvorum-settings")["KVORUM_HISTORY"]).toBe(history);
 });
 
 it("an upgrade that generates tokens gives them no names, which an older image could not parse", async () => {
-  expect(grantsOf(await render("shards=16"))).toBe(named);
-  expect(grantsOf(await render("shards=16", "--is-upgrade"))).toBe(unnamed);
-  expect(grantsOf(await render("auth.namedTokens=false"))).toBe(unnamed);
+  expect(grantsOf(await render("shards=16"))).toBe("admin:admin write:write read:read metrics:metrics");
+  expect(grantsOf(await render("shards=16", "--is-upgrade"))).toBe("admin write read");
+  expect(grantsOf(await render("auth.namedTokens=false"))).toBe("admin write read");
+});
+
+it("Prometheus gets the token with the role metrics wherever there is one", async () => {
+  const keyOf = async (values: string, ...flags: string[]): Promise<string | undefined> => {
+    const monitor = find(
+      await render(`serviceMonitor.enabled=true,${values}`, ...flags),
+      "ServiceMonitor",
+      "db-kvorum",
+    );
+    return /\w+-token/.exec(JSON.stringify(monitor))?.[0];
+  };
+  expect(await keyOf("shards=16")).toBe("metrics-token");
+  expect(await keyOf("shards=16", "--is-upgrade")).toBe("read-token");
+  expect(await keyOf("auth.existingSecret=a")).toBe("read-token");
+  expect(await keyOf("auth.existingSecret=a,auth.metricsToken=true")).toBe("metrics-token");
+});
+
+it("every pod gets the priority class and the user, which the platform may also choose", async () => {
+  const podsWith = async (values: string) =>
+    (await render(`${toS3},${values}`)).flatMap(({ spec }) => spec?.template?.spec ?? []);
+  const securityContext = { runAsUser: 1000620000, runAsGroup: 0, fsGroup: 0 };
+  expect(await podsWith("priorityClassName=high,runAsUser=1000620000,runAsGroup=0")).toMatchObject(
+    Array(5).fill({ priorityClassName: "high", securityContext }),
+  );
+  for (const pod of await podsWith("runAsUser=auto,runAsGroup=auto"))
+    expect(Object.keys(pod.securityContext)).toEqual([
+      "runAsNonRoot",
+      "fsGroupChangePolicy",
+      "seccompProfile",
+    ]);
+});
+
+it("the network policies admit only the release's pods to NATS, and the named clients to the nodes", async () => {
+  const manifests = await render(
+    "networkPolicy.enabled=true,networkPolicy.clients[0].ipBlock.cidr=10.1.0.0/16",
+  );
+  const own = (component: string) => ({
+    podSelector: { matchLabels: { "app.kubernetes.io/component": component } },
+  });
+  expect(find(manifests, "NetworkPolicy", "db-kvorum-nats").spec).toMatchObject({
+    ingress: [
+      { ports: [{ port: 4222 }], from: [own("node")] },
+      { ports: [{ port: 6222 }], from: [own("nats")] },
+    ],
+  });
+  expect(find(manifests, "NetworkPolicy", "db-kvorum-node").spec).toMatchObject({
+    ingress: [
+      { from: ["node", "backup", "controller", "prepare"].map(own) },
+      { ports: [{ port: 7401 }], from: [{ ipBlock: { cidr: "10.1.0.0/16" } }] },
+    ],
+  });
+});
+
+it("the chart's shell scripts pass shellcheck", async () => {
+  requireTools("shellcheck");
+  const scripts = ["node", "stop", "nats"].map((name) => `${chart}/files/scripts/${name}.sh`);
+  expect(await tool(["shellcheck", ...scripts])).toBe("");
 });
 
 it("the backup has a read token, its credentials and no private key, and is scraped and alerted on", async () => {
@@ -127,81 +170,12 @@ it.each([
   [`${toS3},backup.existingClaim=a`, "only to a directory"],
   [`${toClaim},backup.existingSecret=a`, "only to S3"],
   [`${toS3},backup.keep=`, "or forever"],
+  ["extraEnv[0].name=KVORUM_DATA,extraEnv[0].value=/var/lib/kvorum/../x", "would lose the data"],
+  ["extraVolumes[0].name=data", "uses the name data"],
+  ["extraVolumeMounts[0].name=x,extraVolumeMounts[0].mountPath=/var/lib/kvorum/data", "would hide"],
+  ["persistence.size=big", "such as 50Gi"],
+  ["runAsUser=0", "schema"],
   ["backup.dest=s3://backups", "schema"],
 ])("the chart rejects %s", async (values = "", reason) => {
   await expect(render(values)).rejects.toThrow(reason);
-});
-
-it("an API server accepts the chart under the restricted Pod Security Standard, and an upgrade keeps the secrets", async () => {
-  const programs = ["etcd", "kube-apiserver", "helm"] as const;
-  requireTools(...programs, "curl");
-  const copies: Record<string, string> = { "/deploy": join(root, "deploy") };
-  const paths = await Promise.all(
-    programs.map((name) => tool(["sh", "-c", `dirname "$(realpath "$(command -v ${name})")"`])),
-  );
-  for (const [at, path] of paths.entries()) copies[`/tools${at}`] = path.trim();
-  const machine = await Machine.start(scope, { name: "control", copies });
-  await (await Network.create(scope, [["control"]])).connect(machine);
-  const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" });
-  machine.write("/key.pem", privateKey.export({ type: "sec1", format: "pem" }));
-  machine.write("/tokens.csv", "secret,admin,1,system:masters\n");
-  machine.spawn(["/tools0/etcd", "--data-dir", "/etcd"]);
-  const server = machine.spawn([
-    ...["/tools1/kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--advertise-address=10.77.0.1"],
-    ...["--token-auth-file=/tokens.csv", "--cert-dir=/certificates", "--service-account-issuer=test"],
-    ...["--service-account-key-file=/key.pem", "--service-account-signing-key-file=/key.pem"],
-  ]);
-  const api = (path: string, flags = ""): Promise<string> =>
-    machine.sh(`curl -sSfk -H 'Authorization: Bearer secret' ${flags} https://127.0.0.1:6443${path}`);
-  await until("the API server is ready", async () => !server.running || (await api("/readyz")), {
-    everyMs: 500,
-  });
-  server.assertAlive();
-  const namespace = { metadata: { name: "ns", labels: { "pod-security.kubernetes.io/warn": "restricted" } } };
-  await api("/api/v1/namespaces", `--json '${JSON.stringify(namespace)}'`);
-  const helm = async (...args: readonly string[]): Promise<string> => {
-    const login = [
-      "--kube-apiserver=https://127.0.0.1:6443",
-      "--kube-token=secret",
-      "--kube-insecure-skip-tls-verify",
-    ];
-    const { code, out, err } = await machine.exec(["/tools2/helm", ...login, "-n", "ns", ...args]);
-    expect([code, err.replaceAll(/^.*found symbolic link.*\n/gm, "")]).toEqual([0, ""]);
-    return out;
-  };
-  const secrets = async (): Promise<unknown> => {
-    const manifests = parseManifests(await helm("get", "manifest", "db"));
-    return ["auth", "tls"].map((name) => dataOf(manifests, "Secret", `db-kvorum-${name}`));
-  };
-  await helm("install", "db", `/${chart}`, ...image, "--set", `tls.enabled=true,${toS3}`);
-  const before = await secrets();
-  // The cluster of an earlier chart has tokens without names, and keeps them until it asks for names.
-  const grantsAfter = async (values: string): Promise<string> => {
-    await helm("upgrade", "db", `/${chart}`, ...image, "--set", `tls.enabled=true,${values}`);
-    return grantsOf(parseManifests(await helm("get", "manifest", "db")));
-  };
-  expect(await grantsAfter(toClaim)).toBe(named);
-  expect(await grantsAfter("auth.namedTokens=false")).toBe(unnamed);
-  expect(await grantsAfter("shards=16")).toBe(unnamed);
-  expect(await grantsAfter("auth.namedTokens=true")).toBe(named);
-  await helm(
-    "upgrade",
-    "db",
-    `/${chart}`,
-    "--reuse-values",
-    "--set",
-    "replicaCount=5,antiAffinity=preferred",
-  );
-  expect(await secrets()).toEqual(before);
-  await expect(
-    helm("upgrade", "db", `/${chart}`, "--reuse-values", "--set", "hosts={10.0.0.9}"),
-  ).rejects.toThrow();
-  await api("/api/v1/namespaces/ns/secrets/db-kvorum-tls", "-X DELETE");
-  await helm("upgrade", "db", `/${chart}`, "--reuse-values", "--set", "hosts={10.0.0.9}");
-  const renewed = dataOf(parseManifests(await helm("get", "manifest", "db")), "Secret", "db-kvorum-tls");
-  expect(new X509Certificate(renewed["tls.crt"]!).checkIP("10.0.0.9")).toBe("10.0.0.9");
-  const own =
-    "replicaCount=1,nats.replicaCount=1,auth.existingSecret=a,tls.enabled=true,tls.existingSecret=t";
-  await helm("install", "small", `/${chart}`, ...image, "--set", own);
-  expect(await helm("get", "manifest", "small")).not.toContain("kind: Secret");
 });

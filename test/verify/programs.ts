@@ -61,6 +61,7 @@ const deployFromConda = {
   etcd: "etcd",
   helm: "kubernetes-helm",
   "kube-apiserver": "kubernetes-server",
+  "kube-controller-manager": "kubernetes-server",
   shellcheck: "shellcheck",
 } as const;
 

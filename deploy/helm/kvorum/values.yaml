@@ -6,8 +6,16 @@ image:
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# The number of nodes. Below 3, a new cluster has one replica of each key. Decommission a node before you lower it.
+# The number of nodes. Below 3, a new cluster has one replica of each key. A lower number decommissions the last nodes
+# and deletes their emptied volumes. A cluster of three or more cannot go below 3.
 replicaCount: 3
+# Whether a cluster with one replica of each key gets three, once it has three nodes. This happens once.
+raiseReplicas: true
+# Permits a change of `tls.enabled` or of the NATS token, and a scale-down to fewer than three zones.
+acceptDowntime: false
+# Whether the API server itself rejects an unprepared scale-down. It needs Kubernetes 1.30 and the right to create a
+# ValidatingAdmissionPolicy. `auto` adds it only under `helm template`, whose output may be applied without hooks.
+admissionPolicy: auto
 # The number of shards of a new cluster.
 shards: 16
 # How long the keyspace `default` of a new cluster keeps old versions of keys: 1s to 365d, or off. An existing cluster
@@ -17,7 +25,12 @@ clusterDomain: cluster.local
 
 # Further flags of `kvorum node`, as variables: [{ name: KVORUM_LOG_LEVEL, value: debug }]
 extraEnv: []
-# Further names or IPv4 addresses by which clients call the cluster, such as that of an Ingress.
+# Further volumes of the nodes' pods, and their mounts.
+extraVolumes: []
+extraVolumeMounts: []
+# Listens on IPv6 as well, and gives the clients' Service both families if the cluster has them.
+ipv6: false
+# Further names or IP addresses by which clients call the cluster, such as that of an Ingress.
 hosts: []
 
 resources:
@@ -26,12 +39,19 @@ resources:
   limits: { memory: 2Gi }
 
 persistence:
+  # To grow the volumes, follow docs/guides/containers.md.
   size: 50Gi
-  # Default: the cluster's default class.
+  # Default: the cluster's default class. It cannot change.
   storageClass: ""
 
 # `required` keeps two pods of a kind off one Kubernetes node. `preferred` lets a small test cluster start.
 antiAffinity: required
+# `required` starts a pod only where the zones stay even. Every machine then needs topology.kubernetes.io/zone.
+zoneSpread: preferred
+priorityClassName: ""
+# The user and group of all pods. `auto` leaves the choice to the platform, as OpenShift requires.
+runAsUser: 1000
+runAsGroup: 1000
 nodeSelector: {}
 tolerations: []
 podAnnotations: {}
@@ -47,6 +67,16 @@ service:
   publishNotReadyAddresses: false
   annotations: {}
 
+networkPolicy:
+  # Admits only this release's pods to NATS, and the peers below to the rest.
+  enabled: false
+  # The peers that may call the nodes and scrape the backup, as in a NetworkPolicy's `from`. Default: all.
+  clients: []
+  # Further ports of the nodes for those peers, such as that of KVORUM_REDIS.
+  extraPorts: []
+  # Further peers that may connect to NATS, such as routers.
+  natsClients: []
+
 auth:
   # A Secret with the keys `tokens` (a token file), `admin-token` and `read-token` (two of its tokens), and `nats-token`
   # (letters and digits only). Default: the chart generates one, and keeps it across upgrades.
@@ -54,11 +84,15 @@ auth:
   # Whether the generated tokens have names, which key history records. Default: yes after an install; an upgrade changes
   # nothing. An image that supports only cluster version 5 cannot start with names.
   # namedTokens: true
+  # Whether the ServiceMonitor uses `metrics-token`, which reads no data, in the place of `read-token`. Default: yes if the
+  # Secret has it. The chart generates it along with names, or at an upgrade of a cluster that has version 6.
+  # metricsToken: true
 
 tls:
   # Encrypts HTTP and NATS.
   enabled: false
-  # A Secret with `tls.crt`, `tls.key` and `ca.crt`. Default: the chart generates one, and keeps it across upgrades.
+  # A Secret with `tls.crt`, `tls.key` and `ca.crt`. Default: the chart generates one for 825 days, and renews it at the
+  # first upgrade after a year.
   existingSecret: ""
 
 nats:
@@ -66,6 +100,12 @@ nats:
   resources:
     requests: { cpu: 250m, memory: 128Mi }
     limits: { memory: 1Gi }
+
+# The pod that restarts the others, and the Job that prepares a change.
+controller:
+  resources:
+    requests: { cpu: 20m, memory: 64Mi }
+    limits: { memory: 256Mi }
 
 backup:
   # Runs `kvorum backup --follow` to s3://bucket/path, or to a directory on `existingClaim`, such as /backup/archive.

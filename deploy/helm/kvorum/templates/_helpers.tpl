@@ -17,6 +17,75 @@ image: {{ printf "%s:%s" $repository (.Values.image.tag | default .Chart.AppVers
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{- end -}}
 
+{{/*
+"true" unless the chart is rendered without a cluster, as by `helm template`. A lookup then finds nothing, not even an
+empty list.
+*/}}
+{{- define "kvorum.isOnline" -}}
+{{ if lookup "apps/v1" "StatefulSet" .Release.Namespace "" }}true{{ end }}
+{{- end -}}
+
+{{/* The nodes' StatefulSet as it is in the cluster, as JSON. */}}
+{{- define "kvorum.live" -}}
+{{ lookup "apps/v1" "StatefulSet" .Release.Namespace (include "kvorum.name" .) | toJson }}
+{{- end -}}
+
+{{/* One more than the highest ordinal that has a volume. */}}
+{{- define "kvorum.volumeCount" -}}
+{{- $count := 0 -}}
+{{- $prefix := printf "data-%s-" (include "kvorum.name" .) -}}
+{{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items -}}
+{{- if and (regexMatch (printf "^%s[0-9]+$" $prefix) .metadata.name) (eq (dig "status" "phase" "" .) "Bound") (not .metadata.deletionTimestamp) -}}
+{{- $count = trimPrefix $prefix .metadata.name | add1 | max $count -}}
+{{- end -}}
+{{- end -}}
+{{- $count -}}
+{{- end -}}
+
+{{/* Takes a list of variables. Returns, as JSON, those by which a node finds its data; "" if it is the chart's. */}}
+{{- define "kvorum.identity" -}}
+{{- $identity := dict "KVORUM_DATA" "" "KVORUM_NAME" "" "KVORUM_CLUSTER" "" -}}
+{{- range . -}}
+{{- if hasKey $identity .name }}{{ $_ := set $identity .name (.value | default "") }}{{ end -}}
+{{- end -}}
+{{- toJson $identity -}}
+{{- end -}}
+
+{{- define "kvorum.wantedIdentity" -}}
+{{ include "kvorum.identity" (prepend (.Values.extraEnv | default list) (dict "name" "KVORUM_CLUSTER" "value" (include "kvorum.name" .))) }}
+{{- end -}}
+
+{{/* Lets the controller see that the StatefulSets have its values. Scaling leaves it unchanged. */}}
+{{- define "kvorum.checksum" -}}
+{{ list (omit .Values.AsMap "replicaCount" "acceptDowntime" "_secrets") .Chart.Version (.Files.Glob "files/scripts/*").AsConfig | toJson | sha256sum }}
+{{- end -}}
+
+{{/*
+Takes (list ROOT NAME). Only the controller restarts pods. A server-side apply cannot remove the `rollingUpdate` of an
+earlier chart's StatefulSet, so a partition holds its pods until the controller has changed the strategy.
+*/}}
+{{- define "kvorum.updateStrategy" -}}
+{{- $live := lookup "apps/v1" "StatefulSet" (first .).Release.Namespace (last .) -}}
+{{- if dig "spec" "updateStrategy" "type" "" $live | eq "RollingUpdate" -}}
+updateStrategy: { type: RollingUpdate, rollingUpdate: { partition: {{ $live.spec.replicas }} } }
+{{- else -}}
+updateStrategy: { type: OnDelete{{ if not (include "kvorum.isOnline" (first .)) }}, rollingUpdate: null{{ end }} }
+{{- end -}}
+{{- end -}}
+
+{{- define "kvorum.anyAddress" -}}
+{{ if .Values.ipv6 }}[::]{{ else }}0.0.0.0{{ end }}
+{{- end -}}
+
+{{/* The service account's token, as a volume, so that only the containers that need it have it. */}}
+{{- define "kvorum.accountVolume" -}}
+- name: account
+  projected:
+    sources:
+      - serviceAccountToken: { path: token }
+      - configMap: { name: kube-root-ca.crt, items: [{ key: ca.crt, path: ca.crt }] }
+{{- end -}}
+
 {{/* The next three take (list ROOT COMPONENT). */}}
 {{- define "kvorum.selector" -}}
 app.kubernetes.io/name: kvorum
@@ -37,11 +106,21 @@ automountServiceAccountToken: false
 enableServiceLinks: false
 securityContext:
   runAsNonRoot: true
-  runAsUser: 1000
-  runAsGroup: 1000
-  fsGroup: 1000
-  fsGroupChangePolicy: OnRootMismatch
+  {{- $user := dig "runAsUser" 1000 $values.AsMap }}
+  {{- $group := dig "runAsGroup" 1000 $values.AsMap }}
+  {{- if ne (toString $user) "auto" }}
+  runAsUser: {{ int64 $user }}
+  {{- end }}
+  {{- if ne (toString $group) "auto" }}
+  runAsGroup: {{ int64 $group }}
+  fsGroup: {{ int64 $group }}
+  {{- end }}
+  # Makes all files writable for the group at each start, so that the user can change.
+  fsGroupChangePolicy: Always
   seccompProfile: { type: RuntimeDefault }
+{{- with $values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
 imagePullSecrets: {{ toJson $values.imagePullSecrets }}
 nodeSelector: {{ toJson $values.nodeSelector }}
 tolerations: {{ toJson $values.tolerations }}
@@ -63,7 +142,7 @@ affinity:
 topologySpreadConstraints:
   - maxSkew: 1
     topologyKey: topology.kubernetes.io/zone
-    whenUnsatisfiable: ScheduleAnyway
+    whenUnsatisfiable: {{ eq ($values.zoneSpread | default "") "required" | ternary "DoNotSchedule" "ScheduleAnyway" }}
     labelSelector:
       matchLabels: {{- include "kvorum.selector" . | nindent 8 }}
 {{- end -}}

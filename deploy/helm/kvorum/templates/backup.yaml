@@ -62,7 +62,7 @@ spec:
             {{- if .Values.tls.enabled }}
             - { name: KVORUM_TLS_CA, value: /etc/kvorum/tls/ca.crt }
             {{- end }}
-            - { name: KVORUM_METRICS, value: "0.0.0.0:7490" }
+            - { name: KVORUM_METRICS, value: "{{ include "kvorum.anyAddress" . }}:7490" }
             {{- if ne $keep "forever" }}
             - { name: KVORUM_KEEP, value: {{ quote $keep }} }
             {{- end }}

@@ -17,7 +17,7 @@ spec:
     - port: http
       interval: {{ quote .Values.serviceMonitor.interval }}
       authorization:
-        credentials: { name: {{ include "kvorum.authSecret" . | quote }}, key: read-token }
+        credentials: { name: {{ include "kvorum.authSecret" . | quote }}, key: {{ if include "kvorum.hasMetricsToken" . }}metrics{{ else }}read{{ end }}-token }
       {{- if .Values.tls.enabled }}
       scheme: https
       tlsConfig:

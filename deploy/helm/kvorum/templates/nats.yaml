@@ -24,10 +24,7 @@ cluster {
 
 {{- $name := printf "%s-nats" (include "kvorum.name" .) }}
 {{- $nats := list . "nats" }}
-{{- $routes := list }}
-{{- range splitList "," (include "kvorum.natsHosts" .) }}
-{{- $routes = append $routes (printf "nats-route://server:$(TOKEN)@%s:6222" .) }}
-{{- end }}
+# nats.sh defines the two variables of the configuration.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -41,10 +38,12 @@ kind: StatefulSet
 metadata:
   name: {{ $name }}
   labels: {{- include "kvorum.labels" $nats | nindent 4 }}
+  annotations: { kvorum/checksum: {{ include "kvorum.checksum" . | quote }} }
 spec:
   replicas: {{ .Values.nats.replicaCount }}
   serviceName: {{ $name }}
   podManagementPolicy: Parallel
+  {{- include "kvorum.updateStrategy" (list . $name) | nindent 2 }}
   minReadySeconds: 15
   selector:
     matchLabels: {{- include "kvorum.selector" $nats | nindent 6 }}
@@ -59,20 +58,14 @@ spec:
         - name: nats
           {{- include "kvorum.image" . | nindent 10 }}
           {{- include "kvorum.containerSecurity" . | nindent 10 }}
-          command: [nats-server]
+          command: [sh, /etc/kvorum/scripts/nats.sh]
           args:
-            - -c
-            - /etc/nats/nats-server.conf
             - --cluster_advertise
             - $(POD_NAME).{{ $name }}.{{ include "kvorum.domain" . }}:6222
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            - name: TOKEN
-              valueFrom: { secretKeyRef: { name: {{ include "kvorum.authSecret" . | quote }}, key: nats-token } }
-            # nats-server parses a variable as configuration, so a token that starts with a digit needs quotes.
-            - { name: QUOTED_TOKEN, value: '"$(TOKEN)"' }
-            - { name: ROUTES, value: {{ toJson $routes | squote }} }
+            - { name: NATS_HOSTS, value: {{ include "kvorum.natsHosts" . | replace "," " " | quote }} }
           ports:
             - { name: client, containerPort: 4222 }
             - { name: route, containerPort: 6222 }
@@ -88,11 +81,21 @@ spec:
           resources: {{ toJson .Values.nats.resources }}
           volumeMounts:
             - { name: config, mountPath: /etc/nats, readOnly: true }
+            - { name: scripts, mountPath: /etc/kvorum/scripts, readOnly: true }
+            - { name: auth, mountPath: /etc/kvorum/auth, readOnly: true }
+            - { name: tmp, mountPath: /tmp }
             {{- if .Values.tls.enabled }}
             - { name: tls, mountPath: /etc/kvorum/tls, readOnly: true }
             {{- end }}
       volumes:
         - { name: config, configMap: { name: {{ $name }} } }
+        - { name: scripts, configMap: { name: {{ include "kvorum.name" . }}-scripts } }
+        - { name: tmp, emptyDir: { medium: Memory } }
+        - name: auth
+          secret:
+            secretName: {{ include "kvorum.authSecret" . | quote }}
+            items: [{ key: nats-token, path: nats-token }]
+            defaultMode: 288
         {{- if .Values.tls.enabled }}
         - name: tls
           secret: { secretName: {{ include "kvorum.tlsSecret" . | quote }}, defaultMode: 288 } # 0440

@@ -1,23 +1,38 @@
 {{- $name := include "kvorum.name" . }}
 {{- $node := list . "node" }}
 {{- $scheme := .Values.tls.enabled | ternary "HTTPS" "HTTP" }}
-{{- $isReplicated := ge (int .Values.replicaCount) 3 }}
 {{- /* An upgrade with --reuse-values does not see the default. */}}
 {{- $stopWait := .Values.safeToStopWaitSeconds | default 120 | int }}
 {{- $nats := list }}
 {{- range splitList "," (include "kvorum.natsHosts" .) }}
 {{- $nats = append $nats (printf "%s://%s:4222" ($.Values.tls.enabled | ternary "tls" "nats") .) }}
 {{- end }}
+# The values that only a new node reads. In the pod's template, a change of them would restart every pod.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ $name }}-settings
+  labels: {{- include "kvorum.labels" $node | nindent 4 }}
+data:
+  KVORUM_BOOTSTRAP_EXPECT: {{ quote .Values.replicaCount }}
+  KVORUM_SHARDS: {{ quote .Values.shards }}
+  KVORUM_REPLICAS: {{ ge (int .Values.replicaCount) 3 | ternary 3 1 | quote }}
+  {{- with include "kvorum.history" . }}
+  KVORUM_HISTORY: {{ quote . }}
+  {{- end }}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
   labels: {{- include "kvorum.labels" $node | nindent 4 }}
+  annotations: { kvorum/checksum: {{ include "kvorum.checksum" . | quote }} }
 spec:
   replicas: {{ .Values.replicaCount }}
   serviceName: {{ $name }}-nodes
-  # No node is ready before it has a quorum, so the pods must not wait for each other. Updates still go one by one.
+  # No node is ready before it has a quorum, so the pods must not wait for each other.
   podManagementPolicy: Parallel
+  {{- include "kvorum.updateStrategy" (list . $name) | nindent 2 }}
   # A ready node has caught up. This is time for it to take leaders back before the next one stops.
   minReadySeconds: 15
   selector:
@@ -29,12 +44,31 @@ spec:
     spec:
       {{- include "kvorum.podSettings" $node | nindent 6 }}
       # After the wait, the last check takes at most 5 s, the drain 25 s, and the shutdown 10 s.
-      terminationGracePeriodSeconds: {{ $isReplicated | ternary (add $stopWait 50) 45 }}
+      terminationGracePeriodSeconds: {{ add $stopWait 50 }}
+      serviceAccountName: {{ $name }}-node
+      initContainers:
+        - name: zone
+          {{- include "kvorum.image" . | nindent 10 }}
+          {{- include "kvorum.containerSecurity" . | nindent 10 }}
+          command: [node, /etc/kvorum/scripts/zone.mjs]
+          env:
+            - { name: CLUSTER, value: {{ quote $name }} }
+            - { name: NAMESPACE, value: {{ quote .Release.Namespace }} }
+            - name: POD_UID
+              valueFrom: { fieldRef: { fieldPath: metadata.uid } }
+          resources: {{ toJson .Values.resources }}
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/kvorum }
+            - { name: scripts, mountPath: /etc/kvorum/scripts, readOnly: true }
+            - { name: account, mountPath: /var/run/secrets/kubernetes.io/serviceaccount, readOnly: true }
       containers:
         - name: kvorum
           {{- include "kvorum.image" . | nindent 10 }}
           {{- include "kvorum.containerSecurity" . | nindent 10 }}
+          command: [sh, /etc/kvorum/scripts/node.sh]
           args: [node, --undrain]
+          envFrom:
+            - configMapRef: { name: {{ $name }}-settings }
           env:
             - name: KVORUM_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -42,16 +76,11 @@ spec:
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - { name: KVORUM_LABELS, value: "host=$(NODE_NAME)" }
             - { name: KVORUM_CLUSTER, value: {{ quote $name }} }
-            - { name: KVORUM_BOOTSTRAP_EXPECT, value: {{ quote .Values.replicaCount }} }
-            - { name: KVORUM_SHARDS, value: {{ quote .Values.shards }} }
-            - { name: KVORUM_REPLICAS, value: {{ $isReplicated | ternary 3 1 | quote }} }
-            {{- with include "kvorum.history" . }}
-            - { name: KVORUM_HISTORY, value: {{ quote . }} }
-            {{- end }}
-            - { name: KVORUM_HTTP, value: "0.0.0.0:7401" }
+            - { name: KVORUM_HTTP, value: "{{ include "kvorum.anyAddress" . }}:7401" }
             - { name: KVORUM_ADVERTISE, value: "$(KVORUM_NAME).{{ $name }}-nodes.{{ include "kvorum.domain" . }}" }
             - { name: KVORUM_HOST, value: {{ include "kvorum.hosts" . | quote }} }
             - { name: KVORUM_TOKEN_FILE, value: /etc/kvorum/auth/tokens }
+            - { name: KVORUM_WATCH_CREDENTIALS, value: "true" }
             - { name: KVORUM_NATS, value: {{ join "," $nats | quote }} }
             - { name: KVORUM_NATS_TOKEN_FILE, value: /etc/kvorum/auth/nats-token }
             {{- if .Values.tls.enabled }}
@@ -85,22 +114,9 @@ spec:
             periodSeconds: 3
             timeoutSeconds: 3
             failureThreshold: 3
-          {{- if $isReplicated }}
           lifecycle:
-            # A hook can only delay the stop, so the drain follows even if the check has not passed.
-            # --undrain ends this drain at the next start. The pause lets the Service stop sending requests.
             preStop:
-              exec:
-                command:
-                  - sh
-                  - -c
-                  - |
-                    code=0
-                    kvorum nodes can-stop "$KVORUM_NAME" --within {{ $stopWait }}s || code=$?
-                    kvorum nodes drain "$KVORUM_NAME" --for {{ .Values.drainFor }} --timeout 20s || code=$?
-                    sleep 3
-                    exit $code
-          {{- end }}
+              exec: { command: [sh, /etc/kvorum/scripts/stop.sh, {{ $stopWait }}s, {{ .Values.drainFor }}] }
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/kvorum }
@@ -109,7 +125,18 @@ spec:
             {{- if .Values.tls.enabled }}
             - { name: tls, mountPath: /etc/kvorum/tls, readOnly: true }
             {{- end }}
+            - { name: scripts, mountPath: /etc/kvorum/scripts, readOnly: true }
+            - { name: settings, mountPath: /etc/kvorum/settings, readOnly: true }
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
+        - { name: scripts, configMap: { name: {{ $name }}-scripts } }
+        - { name: settings, configMap: { name: {{ $name }}-settings } }
+        {{- include "kvorum.accountVolume" . | nindent 8 }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         - { name: tmp, emptyDir: {} }
         - name: auth
           secret: { secretName: {{ include "kvorum.authSecret" . | quote }}, defaultMode: 288 } # 0440

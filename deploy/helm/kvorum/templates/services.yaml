@@ -8,6 +8,9 @@ metadata:
   annotations: {{ toJson .Values.service.annotations }}
 spec:
   type: {{ .Values.service.type }}
+  {{- if .Values.ipv6 }}
+  ipFamilyPolicy: PreferDualStack
+  {{- end }}
   publishNotReadyAddresses: {{ .Values.service.publishNotReadyAddresses }}
   selector: {{- include "kvorum.selector" $node | nindent 4 }}
   ports:

@@ -1,0 +1,8 @@
+#!/bin/sh
+# Starts `kvorum` with the zone that zone.mjs has stored, unless KVORUM_LABELS names one.
+zone=$(cat /var/lib/kvorum/zone 2>/dev/null)
+case ",$KVORUM_LABELS" in
+  *,zone=*) ;;
+  *) [ -z "$zone" ] || export KVORUM_LABELS="${KVORUM_LABELS:+$KVORUM_LABELS,}zone=$zone" ;;
+esac
+exec kvorum "$@"

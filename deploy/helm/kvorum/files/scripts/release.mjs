@@ -1,0 +1,117 @@
+/** The objects of this release, with the fields that the scripts read. @module */
+import { admin, adminList, kubernetes, undefinedIfNotFound, variable } from "./api.mjs";
+
+/**
+ * @typedef {object} Metadata
+ * @property {string} name
+ * @property {string} uid
+ * @property {string} resourceVersion
+ * @property {{ manager: string }[]} [managedFields]
+ * @property {number} [generation]
+ * @property {string} [deletionTimestamp]
+ * @property {Record<string, string>} [labels]
+ * @property {Record<string, string>} [annotations]
+ *
+ * @typedef {object} StatefulSet
+ * @property {Metadata} metadata
+ * @property {{ replicas: number, minReadySeconds?: number, updateStrategy: Strategy, template: Template }}
+ *   spec
+ * @property {{ observedGeneration?: number, updateRevision?: string }} status
+ *
+ * @typedef {{ type: string }} Strategy
+ * @typedef {{ spec: { containers: { env: { name: string, value?: string }[] }[] } }} Template
+ *
+ * @typedef {object} Pod
+ * @property {Metadata} metadata
+ * @property {{ conditions?: Condition[], containerStatuses?: { state: { running?: object } }[] }} status
+ *
+ * @typedef {{ type: string, status: string, lastTransitionTime: string }} Condition
+ * @typedef {{ metadata: Metadata, status: { phase?: string } }} Claim
+ *
+ * @typedef {object} Member
+ * @property {string} name
+ * @property {string} liveness
+ * @property {string} membership
+ * @property {number} replicas
+ * @property {Record<string, string>} labels
+ *
+ * @typedef {object} Cluster
+ * @property {number} version
+ * @property {{ members: string[] }} placement
+ * @property {{ nodes: number, reason: string }} can_lose
+ * @property {{ replicas: number }} config
+ */
+
+/** The state of the scripts, as annotations of the nodes' StatefulSet. Helm leaves them alone. */
+export const marks = {
+  /** Nodes from this ordinal on are being decommissioned for a lower `replicaCount`. */
+  leaving: "kvorum/leaving-from",
+  /** Nodes from this ordinal on hold nothing. The admission policy permits this number of pods. */
+  empty: "kvorum/empty-from",
+  /** The number of replicas has been raised, or needed no raise. A later change is the operator's. */
+  replicated: "kvorum/replicated",
+  /** Tells the next upgrade which tokens every node can read. */
+  version: "kvorum/cluster-version",
+};
+
+export const clusterName = () => variable("CLUSTER");
+
+/** @param {string} name @returns {number} -1 for a node or claim that does not belong to the StatefulSet */
+export function ordinalOf(name) {
+  return Number(new RegExp(`^(?:data-)?${clusterName()}-(\\d+)$`).exec(name)?.[1] ?? -1);
+}
+
+/** @param {string} name @returns {Promise<StatefulSet | undefined>} */
+export function statefulSet(name) {
+  return kubernetes("GET", "apis/apps/v1", `statefulsets/${name}`).catch(undefinedIfNotFound);
+}
+
+/**
+ * Ends the rolling updates of a StatefulSet from an earlier chart. The field is left without an owner,
+ * because Helm would otherwise report a conflict at a rollback.
+ * @param {StatefulSet} set
+ * @returns {Promise<void>}
+ */
+export async function takeOverUpdates({ metadata, spec }) {
+  const manager = "kvorum-strategy";
+  const path = `statefulsets/${metadata.name}?fieldManager=${manager}`;
+  if (spec.updateStrategy.type !== "OnDelete") {
+    const updateStrategy = { type: "OnDelete", rollingUpdate: null };
+    /** @type {StatefulSet} */
+    const changed = await kubernetes("PATCH", "apis/apps/v1", path, { spec: { updateStrategy } });
+    return await takeOverUpdates(changed);
+  }
+  const { resourceVersion, managedFields: owners = [] } = metadata;
+  const managedFields = owners.filter((each) => each.manager !== manager);
+  if (managedFields.length < owners.length)
+    await kubernetes("PATCH", "apis/apps/v1", path, { metadata: { resourceVersion, managedFields } });
+}
+
+/** @param {Record<string, string | null>} annotations - null removes one */
+export async function mark(annotations) {
+  await kubernetes("PATCH", "apis/apps/v1", `statefulsets/${clusterName()}`, { metadata: { annotations } });
+}
+
+/**
+ * @template T
+ * @param {"pods" | "persistentvolumeclaims"} kind
+ * @param {"node" | "nats"} component
+ * @returns {Promise<T[]>}
+ */
+export async function listOwn(kind, component) {
+  const labels = { name: "kvorum", instance: variable("RELEASE"), component };
+  const selector = Object.entries(labels).map(([key, value]) => `app.kubernetes.io/${key}=${value}`);
+  /** @type {{ items: T[] }} */
+  const list = await kubernetes(
+    "GET",
+    "api/v1",
+    `${kind}?labelSelector=${encodeURIComponent(`${selector}`)}`,
+  );
+  return list.items;
+}
+
+/** @returns {Promise<Member[]>} */
+export const members = () => adminList("nodes");
+
+/** @returns {Promise<Cluster>} */
+export const cluster = () => admin("GET", "cluster");

@@ -1,0 +1,90 @@
+{{/*
+The data of the generated Secrets, as JSON: `auth`, `tls` and `ca`, and the date `renewAfter`. Several templates need
+the same random values, so the first call stores them in the values, which all templates share.
+*/}}
+{{- define "kvorum.secrets" -}}
+{{- if not (hasKey .Values "_secrets") -}}
+{{- $secrets := dict -}}
+{{- if not .Values.auth.existingSecret }}{{ $_ := set $secrets "auth" (include "kvorum.authData" . | fromJson) }}{{ end -}}
+{{- if and .Values.tls.enabled (not .Values.tls.existingSecret) }}{{ $secrets = merge $secrets (include "kvorum.tlsData" . | fromJson) }}{{ end -}}
+{{- $_ := set .Values "_secrets" $secrets -}}
+{{- end -}}
+{{- toJson .Values._secrets -}}
+{{- end -}}
+
+{{- define "kvorum.authData" -}}
+{{- $auth := .Values.auth -}}
+{{- $data := (lookup "v1" "Secret" .Release.Namespace (include "kvorum.authSecret" .)).data -}}
+{{- /* During an upgrade, a pod with the older image may restart, and could parse neither a name nor the role metrics. */ -}}
+{{- $isNamed := dig "namedTokens" (and .Release.IsInstall (not $data)) $auth -}}
+{{- $roles := list "admin" "write" "read" -}}
+{{- $file := "" -}}
+{{- if $data -}}
+{{- $file = b64dec $data.tokens -}}
+{{- else -}}
+{{- $data = dict "nats-token" (randAlphaNum 43 | b64enc) -}}
+{{- range $role := $roles -}}
+{{- $token := randAlphaNum 43 -}}
+{{- $_ := set $data (printf "%s-token" $role) (b64enc $token) -}}
+{{- $file = printf "%s%s %s\n" $file $token $role -}}
+{{- end -}}
+{{- end -}}
+{{- if or $isNamed (hasKey $auth "namedTokens") -}}
+{{- range $role := $roles -}}
+{{- $token := get $data (printf "%s-token" $role) | b64dec -}}
+{{- $plain := printf "%s %s\n" $token $role -}}
+{{- $named := printf "%s %s:%s\n" $token $role $role -}}
+{{- $file = $isNamed | ternary (replace $plain $named $file) (replace $named $plain $file) -}}
+{{- end -}}
+{{- end -}}
+{{- $has := hasKey $data "metrics-token" -}}
+{{- $version := include "kvorum.live" . | fromJson | dig "metadata" "annotations" "kvorum/cluster-version" "0" | int -}}
+{{- $wants := dig "metricsToken" (dig "namedTokens" (or $isNamed $has (ge $version 6)) $auth) $auth -}}
+{{- if and $wants (not $has) -}}
+{{- $token := randAlphaNum 43 -}}
+{{- $_ := set $data "metrics-token" (b64enc $token) -}}
+{{- $file = printf "%s\n%s metrics:metrics\n" (trimSuffix "\n" $file) $token -}}
+{{- else if and $has (not $wants) -}}
+{{- $file = regexReplaceAll (printf "(?m)^%s\\s.*\n?" (get $data "metrics-token" | b64dec | regexQuoteMeta)) $file "" -}}
+{{- $_ := unset $data "metrics-token" -}}
+{{- end -}}
+{{- set $data "tokens" (b64enc $file) | toJson -}}
+{{- end -}}
+
+{{- define "kvorum.hasMetricsToken" -}}
+{{- $data := (include "kvorum.secrets" . | fromJson).auth -}}
+{{- if not $data }}{{ $data = (lookup "v1" "Secret" .Release.Namespace (include "kvorum.authSecret" .)).data | default dict }}{{ end -}}
+{{- if dig "metricsToken" (hasKey $data "metrics-token") .Values.auth }}true{{ end -}}
+{{- end -}}
+
+{{/* The authority is kept, so that a renewed certificate is trusted at once. */}}
+{{- define "kvorum.tlsData" -}}
+{{- $name := include "kvorum.name" . -}}
+{{- $old := lookup "v1" "Secret" .Release.Namespace (include "kvorum.tlsSecret" .) -}}
+{{- $ca := (lookup "v1" "Secret" .Release.Namespace (printf "%s-ca" $name)).data -}}
+{{- $hosts := include "kvorum.hosts" . -}}
+{{- $data := $old.data -}}
+{{- $renewAfter := dig "metadata" "annotations" "kvorum/renew-after" "" $old -}}
+{{- $hasHosts := eq (dig "metadata" "annotations" "kvorum/hosts" "" $old) $hosts -}}
+{{- $isDue := and $renewAfter (lt $renewAfter (now | date "2006-01-02")) -}}
+{{- $canRenew := and $data $ca (eq (get $ca "tls.crt") (get $data "ca.crt")) -}}
+{{- if and $data (not $hasHosts) (not $canRenew) -}}
+{{- fail (printf "the certificate does not name these hosts, and its authority's key was not kept: delete the Secret %s, upgrade, and give clients the new ca.crt" (include "kvorum.tlsSecret" .)) -}}
+{{- end -}}
+{{- if or (not $data) (and $canRenew (or $isDue (not $hasHosts))) -}}
+{{- if not $ca -}}
+{{- $new := genCA (printf "%s CA" $name) 3650 -}}
+{{- $ca = dict "tls.crt" (b64enc $new.Cert) "tls.key" (b64enc $new.Key) -}}
+{{- end -}}
+{{- $domain := include "kvorum.domain" . -}}
+{{- $names := list (printf "*.%s-nodes.%s" $name $domain) (printf "*.%s-nats.%s" $name $domain) "localhost" -}}
+{{- $addresses := list "127.0.0.1" "::1" -}}
+{{- range splitList "," $hosts -}}
+{{- if regexMatch "^[0-9.]+$|:" . }}{{ $addresses = append $addresses . }}{{ else }}{{ $names = append $names . }}{{ end -}}
+{{- end -}}
+{{- $cert := genSignedCert $name $addresses $names 825 (buildCustomCert (get $ca "tls.crt") (get $ca "tls.key")) -}}
+{{- $data = dict "ca.crt" (get $ca "tls.crt") "tls.crt" (b64enc $cert.Cert) "tls.key" (b64enc $cert.Key) -}}
+{{- $renewAfter = now | dateModify "8760h" | date "2006-01-02" -}}
+{{- end -}}
+{{- dict "tls" $data "ca" $ca "renewAfter" $renewAfter | toJson -}}
+{{- end -}}
