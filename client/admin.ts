@@ -96,6 +96,13 @@ export interface Admin {
     },
     options?: Call,
   ): List<"AuditRecord">;
+  listTokens(fields?: None, options?: Call): List<"Token">;
+  /** Only this response and that of `rotateToken` have a `secret`. */
+  createToken(fields: Fields<"NewToken">, options?: Call): Returns<"Token">;
+  getToken(token: string, fields?: None, options?: Call): Returns<"Token">;
+  changeToken(token: string, fields: Fields<"TokenChange">, options?: Call): Returns<"Token">;
+  rotateToken(token: string, fields: Fields<"TokenRotation">, options?: Call): Returns<"Token">;
+  revokeToken(token: string, fields?: None, options?: Call): Returns<"RevokedToken">;
   listEvents(fields?: { readonly since?: number; readonly last?: number }, options?: Call): List<"Event">;
   listShardEvents(shard: number, fields?: { readonly since?: number }, options?: Call): List<"Event">;
   /**
@@ -152,6 +159,12 @@ const routes: Readonly<Record<Exclude<keyof Admin, "waitForOperation">, string>>
   changeStandbyKeyspace: "POST standby/keyspaces",
   promote: "POST promote",
   listAudit: "GET audit",
+  listTokens: "GET tokens",
+  createToken: "POST tokens",
+  getToken: "GET tokens/*",
+  changeToken: "PATCH tokens/*",
+  rotateToken: "POST tokens/*/rotate",
+  revokeToken: "DELETE tokens/*",
   listEvents: "GET events",
   listShardEvents: "GET shards/*/events",
 };

@@ -19,6 +19,9 @@ import {
   type RouteTable,
   type Settings,
   type Tier,
+  tokenMethods,
+  tokenReplyCodec,
+  tokenRequestCodec,
 } from "#proto";
 import type { GroupView, StateMachine } from "#raft/host";
 import type { Sender } from "#transport";
@@ -32,6 +35,7 @@ import type { PlacementDependencies } from "./dependencies.ts";
 import { compactHere, readCompaction } from "./leader/compaction.ts";
 import { Leader } from "./leader/leader.ts";
 import { callStorage } from "./leader/node-storage.ts";
+import { TokenPublisher } from "./leader/token-publisher.ts";
 import type { Model } from "./model/model.ts";
 import { EventRing, type PlacementEvent } from "./state/events.ts";
 import { PlacementMachine } from "./state/machine.ts";
@@ -44,6 +48,7 @@ export class Placement {
   readonly #parts: PlacementDependencies;
   readonly #ring = new EventRing();
   readonly #agent: Agent;
+  readonly #tokens: TokenPublisher;
   #machine: PlacementMachine | undefined;
   #leader: Leader | undefined;
   #started = false;
@@ -51,6 +56,13 @@ export class Placement {
   constructor(parts: PlacementDependencies) {
     this.#parts = parts;
     this.#agent = new Agent(parts, () => this.#machine);
+    this.#tokens = new TokenPublisher({
+      clock: parts.clock,
+      host: () => parts.host(),
+      state: () => this.#machine?.state,
+      activeLeader: () => (this.leads ? this.#leader : undefined),
+      remoteLeader: () => this.#remoteLeader(),
+    });
   }
 
   /** Creates the state machine of group 0 for the Raft host. */
@@ -58,7 +70,10 @@ export class Placement {
     const machine: PlacementMachine = new PlacementMachine({
       engine: this.#parts.engine,
       clock: this.#parts.clock,
-      onApplied: () => this.#leader?.changed(),
+      onApplied: () => {
+        this.#leader?.changed();
+        this.#tokens.changed();
+      },
       onEvent: (event) => this.#ring.add(event),
       onLeadership: (view) => this.#onOwnLeadership(view),
       onClosed: () => {
@@ -85,6 +100,11 @@ export class Placement {
       compactHere(this.#parts.host(), readCompaction(body), (count) => reply(encode([count])));
     });
     rpc.serve(adminMethod, (_from, body, reply) => this.#onAdmin(body, reply));
+    rpc.serve(tokenMethods.placement, ({ address }, body, reply) =>
+      this.#tokens.serve(address, tokenRequestCodec.decode(body), (one) =>
+        reply(tokenReplyCodec.encode(one)),
+      ),
+    );
     serveJoins(joins, {
       clusterId,
       logger,
@@ -107,6 +127,7 @@ export class Placement {
   stop(): void {
     this.#started = false;
     this.#stopLeading();
+    this.#tokens.stop();
     this.#agent.stop();
   }
 
@@ -262,6 +283,7 @@ export class Placement {
         compact: leader.compact.bind(leader),
         storage: (...call) => callStorage(this.#parts.rpc, ...call),
         standbyPending: leader.standbyPending.bind(leader),
+        tokens: this.#tokens,
         published: () => leader.table,
         waitFor: leader.waitFor.bind(leader),
       };

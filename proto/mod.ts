@@ -565,6 +565,29 @@ export {
   standbySince,
   standbyText,
 } from "./standby.ts";
+export {
+  type StoredToken,
+  secretPrefix,
+  storedTokensSince,
+  type TokenGrant,
+  type TokenReply,
+  type TokenRequest,
+  type TokenTypes,
+  type TokenUse,
+  tokenLimits,
+  tokenListCodec,
+  tokenMethods,
+  tokenReplyCodec,
+  tokenRequestCodec,
+  tokenTypes,
+} from "./stored-tokens.ts";
 export { type KeyspaceTier, keyspaceTiers, type Tier, tierLabel, tiers, tiersSince } from "./tiers.ts";
 export { formatTime, parseTime, timeMicrosMax } from "./times.ts";
-export { type AccessLevel, accessLevels, parseTokenLines, tokenComment } from "./token-file.ts";
+export {
+  type AccessLevel,
+  accessLevels,
+  isTokenName,
+  parseTokenLines,
+  tokenComment,
+  tokenNameRule,
+} from "./token-file.ts";

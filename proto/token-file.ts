@@ -9,6 +9,12 @@ export type AccessLevel = (typeof accessLevels)[number];
 /** Matches where a comment may start in a line. */
 export const tokenComment: RegExp = /(?:^|[ \t])#/;
 
+export const tokenNameRule: string = `a name has 1 to ${attributionBytesMax} ASCII letters, digits and . _ @ + -, and starts with a letter or digit`;
+
+export function isTokenName(name: string): boolean {
+  return /^[a-z\d][\w.@+-]*$/i.test(name) && name.length <= attributionBytesMax;
+}
+
 export interface TokenLine {
   readonly token: string;
   /** The author of the token's writes. It is no secret, and several tokens may share it. */
@@ -47,8 +53,7 @@ function parseLine(line: string): TokenLine | string {
   const level = accessLevels.find((candidate) => candidate === levelText);
   if (level === undefined)
     return "the second word must be read, write or admin, or metrics, or NAME:LEVEL with no space";
-  if (name !== undefined && !(/^[a-z\d][\w.@+-]*$/i.test(name) && name.length <= attributionBytesMax))
-    return `a name has 1 to ${attributionBytesMax} ASCII letters, digits and . _ @ + -, and starts with a letter or digit`;
+  if (name !== undefined && !isTokenName(name)) return tokenNameRule;
   if (name === token) return "the name must not be the token, because every reader of the history sees it";
   if (more.length > 0 || (named !== undefined && !isName(named)))
     return "the name of a keyspace must follow the @";

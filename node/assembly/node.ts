@@ -26,7 +26,7 @@ import {
 } from "#proto";
 import type { GroupView } from "#raft/host";
 import { defaultLimits, defaultTiming, Host, type HostLimits, type HostTiming } from "#raft/host";
-import { DemandLedger, RouteCache, Router } from "#router/routing";
+import { DemandLedger, RouteCache, Router, TokenSync } from "#router/routing";
 import type { Cancel } from "#runtime";
 import { allVersionBytes, initialRows, ShardService, type ShardSettings, snapshotSettingsOf } from "#shard";
 import { JoinExchange, Mesh, Rpc, windowsFor } from "#transport";
@@ -62,6 +62,7 @@ export class AssembledNode {
   readonly placement: Placement;
   readonly routes: RouteCache;
   readonly router: Router;
+  readonly tokens: TokenSync;
   readonly #options: AssembleOptions;
   readonly #identity: Member;
   readonly #lineage: NodeLineageCheck;
@@ -119,6 +120,15 @@ export class AssembledNode {
       historyKeepBytes: undefined,
     };
     const { engine, rpc, clusterVersion } = this;
+    this.tokens = new TokenSync({
+      clock,
+      logger,
+      rpc,
+      cache: this.routes,
+      rates: this.router.rates,
+      clusterVersion,
+      self: this.nodeId,
+    });
     this.shards = new ShardService({
       engine,
       keyOrder: engine.keyOrder,
@@ -459,6 +469,7 @@ export class AssembledNode {
     this.#others.stop();
     this.disk.stop();
     this.placement.stop();
+    this.tokens.close();
     this.routes.close();
     this.router.close();
     endHost();

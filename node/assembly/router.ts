@@ -1,6 +1,6 @@
 import { joinAsRouter, type RouterWelcome } from "#placement";
 import { type Address, addressOf, defaultSettings, type NodeId, type Settings } from "#proto";
-import { Registration, RouteCache, Router } from "#router/routing";
+import { Registration, RouteCache, Router, TokenSync } from "#router/routing";
 import type { Clock, Logger, Random } from "#runtime";
 import { JoinExchange, Mesh, Rpc, type TransportLimits, type Wire, windowsFor } from "#transport";
 import { RouterGuard } from "../recovery/router-guard.ts";
@@ -44,6 +44,7 @@ export class AssembledRouter {
   readonly rpc: Rpc;
   readonly routes: RouteCache;
   readonly router: Router;
+  readonly tokens: TokenSync;
   readonly #registration: Registration;
   readonly #guard: RouterGuard;
   readonly #transportLimits: Partial<TransportLimits> | undefined;
@@ -83,6 +84,15 @@ export class AssembledRouter {
       cache: this.routes,
       clusterVersion: this.clusterVersion,
       lastSeenMs,
+    });
+    const { rpc, routes: cache } = this;
+    this.tokens = new TokenSync({
+      clock,
+      logger,
+      rpc,
+      cache,
+      rates: this.router.rates,
+      clusterVersion: this.clusterVersion,
     });
     this.#registration = new Registration({
       clock,
@@ -140,6 +150,7 @@ export class AssembledRouter {
     this.#stopped = true;
     this.#guard.close();
     this.#registration.close();
+    this.tokens.close();
     this.routes.close();
     this.router.close();
     this.rpc.close();

@@ -1,7 +1,7 @@
 /** The HTTP, Consul and Redis listeners of a node or router. @module */
 import { fileURLToPath } from "node:url";
 import { ConsulService, legacyService, RedisServer } from "#router/compat";
-import { HttpServer, type HttpServerOptions, nodeNames, SlowLog } from "#router/http";
+import { HttpServer, type HttpServerOptions, type MetricValues, nodeNames, SlowLog } from "#router/http";
 import { cryptoRandom, realClock } from "#runtime";
 import { healthValues } from "../assembly/health.ts";
 import { localView } from "../assembly/local-view.ts";
@@ -12,7 +12,7 @@ import type { AssembledNode, AssembledRouter } from "../mod.ts";
 import { expiryValues } from "./certificate-expiry.ts";
 import { watchCredentials } from "./credential-watch.ts";
 import { type Credentials, reloadCredentials } from "./credentials.ts";
-import { nodeValues, transportValues } from "./metrics.ts";
+import { nodeValues, tokenValues, transportValues } from "./metrics.ts";
 import { createMonitor } from "./monitor.ts";
 
 /** The build writes the dashboard to dist/web/. */
@@ -47,6 +47,7 @@ export async function startListeners(
   const ownView = () => (backend.kind === "node" ? localView(backend.node, backend.name, clock) : undefined);
   const monitor = createMonitor({ name: backend.name, service, clock, localView: ownView });
   let current = credentials;
+  service.tokens.start();
   const settings: HttpServerOptions = {
     clock,
     name: backend.name,
@@ -73,15 +74,15 @@ export async function startListeners(
     localView: ownView,
     collect: () => [
       transportValues(service),
+      tokenValues(service),
       expiryValues(current.tls, options.natsAccess, clock.wallMicros() / 1000),
-      ...(backend.kind === "node"
-        ? [nodeValues(backend.node, backend.memoryBytes), healthValues(backend.node)]
-        : []),
+      ...ownValues(backend),
     ],
     dashboard: { folder: dashboardFolder, monitor },
     corsOrigins,
     hosts,
     compatService: legacyService({ isStrict: options.hasStrictForms }),
+    storedTokens: service.tokens.table,
     ...credentials,
   };
   const server = new HttpServer(settings);
@@ -120,6 +121,11 @@ export async function startListeners(
       await Promise.all([server.close(), redis?.close()]);
     },
   };
+}
+
+function ownValues(backend: Backend): MetricValues[] {
+  if (backend.kind !== "node") return [];
+  return [nodeValues(backend.node, backend.memoryBytes), healthValues(backend.node)];
 }
 
 /** Starts an optional listener. @throws Error that names the flag */

@@ -34,6 +34,15 @@ export function transportValues({ mesh, rpc }: AssembledNode | AssembledRouter):
   };
 }
 
+export function tokenValues({ tokens }: AssembledNode | AssembledRouter): MetricValues {
+  return {
+    kvorum_token_table_age_seconds: Math.round(tokens.ageMs) / 1000,
+    kvorum_token_table_loaded: Number(tokens.table.version !== undefined),
+    kvorum_token_table_version: tokens.table.version ?? 0,
+    kvorum_token_table_tokens: tokens.table.tokens.length,
+  };
+}
+
 export function nodeValues(
   { disk, host, engine, shards, placement, router }: AssembledNode,
   memoryBytes: number,

@@ -7,6 +7,11 @@ import { TxnCluster } from "./txn-cluster.ts";
 export class ServedCluster extends TxnCluster {
   #server: HttpServer | undefined;
 
+  /** Undefined before `listen`. */
+  get server(): HttpServer | undefined {
+    return this.#server;
+  }
+
   get backend(): Backend {
     const { front, clock } = this;
     const limits = () => {

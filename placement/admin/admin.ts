@@ -39,6 +39,7 @@ import { mergeShards, moveReplica, scatterShard, splitShard, transferLeader } fr
 import { takeSnapshots } from "./snapshot.ts";
 import { awaitStandbyKnown, changeStandby, unlessStandby } from "./standby.ts";
 import { ensureSystemKeyspace } from "./system-keyspace.ts";
+import { awaitTokensConfirmed, tokenHandlers } from "./tokens.ts";
 import {
   clusterView,
   eventView,
@@ -64,8 +65,10 @@ export function handleAdmin(
   }
   try {
     const { idempotency_key: given, ...requested } = parameters;
+    // Each attempt of a client to create or rotate a token has another digest.
+    const stable = { ...requested, digest: undefined };
     const once =
-      given == null ? undefined : { key: keyOf(given), fingerprint: fingerprint([operation, requested]) };
+      given == null ? undefined : { key: keyOf(given), fingerprint: fingerprint([operation, stable]) };
     const earlier = once === undefined ? undefined : replay(context, once);
     const reply = effects.get(operation)?.(context, requested, respond) ?? respond;
     if (earlier !== undefined) return reply(earlier);
@@ -103,6 +106,10 @@ const effects: ReadonlyMap<string, typeof awaitKeyspaceCreated> = new Map([
   ["keyspaces.patch", awaitKeyspacePatched],
   ["standby.set", awaitStandbyKnown],
   ["config.set", awaitSettingsDelivered],
+  ["tokens.create", awaitTokensConfirmed],
+  ["tokens.patch", awaitTokensConfirmed],
+  ["tokens.rotate", awaitTokensConfirmed],
+  ["tokens.revoke", awaitTokensConfirmed],
 ]);
 
 const handlers: ReadonlyMap<string, Handler> = new Map(
@@ -162,6 +169,7 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
     "keyspaces.delete": unlessStandby(deleteKeyspace),
     "standby.get": readOnly(({ model }) => model.state.standby),
     "standby.set": changeStandby,
+    ...tokenHandlers,
     "config.get": readOnly(({ model }, parameters) => {
       parameters.end();
       return model.settings;

@@ -1,4 +1,5 @@
 import type { AdminResponse, GroupId, NodeId, RouteTable, StorageRequest, StorageStatus } from "#proto";
+import type { TokenPublisher } from "../leader/token-publisher.ts";
 import type { LoadHistory } from "../model/load-history.ts";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
 import type { PlanCache } from "../schedulers/plan-cache.ts";
@@ -24,6 +25,7 @@ export interface AdminContext {
   readonly waitFor: (missing: PendingCheck, done: (missing: string | undefined) => void) => void;
   /** Names the live nodes and routers that may not know yet whether the cluster is a standby. */
   readonly standbyPending: PendingCheck;
+  readonly tokens: Pick<TokenPublisher, "unconfirmed" | "lastUseMicros">;
   /** The route table that was pushed last. */
   readonly published?: () => RouteTable | undefined;
   /** The request's idempotency key and fingerprint. */

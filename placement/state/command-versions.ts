@@ -5,6 +5,7 @@ import {
   sizeLimitsSince,
   snapshotsSince,
   standbySince,
+  storedTokensSince,
   tiersSince,
 } from "#proto";
 import type { Command } from "./commands.ts";
@@ -36,6 +37,9 @@ const since: Readonly<Record<Command["name"], number>> = {
   "shards.split": 1,
   "shards.merge": 1,
   "cluster.standby": standbySince,
+  "token.put": storedTokensSince,
+  "token.revoke": storedTokensSince,
+  "tokens.used": storedTokensSince,
   "cluster.recovered": 4,
   "logs.compacted": 1,
   "config.set": 1,

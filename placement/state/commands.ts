@@ -84,6 +84,11 @@ const records = {
       "cluster.raise": { version: "positive" },
       /** Makes the cluster a standby, or promotes it. */
       "cluster.standby": { on: "boolean" },
+      /** Creates or replaces a stored token, if `version` is the next version of the table. */
+      "token.put": { version: "positive", change: ["created", "changed", "rotated"], token: "StoredToken" },
+      "token.revoke": { token: "string" },
+      /** Records last uses, so that the next placement leader knows them. */
+      "tokens.used": { uses: "TokenUse[]" },
       /** Records what a recovery did to one shard or to the cluster. It only adds an event and a decision. */
       "cluster.recovered": { reason: "string", shard: "positive?" },
       /** Changes no state. It emits an event and gives the request's idempotency key something to record. */

@@ -1,4 +1,11 @@
-import { auditRecords, type PlacementTypes, placementTypes, type TypeOf } from "#proto";
+import {
+  auditRecords,
+  type PlacementTypes,
+  placementTypes,
+  type TokenTypes,
+  type TypeOf,
+  tokenTypes,
+} from "#proto";
 
 /**
  * The rows of placement's replicated state, and the records that rows and commands share. The order of the
@@ -40,6 +47,9 @@ const records = {
   },
   /** Whether the cluster is a standby, and how often it has become one (R82). Absent until the first time. */
   StandbyRow: { on: "boolean", serial: "uint" },
+  /** The version of the table of stored tokens. Absent until the first one is created. */
+  TokensRow: { version: "positive" },
+  TokenRow: { token: "StoredToken", usedMicros: "uint?" },
   ClockRow: { micros: "uint" },
   NodeRow: {
     id: "positive",
@@ -225,12 +235,13 @@ const records = {
   AuditRow: { id: "positive", storedMicros: "uint", entry: "AuditEntry" },
 } as const;
 
-export type StateSchema = PlacementTypes & typeof auditRecords & typeof records;
-export const stateSchema: StateSchema = { ...placementTypes, ...auditRecords, ...records };
+export type StateSchema = PlacementTypes & TokenTypes & typeof auditRecords & typeof records;
+export const stateSchema: StateSchema = { ...placementTypes, ...tokenTypes, ...auditRecords, ...records };
 
 export type KeyspaceSpec = TypeOf<StateSchema, "KeyspaceSpec">;
 export type ClusterRow = TypeOf<StateSchema, "ClusterRow">;
 export type StandbyRow = TypeOf<StateSchema, "StandbyRow">;
+export type TokenRow = TypeOf<StateSchema, "TokenRow">;
 export type Counters = TypeOf<StateSchema, "Counters">;
 export type NodeRow = TypeOf<StateSchema, "NodeRow">;
 export type ShardCreation = TypeOf<StateSchema, "ShardCreation">;

@@ -19,6 +19,7 @@ import type {
   OperationRow,
   ShardRow,
   StandbyRow,
+  TokenRow,
 } from "./records.ts";
 
 /** Placement's replicated state in memory. `Tables` keeps it identical to the rows on disk. */
@@ -32,6 +33,10 @@ export interface PlacementState {
   /** Increases with every change of the settings. */
   settingsVersion: number;
   standby: StandbyRow;
+  /** The stored tokens by name. */
+  readonly tokens: Map<string, TokenRow>;
+  /** Increases with every change of a token, and not with its use. */
+  tokensVersion: number;
   /** The descriptor of group 0. */
   own: ShardDescriptor;
   readonly nodes: Map<NodeId, NodeRow>;
@@ -73,6 +78,8 @@ export function emptyState(): PlacementState {
     settings: defaultSettings,
     settingsVersion: 0,
     standby: { on: false, serial: 0 },
+    tokens: new Map(),
+    tokensVersion: 0,
     own: ownDescriptor(0, []),
     nodes: new Map(),
     deletedNodes: new Map(),

@@ -23,6 +23,7 @@ import {
   type ShardRow,
   type StandbyRow,
   stateSchema,
+  type TokenRow,
 } from "./records.ts";
 import { emptyState, type PlacementState } from "./state.ts";
 
@@ -56,6 +57,8 @@ const tables = {
   deletedNode: { tag: 14, ...codecOf(stateSchema, "DeletedNodeRow") },
   standby: { tag: 15, ...codecOf(stateSchema, "StandbyRow") },
   audit: { tag: 16, ...codecOf(stateSchema, "AuditRow") },
+  tokens: { tag: 17, ...codecOf(stateSchema, "TokensRow") },
+  token: { tag: 18, ...codecOf(stateSchema, "TokenRow") },
 };
 
 interface Table<T> extends Codec<T> {
@@ -118,6 +121,21 @@ export class Tables {
   putStandby(row: StandbyRow): void {
     this.state.standby = row;
     this.#put(tables.standby, 0, row);
+  }
+
+  putTokensVersion(version: number): void {
+    this.state.tokensVersion = version;
+    this.#put(tables.tokens, 0, { version });
+  }
+
+  putToken(row: TokenRow): void {
+    this.state.tokens.set(row.token.name, row);
+    this.#put(tables.token, row.token.id, row);
+  }
+
+  deleteToken({ token }: TokenRow): void {
+    this.state.tokens.delete(token.name);
+    this.#delete(tables.token, token.id);
   }
 
   putOwn(descriptor: PlacementState["own"]): void {
@@ -253,6 +271,14 @@ function readRow(state: PlacementState, key: Uint8Array, value: Uint8Array): voi
     case tables.standby.tag:
       state.standby = tables.standby.decode(value);
       return;
+    case tables.tokens.tag:
+      state.tokensVersion = tables.tokens.decode(value).version;
+      return;
+    case tables.token.tag: {
+      const row = tables.token.decode(value);
+      state.tokens.set(row.token.name, row);
+      return;
+    }
     case tables.own.tag:
       state.own = tables.own.decode(value);
       return;

@@ -180,6 +180,24 @@ const audited = {
   outcome: "ok",
 } as const;
 
+const token = {
+  id: 2,
+  name: "ci",
+  digest: Uint8Array.of(1),
+  replaced: [],
+  grants: [{ role: "admin" }],
+  createdMicros: 11,
+} as const;
+const fullToken = {
+  ...token,
+  replaced: [{ digest: Uint8Array.of(2), untilMicros: 13 }],
+  grants: [{ role: "read", keyspace: "k", prefix: "p/" }],
+  rotatedMicros: 12,
+  expiresMicros: 14,
+  requestsPerS: 5,
+  bytesPerS: 6,
+} as const;
+
 export const commands: readonly Command[] = [
   { name: "node.join", nonce: "abc", node: "n1", ...build },
   { name: "node.refresh", id: 3, ...build },
@@ -227,6 +245,10 @@ export const commands: readonly Command[] = [
   { name: "keyspace.create", keyspace: "k", ...layout, reason: "r", maxBytes: 4_096 },
   { name: "keyspace.limit", id: 3, maxBytes: 4_096, keepMs: 60_000, tier: "cold" },
   { name: "keyspace.full", id: 3, bytes: 5_000 },
+  { name: "token.put", version: 2, change: "created", token },
+  { name: "token.put", version: 3, change: "rotated", token: fullToken },
+  { name: "token.revoke", token: "ci" },
+  { name: "tokens.used", uses: [{ id: 2, atMicros: 11 }] },
 ];
 
 const identity = { id: 3, name: "n3", nonce: "abc", joinedMicros: 11 };
@@ -244,6 +266,8 @@ export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
   clock: (t) => t.putClock(1.7e15),
   settings: (t) => t.putSettings(settings.values, 3),
   standby: (t) => t.putStandby({ on: true, serial: 2 }),
+  tokens: (t) => t.putTokensVersion(3),
+  token: (t) => t.putToken({ token: fullToken, usedMicros: 15 }),
   own: (t) => t.putOwn(shard),
   node: (t) => t.putNode(node),
   "node, down": (t) => t.putNode({ ...node, downSinceMicros: 12, drainUntilMicros: 13 }),

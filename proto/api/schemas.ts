@@ -8,6 +8,7 @@ import { operationSchemas } from "./operation-schemas.ts";
 import { requestSchemas } from "./request-schemas.ts";
 import { snapshotSchemas } from "./snapshot-schemas.ts";
 import { standbySchemas } from "./standby-schemas.ts";
+import { tokenSchemas } from "./token-schemas.ts";
 import { topSchemas } from "./top-schemas.ts";
 import { undoSchemas } from "./undo-schemas.ts";
 
@@ -15,6 +16,7 @@ type Schemas = typeof adminSchemas &
   typeof auditSchemas &
   typeof snapshotSchemas &
   typeof standbySchemas &
+  typeof tokenSchemas &
   typeof dataSchemas &
   typeof historySchemas &
   typeof undoSchemas &
@@ -38,6 +40,7 @@ export const apiSchemas: Schemas = {
   ...requestSchemas,
   ...adminSchemas,
   ...standbySchemas,
+  ...tokenSchemas,
   ...auditSchemas,
   ...monitorSchemas,
   ...topSchemas,

@@ -5,7 +5,7 @@
  */
 export { ConsulService } from "./consul/service.ts";
 export { legacyService } from "./legacy/service.ts";
-export { RedisConnectionState } from "./redis/connection-state.ts";
+export { allCommands as redisCommands, RedisConnectionState } from "./redis/connection-state.ts";
 export { Cursors } from "./redis/cursors.ts";
 export { Databases } from "./redis/databases.ts";
 export { ReplyWriter } from "./redis/reply.ts";

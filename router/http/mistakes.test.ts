@@ -66,6 +66,10 @@ const valid: Readonly<Record<string, Request>> = {
   },
   changeStandbyKeyspace: { body: { revision: 7, create: { name: "a" } } },
   promote: { body: { force: true } },
+  createToken: { body: { name: "a", grants: [{ role: "read", keyspace: "a", prefix: "a" }] } },
+  changeToken: { body: { grants: [{ role: "read" }] } },
+  rotateToken: { body: { overlap: "1h" } },
+  revokeToken: {},
 };
 
 /** The mistakes that reach the router. */

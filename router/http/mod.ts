@@ -14,12 +14,11 @@ export {
   fullGrant,
   type Grant,
   grantWithin,
-  isSameGrant,
   type Principal,
   parseTokenFile,
-  ruleOfToken,
   type TokenRule,
 } from "./auth/access.ts";
+export { Authenticator, type TokenSources } from "./auth/authenticator.ts";
 export type { ClusterMonitor } from "./handlers/dashboard.ts";
 export { type NodeName, nodeNames, problemOf, servedHead } from "./handlers/failures.ts";
 export { sandboxHead } from "./handlers/key.ts";

@@ -7,7 +7,9 @@
  */
 import type { FastifyInstance } from "fastify";
 import { noBytes, type SchemaName } from "#proto";
+import type { Random } from "#runtime";
 import { type HandledName, operationOf, resourceNames, resources, variantsOf } from "./api/resources.ts";
+import type { GateRules } from "./auth/gate.ts";
 import { AdminHandlers, type JsonObject, readAdminHead } from "./handlers/admin.ts";
 import { serveAudit } from "./handlers/audit.ts";
 import { BackupHandler } from "./handlers/backup.ts";
@@ -43,7 +45,10 @@ export class ApiService implements Service {
 
   /** @param compat - a compatibility API that shares the port */
   constructor(
-    options: Backend & PagesOptions & DashboardOptions,
+    options: Backend &
+      PagesOptions &
+      DashboardOptions &
+      Pick<GateRules, "tokens"> & { readonly random: Random },
     counts: Omit<HttpGauges, "streams">,
     compat: Service | undefined,
     multiplexing: MultiplexOptions,
@@ -51,7 +56,13 @@ export class ApiService implements Service {
     const { router, cache, name, limits, clock } = options;
     const nodeName = nodeNames(name, cache);
     this.keys = new KeyHandlers({ router, clock, nodeName });
-    this.#admin = new AdminHandlers({ router, nodeName, clock });
+    this.#admin = new AdminHandlers({
+      router,
+      nodeName,
+      random: options.random,
+      requiresToken: options.tokens !== undefined,
+      clock,
+    });
     this.#watch = new WatchHandler({ router, ownName: name, clock });
     this.#scan = new ScanHandler({ router, clock, nodeName });
     this.#compat = compat;

@@ -57,6 +57,8 @@ export { Accounts } from "./tenants/accounts.ts";
 export { DemandLedger } from "./tenants/demand-ledger.ts";
 export { fitsReserve, Places } from "./tenants/reserve.ts";
 export type { Work } from "./tenants/share.ts";
+export { TokenSync } from "./tokens/token-sync.ts";
+export { TokenTable } from "./tokens/token-table.ts";
 export { type KeyInterval, KeyTraffic } from "./traffic/key-traffic.ts";
 export type { InKeyspace, RangeCount, TxnRequest } from "./transactions/request.ts";
 export { type PlainWrite, plainWriteOf, type TxnIntent } from "./txn.ts";

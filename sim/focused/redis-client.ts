@@ -1,5 +1,5 @@
 import { Cursors, Databases, RedisConnectionState, ReplyWriter } from "#router/compat";
-import { UnreadResponses } from "#router/http";
+import { Authenticator, UnreadResponses } from "#router/http";
 import type { Router } from "#router/routing";
 import type { Random } from "#runtime";
 import type { Endpoint } from "../cluster/endpoint.ts";
@@ -61,7 +61,7 @@ export class RedisClient {
       random: this.#random,
       version: "test",
       clusterVersion: router.clusterVersion,
-      tokens: { rules: undefined },
+      tokens: new Authenticator({}),
       limits: () => ({ maxValueBytes: 2 ** 20, maxInflightBytes: 2 ** 28 }),
       databases: new Databases(router),
       cursors: new Cursors(this.#random),

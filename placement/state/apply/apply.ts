@@ -21,6 +21,7 @@ import {
 import { setKeyspaceFull, setKeyspaceLimit } from "./size-limits.ts";
 import { setStandby } from "./standby.ts";
 import { setKeyspaceTier, setShardsQuiet, setShardsTier } from "./tiers.ts";
+import { applyTokenCommand } from "./tokens.ts";
 
 /** How long, and how many, idempotency records are kept. */
 const idempotencyRetentionMicros = 24 * 3_600_000_000;
@@ -80,6 +81,10 @@ function applyOne(tables: Tables, command: Command, stampMicros: number): Applie
       return raiseVersion(tables, command, stampMicros);
     case "cluster.standby":
       return setStandby(tables, command, stampMicros);
+    case "token.put":
+    case "token.revoke":
+    case "tokens.used":
+      return applyTokenCommand(tables, command, stampMicros);
     case "cluster.recovered":
       return recordRecovery(tables, command, stampMicros);
     case "logs.compacted": {

@@ -1,4 +1,5 @@
-import { latin1Of } from "#proto";
+import { latin1Of, secretPrefix } from "#proto";
+import { Problem } from "#router/http";
 import type { ClientState } from "./client-state.ts";
 import { type Arguments, type CommandSpec, noKeys, noValue } from "./command.ts";
 import { databasesCount } from "./databases.ts";
@@ -8,6 +9,8 @@ import { wrongArity } from "./string-commands.ts";
 
 /** The Redis version to report. Clients use it for feature detection. */
 export const redisVersion = "7.4.0";
+
+const wrongPassword = "WRONGPASS invalid username-password pair or user is disabled.";
 
 export interface ClientContext {
   readonly client: ClientState;
@@ -82,19 +85,24 @@ function hasArity({ length }: Arguments, arity: number): boolean {
 
 /**
  * `AUTH [user] token`. With tokens, the user name is ignored. Without, there is only the user `default`,
- * which accepts any password, as in Redis.
+ * which accepts any password, as in Redis; but a stored token's secret is always checked.
  */
 function auth([, ...words]: Arguments, { client, requiresAuth }: ClientContext): Reply {
   if (words.length > 2) throw syntaxError();
-  if (!requiresAuth && words.length === 1)
+  const token = latin1Of(words.at(-1) ?? noValue);
+  const isChecked = requiresAuth || token.startsWith(secretPrefix);
+  if (!isChecked && words.length === 1)
     // Clients recognise this exact text and continue.
     throw new ReplyError(
       "ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?",
     );
-  const isAccepted = requiresAuth
-    ? client.authenticate(latin1Of(words.at(-1) ?? noValue))
-    : latin1Of(words[0] ?? noValue) === "default";
-  if (!isAccepted) throw new ReplyError("WRONGPASS invalid username-password pair or user is disabled.");
+  if (!isChecked && latin1Of(words[0] ?? noValue) !== "default") throw new ReplyError(wrongPassword);
+  try {
+    client.authenticate(token);
+  } catch (error) {
+    if (!(error instanceof Problem)) throw error;
+    throw new ReplyError(error.code === "unavailable" ? `CLUSTERDOWN ${error.message}` : wrongPassword);
+  }
   return ok;
 }
 

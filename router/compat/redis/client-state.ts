@@ -1,11 +1,5 @@
-import { fullGrant, type Grant, isSameGrant, ruleOfToken, type TokenRule } from "#router/http";
+import { type Authenticator, fullGrant, type Grant } from "#router/http";
 import type { Protocol } from "./reply.ts";
-
-/** The token rules, replaceable while clients are connected. */
-export interface TokenStore {
-  /** Undefined if authentication is disabled. */
-  rules: readonly TokenRule[] | undefined;
-}
 
 /** The per-connection settings, which `RESET` discards. */
 export class ClientState {
@@ -15,35 +9,36 @@ export class ClientState {
   name = "";
   /** Set by `READONLY`. */
   readsStale = false;
-  readonly #tokens: TokenStore;
-  /** The rule of the token with which the client authenticated. */
-  #rule: TokenRule | undefined;
-  /** The rule list in which `#rule` was last found. */
-  #checkedRules: TokenStore["rules"];
+  readonly #tokens: Authenticator;
+  #grant: Grant | undefined;
+  /** The authenticator's epoch in which `#grant` was last valid. */
+  #epoch: number;
 
-  constructor(id: number, tokens: TokenStore) {
+  constructor(id: number, tokens: Authenticator) {
     this.id = id;
     this.#tokens = tokens;
+    this.#grant = tokens.requiresToken ? undefined : fullGrant;
+    this.#epoch = tokens.epoch;
   }
 
-  /** @returns false if the token is unknown */
-  authenticate(token: string): boolean {
-    const { rules = [] } = this.#tokens;
-    const rule = ruleOfToken(rules, token);
-    if (rule === undefined) return false;
-    this.#rule = rule;
-    this.#checkedRules = rules;
-    return true;
+  /** @throws Problem unauthenticated, unavailable; the client then keeps its grant */
+  authenticate(token: string): void {
+    this.#grant = this.#tokens.authenticate(token);
+    this.#epoch = this.#tokens.epoch;
   }
 
-  /** The client's permissions; undefined if it has not authenticated or its token was removed. */
+  /** The client's permissions; undefined if it has not authenticated, or its token has lost a permission. */
   get grant(): Grant | undefined {
-    const { rules } = this.#tokens;
-    if (rules === undefined) return fullGrant;
-    if (rules !== this.#checkedRules) {
-      this.#rule = rules.find((rule) => isSameGrant(rule, this.#rule));
-      this.#checkedRules = rules;
+    const { epoch } = this.#tokens;
+    if (epoch !== this.#epoch) {
+      this.#grant &&= this.#tokens.refresh(this.#grant, true);
+      this.#epoch = epoch;
     }
-    return this.#rule;
+    return this.#grant;
+  }
+
+  /** Whether the client has a stored token that has ended or lost a permission. */
+  get isRevoked(): boolean {
+    return this.#grant?.isStored === true && this.#tokens.refresh(this.#grant) === undefined;
   }
 }

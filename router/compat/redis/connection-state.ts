@@ -1,9 +1,9 @@
 import { latin1Of, marksSince } from "#proto";
-import { authorise, checkKey, type Grant, grantWithin, type SlowLog } from "#router/http";
+import { type Authenticator, authorise, checkKey, type Grant, grantWithin, type SlowLog } from "#router/http";
 import type { Account, AccountedRequest, ReadSpec, Work } from "#router/routing";
 import type { Clock, Random } from "#runtime";
 import { type ClientContext, checkArity, clientCommands } from "./client-commands.ts";
-import { ClientState, type TokenStore } from "./client-state.ts";
+import { ClientState } from "./client-state.ts";
 import {
   type Arguments,
   allKeys,
@@ -29,7 +29,7 @@ export interface ConnectionOptions
   extends Pick<ClientContext, "version">,
     Pick<PipelineOptions, "databases" | "limits" | "unread" | "clusterVersion"> {
   readonly router: DatabaseRouter;
-  readonly tokens: TokenStore;
+  readonly tokens: Authenticator;
   readonly cursors: Cursors;
   readonly random: Random;
   readonly clock: Clock;
@@ -296,7 +296,7 @@ export class RedisConnectionState {
   /** @throws ReplyError */
   #replyTo(name: string, args: Arguments): Reply {
     const { tokens, version } = this.#options;
-    const requiresAuth = tokens.rules !== undefined;
+    const requiresAuth = tokens.requiresToken;
     const context = { client: this.#client, requiresAuth, version, commands: allCommands };
     return clientCommands[name]?.reply(args, context) ?? null;
   }

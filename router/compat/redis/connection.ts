@@ -73,6 +73,11 @@ export class Connection {
     this.#reportMemory();
   }
 
+  /** Closes the connection at once if its stored token has ended or lost a permission (R83). */
+  checkToken(): void {
+    if (this.#state.client.isRevoked) this.#socket.destroy();
+  }
+
   /** Closes the connection after the commands in flight have been replied to. */
   end(): void {
     this.#isEnding = true;

@@ -1,15 +1,16 @@
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
 import { createServer as createSecureServer } from "node:tls";
 import {
+  Authenticator,
   backlog,
   connectionsMax,
   renewIdentity,
   secureOptions,
   type TlsIdentity,
   type TokenRule,
+  type TokenSources,
 } from "#router/http";
-import type { Clock, Logger, Random } from "#runtime";
-import type { TokenStore } from "./client-state.ts";
+import type { Cancel, Clock, Logger, Random } from "#runtime";
 import { Connection } from "./connection.ts";
 import type { ConnectionOptions } from "./connection-state.ts";
 import { Cursors } from "./cursors.ts";
@@ -18,15 +19,13 @@ import { type DatabaseRouter, Databases } from "./databases.ts";
 /** Grace period for commands in flight when the server closes. */
 const closeGraceMs = 2_000;
 
-export interface RedisServerOptions {
+export interface RedisServerOptions extends TokenSources {
   readonly router: DatabaseRouter;
   readonly random: Random;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Kvorum's version. */
   readonly version: string;
-  /** If absent, authentication is disabled. */
-  readonly tokens?: readonly TokenRule[];
   /** If absent, connections are not encrypted. */
   readonly tls?: TlsIdentity;
   /** Called on every use, because these settings change at run time. */
@@ -40,7 +39,8 @@ export interface RedisServerOptions {
 
 /** A listener for the Redis protocol. Databases map to keyspaces, and commands go to their keys' shards. */
 export class RedisServer {
-  readonly #tokens: TokenStore;
+  readonly #tokens: Authenticator;
+  readonly #stopFollowingTokens: Cancel;
   readonly #server: Server;
   readonly #connections = new Map<Socket, Connection>();
   /** All sockets, including those that have not completed the TLS handshake. */
@@ -50,10 +50,13 @@ export class RedisServer {
 
   /** @throws Error if the certificate or key is invalid, or they do not match */
   constructor(options: RedisServerOptions) {
-    const { router, random, clock, logger, version, clusterVersion, tokens, tls, limits, unread } = options;
+    const { router, random, clock, logger, version, clusterVersion, tls, limits, unread } = options;
     this.#clock = clock;
     this.#logger = logger;
-    this.#tokens = { rules: tokens };
+    this.#tokens = new Authenticator(options);
+    this.#stopFollowingTokens = this.#tokens.onChange(() => {
+      for (const connection of this.#connections.values()) connection.checkToken();
+    });
     const shared: ConnectionOptions = {
       router,
       random,
@@ -106,9 +109,9 @@ export class RedisServer {
     return server.address() as AddressInfo;
   }
 
-  /** Replaces the tokens. A client whose token was removed must authenticate again. */
+  /** Replaces the file tokens. A client whose token was removed must authenticate again. */
   replaceTokens(tokens: readonly TokenRule[]): void {
-    this.#tokens.rules = tokens;
+    this.#tokens.replaceFileTokens(tokens);
   }
 
   /** Replaces the certificate for new connections. @throws Error if it and its key are no valid pair */
@@ -125,5 +128,6 @@ export class RedisServer {
     });
     await closed;
     cancel();
+    this.#stopFollowingTokens();
   }
 }

@@ -49,6 +49,14 @@ export const commonMetrics = {
     help: "Age of the source's state that the standby holds. 0 if the cluster follows no archive.",
   },
 
+  kvorum_token_table_age_seconds: {
+    type: "gauge",
+    help: "Time since placement's leader confirmed this process's stored tokens, or since the start if it has none. Later revocations may be unknown here.",
+  },
+  kvorum_token_table_loaded: { type: "gauge", help: "1 once this process accepts stored tokens." },
+  kvorum_token_table_version: { type: "gauge", help: "Changes of stored tokens that this process knows." },
+  kvorum_token_table_tokens: { type: "gauge", help: "Stored tokens, including expired ones." },
+
   kvorum_router_writes_total: { type: "counter", help: "Writes and transactions submitted to the router." },
   kvorum_router_reads_total: { type: "counter", help: "Single-key reads submitted to the router." },
   kvorum_router_scans_total: { type: "counter", help: "Scans and shard snapshots submitted to the router." },

@@ -8,6 +8,7 @@ import type { Method, Operation, Resource } from "./operation.ts";
 import { pageResources } from "./pages.ts";
 import { snapshotResources } from "./snapshots.ts";
 import { standbyResources } from "./standby.ts";
+import { tokenResources } from "./tokens.ts";
 
 /**
  * `key` is a single key with its raw value; `data` is several keys in JSON. Reads need `read` access, writes
@@ -18,7 +19,7 @@ export type Kind = "key" | "data" | "admin" | "page";
 const kinds: Readonly<Record<Kind, Readonly<Record<string, Resource>>>> = {
   key: keyResources,
   data: { ...dataResources, ...leaseResources, ...snapshotResources, ...standbyResources, ...auditResources },
-  admin: adminResources,
+  admin: { ...adminResources, ...tokenResources },
   page: { ...pageResources, ...dashboardResources },
 };
 
@@ -32,7 +33,7 @@ export type HandledName =
   | keyof typeof auditResources
   | keyof typeof dashboardResources
   | keyof typeof pageResources;
-export type ResourceName = HandledName | keyof typeof adminResources;
+export type ResourceName = HandledName | keyof typeof adminResources | keyof typeof tokenResources;
 
 /** A resource with the properties that are derived from its table. */
 export interface Registered extends Resource {

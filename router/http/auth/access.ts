@@ -1,5 +1,4 @@
-import { createHash, timingSafeEqual } from "node:crypto";
-import { isDeepStrictEqual } from "node:util";
+import { createHash } from "node:crypto";
 import {
   type AccessLevel,
   type Attribution,
@@ -31,6 +30,8 @@ export interface Grant {
   readonly attribution?: Attribution | undefined;
   /** SHA-256 of the token. The token itself is not kept. */
   readonly digest?: Buffer | undefined;
+  /** Set for a stored token, except after `grantWithin`. */
+  readonly isStored?: true;
   /** The only keyspace that the request touches; see `grantWithin`. */
   readonly within?: string;
 }
@@ -54,46 +55,13 @@ export function parseTokenFile(text: string): TokenRule[] | string {
 /** The grant of every request if the server has no token file. */
 export const fullGrant: Grant = { scopes: [{ level: "admin" }], principal: { name: "(anonymous)" } };
 
-/** @throws Problem unauthenticated */
-export function authenticate(rules: readonly TokenRule[], authorization: string | undefined): Grant {
-  const presented = tokenIn(authorization);
-  const found = ruleOfToken(rules, presented);
-  if (found === undefined) {
-    throw new Problem(
-      "unauthenticated",
-      presented === undefined ? "send Authorization: Bearer TOKEN" : "unknown token",
-      { head: "WWW-Authenticate: Bearer\r\n" },
-    );
-  }
-  return found;
-}
-
-/** Whether both sets of rules give the token the same permissions. */
-export function hasSameRights(
-  before: readonly TokenRule[],
-  now: readonly TokenRule[],
-  authorization: string | undefined,
-): boolean {
-  const token = tokenIn(authorization);
-  return isSameGrant(ruleOfToken(before, token), ruleOfToken(now, token));
-}
-
-/** Whether two rules give one token the same permissions. A new name disconnects no client. */
-export function isSameGrant(a: TokenRule | undefined, b: TokenRule | undefined): boolean {
-  return isDeepStrictEqual([a?.digest, a?.scopes], [b?.digest, b?.scopes]);
-}
-
-function tokenIn(authorization = ""): string | undefined {
-  return /^bearer +(\S+) *$/i.exec(authorization)?.[1];
-}
-
-/** Finds a token's rule in constant time, so that timing does not reveal which rule matched. */
-export function ruleOfToken(rules: readonly TokenRule[], token: string | undefined): TokenRule | undefined {
-  if (token === undefined) return undefined;
-  const digest = digestOf(token);
-  let found: TokenRule | undefined;
-  for (const rule of rules) if (timingSafeEqual(rule.digest, digest)) found = rule;
-  return found;
+/** Whether `now` allows everything that `before` does. A new name or rate thus disconnects no client. */
+export function includesScopes(now: Grant, before: Grant): boolean {
+  return before.scopes.every(({ level, keyspace, prefix }) =>
+    now.scopes.some(
+      (scope) => includes(scope, level) && (scope.keyspace ?? keyspace) === keyspace && covers(scope, prefix),
+    ),
+  );
 }
 
 /**
@@ -191,6 +159,6 @@ function keyspacesText(scopes: readonly Scope[]): string {
   return `the keyspace${names.length > 1 ? "s" : ""} ${names.join(", ")}`;
 }
 
-function digestOf(token: string): Buffer {
+export function digestOf(token: string): Buffer {
   return createHash("sha256").update(token).digest();
 }

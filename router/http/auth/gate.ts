@@ -1,39 +1,27 @@
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { Problem } from "../api/problem.ts";
-import { authenticate, fullGrant, type Grant, hasSameRights, type TokenRule } from "./access.ts";
+import type { Grant } from "./access.ts";
+import { Authenticator, type TokenSources, tokenIn } from "./authenticator.ts";
 import { OriginGuard, type OriginRules } from "./origin.ts";
 
 /** The size limit of the request line, and separately of the headers. */
 export const partBytesMax: number = 64 * 1024;
 
-export interface GateRules extends OriginRules {
-  /** If absent, requests need no token. */
-  readonly tokens?: readonly TokenRule[];
-}
+export interface GateRules extends OriginRules, TokenSources {}
 
 /** The checks of host, origin and token that every request must pass before it is served. */
 export class RequestGate {
+  readonly tokens: Authenticator;
   readonly #guard: OriginGuard;
-  #tokens: readonly TokenRule[] | undefined;
 
   constructor(rules: GateRules) {
     this.#guard = new OriginGuard(rules);
-    this.#tokens = rules.tokens;
+    this.tokens = new Authenticator(rules);
   }
 
   /** Adds a name under which this server may be addressed. */
   allow(host: string): void {
     this.#guard.allow(host);
-  }
-
-  /**
-   * Replaces the token rules.
-   * @returns a function that tests whether an `Authorization` value has the same permissions as before
-   */
-  replaceTokens(tokens: readonly TokenRule[]): (authorization: string | undefined) => boolean {
-    const before = this.#tokens ?? [];
-    this.#tokens = tokens;
-    return (authorization) => hasSameRights(before, tokens, authorization);
   }
 
   /**
@@ -46,9 +34,9 @@ export class RequestGate {
     return origin === undefined ? undefined : this.#guard.checkOrigin(origin, host ?? "");
   }
 
-  /** Authenticates a request for a resource that is not public. @throws Problem unauthenticated */
+  /** Authenticates a request for a resource that is not public. @throws Problem unauthenticated, unavailable */
   grantOf(authorization: string | undefined): Grant {
-    return this.#tokens === undefined ? fullGrant : authenticate(this.#tokens, authorization);
+    return this.tokens.authenticate(tokenIn(authorization));
   }
 }
 

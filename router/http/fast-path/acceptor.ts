@@ -72,6 +72,8 @@ export class FastPathAcceptor {
   }
 
   #sweep(): void {
+    // Only an authentication records a token's use.
+    this.reauthenticate();
     for (const connection of this.#connections) connection.sweep(keepAliveMs / sweepMs, requestMs / sweepMs);
   }
 }

@@ -11,7 +11,7 @@ import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { Accounts } from "#router/routing";
 import { realClock, silentLogger } from "#runtime";
-import { fullGrant, parseTokenFile, type TokenRule } from "../auth/access.ts";
+import { fullGrant, type Grant, parseTokenFile, type TokenRule } from "../auth/access.ts";
 import { BodyBudget } from "../request/body.ts";
 import { HttpMetrics } from "../server/metrics.ts";
 import { stalledMs, UnreadResponses } from "../server/unread.ts";
@@ -542,6 +542,7 @@ describe("idle connections", () => {
       metrics,
       budget,
       unread,
+      tokens: { refresh: (grant: Grant) => grant },
       streams: new Set<never>(),
       accounts: new Accounts(),
       closing: false,

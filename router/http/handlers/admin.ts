@@ -16,6 +16,7 @@ import { type Exchange, fieldValue } from "../server/exchange.ts";
 import type { ServerExchange } from "../server/server-exchange.ts";
 import { checkCanStop } from "./can-stop.ts";
 import { EventStreams } from "./event-streams.ts";
+import { sendTokenRequest, type TokenRequestOptions } from "./tokens.ts";
 
 /** Bounds of the backoff between polls of an operation, for `wait=true`. */
 const waitMinMs = 50;
@@ -24,7 +25,7 @@ const streamsMax = 256;
 
 export type JsonObject = Readonly<Record<string, unknown>>;
 
-export interface AdminOptions {
+export interface AdminOptions extends TokenRequestOptions {
   readonly router: Pick<Router, "admin">;
   readonly clock: Clock;
   /** Returns this node's name for undefined, that is, if no other node responded. */
@@ -69,6 +70,10 @@ export class AdminHandlers {
     if (request.operation === "nodes.canStop") {
       const remainingMs = (): number => Math.max(1, deadlineMs - this.#options.clock.nowMs());
       checkCanStop(this.#options.router, request, remainingMs, (outcome) => this.#respond(exchange, outcome));
+      return;
+    }
+    if (isForTokens(exchange)) {
+      sendTokenRequest(request, timeoutMs, this.#options, (outcome) => this.#respond(exchange, outcome));
       return;
     }
     this.#options.router.admin(request, timeoutMs, (outcome) => {
@@ -185,7 +190,7 @@ export function readAdminHead(exchange: Exchange): {
   readonly query: Query;
   readonly parameters: JsonObject;
 } {
-  authorise(exchange.grant, exchange.isWrite ? "admin" : "read");
+  authorise(exchange.grant, exchange.isWrite || isForTokens(exchange) ? "admin" : "read");
   const query = exchange.query();
   requireType(exchange, "application/json");
   return {
@@ -195,6 +200,10 @@ export function readAdminHead(exchange: Exchange): {
       ...queryParameters(exchange.operation?.query ?? [], query),
     },
   };
+}
+
+function isForTokens({ operation }: Exchange): boolean {
+  return operation?.placementOperation?.startsWith("tokens.") === true;
 }
 
 /** @throws Problem */

@@ -2,7 +2,8 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseDurationMs } from "#proto";
 import { Problem } from "../api/problem.ts";
-import { authenticate, authorise, fullGrant, grantWithin, parseTokenFile } from "../auth/access.ts";
+import { authorise, fullGrant, grantWithin, parseTokenFile } from "../auth/access.ts";
+import { Authenticator, tokenIn } from "../auth/authenticator.ts";
 import { OriginGuard } from "../auth/origin.ts";
 import { negotiate } from "./accept.ts";
 import { matches, parseConditions } from "./conditions.ts";
@@ -176,7 +177,9 @@ describe("Accept", () => {
 describe("token files", () => {
   const rules = parseTokenFile("# who may what\nr-token read\n\nw-token  write\tusers/\r\na-token admin\n");
   const grant = (header: string | undefined) =>
-    typeof rules === "string" ? undefined : authenticate(rules, header);
+    typeof rules === "string"
+      ? undefined
+      : new Authenticator({ tokens: rules }).authenticate(tokenIn(header));
 
   it.each([
     { header: "Bearer r-token", want: "read" },

@@ -7,6 +7,7 @@ import { type QueryName, responseHeaders } from "../api/parameters.ts";
 import { Problem, problemFields } from "../api/problem.ts";
 import { operationOf, type Registered, resources } from "../api/resources.ts";
 import { fullGrant, type Grant } from "../auth/access.ts";
+import type { Authenticator } from "../auth/authenticator.ts";
 import { problemOf } from "../handlers/failures.ts";
 import type { BodyBudget } from "../request/body.ts";
 import { Query } from "../request/query.ts";
@@ -28,6 +29,7 @@ export interface ExchangeOptions {
   readonly slowLog?: SlowLog | undefined;
   readonly budget: BodyBudget;
   readonly unread: UnreadResponses;
+  readonly tokens: Pick<Authenticator, "refresh">;
   /** Open streams and long polls. */
   readonly streams: Set<OpenStream>;
   /** Set while the server shuts down. Every response then closes its connection. */
@@ -35,10 +37,8 @@ export interface ExchangeOptions {
 }
 
 export interface OpenStream {
-  /** The credentials with which it was opened. */
-  readonly authorization: string | undefined;
-  /** Destroys its connection. The client can reconnect. */
-  disconnect(): void;
+  /** Destroys its connection if its token has ended or lost a permission. The client can reconnect. */
+  checkToken(): void;
 }
 
 /** The headers of a request. */

@@ -247,7 +247,19 @@ export class HttpListener {
     this.#checkLength(exchange, Number(headers["content-length"] ?? 0));
     if (this.#expectsContinue.has(request)) exchange.response.writeContinue();
     const limits = (): BodyLimits => this.bodyLimits(exchange);
-    collectBody(request, exchange, this.#options.shared.budget, limits, done);
+    const { gate, shared } = this.#options;
+    const { epoch } = gate.tokens;
+    collectBody(request, exchange, shared.budget, limits, (body) => {
+      // A body can take minutes to arrive, and the token may have been revoked meanwhile (R83).
+      try {
+        if (gate.tokens.epoch !== epoch && exchange.grant.digest !== undefined)
+          exchange.grant = gate.grantOf(exchange.authorization);
+      } catch (error) {
+        if (error instanceof Problem) return done(error);
+        throw error;
+      }
+      done(body);
+    });
   }
 
   /** Rejects a body by its announced length, before it is read. */

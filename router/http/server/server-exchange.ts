@@ -27,6 +27,7 @@ export class ServerExchange extends Exchange implements OpenStream {
   authorization: string | undefined = undefined;
   readonly #unread: UnreadResponses;
   readonly #streams: Set<OpenStream>;
+  readonly #tokens: ExchangeOptions["tokens"];
   /** Bytes of the response that the client has not read yet. */
   #unreadBytes = 0;
   #isCounted = false;
@@ -44,6 +45,7 @@ export class ServerExchange extends Exchange implements OpenStream {
     this.response = response;
     this.#unread = options.unread;
     this.#streams = options.streams;
+    this.#tokens = options.tokens;
   }
 
   /** Runs the route's handler, and turns what it throws into the response. */
@@ -77,13 +79,15 @@ export class ServerExchange extends Exchange implements OpenStream {
     return true;
   }
 
-  /** Registers a long-lived request. It ends if its token's permissions change, and is not logged as slow. */
+  /** Registers a long-lived request. It ends if its token loses a permission, and is not logged as slow. */
   disconnectOnRevocation(): void {
     this.isLongPoll = true;
     this.complete();
     if (this.response.destroyed) return;
     this.#streams.add(this);
     this.response.once("close", () => this.#streams.delete(this));
+    // The token may have been revoked since the request was authenticated.
+    this.checkToken();
   }
 
   /**
@@ -109,6 +113,12 @@ export class ServerExchange extends Exchange implements OpenStream {
     if (this.ended) return;
     this.request = new IncomingMessage(new Socket().destroy());
     this.response = new ServerResponse(this.request).destroy();
+  }
+
+  checkToken(): void {
+    const grant = this.#tokens.refresh(this.grant);
+    if (grant === undefined) this.disconnect();
+    else this.grant = grant;
   }
 
   disconnect(): void {

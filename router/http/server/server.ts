@@ -1,6 +1,6 @@
 import type { Server } from "node:http";
 import type { InjectOptions, LightMyRequestResponse } from "fastify";
-import type { Random } from "#runtime";
+import type { Cancel, Random } from "#runtime";
 import type { TokenRule } from "../auth/access.ts";
 import { type GateRules, RequestGate } from "../auth/gate.ts";
 import { FastPathAcceptor } from "../fast-path/acceptor.ts";
@@ -44,6 +44,7 @@ export class HttpServer {
   readonly #gate: RequestGate;
   readonly #shared: ExchangeOptions;
   readonly #requestIdStart: string;
+  readonly #stopFollowingTokens: Cancel;
   #requests = 0;
 
   constructor(options: HttpServerOptions) {
@@ -63,6 +64,7 @@ export class HttpServer {
       slowLog: options.slowLog,
       budget,
       unread,
+      tokens: this.#gate.tokens,
       streams: new Set(),
       closing: false,
     };
@@ -90,6 +92,7 @@ export class HttpServer {
     });
     this.#listener = new HttpListener(api, this.#listenerOptions);
     this.#fastPath = this.#addFastPath(this.#listener.server, api);
+    this.#stopFollowingTokens = this.#gate.tokens.onChange(() => this.#checkTokens());
   }
 
   /** The accounting of unread responses, which the Redis server of this process shares. */
@@ -118,11 +121,16 @@ export class HttpServer {
     return await listener.listen(host, port);
   }
 
-  /** Replaces the token rules, and disconnects streams whose token's permissions have changed. */
+  /** Replaces the file tokens. */
   replaceTokens(tokens: readonly TokenRule[]): void {
-    const hasSameRights = this.#gate.replaceTokens(tokens);
+    this.#gate.tokens.replaceFileTokens(tokens);
+    this.#checkTokens();
+  }
+
+  /** Discards cached admissions, and ends the streams of tokens that have lost a permission (R83). */
+  #checkTokens(): void {
     this.#fastPath.reauthenticate();
-    for (const stream of this.#shared.streams) if (!hasSameRights(stream.authorization)) stream.disconnect();
+    for (const stream of this.#shared.streams) stream.checkToken();
   }
 
   /**
@@ -149,6 +157,7 @@ export class HttpServer {
     });
     await Promise.all(this.#listeners.map((listener) => listener.close()));
     cancel();
+    this.#stopFollowingTokens();
   }
 
   /** Serves a request without a socket, for tests and the simulator. */

@@ -1,0 +1,270 @@
+import { createHash } from "node:crypto";
+import { once } from "node:events";
+import { connect, type Socket } from "node:net";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { Kvorum } from "#client";
+import type { ApiType } from "#proto";
+import { tokenValues } from "../server/metrics.ts";
+import { TestCluster } from "../testing/cluster.ts";
+import { type Ports, TokenCluster } from "../testing/token-cluster.ts";
+
+const write = [{ role: "write" }] as const;
+const tokens = "/v1/admin/tokens";
+
+/** A connection that sends raw text. */
+class Wire {
+  readonly socket: Socket;
+  readonly #cluster: TokenCluster;
+
+  constructor(cluster: TokenCluster, port: string | number) {
+    this.#cluster = cluster;
+    this.socket = connect(typeof port === "number" ? port : Number(new URL(port).port), "127.0.0.1");
+    this.socket.on("error", () => {}).resume();
+    onTestFinished(() => void this.socket.destroy());
+  }
+
+  async ask(text: string): Promise<string> {
+    this.socket.write(text);
+    return String(await this.#cluster.settled(once(this.socket, "data")));
+  }
+
+  async closed(): Promise<void> {
+    if (!this.socket.closed) await new Promise((resolve) => this.socket.once("close", resolve));
+  }
+}
+
+const head = (secret: string, line: string, more = ""): string =>
+  `${line} HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer ${secret}\r\n${more}\r\n`;
+
+describe("stored tokens", () => {
+  let cluster: TokenCluster;
+  let ports: Ports;
+  beforeAll(async () => {
+    cluster = new TokenCluster("hash", 1);
+    ports = await cluster.listenAll();
+    cluster.put("a");
+    await cluster.send("root", "PUT /v1/ks/consul/kv/k", 1);
+  });
+  afterAll(() => cluster.close());
+  const statusOf = async (secret: string): Promise<number> =>
+    (await cluster.send(secret, "GET /v1/kv/a")).status;
+  const admin = (line: string, body?: unknown, headers?: Record<string, string>) =>
+    cluster.send("root", line.replace(" ", ` ${tokens}`), body, headers);
+
+  /** Opens one connection of each kind that outlives a request, and a cached admission of the fast path. */
+  async function openAll(secret: string): Promise<{ lasting: Wire[]; fast: Wire }> {
+    const [watch, events, fast] = [0, 1, 2].map(() => new Wire(cluster, ports.http)) as [Wire, Wire, Wire];
+    const [blocking, redis] = [new Wire(cluster, ports.consul), new Wire(cluster, ports.redis)];
+    const [, index] = /X-Consul-Index: (\d+)/i.exec(await blocking.ask(head(secret, "GET /v1/kv/k"))) ?? [];
+    // The first query returns early, because it starts the shard's change log.
+    await blocking.ask(head(secret, `GET /v1/kv/k?index=${index}&wait=20ms`));
+    blocking.socket.write(head(secret, `GET /v1/kv/k?index=${index}&wait=9m`));
+    expect(await watch.ask(head(secret, "GET /v1/watch?prefix=w"))).toContain(" 200 ");
+    expect(await events.ask(head(secret, "GET /v1/admin/events"))).toContain(" 200 ");
+    expect(await redis.ask(`AUTH ${secret}\r\n`)).toBe("+OK\r\n");
+    expect(await fast.ask(head(secret, "GET /v1/kv/a"))).toContain(" 200 ");
+    return { lasting: [watch, events, blocking, redis], fast };
+  }
+
+  it("returns the secret once, and names the author of its writes", async () => {
+    const kv = new Kvorum({ urls: ports.http, token: "root" });
+    const grants = [{ role: "write", prefix: "b/" }] as const;
+    const created = await cluster.settled(kv.admin.createToken({ name: "ada", grants, requests_per_s: 500 }));
+    const { secret = "" } = created;
+    expect(secret).toMatch(/^kvorum_[0-9a-f]{64}$/);
+    expect(created).toMatchObject({ grants: [{ keyspace: "default" }], unconfirmed: [], warnings: [] });
+    expect(await cluster.settled(kv.admin.getToken("ada"))).toMatchObject({ last_used: null, expires: null });
+    cluster.setHistory(60_000);
+    expect(await cluster.send(secret, "PUT /v1/kv/b/1", 1)).toMatchObject({ status: 200 });
+    expect((await cluster.send(secret, "GET /v1/history?key=b/1")).text).toContain('"by":"ada"');
+    cluster.clock.advance(1_100);
+    const listed = await cluster.settled(kv.admin.listTokens());
+    expect(listed).toMatchObject([{ name: "ada", requests_per_s: 500, last_used: expect.any(String) }]);
+    const { tokens: _, ...state } = cluster.model?.state ?? {};
+    const visible = JSON.stringify([listed, cluster.admin("events.list"), state], (_key, value) =>
+      value instanceof Map ? [...value] : value,
+    );
+    const digest = createHash("sha256").update(secret).digest();
+    for (const text of [secret, "digest", digest.toString("hex")]) expect(visible).not.toContain(text);
+    expect(tokenValues(cluster.front)).toMatchObject({ kvorum_token_table_tokens: 1 });
+  });
+
+  it.each<[string, (name: string) => Promise<unknown>, number]>([
+    ["a revocation", (name) => admin(`DELETE /${name}`), 401],
+    ["a narrowed grant", (name) => admin(`PATCH /${name}`, { grants: [{ role: "read", prefix: "b" }] }), 403],
+    ["an expiry", (name) => admin(`PATCH /${name}`, { ttl: "200ms" }), 401],
+    ["the end of an overlap", (name) => admin(`POST /${name}/rotate`, { overlap: "200ms" }), 401],
+  ])("R83: %s ends the token's connections, and no other", async (what, end, status) => {
+    const name = what.replaceAll(" ", "-");
+    const [secret, other] = [await cluster.create(name, write), await cluster.create(`${name}-2`, write)];
+    const [ending, kept] = [await openAll(secret), await openAll(other)];
+    const upload = new Wire(cluster, ports.http);
+    const body = JSON.stringify({ then: [{ put: { key: "a", value: "late" } }] });
+    const fields = `Content-Type: application/json\r\nContent-Length: ${body.length}\r\nExpect: 100-continue\r\n`;
+    expect(await upload.ask(head(secret, "POST /v1/txn", fields))).toContain(" 100 ");
+    // Neither a rate nor a wider grant closes a connection.
+    await admin(`PATCH /${name}-2`, { requests_per_s: 9_000, grants: [{ role: "admin" }] });
+    await end(name);
+    cluster.clock.advance(200);
+    await Promise.all(ending.lasting.map((wire) => wire.closed()));
+    expect(await ending.fast.ask(head(secret, "GET /v1/kv/a"))).toContain(` ${status} `);
+    expect(await upload.ask(body)).toContain(` ${status} `);
+    expect(await kept.fast.ask(head(other, "GET /v1/kv/a"))).toContain(" 200 ");
+    expect(await kept.lasting[3]?.ask("EXISTS a\r\n")).toBe(":1\r\n");
+    expect(kept.lasting.filter(({ socket }) => socket.closed)).toEqual([]);
+  });
+
+  it("R83: a watch that starts after its token's revocation ends at once", async () => {
+    const secret = await cluster.create("late", write);
+    const { router } = cluster.front;
+    const watch = router.watch;
+    const held = new Promise<() => void>((resolve) => {
+      router.watch = (...request) => void resolve(() => watch.apply(router, request)) as never;
+    });
+    const wire = new Wire(cluster, ports.http);
+    wire.socket.write(head(secret, "GET /v1/watch?prefix=w"));
+    const start = await cluster.settled(held);
+    router.watch = watch;
+    await admin("DELETE /late");
+    start();
+    await cluster.settled(wire.closed());
+    expect(wire.socket.closed).toBe(true);
+  });
+
+  it("a repeated creation says how to get a secret, and a repeated rotation keeps the one in use", async () => {
+    const create = () => admin("POST ", { name: "retry", grants: write }, { "idempotency-key": "k1" });
+    const { secret: first = "" } = (await create()).body;
+    const repeated = await create();
+    expect(repeated).toMatchObject({
+      status: 409,
+      text: expect.stringContaining("kvorum tokens rotate retry"),
+    });
+    const rotate = async (overlap: string) =>
+      (await admin("POST /retry/rotate", { overlap })).body.secret ?? "";
+    const secrets = [first, await rotate("1h"), await rotate("1h"), await rotate("1h"), await rotate("1h")];
+    for (const secret of secrets) expect(await statusOf(secret)).toBe(200);
+    expect(await admin("POST /retry/rotate", { overlap: "1h" })).toMatchObject({ status: 409 });
+    expect(await statusOf(await rotate("0s"))).toBe(200);
+    for (const secret of secrets) expect(await statusOf(secret)).toBe(401);
+  });
+
+  it("a new rate applies to an open Redis connection", async () => {
+    const redis = new Wire(cluster, ports.redis);
+    await redis.ask(`AUTH ${await cluster.create("slowed", write)}\r\n`);
+    await admin("PATCH /slowed", { requests_per_s: 1 });
+    const replies: string[] = [];
+    for (let i = 0; i < 4; i++) replies.push(await redis.ask("EXISTS a\r\n"));
+    expect(replies.filter((reply) => reply.startsWith("-"))).not.toEqual([]);
+    await admin("PATCH /slowed", { requests_per_s: null });
+    expect(await redis.ask("EXISTS a\r\n")).toBe(":1\r\n");
+  });
+
+  it("null removes a limit, and an expired token is rotated only with a new TTL", async () => {
+    const secret = await cluster.create("limits", write, { ttl: "1h", requests_per_s: 5, bytes_per_s: 6 });
+    const { body } = await admin("PATCH /limits", { ttl: null, requests_per_s: null });
+    expect([body.expires, body.requests_per_s, body.bytes_per_s]).toEqual([null, undefined, 6]);
+    await admin("PATCH /limits", { ttl: "1ms", bytes_per_s: null });
+    expect(await admin("GET /limits")).toMatchObject({ body: { expired: true } });
+    expect(await admin("POST /limits/rotate", { overlap: "1h" })).toMatchObject({ status: 409 });
+    const rotated = await admin("POST /limits/rotate", { overlap: "1h", ttl: "1d" });
+    expect([await statusOf(secret), await statusOf(rotated.body.secret ?? "")]).toEqual([401, 200]);
+  });
+
+  it.each<[string, object | undefined, number, string]>([
+    ["POST ", { grants: [] }, 400, "1 to 32 grants"],
+    ["POST ", { grants: Array(33).fill({ role: "read" }) }, 400, "1 to 32 grants"],
+    ["POST ", { grants: [{ role: "root" }] }, 400, "one of metrics"],
+    ["POST ", { grants: [{ role: "read", prefix: "" }] }, 400, "not empty"],
+    ["POST ", { grants: [{ role: "read", prefix: "a\n" }] }, 400, "invisible"],
+    ["POST ", { grants: [{ role: "read", prefix: "\ud800" }] }, 400, "Unicode"],
+    ["POST ", { grants: [{ role: "read", prefix: "a".repeat(2_042) }] }, 400, "limit is 2048"],
+    ["POST ", { grants: [{ role: "read", keyspace: "_system" }] }, 400, "a name"],
+    ["POST ", { grants: [{ role: "metrics", keyspace: "a" }] }, 400, "metrics takes no"],
+    ["POST ", { name: "a".repeat(65) }, 400, "1 to 64"],
+    ["POST ", { name: "ada" }, 409, "already exists"],
+    ["POST ", { ttl: "0s" }, 400, "ttl"],
+    ["POST ", { requests_per_s: 0 }, 400, "requests_per_s"],
+    ["POST ", { digest: "a" }, 400, "unknown"],
+    ["PATCH /ada", {}, 400, "at least one"],
+    ["POST /ada/rotate", {}, 400, "overlap"],
+    ["POST /ada/rotate", { overlap: "31d" }, 400, "0s to 30d"],
+    ["DELETE /none", undefined, 404, "no stored token"],
+    [`DELETE /kvorum_${"0".repeat(64)}`, undefined, 400, "a name has"],
+  ])("bad request %# changes nothing: %s", async (line, fields, status, reason) => {
+    const version = cluster.model?.state.tokensVersion;
+    const response = await admin(line, line === "POST " ? { name: "b", grants: write, ...fields } : fields);
+    expect(response).toMatchObject({ status, text: expect.stringContaining(reason) });
+    expect([cluster.model?.state.tokensVersion, response.text.includes("kvorum_0")]).toEqual([
+      version,
+      false,
+    ]);
+  });
+
+  it("only an unrestricted admin token lists tokens", async () => {
+    const secret = await cluster.create("wide", [...write, { role: "admin", keyspace: "default" }]);
+    for (const path of [tokens, `${tokens}/ada`])
+      expect(await cluster.send(secret, `GET ${path}`)).toMatchObject({ status: 403 });
+  });
+
+  it("R83: a revocation names a dead node, and without a quorum the known tokens keep working", async () => {
+    const [secret, kept] = [await cluster.create("gone", write), await cluster.create("kept", write)];
+    const [first = "", second = ""] = [...cluster.nodes]
+      .filter(([, n]) => !n.placement.leads)
+      .map(([n]) => n);
+    cluster.crash(first);
+    expect(await admin("DELETE /gone")).toMatchObject({ body: { name: "gone", unconfirmed: [first] } });
+    cluster.crash(second);
+    cluster.clock.advance(5_000);
+    const access = async (token: string) => (await cluster.send(token, "GET /v1/access")).status;
+    expect([await access(secret), await access(kept), await access("root")]).toEqual([401, 200, 200]);
+    expect(cluster.front.tokens.ageMs).toBeGreaterThan(3_000);
+  });
+});
+
+it("a server without a token file stays open, but holds a stored token to its grants", async () => {
+  const cluster = new TokenCluster("hash", 1);
+  const ports = await cluster.listenAll({ isOpen: true });
+  const fields = { name: "a", grants: [{ role: "read", keyspace: "later" }] };
+  const { secret = "", warnings } = (
+    await cluster.send<ApiType<"Token">>(undefined, `POST ${tokens}`, fields)
+  ).body;
+  expect(warnings).toEqual([
+    expect.stringContaining("later does not exist"),
+    expect.stringContaining("no token file"),
+  ]);
+  const statuses: number[] = [];
+  for (const token of [undefined, "other", secret, "kvorum_0"])
+    statuses.push((await cluster.send(token, "PUT /v1/kv/a", 1)).status);
+  expect(statuses).toEqual([200, 200, 403, 401]);
+  const redis = new Wire(cluster, ports.redis);
+  expect(await redis.ask("AUTH kvorum_0\r\n")).toContain("WRONGPASS");
+  expect(await redis.ask(`AUTH ${secret}\r\n`)).toBe("+OK\r\n");
+  expect(await redis.ask("GET a\r\n")).toContain("NOPERM");
+  await cluster.close();
+});
+
+it("R11: below cluster version 6 no token is stored, and no node is asked for one", () => {
+  const cluster = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "hash" }, { supports: 5 });
+  cluster.any.tokens.start();
+  cluster.clock.advance(1_000);
+  const fields = { name: "a", grants: write, digest: new Uint8Array(32) };
+  expect(cluster.admin("tokens.create", fields)).toMatchObject({ code: "blocked" });
+  expect(tokenValues(cluster.any)).toMatchObject({ kvorum_token_table_loaded: 0 });
+  expect(cluster.any.tokens.ageMs).toBeLessThan(500);
+});
+
+it("a token that is used all the time costs one log entry in five minutes", () => {
+  const cluster = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "hash" });
+  const { tokens: sync } = cluster.any;
+  sync.start();
+  cluster.admin("tokens.create", { name: "a", grants: write, digest: new Uint8Array(32) });
+  const logged = new Set<number | undefined>();
+  for (let second = 0; second < 130; second += 5) {
+    for (const token of sync.table.tokens) sync.table.recordUse(token);
+    cluster.clock.advance(5_000);
+    logged.add(cluster.model?.state.tokens.get("a")?.usedMicros);
+  }
+  expect([...logged]).toEqual([expect.any(Number)]);
+  const { last_used: used } = cluster.admin("tokens.get", { name: "a" }).body as ApiType<"Token">;
+  expect(cluster.clock.wallMicros() / 1000 - Date.parse(used ?? "")).toBeLessThan(11_000);
+});

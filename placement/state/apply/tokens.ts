@@ -1,0 +1,63 @@
+/** Changes of the stored tokens. Each raises the table's version, except a record of use (R83). @module */
+import { type StoredToken, tokenLimits } from "#proto";
+import type { CommandOf } from "../commands.ts";
+import type { TokenRow } from "../records.ts";
+import type { Tables } from "../tables.ts";
+import { type Applied, done, rejected } from "./result.ts";
+
+export function isExpired({ expiresMicros }: StoredToken, nowMicros: number): boolean {
+  return expiresMicros !== undefined && expiresMicros <= nowMicros;
+}
+
+export function applyTokenCommand(
+  tables: Tables,
+  command: CommandOf<"token.put" | "token.revoke" | "tokens.used">,
+  atMicros: number,
+): Applied {
+  if (command.name === "token.put") return putToken(tables, command, atMicros);
+  return command.name === "token.revoke"
+    ? revokeToken(tables, command, atMicros)
+    : recordUses(tables, command);
+}
+
+function putToken(tables: Tables, command: CommandOf<"token.put">, atMicros: number): Applied {
+  const { token, change, version } = command;
+  const { tokens, tokensVersion } = tables.state;
+  // The row was computed from the table at the previous version, so it cannot undo a revocation.
+  if (version !== tokensVersion + 1) return rejected("another request has changed the tokens: try again");
+  const before = tokens.get(token.name);
+  if (before === undefined && tokens.size >= tokenLimits.tokensMax) {
+    const oldest = longestExpired([...tokens.values()], atMicros);
+    if (oldest === undefined)
+      return rejected(`${tokens.size} tokens are stored, the limit: revoke one that is not needed`);
+    tables.deleteToken(oldest);
+  }
+  tables.putToken({ ...before, token });
+  tables.putTokensVersion(version);
+  return done(version, { atMicros, kind: `token_${change}`, reason: `token ${token.name} was ${change}` });
+}
+
+/** The id breaks ties, because the order of the map differs between replicas. */
+function longestExpired(rows: readonly TokenRow[], atMicros: number): TokenRow | undefined {
+  return rows
+    .filter(({ token }) => isExpired(token, atMicros))
+    .sort(({ token: a }, { token: b }) => (a.expiresMicros ?? 0) - (b.expiresMicros ?? 0) || a.id - b.id)[0];
+}
+
+function revokeToken(tables: Tables, { token }: CommandOf<"token.revoke">, atMicros: number): Applied {
+  const row = tables.state.tokens.get(token);
+  if (row === undefined) return rejected(`token ${token} not found`);
+  const version = tables.state.tokensVersion + 1;
+  tables.deleteToken(row);
+  tables.putTokensVersion(version);
+  return done(version, { atMicros, kind: "token_revoked", reason: `token ${token} was revoked` });
+}
+
+function recordUses(tables: Tables, { uses }: CommandOf<"tokens.used">): Applied {
+  const times = new Map(uses.map(({ id, atMicros }) => [id, atMicros]));
+  for (const row of [...tables.state.tokens.values()]) {
+    const usedMicros = times.get(row.token.id) ?? 0;
+    if (usedMicros > (row.usedMicros ?? 0)) tables.putToken({ ...row, usedMicros });
+  }
+  return done();
+}

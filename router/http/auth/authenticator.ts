@@ -1,0 +1,129 @@
+import { timingSafeEqual } from "node:crypto";
+import { type StoredToken, secretPrefix, storedTokensSince } from "#proto";
+import type { TokenTable } from "#router/routing";
+import type { Cancel } from "#runtime";
+import { Problem } from "../api/problem.ts";
+import { digestOf, fullGrant, type Grant, includesScopes, type TokenRule } from "./access.ts";
+
+export interface TokenSources {
+  /** The file tokens. If absent, requests need no token. */
+  readonly tokens?: readonly TokenRule[] | undefined;
+  /** If absent, the server knows no stored token. */
+  readonly storedTokens?:
+    | Pick<TokenTable, "version" | "epoch" | "find" | "recordUse" | "onChange">
+    | undefined;
+}
+
+const notLoadedText = `this server has not received the stored tokens yet, which needs a quorum of placement and cluster version ${storedTokensSince}; file tokens work meanwhile`;
+
+/** Finds the grant of a token, for every protocol: first among the file tokens, then the stored ones. */
+export class Authenticator {
+  #rules: readonly TokenRule[] | undefined;
+  readonly #stored: TokenSources["storedTokens"];
+  /** Each table has new objects, so an entry is never out of date. */
+  readonly #grants = new WeakMap<StoredToken, Grant>();
+  #reloads = 0;
+
+  constructor({ tokens, storedTokens }: TokenSources) {
+    this.#rules = tokens;
+    this.#stored = storedTokens;
+  }
+
+  /** False if the server has no token file. */
+  get requiresToken(): boolean {
+    return this.#rules !== undefined;
+  }
+
+  /** A grant may be cached until this changes. `refresh` then gives its successor. */
+  get epoch(): number {
+    return this.#reloads + (this.#stored?.epoch ?? 0);
+  }
+
+  replaceFileTokens(rules: readonly TokenRule[]): void {
+    this.#rules = rules;
+    this.#reloads += 1;
+  }
+
+  /** Calls `listener` after the stored tokens have changed, or one has expired. */
+  onChange(listener: () => void): Cancel {
+    return this.#stored?.onChange(listener) ?? (() => {});
+  }
+
+  /**
+   * Without a token file, any token but a stored token's secret gets `fullGrant`.
+   * @throws Problem unauthenticated; unavailable for a stored token before the first table has arrived (R83)
+   */
+  authenticate(token: string | undefined): Grant {
+    const isStored = token?.startsWith(secretPrefix) === true;
+    if (this.#rules === undefined && !isStored) return fullGrant;
+    if (token === undefined) throw unauthenticated("send Authorization: Bearer TOKEN");
+    const digest = digestOf(token);
+    const rule = this.#ruleOf(digest);
+    if (rule !== undefined) return rule;
+    const stored = isStored ? this.#stored : undefined;
+    if (stored !== undefined && stored.version === undefined)
+      throw new Problem("unavailable", notLoadedText, { retryAfterMs: 1_000, outcome: "not_applied" });
+    const found = stored?.find(digest);
+    if (found === undefined) throw unauthenticated("unknown token");
+    if (found === "expired") throw unauthenticated("the token has expired, or was replaced by a rotation");
+    stored?.recordUse(found);
+    return this.#grantOf(found, digest);
+  }
+
+  /**
+   * Returns the present grant of the token that had `grant`, with its present rates.
+   * @param isUse - the token is being used, and not only checked
+   * @returns undefined if the token is no longer valid, or has lost a permission
+   */
+  refresh(grant: Grant, isUse = false): Grant | undefined {
+    const { digest } = grant;
+    if (digest === undefined) return grant;
+    const now = grant.isStored === true ? this.#storedGrantOf(digest, isUse) : this.#ruleOf(digest);
+    return now !== undefined && includesScopes(now, grant) ? now : undefined;
+  }
+
+  /** Takes constant time, so that timing does not reveal which rule matched. */
+  #ruleOf(digest: Buffer): TokenRule | undefined {
+    let found: TokenRule | undefined;
+    for (const rule of this.#rules ?? []) if (timingSafeEqual(rule.digest, digest)) found = rule;
+    return found;
+  }
+
+  #storedGrantOf(digest: Buffer, isUse: boolean): Grant | undefined {
+    const found = this.#stored?.find(digest);
+    if (typeof found !== "object") return undefined;
+    if (isUse) this.#stored?.recordUse(found);
+    return this.#grantOf(found, digest);
+  }
+
+  #grantOf(token: StoredToken, digest: Buffer): Grant {
+    const known = this.#grants.get(token);
+    // During an overlap, a token has several secrets.
+    if (known !== undefined) return known.digest?.equals(digest) === true ? known : { ...known, digest };
+    const { name, grants, requestsPerS, bytesPerS } = token;
+    const grant: Grant = {
+      scopes: grants.map(({ role: level, prefix, ...keyspace }) =>
+        prefix === undefined ? { level, ...keyspace } : { level, ...keyspace, prefix: Buffer.from(prefix) },
+      ),
+      principal: {
+        name,
+        ...(requestsPerS === undefined ? {} : { requestsPerS }),
+        ...(bytesPerS === undefined ? {} : { bytesPerS }),
+      },
+      attribution: { by: name, action: "" },
+      digest,
+      isStored: true,
+    };
+    this.#grants.set(token, grant);
+    return grant;
+  }
+}
+
+/** The token of an `Authorization` header. */
+export function tokenIn(authorization = ""): string | undefined {
+  return /^bearer +(\S+) *$/i.exec(authorization)?.[1];
+}
+
+function unauthenticated(detail: string): Problem {
+  return new Problem("unauthenticated", detail, { head: "WWW-Authenticate: Bearer\r\n" });
+}
