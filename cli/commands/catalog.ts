@@ -4,6 +4,7 @@ import { within } from "./admin/flags.ts";
 import { dataCommands } from "./data/catalog.ts";
 import { certsCommand, initCommand } from "./init/command.ts";
 import { standbyCommands } from "./standby/catalog.ts";
+import { tokensCommand } from "./tokens/command.ts";
 
 const client = { passes: false, settings: set.clientSettings };
 
@@ -248,6 +249,7 @@ export const commands: readonly Command[] = [
     settings: [set.keyspace, ...set.clientSettings],
     load: async () => (await import("./admin/status.ts")).why,
   },
+  tokensCommand,
   ...standbyCommands,
   {
     name: "recover",
