@@ -1,7 +1,7 @@
 import type { GroupId, NodeId, Settings, ShardDescriptor } from "#proto";
 import type { Core, CoreConfig } from "#raft/core";
 import type { GroupHost, StateMachine } from "#raft/host";
-import type { RouteCache, Router } from "#router/routing";
+import type { RouteCache, Router, TokenSync } from "#router/routing";
 import type { Clock, Logger, Random } from "#runtime";
 import type { ShardService } from "#shard";
 import type { Engine } from "#storage";
@@ -47,6 +47,8 @@ export interface NodeParts extends ProcessParts {
 export interface RouterProcess {
   readonly router: Router;
   readonly routes: RouteCache;
+  /** Absent in an old build. */
+  readonly tokens?: TokenSync;
   ready(): boolean;
   stop(done: () => void): void;
   /** Stops the process immediately. No further callback runs. */

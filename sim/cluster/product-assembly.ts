@@ -71,6 +71,7 @@ export const productAssembly: Assembly = {
             nodeId,
             host,
             shards: node.shards,
+            tokens: node.tokens,
             router,
             routes,
             get settings() {
@@ -95,6 +96,7 @@ export const productAssembly: Assembly = {
         process: {
           router,
           routes,
+          tokens: assembled.tokens,
           ready: () => assembled.ready(),
           stop: (stopped) => {
             assembled.kill();

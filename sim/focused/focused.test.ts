@@ -10,6 +10,7 @@ import { oldRouters } from "./old-routers.ts";
 import { recovery } from "./recovery.ts";
 import { redisWatch } from "./redis-watch.ts";
 import { type Focus, runFocused } from "./run.ts";
+import { storedTokens } from "./tokens.ts";
 
 /** A change of the product changes every schedule, so a seed that misses a case is followed by the next. */
 async function expectExercised(focus: Focus, cases: readonly string[]): Promise<void> {
@@ -47,6 +48,13 @@ it("R74: EXEC never commits after a watched key was modified", () =>
     "EXECs aborted after a write",
     "EXECs aborted after a deletion",
     "EXECs committed with watched keys in several shards",
+  ]));
+
+it("R83: a revocation holds behind a cut link, and after a restart beside a stale member", () =>
+  expectExercised(storedTokens, [
+    "revocations that passed a cut link",
+    "routers that started beside a stale member",
+    "revocations not confirmed by all",
   ]));
 
 it("R59: a client session's transaction across shards applies once, through whichever routers", () => {

@@ -8,8 +8,9 @@ import { oldRouters } from "./old-routers.ts";
 import { recovery } from "./recovery.ts";
 import { redisWatch } from "./redis-watch.ts";
 import { type Focus, runFocused } from "./run.ts";
+import { storedTokens } from "./tokens.ts";
 
-export const focuses: readonly Focus[] = [recovery, oldRouters, lockDelay, redisWatch];
+export const focuses: readonly Focus[] = [recovery, oldRouters, lockDelay, redisWatch, storedTokens];
 
 export const focusedExperiments: readonly Experiment[] = focuses.flatMap((focus) =>
   focus.mutants.map(
