@@ -179,6 +179,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - series: kvorum_token_table_age_seconds{job="kvorum", instance="a"}
+        values: 1x10 61+60x10
+    alert_rule_test:
+      - { alertname: KvorumTokensStale, eval_time: 10m }
+      - alertname: KvorumTokensStale
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: kvorum, instance: a }
+            exp_annotations:
+              summary: a may not know of changes to stored tokens.
+              runbook: docs/guides/monitoring.md#kvorumtokensstale
+
+  - interval: 1m
+    input_series:
       - series: kvorum_standby_lag_seconds{job="kvorum", instance="a"}
         values: 1x10 61+60x30
       - series: kvorum_standby_loading{job="kvorum", instance="a"}

@@ -88,6 +88,13 @@ groups:
         annotations:
           summary: "Some replicas have been outside their tier for six hours."
           runbook: docs/guides/monitoring.md#kvorumreplicasinwrongtier
+      - alert: KvorumTokensStale
+        expr: kvorum_token_table_age_seconds{job=~".*kvorum.*"} > 60
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} may not know of changes to stored tokens."
+          runbook: docs/guides/monitoring.md#kvorumtokensstale
       - alert: KvorumStandbyLagging
         expr: max by (job, namespace) (kvorum_standby_lag_seconds{job=~".*kvorum.*"}) > 60
         for: 2m

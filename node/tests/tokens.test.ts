@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { Kvorum } from "#client";
+import { encodeFrames, multiplexType } from "#client/frames";
 import type { ApiType } from "#proto";
 import { tokenValues } from "../server/metrics.ts";
 import { TestCluster } from "../testing/cluster.ts";
@@ -23,7 +24,7 @@ class Wire {
     onTestFinished(() => void this.socket.destroy());
   }
 
-  async ask(text: string): Promise<string> {
+  async ask(text: string | Uint8Array): Promise<string> {
     this.socket.write(text);
     return String(await this.#cluster.settled(once(this.socket, "data")));
   }
@@ -44,6 +45,9 @@ describe("stored tokens", () => {
     ports = await cluster.listenAll();
     cluster.put("a");
     await cluster.send("root", "PUT /v1/ks/consul/kv/k", 1);
+    const { router } = cluster.front;
+    const read = router.read.bind(router);
+    router.read = (intent, done) => (String(intent.key) === "held" ? undefined : read(intent, done));
   });
   afterAll(() => cluster.close());
   const statusOf = async (secret: string): Promise<number> =>
@@ -63,7 +67,13 @@ describe("stored tokens", () => {
     expect(await events.ask(head(secret, "GET /v1/admin/events"))).toContain(" 200 ");
     expect(await redis.ask(`AUTH ${secret}\r\n`)).toBe("+OK\r\n");
     expect(await fast.ask(head(secret, "GET /v1/kv/a"))).toContain(" 200 ");
-    return { lasting: [watch, events, blocking, redis], fast };
+    // The first response opens the stream, and the second never comes.
+    const frames = encodeFrames(["a", "held"].map((key) => ({ head: `GET /v1/kv/${key}`, body: "" })));
+    const fields = `Content-Type: ${multiplexType}\r\nContent-Length: ${frames.length}\r\n`;
+    const multiplexed = new Wire(cluster, ports.http);
+    multiplexed.socket.write(head(secret, "POST /v1/multiplex", fields));
+    expect(await multiplexed.ask(frames)).toContain("chunked");
+    return { lasting: [watch, events, blocking, redis, multiplexed], fast };
   }
 
   it("returns the secret once, and names the author of its writes", async () => {

@@ -19,6 +19,7 @@ const focusedRuns = {
   "old-routers": "an upgrade beside an old router",
   "lock-delay": "Consul's lock delay",
   "redis-watch": "Redis's WATCH",
+  tokens: "stored tokens",
 };
 
 export function listParts(options: Options): readonly Part[] {

@@ -34,7 +34,10 @@ export class RequestGate {
     return origin === undefined ? undefined : this.#guard.checkOrigin(origin, host ?? "");
   }
 
-  /** Authenticates a request for a resource that is not public. @throws Problem unauthenticated, unavailable */
+  /**
+   * Authenticates a request for a resource that is not public.
+   * @throws Problem unauthenticated, unavailable
+   */
   grantOf(authorization: string | undefined): Grant {
     return this.tokens.authenticate(tokenIn(authorization));
   }
