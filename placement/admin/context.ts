@@ -1,10 +1,10 @@
 import type { AdminResponse, GroupId, NodeId, RouteTable, StorageRequest, StorageStatus } from "#proto";
-import type { TokenPublisher } from "../leader/token-publisher.ts";
 import type { LoadHistory } from "../model/load-history.ts";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
 import type { PlanCache } from "../schedulers/plan-cache.ts";
 import type { Command, ProposalOutcome } from "../state/commands.ts";
 import type { EventRing } from "../state/events.ts";
+import type { TokenRow } from "../state/records.ts";
 import { findKeyspace } from "../state/state.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 
@@ -25,7 +25,11 @@ export interface AdminContext {
   readonly waitFor: (missing: PendingCheck, done: (missing: string | undefined) => void) => void;
   /** Names the live nodes and routers that may not know yet whether the cluster is a standby. */
   readonly standbyPending: PendingCheck;
-  readonly tokens: Pick<TokenPublisher, "unconfirmed" | "lastUseMicros">;
+  readonly tokens: {
+    /** The nodes and routers that have not confirmed this version of the stored tokens. */
+    unconfirmed(model: Model, version: number): { name: string; isLive: boolean }[];
+    lastUseMicros(row: TokenRow): number | undefined;
+  };
   /** The route table that was pushed last. */
   readonly published?: () => RouteTable | undefined;
   /** The request's idempotency key and fingerprint. */
