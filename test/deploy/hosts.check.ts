@@ -220,11 +220,9 @@ describe("under load, without a failed request", () => {
 });
 
 it("the guide's commands add a host, through sudo, whose node outlives its own NATS server", async () => {
-  await machine("d.example").sh(
-    "useradd -m -p '*' ops; echo 'ops ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/ops",
-  );
-  const [add, deploy, ...rest] = commandsOf("deployment.md", "Add a host");
-  await asOperator([add, `SSH_USER=ops ${deploy}`, ...rest].join("\n"));
+  for (const name of names.slice(1, 5))
+    await machine(name).sh("useradd -m -p '*' ops; echo 'ops ALL=(ALL) NOPASSWD: ALL' > /etc/sudoers.d/ops");
+  await asOperator(["export SSH_USER=ops", ...commandsOf("deployment.md", "Add a host")].join("\n"));
   await untilHealthy(4);
   expect(await asOperator("cat kvorum-prod/admin.json")).toContain("https://d.example:7401");
   await machine("d.example").sh("kill $(cat /run/kvorum-nats.pid)");

@@ -185,7 +185,7 @@ describe("a rotation", () => {
   });
 });
 
-it("deploy.sh continues past a dead host, lists what it lacks, and records the others", async () => {
+it("deploy.sh continues past a dead host, lists what it lacks, and installs an added host last", async () => {
   const deploy = (down: string, ...args: string[]) =>
     spawnSync(join(dir, "deploy.sh"), args, {
       encoding: "utf8",
@@ -201,6 +201,10 @@ it("deploy.sh continues past a dead host, lists what it lacks, and records the o
     stderr: expect.stringContaining("10.0.0.2 is out of date: ca.pem cert.pem key.pem\n"),
   });
   await expectRejected(["switch-authority"], "has not reached 10.0.0.2:");
+  await kvorum("init", "--add", "0.example");
+  const { status, stdout } = deploy("10.0.0.2", "0.example");
+  expect([status, stdout.match(/(?<=^== ).*/gm)]).toEqual([0, ["10.0.0.2", "a", "0.example"]]);
+  expect(stdout).toContain("10.0.0.2 was not named, and is out of date");
 });
 
 it("install.sh rejects a skipped step, and a key of another certificate", async () => {

@@ -3,11 +3,14 @@ import { waitFor, waitForBackup } from "./host-programs.ts";
 
 /** In a host's folder: a line "SHA-256 NAME" for each file, as deploy.sh last installed it. */
 export const receiptName = ".deployed";
+/** In the folder of a host from `init --add`, until deploy.sh has installed it. */
+export const addedName = ".added";
 
 export const deployScript: string = `#!/bin/sh
 # Copies each host's folder to that host over ssh, and runs its install.sh as root.
 #   deploy.sh [--restart | --restart-nats] [kvorum-VERSION.tgz] [HOST...]
 # Without a tarball, only the configuration is installed. Without hosts, it installs all, and waits until they are ready.
+# Before a host from kvorum init --add, it installs the other hosts' configuration, which authorizes that host.
 # It continues past a host that fails, then lists what is out of date there, and exits with 1.
 # --restart then restarts one host's nodes at a time, each as soon as the cluster can do without them.
 # --restart-nats does the same with the NATS servers, through their lame duck mode.
@@ -63,41 +66,50 @@ outdated() {
   digests "$1" | grep -vxFf "$1/${receiptName}" | cut -d ' ' -f 2- | paste -s -d ' ' -
 }
 
+# pack HOST TARBALL
 pack() {
-  if [ -z "$tarball" ]; then
+  if [ -z "$2" ]; then
     tar -cf - -C "$1" .
   else
-    tar -cf - -C "$1" . -C "$(dirname "$tarball")" "./$(basename "$tarball")"
+    tar -cf - -C "$1" . -C "$(dirname "$2")" "./$(basename "$2")"
   fi
 }
 
-failed=
-for host in "$@"; do
-  echo "== $host"
+# install_on HOST TARBALL
+install_on() {
+  echo "== $1"
   # Taken before the files are sent, so that a later edit counts as not received.
-  receipt=$(digests "$host")
+  receipt=$(digests "$1")
   # shellcheck disable=SC2016 # the host's shell expands these variables
-  if pack "$host" | on "$host" '
+  pack "$1" "$2" | on "$1" '
     set -e
     folder=$(mktemp -d)
     trap "rm -rf $folder" EXIT
     tar -xmof - -C "$folder"
     if [ "$(id -u)" = 0 ]; then sh "$folder/install.sh"; else sudo -n sh "$folder/install.sh"; fi
-  '; then
-    echo "$receipt" >"$host/${receiptName}"
-  else
-    echo "deploy.sh: $host is not installed; continuing" >&2
-    failed="$failed $host"
-  fi
+  ' || { echo "deploy.sh: $1 is not installed; continuing" >&2; return 1; }
+  echo "$receipt" >"$1/${receiptName}" && rm -f "$1/${addedName}"
+}
+
+known='' added='' unnamed='' failed=''
+for host in "$@"; do
+  if [ -e "$host/${addedName}" ]; then added="$added $host"; else known="$known $host"; fi
 done
+for host in *; do
+  case " $* " in *" $host "*) ;; *) [ ! -f "$host/install.sh" ] || unnamed="$unnamed $host" ;; esac
+done
+
+# Added hosts come last: a NATS server that knows a replaced host by its old ID would deny the new node.
+[ -z "$added" ] || for host in $unnamed; do
+  [ -e "$host/${addedName}" ] || install_on "$host" "" || true
+done
+for host in $known $added; do install_on "$host" "$tarball" || failed="$failed $host"; done
 
 for host in $failed; do
   files=$(outdated "$host")
   echo "deploy.sh: $host is out of date: \${files:-no file has changed}\${tarball:+, and the tarball}" >&2
 done
-[ "$named" = 0 ] || for host in *; do
-  case " $* " in *" $host "*) continue ;; esac
-  [ -f "$host/install.sh" ] || continue
+for host in $unnamed; do
   files=$(outdated "$host")
   [ -z "$files" ] || echo "$host was not named, and is out of date: $files"
 done

@@ -8,7 +8,8 @@ import { planAdditions } from "./additions.ts";
 import { type Backup, planBackup } from "./backup.ts";
 import { authorityProblem } from "./certificates.ts";
 import { commitChanges } from "./changes.ts";
-import { httpUrlOf, newClusterFiles, newHostFiles } from "./files.ts";
+import { addedName } from "./deploy-script.ts";
+import { httpUrlOf, newClusterFiles, newHostFiles, plain } from "./files.ts";
 import { initAdd, initCluster, initHistory, initLabels, initNodeId, initNodes } from "./flags.ts";
 import { changingFolder, createFolders, exists, folderOf, openCluster, scriptUpdates } from "./folder.ts";
 import { type Host, planHosts } from "./hosts.ts";
@@ -75,6 +76,7 @@ async function addHosts({ values, args }: Context, dir: string): Promise<string>
   commitChanges(dir, {
     ...scripts.files,
     ...files,
+    ...Object.fromEntries(hosts.map(({ host }) => [`hosts/${host}/${addedName}`, plain("")])),
     ...Object.fromEntries(Object.entries(own).map(([path, file]) => [`hosts/${path}`, file])),
   });
   const warnings = unchanged.map((path) => `${path} has no list of users: authorize the new hosts there.\n`);
@@ -82,7 +84,6 @@ async function addHosts({ values, args }: Context, dir: string): Promise<string>
 Next:
 
   ${deployCommand(dir)} ${hosts.map(({ host }) => host).join(" ")}
-  ${deployPath(dir)}    # lets the new nodes use the other hosts' NATS servers
 `;
 }
 
@@ -103,10 +104,6 @@ function backupLines(dir: string, backup: Backup | undefined): string {
   return `${host} backs up to ${destination}, and keeps ${keep ?? "everything"}.\n${task}\n`;
 }
 
-function deployPath(dir: string): string {
-  return shellWord(`${dir.replace(/\/+$/, "")}/deploy.sh`);
-}
-
 function deployCommand(dir: string): string {
-  return `${deployPath(dir)} kvorum-${packageVersion()}.tgz`;
+  return `${shellWord(`${dir.replace(/\/+$/, "")}/deploy.sh`)} kvorum-${packageVersion()}.tgz`;
 }
