@@ -1,5 +1,6 @@
 import * as set from "../args/flags.ts";
 import type { Command } from "../command.ts";
+import * as audit from "./admin/audit-flags.ts";
 import { within } from "./admin/flags.ts";
 import { dataCommands } from "./data/catalog.ts";
 import { certsCommand, initCommand } from "./init/command.ts";
@@ -250,6 +251,15 @@ export const commands: readonly Command[] = [
     load: async () => (await import("./admin/status.ts")).why,
   },
   tokensCommand,
+  {
+    name: "audit",
+    summary: "List the audit log, newest first: who changed the cluster, or deleted or restored keys",
+    args: [],
+    examples: ["kvorum audit", "kvorum audit --since 24h --by ci", "kvorum audit --type data --json"],
+    passes: false,
+    settings: [audit.since, audit.until, audit.by, audit.type, audit.limit, ...set.clientSettings],
+    load: async () => (await import("./admin/audit.ts")).audit,
+  },
   ...standbyCommands,
   {
     name: "recover",

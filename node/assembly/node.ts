@@ -100,6 +100,7 @@ export class AssembledNode {
     this.#joins = new JoinExchange({ clusterName: options.cluster, self, wire, logger });
     this.routes = new RouteCache({ clock, random, rpc: this.rpc, logger, self, seeds: () => this.#seeds() });
     this.router = new Router({
+      name: options.name,
       clock,
       random,
       logger,

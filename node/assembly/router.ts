@@ -77,6 +77,7 @@ export class AssembledRouter {
     this.routes = new RouteCache({ clock, random, rpc: this.rpc, logger, self, seeds });
     const lastSeenMs = (node: NodeId): number | undefined => this.mesh.lastSeenMs(addressOf(node));
     this.router = new Router({
+      name: options.name,
       clock,
       random,
       logger,

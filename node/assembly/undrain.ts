@@ -1,4 +1,5 @@
-import type { Router } from "#router/routing";
+import type { AdminRequest } from "#proto";
+import { auditTarget, type Router, serverActor } from "#router/routing";
 import type { Cancel, Clock, Logger } from "#runtime";
 
 const requestTimeoutMs = 5_000;
@@ -6,7 +7,7 @@ const retryMs = 1_000;
 
 export interface UndrainParts {
   readonly name: string;
-  readonly router: Pick<Router, "admin">;
+  readonly router: Pick<Router, "admin" | "audit">;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -18,8 +19,12 @@ export interface UndrainParts {
 export function undrainAtStart({ name, router, clock, logger }: UndrainParts): Cancel {
   let isCancelled = false;
   let cancelTimer: Cancel = () => {};
-  const request = (operation: string, onSuccess: (body: unknown) => void): void =>
-    router.admin({ operation, parameters: { name } }, requestTimeoutMs, (outcome) => {
+  const request = (
+    operation: string,
+    onSuccess: (body: unknown) => void,
+    audit?: AdminRequest["audit"],
+  ): void =>
+    router.admin({ operation, parameters: { name }, audit }, requestTimeoutMs, (outcome) => {
       if (isCancelled) return;
       if (outcome.kind === "ok") onSuccess(outcome.body);
       else cancelTimer = clock.after(retryMs, attempt);
@@ -27,7 +32,14 @@ export function undrainAtStart({ name, router, clock, logger }: UndrainParts): C
   const attempt = (): void =>
     request("nodes.get", (node) => {
       if ((node as { readonly membership?: string }).membership !== "draining") return;
-      request("nodes.undrain", () => logger.info({}, "ended the drain of this node"));
+      const target = auditTarget([["name", name]]);
+      const audit = router.audit.ifApplied({
+        ...serverActor,
+        type: "admin",
+        operation: "undrainNode",
+        target,
+      });
+      request("nodes.undrain", () => logger.info({}, "ended the drain of this node"), audit);
     });
   attempt();
   return () => {

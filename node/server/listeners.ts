@@ -1,7 +1,15 @@
 /** The HTTP, Consul and Redis listeners of a node or router. @module */
 import { fileURLToPath } from "node:url";
+import type { Settings } from "#proto";
 import { ConsulService, legacyService, RedisServer } from "#router/compat";
-import { HttpServer, type HttpServerOptions, type MetricValues, nodeNames, SlowLog } from "#router/http";
+import {
+  type HttpLimits,
+  HttpServer,
+  type HttpServerOptions,
+  type MetricValues,
+  nodeNames,
+  SlowLog,
+} from "#router/http";
 import { cryptoRandom, realClock } from "#runtime";
 import { healthValues } from "../assembly/health.ts";
 import { localView } from "../assembly/local-view.ts";
@@ -14,6 +22,7 @@ import { watchCredentials } from "./credential-watch.ts";
 import { type Credentials, reloadCredentials } from "./credentials.ts";
 import { nodeValues, tokenValues, transportValues } from "./metrics.ts";
 import { createMonitor } from "./monitor.ts";
+import { auditTokenReload } from "./token-changes.ts";
 
 /** The build writes the dashboard to dist/web/. */
 const dashboardFolder = fileURLToPath(new URL("../../web", import.meta.url));
@@ -63,10 +72,7 @@ export async function startListeners(
       nodeName: nodeNames(backend.name, service.routes),
       endedCall: () => service.router.endedCall(),
     }),
-    limits: () => {
-      const { max_value_bytes: maxValueBytes, max_inflight_bytes: maxInflightBytes } = service.settings;
-      return { maxValueBytes, maxInflightBytes };
-    },
+    limits: () => limitsOf(service.settings),
     readiness: () => {
       const reasons = service.notReadyReasons();
       return { ready: reasons.length === 0, reasons };
@@ -105,6 +111,8 @@ export async function startListeners(
       if (changed.tls !== undefined) one?.replaceTls(changed.tls);
       if (changed.tokens !== undefined) one?.replaceTokens(changed.tokens);
     }
+    if (changed.tokens !== undefined)
+      auditTokenReload(service.router.audit, current.tokens ?? [], changed.tokens);
     current = { ...current, ...changed };
   };
   const stopWatching =
@@ -119,8 +127,13 @@ export async function startListeners(
       stopSampling();
       stopWatching?.();
       await Promise.all([server.close(), redis?.close()]);
+      await new Promise<void>((resolve) => service.router.audit.flush(resolve));
     },
   };
+}
+
+function limitsOf(settings: Settings): HttpLimits {
+  return { maxValueBytes: settings.max_value_bytes, maxInflightBytes: settings.max_inflight_bytes };
 }
 
 function ownValues(backend: Backend): MetricValues[] {

@@ -1,5 +1,5 @@
 import { type Backend, Problem, problemOf } from "#router/http";
-import type { AdminOutcome } from "#router/routing";
+import { type AdminOutcome, auditTarget, serverActor } from "#router/routing";
 import type { CompatRequest } from "./service.ts";
 
 /** Parameters of `keyspaces.create`. Omitted fields take the values used at bootstrap. */
@@ -14,16 +14,27 @@ export interface NewKeyspace {
  * @param done - called once its shards accept requests, or with the failure
  */
 export function createKeyspace(
-  router: Pick<Backend["router"], "admin">,
+  router: Pick<Backend["router"], "admin" | "audit">,
   { ...parameters }: NewKeyspace,
   timeoutMs: number,
   done: (failure?: Exclude<AdminOutcome, { kind: "ok" }>) => void,
 ): void {
-  router.admin({ operation: "keyspaces.create", parameters }, timeoutMs, (outcome) => {
-    // A conflict means that the keyspace exists: another node may have created it concurrently.
-    if (outcome.kind === "ok" || outcome.code === "conflict") done();
-    else done(outcome);
+  const target = auditTarget(Object.entries(parameters));
+  const audit = router.audit.ifApplied({
+    ...serverActor,
+    type: "admin",
+    operation: "createKeyspace",
+    target,
   });
+  router.admin(
+    { operation: "keyspaces.create", parameters, ...(audit && { audit }) },
+    timeoutMs,
+    (outcome) => {
+      // A conflict means that the keyspace exists: another node may have created it concurrently.
+      if (outcome.kind === "ok" || outcome.code === "conflict") done();
+      else done(outcome);
+    },
+  );
 }
 
 /** `createKeyspace` as a promise. @throws Problem */

@@ -106,10 +106,14 @@ export class RouterCalls {
   }
 
   /** Deletes a range and counts its keys. @throws Problem, also if keys remain at the deadline */
-  async deleteRange(intent: WithoutTimeout<RangeDeleteIntent>): Promise<number> {
-    const { deleted, rest } = await this.#call<RangeDeleteOutcome>((done) =>
+  async deleteRange(
+    intent: WithoutTimeout<RangeDeleteIntent>,
+    onDeleted: (done: { count: number; action: string | undefined }) => void,
+  ): Promise<number> {
+    const { deleted, rest, action } = await this.#call<RangeDeleteOutcome>((done) =>
       this.#router.deleteRange({ ...intent, attribution: this.#attribution, timeoutMs: this.leftMs }, done),
     );
+    onDeleted({ count: deleted, action });
     if (rest === undefined) return deleted;
     throw problemOf(
       { ...outOfTime, detail: `deleted ${deleted} keys before the timeout; retry to delete the rest` },

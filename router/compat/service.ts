@@ -10,11 +10,12 @@ import {
   type Grant,
   grantWithin,
   Problem,
+  RequestAudit,
   readAttribution,
   type ServerExchange,
   type Service,
 } from "#router/http";
-import type { OpOutcome, ReadOutcome } from "#router/routing";
+import type { AuditFields, KeyRange, OpOutcome, ReadOutcome } from "#router/routing";
 import { Parameters } from "./parameters.ts";
 import { RouterCalls, type Succeeded } from "./router-calls.ts";
 
@@ -57,6 +58,28 @@ export class CompatRequest {
   /** Returns the client's permissions in `keyspace`. @throws Problem forbidden */
   grantIn(keyspace: string): Grant {
     return grantWithin(this.exchange.grant, keyspace);
+  }
+
+  /**
+   * Audits the request as a range delete. The response ends the record.
+   * @param check - authorises the request; the record starts after it
+   * @throws Problem
+   */
+  async auditRangeDelete(
+    protocol: "consul" | "legacy",
+    fields: AuditFields,
+    check: () => void,
+  ): Promise<void> {
+    const subject = { type: "data", protocol, operation: "deleteRange", fields: () => fields } as const;
+    const audit = this.exchange.audit ?? new RequestAudit(this.backend.router.audit, this.exchange, subject);
+    this.exchange.audit = audit;
+    check();
+    await new Promise<void>((resolve) => audit.holds(resolve) || resolve());
+  }
+
+  /** Deletes a range, and counts its keys for `auditRangeDelete`. @throws Problem */
+  deleteRange(keyspace: string, range: KeyRange): Promise<number> {
+    return this.calls.deleteRange({ keyspace, range }, (note) => this.exchange.audit?.note(note));
   }
 
   /** Validates and authorises the operations. @throws Problem */

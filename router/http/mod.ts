@@ -6,6 +6,7 @@
 export { commonMetrics, type MetricDefinition, type MetricValues, nodeMetrics } from "./api/metrics.ts";
 export { openApi } from "./api/openapi.ts";
 export { Problem } from "./api/problem.ts";
+export { actorOf, plainAddress, RequestAudit, resultOfFailure } from "./audit/request-audit.ts";
 export {
   type AccessLevel,
   authorise,

@@ -4,6 +4,15 @@
  * `#runtime`.
  * @module
  */
+export {
+  type AuditActor,
+  type AuditEvent,
+  AuditLog,
+  type AuditResult,
+  type AuditTrail,
+  serverActor,
+} from "./audit/audit-log.ts";
+export { type AuditFields, auditTarget } from "./audit/text.ts";
 export type { AdminOutcome } from "./calls/admin-call.ts";
 export type { ReadSpec } from "./calls/replica-read-call.ts";
 export type { CallTiming } from "./calls/timing.ts";

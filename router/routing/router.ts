@@ -10,6 +10,7 @@ import {
 } from "#proto";
 import type { Clock, Logger, Random } from "#runtime";
 import type { RequestHandler, Rpc } from "#transport";
+import { AuditLog } from "./audit/audit-log.ts";
 import { type Admin, AdminCall, type AdminOutcome } from "./calls/admin-call.ts";
 import type { Context } from "./calls/call.ts";
 import { defaultRouterLimits, InFlight, type RouterLimits } from "./calls/in-flight.ts";
@@ -75,6 +76,8 @@ export interface RouterOptions {
   readonly logger: Logger;
   readonly rpc: Pick<Rpc, "call" | "send" | "forget">;
   readonly cache: RouteCache;
+  /** Names this process in audit records. Default: `router`. */
+  readonly name?: string | undefined;
   /** This process's node; absent in a stateless router. */
   readonly self?: NodeId;
   readonly limits?: RouterLimits;
@@ -114,6 +117,7 @@ export class Router {
   readonly transactions: Transactions;
   readonly leases: Leases;
   readonly standby: Standby;
+  readonly audit: AuditLog;
   /** The listeners admit each request of a client here, before they call this router. */
   readonly accounts: Accounts;
   readonly rates: RateLimits;
@@ -155,6 +159,15 @@ export class Router {
     this.rates = new RateLimits(this.accounts, { clock, rpc, cache });
     this.#relay = new Relay(this.#context);
     const admin: Admin = (...request) => this.admin(...request);
+    const { clusterVersion } = this;
+    this.audit = new AuditLog({
+      server: options.name ?? "router",
+      clock,
+      random,
+      logger,
+      admin,
+      clusterVersion,
+    });
     const isClosed = (): boolean => this.#closed;
     const keyspaces = new KeyspaceLookup(this.#context, admin, isClosed);
     this.#keyspaces = keyspaces;
@@ -374,6 +387,7 @@ export class Router {
   /** Fails all requests in flight with the outcome known so far, and rejects new ones. */
   close(): void {
     this.#closed = true;
+    this.audit.close();
     this.leases.reaper.close();
     this.standby.close();
     this.rates.close();

@@ -34,6 +34,7 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
     },
     clusterVersion: router.clusterVersion,
     standby: router.standby,
+    audit: router.audit,
     accounts: router.accounts,
     leases: {
       stats: leases.stats,

@@ -25,6 +25,7 @@ const treeDeleteTriesMax = 16;
 
 /** Consul's key-value and session APIs over the keyspace `consul`. */
 export class ConsulService extends CompatService {
+  readonly protocol = "consul";
   readonly notFoundText =
     "this port serves only /v1/kv, /v1/txn, /v1/session, /v1/status and /v1/agent/self of the Consul API";
   readonly #backend: Backend;
@@ -167,7 +168,7 @@ async function removeTree(request: CompatRequest, shared: Coordination): Promise
       error instanceof Problem && ["request_too_large", "too_busy", "contention"].includes(error.code);
     if (!mayBatch || error.more.outcome === "unknown") throw error;
     request.exchange.release();
-    await calls.deleteRange({ keyspace, range: prefixSelection(key).range });
+    await request.deleteRange(keyspace, prefixSelection(key).range);
   }
 }
 

@@ -48,7 +48,14 @@ export async function transact(
   { snapshots, turns }: Coordination,
   mayRetry: (conflicts: number) => boolean = () => true,
 ): Promise<Outcome> {
-  for (const operation of operations) check(request, operation);
+  const checkAll = (): void => {
+    for (const operation of operations) check(request, operation);
+  };
+  const trees = operations
+    .filter(({ verb }) => verb === "delete-tree")
+    .map(({ key }) => ["prefix", key] as const);
+  if (trees.length === 0) checkAll();
+  else await request.auditRangeDelete("consul", [["keyspace", keyspace], ...trees], checkAll);
   const { calls, exchange, backend } = request;
   const hasTree = operations.some(isOfTree);
   const isReadOnly = operations.every(isReading);
@@ -110,6 +117,10 @@ async function attempt(
   const txn = builder.build(request.backend.router.clusterVersion() >= commitStepsSince);
   request.check(keyspace, ...txn.then);
   const { succeeded, results } = await commit(request, txn);
+  if (succeeded)
+    request.exchange.audit?.note({
+      count: results.filter((one) => one.kind === "deleted" && one.deleted).length,
+    });
   return succeeded ? { kind: "done", results: builder.results(results) } : undefined;
 }
 

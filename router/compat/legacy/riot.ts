@@ -67,13 +67,15 @@ export const riotBucket: CompatRoute = {
     const marker: TxnOp = { kind: "delete", key: markerOf(name) };
     const start = keyIn(name, noBytes);
     const range = { start, end: prefixEnd(start) ?? noBytes };
-    request.check(keyspace, marker);
-    authoriseRange(request.grantIn(keyspace), "write", range);
+    await request.auditRangeDelete("legacy", Object.entries({ keyspace, bucket: name }), () => {
+      request.check(keyspace, marker);
+      authoriseRange(request.grantIn(keyspace), "write", range);
+    });
     const deleted = await inBuckets(async () => {
       // Deleting the marker first blocks further writes to the bucket. If keys remain, the client can repeat
       // the request.
       const outcome = await request.calls.write(keyspace, marker);
-      const keys = await request.calls.deleteRange({ keyspace, range });
+      const keys = await request.deleteRange(keyspace, range);
       return keys > 0 || (outcome.kind === "deleted" && outcome.deleted) ? {} : undefined;
     });
     respond(request, deleted);

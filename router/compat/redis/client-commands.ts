@@ -16,6 +16,8 @@ export interface ClientContext {
   readonly client: ClientState;
   /** Whether authentication is enabled. */
   readonly requiresAuth: boolean;
+  /** Called for each failed authentication. */
+  readonly onRejected: () => void;
   readonly version: string;
   /** All supported commands. */
   readonly commands: ReadonlyMap<string, CommandSpec>;
@@ -87,7 +89,7 @@ function hasArity({ length }: Arguments, arity: number): boolean {
  * `AUTH [user] token`. With tokens, the user name is ignored. Without, there is only the user `default`,
  * which accepts any password, as in Redis; but a stored token's secret is always checked.
  */
-function auth([, ...words]: Arguments, { client, requiresAuth }: ClientContext): Reply {
+function auth([, ...words]: Arguments, { client, requiresAuth, onRejected }: ClientContext): Reply {
   if (words.length > 2) throw syntaxError();
   const token = latin1Of(words.at(-1) ?? noValue);
   const isChecked = requiresAuth || token.startsWith(secretPrefix);
@@ -101,7 +103,9 @@ function auth([, ...words]: Arguments, { client, requiresAuth }: ClientContext):
     client.authenticate(token);
   } catch (error) {
     if (!(error instanceof Problem)) throw error;
-    throw new ReplyError(error.code === "unavailable" ? `CLUSTERDOWN ${error.message}` : wrongPassword);
+    if (error.code === "unavailable") throw new ReplyError(`CLUSTERDOWN ${error.message}`);
+    onRejected();
+    throw new ReplyError(wrongPassword);
   }
   return ok;
 }

@@ -1,5 +1,13 @@
 import { latin1Of, marksSince } from "#proto";
-import { type Authenticator, authorise, checkKey, type Grant, grantWithin, type SlowLog } from "#router/http";
+import {
+  type Authenticator,
+  authorise,
+  checkKey,
+  type Grant,
+  grantWithin,
+  plainAddress,
+  type SlowLog,
+} from "#router/http";
 import type { Account, AccountedRequest, ReadSpec, Work } from "#router/routing";
 import type { Clock, Random } from "#runtime";
 import { type ClientContext, checkArity, clientCommands } from "./client-commands.ts";
@@ -34,6 +42,11 @@ export interface ConnectionOptions
   readonly random: Random;
   readonly clock: Clock;
   readonly slowLog?: SlowLog | undefined;
+}
+
+interface ClientSocket {
+  readonly destroyed: boolean;
+  readonly remoteAddress?: string | undefined;
 }
 
 const stateCommands = {
@@ -83,7 +96,7 @@ const patienceMs = (): number => timeoutMs;
 export class RedisConnectionState {
   /** The client has sent `QUIT`. */
   hasQuit = false;
-  readonly #socket: { readonly destroyed: boolean };
+  readonly #socket: ClientSocket;
   readonly #options: ConnectionOptions;
   #client: ClientState;
   readonly #pipeline: Pipeline;
@@ -100,12 +113,7 @@ export class RedisConnectionState {
   readonly #reader: { resume(): void } | undefined;
 
   /** @param reader - is resumed when a command has stopped waiting for its account, and calls `dispatch` */
-  constructor(
-    id: number,
-    socket: { readonly destroyed: boolean },
-    options: ConnectionOptions,
-    reader?: { resume(): void },
-  ) {
+  constructor(id: number, socket: ClientSocket, options: ConnectionOptions, reader?: { resume(): void }) {
     this.#reader = reader;
     this.#socket = socket;
     this.#options = options;
@@ -288,7 +296,8 @@ export class RedisConnectionState {
     const { database } = this.#client;
     const isClosed = (): boolean => this.#socket.destroyed;
     const freshness = this.#freshness;
-    const context = { router, cursors, random, database, grant, freshness, isClosed, reserve };
+    const address = this.#socket.remoteAddress;
+    const context = { router, cursors, random, database, address, grant, freshness, isClosed, reserve };
     this.#isExclusive = true;
     databaseCommands[name]?.run(args, context, respond);
   }
@@ -297,7 +306,9 @@ export class RedisConnectionState {
   #replyTo(name: string, args: Arguments): Reply {
     const { tokens, version } = this.#options;
     const requiresAuth = tokens.requiresToken;
-    const context = { client: this.#client, requiresAuth, version, commands: allCommands };
+    const onRejected = (): void =>
+      this.#options.router.audit.rejectCredentials("redis", plainAddress(this.#socket.remoteAddress), true);
+    const context = { client: this.#client, onRejected, requiresAuth, version, commands: allCommands };
     return clientCommands[name]?.reply(args, context) ?? null;
   }
 

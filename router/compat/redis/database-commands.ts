@@ -1,6 +1,12 @@
 import { latin1Of, noBytes, prefixEnd } from "#proto";
-import { authoriseRange, type Grant, grantWithin } from "#router/http";
-import type { KeyRange, ReadSpec, ScannedItem } from "#router/routing";
+import { actorOf, authoriseRange, type Grant, grantWithin, resultOfFailure } from "#router/http";
+import {
+  type AuditResult,
+  auditTarget,
+  type KeyRange,
+  type ReadSpec,
+  type ScannedItem,
+} from "#router/routing";
 import type { Random } from "#runtime";
 import {
   type Arguments,
@@ -23,6 +29,8 @@ export interface DatabaseContext {
   readonly random: Pick<Random, "below">;
   readonly database: number;
   readonly grant: Grant;
+  /** The IP address of the client. */
+  readonly address: string | undefined;
   readonly freshness: ReadSpec;
   /** Whether the client has disconnected. */
   isClosed(): boolean;
@@ -67,14 +75,8 @@ export const databaseCommands: Readonly<Record<string, DatabaseCommand>> = {
     walk(context, everything, take, (failure) => done(failure ?? count));
   }),
   RANDOMKEY: reading(1, (_, context, done) => randomKey(context, done)),
-  FLUSHDB: flushing((context, done) => {
-    authoriseRange(grantHere(context), "write", everything);
-    flush(context, [context.database], done);
-  }),
-  FLUSHALL: flushing((context, done) => {
-    authoriseRange(context.grant, "write", everything);
-    flush(context, [...Array(databasesCount).keys()], done);
-  }),
+  FLUSHDB: flushing((context, done) => auditedFlush(context, false, done)),
+  FLUSHALL: flushing((context, done) => auditedFlush(context, true, done)),
 };
 
 const everything: KeyRange = { start: noBytes, end: noBytes };
@@ -224,22 +226,46 @@ function pointBetween(first: Uint8Array, last: Uint8Array, random: Pick<Random, 
   return Buffer.concat([first.subarray(0, common), Buffer.from(more)]);
 }
 
+/** @throws Problem forbidden */
+function auditedFlush(context: DatabaseContext, isAll: boolean, done: (reply: Reply) => void): void {
+  const { router, database, grant, address } = context;
+  const databases = isAll ? [...Array(databasesCount).keys()] : [database];
+  const actor = actorOf(grant, address, "redis");
+  const target = auditTarget(Object.entries({ keyspace: databases.map(keyspaceOf).join(), all: true }));
+  try {
+    authoriseRange(isAll ? grant : grantHere(context), "write", everything);
+  } catch (error) {
+    router.audit.deny(actor, "deleteRange", target);
+    throw error;
+  }
+  const trail = router.audit.begin({ ...actor, type: "data", operation: "deleteRange", target });
+  const finish = (reply: Reply, result: AuditResult): void => {
+    router.audit.end(trail, result);
+    done(reply);
+  };
+  router.audit.whenStored(trail, () => flush(context, databases, finish));
+}
+
 /** Deletes all keys of the databases. As in Redis, there is no overall timeout. */
 function flush(
   context: DatabaseContext,
   [database, ...others]: readonly number[],
-  done: (reply: Reply) => void,
+  done: (reply: Reply, result: AuditResult) => void,
   start: Uint8Array = noBytes,
   attribution = context.grant.attribution,
+  count = 0,
 ): void {
-  if (database === undefined || context.isClosed()) return done(ok);
+  const progress = { count, action: attribution?.action };
+  if (database === undefined) return done(ok, { outcome: "ok", ...progress });
+  if (context.isClosed()) return done(ok, { outcome: "partial", ...progress });
   const intent = { keyspace: keyspaceOf(database), range: { ...everything, start }, attribution, timeoutMs };
   context.router.deleteRange(intent, (outcome) => {
-    if (outcome.kind === "failed" && !isMissing(outcome)) return done(errorOf(outcome));
-    const { rest = undefined, action = undefined } = outcome.kind === "failed" ? {} : outcome;
+    if (outcome.kind === "failed" && !isMissing(outcome))
+      return done(errorOf(outcome), { ...resultOfFailure(outcome.code, outcome.outcome), ...progress });
+    const { rest = undefined, action = undefined, deleted = 0 } = outcome.kind === "failed" ? {} : outcome;
     // All pages share the action of the first, so that one undo selects them.
     const next = action === undefined ? attribution : { by: attribution?.by ?? "", action };
-    if (rest === undefined) flush(context, others, done, noBytes, next);
-    else flush(context, [database, ...others], done, rest, next);
+    if (rest === undefined) flush(context, others, done, noBytes, next, count + deleted);
+    else flush(context, [database, ...others], done, rest, next, count + deleted);
   });
 }

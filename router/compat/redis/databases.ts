@@ -10,7 +10,10 @@ export const timeoutMs = 5_000;
 /** Timeout for creating a keyspace, which accepts requests only once its shards have their replicas. */
 const createTimeoutMs = 30_000;
 
-export type DatabaseRouter = Pick<Router, "read" | "execute" | "scan" | "deleteRange" | "admin" | "accounts">;
+export type DatabaseRouter = Pick<
+  Router,
+  "read" | "execute" | "scan" | "deleteRange" | "audit" | "admin" | "accounts"
+>;
 
 export function keyspaceOf(database: number): string {
   return database === 0 ? "default" : `redis-${database}`;

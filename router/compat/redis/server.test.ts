@@ -11,7 +11,14 @@ import {
   unreadBytesSoftMax,
 } from "#router/http";
 import { countAlive, txnOutcomeOf, type WriteOutcome } from "#router/http/fixture";
-import { Accounts, type Failure, plainWriteOf, type ReadIntent, type TxnIntent } from "#router/routing";
+import {
+  Accounts,
+  AuditLog,
+  type Failure,
+  plainWriteOf,
+  type ReadIntent,
+  type TxnIntent,
+} from "#router/routing";
 import { realClock, seededRandom, silentLogger } from "#runtime";
 import { clientCommands } from "./client-commands.ts";
 import { CommandReader } from "./command-reader.ts";
@@ -68,6 +75,14 @@ class Fixture {
         });
       },
       admin: () => {},
+      audit: new AuditLog({
+        server: "n1",
+        clock: this.clock,
+        random: seededRandom(1),
+        logger: silentLogger,
+        admin: () => {},
+        clusterVersion: () => 1,
+      }),
       accounts: new Accounts(),
     };
     const rules = tokens === undefined ? undefined : parseTokenFile(tokens);

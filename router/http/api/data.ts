@@ -112,6 +112,7 @@ export const dataResources = {
       query: ["prefix", "start", "end", "all", "cursor", "purge"],
       headers: ["Kvorum-Action"],
       responses: { 200: "DeletedRange" },
+      audit: "data",
     },
   },
   history: {
@@ -161,6 +162,7 @@ export const dataResources = {
       ],
       headers: ["Kvorum-Action"],
       responses: { 200: "UndoPage" },
+      audit: "data",
       codes: ["key_empty", "key_too_large", "compacted", "conflict", "storage_full"],
     },
   },

@@ -33,6 +33,20 @@ export const commonMetrics = {
     labels: ["file"],
   },
 
+  kvorum_auth_rejected_total: {
+    type: "counter",
+    help: "Requests with a missing or invalid token, and failed Redis authentications.",
+    labels: ["protocol"],
+  },
+  kvorum_audit_queued_records: {
+    type: "gauge",
+    help: "Audit records of this process that placement has not stored yet.",
+  },
+  kvorum_audit_dropped_total: {
+    type: "counter",
+    help: "Audit records that are only in this process's log, because its queue for placement was full.",
+  },
+
   kvorum_leases_granted_total: {
     type: "counter",
     help: "Leases and Consul sessions granted through this router.",

@@ -21,6 +21,11 @@ export interface Operation {
   readonly formats?: readonly string[];
   /** Errors specific to this operation. `codes.ts` adds the common ones. */
   readonly codes?: readonly Code[];
+  /**
+   * Every change under `/v1/admin/` has an audit record with its parameters and body (R84). `stream`: its
+   * requests share one record, without their bodies. `data`: another operation is audited too.
+   */
+  readonly audit?: "stream" | "data";
   /** For the admin API: the placement operation to which the request is forwarded. */
   readonly placementOperation?: string;
 }

@@ -26,6 +26,7 @@ export const standbyResources = {
       id: "applyStandbyChanges",
       summary: "Apply a follower's changes and advance its position in one transaction; needs admin access",
       body: "StandbyChanges",
+      audit: "stream",
       responses: { 200: "StandbyRevision" },
       codes: ["conflict", "contention", "no_such_keyspace", "value_too_large", "storage_full"],
     },

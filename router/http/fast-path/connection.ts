@@ -187,6 +187,7 @@ export class FastConnection implements Receiver {
     const id = service.requestId(fields);
     const exchange = new FastExchange(method, fields, target, id, service.shared, this.#onResponse);
     exchange.grant = this.#admission.grant;
+    exchange.address = this.#socket.remoteAddress;
     exchange.allowedOrigin = this.#admission.allowedOrigin;
     exchange.isBlocking = this.#hasBlockedResponses;
     this.#pending.push(exchange);

@@ -9,7 +9,7 @@ import { connect as connectSecurely } from "node:tls";
 import { fileURLToPath } from "node:url";
 import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
-import { Accounts } from "#router/routing";
+import { Accounts, type AuditLog } from "#router/routing";
 import { realClock, silentLogger } from "#runtime";
 import { fullGrant, type Grant, parseTokenFile, type TokenRule } from "../auth/access.ts";
 import { BodyBudget } from "../request/body.ts";
@@ -545,6 +545,7 @@ describe("idle connections", () => {
       tokens: { refresh: (grant: Grant) => grant },
       streams: new Set<never>(),
       accounts: new Accounts(),
+      audit: {} as AuditLog,
       closing: false,
     };
     const left: Buffer[] = [];

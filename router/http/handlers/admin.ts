@@ -215,7 +215,8 @@ function readRequest(exchange: Exchange, fromUrl: JsonObject, body: JsonObject):
   const key = idempotencyKey(exchange);
   // A dry run changes nothing, so it needs no idempotency record.
   if (isWrite && key !== undefined && parameters["dry_run"] !== true) parameters["idempotency_key"] = key;
-  return { operation: operation.placementOperation, parameters };
+  const audit = exchange.audit?.ifApplied;
+  return { operation: operation.placementOperation, parameters, ...(audit && { audit }) };
 }
 
 interface PathParameters {

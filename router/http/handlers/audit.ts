@@ -1,4 +1,5 @@
 import { auditSince } from "#proto";
+import type { AdminOutcome } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import { authorise } from "../auth/access.ts";
 import { requireType } from "../request/accept.ts";
@@ -25,9 +26,10 @@ export function serveAudit(exchange: Exchange, router: Backend["router"], nodeNa
     throw new Problem("blocked", reason, { fields: { blockers: [{ reason }] } });
   }
   const request = { operation: "audit.list", parameters: { since, until, by, type, limit, cursor } };
-  router.admin(request, timeoutMs, (outcome) => {
+  const respond = (outcome: AdminOutcome): void => {
     const head = `Kvorum-Served-By: ${nodeName(outcome.servedBy)}\r\n`;
     if (outcome.kind === "ok") exchange.json(200, `${head}Cache-Control: no-store\r\n`, outcome.body);
     else exchange.fail(problemOf({ ...outcome, kind: "failed", attempts: 0 }, head));
-  });
+  };
+  router.audit.flush(() => router.admin(request, timeoutMs, respond));
 }

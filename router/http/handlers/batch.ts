@@ -27,7 +27,7 @@ import { type Operation, readOperation, readOperationsRequest } from "../request
 import { badParameter } from "../request/query.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { type NodeName, problemOf, problemOfRejection, ServedByMany } from "./failures.ts";
-import { resultFields } from "./results.ts";
+import { keysChangedBy, resultFields } from "./results.ts";
 import { KeyScheduler, readsMaxOf, type Task } from "./sequence.ts";
 
 const operationsMax = 1_000;
@@ -70,7 +70,10 @@ export class BatchHandler {
     else if (freshness.snapshot !== undefined || freshness.at !== undefined)
       throw badParameter(freshness.at === undefined ? "snapshot" : "at", "the batch may contain only gets");
     const request = { exchange, format, operations, keyspace, timeoutMs, id, attribution, freshness };
-    new Batch(this.#options, { ...request, isBulk }).start();
+    const batch = new Batch(this.#options, { ...request, isBulk });
+    const isWrite = ({ op }: Operation): boolean => !(op instanceof Problem) && op.kind !== "get";
+    if (exchange.audit && operations.some(isWrite) && exchange.audit.holds(() => batch.start())) return;
+    batch.start();
   }
 }
 
@@ -195,6 +198,9 @@ class Batch {
       return;
     }
     this.#served.add(outcome);
+    const { audit } = this.#request.exchange;
+    if (outcome.kind === "failed") audit?.failed(outcome.code, outcome.outcome);
+    else audit?.note({ count: keysChangedBy(outcome) });
     if (outcome.kind === "failed") this.#failure ??= outcome;
     if (outcome.kind === "rejected") this.#fail(index, problemOfRejection(outcome, ""));
     else if (outcome.kind === "failed") this.#fail(index, problemOf(outcome, ""));

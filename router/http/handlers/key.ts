@@ -12,7 +12,7 @@ import { type Exchange, fieldValue } from "../server/exchange.ts";
 import { announcesBody } from "../server/linger.ts";
 import { type NodeName, preconditionFailed, problemOf, problemOfRejection, servedHead } from "./failures.ts";
 import { type PurgeOptions, PurgeRequest, unfinishedPurge } from "./purge.ts";
-import { resultFields } from "./results.ts";
+import { keysChangedBy, resultFields } from "./results.ts";
 
 export interface KeyOptions extends PurgeOptions {
   readonly router: Pick<Router, "read" | "execute" | "purge" | "clusterVersion">;
@@ -86,16 +86,14 @@ export class KeyHandlers {
     this.#execute(exchange, request, readChange(request, exchange));
   }
 
-  #execute(
-    exchange: Exchange,
-    { keyspace, query, timeoutMs }: KeyedRequest,
-    op: TxnOp,
-    purge?: PurgeRequest,
-  ): void {
+  #execute(exchange: Exchange, request: KeyedRequest, op: TxnOp, purge?: PurgeRequest): void {
+    const { keyspace, query, timeoutMs } = request;
     const { router } = this.#options;
     const { id, client } = readWriteIdentity(exchange, query);
     const attribution = readAttribution(exchange);
+    if (exchange.audit?.holds(() => this.#execute(exchange, request, op, purge))) return;
     executeOps(router, { keyspace, ops: [op], timeoutMs, id, client, attribution }, (outcome) => {
+      exchange.audit?.note({ count: keysChangedBy(outcome) });
       const offer = sessionsOffer(id, router);
       if (purge === undefined || outcome.kind !== "deleted")
         return this.#respondToWrite(exchange, outcome, offer);

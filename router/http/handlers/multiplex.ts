@@ -58,6 +58,7 @@ export class MultiplexHandler {
       const id = requestId(request.headers["x-request-id"]);
       const exchange = new InnerExchange(request, id, shared, index, responses);
       exchange.grant = outer.grant;
+      exchange.address = outer.address;
       admit(exchange, request.body, () => this.#handler(exchange, request.body));
     }
   }

@@ -24,7 +24,7 @@ export interface PagesOptions {
   readonly version: string;
   readonly router: Pick<
     Backend["router"],
-    "stats" | "accounts" | "inFlight" | "inFlightBytes" | "leases" | "standby"
+    "audit" | "stats" | "accounts" | "inFlight" | "inFlightBytes" | "leases" | "standby"
   >;
   readonly cache: Pick<RouteCache, "stats">;
   readonly readiness: () => Readiness;
@@ -84,6 +84,9 @@ export class Pages {
       kvorum_http_event_stream_requests: streams(),
       kvorum_http_body_bytes: bodyBytes(),
       kvorum_http_unread_bytes: unreadBytes(),
+      kvorum_auth_rejected_total: router.audit.stats.rejectedCredentials,
+      kvorum_audit_queued_records: router.audit.queued,
+      kvorum_audit_dropped_total: router.audit.stats.dropped,
     };
     const head = `Content-Type: text/plain; version=0.0.4; charset=utf-8\r\n${noStore}`;
     exchange.respond(200, head, await metrics.page([routerValues(router, cache), own, ...collect()]));

@@ -1,4 +1,5 @@
 import type { StoredValue, TxnOpSuccess } from "#proto";
+import type { OpOutcome } from "#router/routing";
 
 /**
  * The result of an operation, with the field names of the API.
@@ -41,4 +42,9 @@ export function headFields({
 
 function expiryField(expiresMs: number | undefined): { expires?: string } {
   return expiresMs === undefined ? {} : { expires: new Date(expiresMs).toISOString() };
+}
+
+/** 1 if the operation has put or deleted its key, and otherwise 0. */
+export function keysChangedBy(outcome: OpOutcome): number {
+  return Number(outcome.kind === "put" || (outcome.kind === "deleted" && outcome.deleted));
 }

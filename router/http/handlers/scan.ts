@@ -86,17 +86,20 @@ export class ScanHandler {
     checkSelector(query, "delete");
     const from = readPurgeCursor(query);
     let purge: PurgeRequest | undefined;
+    const isHeld = (): boolean => exchange.audit?.holds(() => this.#delete(exchange)) === true;
     if (query.take("purge") === true) {
       const keys = readBounds(query);
       authoriseRange(grant, "admin", keys);
       purge = new PurgeRequest(this.#options, { keyspace, keys, from, timeoutMs });
-      if (from !== undefined) return this.#continuePurge(exchange, purge);
+      if (from !== undefined) return isHeld() ? undefined : this.#continuePurge(exchange, purge);
     }
     const page = readDeletePage(exchange, query);
     authoriseRange(grant, "write", page.range);
+    if (isHeld()) return;
     this.#options.router.deleteRange({ keyspace, ...page, timeoutMs }, (outcome) => {
       if (outcome.kind === "failed") return this.#fail(exchange, outcome);
       const { deleted, rest, action } = outcome;
+      exchange.audit?.note({ count: deleted, action, isPartial: rest !== undefined });
       const isPlain = rest === undefined || action === undefined;
       const cursor = isPlain ? cursorOf(rest) : recordedCursorOf(outcome, [rest]);
       const head = headOfMany(outcome, this.#options.nodeName);
@@ -106,6 +109,7 @@ export class ScanHandler {
         // After a failure, the caller gets its count now, and meets the error when it continues.
         purge.run((purged) => {
           const next = purgeCursorOf(purged.kind === "failed" ? noBytes : purged.rest);
+          exchange.audit?.note({ isPartial: next !== null });
           exchange.json(200, head, { deleted, cursor: next });
         });
       }
@@ -114,8 +118,9 @@ export class ScanHandler {
 
   #continuePurge(exchange: Exchange, purge: PurgeRequest): void {
     purge.run((purged) => {
-      if (purged.kind === "failed") exchange.fail(unfinishedPurge(purged));
-      else exchange.json(200, "", { deleted: 0, cursor: purgeCursorOf(purged.rest) });
+      if (purged.kind === "failed") return exchange.fail(unfinishedPurge(purged));
+      exchange.audit?.note({ isPartial: purged.rest !== undefined });
+      exchange.json(200, "", { deleted: 0, cursor: purgeCursorOf(purged.rest) });
     });
   }
 

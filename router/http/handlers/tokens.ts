@@ -21,22 +21,23 @@ const openServerWarning =
  * @throws Problem bad_parameter
  */
 export function sendTokenRequest(
-  { operation, parameters }: AdminRequest,
+  request: AdminRequest,
   timeoutMs: number,
   { router, random, requiresToken }: TokenRequestOptions,
   done: (outcome: AdminOutcome) => void,
 ): void {
+  const { operation, parameters } = request;
   const { name } = parameters;
   // The message omits the name, which may be a secret that was given in its place.
   if (typeof name === "string" && !isTokenName(name)) throw new Problem("bad_parameter", tokenNameRule);
   // Placement takes a null parameter as absent.
   const given = Object.fromEntries(Object.entries(parameters).map(([key, value]) => [key, value ?? false]));
   if (operation !== "tokens.create" && operation !== "tokens.rotate")
-    return router.admin({ operation, parameters: given }, timeoutMs, done);
+    return router.admin({ ...request, parameters: given }, timeoutMs, done);
   const secret = secretPrefix + random.hex(32);
   const digest = createHash("sha256").update(secret).digest();
   const advice = `get a new one with: kvorum tokens rotate ${name} --overlap ${operation === "tokens.create" ? "0s" : "1h"}`;
-  router.admin({ operation, parameters: { ...given, digest } }, timeoutMs, (outcome) => {
+  router.admin({ ...request, parameters: { ...given, digest } }, timeoutMs, (outcome) => {
     if (outcome.kind === "error") {
       if (outcome.outcome !== "unknown") return done(outcome);
       const detail = `${outcome.detail}. If the change was made, its secret is lost; ${advice}`;

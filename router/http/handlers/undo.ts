@@ -45,7 +45,9 @@ export function serveUndo(exchange: Exchange, router: Pick<Router, "undo">): voi
   // Write access includes read access.
   authoriseRange(grant, "write", selection.range);
   const digest = digestOf(selection);
-  router.undo({ ...selection, ...readCursor(exchange, query, digest), timeoutMs }, (outcome) => {
+  const intent = { ...selection, ...readCursor(exchange, query, digest), timeoutMs };
+  if (exchange.audit?.holds(() => serveUndo(exchange, router))) return;
+  router.undo(intent, (outcome) => {
     if (outcome.kind === "failed") return exchange.fail(problemOf(outcome, ""));
     const { keys, action, firstMicros, rest } = outcome;
     const page: ApiType<"UndoPage"> = {
@@ -58,6 +60,8 @@ export function serveUndo(exchange: Exchange, router: Pick<Router, "undo">): voi
       action,
       cursor: rest === undefined ? null : recordedCursorOf({ action }, [digest, ...positionFields(rest)]),
     };
+    const count = keys.filter(({ result }) => result === "restored" || result === "deleted").length;
+    exchange.audit?.note({ count, action, isPartial: rest !== undefined });
     exchange.json(200, "Cache-Control: no-store\r\n", page);
   });
 }

@@ -51,7 +51,9 @@ export function exchangeOf(request: FastifyRequest): ServerExchange {
 function handlerOf<Body>(serve: Handler<Body>): RouteHandlerMethod {
   return (request, reply) => {
     reply.hijack();
-    exchangeOf(request).run(serve, (request.body ?? noBytes) as Body);
+    const [exchange, body] = [exchangeOf(request), (request.body ?? noBytes) as Body];
+    if (exchange.audit?.holdsAdminChange(() => exchange.run(serve, body), body) !== true)
+      exchange.run(serve, body);
   };
 }
 

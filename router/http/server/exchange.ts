@@ -1,11 +1,20 @@
 import type { IncomingHttpHeaders } from "node:http";
 import { type Code, errorCodes, noBytes, type Outcome } from "#proto";
-import type { Account, AccountedRequest, Accounts, CallTiming, Failure, Work } from "#router/routing";
+import type {
+  Account,
+  AccountedRequest,
+  Accounts,
+  AuditLog,
+  CallTiming,
+  Failure,
+  Work,
+} from "#router/routing";
 import type { Clock, Logger } from "#runtime";
 import type { Operation } from "../api/operation.ts";
 import { type QueryName, responseHeaders } from "../api/parameters.ts";
 import { Problem, problemFields } from "../api/problem.ts";
 import { operationOf, type Registered, resources } from "../api/resources.ts";
+import type { RequestAudit } from "../audit/request-audit.ts";
 import { fullGrant, type Grant } from "../auth/access.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import { problemOf } from "../handlers/failures.ts";
@@ -23,6 +32,7 @@ export interface ExchangeOptions {
   /** The value of `Kvorum-Served-By` if no replica served the request. */
   readonly ownName: string;
   readonly accounts: Accounts;
+  readonly audit: AuditLog;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: HttpMetrics;
@@ -62,6 +72,10 @@ export abstract class Exchange implements AccountedRequest {
   readonly target: Target;
   readonly requestId: string;
   grant: Grant = fullGrant;
+  /** The IP address of the connection's peer. */
+  address: string | undefined = undefined;
+  /** Present if the request is audited. */
+  audit: RequestAudit | undefined = undefined;
   /** The origin to allow in the CORS headers. */
   allowedOrigin: string | undefined = undefined;
   /** Bytes reserved in the body budget. */
@@ -234,6 +248,7 @@ export abstract class Exchange implements AccountedRequest {
     if (more.close === true) this.#closing = true;
     head += `Content-Type: application/problem+json\r\nKvorum-Code: ${code}\r\nCache-Control: no-store\r\n`;
     this.#failedOutcome = this.#outcomeOf(problem);
+    this.audit?.failed(code, this.#failedOutcome);
     const status = this.statusOf?.(code) ?? errorCodes[code].status;
     const fields = problemFields(problem, this.requestId, this.#failedOutcome);
     this.respond(status, head, JSON.stringify({ ...fields, status }));
@@ -304,6 +319,7 @@ export abstract class Exchange implements AccountedRequest {
     if (slowLog !== undefined && ms >= slowLog.thresholdMs) this.#logSlow(slowLog, status, head);
     this.release();
     this.complete(status < 429);
+    this.audit?.responded(status, head);
     let completeHead = `${head}Kvorum-Request-Id: ${this.requestId}\r\n`;
     if (this.allowedOrigin !== undefined) completeHead += originHead(this.allowedOrigin);
     if (this.headers["kvorum-trace"] === "1") completeHead += timingHead(ms, head);

@@ -13,6 +13,8 @@ import {
 import { noBytes } from "#proto";
 import { Problem } from "../api/problem.ts";
 import type { Registered } from "../api/resources.ts";
+import { plainAddress } from "../audit/request-audit.ts";
+import { auditOf } from "../audit/subjects.ts";
 import { checkHead, type RequestGate } from "../auth/gate.ts";
 import { keepAliveMs } from "../fast-path/exchange.ts";
 import { type BodyLimits, collectBody, overBudget, tooLarge } from "../request/body.ts";
@@ -120,6 +122,7 @@ export class HttpListener {
   /** Applies the body checks to a request from the fast path, and then serves it. Never throws. */
   serveFastPath(exchange: Exchange, body: Uint8Array, serve: () => void): void {
     try {
+      exchange.audit = auditOf(this.#options.shared.audit, exchange);
       if (body.length > 0) checkContentEncoding(exchange.headers);
       this.#checkLength(exchange, body.length);
       this.#options.shared.budget.take(exchange, body.length);
@@ -189,7 +192,15 @@ export class HttpListener {
     app.setValidatorCompiler(compileValidator);
     app.setErrorHandler((error, request, reply) => {
       reply.hijack();
-      exchangeOf(request).failWith(error);
+      const exchange = exchangeOf(request);
+      if (error instanceof Problem && error.code === "unauthenticated") {
+        const [protocol, address] = [
+          this.#service.protocol ?? "http",
+          plainAddress(exchange.address),
+        ] as const;
+        this.#options.shared.audit.rejectCredentials(protocol, address, exchange.authorization !== undefined);
+      }
+      exchange.failWith(error);
     });
     app.setNotFoundHandler(() => {
       throw this.#notFound();
@@ -206,6 +217,7 @@ export class HttpListener {
     const id = requestId(headers["x-request-id"]);
     const exchange = new ServerExchange(request.raw, reply.raw, fields, target, id, shared);
     exchange.statusOf = this.#service.statusOf;
+    exchange.address = request.raw.socket.remoteAddress;
     if (matched === undefined) this.#unmatched.add(exchange);
     request.setDecorator("exchange", exchange);
     // fastify would reject a malformed Content-Type, but a value may have any. The exchange keeps the real
@@ -235,6 +247,7 @@ export class HttpListener {
       exchange.grant = gate.grantOf(exchange.authorization);
     }
     if (this.#unmatched.has(exchange)) throw this.#notFound();
+    exchange.audit = auditOf(shared.audit, exchange);
     // A deletion must not ignore the condition that was meant to restrict it.
     if (method === "DELETE" && resource?.DELETE !== undefined && resource.kind !== "key")
       rejectConditions(headers);

@@ -58,6 +58,7 @@ export class HttpServer {
     this.#shared = {
       ownName: name,
       accounts: options.router.accounts,
+      audit: options.router.audit,
       clock,
       logger,
       metrics,

@@ -8,6 +8,8 @@ import type { ServerExchange } from "./server-exchange.ts";
 export interface Service {
   /** Adds the routes, usually with `addRoute`. The listener's hooks apply to all of them. */
   register(app: FastifyInstance): void;
+  /** Names the service in the records of rejected credentials. Default: `http`. */
+  readonly protocol?: "consul";
   /** The detail of `no_such_route`, if the service has a more helpful one than the default. */
   readonly notFoundText?: string;
   /** The equivalent of the `Authorization` header, for clients that send their token in another way. */
@@ -37,6 +39,7 @@ export interface Backend {
     | "clusterVersion"
     | "stats"
     | "accounts"
+    | "audit"
     | "inFlight"
     | "inFlightBytes"
   > & { readonly leases: LeaseApi; readonly standby: StandbyApi } & {

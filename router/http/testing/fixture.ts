@@ -140,7 +140,7 @@ export class HttpFixture {
     const cache = new RouteCache({ ...common, seeds: () => [], self: "1" });
     cache.applyTable(routeTable);
     this.cache = cache;
-    const { accounts, leases, stats, snapshots, standby } = new Router({
+    const { accounts, audit, leases, stats, snapshots, standby } = new Router({
       ...common,
       cache,
       lastSeenMs: () => undefined,
@@ -152,6 +152,7 @@ export class HttpFixture {
       version: "0.0.1",
       router: {
         accounts,
+        audit,
         stats,
         leases,
         snapshots,
@@ -188,11 +189,7 @@ export class HttpFixture {
           later(() => done(outcome));
         },
         purge: (_intent, done) => later(() => done({ kind: "purged", rest: undefined })),
-        deleteRange: (intent, done) => {
-          this.rangeDeletes.push(intent);
-          const outcome = this.onRangeDelete(intent);
-          later(() => done(outcome));
-        },
+        deleteRange: (intent, done) => later(done.bind(undefined, this.#deleteRange(intent))),
         undo: (intent, done) => done(this.#undo(intent)),
         admin: (request, _timeoutMs, done) => {
           this.adminRequests.push(request);
@@ -212,6 +209,11 @@ export class HttpFixture {
       corsOrigins: [],
       ...options,
     });
+  }
+
+  #deleteRange(intent: RangeDeleteIntent): RangeDeleteOutcome {
+    this.rangeDeletes.push(intent);
+    return this.onRangeDelete(intent);
   }
 
   #undo(intent: UndoIntent): Failure {
