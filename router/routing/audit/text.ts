@@ -1,4 +1,7 @@
-/** Users' text in audit records: bounded, and without anything that a terminal or a log would act on. @module */
+/**
+ * Users' text in audit records: bounded, and without anything that a terminal or a log would act on.
+ * @module
+ */
 import { isUtf8 } from "node:buffer";
 
 /** Each value has its own limit, so that a long one cannot displace the others. */
