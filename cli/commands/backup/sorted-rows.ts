@@ -38,8 +38,8 @@ type Fields = readonly [
 type Run = AsyncIterable<readonly Entry[]> | Iterable<readonly Entry[]>;
 
 /**
- * A key as text without white space that sorts like its bytes. The bytes from `"` to `}` stand for themselves;
- * the others are escaped by the character below or above that range.
+ * A key as text without white space that sorts like its bytes. The bytes from `"` to `}` stand for
+ * themselves; the others are escaped by the character below or above that range.
  */
 export function orderOf(key: JsonBytes): string {
   if (typeof key === "string" && /^["-}]*$/.test(key)) return key;

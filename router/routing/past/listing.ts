@@ -26,7 +26,9 @@ const pageBytesMax = 4 * 1024 * 1024;
 const versionOverheadBytes = 128;
 /** The shards that the order `time` reads concurrently. */
 const concurrentShardsMax = 8;
-/** With fewer slices that ended before their part did, a timeout is due to slow shards and not to the work. */
+/**
+ * With fewer slices that ended before their part did, a timeout is due to slow shards and not to the work.
+ */
 const partialSlicesMin = 2;
 
 export interface VersionsIntent extends VersionSelection {
