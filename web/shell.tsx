@@ -7,14 +7,18 @@ import { useContext, useEffect, useRef } from "preact/hooks";
 import type { ClusterNode } from "./api/types.ts";
 import icon from "./icon.svg";
 import { errorText, time } from "./logic/format.ts";
+import type { Permissions } from "./logic/permissions.ts";
 import { hrefOf, type Route } from "./logic/route.ts";
 import { historyHref } from "./logic/selection.ts";
 import { AccessPage } from "./pages/access.tsx";
+import { AuditPage } from "./pages/audit.tsx";
 import { DataPage } from "./pages/data/data.tsx";
 import { LeasesPage } from "./pages/data/leases.tsx";
 import { OverviewPage } from "./pages/overview/overview.tsx";
 import { PlansPage } from "./pages/plans/plans.tsx";
 import { ShardsPage } from "./pages/shards/shards.tsx";
+import { TokensPage } from "./pages/tokens/tokens.tsx";
+import { TopPage } from "./pages/top.tsx";
 import { ThemeContext, useRoute } from "./state/browser.ts";
 import { useDashboard } from "./state/dashboard.ts";
 import { Badge, Notice } from "./ui/basics.tsx";
@@ -23,17 +27,20 @@ interface Page {
   readonly name: string;
   readonly title: string;
   readonly View: ComponentType<Route>;
-  /** Whether a token that is restricted to some keys can use it. */
-  readonly isForAll?: true;
+  /** The permission without which it is not offered. Default: `seesCluster`. */
+  readonly needs?: keyof Permissions | "nothing";
 }
 
-const accessPage: Page = { name: "access", title: "Access", View: AccessPage, isForAll: true };
+const accessPage: Page = { name: "access", title: "Access", View: AccessPage, needs: "nothing" };
 const pages: readonly Page[] = [
   { name: "", title: "Overview", View: OverviewPage },
   { name: "shards", title: "Shards", View: ShardsPage },
   { name: "plans", title: "Plans", View: PlansPage },
-  { name: "data", title: "Data", View: DataPage, isForAll: true },
+  { name: "data", title: "Data", View: DataPage, needs: "readsKeys" },
   { name: "leases", title: "Leases", View: LeasesPage },
+  { name: "top", title: "Top", View: TopPage, needs: "readsKeys" },
+  { name: "tokens", title: "Tokens", View: TokensPage, needs: "changesCluster" },
+  { name: "audit", title: "Audit", View: AuditPage, needs: "changesCluster" },
   accessPage,
 ];
 
@@ -48,7 +55,7 @@ export function Shell({
   const route = useRoute();
   const theme = useContext(ThemeContext);
   const main = useRef<HTMLElement>(null);
-  const offered = pages.filter(({ isForAll }) => may.seesCluster || isForAll);
+  const offered = pages.filter(({ needs = "seesCluster" }) => needs === "nothing" || may[needs]);
   const page = offered.find(({ name }) => name === route.page) ?? offered[0] ?? accessPage;
   const isOffline = connectionError !== undefined;
   const { tone, label } = isOffline
@@ -81,7 +88,7 @@ export function Shell({
             {name != null && `${name} · `}via {access.server}
           </span>
           {tone !== undefined && <Badge tone={tone}>{label}</Badge>}
-          {access.level === "read" && <Badge tone="neutral">Read-only</Badge>}
+          {may.readsKeys && !may.writesKeys && <Badge tone="neutral">Read-only</Badge>}
           <a class="minor" href="docs">
             API
           </a>

@@ -219,6 +219,7 @@ it("a token for a prefix gets only its keys", async () => {
   await switchTo("app-secret");
   expect(await page.getByRole("navigation", { name: "Pages" }).getByRole("link").allTextContents()).toEqual([
     "Data",
+    "Top",
     "Access",
   ]);
   await open("Data");

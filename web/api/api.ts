@@ -8,12 +8,15 @@ import { HistoryError } from "./history-error.ts";
 import type {
   Access,
   Activity,
+  AuditFilters,
+  AuditRecord,
   Content,
   HistoryPage,
   Lease,
   ListedLease,
   Selection,
   Status,
+  Top,
   UndoPage,
   Version,
   Views,
@@ -89,6 +92,18 @@ export class Api {
 
   views(): Promise<Views> {
     return this.#json("/v1/views");
+  }
+
+  top(limit: number): Promise<Top> {
+    return this.#json("/v1/top", { limit });
+  }
+
+  audit(
+    { since, until, by, type }: AuditFilters,
+    cursor: string | undefined,
+    limit: number,
+  ): Promise<{ items: readonly AuditRecord[]; cursor: string | null }> {
+    return this.#json("/v1/admin/audit", { since, until, by, type, cursor, limit });
   }
 
   leases(cursor: string | undefined): Promise<{ items: readonly ListedLease[]; cursor: string | null }> {

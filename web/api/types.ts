@@ -5,9 +5,11 @@ import type { ApiType } from "#proto";
 export type Access = ApiType<"Access">;
 export type Activity = ApiType<"Activity">;
 export type ActivitySample = ApiType<"ActivitySample">;
+export type AuditRecord = ApiType<"AuditRecord">;
 export type Cluster = ApiType<"Cluster">;
 export type ClusterEvent = ApiType<"Event">;
 export type ClusterNode = ApiType<"Node">;
+export type Grant = ApiType<"Grant">;
 export type Keyspace = ApiType<"Keyspace">;
 export type Lease = ApiType<"Lease">;
 export type ListedLease = ApiType<"ListedLease">;
@@ -19,6 +21,8 @@ export type Shard = ApiType<"Shard">;
 export type ShardMap = ApiType<"ShardMap">;
 export type Step = ApiType<"Step">;
 export type Task = ApiType<"Task">;
+export type Token = ApiType<"Token">;
+export type Top = ApiType<"Top">;
 export type UndoneKey = ApiType<"UndoneKey">;
 export type UndoPage = ApiType<"UndoPage">;
 export type Views = ApiType<"Views">;
@@ -48,6 +52,8 @@ export interface Selection extends Scope {
   readonly action?: string | undefined;
   readonly type?: string | undefined;
 }
+
+export type AuditFilters = Pick<Selection, "since" | "until" | "by" | "type">;
 
 export type Content = Pick<Entry<Uint8Array>, "value" | "contentType" | "expires" | "lease">;
 

@@ -1,15 +1,59 @@
-import type { Access } from "../api/types.ts";
+import type { Access, Grant, Scope } from "../api/types.ts";
+import { visible } from "./keys.ts";
 
 /** What the page offers to a token. The server enforces the same rules. */
 export interface Permissions {
+  /** Some keys. Only a token with the role `metrics` alone reads none. */
+  readonly readsKeys: boolean;
   /** The status of the cluster, its shards, operations and leases. */
   readonly seesCluster: boolean;
+  /** Some keys or, within the page Data, those that are shown. */
   readonly writesKeys: boolean;
-  /** Previewing a plan needs this too. */
+  readonly revokesLeases: boolean;
+  /** Previewing a plan needs this too, and so do the pages Tokens and Audit. */
   readonly changesCluster: boolean;
 }
 
-export function permissionsOf({ level, keyspace }: Pick<Access, "level" | "keyspace">): Permissions {
-  const seesCluster = keyspace === undefined;
-  return { seesCluster, writesKeys: level !== "read", changesCluster: seesCluster && level === "admin" };
+export const roles: readonly Grant["role"][] = ["metrics", "read", "write", "admin"];
+
+type Granted = Pick<Access, "level" | "keyspace" | "prefix" | "grants">;
+
+/** The grants with at least this role. A server of cluster version 5 reports only `level` and its scope. */
+export function grantsOf({ level, grants, ...scope }: Granted, least: Grant["role"]): readonly Grant[] {
+  return (grants ?? [{ ...scope, role: level }]).filter(
+    ({ role }) => roles.indexOf(role) >= roles.indexOf(least),
+  );
+}
+
+export function permissionsOf(access: Granted): Permissions {
+  const everywhere = (role: Grant["role"]): boolean =>
+    grantsOf(access, role).some(({ keyspace, prefix }) => keyspace === undefined && prefix === undefined);
+  return {
+    readsKeys: grantsOf(access, "read").length > 0,
+    seesCluster: everywhere("read"),
+    writesKeys: grantsOf(access, "write").length > 0,
+    revokesLeases: everywhere("write"),
+    changesCluster: everywhere("admin"),
+  };
+}
+
+/** Whether one grant with at least this role covers the scope's key, or else its prefix. */
+export function covers(access: Granted, role: Grant["role"], { keyspace, prefix, key }: Scope): boolean {
+  return grantsOf(access, role).some(
+    (grant) => (grant.keyspace ?? keyspace) === keyspace && (key ?? prefix).startsWith(grant.prefix ?? ""),
+  );
+}
+
+/** The wanted keys if the token may list them, and otherwise those of a grant, in that keyspace if possible. */
+export function listableScope(access: Granted, wanted: Scope): Scope {
+  if (covers(access, "read", { keyspace: wanted.keyspace, prefix: wanted.prefix })) return wanted;
+  const grants = grantsOf(access, "read");
+  const grant = grants.find(({ keyspace }) => keyspace === wanted.keyspace) ?? grants[0];
+  return { ...wanted, keyspace: grant?.keyspace ?? wanted.keyspace, prefix: grant?.prefix ?? "" };
+}
+
+/** Such as `write users: app/…`. */
+export function grantText({ role, keyspace, prefix }: Grant): string {
+  if (keyspace === undefined) return role === "metrics" ? role : `${role} everywhere`;
+  return `${role} ${keyspace}${prefix === undefined ? "" : `: ${visible(prefix)}…`}`;
 }

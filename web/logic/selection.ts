@@ -16,12 +16,16 @@ export function historyHref({ keyspace, prefix, key }: Scope, filters: Partial<F
   return hrefOf("data", { keyspace, prefix, key, view: "history", ...filtersIn(filters) });
 }
 
+export function selectionOf(scope: Scope, filters: Filters, nowMs: number): Selection {
+  return { ...scope, ...resolveFilters(filters, nowMs) };
+}
+
 /**
  * Turns durations into times, so that every page of a request selects the same changes. The server checks all
  * other text, including a field with only spaces, which must not select everything.
  * @param nowMs - by the server's clock
  */
-export function selectionOf(scope: Scope, filters: Filters, nowMs: number): Selection {
+export function resolveFilters(filters: Filters, nowMs: number): Omit<Selection, keyof Scope> {
   const given = (text: string): string | undefined => (text === "" ? undefined : text.trim() || text);
   const timeOf = (text: string): string | undefined => {
     const agoMs = parseDurationMs(text.trim());
@@ -29,7 +33,6 @@ export function selectionOf(scope: Scope, filters: Filters, nowMs: number): Sele
   };
   const { since, until, by, action, type } = filters;
   return {
-    ...scope,
     since: timeOf(since),
     until: timeOf(until),
     by: given(by),

@@ -1,8 +1,9 @@
 import { useState } from "preact/hooks";
 import icon from "../icon.svg";
-import { visible } from "../logic/keys.ts";
+import { grantsOf } from "../logic/permissions.ts";
 import { useDashboard } from "../state/dashboard.ts";
 import { Badge, Card, Notice, PageHead, Stats, submitting } from "../ui/basics.tsx";
+import { Grants } from "../ui/grants.tsx";
 import { Table } from "../ui/table.tsx";
 
 export function SignIn({
@@ -22,9 +23,7 @@ export function SignIn({
           <img src={icon} alt="" width="24" height="24" />
           Kvorum
         </h1>
-        <p class="muted">
-          This cluster needs a token from its token file. The browser keeps it until you close this tab.
-        </p>
+        <p class="muted">This cluster needs a token. The browser keeps it until you close this tab.</p>
         <label class="field stacked">
           <span>Token</span>
           <input
@@ -47,18 +46,23 @@ export function SignIn({
 
 export function AccessPage() {
   const { access, may, signOut } = useDashboard();
-  const { level, keyspace, prefix, server, version, token_required: hasToken } = access;
+  const { name, server, version, token_required: hasToken } = access;
   const abilities = [
-    { what: "Browse and follow keys", needs: "read", isAllowed: true },
+    { what: "Browse and follow keys, and see the hottest", needs: "read", isAllowed: may.readsKeys },
     {
       what: "See the overview, shards, operations and leases",
       needs: "read, on all keyspaces",
       isAllowed: may.seesCluster,
     },
     { what: "Create, edit and delete keys", needs: "write", isAllowed: may.writesKeys },
-    { what: "Revoke leases", needs: "write, on all keyspaces", isAllowed: may.writesKeys && may.seesCluster },
+    { what: "Revoke leases", needs: "write, on all keyspaces", isAllowed: may.revokesLeases },
     {
       what: "Preview, apply and cancel plans",
+      needs: "admin, on all keyspaces",
+      isAllowed: may.changesCluster,
+    },
+    {
+      what: "Manage tokens, and read the audit log",
       needs: "admin, on all keyspaces",
       isAllowed: may.changesCluster,
     },
@@ -81,9 +85,8 @@ export function AccessPage() {
       <Card title={hasToken ? "Your token" : "This server"} note={`checked by ${server}, Kvorum ${version}`}>
         <Stats
           items={[
-            ["Level", level],
-            ["Keyspaces", keyspace ?? "all"],
-            ["Keys", prefix === undefined ? "all" : `${visible(prefix)}…`],
+            ["Name", name ?? "none"],
+            ["Grants", <Grants key="grants" grants={grantsOf(access, "metrics")} />],
           ]}
         />
         <Table

@@ -1,9 +1,11 @@
 import { useMemo, useState } from "preact/hooks";
 import type { Kvorum } from "#client";
+import type { Scope } from "../../api/types.ts";
+import { covers, grantsOf, listableScope } from "../../logic/permissions.ts";
 import { hrefOf, type Route } from "../../logic/route.ts";
 import { filtersIn, historyHref } from "../../logic/selection.ts";
 import { navigate } from "../../state/browser.ts";
-import { useDashboard } from "../../state/dashboard.ts";
+import { DashboardContext, useDashboard } from "../../state/dashboard.ts";
 import { usePoll } from "../../state/use-poll.ts";
 import { Empty, PageHead, Segments, Select, submitting } from "../../ui/basics.tsx";
 import { HistoryView } from "../history/history.tsx";
@@ -13,18 +15,28 @@ import { KeyList } from "./key-list.tsx";
 import { KeyPanel, NewKeyPanel } from "./key-panel.tsx";
 import { useFollow } from "./use-follow.ts";
 
+/** A token may write only some of the keys that it reads, so `writesKeys` is narrowed to those shown. */
 export function DataPage({ parameters }: Route) {
+  const dashboard = useDashboard();
+  const { keyspace = "default", prefix = "", key } = parameters;
+  const scope = listableScope(dashboard.access, { keyspace, prefix, key });
+  const may = { ...dashboard.may, writesKeys: covers(dashboard.access, "write", scope) };
+  return (
+    <DashboardContext.Provider value={{ ...dashboard, may }}>
+      <Data scope={scope} parameters={parameters} />
+    </DashboardContext.Provider>
+  );
+}
+
+function Data({ scope, parameters }: Pick<Route, "parameters"> & { readonly scope: Scope }) {
   const { api, access, may } = useDashboard();
-  const keyspace = access.keyspace ?? parameters["keyspace"] ?? "default";
-  const allowed = access.prefix ?? "";
-  const wanted = parameters["prefix"] ?? "";
-  const prefix = wanted.startsWith(allowed) ? wanted : allowed;
+  const { keyspace, prefix } = scope;
+  const granted = grantsOf(access, "read").flatMap((grant) => grant.keyspace ?? []);
   const kv = useMemo(() => api.kv.keyspace(keyspace), [api, keyspace]);
   const keyspaces = usePoll(may.seesCluster ? "keyspaces" : undefined, () => api.poll.listKeyspaces());
-  const names = new Set([...(keyspaces.data ?? []).map(({ name }) => name), keyspace]);
+  const names = new Set([...(keyspaces.data ?? []).map(({ name }) => name), ...granted, keyspace]);
   const view = parameters["view"] === "history" ? "history" : undefined;
   const filters = filtersIn(parameters);
-  const scope = { keyspace, prefix, key: parameters["key"] };
   return (
     <>
       <PageHead title="Data">
@@ -36,7 +48,7 @@ export function DataPage({ parameters }: Route) {
             ["history", "History"],
           ]}
           onChange={(next) =>
-            navigate(next === "keys" ? hrefOf("data", scope) : historyHref({ keyspace, prefix }))
+            navigate(next === "keys" ? hrefOf("data", { ...scope }) : historyHref({ keyspace, prefix }))
           }
         />
         <Select
@@ -50,7 +62,7 @@ export function DataPage({ parameters }: Route) {
           prefix={prefix}
           linkTo={(next) => hrefOf("data", { keyspace, prefix: next, view, ...filters })}
         />
-        {may.writesKeys && (
+        {covers(access, "write", { keyspace, prefix }) && (
           <a class="button primary" href={hrefOf("data", { keyspace, prefix, new: "true" })}>
             New key
           </a>

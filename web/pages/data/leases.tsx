@@ -84,7 +84,7 @@ function LeaseKeys({ id, onRevoked }: { readonly id: string; readonly onRevoked:
     () => pauseMs,
   );
   const revocation = useAction();
-  const controls = may.writesKeys && lease.data !== undefined && (
+  const controls = may.revokesLeases && lease.data !== undefined && (
     <ConfirmButton
       label="Revoke…"
       class="danger"

@@ -1,0 +1,166 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { Redis } from "ioredis";
+import type { Locator, Page } from "playwright-core";
+import { afterEach, beforeAll, describe, expect, it } from "vitest";
+import { Kvorum } from "#client";
+import { launchChromium } from "../support/launcher/chromium.ts";
+import { Cluster } from "../support/launcher/cluster.ts";
+import { freePorts } from "../support/launcher/ports.ts";
+import { fileScope } from "../support/launcher/test-scope.ts";
+import { until } from "../support/wait.ts";
+
+const scope = fileScope();
+
+describe("the pages Tokens, Top and Audit", { tags: ["slow"] }, () => {
+  const markup = "<img src=x onerror=alert(1)>";
+  let origin: string;
+  /** Of a stateless router's Redis listener. Its Consul API has the next port. */
+  let redisPort: number;
+  let kv: Kvorum;
+  let page: Page;
+  let secret = "";
+  const offences: string[] = [];
+
+  beforeAll(async () => {
+    const folder = scope.folder();
+    const tokens = join(folder, "tokens");
+    writeFileSync(tokens, "root-secret ops:admin\nmetrics-secret metrics\n");
+    const commonFlags = ["--token-file", tokens, "--bootstrap", "--shards", "2", "--replicas", "1"];
+    const cluster = await Cluster.start({ folder, nodes: 1, commonFlags, defer: (end) => scope.defer(end) });
+    const browser = await launchChromium();
+    scope.defer(() => browser.close());
+    redisPort = await freePorts(2);
+    const listeners = ["--redis", `127.0.0.1:${redisPort}`, "--consul-http", `127.0.0.1:${redisPort + 1}`];
+    const router = cluster.router(1, ["--token-file", tokens, ...listeners]);
+    router.start();
+    await Promise.all([cluster.member("n1").untilReady(), router.untilReady()]);
+    origin = `http://127.0.0.1:${cluster.member("n1").client.port}`;
+    kv = new Kvorum({ url: origin, token: "root-secret" });
+    await until("cluster version 6", async () => ((await kv.admin.getCluster()).version ?? 1) >= 6);
+    page = await browser.newPage();
+    page.setDefaultTimeout(60_000);
+    page.on("pageerror", (error) => offences.push(error.message));
+    page.on("dialog", (dialog) => offences.push(dialog.message()));
+    await page.goto(origin);
+    await signIn("root-secret");
+  });
+
+  afterEach(() => expect(offences.splice(0)).toEqual([]));
+
+  const button = (name: string): Locator => page.getByRole("button", { name, exact: true });
+  const rows = (card: string): Locator => page.getByRole("region", { name: card }).locator("tbody tr");
+  const pages = (): Locator => page.getByRole("navigation", { name: "Pages" }).getByRole("link");
+  const open = (name: string): Promise<void> => pages().getByText(name, { exact: true }).click();
+  const statusWith = async (token: string): Promise<number> =>
+    (await fetch(`${origin}/v1/access`, { headers: { authorization: `Bearer ${token}` } })).status;
+
+  async function signIn(token: string): Promise<void> {
+    await page.getByLabel("Token", { exact: true }).fill(token);
+    await page.keyboard.press("Enter");
+    await pages().first().waitFor();
+  }
+
+  async function switchTo(token: string): Promise<void> {
+    await open("Access");
+    await button("Sign out").click();
+    await signIn(token);
+  }
+
+  async function takeSecret(): Promise<string> {
+    const shown = await page.getByText(/^kvorum_/).innerText();
+    await button("I have copied it").click();
+    const kept = await page.evaluate("JSON.stringify([localStorage, sessionStorage, location.href])");
+    expect(`${kept}${await page.content()}`).not.toContain(shown);
+    return shown;
+  }
+
+  it("creates a token with two grants, and shows its secret once", async () => {
+    await open("Tokens");
+    await page.getByRole("link", { name: "New token" }).click();
+    await page.getByLabel("Name").fill("app");
+    await page.getByLabel("Role").selectOption("write");
+    await page.getByLabel("Prefix").fill("app/");
+    await button("Add a grant").click();
+    await page.getByRole("group", { name: "Grant 2" }).getByLabel("Role").selectOption("metrics");
+    await page.getByLabel("Requests per second").fill("many");
+    await button("Create").click();
+    await page.getByText("must be a whole number").waitFor();
+    await page.getByLabel("Requests per second").fill("");
+    await button("Create").click();
+    secret = await takeSecret();
+    expect((await kv.admin.getToken("app")).grants).toEqual([
+      { role: "write", keyspace: "default", prefix: "app/" },
+      { role: "metrics" },
+    ]);
+  });
+
+  it("Top counts Redis and Consul on a stateless router, keeps keys text, and leads to the rates", async () => {
+    const redis = new Redis({
+      host: "127.0.0.1",
+      port: redisPort,
+      password: secret,
+      enableReadyCheck: false,
+    });
+    await redis.set(`app/${markup}\n`, "x".repeat(5_000));
+    await Promise.all(Array.from({ length: 50 }, () => redis.get(`app/${markup}\n`)));
+    redis.disconnect();
+    const headers = { "x-consul-token": "root-secret" };
+    await fetch(`http://127.0.0.1:${redisPort + 1}/v1/kv/hidden`, { method: "PUT", headers, body: "v" });
+    await open("Top");
+    await rows("Hottest keys").first().getByText(`app/${markup}\\x0a`).waitFor();
+    await rows("Hottest keys").getByText("hidden").waitFor();
+    await rows("Largest values").first().getByText("4.88 KiB").waitFor();
+    expect(await page.locator("main img").count()).toBe(0);
+    expect(await rows("Busiest tokens").first().innerText()).toMatch(/^app\s+127\.0\.0\.1/);
+    await page.getByRole("link", { name: "Set rates" }).click();
+    await page.getByLabel("Bytes per second").fill("2 MiB");
+    await button("Set rates").click();
+    await rows("Stored tokens").getByText("2 MiB").waitFor();
+    expect((await kv.admin.getToken("app")).bytes_per_s).toBe(2 ** 21);
+  });
+
+  it("a restricted token sees only its keys and itself, and a metrics token only its access", async () => {
+    await switchTo(secret);
+    expect(await pages().allTextContents()).toEqual(["Data", "Top", "Access"]);
+    await open("Top");
+    await rows("Hottest keys").first().waitFor();
+    expect(await page.locator("main").innerText()).not.toMatch(/hidden|ops/);
+    await switchTo("metrics-secret");
+    expect(await pages().allTextContents()).toEqual(["Access"]);
+    await switchTo("root-secret");
+  });
+
+  it("rotates a token, and revokes it only after a confirmation", async () => {
+    await page.goto(`${origin}/#/tokens?name=app`);
+    await page.getByLabel("Keep the old secret for").fill("0s");
+    await button("Rotate…").click();
+    await button("Rotate token").click();
+    const next = await takeSecret();
+    expect([await statusWith(secret), await statusWith(next)]).toEqual([401, 200]);
+    await rows("Stored tokens").getByRole("link", { name: "app" }).click();
+    await button("Revoke…").click();
+    await button("Go back").click();
+    expect(await statusWith(next)).toBe(200);
+    await button("Revoke…").click();
+    await button("Revoke token").click();
+    await page.getByText("No token is stored.").waitFor();
+    expect(await statusWith(next)).toBe(401);
+  });
+
+  it("Audit filters the records, and pages through them", async () => {
+    for (let i = 1; i <= 25; i++) await kv.admin.changeSettings({ max_concurrent_moves: 1 + (i % 2) });
+    await open("Audit");
+    await page.getByLabel("Since").fill("1h");
+    await page.getByLabel("Token name").fill("ops");
+    await page.getByLabel("Type").selectOption("admin");
+    await button("Filter").click();
+    await page.getByRole("link", { name: "Clear" }).waitFor();
+    await button("Next").click();
+    await page.getByText("Page 2").waitFor();
+    await rows("Records").first().getByText("revokeToken").waitFor();
+    await page.getByLabel("Token name").fill("nobody");
+    await button("Filter").click();
+    await page.getByText("No record matches.").waitFor();
+  });
+});
