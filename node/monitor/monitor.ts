@@ -23,6 +23,7 @@ import { TopLog } from "./top-log.ts";
 
 export interface MonitorOptions extends PeersOptions {
   readonly name: string;
+  readonly isStoredToken: (name: string) => boolean;
   readonly totals: () => Omit<ActivityTotals, "latencies">;
   /** Returns undefined on a stateless router. */
   readonly localView: () => ApiType<"LocalView"> | undefined;
@@ -48,7 +49,7 @@ export class Monitor implements ClusterMonitor {
     this.#top = new SharedTop(options.clock, (done) =>
       this.#peers.all((peers) =>
         this.#peers.gather(peers, topQuestion, ({ found, missing }) =>
-          done({ found: [[options.name, this.#topLog.report()], ...found], missing, isStored: () => false }),
+          done({ found: [[options.name, this.#topLog.report()], ...found], missing, isStored: options.isStoredToken }),
         ),
       ),
     );

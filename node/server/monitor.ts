@@ -18,6 +18,7 @@ export function createMonitor(parts: MonitoredProcess): Monitor {
     ...parts,
     // A node that restarts without a quorum gets no routes, but may have a replica of placement.
     knownNodes: () => (service.routes.loaded ? service.routes.nodes : (node?.placement.knownNodes ?? [])),
+    isStoredToken: (name) => service.tokens.table.tokens.some((token) => token.name === name),
     totals: () => {
       const { reads, scans, writes, unavailable, timeouts, tooBusy } = service.router.stats;
       const { hits = 0, misses = 0 } = node?.engine.caches.usage().row ?? {};
