@@ -49,7 +49,11 @@ export class Monitor implements ClusterMonitor {
     this.#top = new SharedTop(options.clock, (done) =>
       this.#peers.all((peers) =>
         this.#peers.gather(peers, topQuestion, ({ found, missing }) =>
-          done({ found: [[options.name, this.#topLog.report()], ...found], missing, isStored: options.isStoredToken }),
+          done({
+            found: [[options.name, this.#topLog.report()], ...found],
+            missing,
+            isStored: options.isStoredToken,
+          }),
         ),
       ),
     );

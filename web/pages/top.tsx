@@ -117,7 +117,10 @@ function Tokens({ tokens }: Pick<Top, "tokens">) {
     {
       title: "Bytes/s",
       class: "number",
-      cell: ({ bytes_per_s: perS }) => [bytes(Math.round(perS)), <Meter key="meter" share={perS / mostBytes} />],
+      cell: ({ bytes_per_s: perS }) => [
+        bytes(Math.round(perS)),
+        <Meter key="meter" share={perS / mostBytes} />,
+      ],
     },
     { title: "Rejected/s", class: "number", cell: (token) => rate(token.rejected_per_s) },
   ];
