@@ -419,6 +419,16 @@ export {
   readCutResponse,
 } from "./rpc/cut.ts";
 export {
+  type ActivitySample,
+  type DiagnosisRequest,
+  diagnosisCodecs,
+  diagnosisMethod,
+  diagnosisSince,
+  type ProcessResources,
+  type SampleSeries,
+  type SlowRequest,
+} from "./rpc/diagnosis.ts";
+export {
   appendOpenedDump,
   decodeDumpPageRequest,
   dumpIdleMs,
@@ -452,11 +462,8 @@ export {
   type WriteResult,
 } from "./rpc/kv.ts";
 export {
-  type ActivitySample,
-  decodeActivity,
   decodeMonitorRequest,
   decodeNodeView,
-  encodeActivity,
   encodeMonitorRequest,
   encodeNodeView,
   type MonitorRequest,

@@ -9,6 +9,7 @@ export { EarliestTimer } from "./earliest-timer.ts";
 export { fnv1a, fnv1aText } from "./fnv.ts";
 export { InvariantError, invariant, unreachable } from "./invariant.ts";
 export { type Logger, silentLogger } from "./logger.ts";
+export { plural } from "./plural.ts";
 export { pushed } from "./pushed.ts";
 export { cryptoRandom, type Random, seededRandom } from "./random.ts";
 export { parseSavedJson } from "./saved-json.ts";

@@ -14,9 +14,12 @@ import { AccessPage } from "./pages/access.tsx";
 import { AuditPage } from "./pages/audit.tsx";
 import { DataPage } from "./pages/data/data.tsx";
 import { LeasesPage } from "./pages/data/leases.tsx";
+import { NodePage } from "./pages/node.tsx";
 import { OverviewPage } from "./pages/overview/overview.tsx";
 import { PlansPage } from "./pages/plans/plans.tsx";
+import { SettingsPage } from "./pages/settings.tsx";
 import { ShardsPage } from "./pages/shards/shards.tsx";
+import { SlowRequestsPage } from "./pages/slow-requests.tsx";
 import { TokensPage } from "./pages/tokens/tokens.tsx";
 import { TopPage } from "./pages/top.tsx";
 import { ThemeContext, useRoute } from "./state/browser.ts";
@@ -34,13 +37,16 @@ interface Page {
 const accessPage: Page = { name: "access", title: "Access", View: AccessPage, needs: "nothing" };
 const pages: readonly Page[] = [
   { name: "", title: "Overview", View: OverviewPage },
+  { name: "nodes", title: "Nodes", View: NodePage },
   { name: "shards", title: "Shards", View: ShardsPage },
+  { name: "slow", title: "Slow requests", View: SlowRequestsPage },
   { name: "plans", title: "Plans", View: PlansPage },
   { name: "data", title: "Data", View: DataPage, needs: "readsKeys" },
   { name: "leases", title: "Leases", View: LeasesPage },
   { name: "top", title: "Top", View: TopPage, needs: "readsKeys" },
   { name: "tokens", title: "Tokens", View: TokensPage, needs: "changesCluster" },
   { name: "audit", title: "Audit", View: AuditPage, needs: "changesCluster" },
+  { name: "settings", title: "Settings", View: SettingsPage },
   accessPage,
 ];
 

@@ -120,7 +120,7 @@ function statusText(operation: Received<"Operation">): string {
   const { progress, steps_done: steps, steps_total: total, eta_ms: eta, blocked_by: blocked } = operation;
   return [
     ...(typeof progress === "number" ? [`${Math.floor(progress * 100)} %`] : []),
-    ...(typeof steps === "number" ? [`${steps}/${total} steps`] : []),
+    ...(typeof steps === "number" ? [`${steps}/${total} ${total === 1 ? "step" : "steps"}`] : []),
     ...(typeof eta === "number" && eta > 0 ? [`about ${durationText(eta)} left`] : []),
     ...(typeof blocked === "string" ? [waitingText(blocked)] : []),
   ].join(", ");

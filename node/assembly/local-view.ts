@@ -46,6 +46,7 @@ export function localView(node: AssembledNode, name: string, clock: Clock): Loca
     node: name,
     at: new Date(Math.floor(wallMs)).toISOString(),
     cluster_id: node.clusterId,
+    nats_connected: mesh.connected,
     nodes: [...known.values()]
       .filter(({ id }) => id !== nodeId)
       .map(({ id, name: other, http }) => ({

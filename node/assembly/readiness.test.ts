@@ -147,5 +147,5 @@ it("R72: a node cannot be stopped beside a draining one, or if it has a shard's 
     "two nodes can be stopped",
     () => verdicts().filter((one) => one.includes("blocked")).length === 1,
   );
-  expect(verdicts().join()).toContain("would have 0 of 1 voters: it has too few replicas");
+  expect(verdicts().join()).toContain("would have 0 of 1 voter: it has too few replicas");
 });

@@ -18,6 +18,8 @@ export function routesNotReadyReasons(routes: RouteCache): string[] {
   return routes.keyspace("default") === undefined ? ["the default keyspace does not exist yet"] : [];
 }
 
+export const natsNotConnected = "NATS is not connected";
+
 const pollMs = 100;
 const readTimeoutMs = 2_000;
 /** A peer counts as out after this silence. Nodes that share a group exchange ten heartbeats per second. */
@@ -73,7 +75,7 @@ export class Readiness {
   reasons(): readonly string[] {
     const { mesh, routes } = this.#parts;
     const reasons = this.#isReady ? [] : this.#check();
-    return mesh.connected || routes.nodes.length === 1 ? reasons : [...reasons, "NATS is not connected"];
+    return mesh.connected || routes.nodes.length === 1 ? reasons : [...reasons, natsNotConnected];
   }
 
   #poll(): void {

@@ -3,6 +3,7 @@
  * I/O. @module
  */
 import type { Candidate, Charter, ClusterId, Founder, FoundingTerms } from "#proto";
+import { plural } from "#runtime";
 import { firstClusterId } from "../identity/cluster-ids.ts";
 
 /** A candidate's response to a poll. */
@@ -34,7 +35,7 @@ export function chooseFounders(self: Candidate, responses: readonly Response[]):
   if (conflict !== undefined) return conflict;
   const { expect } = self.terms;
   if (all.length < expect)
-    return `${all.length} of ${expect} nodes are ready to found the cluster (${namesOf(all)}), and no existing cluster responds`;
+    return `${all.length} of ${plural(expect, "node")} ${all.length === 1 ? "is" : "are"} ready to found the cluster (${namesOf(all)}), and no existing cluster responds`;
   const bound = responses.filter(({ boundTo }) => boundTo !== undefined).map(({ candidate }) => candidate);
   if (bound.length > 0) return `a founding is in progress on ${namesOf(bound.sort(byName))}`;
   const [first = self] = all;

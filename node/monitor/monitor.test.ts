@@ -36,7 +36,7 @@ describe("the monitor", () => {
     for (const name of names) for (let i = 0; i < 10; i++) cluster.put(`k${i}`, "v", cluster.node(name));
     cluster.clock.advance(10_000);
     const activity = cluster.wait<ApiType<"Activity">>("activity", (done) =>
-      monitors.get("n4")!.activity(0, done),
+      monitors.get("n4")!.activity({ afterMs: 0 }, (found) => done(found!)),
     );
     expect([activity.sources.length, activity.missing]).toEqual([5, []]);
     expect(activity.samples.reduce((sum, sample) => sum + sample.writes_per_s * 5, 0)).toBeCloseTo(30, 1);
@@ -61,7 +61,7 @@ describe("the monitor", () => {
     const [monitor] = names.map((name) => monitorOf(cluster, name));
     const { calls } = cluster.node("n1").rpc.stats;
     let missing: readonly string[] = [];
-    monitor!.activity(0, (activity) => ({ missing } = activity));
+    monitor!.activity({ afterMs: 0 }, (activity) => ({ missing } = activity!));
     expect([missing.toSorted(), cluster.node("n1").rpc.stats.calls]).toEqual([["n2", "n3"], calls]);
   });
 

@@ -1,9 +1,9 @@
 import {
   type ApiType,
-  decodeActivity,
+  diagnosisCodecs as codecs,
   decodeMonitorRequest,
   decodeNodeView,
-  encodeActivity,
+  diagnosisMethod,
   encodeMonitorRequest,
   encodeNodeView,
   type MonitorRequest,
@@ -11,31 +11,41 @@ import {
   monitorSince,
   type NodeView,
   placementGroup,
+  type RouteNode,
   topReportCodec,
   topSince,
 } from "#proto";
-import { type ClusterMonitor, type ClusterTop, latencyBoundsMs } from "#router/http";
+import type { ActivityQuery, ClusterMonitor, ClusterTop, SlowLog } from "#router/http";
 import type { Cancel } from "#runtime";
-import { ActivityLog, type ActivityTotals, rounded, sampleIntervalMs, sumSamples } from "./activity.ts";
+import type { ActivityTotals } from "./activity.ts";
+import { Charts, diagnosisQuestion } from "./charts.ts";
 import { Peers, type PeersOptions, type Question } from "./peers.ts";
+import { ResourceMeter, type Usage } from "./resources.ts";
 import { SharedTop } from "./top.ts";
 import { TopLog } from "./top-log.ts";
+
+const slowRequestsMax = 500;
+const probedNodesMax = 32;
 
 export interface MonitorOptions extends PeersOptions {
   readonly name: string;
   readonly isStoredToken: (name: string) => boolean;
   readonly totals: () => Omit<ActivityTotals, "latencies">;
+  readonly usage: () => Usage;
+  readonly slowLog?: Pick<SlowLog, "recent" | "thresholdMs">;
+  /** Finds out which of these nodes run without NATS, within a second. */
+  readonly probeNats?: (nodes: readonly RouteNode[], done: (names: string[]) => void) => void;
   /** Returns undefined on a stateless router. */
   readonly localView: () => ApiType<"LocalView"> | undefined;
 }
 
 /**
- * Collects the request rates and local views of all processes. A browser may reach only one node, so that
- * node asks the others. They send nothing unless they are asked.
+ * Collects the samples, slow requests and local views of all processes. A browser may reach only one node,
+ * so that node asks the others.
  */
 export class Monitor implements ClusterMonitor {
   readonly #options: MonitorOptions;
-  readonly #log: ActivityLog;
+  readonly #charts: Charts;
   readonly #peers: Peers;
   readonly #topLog: TopLog;
   readonly #top: SharedTop;
@@ -43,7 +53,6 @@ export class Monitor implements ClusterMonitor {
   constructor(options: MonitorOptions) {
     this.#options = options;
     this.#peers = new Peers(options);
-    this.#log = new ActivityLog(options.clock);
     this.#topLog = new TopLog(options.service.router, options.clock);
     const topQuestion = { ...questionOf({ kind: "top" }, topReportCodec.decode), since: topSince };
     this.#top = new SharedTop(options.clock, (done) =>
@@ -57,9 +66,19 @@ export class Monitor implements ClusterMonitor {
         ),
       ),
     );
+    this.#charts = new Charts(options, this.#peers);
+    const { log, kept } = this.#charts;
+    options.service.rpc.serve(diagnosisMethod, (_from, body, reply) => {
+      const request = codecs.request.decode(body);
+      if (request.kind === "keep")
+        reply(codecs.keptCount.encode({ count: kept.keep(request.series, request.fromMs) }));
+      else if (request.kind === "kept") reply(codecs.keptSeries.encode({ series: kept.select(request) }));
+      else reply(codecs.slowRequests.encode({ requests: options.slowLog?.recent ?? [] }));
+    });
     options.service.rpc.serve(monitorMethod, (_from, body, reply) => {
       const request = decodeMonitorRequest(body);
-      if (request.kind === "activity") return reply(encodeActivity(this.#log.after(request.afterMs)));
+      if (request.kind === "activity")
+        return reply(codecs.activity.encode({ samples: log.after(request.afterMs) }));
       if (request.kind === "top") return reply(topReportCodec.encode(this.#topLog.report()));
       const view = options.localView();
       if (view !== undefined) reply(encodeNodeView(summarise(view)));
@@ -71,11 +90,17 @@ export class Monitor implements ClusterMonitor {
    * @param latencies - the HTTP server's counts of data requests, by the buckets of `latencyBoundsMs`
    */
   start(latencies: () => readonly number[]): Cancel {
-    const stopLog = this.#log.start(() => ({ ...this.#options.totals(), latencies: latencies() }));
+    const { clock, totals, usage } = this.#options;
+    const meter = new ResourceMeter(clock, usage);
+    const stop = this.#charts.log.start({
+      totals: () => ({ ...totals(), latencies: latencies() }),
+      resources: () => meter.take(),
+    });
     const stopTop = this.#topLog.start();
     return () => {
-      stopLog();
       stopTop();
+      stop();
+      meter.stop();
     };
   }
 
@@ -83,25 +108,22 @@ export class Monitor implements ClusterMonitor {
     this.#top.get(done);
   }
 
-  activity(afterMs: number, done: (activity: ApiType<"Activity">) => void): void {
-    this.#peers.all((peers) => {
-      this.#peers.gather(
-        peers,
-        questionOf({ kind: "activity", afterMs }, decodeActivity),
-        ({ found, missing }) => {
-          const all = [[this.#options.name, this.#log.after(afterMs)] as const, ...found];
-          const sources = all.map(([name, samples]) => {
-            const last = samples.at(-1);
-            return { name, requests_per_s: last === undefined ? null : rounded(last.reads + last.writes) };
-          });
-          const samples = sumSamples(
-            all.flatMap(([, own]) => own),
-            latencyBoundsMs,
-          );
-          done({ interval_ms: sampleIntervalMs, samples, sources, missing });
-        },
-      );
-    });
+  activity(query: ActivityQuery, done: (activity: ApiType<"Activity"> | undefined) => void): void {
+    this.#charts.activity(query, done);
+  }
+
+  slowRequests(done: (slow: ApiType<"SlowRequests">) => void): void {
+    const { name, slowLog } = this.#options;
+    const question = diagnosisQuestion({ kind: "slow" }, codecs.slowRequests.decode);
+    this.#peers.all((peers) =>
+      this.#peers.gather(peers, question, ({ found, missing }) => {
+        const items = [[name, { requests: slowLog?.recent ?? [] }] as const, ...found]
+          .flatMap(([server, { requests }]) => requests.map((request) => ({ server, ...request })))
+          .sort((a, b) => b.at_ms - a.at_ms)
+          .slice(0, slowRequestsMax);
+        done({ threshold_ms: slowLog?.thresholdMs ?? 0, items, missing });
+      }),
+    );
   }
 
   views(done: (views: ApiType<"Views">) => void): void {
@@ -111,7 +133,16 @@ export class Monitor implements ClusterMonitor {
       ({ found, missing }) => {
         const own = this.#options.localView();
         const views = [...(own === undefined ? [] : [summarise(own)]), ...found.map(([, view]) => view)];
-        done({ views: views.map(viewJson), missing });
+        const { service, knownNodes, probeNats = (_nodes, none) => none([]) } = this.#options;
+        const silent = knownNodes().filter(({ name }) => missing.includes(name));
+        probeNats(silent.slice(0, probedNodesMax), (names) =>
+          done({
+            views: views.map(viewJson),
+            nats_connected: service.mesh.connected,
+            without_nats: names,
+            missing,
+          }),
+        );
       },
     );
   }

@@ -2,14 +2,7 @@
 import { fileURLToPath } from "node:url";
 import type { Settings } from "#proto";
 import { ConsulService, legacyService, RedisServer } from "#router/compat";
-import {
-  type HttpLimits,
-  HttpServer,
-  type HttpServerOptions,
-  type MetricValues,
-  nodeNames,
-  SlowLog,
-} from "#router/http";
+import { type HttpLimits, HttpServer, type HttpServerOptions, type MetricValues } from "#router/http";
 import { cryptoRandom, realClock } from "#runtime";
 import { healthValues } from "../assembly/health.ts";
 import { localView } from "../assembly/local-view.ts";
@@ -21,7 +14,7 @@ import { expiryValues } from "./certificate-expiry.ts";
 import { watchCredentials } from "./credential-watch.ts";
 import { type Credentials, reloadCredentials } from "./credentials.ts";
 import { nodeValues, tokenValues, transportValues } from "./metrics.ts";
-import { createMonitor } from "./monitor.ts";
+import { monitorWithSlowLog } from "./monitor.ts";
 import { auditTokenReload } from "./token-changes.ts";
 
 /** The build writes the dashboard to dist/web/. */
@@ -54,7 +47,8 @@ export async function startListeners(
   const service = backend.kind === "node" ? backend.node : backend.router;
   const clock = realClock();
   const ownView = () => (backend.kind === "node" ? localView(backend.node, backend.name, clock) : undefined);
-  const monitor = createMonitor({ name: backend.name, service, clock, localView: ownView });
+  const monitored = { name: backend.name, service, clock, localView: ownView };
+  const { monitor, slowLog } = monitorWithSlowLog(monitored, options, credentials.tls !== undefined);
   let current = credentials;
   service.tokens.start();
   const settings: HttpServerOptions = {
@@ -65,13 +59,7 @@ export async function startListeners(
     cache: service.routes,
     logger,
     random: cryptoRandom(),
-    slowLog: new SlowLog({
-      thresholdMs: options.slowRequestMs,
-      clock,
-      logger,
-      nodeName: nodeNames(backend.name, service.routes),
-      endedCall: () => service.router.endedCall(),
-    }),
+    slowLog,
     limits: () => limitsOf(service.settings),
     readiness: () => {
       const reasons = service.notReadyReasons();

@@ -109,6 +109,7 @@ describe("the log of slow requests", () => {
     const response = await f.send("http", "/v1/kv/private", put);
     const line = f.takeLine();
     expect(line).toMatchObject({
+      by: "(anonymous)",
       method: "PUT",
       resource: "key",
       status: 200,
@@ -152,7 +153,7 @@ describe("the log of slow requests", () => {
     await f.settle(once(socket, "data"));
     socket.destroy();
     const redis = f.takeLine();
-    expect(redis).toMatchObject({ resource: "redis", command: "SET", shard: 1 });
+    expect(redis).toMatchObject({ by: "(anonymous)", resource: "redis", command: "SET", shard: 1 });
     expect(longest(redis)).toBe("commit");
 
     const index = (await f.send("consul", "/v1/kv/private")).headers.get("x-consul-index");

@@ -1,5 +1,6 @@
 import { type AdminResponse, systemKeyspace } from "#proto";
 import { mismatchDetail } from "../state/apply/apply.ts";
+import { isRoutine } from "../state/events.ts";
 import { stateSchema } from "../state/records.ts";
 import { listAudit } from "./audit.ts";
 import { canStopNode } from "./can-stop.ts";
@@ -198,11 +199,15 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
       const since = parameters.integer("since", 0) ?? 0;
       const shard = parameters.integer("shard", 1);
       const last = parameters.integer("last", 1) ?? Number.POSITIVE_INFINITY;
+      const withRoutine = parameters.boolean("routine") ?? true;
       parameters.end();
       if (shard !== undefined && shard >= model.state.counters.shard) {
         throw new AdminError("not_found", `shard ${shard} has never existed`);
       }
-      const found = events.after(since).filter((event) => shard === undefined || event.shard === shard);
+      const found = events
+        .after(since)
+        .filter((event) => shard === undefined || event.shard === shard)
+        .filter((event) => withRoutine || !isRoutine(event));
       return list(found.slice(-last).map((event) => eventView(model, event)));
     }),
   } satisfies Record<string, Handler>),

@@ -1,3 +1,4 @@
+import { plural } from "#runtime";
 import { type GroupModel, type Model, nameOf, type Quorum, quorumsOf } from "../model/model.ts";
 
 export interface CanLose {
@@ -17,7 +18,7 @@ export function canLose(model: Model): CanLose {
   if (worst === undefined) return { nodes: 0, reason: "no groups exist yet" };
   const { margin, group, live, voters } = worst;
   const name = group.id === 0 ? "placement" : `shard ${group.id}`;
-  const count = `${name} has ${live} of ${voters} ${voters === 1 ? "voter" : "voters"} up`;
+  const count = `${name} has ${live} of ${plural(voters, "voter")} up`;
   if (margin < 0) return { nodes: 0, reason: `${count} and has lost its quorum` };
   if (margin === 0) {
     const needed = group.descriptor.replicas.filter((r) => group.working.has(r.replicaId));

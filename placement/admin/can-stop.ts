@@ -1,4 +1,5 @@
 import type { ApiType, NodeId, ReplicaDescriptor } from "#proto";
+import { plural } from "#runtime";
 import { type GroupModel, halves, isCaughtUp, type Model, nameOf } from "../model/model.ts";
 import { type AdminContext, type Respond, takeNode } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
@@ -19,7 +20,7 @@ export function canStopNode({ model }: AdminContext, parameters: Parameters, res
     blockerOf(model, group, id),
   );
   if (blockers.length > 0) {
-    const groups = blockers.length === 1 ? "1 group needs" : `${blockers.length} groups need`;
+    const groups = plural(blockers.length, "group needs", "groups need");
     throw new AdminError("blocked", `${name} cannot be stopped safely: ${groups} it for a quorum`, {
       blockers: blockers.slice(0, blockersMax),
     });
@@ -36,7 +37,7 @@ function blockerOf(model: Model, group: GroupModel, node: NodeId): ApiType<"Bloc
     const left = others.length - problems.length;
     if (left * 2 > half.length) continue;
     const why = problems.length === 0 ? "it has too few replicas" : [...new Set(problems)].join(", ");
-    const reason = `would have ${left} of ${half.length} voters: ${why}`;
+    const reason = `would have ${left} of ${plural(half.length, "voter")}: ${why}`;
     return [group === model.placement ? { reason: `placement ${reason}` } : { shard: group.id, reason }];
   }
   return [];

@@ -1,4 +1,5 @@
 import { changeSettings } from "#proto";
+import { plural } from "#runtime";
 import { type AdminContext, type PendingCheck, type RawParameters, type Respond, submit } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 
@@ -19,7 +20,7 @@ export function awaitSettingsDelivered(
     );
     return lagging.length === 0
       ? undefined
-      : `${lagging.length} nodes have not received the new settings yet`;
+      : `${plural(lagging.length, "node has", "nodes have")} not received the new settings yet`;
   };
   return (response) => {
     if (response.kind === "ok") waitFor(missing, () => respond(response));

@@ -1,4 +1,5 @@
 import { defaultSlots, isName, type KeyspaceTier, keyspaceTiers, systemKeyspace, tiersSince } from "#proto";
+import { plural } from "#runtime";
 import { defaultKeyspace, planKeyspace } from "../checkers/keyspaces.ts";
 import { keyspaceSize } from "../checkers/size-limits.ts";
 import type { Model } from "../model/model.ts";
@@ -148,7 +149,7 @@ export function awaitKeyspaceCreated(
     const shards = [...state.shards.values()].filter((row) => row.descriptor.keyspace === keyspace?.id);
     const creating = shards.filter((row) => row.creation !== undefined).length;
     if (creating === 0) return missingHistory(model, String(name));
-    return `${creating} of ${shards.length} shards of ${name} are being created`;
+    return `${creating} of ${plural(shards.length, "shard")} of ${name} ${creating === 1 ? "is" : "are"} being created`;
   };
   return whenComplete(waitFor, missing, respond);
 }
@@ -185,7 +186,7 @@ export function deleteKeyspace(context: AdminContext, parameters: Parameters, re
   }
   const shards = [...model.shards.values()].filter((shard) => shard.descriptor.keyspace === id);
   const total = shards.reduce((sum, shard) => sum + shard.present.size, 0);
-  const reason = `delete keyspace ${name} and its ${shards.length} shards`;
+  const reason = `delete keyspace ${name} and its ${plural(shards.length, "shard")}`;
   const command = { name: "keyspace.delete", id, total, reason } as const;
   submit(context, { command, status: 202, body: {}, isOperation: true }, respond);
 }

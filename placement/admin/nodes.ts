@@ -1,3 +1,4 @@
+import { plural } from "#runtime";
 import { transferableLeaders } from "../checkers/jobs.ts";
 import { halves, isVoter, type Model, type NodeModel } from "../model/model.ts";
 import { planDrain } from "../schedulers/drain-plan.ts";
@@ -171,7 +172,7 @@ export function decommissionNode(context: AdminContext, parameters: Parameters, 
   if (plan.blockers.length > 0) throw new AdminError("blocked", plan.reason, body);
   const tasks = tasksOf(plan.steps);
   const total = groupsOn(model.state, row.id).length;
-  const reason = `decommission ${row.name}: move its ${total} replicas`;
+  const reason = `decommission ${row.name}: move its ${plural(total, "replica")}`;
   const command = {
     name: "node.membership",
     id: row.id,
@@ -194,14 +195,14 @@ export function deleteNode(context: AdminContext, parameters: Parameters, respon
     const how = force ? "force only deletes a node that is down" : "decommission it first";
     throw new AdminError(
       "conflict",
-      `${row.name} is ${row.membership} and ${liveness}, and holds ${replicas} replicas: ${how}`,
+      `${row.name} is ${row.membership} and ${liveness}, and holds ${plural(replicas, "replica")}: ${how}`,
     );
   }
   const reason = isEmpty
     ? `${row.name} was deleted after being decommissioned`
     : replicas === 0
       ? `${row.name} was deleted while down: its replicas had already been rebuilt on other nodes`
-      : `${row.name} was deleted while down: its ${replicas} replicas will be rebuilt on other nodes`;
+      : `${row.name} was deleted while down: its ${plural(replicas, "replica")} will be rebuilt on other nodes`;
   const command = { name: "node.delete", id: row.id, force, reason } as const;
   const body = { name: row.name, id: row.id, deleted: true };
   submit(context, { command, status: 200, body, isOperation: false }, respond);

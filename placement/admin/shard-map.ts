@@ -1,5 +1,6 @@
 /** The listings of the dashboard's shard map. They cost far less per shard than `shards.list`. @module */
 import { type ApiType, hexOf, type NodeId } from "#proto";
+import { conditionOf } from "../model/conditions.ts";
 import { loadOf } from "../model/load.ts";
 import { roundedRate } from "../model/load-history.ts";
 import { nameOf } from "../model/model.ts";
@@ -41,6 +42,7 @@ export function shardMap({ model }: AdminContext, parameters: Parameters): ApiTy
     ids: rows.map(({ shard }) => shard.id),
     starts: rows.map(({ start }) => start),
     health: rows.map(({ shard }) => shard.health),
+    changing: rows.flatMap(({ shard }) => (conditionOf(model, shard) === "changing" ? shard.id : [])),
     replicas,
     states: rows.map(({ shard }) =>
       shard.descriptor.replicas.map((replica) => letters[replicaState(shard, replica)]).join(""),

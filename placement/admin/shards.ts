@@ -1,4 +1,5 @@
 import { areNeighbours, boundaryNear, encodeKey, inRange, type NodeId, slotOf } from "#proto";
+import { plural } from "#runtime";
 import { hostConflict } from "../checkers/jobs.ts";
 import { isOneSlot } from "../checkers/splits.ts";
 import { type GroupModel, isCaughtUp, isVoter, type Model, type NodeModel } from "../model/model.ts";
@@ -101,7 +102,7 @@ export function scatterShard(context: AdminContext, parameters: Parameters, resp
   const reason =
     tasks.length === 0
       ? `shard ${shard.id} is already on the least loaded nodes`
-      : `operator request: scatter shard ${shard.id} in ${tasks.length} steps`;
+      : `operator request: scatter shard ${shard.id} in ${plural(tasks.length, "step")}`;
   const job = { kind: "scatter", reason, shards: [shard.id], total: tasks.length, tasks } as const;
   const command = { name: "job.begin", job } as const;
   submit(context, { command, status: 202, body: {}, isOperation: true }, respond);
@@ -125,7 +126,7 @@ export function splitShard(context: AdminContext, parameters: Parameters, respon
     at === undefined
       ? { kind: "suggest", by: "size", ways: ways ?? 2 }
       : splitAt(shard, [boundaryAt(shard, at)]);
-  const how = at === undefined ? `into ${ways ?? 2} shards` : "at a key";
+  const how = at === undefined ? `into ${plural(ways ?? 2, "shard")}` : "at a key";
   const command = beginSplit(shard, `operator request: split shard ${shard.id} ${how}`, step);
   submit(context, { command, status: 202, body: {}, isOperation: true }, respond);
 }

@@ -1,3 +1,4 @@
+import { plural } from "#runtime";
 import { type AdminContext, type Respond, submit } from "./context.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
 
@@ -16,7 +17,7 @@ export function takeSnapshots(context: AdminContext, parameters: Parameters, res
   const shards = shard === undefined ? [...model.shards.keys()] : [shard];
   context.compact(shards, (snapshots) => {
     const what = shard === undefined ? "all shards" : `shard ${shard}`;
-    const reason = `operator request: compacted the logs of ${snapshots} replicas of ${what}`;
+    const reason = `operator request: compacted the logs of ${plural(snapshots, "replica")} of ${what}`;
     const command = {
       name: "logs.compacted",
       count: snapshots,

@@ -1,4 +1,5 @@
 import { defaultSlots, evenBoundaries, systemKeyspace, systemKeyspaceSince } from "#proto";
+import { plural } from "#runtime";
 import { planKeyspace } from "../checkers/keyspaces.ts";
 import type { GroupModel, Model, NodeModel } from "../model/model.ts";
 import type { Command } from "../state/commands.ts";
@@ -38,7 +39,7 @@ function planSystemKeyspace(model: Model): Command {
   const up = chosen.filter(({ liveness }) => liveness === "up");
   if (chosen.length < replicas || up.length <= replicas / 2) throw new AdminError("blocked", planned);
   const nodes = chosen.map(({ row }) => row.id);
-  const reason = `keyspace ${systemKeyspace}: 1 shard with ${replicas} replicas`;
+  const reason = `keyspace ${systemKeyspace}: 1 shard with ${plural(replicas, "replica")}`;
   return {
     name: "keyspace.create",
     ...spec,

@@ -1,5 +1,6 @@
 /** What the admin API and the metrics report about tiers. @module */
 import { type ApiType, temperatureOf } from "#proto";
+import { plural } from "#runtime";
 import { tierProgress, tierReason } from "../checkers/temperatures.ts";
 import { loadOf, loadsByNode } from "../model/load.ts";
 import { bytesOf, type GroupModel, isVoter, type Model } from "../model/model.ts";
@@ -63,7 +64,7 @@ export function shardTierView(model: Model, shard: GroupModel): ApiType<"ShardTi
   const unit = model.tierUnits.get(shard.id);
   const name = tierOfShard(model.state, shard.id);
   const misplaced = misplacedReplicas(model, shard);
-  const count = misplaced === 1 ? "1 replica is" : `${misplaced} replicas are`;
+  const count = plural(misplaced, "replica is", "replicas are");
   const rest = misplaced === 0 ? "" : `; ${count} not on ${name} nodes: ${whyMisplaced(model, shard)}`;
   return {
     name,

@@ -1,17 +1,19 @@
 import { type ApiType, hexOf, type KeyspaceDescriptor, type ReplicaDescriptor, systemKeyspace } from "#proto";
 import { remainingWork, taskBlocker } from "../checkers/jobs.ts";
 import { keyspaceSize } from "../checkers/size-limits.ts";
+import { conditionOf, isJoining } from "../model/conditions.ts";
 import { loadOf } from "../model/load.ts";
 import { type GroupModel, type Model, type NodeModel, nameOf } from "../model/model.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import { groupOf } from "../operators/progress.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { etaOf, planDecommission } from "../schedulers/plans.ts";
-import type { PlacementEvent } from "../state/events.ts";
+import { isRoutine, type PlacementEvent } from "../state/events.ts";
 import type { JobRow, OperationRow, Step, Task } from "../state/records.ts";
 import { findKeyspace } from "../state/state.ts";
 import { tierOfNode, tierOfShard } from "../state/tiers.ts";
 import { canLose } from "./can-lose.ts";
+import { conditionsView, isInternal } from "./condition-views.ts";
 import { isoOf } from "./iso.ts";
 import { isListed } from "./system-keyspace.ts";
 import { shardTemperature, shardTierView, tiersView } from "./tier-views.ts";
@@ -45,6 +47,7 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
       under_replicated: health("under_replicated"),
       leaderless: health("leaderless"),
     },
+    shard_conditions: conditionsView(model),
     keyspaces_created: serialOf(model, state.counters.keyspace) - 1,
     can_lose: canLose(model),
     config: { ...state.settings },
@@ -56,6 +59,11 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
 export function nodeView(model: Model, node: NodeModel): ApiType<"Node"> {
   const { row, reported, liveness } = node;
   const groups = [...model.shards.values()].filter(isListed);
+  const held = (some: readonly GroupModel[]): { replicas: number; leaders: number } => ({
+    replicas: some.filter((g) => g.descriptor.replicas.some((r) => r.nodeId === row.id)).length,
+    leaders: some.filter((g) => g.leader?.nodeId === row.id).length,
+  });
+  const internal = held(groups.filter(isInternal));
   return {
     name: row.name,
     id: row.id,
@@ -69,8 +77,9 @@ export function nodeView(model: Model, node: NodeModel): ApiType<"Node"> {
     weight: row.weight,
     version: reported?.info.version ?? row.version,
     supports: reported?.info.supports ?? row.supports,
-    replicas: groups.filter((g) => g.descriptor.replicas.some((r) => r.nodeId === row.id)).length,
-    leaders: groups.filter((g) => g.leader?.nodeId === row.id).length,
+    ...held(groups),
+    ...(internal.replicas === 0 ? {} : { internal }),
+    ...(isJoining(model, node) ? { joining: true } : {}),
     bytes: reported?.bytes ?? null,
     disk_free_bytes: reported?.diskFreeBytes ?? null,
     heartbeat_age_ms: reported === undefined ? null : Math.round(model.nowMs - reported.lastSeenMs),
@@ -101,6 +110,7 @@ export function shardView(model: Model, shard: GroupModel): ApiType<"Shard"> {
     tier: tierOfShard(model.state, shard.id),
     temperature: shardTemperature(model, shard),
     health: shard.health,
+    condition: conditionOf(model, shard),
     ...(shard.operation === undefined ? {} : { operation: String(shard.operation.id) }),
   };
 }
@@ -333,6 +343,7 @@ export function eventView(model: Model, event: PlacementEvent): ApiType<"Event">
     at: isoOf(event.atMicros),
     kind: event.kind,
     reason: event.reason,
+    ...(isRoutine(event) ? { routine: true } : {}),
     ...(event.shard === undefined ? {} : { shard: event.shard }),
     ...(event.node === undefined ? {} : { node: nameOf(model, event.node) }),
   };

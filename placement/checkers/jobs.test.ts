@@ -74,7 +74,7 @@ it("a failed rebalance reports the reason", () => {
       name: "job.end",
       id: 7,
       state: "failed",
-      detail: "1 of 1 steps failed, for example shard 1: n3 is down",
+      detail: "1 of 1 step failed, for example shard 1: n3 is down",
     },
   ]);
 });

@@ -1,4 +1,5 @@
 import type { NodeId } from "#proto";
+import { plural } from "#runtime";
 import {
   type Checker,
   type GroupModel,
@@ -50,7 +51,7 @@ function progress(model: Model, job: JobRow, limiter: MoveLimiter): Command[] {
   const [first] = failures;
   if (first === undefined) return [complete];
   const why = first.detail === undefined ? "" : `, for example shard ${first.shard}: ${first.detail}`;
-  const detail = `${failures.length} of ${job.tasks.length} steps failed${why}`;
+  const detail = `${failures.length} of ${plural(job.tasks.length, "step")} failed${why}`;
   return [{ name: "job.end", id, state: "failed", detail }];
 }
 

@@ -1,5 +1,7 @@
 import { defaultSlots, evenBoundaries, type KeyspaceTier, type Partition } from "#proto";
+import { plural } from "#runtime";
 import { type Checker, type Model, missingInitialReplicas, nameOf } from "../model/model.ts";
+import { obstacleText, unusableNodes } from "../model/obstacles.ts";
 import { countHosts, needsDistinctHosts } from "../planner/failure-domains.ts";
 import { type Site, spreadShards } from "../planner/initial-placement.ts";
 import type { Command } from "../state/commands.ts";
@@ -69,9 +71,11 @@ export function planKeyspace(
   );
   const placements = spreadShards(sites, spec.shards, spec.replicas, { existing, distinctHosts });
   if (placements === undefined) {
+    const unusable = unusableNodes(model);
+    const cause = unusable.length === 0 ? "" : `, because ${obstacleText(unusable)}`;
     if (sites.length >= spec.replicas)
-      return `keyspace ${spec.keyspace} needs ${spec.replicas} hosts, but the available nodes are on ${countHosts(sites)}`;
-    return `keyspace ${spec.keyspace} needs ${spec.replicas} nodes, but only ${sites.length} are available`;
+      return `keyspace ${spec.keyspace} needs ${plural(spec.replicas, "host")}, but the available nodes are on ${countHosts(sites)}${cause}`;
+    return `keyspace ${spec.keyspace} needs ${plural(spec.replicas, "node")}, but only ${plural(sites.length, "is", "are")} available${cause}`;
   }
   const { keyspace, partition, slots, replicas, historyMs = 0 } = spec;
   // The keys of a range keyspace are not known yet, so the first two bytes are divided evenly. Splits adjust
@@ -82,7 +86,7 @@ export function planKeyspace(
     .filter(({ id, isOffTier }) => !isOffTier || used.has(id))
     .map((site) => nameOf(model, site.id))
     .join(", ");
-  const reason = `keyspace ${keyspace}: ${spec.shards} shards with ${replicas} replicas each on ${names}`;
+  const reason = `keyspace ${keyspace}: ${plural(spec.shards, "shard")} with ${plural(replicas, "replica")}${spec.shards === 1 ? "" : " each"} on ${names}`;
   const own = spec.ownReplicas === true ? ({ ownReplicas: true } as const) : {};
   const history = historyMs === 0 ? {} : { historyMs };
   const command = { keyspace, partition, slots, replicas, bounds, placements, reason, ...own, ...history };

@@ -1,4 +1,5 @@
 import type { NodeId } from "#proto";
+import { plural } from "#runtime";
 import {
   type Checker,
   type GroupModel,
@@ -80,7 +81,7 @@ export const checkPlacementVoters: Checker = (model) => {
   const steps = stepsTo(placement, target);
   if (steps.length === 0) return [];
   const names = [...target].map((node) => nameOf(model, node)).join(", ");
-  const reason = `placement has ${voters.length} voters and should have ${target.size}: ${names}`;
+  const reason = `placement has ${plural(voters.length, "voter")} and should have ${target.size}: ${names}`;
   return [{ name: "operation.begin", kind: "placement_voters", group: 0, reason, steps }];
 };
 

@@ -1,4 +1,5 @@
 import type { NodeId } from "#proto";
+import { plural } from "#runtime";
 import {
   type Checker,
   type GroupModel,
@@ -64,7 +65,7 @@ function grow(model: Model, layout: Layout, shard: GroupModel, limiter: MoveLimi
   if (!moves.every((move) => limiter.has(move))) return undefined;
   for (const move of moves) limiter.take(move);
   const names = `${nameOf(model, first)} and ${nameOf(model, second)}`;
-  const reason = `shard ${shard.id} has ${held.length} of ${shard.keyspace?.replicas} replicas: add replicas on ${names}`;
+  const reason = `shard ${shard.id} has ${held.length} of ${plural(shard.keyspace?.replicas ?? 0, "replica")}: add replicas on ${names}`;
   const begun = beginMove(shard, { to: first }, { kind: "replica_count", reason });
   return { ...begun, steps: stepsTo(shard, new Set([...held, first, second])) };
 }
@@ -79,7 +80,7 @@ function shrink(model: Model, layout: Layout, shard: GroupModel, limiter: MoveLi
   if (first === undefined || removed.length < 2 || !limiter.has({ from: first, bytes: 0 })) return undefined;
   limiter.take({ from: first, bytes: 0 });
   const names = removed.map((node) => nameOf(model, node)).join(" and ");
-  const reason = `shard ${shard.id} has ${held.length} replicas and needs ${shard.keyspace?.replicas}: remove the replicas on ${names}`;
+  const reason = `shard ${shard.id} has ${plural(held.length, "replica")} and needs ${shard.keyspace?.replicas}: remove the replicas on ${names}`;
   const begun = beginMove(shard, { from: first }, { kind: "replica_count", reason });
   return { ...begun, steps: stepsTo(shard, new Set(kept)) };
 }
@@ -127,9 +128,9 @@ export function tooFewNodes(model: Model): string[] {
   const staying = all.filter((row) => isStaying(row.membership));
   return [...model.state.keyspaces.values()].flatMap(({ name, replicas }) => {
     const isByHost = staying.length >= replicas && needsDistinctHosts(all, replicas);
-    const [count, what] = isByHost ? [countHosts(staying), "hosts"] : [staying.length, "nodes"];
+    const [count, what] = isByHost ? [countHosts(staying), "host"] : [staying.length, "node"];
     return count >= replicas
       ? []
-      : `keyspace ${name} needs ${replicas} replicas, but only ${count} ${what} can hold them: start ${replicas - count} more or lower the replicas setting`;
+      : `keyspace ${name} needs ${plural(replicas, "replica")}, but only ${plural(count, what)} can hold them: start ${replicas - count} more or lower the replicas setting`;
   });
 }

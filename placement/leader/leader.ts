@@ -25,6 +25,7 @@ import { fingerprint } from "../admin/fingerprint.ts";
 import { whyNotReplaceable } from "../checkers/replacement.ts";
 import type { PlacementDependencies } from "../dependencies.ts";
 import { AgeTracker } from "../model/ages.ts";
+import { isJoining, troublesOf } from "../model/conditions.ts";
 import type { Liveness } from "../model/liveness.ts";
 import { LoadHistory } from "../model/load-history.ts";
 import { buildModel, buildNodes, type Model, type ModelInput, nameOf } from "../model/model.ts";
@@ -84,6 +85,7 @@ export class Leader {
   readonly plans: PlanCache;
   readonly loads: LoadHistory = new LoadHistory();
   #lastModel: Model | undefined;
+  #troubles: Model["troubles"] | undefined;
   #active = false;
   #stopped = false;
   #termStartMs = 0;
@@ -232,7 +234,13 @@ export class Leader {
     );
     this.#lastModel = model;
     const routersSupport = this.#routers.supported(input.nowMs, this.#termStartMs);
-    return { ...model, routersSupport, tierUnits: this.#temperatures.update(model) };
+    this.#troubles = troublesOf(model, this.#troubles);
+    return {
+      ...model,
+      routersSupport,
+      tierUnits: this.#temperatures.update(model),
+      troubles: this.#troubles,
+    };
   }
 
   /** Schedules a pass after a report or an applied entry. Changes in quick succession share one pass. */
@@ -528,9 +536,10 @@ export class Leader {
   // ── Events ──
 
   #emitEvents(model: Model): void {
-    for (const [id, { liveness, reported, row }] of model.nodes) {
+    for (const [id, node] of model.nodes) {
+      const { liveness, reported, row } = node;
       const before = this.#liveness.get(id);
-      if (before === liveness) continue;
+      if (before === liveness || (before === undefined && isJoining(model, node))) continue;
       this.#liveness.set(id, liveness);
       // At the start of a term, a node that is up is not an event.
       if (before === undefined && liveness === "up") continue;

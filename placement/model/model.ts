@@ -16,6 +16,7 @@ import type { Ages } from "./ages.ts";
 import { type Liveness, livenessOf } from "./liveness.ts";
 import { clockOffset, type ReportedNode, type ReportStore, skewedClocks } from "./reports.ts";
 import type { TierUnits } from "./tier-unit.ts";
+import type { Troubles } from "./trouble.ts";
 
 /** A node must have been reporting for this long before it receives leaders. */
 const settledAfterMs = 3_000;
@@ -86,6 +87,7 @@ export interface Model {
   readonly placement: GroupModel;
   /** The temperature history of the shards whose keyspace has the tier `auto`. */
   readonly tierUnits: TierUnits;
+  readonly troubles: Troubles;
 }
 
 export interface ModelInput {
@@ -140,6 +142,7 @@ export function buildModel(input: ModelInput & { readonly ages: Ages }, previous
     shards,
     placement,
     tierUnits: new Map(),
+    troubles: new Map(),
   };
 }
 

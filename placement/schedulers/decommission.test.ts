@@ -39,6 +39,19 @@ describe("planDecommission", () => {
     expect(steps.map(({ shard, from, to }) => ({ shard, from, to }))).toEqual([{ shard: 1, from: 1, to: 4 }]);
   });
 
+  it("names a suspect node as the cause, and asks for another node only if that would not do", () => {
+    const reasons = (model: Model): string[] =>
+      planDecommission(model, 1).blockers.map(({ reason }) => reason);
+    expect(reasons(silent(roomy(4), 4))).toEqual([
+      "1 shard on n1 has 3 replicas, but only 2 other nodes can hold them, because n4 is suspect: try again when n4 is up",
+    ]);
+    expect(reasons(modelOf(3, [{ id: 1, on: [1, 2, 3] }]))[0]).toMatch(/hold them: start another node$/);
+    const labels = (node: number) => ({ host: `h${node === 4 ? 3 : node}` });
+    expect(reasons(silent(modelOf(5, [{ id: 1, on: [1, 2, 3] }], { labels, voters: [1, 2, 4] }), 5))[0]).toBe(
+      "no node can take shard 1 now, because n5 is suspect: try again when n5 is up",
+    );
+  });
+
   it("is blocked by a shard without a quorum", () => {
     const { blockers } = planDecommission(silent(leaderless(roomy(5), 1), 2, 3), 1);
     expect(blockers).toMatchObject([{ shard: 1, reason: expect.stringContaining("no leader") }]);

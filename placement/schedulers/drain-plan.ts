@@ -1,5 +1,6 @@
 /** The plan of a drain. Without one, the draining node chooses its leaders' successors (R35). @module */
 import type { NodeId } from "#proto";
+import { plural } from "#runtime";
 import { taskBlocker } from "../checkers/jobs.ts";
 import { isVoter, type Model, nameOf } from "../model/model.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
@@ -55,7 +56,7 @@ export function planDrain(model: Model, node: NodeId, blockers: readonly Blocker
     reason:
       blockers.length > 0
         ? `${name} cannot be drained now`
-        : `transfer ${steps.length} leaders off ${name}, which keeps its replicas`,
+        : `transfer ${plural(steps.length, "leader")} off ${name}, which keeps its replicas`,
   };
 }
 

@@ -1,8 +1,10 @@
 import { type NodeId, tiers } from "#proto";
+import { plural } from "#runtime";
 import { hostConflict, newTask } from "../checkers/jobs.ts";
 import { canReplacePlacementVoter } from "../checkers/membership.ts";
 import { tooFewNodes } from "../checkers/replica-count.ts";
 import { canHaveLeader, type GroupModel, isStaying, isVoter, type Model, nameOf } from "../model/model.ts";
+import { obstacleText, unusableNodes } from "../model/obstacles.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { Layout, type ReplicaMove, spread } from "../planner/layout.ts";
 import type { Leadership } from "../planner/leader-moves.ts";
@@ -58,8 +60,8 @@ export function planRebalance(model: Model): Plan {
     etaMs: etaOf(model, steps),
     reason:
       steps.length === 0
-        ? `nothing to do: replicas and leaders are balanced across ${layout.nodes.size} nodes`
-        : `move ${steps.length - transfers.length} replicas and transfer ${transfers.length} leaders to balance the nodes${tiering.length === 0 ? "" : `; ${tiering.length} of the moves change tier`}`,
+        ? `nothing to do: replicas and leaders are balanced across ${plural(layout.nodes.size, "node")}`
+        : `move ${plural(steps.length - transfers.length, "replica")} and transfer ${plural(transfers.length, "leader")} to balance the nodes${tiering.length === 0 ? "" : `; ${plural(tiering.length, "of the moves changes", "of the moves change")} tier`}`,
   };
 }
 
@@ -164,7 +166,7 @@ function tierBlockers(model: Model, layout: Layout): Blocker[] {
     counts.set(obstacle, (counts.get(obstacle) ?? 0) + 1);
   }
   return [...counts].map(([why, count]) => ({
-    reason: `${count} shards keep replicas outside their tier: ${why}`,
+    reason: `${plural(count, "shard keeps replicas outside its", "shards keep replicas outside their")} tier: ${why}`,
   }));
 }
 
@@ -201,7 +203,7 @@ export function planDecommission(model: Model, node: NodeId): Plan {
         ? `${name} cannot be decommissioned now`
         : steps.length === 0
           ? `${name} holds no shard replicas`
-          : `move ${steps.length} replicas off ${name}`,
+          : `move ${plural(steps.length, "replica")} off ${name}`,
   };
 }
 
@@ -210,21 +212,27 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
   const name = nameOf(model, node);
   const usable = [...model.nodes.values()].filter((n) => n.usable && n.row.id !== node).map((n) => n.row.id);
   const others = usable.length;
+  // A node that is only suspect, for example, is the cause if the plan would work with it.
+  const unusable = unusableNodes(model).filter(({ row }) => row.id !== node);
   const short = stuck.filter(({ shard }) => shard.movable && shard.on.length > others);
   if (short.length > 0) {
     const size = Math.max(...short.map(({ shard }) => shard.on.length));
-    blockers.push({
-      node,
-      reason: `${short.length} shards on ${name} have ${size} replicas, but only ${others} other nodes can hold them: start another node`,
-    });
+    const lack = `${plural(short.length, `shard on ${name} has`, `shards on ${name} have`)} ${plural(size, "replica")}, but only ${plural(others, "other node")} can hold them`;
+    const rest =
+      others + unusable.length >= size ? `, because ${obstacleText(unusable)}` : ": start another node";
+    blockers.push({ node, reason: lack + rest });
   }
   for (const { shard } of stuck) {
     const group = model.shards.get(shard.id);
     if (group === undefined || short.some((s) => s.shard === shard)) continue;
+    const isTarget = (to: NodeId): boolean =>
+      !shard.on.includes(to) && hostConflict(model, group, node, to) === undefined;
+    const awaited = unusable.filter(({ row }) => isTarget(row.id));
     if (!canHaveLeader(model, group)) blockers.push(...leaderless(model, [group]));
-    else if (
-      usable.every((to) => shard.on.includes(to) || hostConflict(model, group, node, to) !== undefined)
-    ) {
+    else if (awaited.length > 0) {
+      const reason = `no node can take shard ${shard.id} now, because ${obstacleText(awaited)}`;
+      blockers.push({ shard: shard.id, reason });
+    } else if (!usable.some(isTarget)) {
       const reason = `every other host has a replica of shard ${shard.id}: start a node on another host`;
       blockers.push({ shard: shard.id, reason });
     } else {
@@ -234,10 +242,19 @@ function decommissionBlockers(model: Model, node: NodeId, { stuck }: Evacuation)
   }
   const isPlacementVoter = model.placement.descriptor.replicas.some((r) => isVoter(r) && r.nodeId === node);
   if (isPlacementVoter && !canReplacePlacementVoter(model, node)) {
-    const voters = model.placement.descriptor.replicas.filter(isVoter).length;
+    const voters = model.placement.descriptor.replicas.filter(isVoter).map(({ nodeId }) => nodeId);
+    const awaited = unusable.filter(({ row, liveness }) => liveness === "down" || !voters.includes(row.id));
+    const role =
+      voters.length === 1
+        ? "the only placement voter"
+        : `one of the ${plural(voters.length, "placement voter")}`;
+    const rest =
+      awaited.length > 0
+        ? `, because ${obstacleText(awaited)}`
+        : ": start another node or lower placement_replicas";
     blockers.push({
       node,
-      reason: `${name} is one of the ${voters} placement voters and no other node can replace it: start another node or lower placement_replicas`,
+      reason: `${name} is ${role} and no other node can replace it${rest}`,
     });
   }
   return blockers;

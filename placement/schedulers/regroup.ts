@@ -1,3 +1,4 @@
+import { plural } from "#runtime";
 import { newTask } from "../checkers/jobs.ts";
 import { type Checker, isStaying, type Model, nameOf } from "../model/model.ts";
 import { buildLayout } from "../planner/build-layout.ts";
@@ -35,7 +36,7 @@ export const regroupForNewNodes: Checker = (model) => {
   const tasks = moves.map(
     (move): Task => ({ ...move, ...newTask, action: "move", reason: regroupReason(model, layout, move) }),
   );
-  const reason = `nodes have joined: move ${tasks.length} replicas to balance them in ${layout.copysets.length} copysets`;
+  const reason = `nodes have joined: move ${plural(tasks.length, "replica")} to balance them in ${plural(layout.copysets.length, "copyset")}`;
   return [{ name: "job.begin", job: { kind: "rebalance", reason, shards: [], total: tasks.length, tasks } }];
 };
 

@@ -115,7 +115,7 @@ describe("moves between tiers", () => {
       const nodes = tier === "cold" ? cold : warm;
       expect(planRebalance(model).blockers).toEqual([
         {
-          reason: `1 shards keep replicas outside their tier: the cluster has ${nodes} ${tier} nodes for 3 replicas`,
+          reason: `1 shard keeps replicas outside its tier: the cluster has ${nodes} ${tier} nodes for 3 replicas`,
         },
       ]);
     },

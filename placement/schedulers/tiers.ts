@@ -1,3 +1,4 @@
+import { plural } from "#runtime";
 import { isMovingJobRunning } from "../checkers/jobs.ts";
 import { tierReason } from "../checkers/temperatures.ts";
 import { type Checker, type GroupModel, isStaying, isVoter, type Model, nameOf } from "../model/model.ts";
@@ -41,6 +42,6 @@ export function tierObstacle({ state }: Model, { id: shard, descriptor }: GroupM
     ({ id, membership }) => isStaying(membership) && tierOfNode(state, id) === tier,
   );
   return nodes.length < descriptor.replicas.length
-    ? `the cluster has ${nodes.length} ${tier} nodes for ${descriptor.replicas.length} replicas`
+    ? `the cluster has ${plural(nodes.length, `${tier} node`)} for ${plural(descriptor.replicas.length, "replica")}`
     : `no other ${tier} node is healthy, has enough free space and keeps the replicas in different zones and hosts`;
 }

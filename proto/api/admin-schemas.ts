@@ -44,6 +44,7 @@ export const adminSchemas = {
           leaderless: { type: "integer" },
         },
       },
+      shard_conditions: { $ref: "#/components/schemas/ShardConditions" },
       keyspaces_created: {
         description: "The `serial` of the latest keyspace, even if it is deleted",
         type: "integer",
@@ -168,6 +169,17 @@ export const adminSchemas = {
       },
       replicas: { type: "integer" },
       leaders: { type: "integer" },
+      internal: {
+        description:
+          "The part of `replicas` and `leaders` in the internal keyspace, which counts only while it is unhealthy",
+        type: "object",
+        required: ["replicas", "leaders"],
+        properties: { replicas: { type: "integer" }, leaders: { type: "integer" } },
+      },
+      joining: {
+        description: "True if the node is suspect only because it has just joined",
+        type: "boolean",
+      },
       bytes: { type: ["integer", "null"] },
       disk_free_bytes: { type: ["integer", "null"] },
       heartbeat_age_ms: { type: ["integer", "null"] },
@@ -300,6 +312,11 @@ export const adminSchemas = {
       tier: { description: "The tier on which the shard belongs", type: "string", enum: ["warm", "cold"] },
       temperature: { description: "Writes and reads that miss memory, per second", type: ["number", "null"] },
       health: { type: "string", enum: ["healthy", "under_replicated", "leaderless"] },
+      condition: {
+        description: "What `health` means; see `ConditionCounts`",
+        type: "string",
+        enum: ["healthy", "changing", "degraded", "unavailable"],
+      },
       operation: { description: "The id of the operation that is running on the shard", type: "string" },
     },
   },
@@ -509,6 +526,7 @@ export const adminSchemas = {
       node: { type: "string" },
       at: { type: "string" },
       cluster_id: { type: "string" },
+      nats_connected: { type: "boolean" },
       nodes: {
         description: "The other nodes that this node knows of",
         type: "array",
@@ -563,6 +581,10 @@ export const adminSchemas = {
       at: { type: "string" },
       kind: { type: "string" },
       reason: { type: "string" },
+      routine: {
+        description: "True for a step of everyday work on one shard, such as a move",
+        type: "boolean",
+      },
       shard: { type: "integer" },
       node: { type: "string" },
     },

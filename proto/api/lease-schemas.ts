@@ -48,9 +48,18 @@ export const leaseSchemas = {
       id: { $ref: "#/components/schemas/LeaseId" },
       ttl_ms: { type: ["integer", "null"] },
       expires: { type: ["string", "null"], format: "date-time" },
+      key_count: {
+        description: "The attached keys. One that was just overwritten or deleted may still count",
+        type: "integer",
+      },
     },
     examples: [
-      { id: "3f6c1b9e-7a42-d0c5-91e8-5b2a6f04c7d3", ttl_ms: 30000, expires: "2026-12-17T12:00:00.000Z" },
+      {
+        id: "3f6c1b9e-7a42-d0c5-91e8-5b2a6f04c7d3",
+        ttl_ms: 30000,
+        expires: "2026-12-17T12:00:00.000Z",
+        key_count: 1,
+      },
     ],
   },
   Lease: {

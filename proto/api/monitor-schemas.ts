@@ -28,7 +28,7 @@ export const monitorSchemas = {
     },
   },
   Activity: {
-    description: "Request rates of the last 15 minutes, added over the nodes and routers that responded",
+    description: "Request rates of the last 15 minutes, added over the nodes and routers, also stopped ones",
     type: "object",
     required: ["interval_ms", "samples", "sources", "missing"],
     properties: {
@@ -45,7 +45,7 @@ export const monitorSchemas = {
       },
       missing: {
         description:
-          "The processes that the samples omit. Below cluster version 5, these are all other nodes",
+          "The processes that did not respond. From cluster version 6, their earlier samples still count. Below version 5, these are all other nodes",
         type: "array",
         items: { type: "string" },
       },
@@ -62,6 +62,7 @@ export const monitorSchemas = {
       p50_ms: { description: "Latency of HTTP data requests, from a histogram", type: ["number", "null"] },
       p99_ms: { type: ["number", "null"] },
       cache_hit_rate: { description: "Of the row cache, from 0 to 1", type: ["number", "null"] },
+      resources: { $ref: "#/components/schemas/Resources" },
     },
   },
   Views: {
@@ -70,6 +71,13 @@ export const monitorSchemas = {
     required: ["views", "missing"],
     properties: {
       views: { type: "array", items: { $ref: "#/components/schemas/View" } },
+      nats_connected: { description: "Of the server that responded", type: "boolean" },
+      without_nats: {
+        description:
+          "The nodes of `missing` whose `/readyz` says that they run, but are not connected to NATS",
+        type: "array",
+        items: { type: "string" },
+      },
       missing: {
         description: "The nodes without a view. Below cluster version 5, these are all other nodes",
         type: "array",
@@ -104,7 +112,8 @@ export const monitorSchemas = {
     },
   },
   ShardMap: {
-    description: "All shards of a keyspace in key order. Each array from `ids` on has one element per shard",
+    description:
+      "All shards of a keyspace in key order. Each array but `nodes` and `changing` has one element per shard",
     type: "object",
     required: ["nodes", "ids", "starts", "health", "replicas", "states", "bytes", "reads", "writes"],
     properties: {
@@ -114,6 +123,11 @@ export const monitorSchemas = {
       health: {
         type: "array",
         items: { type: "string", enum: ["healthy", "under_replicated", "leaderless"] },
+      },
+      changing: {
+        description: "The ids of the shards whose `condition` is `changing`",
+        type: "array",
+        items: { type: "integer" },
       },
       replicas: {
         description: "The node of each replica, as an index into `nodes`",

@@ -1,6 +1,7 @@
 import { adminSchemas } from "./admin-schemas.ts";
 import { auditSchemas } from "./audit-schemas.ts";
 import { dataSchemas } from "./data-schemas.ts";
+import { diagnosisSchemas } from "./diagnosis-schemas.ts";
 import { historySchemas } from "./history-schemas.ts";
 import { leaseSchemas } from "./lease-schemas.ts";
 import { monitorSchemas } from "./monitor-schemas.ts";
@@ -18,6 +19,7 @@ type Schemas = typeof adminSchemas &
   typeof standbySchemas &
   typeof tokenSchemas &
   typeof dataSchemas &
+  typeof diagnosisSchemas &
   typeof historySchemas &
   typeof undoSchemas &
   typeof leaseSchemas &
@@ -44,6 +46,7 @@ export const apiSchemas: Schemas = {
   ...auditSchemas,
   ...monitorSchemas,
   ...topSchemas,
+  ...diagnosisSchemas,
 };
 
 export type SchemaName = keyof Schemas;

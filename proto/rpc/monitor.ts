@@ -13,22 +13,6 @@ export type MonitorRequest =
   | { readonly kind: "top" }
   | { readonly kind: "view" };
 
-/**
- * The work of one process in one interval. All values are per second, so those of several processes can be
- * added.
- */
-export interface ActivitySample {
-  /** The end of the interval, in ms since 1970. */
-  readonly atMs: number;
-  readonly reads: number;
-  readonly writes: number;
-  readonly errors: number;
-  readonly cacheHits: number;
-  readonly cacheMisses: number;
-  /** HTTP data requests by latency bucket, not cumulative. The last bucket is unbounded. */
-  readonly latencies: readonly number[];
-}
-
 /** A summary of one node's `LocalView`, whose size does not depend on the number of healthy shards. */
 export interface NodeView {
   readonly node: string;
@@ -50,28 +34,6 @@ export function decodeMonitorRequest(bytes: Uint8Array): MonitorRequest {
   const f = FieldReader.of(bytes, "monitor request");
   const kind = f.choice(["activity", "view", "top"] as const);
   return kind === "activity" ? { kind, afterMs: f.integer() } : { kind };
-}
-
-export function encodeActivity(samples: readonly ActivitySample[]): Uint8Array {
-  return encode([
-    samples.map((s) => [s.atMs, s.reads, s.writes, s.errors, s.cacheHits, s.cacheMisses, s.latencies]),
-  ]);
-}
-
-/** @throws ProtocolError */
-export function decodeActivity(bytes: Uint8Array): ActivitySample[] {
-  return FieldReader.of(bytes, "activity").list((element) => {
-    const f = new FieldReader(element, "activity sample");
-    return {
-      atMs: f.integer(),
-      reads: f.number(),
-      writes: f.number(),
-      errors: f.number(),
-      cacheHits: f.number(),
-      cacheMisses: f.number(),
-      latencies: f.list((count) => new FieldReader([count], "latency bucket").number()),
-    };
-  });
 }
 
 export function encodeNodeView(v: NodeView): Uint8Array {

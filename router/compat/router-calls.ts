@@ -14,7 +14,7 @@ import {
   type TxnIntent,
   type TxnOutcome,
 } from "#router/routing";
-import type { Clock } from "#runtime";
+import { type Clock, plural } from "#runtime";
 
 /** An intent without its timeout, which is derived from the deadline of the request. */
 type WithoutTimeout<Intent> = Omit<Intent, "timeoutMs">;
@@ -116,7 +116,10 @@ export class RouterCalls {
     onDeleted({ count: deleted, action });
     if (rest === undefined) return deleted;
     throw problemOf(
-      { ...outOfTime, detail: `deleted ${deleted} keys before the timeout; retry to delete the rest` },
+      {
+        ...outOfTime,
+        detail: `deleted ${plural(deleted, "key")} before the timeout; retry to delete the rest`,
+      },
       "",
     );
   }

@@ -20,7 +20,7 @@ export {
   type TokenRule,
 } from "./auth/access.ts";
 export { Authenticator, type TokenSources } from "./auth/authenticator.ts";
-export type { ClusterMonitor } from "./handlers/dashboard.ts";
+export type { ActivityQuery, ClusterMonitor } from "./handlers/dashboard.ts";
 export { type NodeName, nodeNames, problemOf, servedHead } from "./handlers/failures.ts";
 export { sandboxHead } from "./handlers/key.ts";
 export { deletableBy } from "./handlers/leases.ts";

@@ -106,6 +106,8 @@ export class ApiService implements Service {
       access: (exchange) => dashboard.access(exchange),
       activity: (exchange) => dashboard.activity(exchange),
       top: (exchange) => dashboard.top(exchange),
+      slowRequests: (exchange) => dashboard.slowRequests(exchange),
+      settingDescriptions: (exchange) => dashboard.settingDescriptions(exchange),
       views: (exchange) => dashboard.views(exchange),
       healthz: (exchange) => pages.healthz(exchange),
       readyz: (exchange) => pages.readyz(exchange),

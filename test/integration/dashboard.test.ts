@@ -110,6 +110,7 @@ it("a key and a value that are markup stay text", async () => {
   await region("Keys").getByText(markup).click();
   expect(await page.getByLabel("Stored value").inputValue()).toBe(`<script>alert(2)</script>${markup}`);
   expect(await region("Value").getByRole("heading").textContent()).toBe(markup);
+  await see(/^Modified\d\d:\d\d:\d\d$/, region("Value"));
   expect(await page.locator("main img, main script").count()).toBe(0);
 });
 
@@ -177,7 +178,10 @@ it("lists a lease with its keys, and revokes it only after a confirmation", asyn
   await using lease = await kv.lease({ ttl: "5m" });
   await kv.put("app/held", "x", { lease });
   await open("Leases");
-  await region("Live leases").getByText(lease.id).click();
+  await region("Live leases")
+    .getByRole("row", { name: `${lease.id} 1 5 min` })
+    .getByRole("link")
+    .click();
   await see("app/held", region("Attached keys"));
   await button("Revoke…").click();
   await page.keyboard.press("Enter");
@@ -198,12 +202,29 @@ it("opens a shard from the map by keyboard, and says why it is there", async () 
   await see("copyset", region("Why it is here"));
 });
 
+it("changes a setting after a confirmation, and shows why the server rejects a bad one", async () => {
+  await open("Settings");
+  await button("Change down_after_ms").click();
+  await page.getByLabel("New value").fill("1s");
+  await confirm("Save…", "Change setting");
+  await see("down_after_ms: must not be below suspect_after_ms");
+  await page.getByLabel("New value").fill("6m");
+  await confirm("Save…", "Change setting");
+  await page.getByRole("row", { name: "down_after_ms 6m 5m A node that has not reported" }).waitFor();
+  expect((await kv.admin.getCluster()).config["down_after_ms"]).toBe(360_000);
+});
+
 it("a read token is offered no change, and the server accepts none", async () => {
   await switchTo("read-secret");
   changes.length = 0;
   await open("Plans");
   await see("needs an admin token");
   expect(await page.locator("main").getByRole("button").count()).toBe(0);
+  await open("Settings");
+  await see("split_qps", region("Cluster settings"));
+  expect(await page.locator("main").getByRole("button").count()).toBe(0);
+  await open("Slow requests");
+  await see("from 500 ms on", region("Latest slow requests"));
   await open("Data");
   await region("Keys").getByText("app/config").click();
   await page.getByLabel("Stored value").waitFor();
@@ -299,6 +320,14 @@ it("the verdict follows the loss of a node, of the quorum, and of the connection
   await see(`Degraded. ${first} is not responding`, region("Verdict"));
   await see(`Restart ${first}`, region("Verdict"));
   await see(/^Since \d\d:\d\d:\d\d \(/, region("Verdict"));
+  await region("Nodes").getByRole("link", { name: first }).click();
+  await see("missing", region("Replicas"));
+  await region("Event-loop delay").waitFor();
+  const past = await fetch(`${origin}/v1/activity?node=${first}`, {
+    headers: { authorization: "Bearer read-secret" },
+  });
+  expect(await past.text()).toMatch(/"resident_bytes":\d+.*"missing":\["n\d"\]/);
+  await open("Overview");
 
   await cluster.member(second).kill();
   await see(/No quorum\. n\d and n\d are unreachable/, region("Verdict"));

@@ -3,6 +3,7 @@ import { escapeKey, fromJson, textOf } from "#client/bytes";
 import { Caller, type CallerOptions, type Failure, type Query, type Request } from "#client/caller";
 import { defaultFetch, defaultSeams } from "#client/defaults";
 import type { ApiType } from "#proto";
+import { withoutInternal } from "../logic/conditions.ts";
 import { compareNames } from "../logic/format.ts";
 import { HistoryError } from "./history-error.ts";
 import type {
@@ -10,11 +11,14 @@ import type {
   Activity,
   AuditFilters,
   AuditRecord,
+  ClusterEvent,
   Content,
   HistoryPage,
   Lease,
   ListedLease,
   Selection,
+  SettingDescription,
+  SlowRequests,
   Status,
   Top,
   UndoPage,
@@ -29,9 +33,15 @@ const historyTimeoutMs = 30_000;
 
 /** The cluster version from which placement serves the dashboard's own listings. */
 const listingsSince = 5;
+const routineEventsSince = 6;
 
 export function hasListings({ cluster }: Status): boolean {
   return (cluster.version ?? 1) >= listingsSince;
+}
+
+/** Whether placement can omit routine events. */
+export function hasRoutineEvents({ cluster }: Status): boolean {
+  return (cluster.version ?? 1) >= routineEventsSince;
 }
 
 /**
@@ -80,14 +90,33 @@ export class Api {
     ]);
     return {
       cluster,
-      nodes: nodes.toSorted((a, b) => compareNames(a.name, b.name)),
+      nodes: nodes.map(withoutInternal).sort((a, b) => compareNames(a.name, b.name)),
       running,
       atMs: Date.now(),
     };
   }
 
-  activity(after: number): Promise<Activity> {
-    return this.#json("/v1/activity", { after });
+  activity(after: number, node: string | undefined): Promise<Activity> {
+    return this.#json("/v1/activity", { after, node });
+  }
+
+  /** Sends only the parameters that every placement leader of the cluster's version can read. */
+  async events(
+    status: Status,
+    query: { since: number; last: number; routine: boolean },
+  ): Promise<readonly ClusterEvent[]> {
+    const last = hasListings(status) ? query.last : undefined;
+    const routine = hasRoutineEvents(status) ? query.routine : undefined;
+    return (await this.#json<{ items: ClusterEvent[] }>("/v1/admin/events", { ...query, last, routine }))
+      .items;
+  }
+
+  slowRequests(): Promise<SlowRequests> {
+    return this.#json("/v1/slow-requests");
+  }
+
+  async settingDescriptions(): Promise<readonly SettingDescription[]> {
+    return (await this.#json<{ items: SettingDescription[] }>("/v1/setting-descriptions")).items;
   }
 
   views(): Promise<Views> {

@@ -14,20 +14,30 @@ export function mergeActivity(old: Activity | undefined, fresh: Activity): Activ
   return { ...fresh, samples: samples.filter(({ at_ms }) => lastMs - at_ms < keptMs) };
 }
 
-export type Field = Exclude<keyof ActivitySample, "at_ms">;
+export type Field =
+  | Exclude<keyof ActivitySample, "at_ms" | "resources">
+  | keyof NonNullable<ActivitySample["resources"]>;
 
-/** Times in seconds, then one column per field. A missing interval is null, so that a chart shows a gap. */
+/**
+ * Times in seconds, then one column per field. A missing interval is null, so that a chart shows a gap.
+ * @param nowMs - the server's time, up to which the gap after the last sample of a dead node extends
+ */
 export function columnsOf(
   { samples, interval_ms: stepMs }: Activity,
   fields: readonly Field[],
+  nowMs = 0,
 ): [number[], ...(number | null)[][]] {
   const rows = samples.flatMap((sample, i): { atMs: number; sample?: ActivitySample }[] => {
     const own = { atMs: sample.at_ms, sample };
     const isAfterGap = sample.at_ms - (samples[i - 1]?.at_ms ?? sample.at_ms) > 2 * stepMs;
     return isAfterGap ? [{ atMs: sample.at_ms - stepMs }, own] : [own];
   });
+  if (nowMs - (samples.at(-1)?.at_ms ?? nowMs) > 3 * stepMs) rows.push({ atMs: nowMs - (nowMs % stepMs) });
+  const values = rows.map(
+    ({ sample }): Partial<Record<Field, number | null>> => ({ ...sample, ...sample?.resources }),
+  );
   return [
     rows.map(({ atMs }) => atMs / 1_000),
-    ...fields.map((field) => rows.map(({ sample }) => sample?.[field] ?? null)),
+    ...fields.map((field) => values.map((row) => row[field] ?? null)),
   ];
 }

@@ -54,6 +54,11 @@ export function time(at: number | string, nowMs: number = Date.now()): string {
   return `${date.toLocaleDateString("en-GB", { day: "numeric", month: "short" })} ${clock}`;
 }
 
+/** When a key was last written. Revisions follow the leader's wall clock, in µs. */
+export function modifiedText(revision: number): string {
+  return revision < 1e15 ? unknown : time(revision / 1_000);
+}
+
 /** A commit time in RFC 3339, which the server reads back exactly. It is in the local zone, like `time`. */
 export function exactTime(micros: number): string {
   const ms = Math.floor(micros / 1_000);

@@ -1,5 +1,5 @@
 import type { NodeShare, Operation, Status, Step, Tone } from "../api/types.ts";
-import { capital, words } from "./format.ts";
+import { capital, plural, words } from "./format.ts";
 
 export const planKinds = ["rebalance", "drain", "decommission"] as const;
 export type PlanKind = (typeof planKinds)[number];
@@ -50,6 +50,53 @@ export function isJob({ kind, part_of: parent }: Operation): boolean {
 export function titleOf({ kind, node, plan }: Pick<Operation, "kind" | "node" | "plan">): string {
   if (kind === "rebalance" && plan === undefined) return "Automatic rebalance";
   return capital(words(kind)) + (node === undefined ? "" : ` ${node}`);
+}
+
+export interface RecentOperation extends Pick<Operation, "id" | "state" | "started_at"> {
+  readonly title: string;
+}
+
+/** Repairs of one node's replicas that start further apart belong to different failures. */
+const repairGapMs = 3_600_000;
+
+/**
+ * The jobs, and the repairs of each lost node as one entry, newest first. A repair's `id` is that of the
+ * operation that needs attention most.
+ * @param operations - oldest first
+ */
+export function recentOperations(operations: readonly Operation[]): RecentOperation[] {
+  const groups: [Operation, ...Operation[]][] = [];
+  const repairs = new Map<string | undefined, Operation[]>();
+  for (const one of operations.filter((any) => isJob(any) || any.kind === "repair")) {
+    const open = one.kind === "repair" ? repairs.get(one.from) : undefined;
+    if (
+      open !== undefined &&
+      Date.parse(one.started_at) - Date.parse(open.at(-1)?.started_at ?? "") < repairGapMs
+    ) {
+      open.push(one);
+      continue;
+    }
+    const group: [Operation] = [one];
+    groups.push(group);
+    if (one.kind === "repair") repairs.set(one.from, group);
+  }
+  return groups.reverse().map((group) => {
+    const [first] = group;
+    if (first.kind !== "repair") return { ...first, title: titleOf(first) };
+    // Only the latest attempt for each shard counts.
+    const latest = [...new Map(group.map((one) => [one.shard, one])).values()];
+    const { id, state } =
+      latest.find((one) => one.state === "running") ??
+      latest.find((one) => one.state !== "done") ??
+      latest.at(-1) ??
+      first;
+    return {
+      id,
+      state,
+      started_at: first.started_at,
+      title: `Repair ${plural(latest.length, "replica")} of ${first.from}`,
+    };
+  });
 }
 
 /** What to do with the node of a finished drain or decommission, given the cluster as it is now. */

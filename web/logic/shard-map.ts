@@ -11,6 +11,7 @@ export interface MapShard {
   /** In hex. */
   readonly start: string;
   readonly end: string;
+  /** A shard in a routine change counts as healthy, as in the verdict. */
   readonly health: Shard["health"];
   readonly replicas: readonly { readonly node: string; readonly state: ReplicaState }[];
   readonly bytes: number;
@@ -30,11 +31,12 @@ const states: Readonly<Record<string, ReplicaState>> = {
 };
 
 export function fromShardMap(map: ShardMap): MapShard[] {
+  const changing = new Set(map.changing);
   return map.ids.map((id, i) => ({
     id,
     start: map.starts[i] ?? "",
     end: map.starts[i + 1] ?? "",
-    health: map.health[i] ?? "healthy",
+    health: changing.has(id) ? "healthy" : (map.health[i] ?? "healthy"),
     replicas: (map.replicas[i] ?? []).map((node, r) => ({
       node: map.nodes[node] ?? "",
       state: states[map.states[i]?.[r] ?? ""] ?? "follower",
@@ -50,11 +52,16 @@ export function fromListing(shards: readonly Shard[]): MapShard[] {
   return shards
     .map((shard) => ({
       ...shard,
+      health: shard.condition === "changing" ? "healthy" : shard.health,
       bytes: shard.bytes ?? 0,
       reads: shard.reads_per_s ?? 0,
       writes: shard.writes_per_s ?? 0,
     }))
     .sort((a, b) => (a.start < b.start ? -1 : 1));
+}
+
+export function isUnhealthy({ health }: MapShard): boolean {
+  return health !== "healthy";
 }
 
 export function leaderOf({ replicas }: MapShard): string | undefined {

@@ -114,6 +114,52 @@ describe("the verdict", () => {
   });
 });
 
+describe("the verdict names the real cause", () => {
+  const none = { total: 0, healthy: 0, changing: 0, degraded: 0, unavailable: 0 };
+  const having = (status: Status, user: object, more: object = {}): Status => ({
+    ...status,
+    cluster: {
+      ...status.cluster,
+      shard_conditions: { user: { ...none, total: 16, ...user }, internal: none, ...more },
+    },
+  });
+
+  it("an outage is dated by placement, or else by the last loss", () => {
+    const status = statusOf([{}, { ...silent, heartbeat_age_ms: 60_000 }, silent], { leaderless: 2 }, 0);
+    expect(verdictOf(status)).toMatchObject({ label: "Unavailable", sinceMs: nowMs - 7_000 });
+    const outage = { since: new Date(nowMs - 5_000).toISOString(), or_earlier: false };
+    expect(verdictOf(having(status, { unavailable: 2 }, { outage })).sinceMs).toBe(nowMs - 5_000);
+  });
+
+  it("a joining node and its moves are no problem", () => {
+    const status = statusOf(
+      [{}, {}, {}, { ...silent, joining: true }],
+      { leaderless: 1, under_replicated: 1 },
+      0,
+    );
+    expect(verdictOf(having(status, { changing: 2 }))).toMatchObject({ tone: "good", label: "Healthy" });
+  });
+
+  it("the internal keyspace is not counted with the others", () => {
+    const status = statusOf([{}, {}, silent], { total: 17, under_replicated: 17 }, 0);
+    const internal = { ...none, total: 1, degraded: 1 };
+    expect(verdictOf(having(status, { degraded: 16 }, { internal })).sentence).toContain("16 of 16 shards");
+    expect(verdictOf(having(status, {}, { internal })).sentence).toContain(
+      "the internal keyspace has too few",
+    );
+  });
+
+  it("a node without NATS is not to be restarted, and neither are the nodes that it cannot see", () => {
+    const seen = verdictOf(statusOf([{}, {}, silent], { under_replicated: 16 }, 0), [], ["n3"]);
+    const own = verdictWithoutPlacement({ views: [], missing: ["n1", "n2"], nats_connected: false });
+    for (const { sentence, details } of [seen, own]) {
+      expect(sentence).toContain("not connected to NATS");
+      expect(details.join()).toMatch(/Check the NATS servers/);
+      expect(details.join()).not.toMatch(/restart/i);
+    }
+  });
+});
+
 it("a drained node may be stopped only while it is still drained and the cluster can lose a node", () => {
   const toneFor = (node: Partial<ClusterNode>, canLose: number) =>
     nextStepOf({ kind: "drain", state: "done", node: "n1" }, statusOf([node], {}, canLose))?.tone;

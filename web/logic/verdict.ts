@@ -1,5 +1,6 @@
 /** Turns the state of a cluster into one sentence, and into what the operator should do. @module */
 import type { ClusterEvent, ClusterNode, Status, Tone, Views } from "../api/types.ts";
+import { conditionsOf, unhealthyOf } from "./conditions.ts";
 import { capital, count, duration, names, plural } from "./format.ts";
 
 export interface Verdict {
@@ -9,6 +10,8 @@ export interface Verdict {
   readonly sentence: string;
   /** When the problem started, if that is known. */
   readonly sinceMs?: number | undefined;
+  /** The problem may be older than `sinceMs`. */
+  readonly orEarlier?: boolean;
   readonly details: readonly string[];
 }
 
@@ -18,12 +21,28 @@ interface Problem {
   readonly advice: string;
 }
 
-/** @param events - they date the loss of a node that the present placement leader has never heard from */
-export function verdictOf(status: Status, events: readonly ClusterEvent[] = []): Verdict {
+/** The members that should report to placement, and do not. */
+export function lostNodes({ nodes }: Status): ClusterNode[] {
+  return nodes.filter(
+    ({ membership, liveness, joining }) =>
+      membership !== "decommissioned" && liveness !== "up" && joining !== true,
+  );
+}
+
+/**
+ * @param events - they date the loss of a node that the present placement leader has never heard from
+ * @param withoutNats - the nodes that run, but are not connected to NATS
+ */
+export function verdictOf(
+  status: Status,
+  events: readonly ClusterEvent[] = [],
+  withoutNats: readonly string[] = [],
+): Verdict {
   const { shards, can_lose: canLose } = status.cluster;
+  const { user, internal, outage } = conditionsOf(status.cluster);
   const members = status.nodes.filter(({ membership }) => membership !== "decommissioned");
-  const lost = members.filter(({ liveness }) => liveness !== "up");
-  const problems = [...replicaProblems(status, lost), ...nodeProblems(members)];
+  const lost = lostNodes(status);
+  const problems = [...replicaProblems(status, lost, withoutNats), ...nodeProblems(members)];
   const [first, ...others] = problems.sort((a, b) => Number(b.isCritical) - Number(a.isCritical));
   if (first !== undefined) {
     const margin =
@@ -31,11 +50,15 @@ export function verdictOf(status: Status, events: readonly ClusterEvent[] = []):
         ? "You cannot lose another node."
         : `You can lose ${plural(canLose.nodes, "node")}.`;
     const times = lost.flatMap((node) => lostAtMs(node, status.atMs, events) ?? []);
+    // A degradation starts with the first loss, and an outage with the last.
+    const byLosses = times.length === 0 ? undefined : (first.isCritical ? Math.max : Math.min)(...times);
     return {
       tone: first.isCritical ? "critical" : "warning",
       label: first.isCritical ? "Unavailable" : "Degraded",
       sentence: first.what,
-      sinceMs: times.length === 0 ? undefined : Math.min(...times),
+      ...(outage === undefined
+        ? { sinceMs: byLosses }
+        : { sinceMs: Date.parse(outage.since), orEarlier: outage.or_earlier }),
       details: [
         first.isCritical ? first.advice : `${margin} ${first.advice}`,
         ...others.map(({ what, advice }) => `${what} ${advice}`),
@@ -54,6 +77,12 @@ export function verdictOf(status: Status, events: readonly ClusterEvent[] = []):
       sentence: `You can lose ${plural(canLose.nodes, "node")}.`,
       details,
     };
+  // The margin of such a shard is unknown for a moment.
+  const changing = user.changing + internal.changing;
+  if (changing > 0 && members.length > 2) {
+    const sentence = `${plural(changing, "shard")} ${changing === 1 ? "is" : "are"} changing leader or members.`;
+    return { tone: "good", label: "Healthy", sentence, details };
+  }
   const why = `${capital(canLose.reason)}. To survive a failure, run at least 3 nodes and keep 3 replicas.`;
   return {
     tone: "info",
@@ -63,43 +92,82 @@ export function verdictOf(status: Status, events: readonly ClusterEvent[] = []):
   };
 }
 
-function replicaProblems(status: Status, lost: readonly ClusterNode[]): Problem[] {
-  const { total, leaderless, under_replicated: short } = status.cluster.shards;
-  const who = names(lost.map(({ name }) => name));
-  const silent = `${who} ${lost.length === 1 ? "is" : "are"} not responding`;
-  const share = (part: number): string =>
-    `${count(part)} of ${plural(total, "shard")} ${part === 1 ? "has" : "have"}`;
-  const cause = lost.length === 0 ? "" : `${silent}, and `;
-  if (leaderless > 0) {
-    const advice =
-      lost.length === 0
-        ? "Their keys cannot be read or written until an election ends. If this lasts, check the network between the nodes."
-        : `Their keys cannot be read or written. An election takes seconds; if this lasts, restart ${who} with the existing data.`;
-    return [{ isCritical: true, what: `${cause}${share(leaderless)} no leader.`, advice }];
-  }
-  if (lost.length > 0) {
-    const what = short === 0 ? `${silent}.` : `${cause}${share(short)} too few replicas.`;
-    return [{ isCritical: false, what, advice: lossAdvice(status, lost, who) }];
-  }
-  if (short === 0) return [];
-  const advice = hasSpareNodes(status)
-    ? "Replicas catch up or are rebuilt automatically. The shard map shows which."
-    : "Start another node to hold the missing replicas.";
-  return [{ isCritical: false, what: `${share(short)} too few replicas.`, advice }];
+/** What is known of nodes that do not report, as a clause. */
+export function lossText(lost: readonly string[], withoutNats: readonly string[]): string {
+  const clause = (some: readonly string[], state: string): string[] =>
+    some.length === 0 ? [] : [`${names(some)} ${some.length === 1 ? "is" : "are"} ${state}`];
+  const { silent, cutOff } = byCause(lost, withoutNats);
+  return [...clause(silent, "not responding"), ...clause(cutOff, "running but not connected to NATS")].join(
+    ", ",
+  );
 }
 
-function lossAdvice(status: Status, lost: readonly ClusterNode[], who: string): string {
-  const { shards, config } = status.cluster;
-  const restart = `Restart ${who} with the existing data`;
-  if (shards.under_replicated === 0)
-    return `${restart}, or remove it with kvorum nodes rm --force once it is down.`;
+function remedyText(lost: readonly string[], withoutNats: readonly string[]): string {
+  const { silent, cutOff } = byCause(lost, withoutNats);
+  return [
+    ...(silent.length === 0 ? [] : [`restart ${names(silent)} with the existing data`]),
+    ...(cutOff.length === 0 ? [] : [natsRemedy(names(cutOff))]),
+  ].join(" and ");
+}
+
+function natsRemedy(who: string): string {
+  return `check the NATS servers of ${who}, and the network and credentials for them`;
+}
+
+function byCause(lost: readonly string[], withoutNats: readonly string[]) {
+  const isCutOff = (name: string): boolean => withoutNats.includes(name);
+  return { silent: lost.filter((name) => !isCutOff(name)), cutOff: lost.filter(isCutOff) };
+}
+
+function replicaProblems(
+  status: Status,
+  lost: readonly ClusterNode[],
+  withoutNats: readonly string[],
+): Problem[] {
+  const { user, internal } = conditionsOf(status.cluster);
+  const who = lost.map(({ name }) => name);
+  const [loss, remedy] = [lossText(who, withoutNats), remedyText(who, withoutNats)];
+  const share = (part: number): string =>
+    part === 0
+      ? "the internal keyspace has"
+      : `${count(part)} of ${plural(user.total, "shard")} ${part === 1 ? "has" : "have"}`;
+  const what = (effect: string): string =>
+    lost.length === 0 ? `${capital(effect)}.` : `${loss}, and ${effect}.`;
+  if (user.unavailable + internal.unavailable > 0) {
+    const effect =
+      user.unavailable > 0 ? "Their keys cannot be read or written" : "Leases and some transactions fail";
+    const advice =
+      lost.length === 0
+        ? `${effect} until an election ends. If this lasts, check the network between the nodes.`
+        : `${effect}. ${capital(remedy)}.`;
+    return [{ isCritical: true, what: what(`${share(user.unavailable)} no leader`), advice }];
+  }
+  const isShort = unhealthyOf(user) + unhealthyOf(internal) > 0;
+  const shortage = what(`${share(user.degraded)} too few replicas`);
+  if (lost.length > 0) {
+    const advice = isShort
+      ? lossAdvice(status, lost, capital(remedy))
+      : `${capital(remedy)}, or remove it with kvorum nodes rm --force once it is down.`;
+    return [{ isCritical: false, what: isShort ? shortage : `${loss}.`, advice }];
+  }
+  if (!isShort) return [];
+  // A draining or joining node is missing from the spare ones only for a while.
+  const staying = status.nodes.map((node) =>
+    node.membership === "draining" || node.joining === true ? { ...node, state: "up" as const } : node,
+  );
+  const advice = hasSpareNodes({ ...status, nodes: staying })
+    ? "Replicas catch up or are rebuilt automatically. The shard map shows which."
+    : "Start another node to hold the missing replicas.";
+  return [{ isCritical: false, what: shortage, advice }];
+}
+
+function lossAdvice(status: Status, lost: readonly ClusterNode[], remedy: string): string {
   if (lost.some(({ membership }) => membership === "draining"))
-    return `${restart}, and then end the drain. A drain can suspend repair.`;
-  if (!hasSpareNodes(status))
-    return `${restart}, or start a node on another host to rebuild the replicas on.`;
+    return `${remedy}, and then end the drain. A drain can suspend repair.`;
+  if (!hasSpareNodes(status)) return `${remedy}, or start a node on another host to rebuild the replicas on.`;
   if (lost.every(({ liveness }) => liveness === "down"))
-    return `The replicas are being rebuilt. ${restart} if you can.`;
-  return `${restart}. Otherwise the replicas are rebuilt elsewhere after ${duration(Number(config["down_after_ms"]))} of silence.`;
+    return `The replicas are being rebuilt. ${remedy} if you can.`;
+  return `${remedy}. Otherwise the replicas are rebuilt elsewhere after ${duration(Number(status.cluster.config["down_after_ms"]))} of silence.`;
 }
 
 /** A cluster with enough hosts never puts two replicas of a shard on one (R60). */
@@ -152,7 +220,24 @@ function lostAtMs(node: ClusterNode, nowMs: number, events: readonly ClusterEven
 }
 
 /** The verdict while placement does not respond, from what the reachable nodes know. */
-export function verdictWithoutPlacement({ views }: Views): Verdict {
+export function verdictWithoutPlacement({
+  views,
+  nats_connected: hasNats,
+  without_nats: withoutNats = [],
+}: Views): Verdict {
+  if (hasNats === false) {
+    const server = views[0]?.node ?? "this router";
+    const others =
+      withoutNats.length === 0
+        ? "The other nodes may be working: open one of them."
+        : `${lossText(withoutNats, withoutNats)} either.`;
+    return {
+      tone: "critical",
+      label: "No NATS",
+      sentence: `${views.length === 0 ? capital(server) : server} is not connected to NATS, and reaches no other node.`,
+      details: [`${capital(natsRemedy(server))}. It reconnects by itself.`, others],
+    };
+  }
   const peers = views.flatMap((view) => view.peers);
   const alive = new Set([
     ...views.map(({ node }) => node),
@@ -190,7 +275,7 @@ export function verdictWithoutPlacement({ views }: Views): Verdict {
     // The quorum was lost with the last of them.
     sinceMs: heard.length === 0 ? undefined : Math.max(...heard),
     details: [
-      `Restart ${lost.length === 0 ? "the members of placement" : names(lost)} with the existing data, or repair the network and NATS.`,
+      `${capital(remedyText(lost.length === 0 ? ["the members of placement"] : lost, withoutNats))}${withoutNats.length === 0 ? ", or repair the network and NATS" : ""}.`,
       "Shards that only those nodes hold are unavailable too, and are not counted here.",
       "Only if those nodes are permanently lost, see kvorum recover --help.",
     ],

@@ -1,7 +1,7 @@
 import { useContext, useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
-import { time } from "../logic/format.ts";
+import { bytes, time } from "../logic/format.ts";
 import { colourOf, ThemeContext, useWidth } from "../state/browser.ts";
 
 export interface ChartSpec {
@@ -16,6 +16,7 @@ export interface ChartSpec {
 
 const height = 116;
 const secondsMin = 120;
+const powersOfTwo = Array.from({ length: 50 }, (_, i) => 2 ** i);
 
 /**
  * A time series with its latest values, or those under the pointer.
@@ -93,8 +94,9 @@ function optionsOf(
       },
       {
         ...axis,
-        size: 50,
+        size: 58,
         space: 26,
+        ...(spec.format === bytes ? { incrs: powersOfTwo } : {}),
         grid: { stroke: colourOf("line"), width: 1 },
         values: (_plot, ticks) => ticks.map(spec.format),
       },

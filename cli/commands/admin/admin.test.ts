@@ -366,6 +366,15 @@ it("status shows the bytes and the share of reads of each tier", async () => {
   );
 });
 
+it("status dates an outage, and names routine changes and the internal keyspace", async () => {
+  const outage = { since: "2026-01-01T00:00:00Z", or_earlier: false };
+  fixture.respond = () =>
+    ok({ shard_conditions: { user: { unavailable: 1, changing: 2 }, internal: { degraded: 1 }, outage } });
+  expect((await fixture.kvorum(["status"])).out).toMatch(
+    /^unavailable +1 shard, since 2026-01-01T00:00:00Z\nchanging +2 shards .*\ninternal +1 unhealthy shard of/m,
+  );
+});
+
 it("why shows the location and the decisions", async () => {
   fixture.respond = () =>
     ok({

@@ -116,12 +116,16 @@ async function standbyHealth(context: Context): Promise<Finding> {
   }
 }
 
-function shardHealth({ shards = {} }: Received<"Cluster">): Finding {
+function shardHealth({ shards = {}, shard_conditions: conditions }: Received<"Cluster">): Finding {
   const { total = "?", leaderless = 0, under_replicated: underReplicated = 0 } = shards;
   const detail = `${total} total, ${leaderless} leaderless, ${underReplicated} under-replicated`;
+  // An earlier release does not tell an outage from a routine change.
+  const { user = { unavailable: leaderless, degraded: underReplicated }, internal = {} } = conditions ?? {};
+  const has = (condition: "unavailable" | "degraded"): boolean =>
+    (user[condition] ?? 0) + (internal[condition] ?? 0) > 0;
   return {
     check: "shards",
-    verdict: leaderless > 0 ? "failed" : underReplicated > 0 ? "warning" : "ok",
+    verdict: has("unavailable") ? "failed" : has("degraded") ? "warning" : "ok",
     detail,
   };
 }

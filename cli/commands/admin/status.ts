@@ -1,3 +1,4 @@
+import { plural } from "#runtime";
 import { fetchOne, print } from "../../api/documents.ts";
 import type { Received } from "../../api/response-types.ts";
 import { keyspace } from "../../args/flags.ts";
@@ -24,6 +25,7 @@ export const status: Run = orWithoutQuorum(async (context) => {
       ],
       ["nodes", counts(nodes)],
       ["shards", counts(shards)],
+      ...conditionFacts(cluster.shard_conditions),
       [
         "can lose",
         `${canLose.nodes ?? "-"} ${canLose.nodes === 1 ? "node" : "nodes"}: ${canLose.reason ?? "-"}`,
@@ -32,6 +34,32 @@ export const status: Run = orWithoutQuorum(async (context) => {
     ]),
   );
 });
+
+/** What the counts of the shards mean, if not all are healthy. An earlier release does not say. */
+function conditionFacts({
+  user,
+  internal,
+  outage,
+}: Received<"Cluster">["shard_conditions"] = {}): [string, unknown][] {
+  const lines: [string, unknown][] = [];
+  if (outage !== undefined) {
+    const shards = plural((user?.unavailable ?? 0) + (internal?.unavailable ?? 0), "shard");
+    lines.push([
+      "unavailable",
+      `${shards}, since ${outage.since}${outage.or_earlier === true ? " or earlier" : ""}`,
+    ]);
+  }
+  const changing = (user?.changing ?? 0) + (internal?.changing ?? 0);
+  if (changing > 0)
+    lines.push(["changing", `${plural(changing, "shard")} in a routine change of leader or members`]);
+  const unhealthy = (internal?.degraded ?? 0) + (internal?.unavailable ?? 0);
+  if (unhealthy > 0)
+    lines.push([
+      "internal",
+      `${plural(unhealthy, "unhealthy shard")} of the internal keyspace, listed only while unhealthy`,
+    ]);
+  return lines;
+}
 
 /** A cluster of an earlier release reports no tiers. */
 function tierFacts(tiers: Received<"Cluster">["tiers"]): [string, unknown][] {
@@ -43,7 +71,11 @@ function tierFacts(tiers: Received<"Cluster">["tiers"]): [string, unknown][] {
     return [name, `${bytesText(bytes)} ${place}, ${reads}`];
   });
   const { misplaced_replicas: misplaced = 0, note } = tiers;
-  if (misplaced > 0) lines.push(["misplaced", `${misplaced} replicas are not on their shard's tier`]);
+  if (misplaced > 0)
+    lines.push([
+      "misplaced",
+      `${plural(misplaced, "replica is not on its", "replicas are not on their")} shard's tier`,
+    ]);
   return note === undefined ? lines : [...lines, ["tiers", note]];
 }
 

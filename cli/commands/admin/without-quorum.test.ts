@@ -38,6 +38,16 @@ function alone({ url }: MockRequest): MockResponse {
 }
 
 describe("without a quorum", () => {
+  it("status advises no restart if the only responding node has lost NATS", async () => {
+    fixture.respond = (request) =>
+      request.url === "/v1/local"
+        ? { body: JSON.stringify({ ...view, nats_connected: false }) }
+        : alone(request);
+    const { out } = await fixture.kvorum(["status"]);
+    expect(out).toContain("n3 is running, but not connected to NATS");
+    expect(out).not.toContain("restart");
+  });
+
   const nodeTable = [
     "NODE  STATE        LAST HEARD                HTTP",
     `n1    unreachable  ${lastSeenAt}  ${closed}`,

@@ -1,3 +1,4 @@
+import { plural } from "#runtime";
 import { defaultUrls, openApi } from "../../api/api.ts";
 import { asDocument } from "../../api/documents.ts";
 import type { Received } from "../../api/response-types.ts";
@@ -78,6 +79,7 @@ export function report(views: readonly LocalView[]): readonly string[] {
   const withoutQuorum = groupsWithoutQuorum(views);
   const shards = withoutQuorum.filter((id) => id !== 0);
   const known = new Set(views.flatMap(({ groups = [] }) => groups.map(({ id }) => id)));
+  const withoutNats = views.filter((view) => view.nats_connected === false).map(({ node }) => node ?? "");
   const columns = [
     { title: "NODE", cell: ({ name }: NodeState) => name },
     { title: "STATE", cell: ({ state }: NodeState) => state },
@@ -93,8 +95,12 @@ export function report(views: readonly LocalView[]): readonly string[] {
     placementText(withoutQuorum.includes(0), known.has(0)),
     shards.length === 0
       ? "all shards on the responding nodes have a quorum"
-      : `${shards.length} of ${known.size - (known.has(0) ? 1 : 0)} shards on the responding nodes have no quorum: ${idsText(shards)}`,
-    ...(withoutQuorum.length === 0 || unreachable.length === 0 ? [] : adviceFor(unreachable)),
+      : `${shards.length} of ${plural(known.size - (known.has(0) ? 1 : 0), "shard")} on the responding nodes ${shards.length === 1 ? "has" : "have"} no quorum: ${idsText(shards)}`,
+    ...(withoutNats.length === 0 ? [] : [natsAdvice(withoutNats)]),
+    // A node without NATS hears from no other, whether they run or not.
+    ...(withoutQuorum.length === 0 || unreachable.length === 0 || withoutNats.length === views.length
+      ? []
+      : adviceFor(unreachable)),
   ];
 }
 
@@ -103,6 +109,10 @@ function placementText(lacksQuorum: boolean, isKnown: boolean): string {
   return isKnown
     ? "placement has a quorum according to these nodes: try again in a moment"
     : "no member of placement responds: the cluster's configuration cannot be changed from here";
+}
+
+function natsAdvice(names: readonly string[]): string {
+  return `${names.join(", ")} ${names.length === 1 ? "is" : "are"} running, but not connected to NATS: check the NATS servers, and the network and credentials for them`;
 }
 
 function adviceFor(unreachable: readonly string[]): readonly string[] {

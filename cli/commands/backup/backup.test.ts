@@ -69,7 +69,7 @@ describe("kvorum backup", () => {
       code: 0,
       out:
         "default: 3 keys in 2 parts, as of 2026-11-21T09:00:00.000Z to 2026-11-21T09:00:02.000Z\n" +
-        "users: 0 keys in 1 parts, as of 2026-11-21T09:00:00.000Z\n",
+        "users: 0 keys in 1 part, as of 2026-11-21T09:00:00.000Z\n",
       err: "",
     });
     expect(readdirSync(join(folder, "default"))).toEqual(["000001.ndjson", "000002.ndjson"]);
@@ -92,7 +92,7 @@ describe("kvorum backup", () => {
     isGone = false;
     fixture.requests.length = 0;
     const done = await fixture.kvorum(["backup", folder, "--consistent"]);
-    expect(done).toMatchObject({ code: 0, err: expect.stringContaining("replacing the 1 parts") });
+    expect(done).toMatchObject({ code: 0, err: expect.stringContaining("replacing the 1 part") });
     expect(urls().slice(1)).toEqual([
       "/v1/snapshots",
       "/v1/backup?snapshot=s1",

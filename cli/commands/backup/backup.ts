@@ -2,6 +2,7 @@ import { createReadStream, existsSync } from "node:fs";
 import { mkdir, mkdtemp, open, rename, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { plural } from "#runtime";
 import { type Api, openApi } from "../../api/api.ts";
 import { fetchAll } from "../../api/documents.ts";
 import { basePath, pastMicros } from "../../api/keys.ts";
@@ -53,7 +54,7 @@ async function toFolder(context: Context, folder: string): Promise<number> {
   await rename(`${complete}.unfinished`, complete);
   const { io, values } = context;
   const lines = done.map(({ keyspace: name, parts, keys, from, to }) => {
-    return `${name}: ${keys} keys in ${parts} parts, as of ${from}${from === to ? "" : ` to ${to}`}\n`;
+    return `${name}: ${plural(keys, "key")} in ${plural(parts, "part")}, as of ${from}${from === to ? "" : ` to ${to}`}\n`;
   });
   io.out(values.get(json, false) ? completeLine(done) : lines.join(""));
   return exitCodes.ok;
@@ -125,7 +126,7 @@ async function checkReadable(api: Api, name: string, micros: number): Promise<vo
 async function discardParts({ io }: Context, folder: string): Promise<void> {
   const parts = existsSync(folder) ? await partsIn(folder) : [];
   if (parts.length > 0)
-    io.err(`kvorum: ${folder}: replacing the ${parts.length} parts of an unfinished backup\n`);
+    io.err(`kvorum: ${folder}: replacing the ${plural(parts.length, "part")} of an unfinished backup\n`);
   // The last part goes first, so that an interruption leaves no gap.
   for (const path of [...parts].reverse()) await rm(path);
 }

@@ -3,7 +3,7 @@ import { createReadStream } from "node:fs";
 import { open, readdir, rename } from "node:fs/promises";
 import { join } from "node:path";
 import { isName, type Partition } from "#proto";
-import { decodeLines, TextError, type TextLine } from "#runtime";
+import { decodeLines, plural, TextError, type TextLine } from "#runtime";
 import { asDocument, type Document } from "../../api/documents.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { plainText } from "../../output/values.ts";
@@ -147,7 +147,7 @@ export class PartOrder {
     if (parts !== this.#parts)
       throw new CommandError(
         exitCodes.failed,
-        `the backup is damaged: expected ${parts} parts, found ${this.#parts}`,
+        `the backup is damaged: expected ${plural(parts, "part")}, found ${this.#parts}`,
       );
   }
 }

@@ -1,6 +1,7 @@
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { text } from "node:stream/consumers";
+import { plural } from "#runtime";
 import { defaultUrls, openApi, tlsReader } from "../../api/api.ts";
 import { asDocument, type Document, print } from "../../api/documents.ts";
 import * as set from "../../args/flags.ts";
@@ -24,7 +25,7 @@ export const bench: Run = async (context) => {
   try {
     await fill(context, `/v1/ks/${keyspace}`);
     const spec = await specOf(context, keyspace);
-    io.err(`running ${spec.connections} clients for ${spec.seconds} s\n`);
+    io.err(`running ${plural(spec.connections, "client")} for ${spec.seconds} s\n`);
     const result = await measure(spec, stopped.signal);
     return print(context, { workload: context.values.get(set.workload, "a"), ...result }, () =>
       summaryText(result),

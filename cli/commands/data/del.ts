@@ -122,7 +122,9 @@ async function deleteAll(
     const undo = undoLine(context, { prefix: keyPrefix, action });
     const lines = [
       error.message,
-      ...(deleted === 0 ? [] : [`${deleted} keys were deleted before the failure`]),
+      ...(deleted === 0
+        ? []
+        : [`${deleted} ${deleted === 1 ? "key was" : "keys were"} deleted before the failure`]),
       ...(purges(context) ? ["the purge is not complete: run the command again"] : []),
       ...(page === undefined && !purges(context)
         ? [`if the keyspace keeps key history, this undoes what was deleted: ${undo}`]

@@ -1,4 +1,5 @@
 import type { ApiType } from "#proto";
+import { plural } from "#runtime";
 import { type Api, openApi } from "../../api/api.ts";
 import { asDocument, printList } from "../../api/documents.ts";
 import { pathOf } from "../../api/keys.ts";
@@ -146,5 +147,7 @@ async function printSummary(
   if (shown.length < all.length)
     io.err(`kvorum: ${all.length - shown.length} smaller bursts are not shown; raise --limit\n`);
   if (dropped.changes > 0)
-    io.err(`kvorum: too many authors and actions: ${dropped.changes} changes are in no count\n`);
+    io.err(
+      `kvorum: too many authors and actions: ${plural(dropped.changes, "change is", "changes are")} in no count\n`,
+    );
 }

@@ -12,6 +12,7 @@ const columns: readonly Column<Received<"ListedLease">>[] = [
   { title: "ID", cell: (lease) => lease.id },
   { title: "TTL MS", cell: (lease) => lease.ttl_ms, right: true },
   { title: "EXPIRES", cell: (lease) => lease.expires },
+  { title: "KEYS", cell: (lease) => lease.key_count, right: true },
 ];
 
 const keyColumns: readonly Column<{ readonly keyspace?: unknown; readonly key?: unknown }>[] = [

@@ -1,4 +1,5 @@
 import type { Partition } from "#node/config";
+import { plural } from "#runtime";
 import { UsageError } from "../../args/setting.ts";
 
 /** The flags of `kvorum dev`. Undefined selects the default. */
@@ -47,12 +48,13 @@ export function planDev(spec: DevSpec, existing: ExistingCluster | undefined): D
   const nodes = spec.nodes ?? Math.max(defaultNodes, existing?.nodes ?? 0);
   if (existing !== undefined && nodes < existing.nodes) {
     throw new UsageError(
-      `--nodes ${nodes}: the existing cluster has ${existing.nodes} nodes: pass --nodes ${existing.nodes}, or --fresh to start over`,
+      `--nodes ${nodes}: the existing cluster has ${plural(existing.nodes, "node")}: pass --nodes ${existing.nodes}, or --fresh to start over`,
     );
   }
   const replicas = existing?.replicas ?? spec.replicas ?? defaultReplicas(nodes);
   for (const count of [replicas, spec.replicas ?? replicas]) {
-    if (count > nodes) throw new UsageError(`--replicas ${count}: the cluster has only ${nodes} nodes`);
+    if (count > nodes)
+      throw new UsageError(`--replicas ${count}: the cluster has only ${plural(nodes, "node")}`);
   }
   checkPorts(spec, nodes);
   return {

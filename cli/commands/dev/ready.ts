@@ -1,5 +1,6 @@
 /** Checks the readiness of a dev cluster through its public HTTP API. @module */
 import { nodeFetch } from "#client/node-fetch";
+import { plural } from "#runtime";
 
 export interface Readiness {
   readonly ready: boolean;
@@ -26,7 +27,9 @@ export async function checkReady(
   const ready = total >= shards && healthy === total;
   return {
     ready,
-    missing: ready ? "" : `${healthy} of ${Math.max(shards, total)} shards have a leader and all replicas`,
+    missing: ready
+      ? ""
+      : `${healthy} of ${plural(Math.max(shards, total), "shard")} ${healthy === 1 ? "has" : "have"} a leader and all replicas`,
   };
 }
 

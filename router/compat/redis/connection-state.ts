@@ -166,7 +166,7 @@ export class RedisConnectionState {
     const startMs = Math.floor(clock.nowMs());
     const respond = (reply: Reply): void => {
       if (slowLog !== undefined && clock.nowMs() - startMs >= slowLog.thresholdMs)
-        logSlow(slowLog, startMs, name, reply);
+        logSlow(slowLog, startMs, name, reply, this.#client.grant);
       this.#inFlight -= 1;
       if (this.#inFlight === 0) this.#isExclusive = false;
       responder.respond(reply);
@@ -475,8 +475,15 @@ export function nameOf(argument: Uint8Array | undefined): string {
 }
 
 /** Logs no argument, and only an error's first word: both may contain keys, values or passwords. */
-function logSlow(slowLog: SlowLog, startMs: number, name: string, reply: Reply): void {
+function logSlow(
+  slowLog: SlowLog,
+  startMs: number,
+  name: string,
+  reply: Reply,
+  grant: Grant | undefined,
+): void {
   slowLog.add(startMs, () => ({
+    by: grant?.principal.name,
     resource: "redis",
     command: allCommands.has(name) ? name : "unknown",
     code: reply instanceof ReplyError ? reply.message.split(" ", 1)[0] : undefined,

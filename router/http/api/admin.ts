@@ -351,7 +351,7 @@ export const adminResources = {
       id: "listEvents",
       summary: "List or stream the last 10,000 cluster events",
       placementOperation: "events.list",
-      query: ["since", "last"],
+      query: ["since", "last", "routine"],
       headers: ["Last-Event-ID"],
       responses: { 200: ["EventStream", "Event[]"] },
     },

@@ -24,8 +24,27 @@ export const dashboardResources = {
     GET: {
       id: "getActivity",
       summary: "Get the cluster's recent request rates, latency and cache hit rate",
-      query: ["after", "timeout"],
+      query: ["after", "node.activity", "timeout"],
       responses: { 200: "Activity" },
+      codes: ["not_found"],
+    },
+  },
+  slowRequests: {
+    path: "/v1/slow-requests",
+    GET: {
+      id: "getSlowRequests",
+      summary: "Get the latest slow requests of all nodes and routers",
+      query: ["timeout"],
+      responses: { 200: "SlowRequests" },
+    },
+  },
+  settingDescriptions: {
+    path: "/v1/setting-descriptions",
+    GET: {
+      id: "listSettingDescriptions",
+      summary: "List the cluster settings with their defaults and meanings",
+      query: ["timeout"],
+      responses: { 200: "SettingDescription[]" },
     },
   },
   top: {

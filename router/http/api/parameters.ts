@@ -108,6 +108,10 @@ export const queryKinds = {
     description: "Reads from a replica that has reached this revision. Implies `stale`",
   },
   node: { kind: "text", description: "Lists only shards with a replica on this node" },
+  "node.activity": {
+    kind: "text",
+    description: "Selects one node or router, and adds its resources",
+  },
   "order.history": {
     kind: "choice",
     choices: ["time", "key"],
@@ -133,6 +137,10 @@ export const queryKinds = {
       "Also erases the old versions of the keys from key history, so that no undo can restore them. Needs the admin level",
   },
   reverse: { kind: "boolean", description: "Returns keys in descending order" },
+  routine: {
+    kind: "boolean",
+    description: "`false` omits the routine events. Needs cluster version 6",
+  },
   session: {
     kind: "boolean",
     description:

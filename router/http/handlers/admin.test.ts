@@ -622,6 +622,17 @@ describe("events", () => {
     received.response.destroy();
   });
 
+  it("with routine=false exclude routine ones, also later", async () => {
+    const fixture = createFixture();
+    let events: object[] = [event(1)];
+    fixture.onAdmin = () => ok(200, { items: events, cursor: null });
+    const received = await listen(fixture, "/v1/admin/events?routine=false");
+    events = [...events, { ...event(2, 8), routine: true }, event(3)];
+    await expect.poll(() => received.text, { timeout: 5_000 }).toContain("id: 3\n");
+    expect(received.text.match(/^id: \d+$/gm)).toEqual(["id: 1", "id: 3"]);
+    received.response.destroy();
+  });
+
   it("end with an error event when the node stops", async () => {
     const fixture = createFixture();
     fixture.onAdmin = () => ok(200, { items: [], cursor: null });

@@ -124,10 +124,12 @@ export class AdminHandlers {
     }
     if (streams && !response.destroyed) response.once("close", this.#places.take(name));
     const last = query.take("last");
+    const withRoutine = query.take("routine") ?? true;
     const parameters = {
       since,
       ...(shard === undefined ? {} : { shard }),
       ...(last === undefined ? {} : { last }),
+      ...(withRoutine ? {} : { routine: false }),
     };
     this.#options.router.admin({ operation: "events.list", parameters }, timeoutMs, (outcome) => {
       if (!streams || outcome.kind !== "ok") {
@@ -137,7 +139,7 @@ export class AdminHandlers {
       if (response.destroyed) return;
       if (!exchange.open(200, `${this.#head(outcome)}Content-Type: text/event-stream\r\n`)) return;
       if (method === "HEAD") response.end();
-      else this.#streams.add(exchange, since, shard, outcome.body);
+      else this.#streams.add(exchange, { since, shard, withRoutine }, outcome.body);
     });
   }
 

@@ -19,7 +19,12 @@ function getter() {
     tokens: parseTokenFile("reader read\napp write@users app/") as TokenRule[],
     dashboard: {
       folder,
-      monitor: { activity: () => {}, top: () => {}, views: (done) => done({ views: [], missing: [] }) },
+      monitor: {
+        activity: (_query, done) => done(undefined),
+        slowRequests: (done) => done({ threshold_ms: 1, items: [], missing: [] }),
+        top: () => {},
+        views: (done) => done({ views: [], missing: [] }),
+      },
     },
   });
   return (url: string, headers: Record<string, string> = {}) =>
@@ -57,6 +62,18 @@ it.each(["absent.js", "a-1.js.gz", "..%2Foutside.js", "a-1.js%00", `${"a".repeat
     expect((await getter()(`/dashboard/${name}`)).statusCode).toBe(404);
   },
 );
+
+it.each([
+  ["/v1/slow-requests", 200],
+  ["/v1/setting-descriptions", 200],
+  ["/v1/activity?node=n9", 404],
+])("%s needs a token that may read everything", async (url, status) => {
+  const get = getter();
+  const responses = await Promise.all(
+    ["", "app", "reader"].map((token) => get(url, { authorization: `Bearer ${token}` })),
+  );
+  expect(responses.map(({ statusCode }) => statusCode)).toEqual([401, 403, status]);
+});
 
 it("a restricted token learns its permissions, and nothing about the cluster", async () => {
   const get = getter();

@@ -1,17 +1,25 @@
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { gunzipSync } from "node:zlib";
-import type { ApiType } from "#proto";
+import { type ApiType, describeSettings } from "#proto";
 import { Problem } from "../api/problem.ts";
 import { authorise, authoriseLevel, fullGrant } from "../auth/access.ts";
 import { negotiate, weightOfCoding } from "../request/accept.ts";
 import type { Exchange } from "../server/exchange.ts";
 import { type ClusterTop, topFor } from "./top.ts";
 
+export interface ActivityQuery {
+  /** Omits the samples up to this wall-clock time. */
+  readonly afterMs: number;
+  /** The name of one process. */
+  readonly only?: string | undefined;
+}
+
 /** Collects from all processes of the cluster. Calls `done` within about 2 s, with what has arrived. */
 export interface ClusterMonitor {
-  /** @param afterMs - omits the samples up to this wall-clock time */
-  activity(afterMs: number, done: (activity: ApiType<"Activity">) => void): void;
+  /** @param done - receives undefined if `only` is unknown */
+  activity(query: ActivityQuery, done: (activity: ApiType<"Activity"> | undefined) => void): void;
+  slowRequests(done: (slow: ApiType<"SlowRequests">) => void): void;
   views(done: (views: ApiType<"Views">) => void): void;
   top(done: (top: ClusterTop) => void): void;
 }
@@ -110,20 +118,45 @@ export class DashboardHandlers {
 
   activity(exchange: Exchange): void {
     authorise(exchange.grant, "read");
-    const afterMs = exchange.query().take("after") ?? 0;
-    this.#dashboard.monitor.activity(afterMs, (activity) => exchange.json(200, noStore, activity));
+    const query = exchange.query();
+    const [afterMs, only] = [query.take("after") ?? 0, query.take("node.activity")];
+    this.#monitorFor(exchange).activity({ afterMs, only }, (activity) => {
+      if (activity !== undefined) exchange.json(200, noStore, activity);
+      else exchange.fail(new Problem("not_found", `node ${JSON.stringify(only)} not found`));
+    });
+  }
+
+  slowRequests(exchange: Exchange): void {
+    authorise(exchange.grant, "read");
+    exchange.query();
+    this.#monitorFor(exchange).slowRequests((slow) => exchange.json(200, noStore, slow));
+  }
+
+  settingDescriptions(exchange: Exchange): void {
+    authorise(exchange.grant, "read");
+    exchange.query();
+    const items: readonly ApiType<"SettingDescription">[] = describeSettings();
+    exchange.json(200, noStore, { items, cursor: null });
   }
 
   views(exchange: Exchange): void {
     authorise(exchange.grant, "read");
     exchange.query();
-    this.#dashboard.monitor.views((views) => exchange.json(200, noStore, views));
+    this.#monitorFor(exchange).views((views) => exchange.json(200, noStore, views));
+  }
+
+  /**
+   * The monitor waits for a dead node on purpose. The dashboard's polls would otherwise fill the slow log.
+   */
+  #monitorFor(exchange: Exchange): ClusterMonitor {
+    exchange.isLongPoll = true;
+    return this.#dashboard.monitor;
   }
 
   top(exchange: Exchange): void {
     authoriseLevel(exchange.grant, "read");
     const rows = exchange.query().take("limit.top") ?? 10;
-    this.#dashboard.monitor.top((top) => exchange.json(200, noStore, topFor(exchange.grant, top, rows)));
+    this.#monitorFor(exchange).top((top) => exchange.json(200, noStore, topFor(exchange.grant, top, rows)));
   }
 
   get #dashboard(): NonNullable<DashboardOptions["dashboard"]> {

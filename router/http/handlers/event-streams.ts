@@ -16,14 +16,16 @@ const laggingTicksMax = 12;
 interface Event {
   readonly id: number;
   readonly shard?: number;
+  readonly routine?: boolean;
 }
 
 interface Stream {
   readonly exchange: ServerExchange;
   readonly shard: number | undefined;
+  readonly withRoutine: boolean;
   /** Consecutive keep-alives at which the client had unread bytes. */
   laggingTicks: number;
-  /** The id of the last event processed, including events that the shard filter dropped. */
+  /** The id of the last event processed, including events that the filters dropped. */
   since: number;
 }
 
@@ -49,9 +51,13 @@ export class EventStreams {
   }
 
   /** @param first - placement's response for `since`, which is sent at once */
-  add(exchange: ServerExchange, since: number, shard: number | undefined, first: unknown): void {
+  add(
+    exchange: ServerExchange,
+    selection: Pick<Stream, "since" | "shard" | "withRoutine">,
+    first: unknown,
+  ): void {
     const { response } = exchange;
-    const stream: Stream = { exchange, shard, laggingTicks: 0, since };
+    const stream: Stream = { ...selection, exchange, laggingTicks: 0 };
     this.#streams.add(stream);
     response.once("close", () => this.#remove(stream));
     response.on("error", () => this.#remove(stream));
@@ -93,6 +99,7 @@ export class EventStreams {
       if (event.id <= stream.since) continue;
       stream.since = event.id;
       if (stream.shard !== undefined && event.shard !== stream.shard) continue;
+      if (!stream.withRoutine && event.routine === true) continue;
       text.push(`id: ${event.id}\ndata: ${JSON.stringify(event)}\n\n`);
     }
     if (text.length === 0) return;

@@ -79,10 +79,11 @@ export class LeaseHandlers {
     const after = query.take("cursor");
     if (after !== undefined && !isLeaseId(after))
       throw badParameter("cursor", "must be the cursor of a page of leases");
-    this.#router.leases.list({ after, limit: query.take("limit") ?? pageItems, timeoutMs }, (outcome) => {
-      if (outcome.kind === "failed") fail(exchange, outcome);
-      else
-        exchange.json(200, noStore, { items: outcome.leases.map(leaseJson), cursor: outcome.next ?? null });
+    const limit = query.take("limit") ?? pageItems;
+    this.#router.leases.list({ after, limit, countsKeys: true, timeoutMs }, (outcome) => {
+      if (outcome.kind === "failed") return fail(exchange, outcome);
+      const items = outcome.leases.map((lease) => ({ ...leaseJson(lease), key_count: lease.keyCount }));
+      exchange.json(200, noStore, { items, cursor: outcome.next ?? null });
     });
   }
 

@@ -24,7 +24,7 @@ import type { Target } from "../request/target.ts";
 import { readTraceparent } from "../request/traceparent.ts";
 import { meteringOf, workOf } from "./metering.ts";
 import type { HttpMetrics } from "./metrics.ts";
-import type { SlowLog } from "./slow-log.ts";
+import type { SlowLog, SlowRequestName } from "./slow-log.ts";
 import { tooMuchUnreadText, type UnreadResponses } from "./unread.ts";
 
 /** State that all exchanges of a server share. */
@@ -331,7 +331,8 @@ export abstract class Exchange implements AccountedRequest {
     const { name, compatRoute } = this.target;
     // Each request inside a multiplexed one is logged by itself.
     if (this.isLongPoll || name === "watch" || name === "multiplex") return;
-    const describe = (): object => ({
+    const describe = (): SlowRequestName => ({
+      by: this.grant.principal.name,
       method: this.method,
       resource: name ?? compatRoute ?? "none",
       status,

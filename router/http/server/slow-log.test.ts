@@ -8,11 +8,20 @@ it("logs ten slow requests per second, and then counts the others", () => {
   const lines: object[] = [];
   const logger = { ...silentLogger, warn: (fields: object) => lines.push(fields) };
   const log = new SlowLog({ thresholdMs: 1, clock, logger, nodeName: String, endedCall: () => undefined });
-  for (let i = 0; i < 25; i++) log.add(clock.nowMs() - 7, () => ({ i }));
+  for (let i = 0; i < 25; i++) log.add(clock.nowMs() - 7, () => ({ resource: `r${i}` }));
   expect(lines).toHaveLength(10);
   clock.advance(1_000);
-  log.add(clock.nowMs() - 7, () => ({}));
-  expect(lines.slice(9)).toEqual([{ i: 9, total_ms: 7 }, { count: 15 }, { total_ms: 7 }]);
+  log.add(clock.nowMs() - 7, () => ({ resource: "key" }));
+  expect(lines.slice(9)).toEqual([
+    { resource: "r9", total_ms: 7 },
+    { count: 15 },
+    { resource: "key", total_ms: 7 },
+  ]);
+  for (let i = 0; i < 300; i++) {
+    clock.advance(100);
+    log.add(clock.nowMs() - 7, () => ({ resource: `r${i}` }));
+  }
+  expect([log.recent.length, log.recent.at(-1)?.resource]).toEqual([200, "r299"]);
 });
 
 const [trace, parent] = ["4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"];

@@ -1,7 +1,9 @@
 import { createHash } from "node:crypto";
 import {
+  decodeLeaseMembers,
   decodeMember,
   encodeLeaseMembers,
+  keyAfter,
   type LeaseId,
   type LeaseMember,
   leaseIdOfHex,
@@ -9,11 +11,13 @@ import {
   leaseRowKey,
   leasesSince,
   lifetimeOf,
+  type StoredValue,
   systemKeyspace,
 } from "#proto";
 import type { Random } from "#runtime";
 import type { Failure, ScanOutcome, TxnOutcome } from "../outcome.ts";
-import { type Procedure, rejection, run, wait } from "../procedure.ts";
+import { type Procedure, ProcedureFailure, rejection, run, wait } from "../procedure.ts";
+import type { KeyRange } from "../routes/route-map.ts";
 import { standbyFailure } from "../standby/gate.ts";
 import type { TxnIntent } from "../txn.ts";
 import { Attacher, noSuchLeaseText } from "./attach.ts";
@@ -46,6 +50,7 @@ export interface ListIntent {
   /** Lists the leases whose id is greater. */
   readonly after?: LeaseId | undefined;
   readonly limit: number;
+  readonly countsKeys?: boolean;
   readonly timeoutMs: number;
 }
 
@@ -56,9 +61,11 @@ export type ShowOutcome =
   | Failure;
 export type FindOutcome = { readonly kind: "read"; readonly found: Lease | undefined } | Failure;
 export type RevokeOutcome = { readonly kind: "revoked"; readonly existed: boolean } | Failure;
+/** `keyCount` is the length of the member list, which the pruner shortens after a key has left. */
+type ListedLease = Lease & { readonly keyCount?: number };
 /** `next` is the `after` of the next page; it is absent on the last one. */
 export type ListOutcome =
-  | { readonly kind: "listed"; readonly leases: readonly Lease[]; readonly next?: LeaseId | undefined }
+  | { readonly kind: "listed"; readonly leases: readonly ListedLease[]; readonly next?: LeaseId | undefined }
   | Failure;
 
 /** Counters of this router. */
@@ -80,6 +87,7 @@ export type LeaseApi = Pick<
   "grant" | "renew" | "revoke" | "find" | "show" | "list" | "stats" | "pendingCleanups"
 >;
 
+const pageRowsMax = 1_000;
 const pageBytesMax = 4 * 2 ** 20;
 
 /** Grants, renews and revokes leases, which are rows of the internal keyspace (ADR 31). */
@@ -253,28 +261,58 @@ function* show(calls: Calls, lease: LeaseId): Procedure<ShowOutcome> {
   return { kind: "shown", ...(yield* readLease(calls, lease)), keys };
 }
 
-function* list(calls: Calls, { after, limit }: ListIntent): Procedure<ListOutcome> {
+function* list(calls: Calls, { after, limit, countsKeys }: ListIntent): Procedure<ListOutcome> {
   const leases: Lease[] = [];
-  const { start: first, end } = leaseRange();
-  let start: Uint8Array | undefined = after === undefined ? first : leaseRange(after).end;
-  while (start !== undefined && leases.length < limit) {
+  const { start, end } = leaseRange();
+  const range = { start: after === undefined ? start : leaseRange(after).end, end };
+  const hasMore = yield* scanRows(calls, "lease", range, limit, (lease, row) =>
+    leases.push(decodeLease(lease, row)),
+  );
+  const [first, last] = [leases[0]?.lease, leases.at(-1)?.lease];
+  const next = hasMore ? last : undefined;
+  if (countsKeys !== true || first === undefined || last === undefined)
+    return { kind: "listed", leases, next };
+  const counts = new Map<LeaseId, number>();
+  const lists = { start: leaseRowKey("members", first), end: keyAfter(leaseRowKey("members", last)) };
+  yield* scanRows(calls, "members", lists, Number.POSITIVE_INFINITY, (lease, { value }) =>
+    counts.set(lease, decodeLeaseMembers(value).members.length),
+  );
+  return {
+    kind: "listed",
+    leases: leases.map((one) => ({ ...one, keyCount: counts.get(one.lease) ?? 0 })),
+    next,
+  };
+}
+
+/** Passes up to `limit` rows of one kind to `take`. @returns whether the range may have more */
+function* scanRows(
+  calls: Calls,
+  kind: "lease" | "members",
+  range: KeyRange,
+  limit: number,
+  take: (lease: LeaseId, row: StoredValue) => void,
+): Procedure<boolean> {
+  let start: Uint8Array | undefined = range.start;
+  for (let left = limit; start !== undefined && left > 0; ) {
     const intent = {
       keyspace: systemKeyspace,
-      range: { start, end },
+      range: { start, end: range.end },
       reverse: false,
       keysOnly: false,
-      limit: limit - leases.length,
+      limit: Math.min(left, pageRowsMax),
       maxBytes: pageBytesMax,
       timeoutMs: calls.timeoutMs(),
       consistency: "linearizable",
     } as const;
     const page: ScanOutcome = yield* wait<ScanOutcome>((done) => calls.backend.scan(intent, done));
-    if (page.kind === "failed") return page;
+    if (page.kind === "failed") throw new ProcedureFailure(page);
     for (const { key, stored } of page.items) {
-      const lease = leaseOfRowKey("lease", key);
-      if (lease !== undefined) leases.push(decodeLease(lease, stored));
+      const lease = leaseOfRowKey(kind, key);
+      if (lease === undefined) continue;
+      take(lease, stored);
+      left -= 1;
     }
     start = page.rest;
   }
-  return { kind: "listed", leases, next: start === undefined ? undefined : leases.at(-1)?.lease };
+  return start !== undefined;
 }

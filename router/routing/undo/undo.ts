@@ -9,6 +9,7 @@ import {
   type SliceStart,
   timeMicrosMax,
 } from "#proto";
+import { plural } from "#runtime";
 import { withAction, workingShare } from "../bulk-writes.ts";
 import type { Context } from "../calls/call.ts";
 import type { FindOutcome, Leases } from "../leases/leases.ts";
@@ -253,7 +254,7 @@ export class Undo {
   #failed(failure: Failure): Failure {
     const isUnknown = failure.outcome === "unknown";
     if (!isUnknown && this.#applied === 0) return { ...failure, outcome: "not_applied" };
-    const written = `this page has reverted ${this.#applied} keys${isUnknown ? ", and possibly more" : ""}`;
+    const written = `this page has reverted ${plural(this.#applied, "key")}${isUnknown ? ", and possibly more" : ""}`;
     return { ...failure, detail: `${failure.detail}; ${written}`, outcome: "unknown" };
   }
 

@@ -1,4 +1,5 @@
 import type { Entry, Kvorum, Page } from "#client";
+import { modifiedText } from "../../logic/format.ts";
 import { prefixSteps, visible } from "../../logic/keys.ts";
 import { usePoll, useRefresh } from "../../state/use-poll.ts";
 import { Card, Empty, Loaded } from "../../ui/basics.tsx";
@@ -37,7 +38,7 @@ export function KeyList({ kv, prefix, selected, linkTo, version, reload, follow 
       </button>
     </>
   );
-  const row = ({ key, contentType, expires, lease }: Entry<undefined>) => (
+  const row = ({ key, revision, contentType, expires, lease }: Entry<undefined>) => (
     <li key={key}>
       <a class="controls" href={linkTo({ key })} aria-current={key === selected ? "true" : undefined}>
         <span class="mono grow clipped">{visible(key)}</span>
@@ -45,6 +46,9 @@ export function KeyList({ kv, prefix, selected, linkTo, version, reload, follow 
           <span class="chip warning">{lease === undefined ? "ttl" : "lease"}</span>
         )}
         <span class="note clipped type">{contentType.replace(/^application\/|;.*/g, "")}</span>
+        <time class="note" title="Modified">
+          {modifiedText(revision)}
+        </time>
       </a>
     </li>
   );

@@ -1,6 +1,6 @@
 import { useState } from "preact/hooks";
 import { bytes as asBytes, type Entry, type Kvorum } from "#client";
-import { bytes, time } from "../../logic/format.ts";
+import { bytes, modifiedText, time } from "../../logic/format.ts";
 import { visible } from "../../logic/keys.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { type Format, formatsOf, shownBytesMax, viewOf } from "../../logic/values.ts";
@@ -121,6 +121,7 @@ function Value({ kv, entry, onEdit, reload, onWritten }: ValueProps) {
     <>
       <Stats
         items={[
+          ["Modified", modifiedText(revision)],
           ["Revision", revision],
           ["Size", bytes(value.length)],
           ["Content type", visible(contentType)],

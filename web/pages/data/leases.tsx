@@ -1,6 +1,6 @@
 import { fromJson, textOf } from "#client/bytes";
 import type { Lease, ListedLease } from "../../api/types.ts";
-import { duration, plural, time } from "../../logic/format.ts";
+import { count, duration, plural, time } from "../../logic/format.ts";
 import { visible } from "../../logic/keys.ts";
 import { hrefOf, type Route } from "../../logic/route.ts";
 import { navigate } from "../../state/browser.ts";
@@ -15,6 +15,7 @@ const pauseMs = 5_000;
 
 const columns: readonly Column<ListedLease>[] = [
   { title: "Lease", class: "wide mono", cell: ({ id }) => <a href={hrefOf("leases", { id })}>{id}</a> },
+  { title: "Keys", class: "number", cell: (lease) => count(lease.key_count) },
   { title: "TTL", class: "number", cell: (lease) => duration(lease.ttl_ms) },
   { title: "Expires", class: "number", cell: ({ expires }) => (expires === null ? "never" : time(expires)) },
 ];

@@ -2,15 +2,16 @@ import { useMemo } from "preact/hooks";
 import type { Activity } from "../../api/types.ts";
 import { columnsOf, type Field } from "../../logic/activity.ts";
 import { duration, percent, rate } from "../../logic/format.ts";
+import { useDashboard } from "../../state/dashboard.ts";
 import type { Polled } from "../../state/use-poll.ts";
 import { Loaded } from "../../ui/basics.tsx";
 import { Chart, type ChartSpec } from "../../ui/chart.tsx";
 
-interface Spec extends ChartSpec {
+export interface Spec extends ChartSpec {
   readonly series: readonly (ChartSpec["series"][number] & { readonly field: Field })[];
 }
 
-const specs: readonly Spec[] = [
+export const requestSpecs: readonly Spec[] = [
   {
     title: "Requests per second",
     series: [
@@ -44,7 +45,13 @@ const specs: readonly Spec[] = [
   },
 ];
 
-export function Charts({ activity }: { readonly activity: Polled<Activity> }) {
+export function Charts({
+  specs,
+  activity,
+}: {
+  readonly specs: readonly Spec[];
+  readonly activity: Polled<Activity>;
+}) {
   return (
     <Loaded from={activity}>
       {(data) => (
@@ -59,7 +66,8 @@ export function Charts({ activity }: { readonly activity: Polled<Activity> }) {
 }
 
 function ActivityChart({ spec, activity }: { readonly spec: Spec; readonly activity: Activity }) {
+  const { api } = useDashboard();
   const fields = spec.series.map(({ field }) => field);
-  const data = useMemo(() => columnsOf(activity, fields), [spec, activity]);
+  const data = useMemo(() => columnsOf(activity, fields, api.nowMs()), [spec, activity]);
   return <Chart spec={spec} data={data} />;
 }

@@ -13,16 +13,23 @@ const livenessTones: Readonly<Record<ClusterNode["liveness"], Tone>> = {
   down: "critical",
 };
 
-function State({ node }: { readonly node: ClusterNode }) {
-  const { liveness, membership, ailment, clock_off: isClockOff } = node;
+export function NodeState({ node }: { readonly node: ClusterNode }) {
+  const { liveness, membership, ailment, joining = false, clock_off: isClockOff } = node;
   return (
     <span class="badges">
-      <Badge tone={membership === "decommissioned" ? "neutral" : livenessTones[liveness]}>{liveness}</Badge>
+      <Badge tone={membership === "decommissioned" || joining ? "neutral" : livenessTones[liveness]}>
+        {joining ? "joining" : liveness}
+      </Badge>
       {membership !== "active" && <Badge tone="info">{membership}</Badge>}
       {ailment !== null && <Badge tone="warning">{words(ailment)}</Badge>}
       {isClockOff && <Badge tone="warning">clock off</Badge>}
     </span>
   );
+}
+
+export function uptimeMs({ liveness, started_at: at }: ClusterNode, nowMs: number): number | null {
+  if (liveness !== "up" || at === null) return null;
+  return Math.max(1, Math.round((nowMs - Date.parse(at)) / 1_000)) * 1_000;
 }
 
 /** A node lists its directory for each request, so this is asked seldom, and of one node at a time. */
@@ -63,17 +70,13 @@ export function NodeTable({
     );
     return { title, class: "number", cell };
   };
-  const uptime = ({ liveness, started_at: at }: ClusterNode): number | null =>
-    liveness === "up" && at !== null
-      ? Math.max(1, Math.round((atMs - Date.parse(at)) / 1_000)) * 1_000
-      : null;
   const columns: Column<ClusterNode>[] = [
     {
       title: "Node",
       class: "strong",
-      cell: ({ name }) => <a href={hrefOf("shards", { node: name })}>{name}</a>,
+      cell: ({ name }) => <a href={hrefOf("nodes", { name })}>{name}</a>,
     },
-    { title: "State", cell: (node) => <State node={node} /> },
+    { title: "State", cell: (node) => <NodeState node={node} /> },
     counted("Leaders", ({ leaders }) => leaders),
     counted("Replicas", ({ replicas }) => replicas),
     { title: "Requests/s", class: "number", cell: ({ name }) => rate(rates.get(name)) },
@@ -83,7 +86,7 @@ export function NodeTable({
     { title: "Sync p99", class: "number minor", cell: (node) => duration(node.fsync_p99_ms) },
     { title: "Tier", cell: ({ tier = "warm" }) => tier },
     { title: "Version", cell: ({ version }) => version },
-    { title: "Uptime", class: "number minor", cell: (node) => duration(uptime(node)) },
+    { title: "Uptime", class: "number minor", cell: (node) => duration(uptimeMs(node, atMs)) },
     {
       title: "Address and labels",
       class: "wide muted minor",
@@ -123,7 +126,11 @@ export function Tiers({ cluster: { tiers } }: { readonly cluster: Cluster }) {
 type View = Views["views"][number];
 
 const viewColumns: readonly Column<View>[] = [
-  { title: "Node", class: "strong", cell: ({ node }) => node },
+  {
+    title: "Node",
+    class: "strong",
+    cell: ({ node }) => <a href={hrefOf("nodes", { name: node })}>{node}</a>,
+  },
   {
     title: "Placement",
     cell: ({ placement_has_quorum: has }) =>

@@ -1,55 +1,47 @@
-import { hasListings } from "../../api/api.ts";
+import { useState } from "preact/hooks";
+import { hasRoutineEvents } from "../../api/api.ts";
 import type { Activity, ClusterEvent, Status } from "../../api/types.ts";
-import { mergeActivity, refetchAfterMs } from "../../logic/activity.ts";
+import { conditionsOf, unhealthyOf } from "../../logic/conditions.ts";
 import { eventsKept, groupEvents } from "../../logic/events.ts";
 import { count, duration, names, time } from "../../logic/format.ts";
-import { type Verdict, verdictOf } from "../../logic/verdict.ts";
+import { lostNodes, type Verdict, verdictOf } from "../../logic/verdict.ts";
 import { useDashboard } from "../../state/dashboard.ts";
+import { useActivity, useWithoutNats } from "../../state/use-activity.ts";
 import { type ClusterState, pauseMsFor } from "../../state/use-cluster.ts";
 import { type Polled, usePoll } from "../../state/use-poll.ts";
-import { Card, Loaded, Stats } from "../../ui/basics.tsx";
+import { Card, Loaded, Segments, Stats } from "../../ui/basics.tsx";
 import { EventList } from "../../ui/event-list.tsx";
 import { RunningJobs } from "../plans/jobs.tsx";
-import { Charts } from "./charts.tsx";
+import { Charts, requestSpecs } from "./charts.tsx";
 import { NodeTable, Tiers, ViewTable } from "./nodes.tsx";
 
-const activityPauseMs = 5_000;
-
 export function OverviewPage() {
-  const { api, cluster } = useDashboard();
-  const status = cluster.data?.status;
-  const activity = usePoll<Activity>(
-    "activity",
-    async (old) => mergeActivity(old, await api.activity(refetchAfterMs(old))),
-    () => activityPauseMs,
-  );
-  const events = usePoll<readonly ClusterEvent[]>(
-    status && "events",
-    async (old = []) => {
-      const last = status !== undefined && hasListings(status) ? { last: eventsKept } : {};
-      const fresh = await api.poll.listEvents({ since: old.at(-1)?.id ?? 0, ...last });
-      return [...old, ...fresh].slice(-eventsKept);
-    },
-    () => pauseMsFor(status, 2),
-  );
-  return (
-    <Loaded from={cluster}>
-      {(state) => <Overview state={state} activity={activity} events={events} />}
-    </Loaded>
-  );
+  const { cluster } = useDashboard();
+  const activity = useActivity();
+  return <Loaded from={cluster}>{(state) => <Overview state={state} activity={activity} />}</Loaded>;
 }
 
-interface OverviewProps {
+function Overview({
+  state,
+  activity,
+}: {
   readonly state: ClusterState;
   readonly activity: Polled<Activity>;
-  readonly events: Polled<readonly ClusterEvent[]>;
-}
-
-function Overview({ state, activity, events }: OverviewProps) {
+}) {
   const { status, views, noticedMs } = state;
   const current = views === undefined ? status : undefined;
-  const verdict = current === undefined ? state.verdict : verdictOf(current, events.data);
+  const [shown, setShown] = useState<"notable" | "all">("notable");
+  const events = useEvents(status, shown === "all");
+  const withoutNats = useWithoutNats(current === undefined ? [] : lostNodes(current).map(({ name }) => name));
+  const verdict = current === undefined ? state.verdict : verdictOf(current, events.data, withoutNats);
   const missing = activity.data?.missing ?? [];
+  const options = [
+    ["notable", "Without routine moves"],
+    ["all", "All"],
+  ] as const;
+  const filter = status !== undefined && hasRoutineEvents(status) && (
+    <Segments label="Events" value={shown} options={options} onChange={setShown} />
+  );
   return (
     <>
       <section class={`card verdict ${verdict.tone}`} aria-label="Verdict">
@@ -58,24 +50,36 @@ function Overview({ state, activity, events }: OverviewProps) {
       </section>
       {views !== undefined && <ViewTable views={views} />}
       {current !== undefined && <RunningJobs running={current.running} />}
-      <Charts activity={activity} />
-      {missing.length > 0 && <p class="note">The charts lack the requests of {names(missing)}.</p>}
+      <Charts specs={requestSpecs} activity={activity} />
+      {missing.length > 0 && <p class="note">The charts get no new samples from {names(missing)}.</p>}
       {current !== undefined && <NodeTable status={current} activity={activity.data} />}
       {current !== undefined && <Tiers cluster={current.cluster} />}
       {status !== undefined && (
-        <Card title="Recent events">
-          <Loaded from={events}>{(all) => <EventList groups={groupEvents(all)} />}</Loaded>
+        <Card title="Recent events" controls={filter}>
+          <Loaded from={events}>{(all) => <EventList key={shown} groups={groupEvents(all)} />}</Loaded>
         </Card>
       )}
     </>
   );
 }
 
+function useEvents(status: Status | undefined, routine: boolean): Polled<readonly ClusterEvent[]> {
+  const { api } = useDashboard();
+  return usePoll<readonly ClusterEvent[]>(
+    status && `events ${routine}`,
+    async (old = []) => {
+      const query = { since: old.at(-1)?.id ?? 0, last: eventsKept, routine };
+      return [...old, ...(status === undefined ? [] : await api.events(status, query))].slice(-eventsKept);
+    },
+    () => pauseMsFor(status, 2),
+  );
+}
+
 function VerdictText({ verdict, noticedMs }: { readonly verdict: Verdict; readonly noticedMs: number }) {
-  const { tone, label, sentence, sinceMs, details } = verdict;
+  const { tone, label, sentence, sinceMs, orEarlier = false, details } = verdict;
   const since =
-    sinceMs === undefined
-      ? `Since ${time(noticedMs)} or earlier.`
+    sinceMs === undefined || orEarlier
+      ? `Since ${time(sinceMs ?? noticedMs)} or earlier.`
       : `Since ${time(sinceMs)} (${duration(1_000 * Math.max(1, Math.round((Date.now() - sinceMs) / 1_000)))}).`;
   return (
     <div>
@@ -93,11 +97,12 @@ function VerdictText({ verdict, noticedMs }: { readonly verdict: Verdict; readon
 function Counts({ status: { cluster, nodes } }: { readonly status: Status }) {
   const members = nodes.filter(({ membership }) => membership !== "decommissioned");
   const up = members.filter(({ liveness }) => liveness === "up").length;
+  const { user } = conditionsOf(cluster);
   return (
     <Stats
       items={[
         ["Nodes up", `${up} / ${members.length}`],
-        ["Healthy shards", `${count(cluster.shards.healthy)} / ${count(cluster.shards.total)}`],
+        ["Healthy shards", `${count(user.total - unhealthyOf(user))} / ${count(user.total)}`],
         ["Placement leader", cluster.placement.leader],
       ]}
     />

@@ -1,12 +1,13 @@
 import type { Operation } from "../../api/types.ts";
-import { count, duration, time } from "../../logic/format.ts";
-import { isJob, stateTones, titleOf } from "../../logic/plans.ts";
+import { count, duration, plural, time } from "../../logic/format.ts";
+import { isJob, recentOperations, stateTones, titleOf } from "../../logic/plans.ts";
 import { hrefOf } from "../../logic/route.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { usePoll } from "../../state/use-poll.ts";
 import { Badge, Card, Empty, Loaded, Meter, Notice } from "../../ui/basics.tsx";
 
 const historyMax = 8;
+const historyPauseMs = 15_000;
 
 export function RunningJobs({ running }: { readonly running: readonly Operation[] }) {
   return (
@@ -18,14 +19,16 @@ export function RunningJobs({ running }: { readonly running: readonly Operation[
           action={<a href={hrefOf("plans", { operation: job.id })}>Show progress</a>}
         >
           <strong>{titleOf(job)}</strong> <Meter share={job.progress} /> {count(job.steps_done)} of{" "}
-          {count(job.steps_total)} steps done, about {duration(job.eta_ms)} left
+          {plural(job.steps_total, "step")} done, about {duration(job.eta_ms)} left
         </Notice>
       ))}
     </>
   );
 }
 
-/** The full listing is large, so it is loaded only when a job starts or ends, or another is selected. */
+/**
+ * The full listing is large, so it is loaded when a job starts or ends, and otherwise seldom, for repairs.
+ */
 export function History({
   running,
   selected,
@@ -35,8 +38,10 @@ export function History({
 }) {
   const { api } = useDashboard();
   const ids = running.filter(isJob).map(({ id }) => id);
-  const jobs = usePoll(`${ids} ${selected}`, async () =>
-    (await api.poll.listOperations()).filter(isJob).slice(-historyMax).reverse(),
+  const jobs = usePoll(
+    `${ids} ${selected}`,
+    async () => recentOperations(await api.poll.listOperations()).slice(0, historyMax),
+    () => historyPauseMs,
   );
   return (
     <Card title="Recent operations">
@@ -53,7 +58,7 @@ export function History({
                     href={hrefOf("plans", { operation: job.id })}
                     aria-current={job.id === selected ? "page" : undefined}
                   >
-                    <span class="grow">{titleOf(job)}</span>
+                    <span class="grow">{job.title}</span>
                     <span class="note">{time(job.started_at).slice(0, -3)}</span>
                     <Badge tone={stateTones[job.state]}>{job.state}</Badge>
                   </a>

@@ -167,7 +167,7 @@ function Summary({ subject, plan, previewAgain, onApplied }: SummaryProps) {
         </Notice>
       ))}
       {blockers.length > blockersShown && (
-        <Notice tone="neutral">{count(blockers.length - blockersShown)} more are not shown.</Notice>
+        <Notice tone="neutral">And {count(blockers.length - blockersShown)} more.</Notice>
       )}
       {isStale ? (
         <Notice tone="warning" action={again}>

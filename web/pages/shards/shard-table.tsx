@@ -3,7 +3,7 @@ import type { ClusterNode, Keyspace, Operation, Shard, Tone } from "../../api/ty
 import { bytes, count, rate, words } from "../../logic/format.ts";
 import { rangeText } from "../../logic/keys.ts";
 import { hrefOf } from "../../logic/route.ts";
-import { leaderOf, type MapShard, type ReplicaState } from "../../logic/shard-map.ts";
+import { isUnhealthy, leaderOf, type MapShard, type ReplicaState } from "../../logic/shard-map.ts";
 import { navigate } from "../../state/browser.ts";
 import { Badge, Card, Segments, Select, ShardLink } from "../../ui/basics.tsx";
 import { type Column, Table } from "../../ui/table.tsx";
@@ -14,7 +14,8 @@ const healthTones: Readonly<Record<Shard["health"], Tone>> = {
   leaderless: "critical",
 };
 
-export function HealthBadge({ health }: Pick<Shard, "health">) {
+export function HealthBadge({ health, condition }: Pick<Shard, "health" | "condition">) {
+  if (condition === "changing") return <Badge tone="info">changing</Badge>;
   return <Badge tone={healthTones[health]}>{health.replace("_", "-")}</Badge>;
 }
 
@@ -47,7 +48,7 @@ export function ShardTable({ shards, moves, keyspace, nodes, node = "" }: ShardT
       .sort(orders[order]);
     return {
       all,
-      unhealthy: all.filter(({ health }) => health !== "healthy"),
+      unhealthy: all.filter(isUnhealthy),
       moving: all.filter(({ id }) => moves.has(id)),
     };
   }, [shards, moves, node, order]);

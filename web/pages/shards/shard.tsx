@@ -12,7 +12,11 @@ import { type Column, Table } from "../../ui/table.tsx";
 import { HealthBadge, toneOfReplica } from "./shard-table.tsx";
 
 const replicaColumns: readonly Column<Shard["replicas"][number]>[] = [
-  { title: "Node", class: "strong", cell: ({ node }) => node },
+  {
+    title: "Node",
+    class: "strong",
+    cell: ({ node }) => <a href={hrefOf("nodes", { name: node })}>{node}</a>,
+  },
   { title: "State", cell: ({ state }) => <Badge tone={toneOfReplica(state)}>{words(state)}</Badge> },
   { title: "Role", class: "wide", cell: ({ role }) => role },
   { title: "Lag in entries", class: "number", cell: (replica) => count(replica.match_lag) },
@@ -43,8 +47,7 @@ export function ShardPage({
   const title = (
     <>
       <a href={hrefOf("shards", { keyspace: shard.data?.keyspace ?? undefined })}>Shards</a>{" "}
-      <span class="muted">/</span> Shard {id}{" "}
-      {shard.data !== undefined && <HealthBadge health={shard.data.health} />}
+      <span class="muted">/</span> Shard {id} {shard.data !== undefined && <HealthBadge {...shard.data} />}
     </>
   );
   return (

@@ -1,15 +1,16 @@
 import { useState } from "preact/hooks";
 import { hasListings } from "../../api/api.ts";
 import type { Keyspace, Status } from "../../api/types.ts";
-import { plural } from "../../logic/format.ts";
+import { conditionsOf, unhealthyOf } from "../../logic/conditions.ts";
+import { count, plural } from "../../logic/format.ts";
 import { appendHistory, type HeatRow } from "../../logic/heat.ts";
 import { hrefOf, type Route } from "../../logic/route.ts";
-import { fromListing, fromShardMap, type MapShard, movesOf } from "../../logic/shard-map.ts";
+import { fromListing, fromShardMap, isUnhealthy, type MapShard, movesOf } from "../../logic/shard-map.ts";
 import { navigate } from "../../state/browser.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { useAction } from "../../state/use-action.ts";
 import { pauseMsFor } from "../../state/use-cluster.ts";
-import { usePoll } from "../../state/use-poll.ts";
+import { usePoll, useRefresh } from "../../state/use-poll.ts";
 import { Empty, Failure, Loaded, PageHead, Select, submitting } from "../../ui/basics.tsx";
 import { ShardMapCard } from "./map.tsx";
 import { ShardPage } from "./shard.tsx";
@@ -50,7 +51,7 @@ interface KeyspaceShardsProps {
 }
 
 function KeyspaceShards({ keyspace, all, status, node }: KeyspaceShardsProps) {
-  const { api } = useDashboard();
+  const { api, cluster } = useDashboard();
   const { name } = keyspace;
   const isCurrent = hasListings(status);
   const list = async (): Promise<MapShard[]> =>
@@ -66,6 +67,11 @@ function KeyspaceShards({ keyspace, all, status, node }: KeyspaceShardsProps) {
     },
     () => pauseMsFor(status, isCurrent ? 1 : 4),
   );
+  // The verdict at the top and the map are separate polls, so a change in one updates the other at once.
+  const { user, internal } = conditionsOf(status.cluster);
+  const unhealthy = map.data?.shards.filter(isUnhealthy).length ?? 0;
+  useRefresh(map, Math.sign(unhealthyOf(user)));
+  useRefresh(cluster, Math.sign(unhealthy));
   const history = usePoll<readonly HeatRow[]>(
     isCurrent ? name : undefined,
     async (rows = []) =>
@@ -104,6 +110,14 @@ function KeyspaceShards({ keyspace, all, status, node }: KeyspaceShardsProps) {
         </form>
       </PageHead>
       <Failure error={search.error} />
+      {(all.length > 1 || unhealthyOf(internal) > 0) && (
+        <p class="note">
+          {all.length > 1 &&
+            `All keyspaces together have ${plural(user.total, "shard")}, ${count(unhealthyOf(user))} of them unhealthy. `}
+          {unhealthyOf(internal) > 0 &&
+            `The internal keyspace, which these counts omit, has ${plural(unhealthyOf(internal), "unhealthy shard")}.`}
+        </p>
+      )}
       <Loaded from={map}>
         {({ shards, moves }) => (
           <>

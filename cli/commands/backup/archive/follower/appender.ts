@@ -1,4 +1,5 @@
 import { formatTime } from "#proto/times";
+import { plural } from "#runtime";
 import { exitCodes } from "../../../../exit-codes.ts";
 import { type ArchiveIndex, rangesOf, type Span } from "../archive-index.ts";
 import { addBase, liveSpans, prune, reconcile, type Survey } from "../index-changes.ts";
@@ -296,7 +297,9 @@ export class Appender {
         say(`${cause}; the archive has a gap until its next base`);
       if (end !== undefined && old?.end === undefined) say(`archived up to ${formatTime(end.untilMicros)}`);
       if (base !== undefined && base.name !== old?.bases.at(-1)?.name)
-        say(`stored a base of ${base.keys} keys, which restores times from ${formatTime(base.timeMicros)}`);
+        say(
+          `stored a base of ${plural(base.keys, "key")}, which restores times from ${formatTime(base.timeMicros)}`,
+        );
     }
     if (before.cluster !== "" && startMicros > before.startMicros)
       log(`pruned the times before ${formatTime(startMicros)}`);

@@ -1,0 +1,24 @@
+import { type ApiType, systemKeyspace } from "#proto";
+import { conditionOf } from "../model/conditions.ts";
+import type { GroupModel, Model } from "../model/model.ts";
+import { isoOf } from "./iso.ts";
+
+export function isInternal({ keyspace }: GroupModel): boolean {
+  return keyspace?.name === systemKeyspace;
+}
+
+export function conditionsView(model: Model): ApiType<"ShardConditions"> {
+  const none = { total: 0, healthy: 0, changing: 0, degraded: 0, unavailable: 0 };
+  const counts = { user: { ...none }, internal: { ...none } };
+  for (const shard of model.shards.values()) {
+    const own = isInternal(shard) ? counts.internal : counts.user;
+    own.total += 1;
+    own[conditionOf(model, shard)] += 1;
+  }
+  const [first] = [...model.troubles.values()]
+    .flatMap(({ condition, leaderless }) => (condition === "unavailable" ? (leaderless ?? []) : []))
+    .sort((a, b) => a.sinceMs - b.sinceMs);
+  if (first === undefined) return counts;
+  const since = isoOf(model.wallMicros - Math.round((model.nowMs - first.sinceMs) * 1_000));
+  return { ...counts, outage: { since, or_earlier: first.orEarlier } };
+}
