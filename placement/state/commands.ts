@@ -120,7 +120,7 @@ const records = {
       /** Finishes a task that needs no operation or cannot have one. */
       "job.task": { id: "positive", task: "uint", state: ["done", "failed"], detail: "string" },
       "job.end": { id: "positive", state: "FinalState", detail: "string" },
-      /** Stores audit records; with `command`, only if that is applied now, and so atomically with it (R84). */
+      /** Stores audit records. With `command`, it stores them only if that is applied now (R84). */
       audit: { entries: "AuditEntry[]", command: "PlacementCommand?" },
       /** Applies `command` at most once per idempotency key. A retry must have the same fingerprint. */
       once: {

@@ -1,3 +1,4 @@
+import type { IncomingHttpHeaders } from "node:http";
 import { type Code, isAttributionText, type Outcome } from "#proto";
 import {
   type AuditActor,
@@ -9,7 +10,14 @@ import {
   auditTarget,
 } from "#router/routing";
 import { type Grant, scopesFor } from "../auth/access.ts";
-import type { Exchange } from "../server/exchange.ts";
+
+/** The parts of an exchange that its record needs. */
+interface AuditedExchange {
+  readonly grant: Grant;
+  readonly address: string | undefined;
+  readonly headers: IncomingHttpHeaders;
+  failWith(error: unknown): void;
+}
 
 /** What a request does, in the terms of the audit log. */
 export interface AuditSubject {
@@ -54,13 +62,13 @@ export function resultOfFailure(code: string, outcome: Outcome | undefined): Aud
  */
 export class RequestAudit {
   readonly #log: AuditLog;
-  readonly #exchange: Exchange;
+  readonly #exchange: AuditedExchange;
   readonly #subject: AuditSubject;
   #trail: AuditTrail | undefined;
   #note: AuditNote = {};
   #failure: AuditResult | undefined;
 
-  constructor(log: AuditLog, exchange: Exchange, subject: AuditSubject) {
+  constructor(log: AuditLog, exchange: AuditedExchange, subject: AuditSubject) {
     this.#log = log;
     this.#exchange = exchange;
     this.#subject = subject;
