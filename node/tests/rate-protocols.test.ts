@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { Kvorum } from "#client";
 import { encodeFrames, multiplexType } from "#client/frames";
 import { TenantCluster } from "../testing/tenants.ts";
 
@@ -14,10 +15,10 @@ function limit(rates: { requestsPerS?: number; bytesPerS?: number }): void {
   cluster.front.router.rates.set([{ name: "tenant", ...rates }]);
 }
 
-/** Uses up the rate of 1 request per second for 40 s. */
-async function exhaust(): Promise<void> {
+/** Uses up the rate of 1 request per second for some seconds. */
+async function exhaust(seconds: number): Promise<void> {
   limit({ requestsPerS: 1 });
-  expect((await cluster.send("POST /v1/batch", { ops: keys.map(put) })).status).toBe(200);
+  expect((await cluster.send("POST /v1/batch", { ops: keys.slice(0, seconds).map(put) })).status).toBe(200);
 }
 
 beforeAll(async () => {
@@ -32,7 +33,7 @@ describe("R85: a token that is over its rate", () => {
   beforeAll(async () => {
     lease = JSON.parse((await cluster.send("POST /v1/leases", { ttl: "1h" })).text).id;
     session = JSON.parse((await cluster.send("PUT consul:/v1/session/create", { TTL: "60s" })).text).ID;
-    await exhaust();
+    await exhaust(40);
   });
 
   it.each<[string, object?]>([
@@ -79,7 +80,19 @@ describe("R85: a token that is over its rate", () => {
     );
   });
 
+  it("still renews the client's locks", async () => {
+    const kv = new Kvorum({ urls: cluster.url, token: "secret", retry: false });
+    const revision = Number(
+      (await cluster.send("GET /v1/kv/s/2", undefined, "admin")).headers.get("etag")?.slice(1, -1),
+    );
+    expect(await cluster.settled(kv.touch("s/2", "1h", { ifRevision: revision, idempotencyKey: "a" }))).toMatchObject({
+      ok: true,
+    });
+    await expect(cluster.settled(kv.touch("s/2", "1h"))).rejects.toMatchObject({ code: "rate_limited" });
+  });
+
   it("delays no other token, and passes after Retry-After", async () => {
+    await exhaust(3);
     expect((await cluster.send("GET /v1/kv/s/1", undefined, "admin")).status).toBe(200);
     const { headers } = await cluster.send("GET /v1/kv/s/1");
     cluster.clock.advance(Number(headers.get("retry-after")) * 1_000);

@@ -166,7 +166,7 @@ export abstract class Exchange implements AccountedRequest {
   admit(bodyBytes: number, serve: () => void): void {
     if (this.method === "GET") this.serveAgain = serve;
     this.#serve = serve;
-    const metering = meteringOf(this.target, this.method);
+    const metering = meteringOf(this.target, this.method, this.headers);
     if (metering === "exempt") return this.start();
     this.isRenewal = metering === "renewal";
     this.account = this.#options.accounts.of(this.grant.principal);

@@ -1,6 +1,7 @@
+import type { IncomingHttpHeaders } from "node:http";
 import type { Work } from "#router/routing";
 import { resources } from "../api/resources.ts";
-import type { RouteName } from "../request/target.ts";
+import type { RouteName, Target } from "../request/target.ts";
 
 /** How a request passes its principal's account. One that is `exempt` is neither limited nor counted. */
 export type Metering = "data" | "renewal" | "exempt";
@@ -38,10 +39,18 @@ export function workOf({ name, compatRoute }: RouteName, method: string): Work {
   return workOfRoute[name ?? compatRoute ?? ""] ?? (isRead ? "read" : "write");
 }
 
+const touches = /(?:^|&)touch=true(?:&|$)/;
+
 /** Pages and the admin API are exempt: an operator needs them most when the node is overloaded. */
-export function meteringOf({ name, compatRoute }: RouteName, method: string): Metering {
+export function meteringOf(
+  { name, compatRoute, query }: Target,
+  method: string,
+  headers: IncomingHttpHeaders,
+): Metering {
   if (method === "OPTIONS") return "exempt";
-  if (name === "key") return "data";
+  // The client's locks are renewed by a conditional touch.
+  if (name === "key")
+    return method === "POST" && headers["if-match"] && touches.test(query) ? "renewal" : "data";
   if (name === undefined) return compatRoute === undefined ? "exempt" : (exceptions[compatRoute] ?? "data");
   const { kind, path } = resources[name];
   return kind !== "data" || path.startsWith("/v1/admin/") ? "exempt" : (exceptions[name] ?? "data");
