@@ -117,8 +117,8 @@ export class ReplicaReporter {
   }
 
   /**
-   * Under a size limit, a shard reports each change of 1 %, and its exact size once that has stopped
-   * changing, so that any deletion makes room (R85).
+   * Under a size limit, a shard reports each change of 1 %, and its latest size once that has stopped
+   * changing, so that small deletions make room too (R85).
    * @param measured - at the previous inspection
    */
   #limitedSizeState(
