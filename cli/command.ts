@@ -8,6 +8,8 @@ export interface Io {
   /** Resolves when all output is written. A command that streams output awaits it for backpressure. */
   flushed(): Promise<void>;
   readonly outIsTerminal: boolean;
+  /** The present height of the terminal on stdout, if it is known. */
+  outRows?(): number | undefined;
   /** Progress goes to stderr, so that stdout holds only results. */
   readonly errIsTerminal: boolean;
   /** The width of the terminal on stderr. */

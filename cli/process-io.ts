@@ -13,6 +13,7 @@ export function processIo(): Io {
       await Promise.all([emptied(stdout), emptied(stderr)]);
     },
     outIsTerminal: stdout.isTTY === true,
+    outRows: () => stdout.rows || undefined,
     errIsTerminal: stderr.isTTY === true,
     // Some terminals do not know how wide they are.
     errColumns: stderr.columns || 80,

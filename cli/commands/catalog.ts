@@ -1,7 +1,7 @@
 import * as set from "../args/flags.ts";
 import type { Command } from "../command.ts";
 import * as audit from "./admin/audit-flags.ts";
-import { within } from "./admin/flags.ts";
+import { topRows, within } from "./admin/flags.ts";
 import { dataCommands } from "./data/catalog.ts";
 import { certsCommand, initCommand } from "./init/command.ts";
 import { standbyCommands } from "./standby/catalog.ts";
@@ -142,6 +142,15 @@ export const commands: readonly Command[] = [
     examples: ["kvorum status", "kvorum status --json"],
     ...client,
     load: async () => (await import("./admin/status.ts")).status,
+  },
+  {
+    name: "top",
+    summary: "Show the hottest keys, the largest values and the busiest tokens of the last minute",
+    args: [],
+    examples: ["kvorum top    # refreshes on a terminal, until Ctrl-C", "kvorum top --limit 50 --json"],
+    passes: false,
+    settings: [topRows, ...set.clientSettings],
+    load: async () => (await import("./admin/top.ts")).top,
   },
   {
     name: "nodes",
