@@ -142,7 +142,9 @@ export function largestOf(values: readonly LargeValue[]): LargeValue[] {
   return [...byId.values()];
 }
 
-/** Adds the rates of each name, and keeps its busiest addresses. The token with the most requests is first. */
+/**
+ * Adds the rates of each name, and keeps its busiest addresses. The token with the most requests is first.
+ */
 export function sumTokens(rates: readonly TokenRate[]): TokenRate[] {
   const byName = new Map<string, Counts & { ofAllAddresses: number; byAddress: Map<string, number> }>();
   for (const { name, requests, bytes, rejected, addresses, ofAllAddresses } of rates) {

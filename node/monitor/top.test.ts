@@ -133,7 +133,10 @@ it("GET /v1/top adds up all processes, names a dead one, and shows a token only 
   expect(first!.reads_per_s / first!.writes_per_s).toBeCloseTo(4, 0);
   expect(all.keys.map(({ key }) => key)).toContain("legacy");
   expect(all.values[0]).toMatchObject({ key: "secret", bytes: 8 });
-  expect(all.tokens).toMatchObject([{ name: "app", stored: false }, { name: "root" }]);
+  expect(all.tokens).toMatchObject([
+    { name: "app", stored: false, address: "127.0.0.1", address_share: 1 },
+    { name: "root" },
+  ]);
   expect(all.tokens[0]!.requests_per_s / all.tokens[1]!.requests_per_s).toBeCloseTo(2, 1);
   expect((await topOf("reader", "?limit=1")).keys).toMatchObject([{ key: "secret" }]);
   expect((await topOf("reader")).tokens.map(({ address }) => address)).toEqual([undefined, undefined]);

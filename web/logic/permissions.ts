@@ -44,7 +44,9 @@ export function covers(access: Granted, role: Grant["role"], { keyspace, prefix,
   );
 }
 
-/** The wanted keys if the token may list them, and otherwise those of a grant, in that keyspace if possible. */
+/**
+ * The wanted keys if the token may list them, and otherwise those of a grant, in that keyspace if possible.
+ */
 export function listableScope(access: Granted, wanted: Scope): Scope {
   if (covers(access, "read", { keyspace: wanted.keyspace, prefix: wanted.prefix })) return wanted;
   const grants = grantsOf(access, "read");

@@ -34,7 +34,9 @@ export function rateFieldsOf(token: { requests_per_s?: number; bytes_per_s?: num
   };
 }
 
-/** Only an empty field widens a grant: the server rejects a keyspace of spaces, and a prefix is not trimmed. */
+/**
+ * Only an empty field widens a grant: the server rejects a keyspace of spaces, and a prefix is not trimmed.
+ */
 export function grantOf({ role, keyspace, prefix }: GrantFields): Grant {
   if (role === "metrics") return { role };
   return { role, ...(keyspace === "" ? {} : { keyspace }), ...(prefix === "" ? {} : { prefix }) };

@@ -1,6 +1,7 @@
 /** `GET /v1/top`: the part of the cluster's traffic that the request's token may see. @module */
 import { isUtf8 } from "node:buffer";
 import type { ApiType, KeyHead, TokenRate } from "#proto";
+import { plainAddress } from "../audit/request-audit.ts";
 import { allows, type Grant } from "../auth/access.ts";
 import { jsonOfBytes } from "../request/byte-values.ts";
 
@@ -80,7 +81,10 @@ function tokenJson(token: BusyToken, showsAddress: boolean): ApiType<"TopToken">
     bytes_per_s: rounded(token.bytes),
     rejected_per_s: rounded(token.rejected),
     ...(showsAddress && busiest !== undefined
-      ? { address: busiest.address, address_share: rounded(busiest.requests / token.ofAllAddresses) }
+      ? {
+          address: plainAddress(busiest.address),
+          address_share: rounded(busiest.requests / token.ofAllAddresses),
+        }
       : {}),
   };
 }

@@ -1,8 +1,8 @@
 import type { Random } from "#runtime";
 
 /**
- * A uniform sample of at most `size` items of a stream (Li's algorithm L). It draws the position of the next
- * item to keep in advance, so any other item costs an increment and a comparison. Of `n` items, about
+ * A uniform sample of at most `size` items of a stream (Vitter's algorithm X). One random draw decides how
+ * many items are skipped, so a skipped item costs a few arithmetic operations. Of `n` items, about
  * `size * (1 + ln(n / size))` are kept for a while.
  */
 export class Reservoir<Item> {
@@ -11,9 +11,10 @@ export class Reservoir<Item> {
   seen = 0;
   readonly #size: number;
   readonly #random: Random;
-  #nextAt = 1;
-  /** The probability that the next item is kept. */
-  #chance = 1;
+  /** The probability that all items since the last kept one are skipped. */
+  #skipChance = 1;
+  /** Uniform in [0, 1). An item is kept when `#skipChance` has fallen to it. */
+  #drawn = 0;
 
   constructor(size: number, random: Random) {
     this.#size = size;
@@ -27,28 +28,22 @@ export class Reservoir<Item> {
 
   /** Counts an item. @returns true if the caller must pass it to `keep` */
   wants(): boolean {
-    return ++this.seen >= this.#nextAt;
+    // Item n is skipped with the probability 1 - size / n, and never while the sample has room.
+    this.#skipChance *= 1 - this.#size / ++this.seen;
+    return this.#skipChance <= this.#drawn;
   }
 
   keep(item: Item): void {
     const { items } = this;
     items[items.length < this.#size ? items.length : this.#random.below(this.#size)] = item;
-    this.#nextAt = this.seen + 1;
-    if (items.length < this.#size) return;
-    this.#chance *= this.#fraction() ** (1 / this.#size);
-    this.#nextAt += Math.floor(Math.log(this.#fraction()) / Math.log1p(-this.#chance));
+    this.#skipChance = 1;
+    if (items.length === this.#size) this.#drawn = this.#random.below(2 ** 32) / 2 ** 32;
   }
 
   /** Begins another stream. The array of the earlier items stays as it is. */
   restart(): void {
     this.items = [];
     this.seen = 0;
-    this.#nextAt = 1;
-    this.#chance = 1;
-  }
-
-  /** Uniform in (0, 1). */
-  #fraction(): number {
-    return (this.#random.below(2 ** 32) + 0.5) / 2 ** 32;
+    this.#skipChance = 1;
   }
 }
