@@ -199,6 +199,7 @@ export class RedisConnectionState {
     let isDeferred = false;
     const request: AccountedRequest = {
       isRenewal: false,
+      address: this.#socket.remoteAddress,
       work: workOfCommand.get(name) ?? "operations",
       patienceMs,
       start: () => {
