@@ -61,7 +61,16 @@ describe("a new cluster", () => {
     expect(shards).toHaveLength(5);
     expect(tiles(shards)).toBe(true);
     expect(h.adminOk<{ items: unknown[] }>("keyspaces.list").items).toEqual([
-      { name: "default", serial: 1, partition: "range", shards: 5, replicas: 3, tier: "warm", history_ms: 0 },
+      {
+        name: "default",
+        serial: 1,
+        bytes: 5000,
+        partition: "range",
+        shards: 5,
+        replicas: 3,
+        tier: "warm",
+        history_ms: 0,
+      },
     ]);
   });
 

@@ -114,7 +114,7 @@ function adminMethods(admin: object): Record<string, Parameters> {
   const subjectOf = (method: string): string | undefined =>
     /^(list(?!ShardEvents)|create|getShardMap|changeStandby)/.test(method)
       ? undefined
-      : /node|shard|keyspace|operation|snapshot/i
+      : /node|shard|keyspace|operation|snapshot|token/i
           .exec(method.replace(/Leader|Replica/, "Shard"))?.[0]
           .toLowerCase();
   const entries = Object.keys(admin).map((method) => {

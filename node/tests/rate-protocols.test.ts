@@ -85,7 +85,9 @@ describe("R85: a token that is over its rate", () => {
     const revision = Number(
       (await cluster.send("GET /v1/kv/s/2", undefined, "admin")).headers.get("etag")?.slice(1, -1),
     );
-    expect(await cluster.settled(kv.touch("s/2", "1h", { ifRevision: revision, idempotencyKey: "a" }))).toMatchObject({
+    expect(
+      await cluster.settled(kv.touch("s/2", "1h", { ifRevision: revision, idempotencyKey: "a" })),
+    ).toMatchObject({
       ok: true,
     });
     await expect(cluster.settled(kv.touch("s/2", "1h"))).rejects.toMatchObject({ code: "rate_limited" });

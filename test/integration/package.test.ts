@@ -274,11 +274,14 @@ describe("the package as it is packed", () => {
       "why a",
       "version",
       "completion bash",
-      "init a.example b.example c.example",
+      "tokens",
+      "audit",
+      "top",
       "nats-config --cluster prod a.example b.example c.example",
     ];
     await Promise.all([
       ...lines.map((line) => kvorum(line)),
+      kvorum("init a.example b.example c.example").then(() => kvorum("certs")),
       kvorum("batch", '{"ops":[{"get":{"key":"a"}}]}'),
       kvorum("txn", '{"then":[{"get":{"key":"a"}}]}'),
       kvorum("export").then((rows) => kvorum("import", rows)),

@@ -113,7 +113,7 @@ export const commonMetrics = {
     help: "Requests that were rejected with rate_limited, for each token that has a rate.",
     labels: ["token"],
   },
-  kvorum_share_window: {
+  kvorum_share_window_requests: {
     type: "gauge",
     help: "The work that each heavy principal may have in flight, in small requests. 0 while none is limited.",
   },

@@ -200,7 +200,7 @@ export function routerValues(
     kvorum_router_rate_limited_total: Object.fromEntries(
       [...accounts.all()].flatMap(({ name, limiter, usage }) => (limiter ? [[name, usage.throttled]] : [])),
     ),
-    kvorum_share_window: accounts.sharing?.window ?? 0,
+    kvorum_share_window_requests: accounts.sharing?.window ?? 0,
     kvorum_share_held_total: accounts.sharing?.stats.held ?? 0,
     kvorum_share_rejected_total: accounts.sharing?.stats.rejected ?? 0,
     kvorum_router_too_busy_total: stats.tooBusy,
