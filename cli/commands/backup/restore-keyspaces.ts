@@ -30,6 +30,8 @@ export class KeyspaceRestorer {
   readonly #toSplit = new Set<string>();
   /** The created keyspaces that get a history, with its length. */
   readonly #histories = new Map<string, number>();
+  /** The keyspaces that had reached their size limit when they were inspected. */
+  readonly #full = new Set<string>();
 
   /** @param into - replaces the name of the source's keyspace */
   constructor(context: Context, into: string | undefined) {
@@ -49,10 +51,18 @@ export class KeyspaceRestorer {
       const name = this.#into ?? saved.name;
       const found = existing.find((one) => one.name === name);
       if (found !== undefined) this.#compare(name, saved, found);
+      if (found?.full === true) this.#full.add(name);
       // Placement creates the default keyspace itself (R31).
       const state = found !== undefined || name === "default" ? "found" : "missing";
       this.#states.set(name, { state, hasHistory: (found?.history_ms ?? 0) > 0 });
     }
+  }
+
+  /** @throws CommandError if the inspected keyspace rejects puts */
+  checkRoom(name: string): void {
+    if (!this.#full.has(name)) return;
+    const fix = `raise it with: kvorum keyspaces set ${name} --max-bytes SIZE`;
+    throw new CommandError(exitCodes.failed, `keyspace ${name} has reached its size limit; ${fix}`);
   }
 
   /** Creates the missing ones of the inspected keyspaces. @throws CommandError if one cannot be created */

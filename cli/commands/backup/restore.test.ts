@@ -297,6 +297,30 @@ it("draws a bar on a terminal, and prints a line every ten seconds otherwise", a
   }
 });
 
+describe("into a keyspace at its size limit (R85)", () => {
+  beforeEach(() => {
+    store.set("a", "1");
+    store.set("extra", "1");
+    store.keyspaces.set("default", { name: "default", max_bytes: 1_024, full: true });
+    const error = { status: 507, code: "keyspace_full", retryable: false, outcome: "not_applied" };
+    store.intercept = (kind) => (kind === "put" ? { error } : undefined);
+  });
+
+  it.each([
+    ["", "keyspace_full", 1],
+    ["--overwrite --yes", "kvorum keyspaces set default --max-bytes", 0],
+  ])("a restore %s that adds data changes nothing", async (flags, cause, requests) => {
+    const { code, err } = await restore(backupOf({ default: rowsOf({ a: "1", b: "1" }) }), flags);
+    expect([code, store.written, writes().length]).toEqual([1, [], requests]);
+    for (const text of [cause, "no key was restored"]) expect(err).toContain(text);
+  });
+
+  it("an overwrite that only deletes works", async () => {
+    expect((await restore(backupOf({ default: rowsOf({ a: "1" }) }), "--overwrite --yes")).code).toBe(0);
+    expect(store.values()).toEqual({ a: "1" });
+  });
+});
+
 describe("from an archive", () => {
   const start = Date.UTC(2026, 0) * 1_000;
   const second = (count: number): number => start + count * 1e6;

@@ -195,6 +195,9 @@ class Restorer {
     try {
       await this.#plan(section, keys, plan);
       if (this.#options.dryRun === true) return;
+      // A full keyspace would accept the deletes and reject the puts.
+      for (const { target } of this.#targets.values())
+        if (target.counts.planned > target.counts.extra) this.#keyspaces.checkRoom(target.name);
       await this.#confirm();
       await this.#prepare(keyspaces);
       const targets = this.#targetsByName().map(([, target]) => target);
