@@ -121,7 +121,7 @@ function indexOf(sessions: readonly Lease[]): number {
 
 /** A session is not a key, so a token for any part of the keyspace may use it. @throws Problem forbidden */
 function authoriseSession(request: CompatRequest, wanted: AccessLevel): void {
-  authoriseLevel({ ...request.grantIn(keyspace), within: keyspace }, wanted);
+  authoriseLevel(request.grantIn(keyspace), wanted);
 }
 
 function idOf(request: CompatRequest): string {

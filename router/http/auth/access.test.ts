@@ -3,6 +3,7 @@ import { resources } from "../api/resources.ts";
 import { httpFixtures } from "../testing/fixture.ts";
 import {
   authorise,
+  authoriseLevel,
   authoriseRange,
   fullGrant,
   type Grant,
@@ -60,6 +61,12 @@ it("a metrics token reads /metrics and its own permissions, and nothing else", a
   }
   expect(allowed.sort()).toEqual(["/metrics 200", "/v1/access 200"]);
   expect(parseTokenFile("m metrics@users")).toContain("metrics takes no keyspace");
+});
+
+it("a grant for the whole cluster gets no level from a grant for another keyspace", () => {
+  const grant: Grant = { ...fullGrant, scopes: [{ level: "metrics" }, { level: "admin", keyspace: "logs" }] };
+  authoriseLevel(grantWithin(grant, "logs"), "read");
+  expect(() => authoriseLevel(grantWithin(grant, "users"), "read")).toThrow("has metrics access");
 });
 
 it("each grant of a token keeps its own level, keyspace and prefix", () => {

@@ -73,12 +73,15 @@ export function includesScopes(now: Grant, before: Grant): boolean {
 export function grantWithin(grant: Grant, keyspace: string): Grant {
   const { scopes, principal, attribution, digest } = grant;
   let isCovered = false;
+  let hasOthers = false;
   for (const scope of scopes) {
     if (scope.keyspace === keyspace) return { scopes, principal, attribution, digest, within: keyspace };
-    isCovered ||= scope.keyspace === undefined;
+    if (scope.keyspace === undefined) isCovered = true;
+    else hasOthers = true;
   }
   if (!isCovered) throw new Problem("forbidden", `the token is restricted to ${keyspacesText(scopes)}`);
-  return grant.within === undefined ? grant : { ...grant, within: keyspace };
+  // Without `within`, `authoriseLevel` would count the scopes of the other keyspaces.
+  return hasOthers ? { scopes, principal, attribution, digest, within: keyspace } : grant;
 }
 
 /** The scopes that apply to the request and have at least the wanted level. */
