@@ -573,6 +573,7 @@ export {
   standbyText,
 } from "./standby.ts";
 export {
+  hasSecretForm,
   type StoredToken,
   secretPrefix,
   storedTokensSince,

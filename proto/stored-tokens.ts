@@ -8,6 +8,13 @@ export const storedTokensSince = 6;
 /** Starts the secret of every stored token. */
 export const secretPrefix = "kvorum_";
 
+const secretForm = new RegExp(`^${secretPrefix}[0-9a-f]{64}$`);
+
+/** The prefix alone proves nothing: users choose their file tokens, and send them to open servers too. */
+export function hasSecretForm(token: string): boolean {
+  return secretForm.test(token);
+}
+
 export const tokenLimits = {
   tokensMax: 1_000,
   grantsMax: 32,

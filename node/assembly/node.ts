@@ -407,9 +407,9 @@ export class AssembledNode {
 
   /** Why the node is not ready; empty if it is. */
   notReadyReasons(): readonly string[] {
-    return this.#stopped || this.#readiness === undefined
-      ? ["the node has stopped"]
-      : this.#readiness.reasons();
+    if (this.#stopped || this.#readiness === undefined) return ["the node has stopped"];
+    const reasons = this.#readiness.reasons();
+    return reasons.length > 0 ? reasons : this.tokens.notReadyReasons();
   }
 
   /** Whether the node is ready, and knows a leader of each of its groups. Tests await it after a fault. */

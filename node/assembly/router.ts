@@ -139,7 +139,8 @@ export class AssembledRouter {
 
   notReadyReasons(): readonly string[] {
     if (this.#stopped) return ["the router has stopped"];
-    return [...routesNotReadyReasons(this.routes), ...this.#guard.notReadyReasons()];
+    const reasons = [...routesNotReadyReasons(this.routes), ...this.#guard.notReadyReasons()];
+    return reasons.length > 0 ? reasons : this.tokens.notReadyReasons();
   }
 
   get settings(): Settings {

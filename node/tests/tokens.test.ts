@@ -1,16 +1,18 @@
 import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { Kvorum } from "#client";
 import { encodeFrames, multiplexType } from "#client/frames";
 import type { ApiType } from "#proto";
+import { invariant } from "#runtime";
 import { tokenValues } from "../server/metrics.ts";
 import { TestCluster } from "../testing/cluster.ts";
 import { type Ports, TokenCluster } from "../testing/token-cluster.ts";
 
 const write = [{ role: "write" }] as const;
 const tokens = "/v1/admin/tokens";
+const unknownSecret = `kvorum_${"0".repeat(64)}`;
 
 /** A connection that sends raw text. */
 class Wire {
@@ -141,6 +143,60 @@ describe("stored tokens", () => {
     expect(wire.socket.closed).toBe(true);
   });
 
+  it("R83: Redis commands that wait behind another one do not run after their token's revocation", async () => {
+    const redis = new Wire(cluster, ports.redis);
+    await redis.ask(`AUTH ${await cluster.create("queued", write)}\r\n`);
+    const { router } = cluster.front;
+    const held = new Promise<() => void>((resolve) => {
+      const spy = vi.spyOn(router, "execute").mockImplementation((...request) => {
+        spy.mockRestore();
+        resolve(() => router.execute(...request));
+      });
+    });
+    redis.socket.write("SET q 1\r\nMSET q 2 r 2\r\nMULTI\r\nSET q 3\r\nEXEC\r\nAPPEND q 4\r\n");
+    const start = await cluster.settled(held);
+    await admin("DELETE /queued");
+    start();
+    cluster.clock.advance(200);
+    expect(cluster.values("q", "r")).toEqual(["1", undefined]);
+  });
+
+  it("R83: a write that is held for its share does not run after its token's revocation", async () => {
+    const secret = await cluster.create("held", write);
+    const account = cluster.front.router.accounts.of({ name: "held" });
+    const held = new Promise<() => void>((resolve) => {
+      const spy = vi.spyOn(account, "admit").mockImplementation((request, ...rest) => {
+        spy.mockRestore();
+        request.patienceMs();
+        resolve(() => account.admit(request, ...rest));
+      });
+    });
+    const wire = new Wire(cluster, ports.http);
+    wire.socket.write(`${head(secret, "PUT /v1/kv/waited", "Content-Length: 1\r\n")}1`);
+    const start = await cluster.settled(held);
+    await admin("DELETE /held");
+    start();
+    expect(await wire.ask("")).toMatch(/ 503 .*not_applied/s);
+    expect([cluster.values("waited"), account.inFlight]).toEqual([[undefined], 0]);
+  });
+
+  it("R83: a read that waits for memory does not run after its token's revocation", async () => {
+    const secret = await cluster.create("deferred", write);
+    const unread = cluster.server?.unread;
+    invariant(unread !== undefined, "the server listens");
+    onTestFinished(() => void vi.restoreAllMocks());
+    vi.spyOn(unread, "admits").mockReturnValueOnce(false);
+    const deferred = new Promise<{ retry(): void }>((resolve) =>
+      vi.spyOn(unread, "defer").mockImplementation(resolve),
+    );
+    const wire = new Wire(cluster, ports.http);
+    wire.socket.write(head(secret, "GET /v1/kv/a"));
+    const { retry } = await cluster.settled(deferred);
+    await admin("DELETE /deferred");
+    retry();
+    expect(await wire.ask("")).toContain(" 503 ");
+  });
+
   it("a repeated creation says how to get a secret, and a repeated rotation keeps the one in use", async () => {
     const create = () => admin("POST ", { name: "retry", grants: write }, { "idempotency-key": "k1" });
     const { secret: first = "" } = (await create()).body;
@@ -199,7 +255,7 @@ describe("stored tokens", () => {
     ["POST /ada/rotate", {}, 400, "overlap"],
     ["POST /ada/rotate", { overlap: "31d" }, 400, "0s to 30d"],
     ["DELETE /none", undefined, 404, "no stored token"],
-    [`DELETE /kvorum_${"0".repeat(64)}`, undefined, 400, "a name has"],
+    [`DELETE /${unknownSecret}`, undefined, 400, "a name has"],
   ])("bad request %# changes nothing: %s", async (line, fields, status, reason) => {
     const version = cluster.model?.state.tokensVersion;
     const response = await admin(line, line === "POST " ? { name: "b", grants: write, ...fields } : fields);
@@ -243,19 +299,53 @@ it("a server without a token file stays open, but holds a stored token to its gr
     expect.stringContaining("no token file"),
   ]);
   const statuses: number[] = [];
-  for (const token of [undefined, "other", secret, "kvorum_0"])
+  for (const token of [undefined, "kvorum_dev", secret, unknownSecret])
     statuses.push((await cluster.send(token, "PUT /v1/kv/a", 1)).status);
   expect(statuses).toEqual([200, 200, 403, 401]);
   const redis = new Wire(cluster, ports.redis);
-  expect(await redis.ask("AUTH kvorum_0\r\n")).toContain("WRONGPASS");
+  expect(await redis.ask("AUTH default kvorum_dev\r\n")).toBe("+OK\r\n");
+  expect(await redis.ask(`AUTH ${unknownSecret}\r\n`)).toContain("WRONGPASS");
   expect(await redis.ask(`AUTH ${secret}\r\n`)).toBe("+OK\r\n");
   expect(await redis.ask("GET a\r\n")).toContain("NOPERM");
+  await cluster.close();
+});
+
+it("R83, R72: a process without a table has no verdict on a stored token, and is briefly unready", async () => {
+  const cluster = new TokenCluster("hash", 1);
+  const { front, clock } = cluster;
+  vi.spyOn(front.tokens, "start").mockImplementationOnce(() => {});
+  const ports = await cluster.listenAll();
+  const secret = await cluster.create("early", write);
+  for (const name of ["n2", "n3"]) cluster.crash(name);
+  front.tokens.start();
+  clock.advance(4_000);
+  expect(front.notReadyReasons()).toEqual(["the stored tokens are not loaded"]);
+  clock.advance(1_000);
+  expect(front.notReadyReasons()).toEqual([]);
+  const [http, redis] = [new Wire(cluster, ports.http), new Wire(cluster, ports.redis)];
+  expect(await http.ask(head(secret, "DELETE /v1/kv/a"))).toMatch(/ 503 .*Retry-After: 1.*not_applied/s);
+  expect(await new Wire(cluster, ports.consul).ask(head(secret, "GET /v1/kv/a"))).toContain(" 500 ");
+  expect(await redis.ask(`AUTH ${secret}\r\n`)).toMatch(/^-CLUSTERDOWN .* stored tokens/);
+  expect(await http.ask(head("root", "GET /v1/access"))).toContain(" 200 ");
+  expect(front.router.audit.stats.rejectedCredentials).toEqual({ http: 0, consul: 0, redis: 0 });
+
+  cluster.start("n2");
+  cluster.until("the router has a table", () => front.tokens.table.version !== undefined);
+  expect(await http.ask(head(secret, "GET /v1/access"))).toContain(" 200 ");
+  expect(await redis.ask(`AUTH ${secret}\r\n`)).toBe("+OK\r\n");
+  const node = cluster.node("n2");
+  cluster.until("the node has caught up", () => node.ready());
+  node.tokens.start();
+  expect(node.ready()).toBe(false);
+  cluster.until("the node is ready", () => node.ready(), 1_000);
+  expect(node.tokens.table.tokens).toHaveLength(1);
   await cluster.close();
 });
 
 it("R11: below cluster version 6 no token is stored, and no node is asked for one", () => {
   const cluster = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "hash" }, { supports: 5 });
   cluster.any.tokens.start();
+  expect(cluster.any.ready()).toBe(true);
   cluster.clock.advance(1_000);
   const fields = { name: "a", grants: write, digest: new Uint8Array(32) };
   expect(cluster.admin("tokens.create", fields)).toMatchObject({ code: "blocked" });

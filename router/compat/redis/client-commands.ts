@@ -1,4 +1,4 @@
-import { latin1Of, secretPrefix } from "#proto";
+import { hasSecretForm, latin1Of } from "#proto";
 import { Problem } from "#router/http";
 import type { ClientState } from "./client-state.ts";
 import { type Arguments, type CommandSpec, noKeys, noValue } from "./command.ts";
@@ -92,7 +92,7 @@ function hasArity({ length }: Arguments, arity: number): boolean {
 function auth([, ...words]: Arguments, { client, requiresAuth, onRejected }: ClientContext): Reply {
   if (words.length > 2) throw syntaxError();
   const token = latin1Of(words.at(-1) ?? noValue);
-  const isChecked = requiresAuth || token.startsWith(secretPrefix);
+  const isChecked = requiresAuth || hasSecretForm(token);
   if (!isChecked && words.length === 1)
     // Clients recognise this exact text and continue.
     throw new ReplyError(

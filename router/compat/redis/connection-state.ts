@@ -25,7 +25,7 @@ import type { Command } from "./command-reader.ts";
 import type { Cursors } from "./cursors.ts";
 import { databaseCommands } from "./database-commands.ts";
 import { type DatabaseRouter, databasesCount, keyspaceOf, timeoutMs } from "./databases.ts";
-import { errorOf, rejectionOf } from "./errors.ts";
+import { errorOf, noAuthText, rejectionOf } from "./errors.ts";
 import { keyCommands } from "./key-commands.ts";
 import { integerIn } from "./numbers.ts";
 import { Pipeline, type PipelineOptions, replyOf } from "./pipeline.ts";
@@ -123,6 +123,7 @@ export class RedisConnectionState {
       database: this.#client.database,
       freshness: this.#freshness,
       attribution: this.#client.grant?.attribution,
+      isAuthenticated: this.#client.grant !== undefined,
     });
     this.#pipeline = new Pipeline({ databases, limits, unread, clock, clusterVersion, choice });
   }
@@ -336,7 +337,7 @@ export class RedisConnectionState {
   /** @throws ReplyError if the client has not authenticated */
   #grant(): Grant {
     const { grant } = this.#client;
-    if (grant === undefined) throw new ReplyError("NOAUTH Authentication required.");
+    if (grant === undefined) throw new ReplyError(noAuthText);
     return grant;
   }
 

@@ -4,10 +4,13 @@ import { type Failure, opFailureTexts } from "#router/routing";
 import type { OpResult } from "./command.ts";
 import { ReplyError } from "./reply.ts";
 
+export const noAuthText = "NOAUTH Authentication required.";
+
 /** Error replies for failures caused by the request or the value. The cluster causes all others. */
 const texts: Partial<Readonly<Record<Code, string>>> = {
   not_a_number: "ERR value is not an integer or out of range",
   out_of_range: "ERR increment or decrement would overflow",
+  unauthenticated: noAuthText,
   standby: "READONLY You can't write against a read only replica.",
   cross_shard: "CROSSSLOT Keys in request don't hash to the same slot",
   value_too_large: "ERR string exceeds maximum allowed size (max_value_bytes)",

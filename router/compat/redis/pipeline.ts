@@ -17,7 +17,7 @@ import {
   tooMuchUnreadText,
   type UnreadResponses,
 } from "#router/http";
-import type { ReadSpec } from "#router/routing";
+import type { Failure, ReadSpec, TxnOutcome } from "#router/routing";
 import type { Clock } from "#runtime";
 import { type KeyWork, type OpResult, type Responder, replyBytesMax } from "./command.ts";
 import { type Databases, timeoutMs } from "./databases.ts";
@@ -40,6 +40,8 @@ export interface PipelineOptions {
     readonly database: number;
     readonly freshness: ReadSpec;
     readonly attribution: Attribution | undefined;
+    /** Becomes false when the token ends or loses a permission. Queued commands then fail (R83). */
+    readonly isAuthenticated: boolean;
   };
 }
 
@@ -144,12 +146,11 @@ export class Pipeline {
 
   /** Runs a command that holds its keys as one transaction, or key by key if it exceeds a limit. */
   #runTogether(work: KeyWork, responder: Responder, finished: () => void): void {
-    const { databases, choice } = this.#options;
     const respond = (reply: Reply): void => {
       responder.respond(reply);
       finished();
     };
-    databases.transact(choice(), [], work.ops, (outcome) => {
+    this.#transact([], work.ops, (outcome) => {
       if (outcome.kind === "applied") respond(replyOf(work, outcome.results));
       else if (outcome.kind === "failed" && outcome.code !== "request_too_large") respond(errorOf(outcome));
       else {
@@ -192,13 +193,23 @@ export class Pipeline {
       const compares = conditions();
       if (compares === undefined) return end(nullArray);
       const ops = works.flatMap((work) => work.ops);
-      this.#options.databases.transact(this.#options.choice(), compares, ops, (outcome) => {
+      this.#transact(compares, ops, (outcome) => {
         if (outcome.kind === "applied")
           end(outcome.succeeded ? repliesOf(works, outcome.results) : nullArray);
         else end(errorOf(outcome.kind === "failed" ? outcome : outcome.rejection));
       });
     };
     this.#sequence.addExclusive(keys, { run });
+  }
+
+  #transact(
+    compares: readonly TxnCompare[],
+    ops: readonly TxnOp[],
+    done: (outcome: TxnOutcome) => void,
+  ): void {
+    const choice = this.#options.choice();
+    if (choice.isAuthenticated) this.#options.databases.transact(choice, compares, ops, done);
+    else done(tokenEnded);
   }
 
   /** Sends the queued work. @param mayRead - false while the client is not consuming its replies */
@@ -234,7 +245,8 @@ export class Pipeline {
   /** @param deadlineMs - until when a read may wait for memory; set by its first deferral */
   #perform(task: Task<Place>, deadlineMs?: number): void {
     const { databases, choice } = this.#options;
-    const { database, freshness, attribution } = choice();
+    const { database, freshness, attribution, isAuthenticated } = choice();
+    if (!isAuthenticated) return this.#fail(task, tokenEnded);
     const { ops } = task;
     let open = ops.length;
     let isDeferred = false;
@@ -279,18 +291,18 @@ export class Pipeline {
 
   /** A separate method, because closures created in `#admit` would keep the dropped value alive. */
   #defer(task: Task<Place>, bytes: number, deadlineMs: number): void {
-    const reject = (): void => {
-      for (const place of task.slots)
-        if ("pending" in place) take(place.pending, place.index, memoryExhausted);
-      this.#sequence.finished(task);
-    };
     this.#options.unread.defer({
       bytes,
       deadlineMs,
       isBlocking: () => isBlocking(task),
       retry: () => this.#perform(task, deadlineMs),
-      reject,
+      reject: () => this.#fail(task, memoryExhausted),
     });
+  }
+
+  #fail(task: Task<Place>, failure: OpResult): void {
+    for (const place of task.slots) if ("pending" in place) take(place.pending, place.index, failure);
+    this.#sequence.finished(task);
   }
 }
 
@@ -323,6 +335,13 @@ const memoryExhausted: OpResult = {
   code: "too_busy",
   detail: tooMuchUnreadText,
   attempts: 1,
+};
+const tokenEnded: Failure = {
+  kind: "failed",
+  code: "unauthenticated",
+  detail: "the token has ended or lost a permission",
+  outcome: "not_applied",
+  attempts: 0,
 };
 const replyTooLarge = new ReplyError(`ERR the values exceed ${replyBytesMax} bytes in total`);
 

@@ -1,5 +1,5 @@
 import { timingSafeEqual } from "node:crypto";
-import { type StoredToken, secretPrefix, storedTokensSince } from "#proto";
+import { hasSecretForm, type StoredToken, storedTokensSince } from "#proto";
 import type { TokenTable } from "#router/routing";
 import type { Cancel } from "#runtime";
 import { Problem } from "../api/problem.ts";
@@ -54,7 +54,7 @@ export class Authenticator {
    * @throws Problem unauthenticated; unavailable for a stored token before the first table has arrived (R83)
    */
   authenticate(token: string | undefined): Grant {
-    const isStored = token?.startsWith(secretPrefix) === true;
+    const isStored = token !== undefined && hasSecretForm(token);
     if (this.#rules === undefined && !isStored) return fullGrant;
     if (token === undefined) throw unauthenticated("send Authorization: Bearer TOKEN");
     const digest = digestOf(token);

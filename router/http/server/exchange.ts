@@ -195,10 +195,23 @@ export abstract class Exchange implements AccountedRequest {
     this.#serve = undefined;
     this.#isInFlight = true;
     try {
-      serve?.();
+      if (this.#heldDeadlineMs === undefined || this.#confirmToken()) serve?.();
     } catch (error) {
       this.failWith(error);
     }
+  }
+
+  /**
+   * A request that has waited must not run with a permission that its token has lost meanwhile (R83). The
+   * client's retry is judged by the present grant.
+   * @returns false if the request has failed
+   */
+  #confirmToken(): boolean {
+    if (this.#options.tokens.refresh(this.grant) !== undefined) return true;
+    this.fail(
+      new Problem("unavailable", "the token has ended or lost a permission while the request waited"),
+    );
+    return false;
   }
 
   reject(failure: Failure): void {
@@ -269,11 +282,14 @@ export abstract class Exchange implements AccountedRequest {
    */
   admitRead(bytes: number): boolean {
     const { unread, clock } = this.#options;
-    const { serveAgain: retry, isBlocking } = this;
-    if (retry === undefined || isBlocking() || unread.admits(bytes)) return true;
+    const { serveAgain, isBlocking } = this;
+    if (serveAgain === undefined || isBlocking() || unread.admits(bytes)) return true;
     this.release();
     this.#admissionDeadlineMs ??= clock.nowMs() + this.timeoutMs;
     const reject = (): void => this.fail(new Problem("too_busy", tooMuchUnreadText, { retryAfterMs: 1_000 }));
+    const retry = (): void => {
+      if (this.#confirmToken()) serveAgain();
+    };
     unread.defer({ bytes, deadlineMs: this.#admissionDeadlineMs, isBlocking, retry, reject });
     return false;
   }

@@ -21,6 +21,8 @@ const timeoutMs = 900;
 const retryMs = 200;
 /** How many nodes are asked after each failed poll. */
 const peersMax = 4;
+/** Covers an election of placement's leader. A longer wait would make readiness depend on a quorum (R72). */
+const readinessWaitMs = 5_000;
 
 export interface TokenSyncOptions {
   readonly clock: Clock;
@@ -49,6 +51,8 @@ export class TokenSync {
   #confirmedAtMs: number;
   /** The table as it was received, to be passed on. */
   #encoded: Uint8Array | undefined;
+  /** Until this time, a process without a table is not ready. */
+  #unreadyUntilMs = Number.NEGATIVE_INFINITY;
   #isClosed = false;
   #cancel: Cancel = () => {};
 
@@ -69,7 +73,21 @@ export class TokenSync {
 
   /** Call once, before the process accepts clients. A process without listeners needs no table. */
   start(): void {
+    this.#unreadyUntilMs = this.#options.clock.nowMs() + readinessWaitMs;
     this.#poll();
+  }
+
+  /**
+   * Keeps a starting process out of a load balancer while it would reject every stored token. Call it only
+   * when the process is ready otherwise. Once empty, the result stays so, also when the cluster version
+   * rises.
+   */
+  notReadyReasons(): readonly string[] {
+    const { clock, clusterVersion } = this.#options;
+    const isMissing = this.table.version === undefined && clusterVersion() >= storedTokensSince;
+    if (isMissing && clock.nowMs() < this.#unreadyUntilMs) return ["the stored tokens are not loaded"];
+    this.#unreadyUntilMs = Number.NEGATIVE_INFINITY;
+    return [];
   }
 
   close(): void {
