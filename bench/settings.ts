@@ -84,6 +84,7 @@ export interface Settings {
   readonly tenantsRows: readonly (typeof tenantsRows)[number][];
   readonly tenantsRounds: number;
   readonly tenantsSeconds: number;
+  readonly tenantsTurns: number;
   readonly seed: number;
   /** The directory for the servers' data during the run. */
   readonly data: string;
@@ -217,7 +218,8 @@ function withTenantsOptions(command: Command): Command {
       tenantsRows,
     )
     .option("--tenants-rounds <N>", "tenants: rounds of all cases", count, 2)
-    .option("--tenants-seconds <N>", "tenants: length of each case", positive, 8);
+    .option("--tenants-seconds <N>", "tenants: length of each case", positive, 8)
+    .option("--tenants-turns <N>", "tenants: pairs of turns for the cost of each request", count, 42);
 }
 
 function withLeaseOptions(command: Command): Command {
@@ -238,7 +240,7 @@ function withStorageOptions(command: Command): Command {
       oneOrThree,
       3,
     )
-    .option("--baseline <DIR>", "builds, history: a built checkout to compare this one with")
+    .option("--baseline <DIR>", "builds, history, tenants: a built checkout to compare this one with")
     .option("--tiers-mib <N>", "tiers: data size", count, 96)
     .option("--tiers-seconds <N>", "tiers: time in which the data is written", positive, 80)
     .option("--tiers-reads-per-second <N>", "tiers: rate of reads", count, 300)
@@ -334,8 +336,10 @@ export function isCompleteHistory(settings: Settings): boolean {
   return isFullSize && baseline === undefined && historyRows.every((row) => rows.includes(row));
 }
 
-export function isCompleteTenants({ tenantsRows: rows, tenantsRounds, tenantsSeconds }: Settings): boolean {
-  return tenantsRounds * tenantsSeconds >= 16 && tenantsRows.every((row) => rows.includes(row));
+export function isCompleteTenants(settings: Settings): boolean {
+  const { tenantsRows: rows, tenantsRounds, tenantsSeconds, tenantsTurns, baseline } = settings;
+  const isFullSize = tenantsRounds * tenantsSeconds >= 16 && tenantsTurns >= 40;
+  return isFullSize && baseline === undefined && tenantsRows.every((row) => rows.includes(row));
 }
 
 export function isCompleteTiers({ tiersMib }: Settings): boolean {

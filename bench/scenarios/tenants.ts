@@ -1,18 +1,21 @@
 /** One principal's latency beside another's flood, and the cost of a stored token with rates. @module */
 import { randomBytes } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
+import { setTimeout as pause } from "node:timers/promises";
 import type { Scope } from "#test/support";
-import type { LoadSpec } from "../load/generator.ts";
+import { Generator, type LoadSpec } from "../load/generator.ts";
 import { longScanRows } from "../load/requests.ts";
 import { type LoadSummary, runLoad } from "../load/run.ts";
 import { Histogram } from "../report/histogram.ts";
 import type { Environment } from "../report/machine.ts";
 import { describeEnvironment } from "../report/report.ts";
-import { median } from "../report/statistics.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
 import { type Kvorum, startKvorum } from "../servers/kvorum.ts";
 import { cpuUs } from "../servers/proc.ts";
+import { alternate, inFlight, turnMs } from "./history/comparisons.ts";
+import type { Subject } from "./history/fixture.ts";
+import { comparisonTable } from "./history/report.ts";
 import { assertSuccess } from "./throughput.ts";
 
 export const tenantsRows = ["flood", "cost"] as const;
@@ -26,6 +29,9 @@ export interface TenantsOptions {
   readonly tenantsRows: readonly (typeof tenantsRows)[number][];
   readonly tenantsRounds: number;
   readonly tenantsSeconds: number;
+  readonly tenantsTurns: number;
+  /** A built checkout, which serves the file token of the row `cost`. */
+  readonly baseline?: string;
   readonly log: (line: string) => void;
 }
 
@@ -33,9 +39,7 @@ const keys = 10_000;
 const victim = { perSecond: 100, connections: 24 };
 const flood = { writers: 192, scanners: 6 };
 const floodWarmUpMs = 2_000;
-/** Longer than a principal stays active, so that each measurement has one principal only. */
-const costWarmUpMs = 1_200;
-const costConnections = 64;
+const turnWarmUpMs = 150;
 /** In the order of a round. The first also warms up the nodes' code. */
 const cases = ["flood under the same token", "flood under another token", "alone"] as const;
 type Case = (typeof cases)[number];
@@ -57,7 +61,7 @@ export async function measureTenants(
   ];
   const parts = [about.join("\n")];
   if (rows.includes("flood")) parts.push(await measureFlood(fixture));
-  if (rows.includes("cost")) parts.push(await measureCost(fixture));
+  if (rows.includes("cost")) parts.push(await measureCost(fixture, scope));
   return parts.join("\n\n");
 }
 
@@ -67,7 +71,11 @@ interface Fixture {
   readonly tokens: Readonly<Record<"admin" | "victim" | "flood", string>>;
 }
 
-async function startFixture(options: TenantsOptions, scope: Scope): Promise<Fixture> {
+async function startFixture(
+  options: TenantsOptions,
+  scope: Scope,
+  build: { main?: string } = {},
+): Promise<Fixture> {
   const { directory, version, shards } = options;
   const secret = (): string => randomBytes(32).toString("hex");
   const tokens = { admin: secret(), victim: secret(), flood: secret() };
@@ -75,22 +83,39 @@ async function startFixture(options: TenantsOptions, scope: Scope): Promise<Fixt
   mkdirSync(directory, { recursive: true });
   const lines = `${tokens.admin} admin:admin\n${tokens.victim} victim:write\n${tokens.flood} flood:write\n`;
   writeFileSync(tokenFile, lines, { mode: 0o600 });
-  const kvorum = await startKvorum({ directory, version, shards, restart: false, tokenFile }, scope);
+  const kvorum = await startKvorum(
+    { directory, version, shards, restart: false, tokenFile, ...build },
+    scope,
+  );
   const fixture = { options, kvorum, tokens };
   await load(fixture, tokens.victim, { workload: "fill", connections: flood.writers }, [0, 0]);
   return fixture;
 }
 
-function load(
+type Shape = Pick<LoadSpec, "workload" | "connections" | "perSecond">;
+
+function specOf(
   { kvorum: { hosts }, options: { valueBytes, seed } }: Fixture,
   token: string,
-  shape: Pick<LoadSpec, "workload" | "connections" | "perSecond">,
-  [warmUpMs, measureMs]: readonly [number, number],
-  onMeasure: (phase: "begin" | "end") => void = () => {},
-): Promise<LoadSummary> {
+  shape: Shape,
+): LoadSpec {
   const common = { system: "kvorum", hosts, keys, valueBytes, access: { token } } as const;
-  const spec = { ...common, ...shape, seed: `${seed}/${shape.workload}/${shape.connections}` };
-  return runLoad({ spec, processes: 1, warmUpMs, measureMs, onMeasure });
+  return { ...common, ...shape, seed: `${seed}/${shape.workload}/${shape.connections}` };
+}
+
+function load(
+  fixture: Fixture,
+  token: string,
+  shape: Shape,
+  [warmUpMs, measureMs]: readonly [number, number],
+): Promise<LoadSummary> {
+  return runLoad({
+    spec: specOf(fixture, token, shape),
+    processes: 1,
+    warmUpMs,
+    measureMs,
+    onMeasure: () => {},
+  });
 }
 
 async function measureFlood(fixture: Fixture): Promise<string> {
@@ -166,63 +191,76 @@ function floodRow(name: Case, rounds: readonly Round[], alone?: readonly Round[]
   ];
 }
 
-async function measureCost(fixture: Fixture): Promise<string> {
-  const { tenantsRounds, tenantsSeconds, log } = fixture.options;
-  const tokens = [fixture.tokens.victim, await createLimitedToken(fixture)];
-  const [pairs, measureMs] = [tenantsRounds + 1, tenantsSeconds * 200];
-  const rows: string[][] = [];
-  for (const workload of ["get", "put"] as const) {
-    const found: number[][] = [];
-    for (let pair = 0; pair < pairs; pair++) {
-      const us = new Map<string, number>();
-      for (const token of pair % 2 === 0 ? tokens : tokens.toReversed())
-        us.set(token, await cpuUsPerRequest(fixture, token, workload, measureMs));
-      const [file = 0, stored = 0] = tokens.map((token) => us.get(token));
-      found.push([file, stored, stored / file]);
-      log(
-        `${workload}: ${formatNumber(file)} µs with a file token, ${formatNumber(stored)} µs with a stored one`,
-      );
-    }
-    const middle = (at: number): number => median(found.map((figures) => figures[at] ?? 0));
-    rows.push([
-      workload.toUpperCase(),
-      formatNumber(middle(0)),
-      formatNumber(middle(1)),
-      formatNumber(middle(2), 2),
-    ]);
-  }
-  const titles = ["file token, server CPU µs", "stored token with rates", "stored ÷ file"];
-  const table = markdownTable(
-    [{ title: "request", align: "left" }, ...titles.map((title) => ({ title }))],
-    rows,
+async function measureCost(fixture: Fixture, scope: Scope): Promise<string> {
+  const { options } = fixture;
+  const { baseline, tenantsTurns, log } = options;
+  const other =
+    baseline === undefined
+      ? fixture
+      : await startFixture({ ...options, directory: join(options.directory, "baseline") }, scope, {
+          main: resolve(baseline, "dist/node/main.js"),
+        });
+  const steady = { split_bytes: 2 ** 40, split_qps: 10_000_000, rebalance_enabled: false };
+  // In one cluster, the token of the previous turn would count as a second principal.
+  await administer(
+    other,
+    "PATCH",
+    "config",
+    other === fixture ? { ...steady, sharing_enabled: false } : steady,
   );
-  return `- ${costConnections} connections; the median of ${pairs} pairs of ${measureMs / 1000} s\n\n${table}`;
-}
-
-async function cpuUsPerRequest(
-  fixture: Fixture,
-  token: string,
-  workload: "get" | "put",
-  measureMs: number,
-): Promise<number> {
-  const pids = fixture.kvorum.pids();
-  const cpuAt = { begin: 0, end: 0 };
-  const shape = { workload, connections: costConnections };
-  const summary = await load(fixture, token, shape, [costWarmUpMs, measureMs], (phase) => {
-    cpuAt[phase] = cpuUs(pids);
-  });
-  assertSuccess(fixture.kvorum, workload, summary);
-  return (cpuAt.end - cpuAt.begin) / summary.operations;
-}
-
-/** Its rates are counted, but too high to be reached. @returns its secret */
-async function createLimitedToken({ kvorum, tokens }: Fixture): Promise<string> {
+  await administer(fixture, "PATCH", "config", steady);
+  // Its rates are counted, but too high to be reached.
   const token = { name: "stored", grants: [{ role: "write" }], requests_per_s: 1e6, bytes_per_s: 1e9 };
-  const headers = { authorization: `Bearer ${tokens.admin}`, "content-type": "application/json" };
-  const reply = await kvorum.clients[0]?.call("POST", "/v1/admin/tokens", {
-    headers,
-    body: JSON.stringify(token),
+  const { secret } = JSON.parse(await administer(fixture, "POST", "tokens", token)) as { secret: string };
+  const pairings = (["get", "put"] as const).map((call) => ({
+    name: `${call.toUpperCase()}, stored token with rates ÷ file token${other === fixture ? "" : " of the baseline"}`,
+    ours: [subjectOf(fixture, secret), { call, inFlight }] as const,
+    theirs: [subjectOf(other, other.tokens.victim), { call, inFlight }] as const,
+  }));
+  const comparisons = await alternate(pairings, tenantsTurns, {
+    historyWarmUpSeconds: tenantsTurns / 8,
+    log,
   });
-  if (reply?.status !== 201) throw new Error(`POST /v1/admin/tokens: ${reply?.status} ${reply?.body}`);
-  return (JSON.parse(reply.body.toString()) as { secret: string }).secret;
+  return `- ${inFlight} connections, in turns of ${turnMs / 1_000} s\n\n${comparisonTable(comparisons)}`;
+}
+
+/** The load runs in this process, because starting another would take as long as a turn. */
+function subjectOf(fixture: Fixture, token: string): Pick<Subject, "turn"> {
+  const pids = fixture.kvorum.pids();
+  return {
+    async turn({ call, inFlight: connections }, measureMs) {
+      const workload = call === "get" ? "get" : "put";
+      const generator = new Generator(specOf(fixture, token, { workload, connections }));
+      const run = (ms: number): Promise<void> => Promise.race([pause(ms), generator.finished]);
+      try {
+        generator.start();
+        await run(turnWarmUpMs);
+        const beforeUs = cpuUs(pids);
+        generator.reset();
+        await run(measureMs);
+        const count = generator.count();
+        const { operations: calls, elapsedMs } = count;
+        const serverCpuUs = (cpuUs(pids) - beforeUs) / calls;
+        assertSuccess(fixture.kvorum, workload, count);
+        return { calls, perSecond: (calls * 1_000) / elapsedMs, serverCpuUs };
+      } finally {
+        generator.stop();
+      }
+    },
+  };
+}
+
+/** @returns the body of the response @throws Error unless it is a success */
+async function administer(
+  { kvorum, tokens }: Fixture,
+  method: "POST" | "PATCH",
+  resource: string,
+  body: object,
+): Promise<string> {
+  const path = `/v1/admin/${resource}`;
+  const headers = { authorization: `Bearer ${tokens.admin}`, "content-type": "application/json" };
+  const reply = await kvorum.clients[0]?.call(method, path, { headers, body: JSON.stringify(body) });
+  if (reply === undefined || reply.status >= 300)
+    throw new Error(`${method} ${path}: ${reply?.status} ${reply?.body}`);
+  return reply.body.toString();
 }

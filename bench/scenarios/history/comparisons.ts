@@ -20,7 +20,7 @@ export interface Comparison {
   readonly theirs: readonly Turn[];
 }
 
-type Side = readonly [Subject, Calls];
+type Side = readonly [Pick<Subject, "turn">, Calls];
 
 interface Pairing {
   readonly name: string;
@@ -92,10 +92,10 @@ function pairingOf(name: string, ours: Subject, theirs: Subject, call: Calls["ca
 }
 
 /** The order within a pair alternates, so that a steady drift of the machine favours neither side. */
-async function alternate(
+export async function alternate(
   pairings: readonly Pairing[],
   turns: number,
-  { historyWarmUpSeconds, log }: HistoryOptions,
+  { historyWarmUpSeconds, log }: Pick<HistoryOptions, "historyWarmUpSeconds" | "log">,
 ): Promise<readonly Comparison[]> {
   for (const { ours, theirs } of pairings)
     for (const [subject, calls] of [ours, theirs])
