@@ -20,6 +20,7 @@ describe("R85: a keyspace at its size limit", () => {
     JSON.parse((await cluster.send(request, body, "admin")).text);
   let lease = "";
   let since = "";
+  let session = "";
   beforeAll(async () => {
     await cluster.open();
     cluster.setHistory(3_600_000);
@@ -29,6 +30,9 @@ describe("R85: a keyspace at its size limit", () => {
     since = String(cluster.clock.wallMicros());
     await json("DELETE /v1/kv/h");
     await cluster.send("PUT consul:/v1/kv/tree/a", value + value);
+    session = (await json("PUT consul:/v1/session/create", {})).ID;
+    for (const name of "abc")
+      await cluster.send(`PUT consul:/v1/kv/tree/lock-${name}?acquire=${session}`, "me");
     await json("POST /v1/admin/keyspaces", { name: "other" });
     for (const name of ["default", "consul"]) {
       await json(`PATCH /v1/admin/keyspaces/${name}`, { max_bytes: 1_024 });
@@ -83,6 +87,26 @@ describe("R85: a keyspace at its size limit", () => {
       "+QUEUED",
       "-OOM",
     ]);
+  });
+
+  it("releases Consul's locks and semaphores, unless that adds much data", async () => {
+    const write = async (path: string, body: string) => {
+      const { status, text } = await cluster.send(`PUT consul:/v1/kv/tree/${path}`, body);
+      return status === 200 ? text : status;
+    };
+    const entry = async (key: string) => (await json(`GET consul:/v1/kv/tree/${key}`))[0];
+    expect(await write(`lock-a?release=${session}`, value + value)).toBe(507);
+    expect(await write(`lock-a?release=${session}`, "released")).toBe("true");
+    expect(await write(`lock-a?acquire=${session}`, "me")).toBe(507);
+    const unlock = { KV: { Verb: "unlock", Key: "tree/lock-b", Session: session } };
+    const set = { KV: { Verb: "set", Key: "tree/new" } };
+    expect((await cluster.send("PUT consul:/v1/txn", [set, unlock])).status).toBe(507);
+    expect((await cluster.send("PUT consul:/v1/txn", [unlock])).status).toBe(200);
+    const { ModifyIndex } = await entry("a");
+    expect(await write(`a?cas=${ModifyIndex}`, `${value + value}+`)).toBe(507);
+    expect(await write(`a?cas=${ModifyIndex}`, value + value.slice(1))).toBe("true");
+    expect(await json(`PUT consul:/v1/session/destroy/${session}`)).toBe(true);
+    for (const name of "abc") expect(await entry(`lock-${name}`)).not.toHaveProperty("Session");
   });
 
   it("deletes in every way, and accepts writes once there is room, although history keeps the values", async () => {

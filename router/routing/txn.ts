@@ -29,6 +29,8 @@ export interface TxnIntent {
   readonly client?: ClientWrite | undefined;
   /** Recorded with the changes, in keyspaces that keep history. */
   readonly attribution?: Attribution | undefined;
+  /** The caller knows the values that the puts replace, and that a full keyspace may accept them (R85). */
+  readonly addsNoData?: boolean | undefined;
   readonly timeoutMs: number;
 }
 

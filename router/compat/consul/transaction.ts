@@ -116,7 +116,7 @@ async function attempt(
   if (builder.rejections.length > 0) return { kind: "rejected", rejections: builder.rejections };
   const txn = builder.build(request.backend.router.clusterVersion() >= commitStepsSince);
   request.check(keyspace, ...txn.then);
-  const { succeeded, results } = await commit(request, txn);
+  const { succeeded, results } = await commit(request, txn, builder.addsNoData);
   if (succeeded)
     request.exchange.audit?.note({
       count: results.filter((one) => one.kind === "deleted" && one.deleted).length,
@@ -143,10 +143,10 @@ type Committed = Omit<TxnResult & { kind: "applied" }, "kind">;
  * entry raises the index of prefix queries. Revisions never repeat, so keys whose revisions are unchanged all
  * had them at one moment. An absent key gives no such proof.
  */
-async function commit({ calls }: CompatRequest, txn: TxnRequest): Promise<Committed> {
+async function commit({ calls }: CompatRequest, txn: TxnRequest, addsNoData: boolean): Promise<Committed> {
   const { if: conditions, then: ops, counts = [] } = txn;
   const needsLog = conditions.some((condition) => condition.kind !== "revision" || condition.revision === 0);
-  if (ops.length > 0 || counts.length > 0 || needsLog) return await calls.run({ keyspace, txn });
+  if (ops.length > 0 || counts.length > 0 || needsLog) return await calls.run({ keyspace, txn, addsNoData });
   if (conditions.length <= 1) return { succeeded: true, results: [] };
   const holding = await Promise.all(
     conditions.map(async (condition) => {

@@ -48,6 +48,9 @@ export interface LockFacts {
 /** The start of the reason for rejecting a session that does not exist. Clients match on it. */
 export const invalidSession = "invalid session";
 
+/** A release may write a value of this size in a full keyspace, even over a smaller one. */
+const releaseBytesMax = 1_024;
+
 /** The result of an operation. Deletes have none. */
 export interface Result {
   readonly entry: Entry;
@@ -80,6 +83,11 @@ type PendingEntry = Omit<Entry, "createIndex" | "modifyIndex"> & {
  */
 export class TxnBuilder {
   readonly rejections: Rejection[] = [];
+  /**
+   * Every put releases a lock, or is a check-and-set that does not lengthen its value, which is how a
+   * semaphore is released. A full keyspace accepts these (R85).
+   */
+  addsNoData = true;
   /** Keyed by `latin1Of(key)`, like `#conditions` and `#changed`. */
   readonly #entries: Map<string, PendingEntry>;
   readonly #conditions = new Map<string, TxnRequest["if"][number]>();
@@ -109,7 +117,14 @@ export class TxnBuilder {
   }
 
   add(operation: ConsulOperation, at: number): void {
+    const [present, opsBefore] = [this.#entries.get(latin1Of(operation.key)), this.#ops.length];
     const why = this.#evaluate(operation);
+    if ("value" in operation && this.#ops.length > opsBefore) {
+      const { verb, value } = operation;
+      const fits = present !== undefined && value.length <= present.value.length;
+      this.addsNoData &&=
+        verb === "unlock" ? fits || value.length <= releaseBytesMax : verb === "cas" && fits;
+    }
     if (why !== undefined) this.rejections.push({ at, why });
   }
 

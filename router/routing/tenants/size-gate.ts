@@ -16,10 +16,10 @@ export function addsData({ kind }: TxnOp): boolean {
  */
 export function sizeLimitFailure(
   cache: Pick<RouteCache, "keyspace">,
-  { txn, keyspace }: TxnIntent,
+  { txn, keyspace, addsNoData }: TxnIntent,
 ): Failure | undefined {
   const failure = failureIn(cache, txn.then, keyspace) ?? failureIn(cache, txn.else, keyspace);
-  return failure === undefined || advancesPosition(txn) ? undefined : failure;
+  return failure === undefined || addsNoData === true || advancesPosition(txn) ? undefined : failure;
 }
 
 function failureIn(
