@@ -562,6 +562,7 @@ export {
   describeSettings,
   knownSettings,
   type Settings,
+  sharingSince,
   valueBytesMax,
 } from "./settings.ts";
 export { type SizeLimit, sizeLimitBytesMin, sizeLimitsSince } from "./size-limit.ts";

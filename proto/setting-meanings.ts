@@ -48,4 +48,6 @@ export const settingMeanings = {
   audit_keep_records:
     "Maximum number of audit records of each type. The oldest of the token with the most records is dropped first.",
   audit_keep_bytes: "Size limit of the audit records of each type.",
+  sharing_enabled:
+    "Whether an overloaded node or router holds back the tokens that send much, to keep the latency of the others low.",
 } as const;

@@ -36,7 +36,11 @@ export interface Settings {
   readonly audit_keep_ms: number;
   readonly audit_keep_records: number;
   readonly audit_keep_bytes: number;
+  readonly sharing_enabled: boolean;
 }
+
+/** The cluster version from which an overloaded process is shared, and `sharing_enabled` can change (R11). */
+export const sharingSince = 6;
 
 type SettingName = keyof Settings;
 
@@ -104,6 +108,7 @@ const rules: Readonly<Record<SettingName, Rule>> = {
   audit_keep_ms: integer(400 * 86_400_000, 3_600_000, 3_650 * 86_400_000),
   audit_keep_records: integer(10_000, 100, 100_000),
   audit_keep_bytes: integer(4 * mib, 64 * kib, 32 * mib),
+  sharing_enabled: flag(true),
 };
 
 export const defaultSettings: Settings = Object.fromEntries(

@@ -14,10 +14,12 @@ export interface Received {
 export class TenantCluster extends ServedCluster {
   url = "";
   consulUrl = "";
+  redisPort = 0;
   #close = (): Promise<unknown> => Promise.resolve();
   #redis: Socket | undefined;
 
-  async open(): Promise<void> {
+  /** @param placesMax - replaces the limits of watches and of blocking queries */
+  async open(placesMax?: number): Promise<void> {
     const tokens = parseTokenFile("admin admin\nsecret tenant:write");
     if (typeof tokens === "string") throw new Error(tokens);
     const common = { ...this.backend, random: this.random, version: "0.0.0", tokens };
@@ -28,6 +30,7 @@ export class TenantCluster extends ServedCluster {
       collect: () => [],
       hosts: [],
       corsOrigins: [],
+      watchesMax: placesMax,
       compatService: legacyService({ isStrict: false }),
     });
     const redis = new RedisServer({
@@ -36,9 +39,14 @@ export class TenantCluster extends ServedCluster {
       clusterVersion: this.front.clusterVersion,
     });
     this.url = `http://127.0.0.1:${(await http.listen("127.0.0.1", 0)).port}`;
-    const consul = await http.listenFor((shared) => new ConsulService(shared), "127.0.0.1", 0);
+    const consul = await http.listenFor(
+      (shared) => new ConsulService(shared, undefined, placesMax),
+      "127.0.0.1",
+      0,
+    );
     this.consulUrl = `http://127.0.0.1:${consul.port}`;
-    this.#redis = connect((await redis.listen("127.0.0.1", 0)).port, "127.0.0.1");
+    this.redisPort = (await redis.listen("127.0.0.1", 0)).port;
+    this.#redis = connect(this.redisPort, "127.0.0.1");
     this.#close = () => Promise.all([redis.close(), http.close(0)]);
     this.until(
       "Consul's keyspace exists",

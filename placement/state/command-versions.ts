@@ -2,6 +2,7 @@ import {
   auditSince,
   commitTimesSince,
   type Settings,
+  sharingSince,
   sizeLimitsSince,
   snapshotsSince,
   standbySince,
@@ -69,6 +70,7 @@ const settingsSince: ReadonlyMap<string, number> = new Map<keyof Settings, numbe
   ["audit_keep_ms", auditSince],
   ["audit_keep_records", auditSince],
   ["audit_keep_bytes", auditSince],
+  ["sharing_enabled", sharingSince],
 ]);
 
 /** Names what a command uses, each with the version that it needs. */

@@ -33,7 +33,7 @@ export class CompatRequest {
     this.body = body;
     this.backend = backend;
     this.parameters = new Parameters(exchange.target.query);
-    exchange.timeoutMs = this.parameters.timeoutMs;
+    exchange.timeoutMs = exchange.remainderOf(this.parameters.timeoutMs);
     const attribution = readAttribution(exchange);
     this.calls = new RouterCalls(backend, exchange.timeoutMs, () => exchange.keepEndedCall(), attribution);
   }

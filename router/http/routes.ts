@@ -27,7 +27,7 @@ import { SnapshotHandlers } from "./handlers/snapshots.ts";
 import { StandbyHandlers } from "./handlers/standby.ts";
 import { TransactionHandler } from "./handlers/transaction.ts";
 import { serveUndo } from "./handlers/undo.ts";
-import { WatchHandler } from "./handlers/watch.ts";
+import { WatchHandler, type WatchOptions } from "./handlers/watch.ts";
 import { parseJsonObject } from "./request/json-body.ts";
 import { schemaRef } from "./request/validation.ts";
 import { addRoute, type Endpoint, exchangeOf } from "./server/add-route.ts";
@@ -48,6 +48,7 @@ export class ApiService implements Service {
     options: Backend &
       PagesOptions &
       DashboardOptions &
+      Pick<WatchOptions, "watchesMax"> &
       Pick<GateRules, "tokens"> & { readonly random: Random },
     counts: Omit<HttpGauges, "streams">,
     compat: Service | undefined,
@@ -63,7 +64,7 @@ export class ApiService implements Service {
       requiresToken: options.tokens !== undefined,
       clock,
     });
-    this.#watch = new WatchHandler({ router, ownName: name, clock });
+    this.#watch = new WatchHandler({ router, ownName: name, clock, watchesMax: options.watchesMax });
     this.#scan = new ScanHandler({ router, clock, nodeName });
     this.#compat = compat;
     const batch = new BatchHandler({ router, cache, nodeName, clock, limits });

@@ -5,6 +5,7 @@ import {
   keyAfter,
   type NodeId,
   noBytes,
+  sharingSince,
   type TxnResolver,
   timeMicrosMax,
 } from "#proto";
@@ -126,6 +127,7 @@ export class Router {
   /** Lets the shards that this node leads settle the transactions of failed routers. */
   readonly resolver: TxnResolver;
   readonly #context: Context;
+  #isSharingEnabled = true;
   #closed = false;
   readonly #adminCalls = new Set<AdminCall>();
   readonly #watches: Watches;
@@ -154,7 +156,12 @@ export class Router {
       clocks: new ObservedClocks(() => this.#context),
       self: options.self,
     };
-    this.accounts = new Accounts(new Sharing(clock, this.#context.inFlight), random.fork("clients"));
+    // Below that version, the setting could not switch sharing off.
+    const isShared = (): boolean => this.#isSharingEnabled && this.clusterVersion() >= sharingSince;
+    this.accounts = new Accounts(
+      new Sharing(clock, this.#context.inFlight, isShared),
+      random.fork("clients"),
+    );
     this.#watches = new Watches(this.#context, this.clusterVersion);
     this.rates = new RateLimits(this.accounts, { clock, rpc, cache });
     this.#relay = new Relay(this.#context);
@@ -218,6 +225,11 @@ export class Router {
 
   get limits(): RouterLimits {
     return this.#context.inFlight.limits;
+  }
+
+  /** Applies the setting `sharing_enabled`. */
+  setSharing(isEnabled: boolean): void {
+    this.#isSharingEnabled = isEnabled;
   }
 
   /** Sets the limits for future requests. */

@@ -2,7 +2,7 @@ import { Problem } from "#router/http";
 import { type KeyRange, Places } from "#router/routing";
 import type { CompatRequest } from "../service.ts";
 
-const waitsMax = 5_000;
+const defaultWaitsMax = 5_000;
 
 /** The keys that a query waits on. Its client knows all changes up to the revision `after`. */
 export type WaitTarget = { readonly keyspace: string; readonly range: KeyRange } & (
@@ -14,7 +14,11 @@ export type WaitTarget = { readonly keyspace: string; readonly range: KeyRange }
 /** The blocking queries that are waiting for a change. */
 export class BlockingQueries {
   readonly #ends = new Set<() => void>();
-  readonly #places = new Places(waitsMax);
+  readonly #places: Places;
+
+  constructor(waitsMax: number = defaultWaitsMax) {
+    this.#places = new Places(waitsMax);
+  }
 
   get count(): number {
     return this.#ends.size;

@@ -34,8 +34,8 @@ export class ConsulService extends CompatService {
   /** Requests in flight, including blocked queries. */
   readonly #requests: Places;
 
-  constructor(backend: Backend, requestsMax: number = defaultRequestsMax) {
-    const blocking = new BlockingQueries();
+  constructor(backend: Backend, requestsMax: number = defaultRequestsMax, waitsMax?: number) {
+    const blocking = new BlockingQueries(waitsMax);
     const shared = { snapshots: new SharedSnapshots(backend), turns: new WriteTurns(backend) };
     const consulKv: CompatRoute = {
       paths: ["/v1/kv", "/v1/kv/", "/v1/kv/*"],

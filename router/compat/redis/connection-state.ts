@@ -202,6 +202,7 @@ export class RedisConnectionState {
       isRenewal: false,
       address: this.#socket.remoteAddress,
       work: workOfCommand.get(name) ?? "operations",
+      job: undefined,
       patienceMs,
       start: () => {
         this.#isWaiting = false;
@@ -215,6 +216,10 @@ export class RedisConnectionState {
       },
       reject: (failure) => {
         this.#isWaiting = false;
+        if (name === "WATCH") {
+          this.#transaction ??= new Transaction();
+          this.#transaction.missWatch();
+        }
         respond(this.#reject(name, errorOf(failure), false));
       },
     };

@@ -63,7 +63,10 @@ export class Connection {
       this.#reader.push(chunk);
       this.#read();
     });
-    socket.on("drain", () => this.#read());
+    const read = (): void => this.#read();
+    socket.on("drain", read);
+    // Reads that wait for `drain` would otherwise stay in flight in their principal's account permanently.
+    socket.on("close", read);
     socket.on("timeout", destroySocket);
     socket.on("end", () => {
       this.#isInputEnded = true;

@@ -21,6 +21,8 @@ export class Transaction {
   #bytes = 0;
   /** A command was rejected instead of queued. */
   #isAborted = false;
+  /** A `WATCH` was rejected before its keys were read. */
+  #hasMissedWatch = false;
 
   get bytes(): number {
     return this.#bytes;
@@ -79,7 +81,15 @@ export class Transaction {
     };
   }
 
+  /**
+   * Clients do not expect `WATCH` to fail, and may have pipelined the rest. `EXEC` then reports a conflict.
+   */
+  missWatch(): void {
+    this.#hasMissedWatch = true;
+  }
+
   unwatch(): void {
+    this.#hasMissedWatch = false;
     this.#ops -= this.#watched.size;
     this.#bytes -= bytesOf([...this.#watched.keys()]);
     this.#watched.clear();
@@ -91,6 +101,7 @@ export class Transaction {
 
   /** @returns undefined if a watched key could not be read, so that it is unknown whether it has changed */
   get conditions(): readonly TxnCompare[] | undefined {
+    if (this.#hasMissedWatch) return undefined;
     const conditions: TxnCompare[] = [];
     for (const { condition } of this.#watched.values()) {
       if (condition === undefined) return undefined;

@@ -45,6 +45,7 @@ export class FastConnection implements Receiver {
   readonly #onHandOver: (rest: Buffer) => void;
   readonly #head = new HeadParser();
   #admission: Admission = { grant: fullGrant, allowedOrigin: undefined };
+  #address: string | undefined;
   /** The headers for which `#admission` was computed. */
   #admitted: ParsedFields | undefined;
   /** Requests whose responses have not been sent, in order. */
@@ -187,7 +188,8 @@ export class FastConnection implements Receiver {
     const id = service.requestId(fields);
     const exchange = new FastExchange(method, fields, target, id, service.shared, this.#onResponse);
     exchange.grant = this.#admission.grant;
-    exchange.address = this.#socket.remoteAddress;
+    this.#address ??= this.#socket.remoteAddress;
+    exchange.address = this.#address;
     exchange.allowedOrigin = this.#admission.allowedOrigin;
     exchange.isBlocking = this.#hasBlockedResponses;
     this.#pending.push(exchange);

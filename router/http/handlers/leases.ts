@@ -126,7 +126,7 @@ function isUnrestricted(grant: Grant): boolean {
 function begin(exchange: Exchange, wanted: AccessLevel): number {
   authoriseLevel(exchange.grant, wanted);
   requireType(exchange, "application/json");
-  exchange.timeoutMs = exchange.query().timeoutMs();
+  exchange.timeoutMs = exchange.remainderOf(exchange.query().timeoutMs());
   return exchange.timeoutMs;
 }
 

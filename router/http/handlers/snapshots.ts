@@ -168,7 +168,7 @@ function shortHashOf(input: string | Uint8Array): string {
 function readHead(exchange: ServerExchange): number {
   requireType(exchange, "application/json");
   rejectConditions(exchange.headers, "idempotency-key");
-  exchange.timeoutMs = exchange.query().timeoutMs();
+  exchange.timeoutMs = exchange.remainderOf(exchange.query().timeoutMs());
   return exchange.timeoutMs;
 }
 

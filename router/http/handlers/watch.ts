@@ -9,7 +9,7 @@ import { badParameter, type Query } from "../request/query.ts";
 import type { ServerExchange } from "../server/server-exchange.ts";
 import { WatchStream, watchTypes } from "./watch-stream.ts";
 
-const streamsMax = 5_000;
+const defaultWatchesMax = 5_000;
 /** How long a client may read nothing before its stream is ended. */
 const stalledTimeoutMs = 60_000;
 /** The limit on the unread bytes of all blocked streams together. */
@@ -20,18 +20,21 @@ export interface WatchOptions {
   readonly router: Pick<Router, "watch">;
   readonly ownName: string;
   readonly clock: Clock;
+  /** The limit of open watches. Default: 5,000. */
+  readonly watchesMax?: number | undefined;
 }
 
 /** `GET /v1/watch`: starts watches, and ends those whose clients stop reading. */
 export class WatchHandler {
   readonly #options: WatchOptions;
   readonly #streams = new Set<WatchStream>();
-  readonly #places = new Places(streamsMax);
+  readonly #places: Places;
   /** Blocked streams, longest blocked first, each with the function that cancels its timeout. */
   readonly #full = new Map<WatchStream, Cancel>();
 
   constructor(options: WatchOptions) {
     this.#options = options;
+    this.#places = new Places(options.watchesMax ?? defaultWatchesMax);
   }
 
   get count(): number {

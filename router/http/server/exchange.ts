@@ -93,8 +93,9 @@ export abstract class Exchange implements AccountedRequest {
   /** The principal's account, from `admit` on. Absent if the request is exempt. */
   account: Account | undefined = undefined;
   isRenewal = false;
-  /** When the request must have its response, if its account has held it. */
-  #heldDeadlineMs: number | undefined = undefined;
+  job: AccountedRequest["job"] = undefined;
+  /** When its account began to hold the request; absent if it has not. */
+  #heldSinceMs: number | undefined = undefined;
   /** The handler, while the request waits for its account. */
   #serve: (() => void) | undefined = undefined;
   /** The account has started the request, and awaits its completion. */
@@ -162,15 +163,16 @@ export abstract class Exchange implements AccountedRequest {
   /**
    * The admission point of HTTP: runs the handler when the principal's account starts the request, or
    * responds with the account's rejection. Never throws.
+   * @param nowMs - by default, the request has just arrived
    */
-  admit(bodyBytes: number, serve: () => void): void {
+  admit(bodyBytes: number, serve: () => void, nowMs: number = this.#startMs): void {
     if (this.method === "GET") this.serveAgain = serve;
     this.#serve = serve;
     const metering = meteringOf(this.target, this.method, this.headers);
     if (metering === "exempt") return this.start();
     this.isRenewal = metering === "renewal";
     this.account = this.#options.accounts.of(this.grant.principal);
-    this.account.admit(this, bodyBytes, this.#startMs);
+    this.account.admit(this, bodyBytes, nowMs);
   }
 
   get work(): Work {
@@ -178,16 +180,15 @@ export abstract class Exchange implements AccountedRequest {
   }
 
   patienceMs(): number {
+    this.#heldSinceMs = this.clock.nowMs();
     // The handler reports a malformed query, and each compatibility API parses its own.
-    const timeoutMs = Query.timeoutMsIn(this.target.query);
-    this.#heldDeadlineMs = this.#startMs + timeoutMs;
-    return timeoutMs;
+    return Query.timeoutMsIn(this.target.query);
   }
 
   /** Deducts from the request's timeout the time for which its account has held it. */
   remainderOf(timeoutMs: number): number {
-    if (this.#heldDeadlineMs === undefined) return timeoutMs;
-    return Math.max(1, Math.floor(this.#heldDeadlineMs - this.clock.nowMs()));
+    if (this.#heldSinceMs === undefined) return timeoutMs;
+    return Math.max(1, Math.floor(this.#heldSinceMs + timeoutMs - this.clock.nowMs()));
   }
 
   start(): void {
@@ -195,7 +196,9 @@ export abstract class Exchange implements AccountedRequest {
     this.#serve = undefined;
     this.#isInFlight = true;
     try {
-      if (this.#heldDeadlineMs === undefined || this.#confirmToken()) serve?.();
+      if (this.#heldSinceMs === undefined) serve?.();
+      else if (this.isDisconnected) this.complete();
+      else if (this.#confirmToken()) serve?.();
     } catch (error) {
       this.failWith(error);
     }
@@ -214,6 +217,11 @@ export abstract class Exchange implements AccountedRequest {
     return false;
   }
 
+  /** A handler must not start after this: it would miss the `close` event, and find an empty request. */
+  protected get isDisconnected(): boolean {
+    return false;
+  }
+
   reject(failure: Failure): void {
     this.account = undefined;
     this.fail(problemOf(failure, ""));
@@ -227,10 +235,10 @@ export abstract class Exchange implements AccountedRequest {
   }
 
   /** The completion point of HTTP; see `Account.complete`. Only the first call counts. */
-  protected complete(isServed = false): void {
+  protected complete(isServed = false, nowMs?: number): void {
     if (!this.#isInFlight) return;
     this.#isInFlight = false;
-    this.account?.complete(this, isServed);
+    this.account?.complete(this, isServed, nowMs);
   }
 
   /** Sends the response, unless one was already sent. For HEAD only the length of the body is sent. */
@@ -242,8 +250,9 @@ export abstract class Exchange implements AccountedRequest {
     }
     const bytes = typeof body === "string" ? Buffer.byteLength(body) : body.length;
     if (status === 200 && this.#readsData && !this.admitRead(bytes)) return;
-    if (this.method !== "HEAD") this.account?.sent(bytes);
-    const completeHead = this.completeResponseHead(status, `${head}Content-Length: ${bytes}\r\n`);
+    const nowMs = this.#options.clock.nowMs();
+    if (this.method !== "HEAD") this.account?.sent(bytes, nowMs);
+    const completeHead = this.completeResponseHead(status, `${head}Content-Length: ${bytes}\r\n`, nowMs);
     this.send(status, completeHead, this.method === "HEAD" ? noBytes : body, this.last);
   }
 
@@ -322,9 +331,9 @@ export abstract class Exchange implements AccountedRequest {
    * Records that the request has its response, and its metrics. Called once, when the head is sent.
    * @returns `head` plus the headers that every response has
    */
-  protected completeResponseHead(status: number, head: string): string {
+  protected completeResponseHead(status: number, head: string, nowMs: number = this.clock.nowMs()): string {
     this.#ended = true;
-    const ms = this.#options.clock.nowMs() - this.#startMs;
+    const ms = nowMs - this.#startMs;
     this.#options.metrics.count(
       this.target.name ?? this.target.compatRoute ?? "none",
       this.method,
@@ -334,7 +343,7 @@ export abstract class Exchange implements AccountedRequest {
     const { slowLog } = this.#options;
     if (slowLog !== undefined && ms >= slowLog.thresholdMs) this.#logSlow(slowLog, status, head);
     this.release();
-    this.complete(status < 429);
+    this.complete(status < 429, nowMs);
     this.audit?.responded(status, head);
     let completeHead = `${head}Kvorum-Request-Id: ${this.requestId}\r\n`;
     if (this.allowedOrigin !== undefined) completeHead += originHead(this.allowedOrigin);

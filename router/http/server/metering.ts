@@ -23,7 +23,6 @@ const workOfRoute: Readonly<Record<string, Work>> = {
   batch: "operations",
   txn: "operations",
   consulTxn: "operations",
-  standbyChanges: "operations",
   backup: "range",
   history: "range",
   undo: "range",

@@ -63,11 +63,17 @@ export class ServerExchange extends Exchange implements OpenStream {
         this.failWith(error);
       }
     };
-    this.admit(body instanceof Uint8Array ? body.length : 0, () => {
+    const start = (): void => {
       serve();
-      // The connection may have closed while the request waited for its account.
+      // The connection may have closed before this method was called.
       if (this.response.destroyed) this.complete();
-    });
+    };
+    // The body, or an earlier request of the connection, may have taken long.
+    this.admit(body instanceof Uint8Array ? body.length : 0, start, this.clock.nowMs());
+  }
+
+  protected override get isDisconnected(): boolean {
+    return this.response.destroyed;
   }
 
   /** Sends the head of a streamed response. @returns false if a response was already sent */

@@ -7,6 +7,7 @@ import { FastPathAcceptor } from "../fast-path/acceptor.ts";
 import type { Admission } from "../fast-path/connection.ts";
 import type { DashboardOptions } from "../handlers/dashboard.ts";
 import type { PagesOptions } from "../handlers/pages.ts";
+import type { WatchOptions } from "../handlers/watch.ts";
 import { BodyBudget } from "../request/body.ts";
 import { ApiService } from "../routes.ts";
 import { ClientErrors } from "./client-errors.ts";
@@ -21,6 +22,7 @@ import { UnreadResponses } from "./unread.ts";
 export interface HttpServerOptions
   extends Backend,
     GateRules,
+    Pick<WatchOptions, "watchesMax">,
     Omit<PagesOptions & DashboardOptions, keyof Backend> {
   readonly random: Random;
   readonly slowLog?: SlowLog;

@@ -2,7 +2,7 @@ import { type Random, seededRandom } from "#runtime";
 import type { Failure } from "../outcome.ts";
 import { Reservoir } from "../traffic/reservoir.ts";
 import type { Limiter } from "./limiter.ts";
-import { overShare, type ScanChunk, Share, type SharedRequest } from "./share.ts";
+import { isSmallRenewal, overShare, type ScanChunk, Share, type SharedRequest } from "./share.ts";
 import type { Sharing } from "./sharing.ts";
 
 /** A principal with this many requests in flight cannot use the reserve of a full router (R86). */
@@ -18,14 +18,10 @@ export interface Principal {
   readonly bytesPerS?: number;
 }
 
-/** A data request of any protocol. Its account calls one of the two methods, once, at once or later. */
+/** A data request of any protocol. Its account calls `start` or `reject`, once, at once or later. */
 export interface AccountedRequest extends SharedRequest {
   /** The IP address of the client. */
   readonly address?: string | undefined;
-  /** Serves the request, and calls `Account.complete` afterwards. Never throws. */
-  start(): void;
-  /** Responds with the failure. Nothing was applied, and `Account.complete` is not called. */
-  reject(failure: Failure): void;
 }
 
 /** What a principal has used in this process. The counters never decrease. */
@@ -65,13 +61,14 @@ export class Account {
     this.clients = new Reservoir(addressSamplesMax, random);
     this.name = name;
     this.#sharing = sharing;
-    this.#share = sharing && new Share(name, sharing);
+    const owner = { name, start: this.#start.bind(this), shed: this.#shed.bind(this) };
+    this.#share = sharing && new Share(owner, sharing);
   }
 
   /**
    * Starts or rejects a request that is authenticated and has arrived, but is not parsed yet.
    * @param bytes - the size of its body
-   * @param nowMs - when it arrived, by the monotonic clock
+   * @param nowMs - the monotonic clock, which the caller has just read
    */
   admit(request: AccountedRequest, bytes: number, nowMs: number): void {
     if (request.address !== undefined && this.clients.wants()) this.clients.keep(request.address);
@@ -81,25 +78,23 @@ export class Account {
       return request.reject(failure);
     }
     const share = this.#share;
-    if (share !== undefined && this.#sharing?.notice(share, nowMs) === true)
-      this.#submit(share, request, bytes);
+    const sharing = this.#sharing;
+    if (share === undefined || sharing === undefined) return this.#start(request, bytes);
+    // Opening a stream gives no latency that could be protected.
+    if (request.work !== "range") share.activity.arrive(nowMs);
+    if (!sharing.notice(share, nowMs)) this.#start(request, bytes);
+    else if (sharing.isFull(bytes) && !this.#mayUseReserve(share, request, bytes)) {
+      const detail = `this router has too many requests or bytes in flight, and ${this.name} has its share of them`;
+      this.#shed(request, overShare(detail));
+    } else if (sharing.isEnabled) share.submit(request, bytes, nowMs);
     else this.#start(request, bytes);
   }
 
-  #submit(share: Share, request: AccountedRequest, bytes: number): void {
-    if (this.#sharing?.isFull(bytes) === true && (share.isLimited || this.inFlight >= reserveRequestsMax)) {
-      const detail = `this router has too many requests or bytes in flight, and ${this.name} has its share of them`;
-      return this.#shed(request, overShare(detail));
-    }
-    share.submit(
-      request,
-      bytes,
-      () => this.#start(request, bytes),
-      (failure) => this.#shed(request, failure),
-    );
+  #mayUseReserve({ isLimited }: Share, request: SharedRequest, bytes: number): boolean {
+    return isLimited ? isSmallRenewal(request, bytes) : this.inFlight < reserveRequestsMax;
   }
 
-  #shed(request: AccountedRequest, failure: Failure): void {
+  #shed(request: SharedRequest, failure: Failure): void {
     this.usage.shed += 1;
     request.reject(failure);
   }
@@ -107,11 +102,15 @@ export class Account {
   /** Reads one chunk of a scan: at once and whole, unless the principal is limited to its share. */
   scanChunk(chunk: ScanChunk): void {
     const [share, sharing] = [this.#share, this.#sharing];
-    if (share !== undefined && sharing?.notice(share, sharing.clock.nowMs()) === true) share.scanChunk(chunk);
-    else chunk.read(chunk.size, () => {});
+    if (share !== undefined && sharing !== undefined) {
+      const nowMs = sharing.clock.nowMs();
+      share.activity.arrive(nowMs);
+      if (sharing.notice(share, nowMs) && sharing.isEnabled) return share.scanChunk(chunk);
+    }
+    chunk.read(chunk.size, () => {});
   }
 
-  #start(request: AccountedRequest, bytes: number): void {
+  #start(request: SharedRequest, bytes: number): void {
     const { usage } = this;
     usage.requests += 1;
     usage.operations += 1;
@@ -130,16 +129,17 @@ export class Account {
    * Called once for each started request: when its response or stream begins, when it starts to block on
    * purpose, or when its client has gone.
    * @param isServed - its response is no failure from overload or an outage
+   * @param nowMs - saves a reading of the clock, if the caller has one
    */
-  complete(request: AccountedRequest, isServed = false): void {
+  complete(request: AccountedRequest, isServed = false, nowMs?: number): void {
     this.inFlight -= 1;
-    this.#share?.finish(request, isServed);
+    this.#share?.finish(request, isServed, nowMs);
   }
 
   /** Counts a response before `complete`, or a chunk of a stream after it. */
-  sent(bytes: number): void {
+  sent(bytes: number, nowMs?: number): void {
     this.usage.bytesOut += bytes;
-    this.limiter?.charge(0, bytes);
+    this.limiter?.charge(0, bytes, nowMs);
     if (this.#sharing?.isContended === true) this.#share?.sent(bytes);
   }
 

@@ -57,8 +57,7 @@ export class Lane {
   }
 
   /** @param isUrgent - the job continues started work, so it precedes the held ones */
-  submit(job: Job, units: number, isUrgent = false): void {
-    const nowMs = this.#clock.nowMs();
+  submit(job: Job, units: number, nowMs: number, isUrgent = false): void {
     if ((isUrgent || this.#held.length === 0) && this.#fits(units, nowMs))
       return this.#start(job, units, nowMs);
     this.#wasLimiting = true;

@@ -1,6 +1,7 @@
 import type { Clock } from "#runtime";
 import type { Failure } from "../outcome.ts";
 import type { PageSize } from "../scan/scan-merge.ts";
+import { Activity } from "./activity.ts";
 import { type Job, Lane } from "./lane.ts";
 import { LatencySignal } from "./latency-signal.ts";
 
@@ -15,12 +16,24 @@ export type Work = "read" | "write" | "operations" | "range" | "scan";
 
 /** What a share needs of a request. */
 export interface SharedRequest {
-  /** Read only while several principals are active. */
   readonly work: Work;
   /** It renews a lease or a snapshot, which ends if the request is held back for long. */
   readonly isRenewal: boolean;
+  /** Set by the share while the request is in flight. */
+  job?: RequestJob | undefined;
   /** The request's timeout in ms. Called only if it is held. */
   patienceMs(): number;
+  /** Serves the request, and calls `Account.complete` afterwards. Never throws. */
+  start(): void;
+  /** Responds with the failure. Nothing was applied, and `Account.complete` is not called. */
+  reject(failure: Failure): void;
+}
+
+/** The account of a share, which counts the requests that the share starts and rejects. */
+export interface ShareOwner {
+  readonly name: string;
+  start(request: SharedRequest, bytes: number): void;
+  shed(request: SharedRequest, failure: Failure): void;
 }
 
 /** What a share needs of its process. */
@@ -42,6 +55,8 @@ const chunkUnitsMin = 8;
 const holdMsMax = 2_000;
 /** Bounds the held bodies. The budget for bodies does not, because it forgets those of closed connections. */
 const heldBytesMax = 64 * 1024 * 1024;
+/** Renewals may exceed the window by this many units, because a delay ends their leases and locks. */
+const renewalUnits = 16;
 /** The weight of the latest period in the demand. */
 const demandWeight = 0.3;
 
@@ -49,9 +64,14 @@ const demandWeight = 0.3;
 export class Share {
   /** The units that the principal has in flight or held, averaged over the last periods. */
   demand = 0;
-  /** The requests since the principal became active, and when it was last seen. */
-  requests = 0;
+  /** The principal has sent a request lately, while another was active too. */
+  isActive = false;
   seenMs = 0;
+  /** Its traffic has been steady since it became active, so others may be limited for its sake. */
+  isProtected = false;
+  readonly activity: Activity = new Activity();
+  /** The bodies of the requests that have neither started nor been rejected. */
+  heldBytes = 0;
   /** The principal is limited to the window of the heavy ones. */
   isLimited = false;
   readonly signals: Readonly<Record<"read" | "write" | "other", LatencySignal>> = {
@@ -59,61 +79,52 @@ export class Share {
     write: new LatencySignal(),
     other: new LatencySignal(),
   };
-  readonly #name: string;
+  readonly owner: ShareOwner;
   readonly #context: ShareContext;
-  /** Scans have their own lane, so that the pauses between their chunks do not stall other requests. */
   readonly #requests: Lane;
+  /** Scans have their own lane, so that the pauses between their chunks do not stall other requests. */
   readonly #scans: Lane;
-  readonly #jobs = new Map<SharedRequest, Job>();
-  #heldBytes = 0;
+  readonly #renewals: Lane;
 
-  constructor(name: string, context: ShareContext) {
-    this.#name = name;
+  constructor(owner: ShareOwner, context: ShareContext) {
+    this.owner = owner;
     this.#context = context;
     this.#requests = new Lane(context.clock);
     this.#scans = new Lane(context.clock);
+    this.#renewals = new Lane(context.clock);
   }
 
-  /** Calls one of `start` and `reject`, at once or later. @param bytes - the size of the body */
-  submit(request: SharedRequest, bytes: number, start: () => void, reject: (failure: Failure) => void): void {
+  /** Has the owner start or shed the request, at once or later. @param bytes - the size of the body */
+  submit(request: SharedRequest, bytes: number, nowMs: number): void {
     const { work } = request;
-    if (work === "scan") return start();
-    const begin = (): void => {
-      this.#heldBytes -= bytes;
-      this.#jobs.set(request, job);
-      start();
-    };
-    const job = this.#jobOf(
-      () => request.patienceMs(),
-      begin,
-      (failure) => {
-        this.#heldBytes -= bytes;
-        reject(failure);
-      },
-    );
-    this.#heldBytes += bytes;
-    if (this.isLimited && this.#heldBytes > heldBytesMax) return job.reject();
+    if (work === "scan") return this.owner.start(request, bytes);
+    const lane = isSmallRenewal(request, bytes) ? this.#renewals : this.#requests;
+    const job = new RequestJob(this, lane, request, work, bytes);
+    this.heldBytes += bytes;
+    if (this.isLimited && lane === this.#requests && this.heldBytes > heldBytesMax) return job.reject();
     const bodyUnits = Math.floor(bytes / (work === "operations" ? unitBytesOfItems : unitBytes));
-    this.#requests.submit(job, (work === "range" ? rangeUnits : 1) + bodyUnits, request.isRenewal);
+    lane.submit(job, (work === "range" ? rangeUnits : 1) + bodyUnits, nowMs);
   }
 
   /** @param isServed - false if the time that the request took says nothing about the load */
-  finish(request: SharedRequest, isServed: boolean): void {
-    if (this.#jobs.size === 0) return;
-    const job = this.#jobs.get(request);
+  finish(request: SharedRequest, isServed: boolean, nowMs?: number): void {
+    const { job } = request;
     if (job === undefined) return;
-    this.#jobs.delete(request);
-    const nowMs = this.#context.clock.nowMs();
-    this.#requests.finish(job, nowMs);
-    const { work } = request;
+    request.job = undefined;
+    const endMs = nowMs ?? this.#context.clock.nowMs();
+    job.lane.finish(job, endMs);
+    const { work } = job;
     // The duration of a range request depends on its range more than on the load.
-    if (isServed && work !== "range")
-      this.signals[work === "read" || work === "write" ? work : "other"].add(nowMs - job.startMs);
+    if (work === "range") return;
+    this.activity.respond(endMs);
+    const { read, write, other } = this.signals;
+    if (isServed) (work === "read" ? read : work === "write" ? write : other).add(endMs - job.startMs);
   }
 
-  /** Counts a response, or a chunk of a stream. */
+  /** Counts a response, or a chunk of a stream. No period would take the load of an inactive share. */
   sent(bytes: number): void {
-    if (bytes >= unitBytes) this.#requests.charge(bytes / unitBytes, this.#context.clock.nowMs());
+    if (bytes >= unitBytes && this.isActive)
+      this.#requests.charge(bytes / unitBytes, this.#context.clock.nowMs());
   }
 
   /** Calls `resume` when a stream may produce its next chunk. */
@@ -134,27 +145,33 @@ export class Share {
       chunk.read(size, (bytes) => {
         const nowMs = clock.nowMs();
         lane.finish(job, nowMs, (bytes ?? 0) / unitBytesOfItems);
+        this.activity.respond(nowMs);
         if (bytes !== undefined) this.signals.other.add(nowMs - job.startMs);
       });
     };
-    const job = this.#jobOf(() => chunk.timeoutMs, start, chunk.reject);
-    lane.submit(job, rangeUnits, chunk.isUrgent);
+    const job: Job = {
+      startMs: 0,
+      start,
+      reject: () => chunk.reject(this.countRejection()),
+      holdMsMax: () => this.countHold(chunk.timeoutMs),
+    };
+    lane.submit(job, rangeUnits, clock.nowMs(), chunk.isUrgent);
   }
 
   setWindow(window: number, isLimited: boolean, nowMs: number): void {
     this.isLimited = isLimited;
     this.#requests.setWindow(window, nowMs);
     this.#scans.setWindow(window, nowMs);
+    this.#renewals.setWindow(window + renewalUnits, nowMs);
   }
 
   /** Updates the demand. @returns whether the window has delayed or reduced any work in the period */
   endPeriod(nowMs: number, periodMs: number): boolean {
-    const [requests, scans] = [
-      this.#requests.takeLoad(nowMs, periodMs),
-      this.#scans.takeLoad(nowMs, periodMs),
-    ];
-    this.demand += (requests.units + scans.units - this.demand) * demandWeight;
-    return requests.wasLimiting || scans.wasLimiting;
+    const lanes = [this.#requests, this.#scans, this.#renewals];
+    const loads = lanes.map((lane) => lane.takeLoad(nowMs, periodMs));
+    this.demand += (loads.reduce((sum, { units }) => sum + units, 0) - this.demand) * demandWeight;
+    this.isProtected ||= this.activity.isSteady(nowMs);
+    return loads.some(({ wasLimiting }) => wasLimiting);
   }
 
   #chunkSize(wanted: PageSize): PageSize {
@@ -166,21 +183,54 @@ export class Share {
     };
   }
 
-  #jobOf(patienceMs: () => number, start: () => void, reject: (failure: Failure) => void): Job {
-    const { stats } = this.#context;
-    return {
-      startMs: 0,
-      start,
-      reject: () => {
-        stats.rejected += 1;
-        reject(overShare(`this node is overloaded, and ${this.#name} has sent more than its share`));
-      },
-      holdMsMax: () => {
-        stats.held += 1;
-        return Math.min(holdMsMax, patienceMs() / 2);
-      },
-    };
+  /** @returns how long work with this timeout may be held, in ms */
+  countHold(timeoutMs: number): number {
+    this.#context.stats.held += 1;
+    return Math.min(holdMsMax, timeoutMs / 2);
   }
+
+  countRejection(): Failure {
+    this.#context.stats.rejected += 1;
+    return overShare(`this node is overloaded, and ${this.owner.name} has sent more than its share`);
+  }
+}
+
+/** A request in a lane. It is all that sharing allocates for a request that is not held. */
+export class RequestJob implements Job {
+  startMs = 0;
+  readonly lane: Lane;
+  readonly work: Work;
+  readonly #share: Share;
+  readonly #request: SharedRequest;
+  readonly #bytes: number;
+
+  constructor(share: Share, lane: Lane, request: SharedRequest, work: Work, bytes: number) {
+    this.#share = share;
+    this.lane = lane;
+    this.#request = request;
+    this.work = work;
+    this.#bytes = bytes;
+  }
+
+  start(): void {
+    this.#share.heldBytes -= this.#bytes;
+    this.#request.job = this;
+    this.#share.owner.start(this.#request, this.#bytes);
+  }
+
+  reject(): void {
+    this.#share.heldBytes -= this.#bytes;
+    this.#share.owner.shed(this.#request, this.#share.countRejection());
+  }
+
+  holdMsMax(): number {
+    return this.#share.countHold(this.#request.patienceMs());
+  }
+}
+
+/** A real renewal has next to no body. One with a large body gets no preference. */
+export function isSmallRenewal({ isRenewal }: SharedRequest, bytes: number): boolean {
+  return isRenewal && bytes <= unitBytesOfItems;
 }
 
 /** One read of a scan. One of `read` and `reject` is called, once. */

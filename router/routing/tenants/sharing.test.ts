@@ -4,6 +4,8 @@ import { defaultRouterLimits, InFlight, type RouterLimits } from "../calls/in-fl
 import type { Failure } from "../outcome.ts";
 import type { AccountedRequest } from "./account.ts";
 import { Accounts } from "./accounts.ts";
+import { Activity } from "./activity.ts";
+import type { Work } from "./share.ts";
 import { Sharing } from "./sharing.ts";
 
 /** A clock whose event loop is busy while the server is. */
@@ -23,6 +25,7 @@ interface Count {
 
 interface Shape {
   readonly isRenewal?: boolean;
+  readonly work?: Work;
   /** The request never ends, as at a shard without a quorum. */
   readonly isStuck?: boolean;
   readonly timeoutMs?: number;
@@ -35,12 +38,13 @@ class Fixture {
   readonly sharing: Sharing;
   readonly accounts: Accounts;
   delayMs = 2;
+  isEnabled = true;
   #counts = new Map<string, Count>();
   readonly #stopped = new Set<string>();
 
   constructor(limits: RouterLimits = defaultRouterLimits) {
     this.inFlight = new InFlight(limits);
-    this.sharing = new Sharing(this.clock, this.inFlight);
+    this.sharing = new Sharing(this.clock, this.inFlight, () => this.isEnabled);
     this.accounts = new Accounts(this.sharing);
   }
 
@@ -72,14 +76,14 @@ class Fixture {
 
   send(
     name: string,
-    { isRenewal = false, isStuck, timeoutMs = 5_000 }: Shape = {},
+    { isRenewal = false, work = "write", isStuck, timeoutMs = 5_000 }: Shape = {},
     then = (): void => {},
   ): void {
     const { clock, inFlight } = this;
     const [account, sentMs] = [this.accounts.of({ name }), clock.nowMs()];
     const request: AccountedRequest = {
       isRenewal,
-      work: "write",
+      work,
       patienceMs: () => timeoutMs,
       start: () => {
         if (!inFlight.enter(0)) {
@@ -145,10 +149,10 @@ class Fixture {
     });
   }
 
-  trickle(name: string, everyMs = 13): void {
+  trickle(name: string, everyMs = 13, shape: Shape = {}, atOnce = 1): void {
     if (this.#stopped.has(name)) return;
-    this.send(name);
-    this.clock.after(everyMs, () => this.trickle(name, everyMs));
+    for (let i = 0; i < atOnce; i++) this.send(name, shape);
+    this.clock.after(everyMs, () => this.trickle(name, everyMs, shape, atOnce));
   }
 }
 
@@ -234,12 +238,54 @@ describe("R86: sharing a process", () => {
     expect([f.sharing.window, f.sharing.stats.held]).toEqual([undefined, 0]);
   });
 
-  it("does not limit a flood for single requests of another principal", () => {
+  it.each<[string, (f: Fixture) => void]>([
+    ["a command of five requests", (f) => f.send("other", {}, () => f.trickle("other", 60_000, {}, 4))],
+    ["a health check that reads a key every second", (f) => f.trickle("other", 1_000, { work: "read" })],
+    ["a page that polls three keys", (f) => f.trickle("other", 2_000, { work: "read" }, 3)],
+    ["a client that only opens watches", (f) => f.trickle("other", 200, { work: "range" })],
+  ])("does not limit a busy principal for %s", (_, begin) => {
     const f = new Fixture();
-    f.flood("flood", 200);
-    f.trickle("operator", 1_500);
+    f.flood("busy", 200);
+    f.run(500);
+    begin(f);
     f.run(5_000);
-    expect(f.sharing.stats.held).toBe(0);
+    expect([f.served("other") > 2, f.sharing.stats.held]).toEqual([true, 0]);
+  });
+
+  it("takes slow requests, one at a time, for steady traffic", () => {
+    const activity = new Activity();
+    for (const ms of [0, 700, 1_400]) {
+      activity.arrive(ms);
+      activity.respond(ms + 699);
+    }
+    expect([activity.isSteady(2_100), activity.isSteady(2_700)]).toEqual([true, false]);
+  });
+
+  it("starts what it holds when it is switched off, and holds nothing until it is switched on", () => {
+    const f = limited();
+    f.isEnabled = false;
+    f.run(60);
+    expect(f.inFlight.requests).toBeGreaterThanOrEqual(200);
+    f.sharing.stats.held = 0;
+    f.run(2_000);
+    expect([f.sharing.window, f.sharing.stats.held]).toEqual([undefined, 0]);
+    f.isEnabled = true;
+    f.run(1_000);
+    expect(f.inFlight.requests).toBeLessThan(20);
+  });
+
+  it("passes a limited principal's 800 renewals a second, also while its window is smallest", () => {
+    const f = limited();
+    const waitsMs: number[] = [];
+    for (let ms = 0; ms < 4_000; ms += 5) {
+      const sentMs = f.clock.nowMs();
+      for (let i = 0; i < 4; i++)
+        f.send("flood", { isRenewal: true }, () => waitsMs.push(f.clock.nowMs() - sentMs));
+      f.clock.advance(5);
+    }
+    f.clock.advance(3_000);
+    expect([waitsMs.length, f.of("flood").failures]).toEqual([3_200, []]);
+    expect(Math.max(...waitsMs)).toBeLessThan(50);
   });
 
   it("lifts the limit after the light principal has stopped", () => {
@@ -269,8 +315,9 @@ describe("R86: sharing a process", () => {
     expect(f.served("flood")).toBeGreaterThan(capacity / 4 / 2);
   });
 
-  it("keeps a reserve of the router's requests in flight for other principals", () => {
+  it.each([true, false])("keeps a reserve of the router's requests in flight (enabled: %s)", (isEnabled) => {
     const f = new Fixture({ requests: 1_000, bytes: 2 ** 20 });
+    f.isEnabled = isEnabled;
     for (let i = 0; i < 1_001; i++) f.send("greedy", { isStuck: true });
     expect([f.inFlight.requests, f.of("greedy").failures.length]).toEqual([1_000, 1]);
     f.trickle("other", 100);

@@ -9,8 +9,6 @@ const periodMs = 50;
 const pulseMs = 10;
 /** A principal is active for this long after a request, and a signal counts for this long after a sample. */
 const activeMs = 1_000;
-/** A principal is protected from this many requests on, so that a single one slows down no other. */
-const requestsMin = 3;
 /** The least demand of a heavy principal, in units. */
 const heavyUnitsMin = 4;
 /** A light principal has at most this fraction of the largest demand. */
@@ -85,6 +83,9 @@ export class Sharing implements ShareContext {
   readonly stats = { held: 0, rejected: 0 };
   /** Several principals are active, so their requests must pass their shares. */
   isContended = false;
+  /** While contended: false if no principal may be limited. The reserves apply regardless. */
+  isEnabled = false;
+  readonly #isWanted: () => boolean;
   readonly #inFlight: InFlight;
   readonly #active = new Set<Share>();
   readonly #loop = new LatencySignal();
@@ -94,7 +95,9 @@ export class Sharing implements ShareContext {
   #periodStartMs = 0;
   #idleMs = 0;
 
-  constructor(clock: Clock, inFlight: InFlight) {
+  /** @param isWanted - called once in each period */
+  constructor(clock: Clock, inFlight: InFlight, isWanted: () => boolean) {
+    this.#isWanted = isWanted;
     this.clock = clock;
     this.#inFlight = inFlight;
   }
@@ -119,13 +122,13 @@ export class Sharing implements ShareContext {
       this.#begin(nowMs);
       this.#activate(last, nowMs);
     }
-    if (share.requests === 0) this.#activate(share, nowMs);
-    else share.requests += 1;
+    if (!share.isActive) this.#activate(share, nowMs);
     share.seenMs = nowMs;
     return true;
   }
 
   #begin(nowMs: number): void {
+    this.isEnabled = this.#isWanted();
     this.#setState({ kind: "observing", strikes: 0 });
     this.#periodStartMs = nowMs;
     this.#idleMs = this.clock.idleMs();
@@ -134,7 +137,7 @@ export class Sharing implements ShareContext {
 
   #activate(share: Share, nowMs: number): void {
     this.#active.add(share);
-    share.requests = 1;
+    share.isActive = true;
     share.seenMs = nowMs;
     share.demand = 0;
     share.setWindow((this.window ?? Number.POSITIVE_INFINITY) + lightBurstUnits, false, nowMs);
@@ -142,7 +145,8 @@ export class Sharing implements ShareContext {
 
   #deactivate(share: Share, nowMs: number): void {
     this.#active.delete(share);
-    share.requests = 0;
+    share.isActive = false;
+    share.isProtected = false;
     share.setWindow(Number.POSITIVE_INFINITY, false, nowMs);
   }
 
@@ -177,7 +181,8 @@ export class Sharing implements ShareContext {
       if (share.endPeriod(nowMs, tookMs)) wasLimiting = true;
       else if (nowMs - share.seenMs > activeMs) this.#deactivate(share, nowMs);
     }
-    const contest = this.#contest(busy);
+    this.isEnabled = this.#isWanted();
+    const contest = this.isEnabled ? this.#contest(busy) : undefined;
     const state = this.#state;
     if (contest === undefined) this.#setState({ kind: "observing", strikes: 0 });
     else if (state.kind === "observing") this.#observe(state, contest, busy, nowMs);
@@ -199,7 +204,7 @@ export class Sharing implements ShareContext {
 
   /** @returns undefined unless there is a heavy principal and a lighter one */
   #contest(busy: number): Contest | undefined {
-    const steady = [...this.#active].filter(({ requests }) => requests >= requestsMin);
+    const steady = [...this.#active].filter(({ isProtected }) => isProtected);
     const largestUnits = Math.max(0, ...[...this.#active].map(({ demand }) => demand));
     const leastUnits = Math.min(...steady.map(({ demand }) => demand));
     const lightUnitsMax = Math.min(largestUnits * lightShareMax, Math.max(2 * leastUnits, heavyUnitsMin));
