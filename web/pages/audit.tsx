@@ -118,6 +118,7 @@ function Records({ filters }: { readonly filters: Readonly<Record<keyof AuditFil
         {({ items, cursor: next }) => (
           <>
             <Table
+              stacks
               columns={columns}
               rows={items}
               keyOf={({ id }) => id}

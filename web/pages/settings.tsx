@@ -55,7 +55,16 @@ export function SettingsPage() {
       name,
       value,
     }));
-    return <Table columns={columns} rows={rows} keyOf={({ name }) => name} pageRows={rows.length} empty="" />;
+    return (
+      <Table
+        stacks
+        columns={columns}
+        rows={rows}
+        keyOf={({ name }) => name}
+        pageRows={rows.length}
+        empty=""
+      />
+    );
   };
   return (
     <>

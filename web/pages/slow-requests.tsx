@@ -67,6 +67,7 @@ export function SlowRequestsPage({ parameters: { server = "", by = "" } }: Route
         >
           <Table
             key={`${server} ${by}`}
+            stacks
             columns={columns}
             rows={rows}
             keyOf={(request) => rows.indexOf(request)}

@@ -16,10 +16,12 @@ interface TableProps<Row> {
   readonly keyOf: (row: Row) => string | number;
   readonly empty: string;
   readonly pageRows?: number;
+  /** On a phone, the cells of a row wrap, and numbers are shown with their column's title. */
+  readonly stacks?: boolean;
 }
 
 /** Renders one page of rows at a time, so its cost does not depend on their number. */
-export function Table<Row>({ columns, rows, keyOf, empty, pageRows = 16 }: TableProps<Row>) {
+export function Table<Row>({ columns, rows, keyOf, empty, pageRows = 16, stacks }: TableProps<Row>) {
   const [wanted, setPage] = useState(0);
   if (rows.length === 0) return <Empty>{empty}</Empty>;
   const last = Math.ceil(rows.length / pageRows) - 1;
@@ -28,7 +30,7 @@ export function Table<Row>({ columns, rows, keyOf, empty, pageRows = 16 }: Table
   return (
     <>
       <div class="scroll">
-        <table>
+        <table class={stacks === true ? "stacks" : undefined}>
           <thead>
             <tr>
               {columns.map((column) => (
@@ -42,7 +44,7 @@ export function Table<Row>({ columns, rows, keyOf, empty, pageRows = 16 }: Table
             {shown.map((row) => (
               <tr key={keyOf(row)}>
                 {columns.map((column) => (
-                  <td key={column.title} class={column.class}>
+                  <td key={column.title} class={column.class} data-title={column.title}>
                     {column.cell(row)}
                   </td>
                 ))}

@@ -76,7 +76,13 @@ export function TokensPage({ parameters }: Route) {
       <Card title="Stored tokens" note="Tokens of the token file are not listed">
         <Loaded from={tokens}>
           {(rows) => (
-            <Table columns={columns} rows={rows} keyOf={(row) => row.name} empty="No token is stored." />
+            <Table
+              stacks
+              columns={columns}
+              rows={rows}
+              keyOf={(row) => row.name}
+              empty="No token is stored."
+            />
           )}
         </Loaded>
       </Card>
