@@ -622,7 +622,7 @@ export const host: Setting<readonly string[]> = listSetting({
 export const tokenFile: Setting<string> = textSetting({
   flag: "token-file",
   value: "FILE",
-  help: "require bearer tokens; each line of FILE is TOKEN [NAME:]read|write|admin[@KEYSPACE] [PREFIX]",
+  help: "require bearer tokens; each line of FILE is TOKEN [NAME:]metrics|read|write|admin[@KEYSPACE] [PREFIX]",
 });
 export const tlsCert: Setting<string> = textSetting({
   flag: "tls-cert",

@@ -16,7 +16,7 @@ export class TokenCluster extends ServedCluster {
 
   async listenAll(more: Partial<HttpServerOptions> & { readonly isOpen?: boolean } = {}): Promise<Ports> {
     for (const { tokens } of [this.front, ...this.nodes.values()]) tokens.start();
-    const tokens = parseTokenFile("root admin");
+    const tokens = parseTokenFile("root admin\nscraper prometheus:metrics");
     invariant(typeof tokens !== "string", "the token file is valid");
     const sources = { storedTokens: this.front.tokens.table, ...(more.isOpen === true ? {} : { tokens }) };
     const http = await this.listen({ ...sources, compatService: legacyService({ isStrict: true }), ...more });

@@ -78,6 +78,12 @@ describe("stored tokens", () => {
     return { lasting: [watch, events, blocking, redis, multiplexed], fast };
   }
 
+  it("warns if a file token has the same name", async () => {
+    const { body } = await admin("POST ", { name: "prometheus", grants: [{ role: "read" }] });
+    expect(body.warnings).toEqual([expect.stringContaining("a file token is also named prometheus")]);
+    await admin("DELETE /prometheus");
+  });
+
   it("returns the secret once, and names the author of its writes", async () => {
     const kv = new Kvorum({ urls: ports.http, token: "root" });
     const grants = [{ role: "write", prefix: "b/" }] as const;

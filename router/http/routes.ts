@@ -7,10 +7,8 @@
  */
 import type { FastifyInstance } from "fastify";
 import { noBytes, type SchemaName } from "#proto";
-import type { Random } from "#runtime";
 import { type HandledName, operationOf, resourceNames, resources, variantsOf } from "./api/resources.ts";
-import type { GateRules } from "./auth/gate.ts";
-import { AdminHandlers, type JsonObject, readAdminHead } from "./handlers/admin.ts";
+import { AdminHandlers, type AdminOptions, type JsonObject, readAdminHead } from "./handlers/admin.ts";
 import { serveAudit } from "./handlers/audit.ts";
 import { BackupHandler } from "./handlers/backup.ts";
 import { BatchHandler } from "./handlers/batch.ts";
@@ -49,7 +47,7 @@ export class ApiService implements Service {
       PagesOptions &
       DashboardOptions &
       Pick<WatchOptions, "watchesMax"> &
-      Pick<GateRules, "tokens"> & { readonly random: Random },
+      Pick<AdminOptions, "authenticator" | "random">,
     counts: Omit<HttpGauges, "streams">,
     compat: Service | undefined,
     multiplexing: MultiplexOptions,
@@ -61,7 +59,7 @@ export class ApiService implements Service {
       router,
       nodeName,
       random: options.random,
-      requiresToken: options.tokens !== undefined,
+      authenticator: options.authenticator,
       clock,
     });
     this.#watch = new WatchHandler({ router, ownName: name, clock, watchesMax: options.watchesMax });

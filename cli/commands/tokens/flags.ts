@@ -11,7 +11,7 @@ function removable(setting: Setting<number>, word: string): Setting<number | nul
   return { ...setting, parse: (texts) => (texts.at(-1) === word ? null : setting.parse(texts)) };
 }
 
-const grantPattern = /^(metrics|read|write|admin)(?:@([^:]+)(?::(.+))?)?$/s;
+const grantPattern = /^(metrics|read|write|admin)(?:@([a-z0-9_-]+)(?::(.+))?)?$/s;
 
 const grantText = textSetting(
   {
@@ -22,7 +22,7 @@ const grantText = textSetting(
   (text) =>
     grantPattern.test(text)
       ? undefined
-      : `expected metrics, read, write or admin, then optionally @KEYSPACE or @KEYSPACE:PREFIX, got ${JSON.stringify(text)}`,
+      : `expected metrics, read, write or admin, then optionally @KEYSPACE or @KEYSPACE:PREFIX, as in write@default:billing/, got ${JSON.stringify(text)}`,
 );
 
 type Grant = Readonly<Record<"role" | "keyspace" | "prefix", string | undefined>>;

@@ -26,6 +26,11 @@ it("set removes limits with null", async () => {
   expect(fixture.requests).toMatchObject([{ method: "PATCH", url: "/v1/admin/tokens/a", body }]);
 });
 
+it("sends a TTL in its largest unit, which the audit log then shows", async () => {
+  await tokens("set a --ttl 90d");
+  expect(fixture.requests).toMatchObject([{ body: '{"ttl":"90d"}' }]);
+});
+
 it("revoke names the processes that have not confirmed", async () => {
   const outcome = await tokens("revoke a", { name: "a", unconfirmed: ["n3"] });
   expect(outcome).toEqual({ code: 0, out: "revoked token a\n", err: expect.stringContaining("by n3") });
@@ -41,6 +46,7 @@ it.each([
   "create a",
   "create a --grant write@",
   "create a --grant write@users:",
+  "create a --grant write@billing/",
   "set a",
   "rotate a",
   "revoke ..",

@@ -39,6 +39,10 @@ export class Authenticator {
     return this.#reloads + (this.#stored?.epoch ?? 0);
   }
 
+  hasFileToken(name: string): boolean {
+    return this.#rules?.some(({ principal }) => principal.name === name) === true;
+  }
+
   replaceFileTokens(rules: readonly TokenRule[]): void {
     this.#rules = rules;
     this.#reloads += 1;

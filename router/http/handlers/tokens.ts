@@ -4,12 +4,12 @@ import { type AdminRequest, type ApiType, isTokenName, secretPrefix, tokenNameRu
 import type { AdminOutcome, Router } from "#router/routing";
 import type { Random } from "#runtime";
 import { Problem } from "../api/problem.ts";
+import type { Authenticator } from "../auth/authenticator.ts";
 
 export interface TokenRequestOptions {
   readonly router: Pick<Router, "admin">;
   readonly random: Random;
-  /** False if the server has no token file. */
-  readonly requiresToken: boolean;
+  readonly authenticator: Pick<Authenticator, "requiresToken" | "hasFileToken">;
 }
 
 const openServerWarning =
@@ -23,7 +23,7 @@ const openServerWarning =
 export function sendTokenRequest(
   request: AdminRequest,
   timeoutMs: number,
-  { router, random, requiresToken }: TokenRequestOptions,
+  { router, random, authenticator }: TokenRequestOptions,
   done: (outcome: AdminOutcome) => void,
 ): void {
   const { operation, parameters } = request;
@@ -48,7 +48,11 @@ export function sendTokenRequest(
       const detail = `the change was made, but the token ${name} has the secret of another request, such as an earlier one with this Idempotency-Key, and no secret is stored; ${advice}`;
       return done({ kind: "error", code: "conflict", detail, outcome: "unknown" });
     }
-    const warnings = [...(token.warnings ?? []), ...(requiresToken ? [] : [openServerWarning])];
+    const warnings = [...(token.warnings ?? []), ...(authenticator.requiresToken ? [] : [openServerWarning])];
+    if (authenticator.hasFileToken(token.name))
+      warnings.push(
+        `a file token is also named ${token.name}: key history, the audit log and limits cannot tell the two apart`,
+      );
     done({ ...outcome, body: { ...token, secret, warnings } });
   });
 }

@@ -88,11 +88,16 @@ export class HttpServer {
       bodyBytes: () => budget.usedBytes,
       unreadBytes: () => unread.bytes + pipelined.bytes,
     };
-    const api = new ApiService(options, counts, options.compatService?.(options), {
-      shared: this.#shared,
-      requestId,
-      admit: (exchange, body, serve) => this.#listener.serveFastPath(exchange, body, serve),
-    });
+    const api = new ApiService(
+      { ...options, authenticator: this.#gate.tokens },
+      counts,
+      options.compatService?.(options),
+      {
+        shared: this.#shared,
+        requestId,
+        admit: (exchange, body, serve) => this.#listener.serveFastPath(exchange, body, serve),
+      },
+    );
     this.#listener = new HttpListener(api, this.#listenerOptions);
     this.#fastPath = this.#addFastPath(this.#listener.server, api);
     this.#stopFollowingTokens = this.#gate.tokens.onChange(() => this.#checkTokens());
