@@ -12,6 +12,7 @@ const addressesMax = 3;
 interface Counts {
   requests: number;
   bytes: number;
+  held: number;
   rejected: number;
 }
 
@@ -82,6 +83,7 @@ export class TopLog {
       const used = {
         requests: now.requests - (before?.requests ?? 0),
         bytes: now.bytes - (before?.bytes ?? 0),
+        held: now.held - (before?.held ?? 0),
         rejected: now.rejected - (before?.rejected ?? 0),
       };
       const { items: addresses, weight } = account.clients;
@@ -92,9 +94,9 @@ export class TopLog {
 }
 
 function countsOf({ usage }: Account): Counts {
-  const { operations, bytesIn, bytesOut, throttled, shed } = usage;
+  const { operations, bytesIn, bytesOut, throttled, held, shed } = usage;
   const rejected = throttled + shed;
-  return { requests: operations + rejected, bytes: bytesIn + bytesOut, rejected };
+  return { requests: operations + rejected, bytes: bytesIn + bytesOut, held, rejected };
 }
 
 /** A sample of weight `w` adds `w` to its key's estimate, and `w * (w - 1)` to the estimate's variance. */
@@ -119,10 +121,11 @@ function keyRates(intervals: readonly Interval[], perS: number): Omit<TopReport,
 function tokenRates(intervals: readonly Interval[], perS: number): TokenRate[] {
   const rates = intervals
     .flatMap(({ tokens }) => tokens)
-    .map(({ name, requests, bytes, rejected, addresses, weight }) => ({
+    .map(({ name, requests, bytes, held, rejected, addresses, weight }) => ({
       name,
       requests: requests * perS,
       bytes: bytes * perS,
+      held: held * perS,
       rejected: rejected * perS,
       addresses: addresses.map((address) => ({ address, requests: weight * perS })),
       ofAllAddresses: addresses.length * weight * perS,
@@ -147,10 +150,11 @@ export function largestOf(values: readonly LargeValue[]): LargeValue[] {
  */
 export function sumTokens(rates: readonly TokenRate[]): TokenRate[] {
   const byName = new Map<string, Counts & { ofAllAddresses: number; byAddress: Map<string, number> }>();
-  for (const { name, requests, bytes, rejected, addresses, ofAllAddresses } of rates) {
+  for (const { name, requests, bytes, held, rejected, addresses, ofAllAddresses } of rates) {
     const sum = byName.get(name) ?? {
       requests: 0,
       bytes: 0,
+      held: 0,
       rejected: 0,
       ofAllAddresses: 0,
       byAddress: new Map(),
@@ -159,6 +163,7 @@ export function sumTokens(rates: readonly TokenRate[]): TokenRate[] {
     byName.set(name, sum);
     sum.requests += requests;
     sum.bytes += bytes;
+    sum.held += held;
     sum.rejected += rejected;
     for (const { address, requests: own } of addresses)
       sum.byAddress.set(address, (sum.byAddress.get(address) ?? 0) + own);

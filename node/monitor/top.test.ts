@@ -43,6 +43,17 @@ function load(keyOf: (fraction: number) => number) {
   return { clock, top, keys, counts };
 }
 
+it("adds the rates at which processes hold a token's requests", () => {
+  const clock = new VirtualClock();
+  const accounts = new Accounts();
+  const log = new TopLog({ traffic: new KeyTraffic(seededRandom(1)), accounts }, clock);
+  log.start();
+  Object.assign(accounts.of({ name: "flood" }).usage, { operations: 100, held: 80 });
+  clock.advance(10_000);
+  const { tokens } = sumReports({ found: ["n1", "n2"].map((name) => [name, log.report()]), ...complete });
+  expect(tokens).toMatchObject([{ name: "flood", requests: 20, held: 16 }]);
+});
+
 describe("the estimate of the hottest keys", () => {
   it("finds the hottest of a million keys of a skewed load within its error, and forgets them", () => {
     const { clock, top, keys, counts } = load((fraction) => Math.floor(1_000_000 ** fraction));

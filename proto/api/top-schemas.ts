@@ -57,7 +57,7 @@ export const topSchemas = {
   },
   TopToken: {
     type: "object",
-    required: ["name", "stored", "requests_per_s", "bytes_per_s", "rejected_per_s"],
+    required: ["name", "stored", "requests_per_s", "bytes_per_s", "held_per_s", "rejected_per_s"],
     properties: {
       name: { description: "The token's name, or a description in parentheses", type: "string" },
       stored: { description: "It is a stored token, which can be given rates", type: "boolean" },
@@ -66,6 +66,10 @@ export const topSchemas = {
         type: "number",
       },
       bytes_per_s: { description: "Bodies of requests and responses", type: "number" },
+      held_per_s: {
+        description: "Requests and chunks of scans that waited for the token's share",
+        type: "number",
+      },
       rejected_per_s: { description: "Requests rejected for the token's rates or its share", type: "number" },
       address: {
         description: "The client address with the most requests. Only for an admin, and for the token itself",

@@ -18,6 +18,7 @@ const records = {
     name: "string",
     requests: "number",
     bytes: "number",
+    held: "number",
     rejected: "number",
     /** The busiest ones. They count a batch once. */
     addresses: "AddressRate[]",

@@ -2,7 +2,7 @@ import type { SlowRequest } from "../api/types.ts";
 
 /** The phases in their order, each with a colour of the theme and the usual cause. */
 export const phases = [
-  ["before", "edge", "the upload, earlier requests of the connection, or this server's CPU"],
+  ["before", "edge", "the token's share under overload, the upload, pipelining, or this server's CPU"],
   ["retries", "warning", "finding the leader: elections, splits or overload"],
   ["leader_queue", "second", "the volume of writes on the leader"],
   ["snapshot_pause", "heat-7", "a snapshot or backup that was opening"],

@@ -122,6 +122,7 @@ function Tokens({ tokens }: Pick<Top, "tokens">) {
         <Meter key="meter" share={perS / mostBytes} />,
       ],
     },
+    { title: "Held/s", class: "number", cell: (token) => rate(token.held_per_s) },
     { title: "Rejected/s", class: "number", cell: (token) => rate(token.rejected_per_s) },
   ];
   if (may.changesCluster)
@@ -137,6 +138,7 @@ function Tokens({ tokens }: Pick<Top, "tokens">) {
   return (
     <Card title="Busiest tokens" note={may.seesCluster ? undefined : "only your own"}>
       <Table
+        stacks
         columns={columns}
         rows={tokens}
         keyOf={({ name }) => name}

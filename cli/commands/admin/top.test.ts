@@ -14,6 +14,7 @@ const flood = {
   stored: false,
   requests_per_s: 2500.4,
   bytes_per_s: 3e6,
+  held_per_s: 0,
   rejected_per_s: 12.34,
 };
 const report: ApiType<"Top"> = {
@@ -45,13 +46,20 @@ Largest values
 1.0 MiB  write    default   long…
 
 Busiest tokens
-REQUESTS/S  REJECTED/S  BYTES/S  TOKEN  BUSIEST ADDRESS
-      2500        12.3  2.9 MiB  flood  10.0.0.7 (94 %)
+REQUESTS/S  HELD/S  REJECTED/S  BYTES/S  TOKEN  BUSIEST ADDRESS
+      2500       0        12.3  2.9 MiB  flood  10.0.0.7 (94 %)
 
 To throttle a token: kvorum tokens set flood --requests-per-s N (or --bytes-per-s N)
 `);
   fixture.respond = () => ({ body: JSON.stringify({ ...report, tokens: [flood] }) });
   expect((await fixture.kvorum(["top"])).out).toContain("Only a stored token can be throttled");
+});
+
+it("proposes to throttle the token that waits for its share, not the busier one that it slows down", async () => {
+  const steady = { ...flood, name: "steady", stored: true, requests_per_s: 50 };
+  const tokens = [steady, { ...flood, stored: true, requests_per_s: 35, held_per_s: 30 }];
+  fixture.respond = () => ({ body: JSON.stringify({ ...report, tokens }) });
+  expect((await fixture.kvorum(["top"])).out).toContain("kvorum tokens set flood ");
 });
 
 it("--json prints one report, also on a terminal", async () => {

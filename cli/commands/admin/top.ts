@@ -70,6 +70,7 @@ const valueColumns: readonly Column<Received<"TopValue">>[] = [
 
 const tokenColumns: readonly Column<Received<"TopToken">>[] = [
   { title: "REQUESTS/S", right: true, cell: (token) => rateText(token.requests_per_s) },
+  { title: "HELD/S", right: true, cell: (token) => rateText(token.held_per_s) },
   { title: "REJECTED/S", right: true, cell: (token) => rateText(token.rejected_per_s) },
   { title: "BYTES/S", right: true, cell: (token) => bytesText(Math.round(token.bytes_per_s ?? 0)) },
   { title: "TOKEN", cell: ({ name }) => plainText(name) },
@@ -88,13 +89,15 @@ function reportText(report: Received<"Top">): string {
     reads === undefined
       ? "only this token and its keys"
       : `${rateText(reads)} reads/s, ${rateText(report.writes_per_s)} writes/s`;
+  // A flood that waits for its share can have fewer requests than the tokens that it slows down.
+  const [suspect] = tokens.toSorted((a, b) => (b.held_per_s ?? 0) - (a.held_per_s ?? 0));
   return [
     `The last minute on ${sources.length} ${sources.length === 1 ? "process" : "processes"}: ${scope}\n`,
     missing.length === 0 ? "" : `Incomplete: no report from ${plainText(missing.join(", "))}\n`,
     section("Hottest keys", hotColumns, keys),
     section("Largest values", valueColumns, values),
     section("Busiest tokens", tokenColumns, tokens),
-    reads === undefined || tokens[0] === undefined ? "" : `\n${nextStep(tokens[0])}\n`,
+    reads === undefined || suspect === undefined ? "" : `\n${nextStep(suspect)}\n`,
   ].join("");
 }
 

@@ -79,6 +79,7 @@ function tokenJson(token: BusyToken, showsAddress: boolean): ApiType<"TopToken">
     stored: token.isStored,
     requests_per_s: rounded(token.requests),
     bytes_per_s: rounded(token.bytes),
+    held_per_s: rounded(token.held),
     rejected_per_s: rounded(token.rejected),
     ...(showsAddress && busiest !== undefined
       ? {

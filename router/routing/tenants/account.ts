@@ -36,6 +36,8 @@ export interface Usage {
   bytesOut: number;
   /** Requests that were rejected for a rate. */
   throttled: number;
+  /** Requests and chunks of scans that had to wait for the principal's share. */
+  held: number;
   /** Requests that were rejected for the principal's share. */
   shed: number;
 }
@@ -46,7 +48,15 @@ export interface Usage {
  */
 export class Account {
   readonly name: string;
-  readonly usage: Usage = { requests: 0, operations: 0, bytesIn: 0, bytesOut: 0, throttled: 0, shed: 0 };
+  readonly usage: Usage = {
+    requests: 0,
+    operations: 0,
+    bytesIn: 0,
+    bytesOut: 0,
+    throttled: 0,
+    held: 0,
+    shed: 0,
+  };
   /** Requests that were started and are not complete. */
   inFlight = 0;
   /** Present while the principal has a rate. */
@@ -61,7 +71,7 @@ export class Account {
     this.clients = new Reservoir(addressSamplesMax, random);
     this.name = name;
     this.#sharing = sharing;
-    const owner = { name, start: this.#start.bind(this), shed: this.#shed.bind(this) };
+    const owner = { name, usage: this.usage, start: this.#start.bind(this), shed: this.#shed.bind(this) };
     this.#share = sharing && new Share(owner, sharing);
   }
 

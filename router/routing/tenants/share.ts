@@ -32,6 +32,7 @@ export interface SharedRequest {
 /** The account of a share, which counts the requests that the share starts and rejects. */
 export interface ShareOwner {
   readonly name: string;
+  readonly usage: { held: number };
   start(request: SharedRequest, bytes: number): void;
   shed(request: SharedRequest, failure: Failure): void;
 }
@@ -186,6 +187,7 @@ export class Share {
   /** @returns how long work with this timeout may be held, in ms */
   countHold(timeoutMs: number): number {
     this.#context.stats.held += 1;
+    this.owner.usage.held += 1;
     return Math.min(holdMsMax, timeoutMs / 2);
   }
 

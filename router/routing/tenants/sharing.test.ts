@@ -185,6 +185,13 @@ describe("R86: sharing a process", () => {
     expect([f.of("victim").failures, f.of("flood").failures]).toEqual([[], []]);
   });
 
+  it("counts the held requests of each principal", () => {
+    const f = limited();
+    const heldOf = (name: string): number => f.accounts.of({ name }).usage.held;
+    expect([heldOf("flood"), heldOf("victim")]).toEqual([f.sharing.stats.held, 0]);
+    expect(heldOf("flood")).toBeGreaterThan(0);
+  });
+
   it("reads a flood's scans in small chunks, with pauses", () => {
     const f = new Fixture();
     f.trickle("victim");
