@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { VirtualClock } from "#runtime";
+import { type Clock, VirtualClock } from "#runtime";
 import { defaultRouterLimits, InFlight, type RouterLimits } from "../calls/in-flight.ts";
 import type { Failure } from "../outcome.ts";
 import type { AccountedRequest } from "./account.ts";
@@ -38,13 +38,23 @@ class Fixture {
   readonly sharing: Sharing;
   readonly accounts: Accounts;
   delayMs = 2;
+  /** By how much the timers of the process are late. */
+  loopDelayMs = 0;
   isEnabled = true;
   #counts = new Map<string, Count>();
   readonly #stopped = new Set<string>();
 
   constructor(limits: RouterLimits = defaultRouterLimits) {
     this.inFlight = new InFlight(limits);
-    this.sharing = new Sharing(this.clock, this.inFlight, () => this.isEnabled);
+    const { clock } = this;
+    const loop: Clock = {
+      nowMs: () => clock.nowMs(),
+      wallMicros: () => clock.wallMicros(),
+      idleMs: () => clock.idleMs(),
+      soon: (run) => clock.soon(run),
+      after: (ms, run) => clock.after(ms + this.loopDelayMs, run),
+    };
+    this.sharing = new Sharing(loop, this.inFlight, () => this.isEnabled);
     this.accounts = new Accounts(this.sharing);
   }
 
@@ -252,6 +262,7 @@ describe("R86: sharing a process", () => {
     ["a client that only opens watches", (f) => f.trickle("other", 200, { work: "range" })],
   ])("does not limit a busy principal for %s", (_, begin) => {
     const f = new Fixture();
+    f.loopDelayMs = 10;
     f.flood("busy", 200);
     f.run(500);
     begin(f);
