@@ -294,7 +294,8 @@ it("after a node is added, rejects an outdated plan and runs exactly the preview
 it("cancels a running decommission, which returns the node to service", async () => {
   await kv.admin.changeSettings({ max_concurrent_moves: 1, move_bytes_per_s: 65_536 });
   await Promise.all(Array.from({ length: 16 }, (_, i) => kv.put(`large/${i}`, randomBytes(512 * 1024))));
-  const { operation } = await kv.admin.decommissionNode("n4");
+  // These writes can make a node suspect or its disk slow for a moment, which blocks a decommission.
+  const { operation } = await until("the decommission starts", () => kv.admin.decommissionNode("n4"));
   await page.goto(`${origin}/#/plans?operation=${operation}`);
   await confirm("Cancel…", "Cancel operation");
   await see("Cancelled by an operator", region("Decommission n4"));
