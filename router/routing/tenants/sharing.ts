@@ -15,8 +15,11 @@ const heavyUnitsMin = 4;
 const lightShareMax = 2 / 3;
 /** A light principal may exceed the window by this many units, and by twice its demand. */
 const lightBurstUnits = 64;
-/** In units. Below 1, a heavy principal has pauses between its requests. */
-const windowMin = 0.25;
+/**
+ * In units. Noise from outside the cluster can hold the window here, so it must leave a heavy principal at
+ * least the throughput of a sequential client.
+ */
+const windowMin = 1;
 /**
  * A protected principal with this demand is halfway between a light one, whose latency matters, and a heavy
  * one, with which the others share equally.
