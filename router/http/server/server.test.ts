@@ -866,7 +866,8 @@ describe("for operators", () => {
     const families = [...body.matchAll(/^# TYPE (\S+) /gm)].map((match) => match[1]!);
     expect(families.length).toBeGreaterThan(20);
     expect(new Set(families).size).toBe(families.length);
-    for (const name of families) expect(name).toMatch(/^kvorum_[a-z0-9_]+_(total|bytes|seconds|requests|records)$/);
+    for (const name of families)
+      expect(name).toMatch(/^kvorum_[a-z0-9_]+_(total|bytes|seconds|requests|records)$/);
   });
 
   it("documents are served", async () => {
