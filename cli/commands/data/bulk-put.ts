@@ -1,6 +1,6 @@
 /** Bulk writes for `import` and `restore`, with the outcome of every row. @module */
 import { ttlMsMax, valueBytesMax } from "#proto";
-import { TextError } from "#runtime";
+import { plural, TextError } from "#runtime";
 import { type Api, openApi, parseResponse } from "../../api/api.ts";
 import { asDocument, type Document, documentsOf } from "../../api/documents.ts";
 import { durationOf } from "../../api/keys.ts";
@@ -343,5 +343,5 @@ export function withProgress(error: unknown, progress: string): unknown {
 
 /** `1 key`, `2 keys` */
 export function keyCount(count: number): string {
-  return `${count} ${count === 1 ? "key" : "keys"}`;
+  return plural(count, "key");
 }

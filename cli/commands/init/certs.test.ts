@@ -32,7 +32,7 @@ const certificateOf = (host: string): X509Certificate => new X509Certificate(rea
 
 beforeAll(async () => {
   fixture = await CliFixture.open();
-  // Stands in for the hosts, of which those in DOWN do not respond. test/deploy has real ones.
+  // A mock of ssh that fails for the hosts in DOWN. test/deploy uses real hosts.
   const ssh = '#!/bin/sh\nshift $(($# - 2)); cat >/dev/null; case " $DOWN " in *" $1 "*) exit 255 ;; esac\n';
   writeFileSync(join(top, "ssh"), ssh, { mode: 0o755 });
 });
