@@ -8,6 +8,7 @@ import { describeEnvironment, type Environment, isReproducible, versionOf } from
 import { shardsReport, throughputReport } from "./report/report.ts";
 import { replaceSection } from "./report/table.ts";
 import { measureBeside } from "./scenarios/beside.ts";
+import type { Contender } from "./scenarios/client/application.ts";
 import { measureClients } from "./scenarios/client/measure.ts";
 import { clientReport } from "./scenarios/client/report.ts";
 import { type DashboardResult, dashboardReport, measureDashboard } from "./scenarios/dashboard.ts";
@@ -27,6 +28,8 @@ import { measureRedis, type RedisTarget, redisReport } from "./scenarios/redis.t
 import { measureReshape } from "./scenarios/reshape/measure.ts";
 import { reshapeReport } from "./scenarios/reshape/report.ts";
 import { measureScale, scaleReport, shardsFor } from "./scenarios/scale.ts";
+import { measureService, type ServiceSample } from "./scenarios/service/measure.ts";
+import { serviceReport } from "./scenarios/service/report.ts";
 import { measureShards, type ShardsResult } from "./scenarios/shards.ts";
 import { measureIdleOpenings, measureSnapshotsUnderLoad, snapshotsReport } from "./scenarios/snapshots.ts";
 import { measureSpace, spaceReport } from "./scenarios/space.ts";
@@ -49,6 +52,7 @@ import {
   isCompleteRedis,
   isCompleteReshape,
   isCompleteScale,
+  isCompleteService,
   isCompleteShards,
   isCompleteSnapshots,
   isCompleteTenants,
@@ -88,6 +92,7 @@ async function run(requested: Settings): Promise<void> {
       log("the working tree is not a clean commit, so docs/benchmarks.md will not be updated");
     }
     const settings = { ...requested, docs: requested.docs && isReproducible(environment) };
+    if (settings.only.includes("service")) await runService(settings, directory, environment);
     if (settings.only.includes("client")) await runClient(settings, directory, environment);
     if (settings.only.includes("scale")) await runScale(settings, directory, environment);
     if (hasThroughput(settings)) await runThroughput(settings, directory, environment);
@@ -114,14 +119,28 @@ async function run(requested: Settings): Promise<void> {
   rmSync(directory, { recursive: true, force: true });
 }
 
+async function runService(settings: Settings, directory: string, environment: Environment): Promise<void> {
+  const options = { ...settings, keys: settings.clientKeys, log };
+  const samples: ServiceSample[] = [];
+  let contenders: readonly Contender[] = [];
+  // Each rate has new clusters, which no other rate has warmed.
+  for (const rate of new Set(settings.serviceRates)) {
+    contenders = await startContenders(settings, join(directory, `service-${rate}`));
+    samples.push(...(await measureService(contenders, rate, options, scope)));
+    await scope.end();
+  }
+  const report = serviceReport({ ...options, environment, contenders, samples });
+  publish("service", report, settings.docs && isCompleteService(settings));
+}
+
 async function runClient(settings: Settings, directory: string, environment: Environment): Promise<void> {
-  const served = await startSystems(settings, join(directory, "client"));
+  const contenders = await startContenders(settings, join(directory, "client"));
   const { clientKeys: keys, clientSeconds: seconds, warmUpSeconds } = settings;
   // The application and its connections outlive each measurement, so half of the usual warm-up is enough.
   const options = { ...measuring({ ...settings, seconds, warmUpSeconds: warmUpSeconds / 2 }, []), keys };
-  const samples = await measureClients(served, options, scope);
+  const samples = await measureClients(contenders, options, scope);
   await scope.end();
-  const report = clientReport({ ...options, environment, versions: served, samples });
+  const report = clientReport({ ...options, environment, contenders, samples });
   publish("client", report, settings.docs && isCompleteClient(settings));
 }
 
@@ -192,6 +211,22 @@ async function startSystems(settings: Settings, directory: string): Promise<read
     served.push(await startEtcd(options, scope));
   } else if (systems.includes("etcd")) log("etcd is not installed: measuring without it");
   return served;
+}
+
+/** Starts the selected systems, and the build of `--baseline`, which is called through its own client. */
+async function startContenders(settings: Settings, directory: string): Promise<readonly Contender[]> {
+  const { baseline, shards, syncDelayMs } = settings;
+  const served = (await startSystems(settings, directory)).map((each) => ({ ...each, name: each.system }));
+  if (baseline === undefined) return served;
+  const [main, client] = [resolve(baseline, "dist/node/main.js"), resolve(baseline, "dist/client/mod.js")];
+  const options = {
+    directory: join(directory, "baseline"),
+    version: versionOf(baseline),
+    shards,
+    syncDelayMs,
+  };
+  const other = await startKvorum({ ...options, main, restart: false }, scope);
+  return [...served, { ...other, name: "baseline", client }];
 }
 
 /** The measurement options for those of `workloads` that are selected. */

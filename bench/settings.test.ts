@@ -4,6 +4,7 @@ import {
   isCompleteHistory,
   isCompleteRedis,
   isCompleteReshape,
+  isCompleteService,
   isCompleteShardGrowth,
   isCompleteShards,
   isCompleteThroughput,
@@ -17,6 +18,7 @@ describe("the command line", () => {
     const settings = parseSettings([]);
     expect(settings).toMatchObject({
       only: [
+        "service",
         "client",
         "scale",
         "put",
@@ -55,6 +57,7 @@ describe("the command line", () => {
     });
     const complete = [
       isCompleteThroughput(settings),
+      isCompleteService(settings),
       isCompleteYcsb(settings),
       isCompleteDataGrowth(settings),
       isCompleteShards(settings),
@@ -81,6 +84,8 @@ describe("the command line", () => {
     expect(isCompleteThroughput(parseSettings(["--connections", "64"]))).toBe(false);
     expect(isCompleteHistory(parseSettings(["--history-rows", "loss"]))).toBe(false);
     expect(isCompleteHistory(parseSettings(["--history-versions", "1000"]))).toBe(false);
+    expect(isCompleteService(parseSettings(["--service-rates", "100"]))).toBe(false);
+    expect(isCompleteService(parseSettings(["--baseline", "."]))).toBe(false);
     expect(isCompleteYcsb(parseSettings(["--only", "ycsb-a,ycsb-e"]))).toBe(false);
     expect(isCompleteDataGrowth(parseSettings(["--growth-mib", "100"]))).toBe(false);
     expect(isCompleteShardGrowth(parseSettings(["--growth-shards", "3,16"]))).toBe(false);

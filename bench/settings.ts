@@ -10,6 +10,7 @@ import type { ReshapePart } from "./scenarios/reshape/measure.ts";
 import { tenantsRows } from "./scenarios/tenants.ts";
 
 export type Part =
+  | "service"
   | "client"
   | "scale"
   | Workload
@@ -37,8 +38,13 @@ export interface Settings {
   readonly seconds: number;
   readonly warmUpSeconds: number;
   readonly connections: readonly number[];
+  readonly serviceRates: readonly number[];
+  readonly serviceWarmUpSeconds: number;
+  readonly serviceSeconds: number;
+  readonly serviceTurns: number;
   readonly clientCalls: readonly ClientCall[];
   readonly inFlight: readonly number[];
+  readonly transfersInFlight?: readonly number[];
   readonly clientSeconds: number;
   readonly clientWarmUpSeconds: number;
   readonly clientKeys: number;
@@ -95,6 +101,7 @@ export interface Settings {
 export const workloads: readonly Workload[] = ["put", "put-keyed", "get", "stale"];
 const throughputParts: readonly Part[] = [...workloads, "beside"];
 const parts: readonly Part[] = [
+  "service",
   "client",
   "scale",
   ...throughputParts,
@@ -131,21 +138,6 @@ export function parseSettings(argv: readonly string[]): Settings {
     .option("--seconds <N>", "length of each measurement", positive, 5)
     .option("--warm-up-seconds <N>", "warm-up before each measurement", positive, 1)
     .option("--connections <N,…>", "connections, spread over the three nodes", counts, [64, 256])
-    .option(
-      "--client-calls <NAMES>",
-      `client, scale: any of ${clientCalls.join(", ")}`,
-      someOf(clientCalls),
-      clientCalls,
-    )
-    .option("--in-flight <N,…>", "client: concurrent calls", counts, [1, 64, 256])
-    .option("--client-seconds <N>", "client: length of each measurement", positive, 2)
-    .option(
-      "--client-warm-up-seconds <N>",
-      "client, scale: warm-up of each system at the start",
-      positive,
-      20,
-    )
-    .option("--client-keys <N>", "client, scale: number of keys", atMost(keysMax), 10_000)
     .option(
       "--scale-nodes <N,…>",
       "scale: one cluster for each count; the first is the baseline",
@@ -189,10 +181,34 @@ export function parseSettings(argv: readonly string[]): Settings {
     )
     .exitOverride();
   return withStorageOptions(
-    withReshapeOptions(withLeaseOptions(withHistoryOptions(withTenantsOptions(command)))),
+    withReshapeOptions(withLeaseOptions(withHistoryOptions(withTenantsOptions(withClientOptions(command))))),
   )
     .parse(argv, { from: "user" })
     .opts<Settings>();
+}
+
+function withClientOptions(command: Command): Command {
+  return command
+    .option("--service-rates <N,…>", "service: mean calls per second", counts, [100, 1_000])
+    .option("--service-warm-up-seconds <N>", "service: warm-up of each system at each rate", positive, 20)
+    .option("--service-seconds <N>", "service: length of each turn", positive, 6)
+    .option("--service-turns <N>", "service: turns of each system", count, 3)
+    .option(
+      "--client-calls <NAMES>",
+      `client, scale: any of ${clientCalls.join(", ")}`,
+      someOf(clientCalls),
+      clientCalls,
+    )
+    .option("--in-flight <N,…>", "client: concurrent calls", counts, [1, 64, 256])
+    .option("--transfers-in-flight <N,…>", "client: by default 16 and the highest of --in-flight", counts)
+    .option("--client-seconds <N>", "client: length of each measurement", positive, 2)
+    .option(
+      "--client-warm-up-seconds <N>",
+      "client, scale: warm-up of each system at the start",
+      positive,
+      20,
+    )
+    .option("--client-keys <N>", "service, client, scale: number of keys", atMost(keysMax), 10_000);
 }
 
 function withHistoryOptions(command: Command): Command {
@@ -240,7 +256,7 @@ function withStorageOptions(command: Command): Command {
       oneOrThree,
       3,
     )
-    .option("--baseline <DIR>", "builds, history, tenants: a built checkout to compare this one with")
+    .option("--baseline <DIR>", "service, client, builds, history, tenants: a built checkout to compare with")
     .option("--tiers-mib <N>", "tiers: data size", count, 96)
     .option("--tiers-seconds <N>", "tiers: time in which the data is written", positive, 80)
     .option("--tiers-reads-per-second <N>", "tiers: rate of reads", count, 300)
@@ -277,9 +293,18 @@ export function isCompleteThroughput({ only, connections }: Settings): boolean {
   );
 }
 
+function comparesWithEtcd(settings: Settings): boolean {
+  return settings.baseline === undefined && systems.every((system) => settings.systems.includes(system));
+}
+
+export function isCompleteService(settings: Settings): boolean {
+  return comparesWithEtcd(settings) && [100, 1_000].every((rate) => settings.serviceRates.includes(rate));
+}
+
 export function isCompleteClient(settings: Settings): boolean {
   return (
-    systems.every((system) => settings.systems.includes(system)) &&
+    comparesWithEtcd(settings) &&
+    [16, 256].every((count) => settings.transfersInFlight?.includes(count) ?? true) &&
     clientCalls.every((call) => settings.clientCalls.includes(call)) &&
     [1, 64, 256].every((count) => settings.inFlight.includes(count))
   );

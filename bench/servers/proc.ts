@@ -80,3 +80,22 @@ export function cpuUs(pids: readonly number[]): number {
   const ticks = pids.reduce((sum, pid) => sum + (processState(pid)?.cpuTicks ?? 0), 0);
   return (ticks / ticksPerSecond) * 1e6;
 }
+
+/** Totals over the threads of one process. */
+export interface Usage {
+  /** The scheduler's record, which is exact where `cpuUs` counts in steps. */
+  readonly cpuUs: number;
+  /** Voluntary context switches: how often a thread blocked and had to be woken. Preemptions do not count. */
+  readonly wakeUps: number;
+}
+
+/** Threads that have exited are omitted. The servers keep theirs. */
+export function usageOf(pid: number): Usage {
+  let [ns, wakeUps] = [0, 0];
+  for (const thread of readdirSync(`/proc/${pid}/task`)) {
+    const read = (name: string): string => readFileSync(`/proc/${pid}/task/${thread}/${name}`, "utf8");
+    ns += Number.parseInt(read("schedstat"), 10);
+    wakeUps += Number(/^voluntary_ctxt_switches:\s+(\d+)$/m.exec(read("status"))?.[1]);
+  }
+  return { cpuUs: ns / 1000, wakeUps };
+}

@@ -1,17 +1,34 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { extname } from "node:path";
 import { fileURLToPath } from "node:url";
+import type { System } from "../../load/requests.ts";
+import { type RunningSystem, urlOf } from "../../servers/served.ts";
 import type { ApplicationSpec, Round, RoundResult } from "./process.ts";
 
-/**
- * Controls one process of `process.ts`. It inherits Node's flags, so `--cpu-prof` profiles the client too.
- */
-export class Application {
+/** `baseline` is another build of Kvorum. */
+export type ContenderName = System | "baseline";
+
+export interface Contender extends RunningSystem {
+  readonly name: ContenderName;
+  /** The path of the baseline's client. */
+  readonly client?: string;
+}
+
+export function specOf(
+  { system, hosts, client }: Contender,
+  { keys, valueBytes }: Pick<ApplicationSpec, "keys" | "valueBytes">,
+): ApplicationSpec {
+  return { system, urls: hosts.map(urlOf), client, keys, valueBytes };
+}
+
+/** Controls one application process. It inherits Node's flags, so `--cpu-prof` profiles the client too. */
+export class Application<Request extends object = Round, Result = RoundResult> {
   readonly #child: ChildProcess;
   readonly #exited: Promise<string>;
 
-  constructor(spec: ApplicationSpec) {
-    const program = new URL(`./process${extname(fileURLToPath(import.meta.url))}`, import.meta.url);
+  /** @param module - the program, relative to this file and without its extension */
+  constructor(spec: ApplicationSpec, module = "./process") {
+    const program = new URL(`${module}${extname(fileURLToPath(import.meta.url))}`, import.meta.url);
     const child = fork(fileURLToPath(program), [JSON.stringify(spec)], { stdio: ["ignore", 2, 2, "ipc"] });
     this.#child = child;
     this.#exited = new Promise((resolve) =>
@@ -20,9 +37,9 @@ export class Application {
   }
 
   /** @throws Error if the process exits first */
-  run(round: Round): Promise<RoundResult> {
+  run(round: Request): Promise<Result> {
     return new Promise((resolve, reject) => {
-      this.#child.once("message", (result: RoundResult) => resolve(result));
+      this.#child.once("message", (result) => resolve(result as Result));
       void this.#exited.then((status) => reject(new Error(`the client's process exited early (${status})`)));
       // A failure to send means that the process has exited, which is reported above.
       this.#child.send(round, () => {});

@@ -1,10 +1,8 @@
 /** Measures what one Node application gets from each store through that store's own client. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import type { Scope } from "#test/support";
-import type { System } from "../../load/requests.ts";
-import { type RunningSystem, urlOf } from "../../servers/served.ts";
 import { assertSuccess, describeFigures, fill, settleMs, type ThroughputOptions } from "../throughput.ts";
-import { Application } from "./application.ts";
+import { Application, type Contender, type ContenderName, specOf } from "./application.ts";
 import type { ClientCall } from "./process.ts";
 
 export const clientCalls: readonly ClientCall[] = ["put", "get", "transfer", "hot-transfer"];
@@ -14,6 +12,8 @@ const hotFactor = 4;
 export interface ClientOptions extends ThroughputOptions {
   readonly clientCalls: readonly ClientCall[];
   readonly inFlight: readonly number[];
+  /** By default 16 and the highest of `inFlight`. */
+  readonly transfersInFlight?: readonly number[];
   /**
    * Unmeasured load on each system before the first repetition, while Node compiles the client and the nodes.
    */
@@ -23,7 +23,7 @@ export interface ClientOptions extends ThroughputOptions {
 export interface ClientSample {
   readonly call: ClientCall;
   readonly inFlight: number;
-  readonly system: System;
+  readonly system: ContenderName;
   readonly perSecond: number;
   readonly p50Us: number;
   readonly p99Us: number;
@@ -36,31 +36,31 @@ export interface ClientSample {
   readonly failures: number;
 }
 
+function inFlightOf(call: ClientCall, { inFlight, transfersInFlight }: ClientOptions): readonly number[] {
+  if (call === "put" || call === "get") return inFlight;
+  const counts = transfersInFlight ?? [...new Set([16, Math.max(...inFlight)])];
+  return call === "transfer" ? counts : [Math.max(...counts)];
+}
+
 /** Each repetition runs every cell against the systems back to back, in alternating order. */
 export async function measureClients(
-  served: readonly RunningSystem[],
+  served: readonly Contender[],
   options: ClientOptions,
   scope: Scope,
 ): Promise<readonly ClientSample[]> {
-  const { keys, valueBytes, repetitions, warmUpMs, measureMs, log } = options;
+  const { keys, repetitions, warmUpMs, measureMs, log } = options;
   const targets = served.map((running) => {
-    const application = new Application({
-      system: running.system,
-      urls: running.hosts.map(urlOf),
-      keys,
-      valueBytes,
-    });
+    const application = new Application(specOf(running, options));
     scope.defer(() => application.stop());
     return { running, application };
   });
-  const cells = options.clientCalls.flatMap((call) => {
-    const counts = call === "put" || call === "get" ? options.inFlight : [Math.max(...options.inFlight)];
-    return counts.map((inFlight) => ({ call, inFlight }));
-  });
+  const cells = options.clientCalls.flatMap((call) =>
+    inFlightOf(call, options).map((inFlight) => ({ call, inFlight })),
+  );
   // Lone and concurrent calls run different code. Both kinds of transfer run the same.
   const warmed = cells.filter(({ call }) => call !== "hot-transfer");
   for (const { running, application } of targets) {
-    log(`${running.system}: writing ${keys} keys, and warming up`);
+    log(`${running.name}: writing ${keys} keys, and warming up`);
     await fill(running, options);
     const callMs = (options.clientWarmUpSeconds * 1000) / new Set(warmed.map(({ call }) => call)).size;
     for (const cell of warmed.toReversed()) {
@@ -84,11 +84,10 @@ export async function measureClients(
         });
         const { calls, seconds, p50Us, p99Us, failures, lastFailure } = result;
         assertSuccess(running, cell.call, { operations: calls, failures, lastFailure });
-        if (result.sum !== 0)
-          throw new Error(`${running.system}: the accounts sum to ${result.sum}, not to 0`);
+        if (result.sum !== 0) throw new Error(`${running.name}: the accounts sum to ${result.sum}, not to 0`);
         const sample = {
           ...cell,
-          system: running.system,
+          system: running.name,
           perSecond: calls / seconds,
           p50Us,
           p99Us,
@@ -98,7 +97,7 @@ export async function measureClients(
           failures,
         };
         log(
-          `${repetition}/${repetitions} ${cell.call} ${cell.inFlight} ${running.system}: ${describeFigures(sample)}`,
+          `${repetition}/${repetitions} ${cell.call} ${cell.inFlight} ${running.name}: ${describeFigures(sample)}`,
         );
         samples.push(sample);
       }

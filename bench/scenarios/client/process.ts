@@ -5,18 +5,16 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { seededRandom } from "#runtime";
-import { keyName, type System } from "../../load/requests.ts";
+import { keyName } from "../../load/requests.ts";
 import { Histogram } from "../../report/histogram.ts";
 import { cpuUs } from "../../servers/proc.ts";
-import { connect } from "./stores.ts";
+import { connect, type Store, type StoreSpec } from "./stores.ts";
 
 /** A `transfer` is between two of as many accounts as there are keys, a `hot-transfer` between two of 10. */
 export type ClientCall = "put" | "get" | "transfer" | "hot-transfer";
 const hotAccounts = 10;
 
-export interface ApplicationSpec {
-  readonly system: System;
-  readonly urls: readonly string[];
+export interface ApplicationSpec extends StoreSpec {
   readonly keys: number;
   readonly valueBytes: number;
 }
@@ -50,7 +48,7 @@ export interface RoundResult {
 }
 
 const spec = JSON.parse(process.argv[2] ?? "") as ApplicationSpec;
-const store = connect(spec.system, spec.urls);
+const connected = connect(spec);
 const keys = Array.from({ length: spec.keys }, (_, at) => keyName(at));
 const valueSource = seededRandom("values");
 const values = Array.from({ length: 1024 }, () => Buffer.from(valueSource.hex(spec.valueBytes), "hex"));
@@ -58,6 +56,7 @@ const values = Array.from({ length: 1024 }, () => Buffer.from(valueSource.hex(sp
 /** A closed loop: each of `inFlight` callers starts its next call when its previous one has ended. */
 async function run(round: Round): Promise<RoundResult> {
   const { call, inFlight, warmUpMs, measureMs, seed, serverPids } = round;
+  const store = await connected;
   const random = seededRandom(seed);
   let latencies = new Histogram();
   let failures = 0;
@@ -113,11 +112,11 @@ async function run(round: Round): Promise<RoundResult> {
     serverCpuUs: cpuUs(serverPids) - serverBefore,
   };
   await Promise.all(callers);
-  return { ...result, sum: call.endsWith("transfer") ? await settledSum() : 0 };
+  return { ...result, sum: call.endsWith("transfer") ? await settledSum(store) : 0 };
 }
 
 /** A transfer whose call timed out may still commit during the first scan. */
-async function settledSum(): Promise<number> {
+async function settledSum(store: Store): Promise<number> {
   if ((await store.sum("account-")) === 0) return 0;
   await pause(5_000);
   return store.sum("account-");

@@ -1,13 +1,13 @@
-import type { System } from "../../load/requests.ts";
 import type { Environment } from "../../report/machine.ts";
 import { describeEnvironment } from "../../report/report.ts";
 import { median, medianRatio } from "../../report/statistics.ts";
 import { type Column, formatNumber, markdownTable } from "../../report/table.ts";
+import type { Contender, ContenderName } from "./application.ts";
 import type { ClientSample } from "./measure.ts";
 
 export interface ClientRun {
   readonly environment: Environment;
-  readonly versions: readonly { readonly system: System; readonly version: string }[];
+  readonly contenders: readonly Contender[];
   /** In the order of their repetitions. */
   readonly samples: readonly ClientSample[];
   readonly repetitions: number;
@@ -34,24 +34,30 @@ const columns: readonly Column[] = [
 ];
 
 export function clientReport(run: ClientRun): string {
-  const { environment, versions, samples, repetitions, seconds, keys, valueBytes, shards } = run;
-  const systems = versions.map(({ system, version }) =>
-    system === "kvorum"
-      ? `kvorum ${version} with ${shards} shards`
-      : `etcd ${version} through \`etcd3\` (gRPC)`,
-  );
-  const failures = samples.reduce((sum, sample) => sum + sample.failures, 0);
+  const { environment, contenders, samples, repetitions, seconds, keys, valueBytes, shards } = run;
   const about = [
     ...describeEnvironment(environment),
-    `- ${systems.join(" and ")}, three nodes each, on one machine with the application`,
+    describeContenders(contenders, shards),
     `- ${valueBytes}-byte values, ${formatNumber(keys)} keys drawn uniformly, each measurement ${repetitions} × ${seconds} s`,
-    ...(failures === 0 ? [] : [`- ${formatNumber(failures)} calls failed; the figures exclude them`]),
+    ...describeFailures(samples),
   ];
   return `${about.join("\n")}\n\n${clientTable(samples)}`;
 }
 
+export function describeContenders(contenders: readonly Contender[], shards: number): string {
+  const each = contenders.map(({ name, version }) =>
+    name === "etcd" ? `etcd ${version} through \`etcd3\` (gRPC)` : `${name} ${version} with ${shards} shards`,
+  );
+  return `- ${each.join(" and ")}, three nodes each, on one machine with the application`;
+}
+
+export function describeFailures(samples: readonly { readonly failures: number }[]): readonly string[] {
+  const failures = samples.reduce((sum, sample) => sum + sample.failures, 0);
+  return failures === 0 ? [] : [`- ${formatNumber(failures)} calls failed; the figures exclude them`];
+}
+
 export function clientTable(samples: readonly ClientSample[]): string {
-  const repetitionsOf = ({ call, inFlight }: ClientSample, system: System): readonly ClientSample[] =>
+  const repetitionsOf = ({ call, inFlight }: ClientSample, system: ContenderName): readonly ClientSample[] =>
     samples.filter((other) => other.call === call && other.inFlight === inFlight && other.system === system);
   const firsts = samples.filter((sample) => repetitionsOf(sample, sample.system)[0] === sample);
   const rows = firsts.map((first) => {

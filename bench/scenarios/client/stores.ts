@@ -1,10 +1,13 @@
 /** The calls of the client benchmark, written as an application would write them for each store. @module */
+import { pathToFileURL } from "node:url";
 import { Etcd3 } from "etcd3";
-import { bytes, counter, Kvorum } from "#client";
+import * as ownClient from "#client";
 import type { System } from "../../load/requests.ts";
 
 export interface Store {
   put(key: string, value: Buffer): Promise<unknown>;
+  /** One request, of at most 128 keys. */
+  putAll(entries: readonly (readonly [key: string, value: Buffer])[]): Promise<unknown>;
   /** A linearizable read. @returns the length of the value, or 0 if the key is absent */
   get(key: string): Promise<number>;
   /** Reads two accounts, and moves 1 between them in a serializable transaction. An absent account has 0. */
@@ -13,16 +16,28 @@ export interface Store {
   sum(prefix: string): Promise<number>;
 }
 
-/** Both clients get the addresses of all nodes, and otherwise their defaults. */
-export function connect(system: System, urls: readonly string[]): Store {
-  return system === "kvorum" ? kvorumStore(urls) : etcdStore(urls);
+export interface StoreSpec {
+  readonly system: System;
+  readonly urls: readonly string[];
+  /** The path of another build's client. */
+  readonly client?: string | undefined;
 }
 
-function kvorumStore(urls: readonly string[]): Store {
+/** Both clients get the addresses of all nodes, and otherwise their defaults. */
+export async function connect({ system, urls, client }: StoreSpec): Promise<Store> {
+  if (system === "etcd") return etcdStore(urls);
+  return kvorumStore(client === undefined ? ownClient : await import(pathToFileURL(client).href), urls);
+}
+
+function kvorumStore({ Kvorum, bytes, counter, op }: typeof ownClient, urls: readonly string[]): Store {
   const kv = new Kvorum(urls);
   const values = kv.at("", bytes);
   return {
     put: (key, value) => values.put(key, value),
+    putAll: async (entries) => {
+      const results = await kv.batch(entries.map(([key, value]) => op.put(key, value)));
+      for (const result of results) if (result instanceof Error) throw result;
+    },
     get: async (key) => (await values.get(key))?.value.length ?? 0,
     transfer: (from, to) =>
       kv.transaction(async (tx) => {
@@ -50,6 +65,10 @@ function etcdStore(urls: readonly string[]): Store {
   const etcd = new Etcd3({ hosts: [...urls] });
   return {
     put: (key, value) => etcd.put(key).value(value).exec(),
+    putAll: (entries) =>
+      etcd.kv.txn({
+        success: entries.map(([key, value]) => ({ request_put: { key: Buffer.from(key), value } })),
+      }),
     get: async (key) => (await etcd.get(key).buffer())?.length ?? 0,
     // By default, etcd3 gives up after 3 conflicts.
     transfer: (from, to) =>

@@ -1,0 +1,85 @@
+/** Measures each store under the load of an ordinary service: many clients, few calls in flight. @module */
+import type { Scope } from "#test/support";
+import { type Usage, usageOf } from "../../servers/proc.ts";
+import { Application, type Contender, type ContenderName, specOf } from "../client/application.ts";
+import { assertSuccess } from "../throughput.ts";
+import type { Latencies, ServiceResult, ServiceRound, ServiceSpec } from "./process.ts";
+
+export const serviceClients = 32;
+/** Unmeasured load before each turn, in which the clients reopen connections that were idle for too long. */
+const leadInMs = 500;
+
+export interface ServiceOptions {
+  readonly serviceWarmUpSeconds: number;
+  readonly serviceSeconds: number;
+  readonly serviceTurns: number;
+  readonly keys: number;
+  readonly valueBytes: number;
+  readonly seed: number;
+  readonly log: (line: string) => void;
+}
+
+/** One turn. CPU time and wake-ups are per call, and the servers' are summed over all their processes. */
+export interface ServiceSample extends Latencies {
+  readonly perSecond: number;
+  readonly system: ContenderName;
+  readonly serverCpuUs: number;
+  readonly wakeUps: number;
+  readonly clientCpuUs: number;
+  readonly failures: number;
+}
+
+/** Warms the new clusters one after another at the rate, then measures them in turns of alternating order. */
+export async function measureService(
+  contenders: readonly Contender[],
+  perSecond: number,
+  options: ServiceOptions,
+  scope: Scope,
+): Promise<readonly ServiceSample[]> {
+  const { serviceWarmUpSeconds, serviceSeconds, serviceTurns, log } = options;
+  const targets = contenders.map((contender) => {
+    const spec: ServiceSpec = { ...specOf(contender, options), clients: serviceClients };
+    const application = new Application<ServiceRound, ServiceResult>(spec, "../service/process");
+    scope.defer(() => application.stop());
+    const run = (durationMs: number, label: string): Promise<ServiceResult> =>
+      application.run({ perSecond, durationMs, seed: `${options.seed}/${label}` });
+    return { contender, run };
+  });
+  for (const { contender, run } of targets) {
+    log(`${perSecond}/s ${contender.name}: writing ${options.keys} keys, and warming up`);
+    await run(serviceWarmUpSeconds * 1000, "warm-up");
+  }
+  const samples: ServiceSample[] = [];
+  for (let turn = 1; turn <= serviceTurns; turn++) {
+    for (const { contender, run } of turn % 2 === 1 ? targets : targets.toReversed()) {
+      const pids = contender.pids();
+      await run(leadInMs, `${turn}/lead-in`);
+      const before = pids.map(usageOf);
+      const { calls, lastFailure, ...result } = await run(serviceSeconds * 1000, `${turn}`);
+      const after = pids.map(usageOf);
+      assertSuccess(contender, "service", { operations: calls, failures: result.failures, lastFailure });
+      const byProcess = (name: keyof Usage): number[] =>
+        after.map((usage, at) => (usage[name] - (before[at]?.[name] ?? 0)) / calls);
+      const [cpuUs, wakeUps] = [byProcess("cpuUs"), byProcess("wakeUps")];
+      samples.push({
+        ...result,
+        perSecond,
+        system: contender.name,
+        serverCpuUs: sum(cpuUs),
+        wakeUps: sum(wakeUps),
+        clientCpuUs: result.clientCpuUs / calls,
+      });
+      const ms = (us: number): string => (us / 1000).toFixed(2);
+      const figures = [
+        `GET ${ms(result.getP50Us)} / ${ms(result.getP99Us)} ms`,
+        `PUT ${ms(result.putP50Us)} / ${ms(result.putP99Us)} ms`,
+        `CPU µs by process ${cpuUs.map(Math.round).join(" ")}`,
+        `wake-ups ${wakeUps.map((count) => count.toFixed(1)).join(" ")}`,
+      ];
+      log(`${turn}/${serviceTurns} ${perSecond}/s ${contender.name}: ${figures.join(", ")}`);
+    }
+  }
+  return samples;
+}
+
+const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
