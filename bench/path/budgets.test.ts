@@ -16,7 +16,7 @@ it("a request costs no more than its budget", { timeout: 600_000 }, () => {
 
   // Check that the comparison can fail.
   const doubled = new Map(
-    [...measured].map(([cell, counts]) => [cell, { ...counts, buffers: counts.buffers * 2 }]),
+    [...measured].map(([cell, counts]) => [cell, { ...counts, buffers: counts.buffers * 2 + 1 }]),
   );
   expect(excesses(budgetsFor(measured), doubled)).toHaveLength(measured.size);
 });

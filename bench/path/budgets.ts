@@ -2,6 +2,7 @@
  * Upper bounds on the cost of a request, so that the request path cannot get more expensive unnoticed.
  * @module
  */
+import { measureLone } from "./lone.ts";
 import {
   type Cell,
   type CountName,
@@ -68,6 +69,7 @@ export function measureBudgeted(): ReadonlyMap<string, Counts> {
   const found = new Map<string, Counts>();
   const report = (cell: Cell, counts: Counts): void => void found.set(nameOf(cell), counts);
   for (const load of [...loads, withHistory, transfers]) measureCounts(load, report);
+  measureLone(0.3, (name, counts) => found.set(name, counts));
   return found;
 }
 

@@ -1,4 +1,4 @@
-import { type ClientWrite, emptyTxn, encodeKey } from "#proto";
+import { type ClientWrite, emptyTxn, encodeKey, type GroupId } from "#proto";
 import { executeOps } from "#router/routing";
 import { invariant, type Random } from "#runtime";
 import type { Member, PathCluster } from "./cluster.ts";
@@ -6,12 +6,21 @@ import type { Member, PathCluster } from "./cluster.ts";
 /**
  * `put-keyed` has a new idempotency key, and `put-session` a sequence number of one session that all clients
  * share. `txn` is a put under a condition on its key. `transfer` is the commit of a transfer: two such puts
- * in one transaction, whose keys no other one in flight has.
+ * in one transaction, whose keys no other one in flight has. `get-leader` reads under the leader's lease.
  */
-export type Operation = "put" | "put-keyed" | "put-session" | "txn" | "transfer" | "get" | "stale";
+export type Operation =
+  | "put"
+  | "put-keyed"
+  | "put-session"
+  | "txn"
+  | "transfer"
+  | "get"
+  | "get-leader"
+  | "stale";
 export const operations: readonly Operation[] = [
   "put",
   "get",
+  "get-leader",
   "stale",
   "put-keyed",
   "put-session",
@@ -22,6 +31,20 @@ export const operations: readonly Operation[] = [
 /** `leader`: each request goes to the node that leads its key. `any`: each client stays with one node. */
 export type Routing = "leader" | "any";
 export const routings: readonly Routing[] = ["leader", "any"];
+
+/** A request of an open loop. */
+export interface Scheduled {
+  readonly dueMs: number;
+  readonly operation: Operation;
+  readonly key: number;
+  readonly to: "leader" | "follower";
+}
+
+const consistencies = { get: "linearizable", "get-leader": "leader", stale: "stale" } as const;
+
+export function isRead(operation: Operation): operation is keyof typeof consistencies {
+  return operation in consistencies;
+}
 
 const valueBytes = 128;
 /**
@@ -51,9 +74,9 @@ export class Clients {
   #accountsUsed = 0;
   #lastSentMs = 0;
 
-  constructor(cluster: PathCluster, keys: number, random: Random) {
+  constructor(cluster: PathCluster, keys: number, random: Random, timeoutMs?: number) {
     this.#cluster = cluster;
-    this.#timeoutMs = timeoutSyncs * Math.max(1, cluster.syncMs);
+    this.#timeoutMs = timeoutMs ?? timeoutSyncs * Math.max(1, cluster.syncMs);
     this.#random = random;
     this.#keys = Array.from({ length: keys }, (_, at) => new Uint8Array(Buffer.from(`key-${at}`)));
     this.#values = Array.from({ length: 64 }, () =>
@@ -81,6 +104,36 @@ export class Clients {
     return this.#start(operation, clients, requests, draw, routing === "leader" ? this.#leaders : undefined);
   }
 
+  /**
+   * Sends each request when it is due, and runs the cluster for at least `durationMs`.
+   * @returns the sum of the latencies in virtual time, ms
+   */
+  runScheduled(requests: readonly Scheduled[], durationMs: number): number {
+    const cluster = this.#cluster;
+    const startMs = cluster.nowMs;
+    let [left, totalMs] = [requests.length, 0];
+    for (const [at, { dueMs, operation, key, to }] of requests.entries()) {
+      cluster.runFor(startMs + dueMs - cluster.nowMs);
+      const leader = this.#leaderOf(this.#keys[key] as Uint8Array);
+      const others = cluster.members.filter((member) => member !== leader);
+      const member = to === "leader" ? leader : (others[at % others.length] as Member);
+      member.loop.arrive(0, () => {
+        const sentMs = member.loop.nowMs();
+        this.#send(member, operation, key, () => {
+          left -= 1;
+          totalMs += member.loop.nowMs() - sentMs;
+        });
+      });
+    }
+    cluster.runFor(startMs + durationMs - cluster.nowMs);
+    this.#finish(() => left === 0);
+    return totalMs;
+  }
+
+  keyOfEachShard(): readonly number[] {
+    return [...new Map(this.#keys.map((key, at) => [this.#shardOf(key), at])).values()];
+  }
+
   #finish(isDone: () => boolean): void {
     // An invariant that fails inside a response's callback is only logged, and its request then never
     // completes.
@@ -90,16 +143,19 @@ export class Clients {
     }
   }
 
-  #leaderOf(key: Uint8Array): Member {
-    const { members } = this.#cluster;
-    const routes = members[0]?.node.routes;
+  #shardOf(key: Uint8Array): GroupId {
+    const routes = this.#cluster.members[0]?.node.routes;
     const keyspace = routes?.keyspace("default");
     invariant(routes !== undefined && keyspace !== undefined, "the default keyspace is routed");
     const { partition, slots } = keyspace.descriptor;
     const shard = routes.lookup(keyspace, encodeKey(key, partition, slots))?.shard;
-    const leader = members.find(
-      ({ node }) => shard !== undefined && node.host.view(shard.id)?.role === "leader",
-    );
+    invariant(shard !== undefined, "every key has a shard");
+    return shard.id;
+  }
+
+  #leaderOf(key: Uint8Array): Member {
+    const shard = this.#shardOf(key);
+    const leader = this.#cluster.members.find(({ node }) => node.host.view(shard)?.role === "leader");
     invariant(leader !== undefined, "every key has a leader");
     return leader;
   }
@@ -161,7 +217,7 @@ export class Clients {
       });
       return;
     }
-    if (operation !== "get" && operation !== "stale") {
+    if (!isRead(operation)) {
       const value = this.#values[at % this.#values.length] as Uint8Array;
       const ops = [{ kind: "put", key: target.key, value, contentType: "" }] as const;
       const id = operation === "put-keyed" ? this.#random.hex(18) : undefined;
@@ -173,7 +229,7 @@ export class Clients {
       });
       return;
     }
-    const consistency = operation === "get" ? "linearizable" : "stale";
+    const consistency = consistencies[operation];
     router.read({ ...target, consistency }, ({ kind }) => {
       // A follower may not have applied the first write of a key yet.
       const isLagging = kind === "absent" && consistency === "stale";

@@ -21,3 +21,15 @@ it("an iteration runs timers, then I/O, then immediates, as Node does (R15)", ()
   expect(ran).toEqual(["arrived late", "soon of soon"]);
   expect(loop.nowMs()).toBeCloseTo(0.2);
 });
+
+it("a wake-up is an iteration that has work after the loop has blocked", () => {
+  const loop = new EventLoop(0.1);
+  const nothing = (): void => {};
+  loop.after(0.05, nothing);
+  loop.arrive(0, () => loop.soon(() => loop.soon(nothing)));
+  loop.arrive(0.2, nothing);
+  loop.arrive(0.5, nothing);
+  loop.after(0.75, nothing)();
+  for (let i = 0; i < 10; i++) loop.turn();
+  expect(loop.wakeUps).toEqual({ timer: 1, io: 1 });
+});

@@ -11,9 +11,15 @@ interface Arrival {
  * everything that has arrived since the last.
  */
 export class EventLoop implements Clock {
+  /**
+   * Iterations that found a timer or an I/O event after the loop had blocked, by the first of those. A loop
+   * with a pending `soon` callback does not block.
+   */
+  readonly wakeUps: Record<"timer" | "io", number> = { timer: 0, io: 0 };
   readonly #timers = new VirtualClock();
   readonly #pollMs: number;
   #poll = 0;
+  #isBlocked = true;
   #arrivals: Arrival[] = [];
   #immediates: (() => void)[] = [];
 
@@ -30,7 +36,10 @@ export class EventLoop implements Clock {
   }
 
   after(delayMs: number, run: () => void): Cancel {
-    return this.#timers.after(delayMs, run);
+    return this.#timers.after(delayMs, () => {
+      this.#wake("timer");
+      run();
+    });
   }
 
   soon(run: () => void): void {
@@ -51,15 +60,23 @@ export class EventLoop implements Clock {
   /** Runs one iteration. */
   turn(): void {
     this.#poll += 1;
+    this.#isBlocked = this.#immediates.length === 0;
     this.#timers.advance(this.#pollMs);
     const arrivals = this.#arrivals;
     this.#arrivals = [];
     for (const arrival of arrivals) {
-      if (arrival.atPoll <= this.#poll) arrival.run();
-      else this.#arrivals.push(arrival);
+      if (arrival.atPoll <= this.#poll) {
+        this.#wake("io");
+        arrival.run();
+      } else this.#arrivals.push(arrival);
     }
     const immediates = this.#immediates;
     this.#immediates = [];
     for (const run of immediates) run();
+  }
+
+  #wake(cause: "timer" | "io"): void {
+    if (this.#isBlocked) this.wakeUps[cause] += 1;
+    this.#isBlocked = false;
   }
 }

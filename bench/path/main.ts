@@ -13,10 +13,11 @@ import { describeEnvironment as environmentLines } from "../report/report.ts";
 import { replaceSection } from "../report/table.ts";
 import { budgetsFor, measureBudgeted } from "./budgets.ts";
 import { type Operation, operations, type Routing, routings } from "./clients.ts";
-import { type Load, measureCounts, measureCpu, measureProfile, nameOf } from "./measure.ts";
+import { measureLone } from "./lone.ts";
+import { type Counts, type Load, measureCounts, measureCpu, measureProfile, nameOf } from "./measure.ts";
 import { clientsPerNode, measureScale } from "./scale.ts";
 import { scaleReport } from "./scale-report.ts";
-import { type PathRow, pathTable } from "./table.ts";
+import { loneTable, type PathRow, pathTable } from "./table.ts";
 
 interface Settings {
   readonly shards: readonly number[];
@@ -30,6 +31,7 @@ interface Settings {
   readonly keys: number;
   readonly syncMs: number;
   readonly history: boolean;
+  readonly lone: boolean;
   readonly cpu: boolean;
   readonly profile: boolean;
   readonly writeBudgets: boolean;
@@ -48,6 +50,7 @@ function parseSettings(argv: readonly string[]): Settings {
     .option("--shards <N,…>", "one cluster for each count", counts, [1, 3, 16, 64, 1000])
     .option("--clients <N,…>", "clients, each with one request in flight", counts, [64, 256])
     .option("--only <OPERATIONS>", `any of ${operations.join(", ")}`, someOf(operations))
+    .option("--lone", "count requests that arrive one at a time instead", false)
     .option("--nodes <N,…>", "compare cluster sizes instead, such as 3,6,12,48", nodeCounts)
     .option("--routing <KINDS>", `with --nodes: any of ${routings.join(", ")}`, someOf(routings), routings)
     .option("--rounds <N>", "with --nodes: least number of measurements of each cell", count, 5)
@@ -94,8 +97,15 @@ function runScale(settings: Settings, nodes: readonly number[]): void {
   writeFileSync(path, replaceSection(readFileSync(path, "utf8"), "path-scale", report));
 }
 
+function runLone({ syncMs }: Settings): void {
+  const rows = new Map<string, Counts>();
+  measureLone(syncMs, (name, counts) => rows.set(name, counts));
+  process.stdout.write(`\n${loneTable([...rows])}\n`);
+}
+
 function run(settings: Settings): void {
   if (settings.writeBudgets) return writeBudgets();
+  if (settings.lone) return runLone(settings);
   const { nodes, shards, only = operations, cpu, ...common } = settings;
   if (nodes !== undefined) return runScale(settings, nodes);
   const loads: readonly Load[] = shards.map((count) => ({ ...common, shards: count, operations: only }));

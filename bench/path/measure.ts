@@ -1,5 +1,5 @@
 import { seededRandom } from "#runtime";
-import { Clients, type Operation, type Routing } from "./clients.ts";
+import { Clients, isRead, type Operation, type Routing } from "./clients.ts";
 import { PathCluster } from "./cluster.ts";
 import { Counters } from "./counters.ts";
 import { profiled, profileReport } from "./profile.ts";
@@ -29,6 +29,7 @@ export interface Load {
 
 /** The counts, in the order of the table's columns. */
 export const countNames = [
+  "wakeUps",
   "entries",
   "messages",
   "packets",
@@ -46,6 +47,8 @@ export type CountName = (typeof countNames)[number];
 
 /** Per request, summed over all nodes. Identical on every machine and in every run. */
 export type Counts = Readonly<Record<CountName, number>> & {
+  /** Those of `wakeUps` that a timer caused. */
+  readonly timerWakeUps: number;
   /** Raft messages by kind. */
   readonly kinds: Readonly<Record<string, number>>;
 };
@@ -89,30 +92,44 @@ export function measureCounts(load: Load, report: (cell: Cell, counts: Counts) =
   const counters = new Counters();
   try {
     overCells(load, (cell, clients, cluster) => {
-      const before = totals(cluster, counters);
-      const elapsedMs = clients.run(cell.operation, cell.clients, load.requests, routingOf(cell));
-      const after = totals(cluster, counters);
-      const per = (name: string): number => ((after[name] ?? 0) - (before[name] ?? 0)) / load.requests;
-      const kinds = [...counters.counts.messages.keys()].map((kind) => [kind, per(kind)] as const);
-      report(cell, {
-        entries: per("entries"),
-        messages: kinds.reduce((sum, [, count]) => sum + count, 0),
-        packets: per("packets"),
-        bytes: per("bytes"),
-        rows: per("rows"),
-        batches: per("batches"),
-        syncs: per("syncs"),
-        storedRows: per("storedRows"),
-        encodings: per("encodings"),
-        decodings: per("decodings"),
-        buffers: per("buffers"),
-        virtualMs: (elapsedMs * cell.clients) / load.requests,
-        kinds: Object.fromEntries(kinds.filter(([, count]) => count > 0)),
-      });
+      const run = (): number =>
+        cell.clients * clients.run(cell.operation, cell.clients, load.requests, routingOf(cell));
+      report(cell, countsPer(load.requests, cluster, counters, run));
     });
   } finally {
     counters.remove();
   }
+}
+
+/** @param run - sends the requests, and returns the sum of their virtual times in ms */
+export function countsPer(
+  requests: number,
+  cluster: PathCluster,
+  counters: Counters,
+  run: () => number,
+): Counts {
+  const before = totals(cluster, counters);
+  const totalMs = run();
+  const after = totals(cluster, counters);
+  const per = (name: string): number => ((after[name] ?? 0) - (before[name] ?? 0)) / requests;
+  const kinds = [...counters.counts.messages.keys()].map((kind) => [kind, per(kind)] as const);
+  return {
+    wakeUps: per("timerWakeUps") + per("ioWakeUps"),
+    timerWakeUps: per("timerWakeUps"),
+    entries: per("entries"),
+    messages: kinds.reduce((sum, [, count]) => sum + count, 0),
+    packets: per("packets"),
+    bytes: per("bytes"),
+    rows: per("rows"),
+    batches: per("batches"),
+    syncs: per("syncs"),
+    storedRows: per("storedRows"),
+    encodings: per("encodings"),
+    decodings: per("decodings"),
+    buffers: per("buffers"),
+    virtualMs: totalMs / requests,
+    kinds: Object.fromEntries(kinds.filter(([, count]) => count > 0)),
+  };
 }
 
 function overCells(load: Load, measure: (cell: Cell, clients: Clients, cluster: PathCluster) => void): void {
@@ -135,7 +152,7 @@ function overCells(load: Load, measure: (cell: Cell, clients: Clients, cluster: 
  * so that reads that do store rows are measured.
  */
 function warmUp(cluster: PathCluster, operation: Operation, round: () => void): void {
-  const rounds = operation === "get" || operation === "stale" ? readWarmUpsMax : 1;
+  const rounds = isRead(operation) ? readWarmUpsMax : 1;
   for (let i = 0; i < rounds; i++) {
     const before = storedRows(cluster);
     round();
@@ -154,6 +171,8 @@ function totals(cluster: PathCluster, { counts }: Counters): Record<string, numb
   return {
     ...Object.fromEntries(counts.messages),
     ...network.counts,
+    timerWakeUps: sum(({ loop }) => loop.wakeUps.timer),
+    ioWakeUps: sum(({ loop }) => loop.wakeUps.io),
     entries: sum(({ node }) => node.host.stats.entriesAppended),
     rows: counts.rows,
     batches: counts.batches,

@@ -27,12 +27,40 @@ export function pathTable(rows: readonly PathRow[]): string {
       ...numbers(row),
     ]),
   );
-  const kinds = rows.flatMap(({ cell, counts }) => {
+  return withKinds(
+    table,
+    rows.map(({ cell, counts }) => [nameOf(cell), counts]),
+  );
+}
+
+type Named = readonly [name: string, counts: Counts];
+
+export function loneTable(rows: readonly Named[]): string {
+  const names = [
+    "wakeUps",
+    "timerWakeUps",
+    "packets",
+    "syncs",
+    "messages",
+    "batches",
+    "rows",
+    "buffers",
+    "virtualMs",
+  ] as const;
+  const table = markdownTable(
+    [{ title: "request", align: "left" }, ...names.map((title) => ({ title }))],
+    rows.map(([name, counts]) => [name, ...names.map((count) => formatNumber(counts[count], 2))]),
+  );
+  return withKinds(table, rows);
+}
+
+function withKinds(table: string, rows: readonly Named[]): string {
+  const kinds = rows.flatMap(([name, counts]) => {
     const parts = Object.entries(counts.kinds)
       .filter(([, each]) => each >= 0.005)
       .map(([kind, each]) => `${kind} ${formatNumber(each, 2)}`);
     if (parts.length === 0) return [];
-    return [`${nameOf(cell)}: ${parts.join(", ")}`];
+    return [`${name}: ${parts.join(", ")}`];
   });
   return [table, ...(kinds.length === 0 ? [] : ["", "Raft messages:", ...kinds])].join("\n");
 }
