@@ -233,7 +233,7 @@ export class Core {
         return "ok";
       case "contact":
         if (raft.role !== "follower" || raft.lead === 0) return "ignored";
-        raft.contactMs = raft.nowMs;
+        raft.contactMs = Math.max(raft.contactMs, input.nowMs);
         return "ok";
       case "appended":
         return this.#appended(input.ack);

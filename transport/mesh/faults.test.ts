@@ -140,11 +140,63 @@ describe("the simulated network", () => {
     network.partition(["4"], ["1"]);
     const before = clock.nowMs();
     while (!kinds(nodes[0]!).includes("peer_absent")) clock.advance(10);
-    // One heartbeat interval until the first reply, two more to span the lease, and the round trip.
-    expect(clock.nowMs() - before).toBeLessThanOrEqual(310);
+    // One heartbeat interval until the first report, 150 ms for the others, and the round trip.
+    expect(clock.nowMs() - before).toBeLessThanOrEqual(260);
     clock.advance(5_000);
     const absent = nodes[0]!.events.filter(({ kind }) => kind === "peer_absent");
     expect(absent).toEqual([{ kind: "peer_absent", address: "2" }]);
+  });
+
+  /** A router, which sends no heartbeats, and a node that it has just received a packet from. */
+  function pair(options: Partial<SimNetworkOptions> = {}) {
+    const { clock, network, node } = sim(1, {}, options);
+    const [router, peer] = [node("r"), node("1")];
+    clock.advance(1_000);
+    peer.mesh.send("r", "raft", body("x"));
+    clock.advance(1);
+    const isAbsent = (): boolean => kinds(router).includes("peer_absent");
+    return { clock, network, router, peer, isAbsent };
+  }
+
+  it.each([
+    { silentMs: 0, waitMs: 225 },
+    { silentMs: 500, waitMs: 150 },
+  ])("R21: any packet finds a dead peer, after $waitMs ms if it was silent for $silentMs ms", (times) => {
+    const { clock, router, peer, isAbsent } = pair();
+    clock.advance(times.silentMs);
+    peer.crash();
+    router.mesh.send("1", "raft", body("x"));
+    clock.advance(times.waitMs - 2);
+    expect(isAbsent()).toBe(false);
+    clock.advance(5);
+    expect(isAbsent()).toBe(true);
+  });
+
+  it("R21: a peer that reconnects within 150 ms is not absent, however many packets were reported", () => {
+    const { clock, network, router, isAbsent } = pair({ reconnectMsMin: 145, reconnectMsMax: 145 });
+    clock.advance(500);
+    network.disconnect("1");
+    for (let sent = 0; sent < 14; sent++) {
+      router.mesh.send("1", "raft", body("x"));
+      clock.advance(10);
+    }
+    clock.advance(1_000);
+    expect(router.mesh.stats.noRespondersReceived).toBeGreaterThanOrEqual(14);
+    expect(isAbsent()).toBe(false);
+  });
+
+  it("R21: reports that waited in the socket do not count if a packet of the peer follows them", () => {
+    const { clock, network, router, isAbsent } = pair({ reconnectMsMin: 140, reconnectMsMax: 140 });
+    network.disconnect("1");
+    router.mesh.send("1", "raft", body("x"));
+    clock.advance(2);
+    network.pause("r");
+    router.mesh.send("1", "raft", body("x"));
+    clock.advance(400);
+    network.resume("r");
+    clock.advance(1_000);
+    expect(router.mesh.stats.noRespondersReceived).toBe(3);
+    expect(isAbsent()).toBe(false);
   });
 
   it("R21: a server restart marks no peer absent, in whatever order the connections return", () => {

@@ -71,7 +71,9 @@ export class Lane {
     const known = this.#links.get(address);
     if (known !== undefined) return known;
     const { name, clusterName, self } = this.#options;
-    const link = new Link(this.#context, address, packetSubject(name, clusterName, address, self));
+    // "No responders" arrives in our inbox as if from the peer, which identifies that peer (R21).
+    const reply = name === "main" ? packetSubject(name, clusterName, self, address) : undefined;
+    const link = new Link(this.#context, address, packetSubject(name, clusterName, address, self), reply);
     this.#links.set(address, link);
     return link;
   }

@@ -63,6 +63,7 @@ export class Link {
   lastReceivedMs: number | undefined;
   readonly #context: LinkContext;
   readonly #subject: string;
+  readonly #reply: string | undefined;
   #prefix: Buffer;
   #knownBoot: BootId = "";
   #peerEpoch = 0;
@@ -82,10 +83,12 @@ export class Link {
   #fragmentedPackets = 0;
   readonly #reassembly = new Reassembly();
 
-  constructor(context: LinkContext, address: Address, subject: string) {
+  /** @param reply - the subject on which the server reports "no responders" */
+  constructor(context: LinkContext, address: Address, subject: string, reply: string | undefined) {
     this.#context = context;
     this.address = address;
     this.#subject = subject;
+    this.#reply = reply;
     this.#congestion = new CongestionWindow(context.clock);
     this.#prefix = headerPrefix(context.cluster, address, context.boot, "");
     this.#sent = context.totalSent;
@@ -217,11 +220,10 @@ export class Link {
     if (this.#publish(packet, false)) this.#context.stats.acksSent++;
   }
 
-  /** @param reply - the subject on which the server reports "no responders" */
-  sendHeartbeat(flags: number, body: Uint8Array, reply: string): void {
+  sendHeartbeat(flags: number, body: Uint8Array): void {
     const packet = Buffer.allocUnsafe(headerBytes(this.#prefix, false) + body.length);
     packet.set(body, this.#writeHeader(packet, flags, undefined, 0));
-    if (this.#publish(packet, false, reply)) this.#context.stats.heartbeatsSent++;
+    if (this.#publish(packet, false)) this.#context.stats.heartbeatsSent++;
   }
 
   #writeHeader(target: Buffer, flags: number, fragment?: Fragment, counted = target.length): number {
@@ -238,9 +240,9 @@ export class Link {
     return writeHeader(target, this.#prefix, numbers, fragment);
   }
 
-  #publish(packet: Buffer, counted: boolean, reply?: string): boolean {
+  #publish(packet: Buffer, counted: boolean): boolean {
     const { wire, stats } = this.#context;
-    if (!wire.publish(this.#subject, packet, reply)) return false;
+    if (!wire.publish(this.#subject, packet, this.#reply)) return false;
     stats.packetsSent++;
     stats.bytesSent += packet.length;
     this.ackDue = false;

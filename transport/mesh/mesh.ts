@@ -10,15 +10,16 @@ import {
   flagHeartbeat,
   flagJoin,
   flagLineage,
+  flagProbe,
   type Header,
   HeaderReader,
   packetBytesMax,
   plainView,
   readMessages,
 } from "./packet.ts";
-import { type AbsenceRule, PeerTable } from "./peers.ts";
+import { type AbsenceRule, type Doubt, PeerTable } from "./peers.ts";
 import { type DropReason, emptyStats, type TransportStats } from "./stats.ts";
-import { isAddress, type LaneName, packetSubject, sourceOf } from "./subjects.ts";
+import { isAddress, type LaneName, sourceOf } from "./subjects.ts";
 
 export interface MeshOptions {
   /** Part of every subject. */
@@ -85,7 +86,6 @@ export class Mesh implements Transport {
   #heartbeatPeers: ReadonlySet<Address> = new Set();
   #heartbeatBody: () => Uint8Array | undefined = () => undefined;
   #heartbeatCount = 0;
-  #heartbeatSentMs = 0;
   #cancelHeartbeat: Cancel;
   readonly #flushHooks: (() => void)[] = [];
   #local: { readonly channel: Channel; readonly body: Uint8Array }[] = [];
@@ -439,8 +439,25 @@ export class Mesh implements Transport {
     this.stats.noRespondersReceived++;
     const nowMs = this.#clock.nowMs();
     const { wire, connectedAtMs } = this.#main;
-    if (!this.#peers.noResponders(address, this.#heartbeatSentMs, wire.epoch, nowMs - connectedAtMs)) return;
-    this.#emit({ kind: "peer_absent", address });
+    const doubt = this.#peers.noResponders(address, nowMs, wire.epoch, nowMs - connectedAtMs);
+    if (doubt === undefined) return;
+    if (doubt.reports === 1) {
+      this.#clock.after(doubt.waitMs / 2, () => this.#probe(address, doubt));
+      this.#clock.after(doubt.waitMs, () => {
+        doubt.isDue = true;
+        this.#probe(address, doubt);
+      });
+    }
+    if (!doubt.isDue) return;
+    // After a stall of this process, the report may be old, and followed by a packet from the peer (R15).
+    this.#clock.soon(() => {
+      if (!this.#closed && this.#peers.conclude(address, doubt)) this.#emit({ kind: "peer_absent", address });
+    });
+  }
+
+  /** Causes a further report, or a packet from the peer, without waiting for the next heartbeat. */
+  #probe(address: Address, doubt: Doubt): void {
+    if (!this.#closed && this.#peers.isOpen(address, doubt)) this.#main.link(address).sendControl(flagProbe);
   }
 
   #drop(reason: DropReason, from: Address): void {
@@ -480,14 +497,7 @@ export class Mesh implements Transport {
       body = this.#heartbeatBody();
     });
     if (body === undefined) return false;
-    const { clusterName } = this.#options;
-    this.#heartbeatSentMs = this.#clock.nowMs();
-    for (const peer of this.#heartbeatPeers) {
-      // The reply subject makes "no responders" arrive in our inbox as if from the peer, which identifies
-      // that peer.
-      const reply = packetSubject("main", clusterName, this.self, peer);
-      this.#main.link(peer).sendHeartbeat(flagHeartbeat, body, reply);
-    }
+    for (const peer of this.#heartbeatPeers) this.#main.link(peer).sendHeartbeat(flagHeartbeat, body);
     return true;
   }
 

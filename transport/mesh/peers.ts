@@ -9,9 +9,25 @@ interface Peer {
   /** The epoch of our own connection when this peer was last seen. */
   seenEpoch: number;
   absent: boolean;
-  noResponders: number;
-  firstNoRespondersMs: number;
+  doubt: Doubt | undefined;
 }
+
+/** A run of "no responders" reports for one peer. Any packet from the peer ends it. */
+export interface Doubt {
+  /** The time from the first report until the earliest verdict. */
+  readonly waitMs: number;
+  reports: number;
+  /** Whether `waitMs` has passed. */
+  isDue: boolean;
+}
+
+const reportsMin = 3;
+/** The reports must span this share of a lease, which is longer than a reconnect to NATS takes. */
+const spanPerLease = 0.75;
+/**
+ * Voters ignore a campaign for 1.1 leases after their last contact (R17), so an earlier verdict is useless.
+ */
+const silencePerLease = 1.125;
 
 /**
  * A superseded process is reinstated if it still sends and its successor has been silent for this long.
@@ -24,7 +40,7 @@ const reinstateAfterMs = 500;
 const retiredMax = 8;
 
 export interface AbsenceRule {
-  /** "No responders" must persist for the lease duration, so that the absent node's leases have expired. */
+  /** The duration of a leader's lease, from which the waits before a verdict are derived. */
   readonly leaseMs: number;
   /** Minimum age of our own connection. After a server restart, all peers briefly appear absent. */
   readonly minConnectionAgeMs: number;
@@ -69,30 +85,44 @@ export class PeerTable {
     peer.lastSeenMs = nowMs;
     if (epoch !== undefined) peer.seenEpoch = epoch;
     peer.absent = false;
-    peer.noResponders = 0;
+    peer.doubt = undefined;
     return up ? "up" : "same";
   }
 
   /**
-   * Records a "no responders" reply for `address`.
-   * @param sentMs - when the last heartbeat was sent; the reply's latency does not count as time of absence
+   * Records a "no responders" report for `address`.
    * @param connectedForMs - age of our connection
-   * @returns true if the peer has just become absent, which happens once until it is seen again
+   * @returns the run that the report belongs to; undefined if it does not count
    */
-  noResponders(address: Address, sentMs: number, epoch: number, connectedForMs: number): boolean {
+  noResponders(address: Address, nowMs: number, epoch: number, connectedForMs: number): Doubt | undefined {
     const peer = this.#peers.get(address);
-    if (peer === undefined || peer.absent) return false;
-    if (peer.seenEpoch !== epoch || connectedForMs < this.#rule.minConnectionAgeMs) return false;
-    if (peer.noResponders === 0) peer.firstNoRespondersMs = sentMs;
-    peer.noResponders++;
-    if (peer.noResponders < 3 || sentMs - peer.firstNoRespondersMs < this.#rule.leaseMs) return false;
+    if (peer === undefined || peer.absent) return undefined;
+    const { leaseMs, minConnectionAgeMs } = this.#rule;
+    if (peer.seenEpoch !== epoch || connectedForMs < minConnectionAgeMs) return undefined;
+    const silentMs = nowMs - (peer.lastSeenMs ?? nowMs);
+    const waitMs = Math.max(spanPerLease * leaseMs, silencePerLease * leaseMs - silentMs);
+    peer.doubt ??= { waitMs, reports: 0, isDue: false };
+    peer.doubt.reports++;
+    return peer.doubt;
+  }
+
+  /** Whether the run has not ended. */
+  isOpen(address: Address, doubt: Doubt): boolean {
+    return this.#peers.get(address)?.doubt === doubt;
+  }
+
+  /** @returns true if the peer has just become absent, which happens once until it is seen again */
+  conclude(address: Address, doubt: Doubt): boolean {
+    const peer = this.#peers.get(address);
+    if (peer?.doubt !== doubt || doubt.reports < reportsMin) return false;
+    peer.doubt = undefined;
     peer.absent = true;
     return true;
   }
 
-  /** Resets the "no responders" counts, which are meaningless on a new connection. */
+  /** Ends all runs, which are meaningless on a new connection. */
   resetAbsence(): void {
-    for (const peer of this.#peers.values()) peer.noResponders = 0;
+    for (const peer of this.#peers.values()) peer.doubt = undefined;
   }
 
   sender(address: Address): Sender | undefined {
@@ -114,8 +144,7 @@ export class PeerTable {
       lastSeenMs: undefined,
       seenEpoch: -1,
       absent: false,
-      noResponders: 0,
-      firstNoRespondersMs: 0,
+      doubt: undefined,
     };
     this.#peers.set(address, peer);
     return peer;

@@ -14,10 +14,18 @@ interface Campaign {
   readonly term: number;
   ticksLeft: number;
   triesLeft: number;
+  repeatsLeft: number;
 }
 
 /** The core ignores a campaign during the lost leader's lease, so it is retried on this many ticks. */
 const campaignTries = 10;
+/**
+ * A voter whose last contact with the lost leader was later than this node's ignores the pre-vote (R17). It
+ * is therefore repeated on this many ticks.
+ */
+const preVoteRepeats = 3;
+/** Beyond this many campaigns, a missing response is more likely late than ignored, and is not repeated. */
+const repeatedCampaignsMax = 32;
 
 /**
  * Reacts when a peer node fails, returns or restarts. Only the groups that it led wake up, and their voters
@@ -172,7 +180,7 @@ export class Failover {
   #forgetAndCampaign(group: Group): void {
     if (group.core.leader !== 0 && !group.installing) this.#forgetLeader(group);
     this.#scheduler.wakeBriefly(group);
-    if (!this.yields(group)) this.campaignLater(group, 0);
+    if (!this.yields(group)) this.campaignLater(group, 0, preVoteRepeats);
   }
 
   /** Whether another live voter has a lower leader penalty than this node (R35, R39). */
@@ -186,8 +194,14 @@ export class Failover {
     });
   }
 
-  campaignLater(group: Group, ticks: number): void {
-    this.#campaigns.push({ group, term: group.core.term, ticksLeft: ticks, triesLeft: campaignTries });
+  campaignLater(group: Group, ticks: number, repeatsLeft = 0): void {
+    this.#campaigns.push({
+      group,
+      term: group.term,
+      ticksLeft: ticks,
+      triesLeft: campaignTries,
+      repeatsLeft,
+    });
     this.#scheduler.schedule();
   }
 
@@ -219,6 +233,8 @@ export class Failover {
       const result = group.core.step({ kind: "campaign", nowMs: this.#clock.nowMs() });
       if (result === "ignored" && campaign.triesLeft > 0) {
         this.#campaigns.push({ ...campaign, ticksLeft: 1, triesLeft: campaign.triesLeft - 1 });
+      } else if (result === "ok" && campaign.repeatsLeft > 0 && waiting.length <= repeatedCampaignsMax) {
+        this.#campaigns.push({ ...campaign, ticksLeft: 1, repeatsLeft: campaign.repeatsLeft - 1 });
       }
       this.#scheduler.enqueue(group);
     }

@@ -1,5 +1,5 @@
 import type { ReplicaId } from "#proto";
-import { isQuorum } from "#raft/core";
+import { isQuorum, type Message } from "#raft/core";
 import type { Clock } from "#runtime";
 import type { HostLimits, HostTiming } from "../config.ts";
 import type { Group } from "../group/group.ts";
@@ -18,8 +18,15 @@ interface Election {
   readonly term: number;
   /** The suspected leader, which the replica still follows; 0 if it has none. */
   readonly suspect: ReplicaId;
-  readonly rank: number;
+  readonly lost: ReplicaId;
+  rank: number;
   waitedTicks: number;
+}
+
+/** The voters whose pre-votes showed a shorter log than the local one. */
+interface Behind {
+  readonly replicas: readonly ReplicaId[];
+  readonly atMs: number;
 }
 
 /** Wakes a group, unless the reason has gone by the time that the group is admitted. */
@@ -47,6 +54,7 @@ export class WakeQueue {
   readonly #wakes = new Map<Group, Set<Wake>>();
   /** The groups that occupy the window, with their time of admission. */
   readonly #admitted = new Map<Group, number>();
+  readonly #behind = new WeakMap<Group, Behind>();
   #ticksPerRank = ticksPerRankMin;
 
   constructor(parts: WakeQueueParts) {
@@ -65,10 +73,34 @@ export class WakeQueue {
    * @returns false if this replica is not a voter
    */
   elect(group: Group, lost: ReplicaId): boolean {
-    const rank = campaignRank(group, lost, this.#parts.liveness);
+    const rank = campaignRank(group, lost, this.#parts.liveness, this.#behindOf(group));
     if (rank === undefined) return false;
-    this.#elections.set(group, { term: group.term, suspect: group.core.leader, rank, waitedTicks: 0 });
+    this.#elections.set(group, { term: group.term, suspect: group.core.leader, lost, rank, waitedTicks: 0 });
     return true;
+  }
+
+  /**
+   * A candidate with a shorter log cannot get this replica's vote, so this replica does not wait for its
+   * election. The pre-vote may arrive before this node has noticed the leader's failure.
+   */
+  onPreVote(group: Group, { from, index = 0, logTerm = 0 }: Message): void {
+    const { clock, liveness, campaign } = this.#parts;
+    if (index >= group.lastIndex || logTerm > (group.log.term(group.lastIndex) ?? group.term)) return;
+    const replicas = [...new Set(this.#behindOf(group)).add(from)];
+    this.#behind.set(group, { replicas, atMs: clock.nowMs() });
+    const election = this.#elections.get(group);
+    if (election === undefined) return;
+    election.rank = campaignRank(group, election.lost, liveness, replicas) ?? election.rank;
+    if (election.rank > 0) return;
+    this.#elections.delete(group);
+    if (this.#isNeeded(group, election)) this.#admit(group, campaign);
+  }
+
+  /** Forgotten after an election timeout, because the voters may have caught up. */
+  #behindOf(group: Group): readonly ReplicaId[] {
+    const { clock, timing } = this.#parts;
+    const behind = this.#behind.get(group);
+    return behind !== undefined && clock.nowMs() - behind.atMs < timing.electionMinMs ? behind.replicas : [];
   }
 
   /**

@@ -127,6 +127,7 @@ export class Inbox {
     group.core.step({ kind: "message", message, nowMs });
     const { leader, term } = group.core;
     if (leader === message.from && term === message.term) group.leadership.noteLeaderBoot(sender.boot);
+    if (message.kind === "preVote") this.#parts.failover.queue.onPreVote(group, message);
     // The core ignored the snapshot because its log is already up to date.
     if (message.kind === "snapshot" && !group.core.hasPendingSnapshot) receiver.ignored(id);
     if (quiesce === "ask") quiescing.quiesceIfAgreed(group, message);

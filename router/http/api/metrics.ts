@@ -221,7 +221,7 @@ export const commonMetrics = {
   },
   kvorum_transport_no_responders_received_total: {
     type: "counter",
-    help: "Notices from NATS that the recipient of a heartbeat is not connected.",
+    help: "Notices from NATS that the recipient of a packet is not connected.",
   },
   kvorum_transport_dropped_total: {
     type: "counter",
