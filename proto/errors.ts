@@ -42,6 +42,7 @@ export type Code =
   | "standby"
   | "too_busy"
   | "rate_limited"
+  | "too_many_leases"
   | "too_slow"
   | "headers_too_large"
   | "internal"
@@ -83,6 +84,7 @@ export const errorCodes: Readonly<Record<Code, CodePolicy>> = {
   standby: { status: 423, title: "The cluster is a standby", retryable: false },
   too_busy: { status: 429, title: "The node is overloaded", retryable: true },
   rate_limited: { status: 429, title: "The token exceeds its rate", retryable: true },
+  too_many_leases: { status: 429, title: "The token holds too many leases", retryable: true },
   too_slow: { status: 429, title: "The client reads the stream too slowly", retryable: true },
   headers_too_large: { status: 431, title: "The headers are too large", retryable: false },
   internal: { status: 500, title: "An internal error occurred", retryable: true },

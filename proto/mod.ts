@@ -103,6 +103,7 @@ export {
   type LeaseId,
   leaseIdOfHex,
   leaseOfRowKey,
+  leaseOwnersSince,
   leaseRowKey,
   leasesSince,
 } from "./leases/ids.ts";

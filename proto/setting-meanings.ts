@@ -50,4 +50,8 @@ export const settingMeanings = {
   audit_keep_bytes: "Size limit of the audit records of each type.",
   sharing_enabled:
     "Whether an overloaded node or router holds back the tokens that send much, to keep the latency of the others low.",
+  max_leases_per_token:
+    "Approximate limit on the live leases and Consul sessions of each stored token. 0 removes it.",
+  max_leases_per_file_token:
+    "The same limit for each file token, and for all requests without a token together. 0 removes it.",
 } as const;

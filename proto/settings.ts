@@ -37,6 +37,8 @@ export interface Settings {
   readonly audit_keep_records: number;
   readonly audit_keep_bytes: number;
   readonly sharing_enabled: boolean;
+  readonly max_leases_per_token: number;
+  readonly max_leases_per_file_token: number;
 }
 
 /** The cluster version from which an overloaded process is shared, and `sharing_enabled` can change (R11). */
@@ -109,6 +111,9 @@ const rules: Readonly<Record<SettingName, Rule>> = {
   audit_keep_records: integer(10_000, 100, 100_000),
   audit_keep_bytes: integer(4 * mib, 64 * kib, 32 * mib),
   sharing_enabled: flag(true),
+  max_leases_per_token: integer(100_000, 0, 10_000_000),
+  // Releases have file tokens and no limit, so their programs may hold any number of leases.
+  max_leases_per_file_token: integer(0, 0, 10_000_000),
 };
 
 export const defaultSettings: Settings = Object.fromEntries(

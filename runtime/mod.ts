@@ -12,6 +12,7 @@ export { type Logger, silentLogger } from "./logger.ts";
 export { plural } from "./plural.ts";
 export { pushed } from "./pushed.ts";
 export { cryptoRandom, type Random, seededRandom } from "./random.ts";
+export { rounded } from "./rounded.ts";
 export { parseSavedJson } from "./saved-json.ts";
 export { decodeLines, decodePem, decodeText, TextError, type TextLine } from "./saved-text.ts";
 export { VirtualClock } from "./virtual-clock.ts";

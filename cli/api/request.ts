@@ -102,7 +102,9 @@ export class RetryPolicy {
 
   #errorOf({ problem: received, status, code, cause }: Failure, url: string, isWrite: boolean): RequestError {
     if (received !== undefined) {
-      const problem = { ...received, status };
+      // No earlier command has used a generated key, and `goesOn` knows the attempts of this one.
+      const outcome = this.#request.idempotencyKey === undefined ? received.attempt_outcome : undefined;
+      const problem = { ...received, status, ...(outcome === undefined ? {} : { outcome }) };
       return new RequestError(exitCodeOf(problem, isWrite), describeProblem(problem), problem);
     }
     const reason = code === "timeout" ? "timed out" : errorCode(cause);

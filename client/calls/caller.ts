@@ -240,7 +240,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         if (isReplaced) {
           if (sequence > 0) this.#session.onRejected();
           state.id = this.#ids.next();
-        } else if (!(goesOn?.(tried, url) ?? (retry && tried.retryable))) throw state.failure(tried);
+        } else if (!(goesOn?.(tried, url) ?? (retry && tried.retryable))) throw state.failure(tried, options);
         retryAtMs[at] = nowMs() + tried.retryAfterMs;
         // A token's rate holds for all addresses.
         const isLimited = tried.code === "rate_limited";
@@ -248,7 +248,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         const retryInMs = (retryAtMs[isLimited ? at : (at + 1) % urls.length] ?? 0) - nowMs();
         const waitMs = Math.max(retryInMs, isRound && !isReplaced ? this.jittered(pauseMs) : 0);
         if (isRound) pauseMs = Math.min(2 * pauseMs, pauseMsMax);
-        if (nowMs() + waitMs >= endMs) throw state.failure(tried);
+        if (nowMs() + waitMs >= endMs) throw state.failure(tried, options);
         if (waitMs > 0) await pause(seams, waitMs, options.signal);
       }
     } finally {
@@ -403,14 +403,16 @@ class CallState {
     return this.#isIdUnused && (code === "bad_parameter" || code === "idempotency_expired");
   }
 
-  failure(last: Failure): KvorumError {
+  failure(last: Failure, { idempotencyKey }: CallOptions): KvorumError {
     const { method, path, once } = this.request;
     // A final 409 or 412 is the recorded result for the idempotency key, so it covers all attempts. Other
     // errors do not, and neither does `cross_shard`: during an upgrade, one router may reject what another
     // has committed.
     const isSettled =
       (last.status === 409 || last.status === 412) && !last.retryable && last.code !== "cross_shard";
-    const outcome = this.#inDoubt && !isSettled ? "unknown" : last.outcome;
+    // A limit rejects a write without looking up its key, which an earlier call may have used.
+    const mayBeUsed = idempotencyKey && (last.status === 429 || last.problem?.attempt_outcome);
+    const outcome = (this.#inDoubt && !isSettled) || mayBeUsed ? "unknown" : last.outcome;
     const isWrite = once || (method !== "GET" && method !== "POST");
     return new KvorumError(last.code, `${method} ${path}: ${last.detail}${this.#attemptSummary()}`, {
       ...last,

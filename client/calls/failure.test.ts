@@ -23,3 +23,11 @@ it.each([
   const alone = await Promise.allSettled([kv.put("a", 1)]);
   expect([...shared, ...alone]).toMatchObject(Array(3).fill({ reason: { outcome } }));
 });
+
+it("R24: too_busy says nothing about an earlier call with the caller's idempotency key", async () => {
+  const problem = { code: "too_busy", outcome: "not_applied" };
+  const fetch = (): Promise<Response> => Promise.resolve(Response.json(problem, { status: 429 }));
+  const kv = new Kvorum({ url: "http://n1", retry: false, fetch });
+  await expect(kv.put("a", 1)).rejects.toMatchObject(problem);
+  await expect(kv.put("a", 1, { idempotencyKey: "given" })).rejects.toMatchObject({ outcome: "unknown" });
+});

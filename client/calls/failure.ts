@@ -75,7 +75,7 @@ function failureOfProblem(status: number, problem: Problem): Failure {
     label: problem.code ?? `HTTP ${status}`,
     status,
     retryable: problem.retryable ?? isServerError,
-    outcome: problem.outcome ?? (isServerError ? "unknown" : "not_applied"),
+    outcome: problem.attempt_outcome ?? problem.outcome ?? (isServerError ? "unknown" : "not_applied"),
     retryAfterMs: problem.retry_after_ms ?? 0,
     requestId: problem.request_id,
     problem,

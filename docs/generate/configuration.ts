@@ -1,11 +1,9 @@
 /** The configuration reference, from the declarations of the flags and of the cluster settings. @module */
 import { describeSettings } from "#proto";
 import { natsSettings, tlsSettings } from "../../cli/args/flags.ts";
-import { byteUnits } from "../../cli/args/setting.ts";
+import { withUnits } from "../../web/logic/settings.ts";
 import { flagTable, serverCommands } from "./cli.ts";
 import { code, page, table } from "./markdown.ts";
-
-const durationUnits = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 export function configurationPage(): string {
   const shared = (serverCommands[0]?.settings ?? []).filter((setting) =>
@@ -53,19 +51,9 @@ function settingsTable(): string {
     ["setting", "default", "valid values", "description"],
     describeSettings().map(({ name, default: value, valid, meaning }) => [
       code(name),
-      withUnits(name, String(value)),
+      withUnits(name, value),
       withUnits(name, valid.replace(/^(.* from |one of )/, "")),
       meaning,
     ]),
   );
-}
-
-/** Writes each number in `text` in the largest unit that divides it. The setting's name selects the units. */
-function withUnits(name: string, text: string): string {
-  const units = name.includes("_bytes") ? byteUnits : name.endsWith("_ms") ? durationUnits : {};
-  return text.replaceAll(/\b[1-9]\d*/g, (digits) => {
-    const dividing = Object.entries(units).filter(([, size]) => Number(digits) % size === 0);
-    const [unit, size] = dividing.at(-1) ?? ["", 1];
-    return `${Number(digits) / size}${unit}`;
-  });
 }

@@ -312,6 +312,7 @@ export class AssembledNode {
     const { max_value_bytes: maxValueBytes, max_inflight_bytes: maxInflightBytes } = settings;
     this.shards.configure({ ...shardSettings(settings), standby: this.#standby });
     this.router.setSharing(settings.sharing_enabled);
+    this.router.leases.limit.configure(settings);
     this.router.setLimits({ ...this.router.limits, bytes: maxInflightBytes });
     this.mesh.setLimits({ ...windowsFor(maxValueBytes), ...this.#options.transportLimits });
   }

@@ -130,6 +130,7 @@ export class AssembledRouter {
     this.#settings = settings;
     const { max_inflight_bytes: bytes, max_value_bytes: maxValueBytes } = settings;
     this.router.setSharing(settings.sharing_enabled);
+    this.router.leases.limit.configure(settings);
     this.router.setLimits({ ...this.router.limits, bytes });
     this.mesh.setLimits({ ...windowsFor(maxValueBytes), ...this.#transportLimits });
   }

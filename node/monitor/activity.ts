@@ -1,6 +1,6 @@
 /** The recent request rates of a process, and their sum over a cluster. @module */
 import type { ActivitySample, ApiType, ProcessResources } from "#proto";
-import type { Cancel, Clock } from "#runtime";
+import { type Cancel, type Clock, rounded } from "#runtime";
 
 export const sampleIntervalMs = 5_000;
 export const windowMs: number = 15 * 60_000;
@@ -136,8 +136,4 @@ function quantile(counts: readonly number[], boundsMs: readonly number[], share:
     rank -= count;
   }
   return boundsMs.at(-1) ?? null;
-}
-
-export function rounded(value: number): number {
-  return Math.round(value * 1_000) / 1_000;
 }

@@ -14,7 +14,8 @@ import {
   type SampleSeries,
 } from "#proto";
 import { type ActivityQuery, latencyBoundsMs } from "#router/http";
-import { ActivityLog, rounded, sampleIntervalMs, sumSamples, windowMs } from "./activity.ts";
+import { rounded } from "#runtime";
+import { ActivityLog, sampleIntervalMs, sumSamples, windowMs } from "./activity.ts";
 import { KeptSamples } from "./kept-samples.ts";
 import { type Peer, type Peers, type PeersOptions, type Question, routerName } from "./peers.ts";
 

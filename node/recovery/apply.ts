@@ -1,6 +1,7 @@
 import { recoverPlacement } from "#placement";
 import { encodeNoop, firstLogIndex, firstLogTerm, placementGroup, supportedClusterVersion } from "#proto";
 import { forceSoleVoter, soleVoterConf, writeInitialReplica } from "#raft/host";
+import { plural } from "#runtime";
 import { encodeEntry, initialRows, putDescriptor } from "#shard";
 import type { Batch, Engine } from "#storage";
 import { putIdentity, readIdentity } from "../identity/identity.ts";
@@ -72,7 +73,7 @@ function manifestOf({
 }: Recovery): readonly { shard?: number; reason: string }[] {
   const changed = shards.filter(({ fate }) => fate !== "whole");
   const names = lost.map(({ name }) => name).join(", ") || "any lost node";
-  const summary = `recovered without ${names}: placement from its replica on ${nameOf(left, placement.node)}, ${changed.length} of ${shards.length} shards without a quorum`;
+  const summary = `recovered without ${names}: placement from its replica on ${nameOf(left, placement.node)}, ${changed.length} of ${plural(shards.length, "shard")} without a quorum`;
   const each = changed.map(({ id, fate, node, keptMicros }) => {
     const upTo =
       keptMicros === 0

@@ -245,6 +245,51 @@ describe("the audit log (R84)", () => {
     ]);
   });
 
+  it("keeps a restore's failure after later requests have succeeded, and its changes after a failure", async () => {
+    const restore = (action: string, ...paths: string[]) =>
+      front.added(async () => {
+        const headers = { "kvorum-action": action };
+        for (const path of paths) await front.send(`PUT /v1/kv/${path}`, { body: {}, headers });
+        cluster.clock.advance(6_000);
+      });
+    const partial = { outcome: "partial", code: "no_such_lease", count: 2 };
+    const failing = `s?lease=${"0".repeat(8)}${"-0000".repeat(3)}-${"0".repeat(12)}`;
+    expect(await restore("restore-1", "s", failing, "s")).toMatchObject([partial]);
+    expect(await restore("restore-2", "s", "s", failing)).toMatchObject([partial]);
+    expect(await restore("restore-3", failing, failing)).toMatchObject([{ outcome: "failed" }]);
+  });
+
+  it("has a repeated creation of a token as a replay", async () => {
+    const sent = {
+      body: { name: "twice", grants: [{ role: "read" }] },
+      headers: { "idempotency-key": "twice" },
+    };
+    const records = await front.added(async () => {
+      for (const status of [201, 409])
+        expect((await front.send("POST /v1/admin/tokens", sent)).statusCode).toBe(status);
+      cluster.clock.advance(100);
+    });
+    expect(records.map(({ outcome, code }) => [outcome, code])).toEqual([
+      ["ok", undefined],
+      ["ok", "replayed"],
+    ]);
+  });
+
+  it("has no record of the dashboard's check whether it needs a token", async () => {
+    const probe = async (url: string, headers = {}) => {
+      const records = await front.added(async () => {
+        expect((await cluster.settled(front.http.inject({ url, headers }))).statusCode).toBe(401);
+        cluster.clock.advance(100);
+      });
+      return records.map(({ code }) => code);
+    };
+    expect(await probe("/v1/access")).toEqual([]);
+    expect(await probe("/v1/kv/a")).toEqual(["missing_token"]);
+    expect(await probe("/v1/access", { authorization: "Bearer wrong" })).toEqual(["invalid_token"]);
+    // Later rejections from this address then get records of their own.
+    cluster.clock.advance(60_000);
+  });
+
   it("has the range deletes and rejected credentials of Consul, Redis and the legacy API", async () => {
     const consul = await front.http.listenFor((shared) => new ConsulService(shared), "127.0.0.1", 0);
     const redis = new RedisServer({ ...front.options, unread: front.http.unread, clusterVersion: () => 6 });

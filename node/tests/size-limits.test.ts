@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { Kvorum } from "#client";
 import type { ApiType } from "#proto";
 import { nodeValues } from "../server/metrics.ts";
 import { TestCluster } from "../testing/cluster.ts";
@@ -21,8 +22,18 @@ describe("R85: a keyspace at its size limit", () => {
   let lease = "";
   let since = "";
   let session = "";
+  const sendOnce = (path: string, body: object) => {
+    const headers = {
+      authorization: "Bearer admin",
+      "content-type": "application/json",
+      "idempotency-key": "once",
+    };
+    const init = { method: "POST", headers, body: JSON.stringify(body) };
+    return cluster.settled(fetch(cluster.url + path, init).then((response) => response.json()));
+  };
   beforeAll(async () => {
     await cluster.open();
+    await sendOnce("/v1/txn", { then: [put("y")] });
     cluster.setHistory(3_600_000);
     lease = (await json("POST /v1/leases", { ttl: "1h" })).id;
     await json(`PUT /v1/kv/leased?lease=${lease}`, {});
@@ -67,6 +78,16 @@ describe("R85: a keyspace at its size limit", () => {
       { code: "keyspace_full", outcome: "not_applied", retryable: false, detail },
     ]);
     expect(cluster.values("new", "h", "a")).toEqual([undefined, undefined, value]);
+  });
+
+  it("R24: a write that may be a retry is not reported as not applied", async () => {
+    const inDoubt = { code: "keyspace_full", outcome: "unknown", attempt_outcome: "not_applied" };
+    expect(await sendOnce("/v1/txn", { then: [put("y")] })).toMatchObject(inDoubt);
+    const kv = new Kvorum({ url: cluster.url, token: "admin" });
+    const writes = [kv.put("new", 1), kv.put("new", 1, { idempotencyKey: "given" })];
+    expect(await cluster.settled(Promise.allSettled(writes))).toMatchObject(
+      ["not_applied", "unknown"].map((outcome) => ({ reason: { code: "keyspace_full", outcome } })),
+    );
   });
 
   it("serves the reads and deletes that share a batch or a pipeline with rejected writes", async () => {

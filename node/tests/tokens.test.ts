@@ -78,6 +78,21 @@ describe("stored tokens", () => {
     return { lasting: [watch, events, blocking, redis, multiplexed], fast };
   }
 
+  it("R24: a rate does not report a retry of an applied write as not applied", async () => {
+    const secret = await cluster.create("slow", write, { requests_per_s: 1 });
+    const send = (headers: Record<string, string>) => cluster.send(secret, "PUT /v1/kv/rated", 1, headers);
+    const headers = { "idempotency-key": "rated" };
+    let response = await send(headers);
+    while (response.status === 200) response = await send(headers);
+    expect(response.body).toMatchObject({
+      code: "rate_limited",
+      outcome: "unknown",
+      attempt_outcome: "not_applied",
+    });
+    expect((await send({})).body).toMatchObject({ code: "rate_limited", outcome: "not_applied" });
+    await admin("DELETE /slow");
+  });
+
   it("warns if a file token has the same name", async () => {
     const { body } = await admin("POST ", { name: "prometheus", grants: [{ role: "read" }] });
     expect(body.warnings).toEqual([expect.stringContaining("a file token is also named prometheus")]);
@@ -132,6 +147,39 @@ describe("stored tokens", () => {
     expect(kept.lasting.filter(({ socket }) => socket.closed)).toEqual([]);
   });
 
+  it("R83: a watch ends with an error that names the end of its token", async () => {
+    const [first, second] = [await cluster.create("watcher", write), await cluster.create("heir", write)];
+    const headers = { authorization: `Bearer ${first}`, accept: "application/x-ndjson" };
+    const raw = await cluster.settled(fetch(`${ports.http}/v1/watch?prefix=w`, { headers }));
+    let token = first;
+    const [ending, renewed] = [first, () => token].map((given) =>
+      new Kvorum({ url: ports.http, token: given }).watch({ prefix: "w" })[Symbol.asyncIterator](),
+    );
+    invariant(ending !== undefined && renewed !== undefined, "two watches were started");
+    let isWatching = false;
+    const started = Promise.all([ending.next(), renewed.next()]).then(() => {
+      isWatching = true;
+    });
+    while (!isWatching) await cluster.send("root", "PUT /v1/kv/w", 1);
+    await started;
+    token = second;
+    await admin("DELETE /watcher");
+    const last = (await cluster.settled(raw.text())).trimEnd().split("\n").at(-1) ?? "";
+    expect(JSON.parse(last)).toMatchObject({
+      type: "problem",
+      code: "unauthenticated",
+      detail: "the token was revoked or replaced, or has expired",
+    });
+    await cluster.send("root", "PUT /v1/kv/w2", 1);
+    const readUntil = async (watch: typeof ending): Promise<void> => {
+      while (!JSON.stringify(await watch.next()).includes("w2"));
+    };
+    await expect(cluster.settled(readUntil(ending))).rejects.toThrow("it was revoked");
+    // A client that has a new token continues.
+    await cluster.settled(readUntil(renewed));
+    await renewed.return?.();
+  });
+
   it("R83: a watch that starts after its token's revocation ends at once", async () => {
     const secret = await cluster.create("late", write);
     const { router } = cluster.front;
@@ -144,9 +192,13 @@ describe("stored tokens", () => {
     const start = await cluster.settled(held);
     router.watch = watch;
     await admin("DELETE /late");
+    let text = "";
+    wire.socket.on("data", (chunk) => {
+      text += chunk;
+    });
     start();
     await cluster.settled(wire.closed());
-    expect(wire.socket.closed).toBe(true);
+    expect(text.match(/^event: .*|was revoked/gm)).toEqual(["event: problem", "was revoked"]);
   });
 
   it("R83: Redis commands that wait behind another one do not run after their token's revocation", async () => {

@@ -1,13 +1,13 @@
 /** The plan of a drain. Without one, the draining node chooses its leaders' successors (R35). @module */
 import type { NodeId } from "#proto";
-import { plural } from "#runtime";
+import { plural, rounded } from "#runtime";
 import { taskBlocker } from "../checkers/jobs.ts";
 import { isVoter, type Model, nameOf } from "../model/model.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import type { JobRow } from "../state/records.ts";
 import { tierOfNode } from "../state/tiers.ts";
 import type { Blocker, Plan, PlannedStep } from "./plan-cache.ts";
-import { etaOf, leaderSpread, leadersNow, rounded, transferEtaMs } from "./plans.ts";
+import { etaOf, leaderSpread, leadersNow, transferEtaMs } from "./plans.ts";
 
 /**
  * Gives each shard that `node` leads to the working voter with the fewest leaders, and a warm one if there is

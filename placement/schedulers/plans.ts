@@ -1,5 +1,5 @@
 import { type NodeId, tiers } from "#proto";
-import { plural } from "#runtime";
+import { plural, rounded } from "#runtime";
 import { hostConflict, newTask } from "../checkers/jobs.ts";
 import { canReplacePlacementVoter } from "../checkers/membership.ts";
 import { tooFewNodes } from "../checkers/replica-count.ts";
@@ -63,10 +63,6 @@ export function planRebalance(model: Model): Plan {
         ? `nothing to do: replicas and leaders are balanced across ${plural(layout.nodes.size, "node")}`
         : `move ${plural(steps.length - transfers.length, "replica")} and transfer ${plural(transfers.length, "leader")} to balance the nodes${tiering.length === 0 ? "" : `; ${plural(tiering.length, "of the moves changes", "of the moves change")} tier`}`,
   };
-}
-
-export function rounded(value: number): number {
-  return Math.round(value * 1_000) / 1_000;
 }
 
 export function leadersNow(model: Model): Map<number, NodeId> {

@@ -1,6 +1,7 @@
 import {
   auditSince,
   commitTimesSince,
+  leaseOwnersSince,
   type Settings,
   sharingSince,
   sizeLimitsSince,
@@ -71,6 +72,8 @@ const settingsSince: ReadonlyMap<string, number> = new Map<keyof Settings, numbe
   ["audit_keep_records", auditSince],
   ["audit_keep_bytes", auditSince],
   ["sharing_enabled", sharingSince],
+  ["max_leases_per_token", leaseOwnersSince],
+  ["max_leases_per_file_token", leaseOwnersSince],
 ]);
 
 /** Names what a command uses, each with the version that it needs. */

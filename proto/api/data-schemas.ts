@@ -146,6 +146,12 @@ export const dataSchemas = {
         type: "string",
         enum: ["not_applied", "unknown"],
       },
+      attempt_outcome: {
+        description:
+          "Set if `outcome` is `unknown` only because an earlier attempt with the same Idempotency-Key or sequence number may have been applied",
+        type: "string",
+        enum: ["not_applied"],
+      },
       revision: {
         description: "For precondition_failed: the key's current revision, or 0 if it does not exist",
         type: "integer",

@@ -215,6 +215,7 @@ const unprovoked = [
   "storage_full",
   "timeout",
   "too_busy",
+  "too_many_leases",
   "too_slow",
   "unavailable",
 ];

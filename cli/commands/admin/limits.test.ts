@@ -46,7 +46,11 @@ it("R85: a command waits for its token's rate, unless --timeout is shorter", asy
 });
 
 it("R85: a full keyspace is a failure that no retry helps", async () => {
-  fixture.respond = () => problem(507, "keyspace_full", { retryable: false, outcome: "not_applied" });
+  const facts = { retryable: false, outcome: "unknown", attempt_outcome: "not_applied" };
+  fixture.respond = () => problem(507, "keyspace_full", facts);
   const { code, err } = await fixture.kvorum(["put", "k", "v"]);
   expect([code, err, fixture.requests.length]).toEqual([1, expect.stringContaining("keyspace_full"), 1]);
+  expect(err).toContain("(not applied)");
+  // R24: an earlier command may have applied it.
+  expect((await fixture.kvorum(["put", "k", "v", "--id", "given"])).err).toContain("(unknown)");
 });

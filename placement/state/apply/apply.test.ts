@@ -286,7 +286,10 @@ describe("memberships", () => {
     r.one(keyspace([[1, 2, 3]]));
     r.one(change("decommissioning", "decommission"));
     expect(r.one({ name: "job.end", id: 1, state: "done", detail: "" })).toMatchObject({ ok: false });
-    expect(r.one({ name: "node.delete", id: 2, force: true, reason: "r" })).toMatchObject({ ok: false });
+    expect(r.one({ name: "node.delete", id: 2, force: true, reason: "r" })).toMatchObject({
+      ok: false,
+      detail: expect.stringMatching(/holds (1 replica|2 replicas)$/),
+    });
     r.one({ name: "shards.retire", ids: [1], reason: "r" });
     expect(r.one({ name: "job.end", id: 1, state: "done", detail: "" })).toMatchObject({ ok: true });
     expect(r.one({ name: "node.delete", id: 2, force: false, reason: "r" })).toMatchObject({ ok: true });

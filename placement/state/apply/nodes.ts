@@ -1,4 +1,5 @@
 import { buildTooOldError, isName, type Membership } from "#proto";
+import { plural } from "#runtime";
 import type { CommandOf } from "../commands.ts";
 import { findNode, groupsOn, nextNodeId } from "../state.ts";
 import type { Tables } from "../tables.ts";
@@ -130,7 +131,7 @@ export function deleteNode(tables: Tables, c: CommandOf<"node.delete">, stampMic
   const left = groupsOn(state, c.id).length;
   const empty = row.membership === "decommissioned" && left === 0;
   if (!empty && !(c.force && row.downSinceMicros !== undefined)) {
-    return rejected(`${row.name} is ${row.membership} and holds ${left} replicas`);
+    return rejected(`${row.name} is ${row.membership} and holds ${plural(left, "replica")}`);
   }
   const cancelled = cancelJobOf(tables, row.id, "the node was deleted", stampMicros);
   tables.deleteNode(row);

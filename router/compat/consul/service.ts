@@ -88,10 +88,12 @@ export class ConsulService extends CompatService {
 
   /**
    * Consul's clients retry only 500, its status for an outage. On any other, Patroni demotes its primary. A
-   * rate is no outage, and an immediate retry is what it must prevent.
+   * token's limit is no outage, and an immediate retry is what it must prevent.
    */
   readonly statusOf = (code: Code): number =>
-    errorCodes[code].retryable && code !== "rate_limited" ? 500 : errorCodes[code].status;
+    errorCodes[code].retryable && code !== "rate_limited" && code !== "too_many_leases"
+      ? 500
+      : errorCodes[code].status;
 
   close(): void {
     this.#isClosed = true;

@@ -1,14 +1,28 @@
 import { isLeaseId, consulKeyspace as keyspace, type LeaseId, systemKeyspace } from "#proto";
-import { type AccessLevel, authorise, authoriseLevel, deletableBy, Problem } from "#router/http";
+import {
+  type AccessLevel,
+  authorise,
+  authoriseLevel,
+  deletableBy,
+  leaseOwnerOf,
+  Problem,
+} from "#router/http";
 import { type Lease, leaseRange } from "#router/routing";
 import type { CompatRequest, CompatRoute } from "../service.ts";
 import type { BlockingQueries } from "./blocking-queries.ts";
 import { knownIndexOf, queryHead, waitMsOf } from "./queries.ts";
 import { readSession, sessionJson, sessionOf } from "./session-format.ts";
 
-/** Consul's API has no pagination, so a longer list is rejected. */
+/** Consul's API has no pagination, so a longer list is reduced to the caller's sessions, or rejected. */
 const listedMax = 10_000;
 const pageLeases = 1_000;
+/** Consul's header for a list that omits what belongs to other tokens. */
+const filteredHead = "X-Consul-Results-Filtered-By-ACLs: true\r\n";
+
+interface Listed {
+  readonly sessions: readonly Lease[];
+  readonly isFiltered?: boolean;
+}
 
 /** The routes under `/v1/session`. A session is a lease, with Consul's attributes. */
 export function sessionRoutes(blocking: BlockingQueries): Readonly<Record<string, CompatRoute>> {
@@ -37,7 +51,11 @@ export async function findLease({ calls }: CompatRequest, id: string): Promise<L
 
 async function create(request: CompatRequest): Promise<void> {
   authoriseSession(request, "write");
-  const { lease } = await request.calls.leases("grant", readSession(request.body, request.backend.name));
+  const session = readSession(request.body, request.backend.name);
+  const { lease } = await request.calls.leases("grant", {
+    ...session,
+    owner: leaseOwnerOf(request.exchange.grant),
+  });
   request.exchange.json(200, "", { ID: lease });
 }
 
@@ -63,26 +81,34 @@ async function info(request: CompatRequest, blocking: BlockingQueries): Promise<
   const id = idOf(request);
   await serveQuery(request, blocking, isLeaseId(id) ? id : undefined, async () => {
     const found = await findSession(request, id);
-    return found === undefined ? [] : [found];
+    return { sessions: found === undefined ? [] : [found] };
   });
 }
 
-/** The list reveals ids, so it needs a token for all of the keyspace. */
+/**
+ * The list reveals ids, so it needs a token for all of the keyspace. The sessions of other principals never
+ * make it fail (R86). A session without an owner may be the caller's, so it is never omitted.
+ */
 async function list(request: CompatRequest, blocking: BlockingQueries): Promise<void> {
   authorise(request.grantIn(keyspace), "read");
   const node = Buffer.from(request.captured("node")).toString();
   const isListed = (lease: Lease): boolean =>
     lease.session !== undefined && (node === "" || sessionOf(lease)?.Node === node);
+  const { name } = request.exchange.grant.principal;
+  const mayBeOwn = ({ owner = name }: Lease): boolean => owner === name;
   await serveQuery(request, blocking, undefined, async () => {
-    const sessions: Lease[] = [];
+    let sessions: Lease[] = [];
+    let isFiltered = false;
     let after: LeaseId | undefined;
     do {
       const page = await request.calls.leases("list", { after, limit: pageLeases });
-      if (sessions.push(...page.leases.filter(isListed)) > listedMax)
+      if (sessions.push(...page.leases.filter(isListed)) > listedMax) isFiltered = true;
+      if (isFiltered) sessions = sessions.filter(mayBeOwn);
+      if (sessions.length > listedMax)
         throw new Problem("request_too_large", `a list may have at most ${listedMax} sessions`);
       after = page.next;
     } while (after !== undefined);
-    return sessions;
+    return { sessions, isFiltered };
   });
 }
 
@@ -91,13 +117,13 @@ async function serveQuery(
   request: CompatRequest,
   blocking: BlockingQueries,
   watched: LeaseId | undefined,
-  read: () => Promise<readonly Lease[]>,
+  read: () => Promise<Listed>,
 ): Promise<void> {
   const { exchange, calls } = request;
   const known = knownIndexOf(request);
   const waitMs = waitMsOf(request);
-  let sessions = await read();
-  if (known === indexOf(sessions)) {
+  let listed = await read();
+  if (known === indexOf(listed)) {
     exchange.disconnectOnRevocation();
     const isChanged = async (): Promise<boolean> => indexOf(await read()) !== known;
     await blocking.changed(
@@ -106,16 +132,17 @@ async function serveQuery(
       waitMs,
     );
     calls.restart();
-    sessions = await read();
+    listed = await read();
   }
-  exchange.json(200, queryHead(indexOf(sessions), 0), sessions.map(sessionJson));
+  const head = queryHead(indexOf(listed), 0) + (listed.isFiltered === true ? filteredHead : "");
+  exchange.json(200, head, listed.sessions.map(sessionJson));
 }
 
 /**
  * Sessions are in several shards and leave no trace when they end, so the index is derived from the list
  * itself. It changes with the list, but can decrease, which Consul's clients must tolerate.
  */
-function indexOf(sessions: readonly Lease[]): number {
+function indexOf({ sessions }: Listed): number {
   return sessions.reduce((newest, { revision }) => Math.max(newest, revision), 1) + sessions.length;
 }
 

@@ -49,9 +49,11 @@ export const errorTexts: Readonly<Record<Code, string>> = {
   standby:
     "The cluster is a standby: it serves reads, but accepts no writes. Send the write to the primary cluster, or promote this one with `kvorum promote`.",
   too_busy:
-    "Too many requests or bytes are in flight. Nothing was applied. Retry after `Retry-After`, with exponential backoff.",
+    "Too many requests or bytes are in flight. This attempt applied nothing, but an earlier one with the same `Idempotency-Key` may have. Retry after `Retry-After`, with exponential backoff.",
   rate_limited:
-    "The token has used its `requests_per_s` or `bytes_per_s`. Nothing was applied. Retry after `Retry-After`, or the more exact `retry_after_ms`. The rates hold for the whole cluster, so another node does not help.",
+    "The token has used its `requests_per_s` or `bytes_per_s`. This attempt applied nothing. Retry after `Retry-After`, or the more exact `retry_after_ms`. The rates hold for the whole cluster, so another node does not help.",
+  too_many_leases:
+    "The token has reached `max_leases_per_token` or `max_leases_per_file_token`, which count leases and Consul sessions. Revoke some, let them expire, or raise the limit with `kvorum config set`.",
   too_slow:
     "The server ended a stream because the client read nothing for a minute, or because slow clients held too much memory. Read faster or watch fewer keys, and resume after the last event received.",
   headers_too_large: "The headers exceed 64 KiB in total.",

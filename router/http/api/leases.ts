@@ -15,7 +15,7 @@ export const leaseResources = {
       headers: ["Idempotency-Key"],
       body: "NewLease",
       responses: { 201: "GrantedLease" },
-      codes: ["storage_full"],
+      codes: ["storage_full", "too_many_leases"],
     },
   },
   lease: {

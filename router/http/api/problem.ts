@@ -1,3 +1,4 @@
+import type { IncomingHttpHeaders } from "node:http";
 import { type Code, errorCodes, type Outcome } from "#proto";
 
 /** An error response (RFC 9457). Request parsers and handlers throw it, and the server sends it. */
@@ -35,13 +36,23 @@ export function problemJson(problem: Problem, requestId: string, outcome: Outcom
   return JSON.stringify(problemFields(problem, requestId, outcome));
 }
 
+/**
+ * Limits reject a write before its idempotency record is looked up, so an earlier attempt may have been
+ * applied (R24). `too_busy` is not listed, because released clients rely on its outcome.
+ */
+const limitCodes: readonly Code[] = ["keyspace_full", "rate_limited", "too_many_leases"];
+
+/** @param headers - of a write's request */
 export function problemFields(
   problem: Problem,
   requestId: string,
   outcome: Outcome | undefined,
+  headers: IncomingHttpHeaders = {},
 ): Readonly<Record<string, unknown>> {
   const { code, message, more } = problem;
   const { status, title, retryable } = errorCodes[code];
+  const mayBeRetry = (headers["idempotency-key"] ?? headers["kvorum-session"]) !== undefined;
+  const isInDoubt = outcome === "not_applied" && mayBeRetry && limitCodes.includes(code);
   return {
     type: `/docs/errors#${code}`,
     title,
@@ -52,6 +63,7 @@ export function problemFields(
     ...(more.retryAfterMs === undefined ? {} : { retry_after_ms: more.retryAfterMs }),
     request_id: requestId,
     ...(outcome === undefined ? {} : { outcome }),
+    ...(isInDoubt ? { outcome: "unknown", attempt_outcome: outcome } : {}),
     ...more.fields,
   };
 }

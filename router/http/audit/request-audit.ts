@@ -40,6 +40,8 @@ export interface AuditNote {
   readonly action?: string | undefined;
   /** The response has a cursor. */
   readonly isPartial?: boolean;
+  /** An earlier request has made the change, although the response is an error. */
+  readonly isReplay?: boolean;
 }
 
 /** @param address - the peer's address, as its socket has it */
@@ -54,6 +56,23 @@ export function plainAddress(address = ""): string {
 
 export function resultOfFailure(code: string, outcome: Outcome | undefined): AuditResult {
   return { outcome: outcome === "unknown" ? "unknown" : "failed", code };
+}
+
+const replayed: AuditResult = { outcome: "ok", code: "replayed" };
+
+/** The result of all requests of a restore. A success must not hide a failure, nor a failure the changes. */
+function joined(earlier: AuditTrail["entry"], latest: AuditResult): AuditResult {
+  if (earlier.outcome === "started") return latest;
+  const hasFailed = latest.outcome !== "ok";
+  if (earlier.outcome === "ok" && !hasFailed)
+    return { ...latest, code: earlier.code === latest.code ? latest.code : undefined };
+  const outcomes = [earlier.outcome, latest.outcome];
+  const outcome = outcomes.some((one) => one === "ok" || one === "partial")
+    ? "partial"
+    : outcomes.includes("unknown")
+      ? "unknown"
+      : "failed";
+  return { ...latest, outcome, code: hasFailed ? latest.code : earlier.code };
 }
 
 /**
@@ -117,12 +136,14 @@ export class RequestAudit {
 
   /** Ends the record. Called once, with the head of the response. */
   responded(status: number, head: string): void {
-    const { count, action, isPartial = false } = this.#note;
+    const { count, action, isPartial = false, isReplay = false } = this.#note;
     const code = head.includes("Idempotent-Replay: true") ? "replayed" : undefined;
     const outcome = status >= 400 ? "failed" : isPartial ? "partial" : "ok";
-    const result = { ...(this.#failure ?? { outcome, code }), count, action };
+    const result = { ...(isReplay ? replayed : (this.#failure ?? { outcome, code })), count, action };
     if (this.#trail !== undefined) {
-      this.#log.end(this.#trail, result, isPartial || this.#subject.series === "part");
+      const { type, series } = this.#subject;
+      const whole = type === "data" && series === "part" ? joined(this.#trail.entry, result) : result;
+      this.#log.end(this.#trail, whole, isPartial || series === "part");
     } else if (result.code === "forbidden") {
       const { by, address, protocol, operation, target } = this.#eventOf();
       this.#log.deny({ by, address, protocol }, operation, target);

@@ -68,7 +68,8 @@ export class Authenticator {
     if (stored !== undefined && stored.version === undefined)
       throw new Problem("unavailable", notLoadedText, { retryAfterMs: 1_000, outcome: "not_applied" });
     const found = stored?.find(digest);
-    if (found === undefined) throw unauthenticated("unknown token");
+    if (found === undefined)
+      throw unauthenticated("unknown token: it was revoked, or is not one of this cluster");
     if (found === "expired") throw unauthenticated("the token has expired, or was replaced by a rotation");
     stored?.recordUse(found);
     return this.#grantOf(found, digest);
@@ -84,6 +85,12 @@ export class Authenticator {
     if (digest === undefined) return grant;
     const now = grant.isStored === true ? this.#storedGrantOf(digest, isUse) : this.#ruleOf(digest);
     return now !== undefined && includesScopes(now, grant) ? now : undefined;
+  }
+
+  /** Whether the token that had `grant` is still valid, with whatever permissions. */
+  isValid({ digest, isStored }: Grant): boolean {
+    if (digest === undefined) return true;
+    return (isStored === true ? this.#storedGrantOf(digest, false) : this.#ruleOf(digest)) !== undefined;
   }
 
   /** Takes constant time, so that timing does not reveal which rule matched. */

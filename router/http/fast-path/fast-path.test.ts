@@ -542,7 +542,7 @@ describe("idle connections", () => {
       metrics,
       budget,
       unread,
-      tokens: { refresh: (grant: Grant) => grant },
+      tokens: { refresh: (grant: Grant) => grant, isValid: () => true },
       streams: new Set<never>(),
       accounts: new Accounts(),
       audit: {} as AuditLog,

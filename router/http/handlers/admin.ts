@@ -73,7 +73,10 @@ export class AdminHandlers {
       return;
     }
     if (isForTokens(exchange)) {
-      sendTokenRequest(request, timeoutMs, this.#options, (outcome) => this.#respond(exchange, outcome));
+      sendTokenRequest(request, timeoutMs, this.#options, (outcome, isReplay = false) => {
+        exchange.audit?.note({ isReplay });
+        this.#respond(exchange, outcome);
+      });
       return;
     }
     this.#options.router.admin(request, timeoutMs, (outcome) => {

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { type ApiType, isLeaseId, type LeaseId, type LeaseMember } from "#proto";
-import type { Failure, Lease, LeaseApi } from "#router/routing";
+import type { Failure, Lease, LeaseApi, LeaseOwner } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import {
   type AccessLevel,
@@ -65,7 +65,8 @@ export class LeaseHandlers {
         "bad_parameter",
         `field "ttl": the TTL of a lease must be at least ${leaseTtlMsMin}ms`,
       );
-    this.#router.leases.grant({ ttlMs, id: scopedKey(exchange), timeoutMs }, (outcome) => {
+    const intent = { ttlMs, id: scopedKey(exchange), owner: leaseOwnerOf(exchange.grant), timeoutMs };
+    this.#router.leases.grant(intent, (outcome) => {
       if (outcome.kind === "failed") return fail(exchange, outcome);
       const { id, expires } = leaseJson(outcome);
       exchange.json(201, `Location: /v1/leases/${id}\r\n`, { id, expires });
@@ -108,6 +109,10 @@ export class LeaseHandlers {
       else exchange.json(200, "", { deleted: outcome.existed });
     });
   }
+}
+
+export function leaseOwnerOf({ principal, isStored }: Grant): LeaseOwner {
+  return { name: principal.name, isStored: isStored === true };
 }
 
 /** The `mayDelete` of a revocation; undefined if the token is not restricted to some keys. */

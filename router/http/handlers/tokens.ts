@@ -18,13 +18,14 @@ const openServerWarning =
 /**
  * Sends a request for stored tokens. A creation or rotation gets a new secret, of which placement receives
  * only the digest.
+ * @param done - `isReplay`: the change was made, but the outcome is an error because its secret is lost
  * @throws Problem bad_parameter
  */
 export function sendTokenRequest(
   request: AdminRequest,
   timeoutMs: number,
   { router, random, authenticator }: TokenRequestOptions,
-  done: (outcome: AdminOutcome) => void,
+  done: (outcome: AdminOutcome, isReplay?: boolean) => void,
 ): void {
   const { operation, parameters } = request;
   const { name } = parameters;
@@ -46,7 +47,7 @@ export function sendTokenRequest(
     const { has_digest: hasDigest, ...token } = outcome.body as ApiType<"Token"> & { has_digest: boolean };
     if (!hasDigest) {
       const detail = `the change was made, but the token ${name} has the secret of another request, such as an earlier one with this Idempotency-Key, and no secret is stored; ${advice}`;
-      return done({ kind: "error", code: "conflict", detail, outcome: "unknown" });
+      return done({ kind: "error", code: "conflict", detail, outcome: "unknown" }, true);
     }
     const warnings = [...(token.warnings ?? []), ...(authenticator.requiresToken ? [] : [openServerWarning])];
     if (authenticator.hasFileToken(token.name))

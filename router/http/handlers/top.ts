@@ -1,6 +1,7 @@
 /** `GET /v1/top`: the part of the cluster's traffic that the request's token may see. @module */
 import { isUtf8 } from "node:buffer";
 import type { ApiType, KeyHead, TokenRate } from "#proto";
+import { rounded } from "#runtime";
 import { plainAddress } from "../audit/request-audit.ts";
 import { allows, type Grant } from "../auth/access.ts";
 import { jsonOfBytes } from "../request/byte-values.ts";
@@ -88,8 +89,4 @@ function tokenJson(token: BusyToken, showsAddress: boolean): ApiType<"TopToken">
         }
       : {}),
   };
-}
-
-function rounded(value: number): number {
-  return Number(value.toFixed(3));
 }

@@ -94,7 +94,10 @@ export class WatchStream implements WatchListener {
   ended(code: Code, detail: string): void {
     const retryAfterMs = code === "unavailable" ? { retryAfterMs: 1_000 } : {};
     const named = code === "bad_parameter" ? `${this.#options.source}: ${detail}` : detail;
-    const problem = new Problem(code, named, retryAfterMs);
+    this.#fail(new Problem(code, named, retryAfterMs));
+  }
+
+  #fail(problem: Problem): void {
     if (!this.#isOpen) {
       this.#exchange.fail(problem);
       this.#release();
@@ -130,9 +133,14 @@ export class WatchStream implements WatchListener {
       "X-Accel-Buffering: no",
       "",
     ];
+    // Opening checks the token after the head is sent, so its error must already become an event.
+    this.#isOpen = true;
+    this.#exchange.onTokenEnd = (problem) => {
+      if (!this.#isEnded) this.#fail(problem);
+    };
     this.#isOpen = this.#exchange.open(200, head.join("\r\n") + shardsHead(this.#watch?.shards ?? []));
     this.#exchange.whenClientEnds(() => this.end("bad_request", clientEndedText));
-    return this.#isOpen;
+    return this.#isOpen && !this.#isEnded;
   }
 
   #release(): void {

@@ -39,7 +39,7 @@ export interface ExchangeOptions {
   readonly slowLog?: SlowLog | undefined;
   readonly budget: BodyBudget;
   readonly unread: UnreadResponses;
-  readonly tokens: Pick<Authenticator, "refresh">;
+  readonly tokens: Pick<Authenticator, "refresh" | "isValid">;
   /** Open streams and long polls. */
   readonly streams: Set<OpenStream>;
   /** Set while the server shuts down. Every response then closes its connection. */
@@ -47,7 +47,7 @@ export interface ExchangeOptions {
 }
 
 export interface OpenStream {
-  /** Destroys its connection if its token has ended or lost a permission. The client can reconnect. */
+  /** Ends it if its token has ended or lost a permission. The client can reconnect. */
   checkToken(): void;
 }
 
@@ -272,7 +272,7 @@ export abstract class Exchange implements AccountedRequest {
     this.#failedOutcome = this.#outcomeOf(problem);
     this.audit?.failed(code, this.#failedOutcome);
     const status = this.statusOf?.(code) ?? errorCodes[code].status;
-    const fields = problemFields(problem, this.requestId, this.#failedOutcome);
+    const fields = problemFields(problem, this.requestId, this.#failedOutcome, this.headers);
     this.respond(status, head, JSON.stringify({ ...fields, status }));
   }
 

@@ -193,7 +193,9 @@ export class HttpListener {
     app.setErrorHandler((error, request, reply) => {
       reply.hijack();
       const exchange = exchangeOf(request);
-      if (error instanceof Problem && error.code === "unauthenticated") {
+      // The dashboard finds out in this way whether it must show its sign-in page.
+      const isProbe = exchange.target.name === "access" && exchange.authorization === undefined;
+      if (error instanceof Problem && error.code === "unauthenticated" && !isProbe) {
         const [protocol, address] = [
           this.#service.protocol ?? "http",
           plainAddress(exchange.address),

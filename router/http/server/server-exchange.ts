@@ -1,5 +1,6 @@
 import { IncomingMessage, ServerResponse } from "node:http";
 import { Socket } from "node:net";
+import { Problem } from "../api/problem.ts";
 import { chunkOf } from "../request/byte-values.ts";
 import type { Target } from "../request/target.ts";
 import { Exchange, type ExchangeOptions, type OpenStream, type RequestFields } from "./exchange.ts";
@@ -25,6 +26,8 @@ export class ServerExchange extends Exchange implements OpenStream {
   request: IncomingMessage;
   response: ServerResponse;
   authorization: string | undefined = undefined;
+  /** Ends the stream with this error if its token ends. Without it, the connection is destroyed. */
+  onTokenEnd: ((problem: Problem) => void) | undefined = undefined;
   readonly #unread: UnreadResponses;
   readonly #streams: Set<OpenStream>;
   readonly #tokens: ExchangeOptions["tokens"];
@@ -123,8 +126,20 @@ export class ServerExchange extends Exchange implements OpenStream {
 
   checkToken(): void {
     const grant = this.#tokens.refresh(this.grant);
-    if (grant === undefined) this.disconnect();
-    else this.grant = grant;
+    if (grant !== undefined) this.grant = grant;
+    else if (this.onTokenEnd === undefined) this.disconnect();
+    else {
+      const { socket } = this.request;
+      this.#streams.delete(this);
+      this.response.once("finish", () => socket.destroy());
+      // A client may have a new token by now, or need only the remaining permissions, so it should reconnect.
+      const more = { fields: { retryable: true } };
+      this.onTokenEnd(
+        this.#tokens.isValid(this.grant)
+          ? new Problem("forbidden", "the token has lost a permission", more)
+          : new Problem("unauthenticated", "the token was revoked or replaced, or has expired", more),
+      );
+    }
   }
 
   disconnect(): void {

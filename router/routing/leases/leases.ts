@@ -7,30 +7,32 @@ import {
   type LeaseId,
   type LeaseMember,
   leaseIdOfHex,
-  leaseOfRowKey,
+  leaseOwnersSince,
   leaseRowKey,
   leasesSince,
   lifetimeOf,
   type StoredValue,
-  systemKeyspace,
 } from "#proto";
 import type { Random } from "#runtime";
-import type { Failure, ScanOutcome, TxnOutcome } from "../outcome.ts";
-import { type Procedure, ProcedureFailure, rejection, run, wait } from "../procedure.ts";
-import type { KeyRange } from "../routes/route-map.ts";
+import type { Failure, TxnOutcome } from "../outcome.ts";
+import { isFailure, type Procedure, rejection, run, wait } from "../procedure.ts";
 import { standbyFailure } from "../standby/gate.ts";
 import type { TxnIntent } from "../txn.ts";
 import { Attacher, noSuchLeaseText } from "./attach.ts";
 import { Calls, type LeaseBackend } from "./calls.ts";
+import { LeaseLimit, type LeaseOwner } from "./limit.ts";
 import { checkMembers, readMembers } from "./members.ts";
 import { Pruner } from "./pruner.ts";
 import { Reaper } from "./reaper.ts";
 import { decodeLease, encodeLease, type Lease, leaseRange } from "./rows.ts";
+import { scanRows } from "./scan-rows.ts";
 import { SharedReads } from "./shared-reads.ts";
 
 export interface GrantIntent extends Pick<Lease, "ttlMs" | "session"> {
   /** How long the lease's keys stay in lock delay after it has ended. Default: 0. */
   readonly lockDelayMs?: number;
+  /** Without it, no limit applies to the lease. */
+  readonly owner?: LeaseOwner;
   /** Idempotency key: a retry returns the same lease. */
   readonly id?: string | undefined;
   readonly timeoutMs: number;
@@ -87,14 +89,12 @@ export type LeaseApi = Pick<
   "grant" | "renew" | "revoke" | "find" | "show" | "list" | "stats" | "pendingCleanups"
 >;
 
-const pageRowsMax = 1_000;
-const pageBytesMax = 4 * 2 ** 20;
-
 /** Grants, renews and revokes leases, which are rows of the internal keyspace (ADR 31). */
 export class Leases {
   readonly stats: LeaseStats = { granted: 0, renewed: 0, revoked: 0 };
   readonly reaper: Reaper;
   readonly pruner: Pruner;
+  readonly limit: LeaseLimit;
   readonly #options: LeasesOptions;
   readonly #attacher: Attacher;
 
@@ -103,6 +103,7 @@ export class Leases {
     const reads = new SharedReads(options);
     this.reaper = new Reaper(options, reads);
     this.pruner = new Pruner(options, reads);
+    this.limit = new LeaseLimit(options);
     this.#attacher = new Attacher(this.pruner, options.clusterVersion);
   }
 
@@ -166,22 +167,25 @@ export class Leases {
     done(rejection("unavailable", detail).failure);
   }
 
-  *#grant(calls: Calls, { ttlMs, session, lockDelayMs = 0, id }: GrantIntent): Procedure<GrantOutcome> {
+  *#grant(calls: Calls, intent: GrantIntent): Procedure<GrantOutcome> {
+    const { id } = intent;
     const lease =
       id === undefined ? leaseIdOfHex(this.#options.random.hex(16)) : yield* leaseIdFor(calls, id);
-    const key = leaseRowKey("lease", lease);
-    const members = encodeLeaseMembers({ lockDelayMs, prunedTo: 0, members: [] });
-    const put = { kind: "put", contentType: "" } as const;
-    const ops = [
-      { ...put, key, value: encodeLease({ ttlMs, session }), lifetime: lifetimeOf(ttlMs) },
-      { ...put, key: leaseRowKey("members", lease), value: members },
-      { kind: "get", key } as const,
-    ];
-    const result = yield* calls.execute({ then: ops }, id);
-    const row = result.kind === "applied" ? result.results.at(-1) : undefined;
-    if (row?.kind !== "found") throw rejection("internal", "the shard did not create the lease");
+    // An older router would not recognise its retry of a grant that names an owner.
+    const owner = this.#options.clusterVersion() >= leaseOwnersSince ? intent.owner : undefined;
+    const excess = owner && (yield* this.limit.take(owner, lease, calls.leftMs));
+    // The lease that has reached the limit may be this one, from an attempt whose response was lost.
+    if (excess !== undefined && (id === undefined || (yield* findLease(calls, lease)) === undefined))
+      return excess;
+    let outcome = yield* attempt(createLease(calls, lease, intent, owner?.name));
+    if (isFailure(outcome) && outcome.code === "idempotency_conflict") {
+      // The first attempt may have had another token of the same scope, or have named no owner.
+      outcome = yield* attempt(repeatGrant(calls, lease, intent));
+    }
+    this.limit.settle(lease, !isFailure(outcome) || outcome.outcome !== "not_applied");
+    if (isFailure(outcome)) return outcome;
     this.stats.granted++;
-    return { kind: "granted", ...decodeLease(lease, row.stored) };
+    return { kind: "granted", ...decodeLease(lease, outcome) };
   }
 
   *#renew(calls: Calls, lease: LeaseId): Procedure<RenewOutcome> {
@@ -222,15 +226,50 @@ function* leaseIdFor(calls: Calls, id: string): Procedure<LeaseId> {
   return leaseIdOfHex(tag + digest(`${drawn.revision} ${id}`).slice(0, 24));
 }
 
-function* find(calls: Calls, lease: LeaseId): Procedure<FindOutcome> {
+/** Writes both rows. @returns the lease's row */
+function* createLease(
+  calls: Calls,
+  lease: LeaseId,
+  { ttlMs, session, lockDelayMs = 0, id }: GrantIntent,
+  owner: string | undefined,
+): Procedure<StoredValue> {
+  const key = leaseRowKey("lease", lease);
+  const members = encodeLeaseMembers({ lockDelayMs, prunedTo: 0, members: [] });
+  const put = { kind: "put", contentType: "" } as const;
+  const ops = [
+    { ...put, key, value: encodeLease({ ttlMs, session, owner }), lifetime: lifetimeOf(ttlMs) },
+    { ...put, key: leaseRowKey("members", lease), value: members },
+    { kind: "get", key } as const,
+  ];
+  const result = yield* calls.execute({ then: ops }, id);
+  const row = result.kind === "applied" ? result.results.at(-1) : undefined;
+  if (row?.kind !== "found") throw rejection("internal", "the shard did not create the lease");
+  return row.stored;
+}
+
+/** Sends a grant with the owner of its lease, so that it matches the record of the first attempt. */
+function* repeatGrant(calls: Calls, lease: LeaseId, intent: GrantIntent): Procedure<StoredValue> {
+  return yield* createLease(calls, lease, intent, (yield* findLease(calls, lease))?.owner);
+}
+
+/** Returns a procedure's failure, instead of ending its caller with it. */
+function attempt<Result>(procedure: Procedure<Result>): Procedure<Result | Failure> {
+  return wait((done) => run<Result>(procedure, done));
+}
+
+function* findLease(calls: Calls, lease: LeaseId): Procedure<Lease | undefined> {
   const row = yield* calls.read(leaseRowKey("lease", lease));
-  return { kind: "read", found: row && decodeLease(lease, row) };
+  return row && decodeLease(lease, row);
+}
+
+function* find(calls: Calls, lease: LeaseId): Procedure<FindOutcome> {
+  return { kind: "read", found: yield* findLease(calls, lease) };
 }
 
 function* readLease(calls: Calls, lease: LeaseId): Procedure<Lease> {
-  const row = yield* calls.read(leaseRowKey("lease", lease));
-  if (row === undefined) throw rejection("no_such_lease", noSuchLeaseText(lease));
-  return decodeLease(lease, row);
+  const found = yield* findLease(calls, lease);
+  if (found === undefined) throw rejection("no_such_lease", noSuchLeaseText(lease));
+  return found;
 }
 
 /** Deletes the lease's row; with `mayDelete`, only if the checked list is unchanged. True if it existed. */
@@ -282,37 +321,4 @@ function* list(calls: Calls, { after, limit, countsKeys }: ListIntent): Procedur
     leases: leases.map((one) => ({ ...one, keyCount: counts.get(one.lease) ?? 0 })),
     next,
   };
-}
-
-/** Passes up to `limit` rows of one kind to `take`. @returns whether the range may have more */
-function* scanRows(
-  calls: Calls,
-  kind: "lease" | "members",
-  range: KeyRange,
-  limit: number,
-  take: (lease: LeaseId, row: StoredValue) => void,
-): Procedure<boolean> {
-  let start: Uint8Array | undefined = range.start;
-  for (let left = limit; start !== undefined && left > 0; ) {
-    const intent = {
-      keyspace: systemKeyspace,
-      range: { start, end: range.end },
-      reverse: false,
-      keysOnly: false,
-      limit: Math.min(left, pageRowsMax),
-      maxBytes: pageBytesMax,
-      timeoutMs: calls.timeoutMs(),
-      consistency: "linearizable",
-    } as const;
-    const page: ScanOutcome = yield* wait<ScanOutcome>((done) => calls.backend.scan(intent, done));
-    if (page.kind === "failed") throw new ProcedureFailure(page);
-    for (const { key, stored } of page.items) {
-      const lease = leaseOfRowKey(kind, key);
-      if (lease === undefined) continue;
-      take(lease, stored);
-      left -= 1;
-    }
-    start = page.rest;
-  }
-  return start !== undefined;
 }

@@ -26,11 +26,17 @@ export interface Lease {
   readonly expiresMs?: number | undefined;
   /** The attributes of a Consul session, which are opaque here. Absent for other leases. */
   readonly session?: string | undefined;
+  /** The principal that was granted it. Absent if that was before `leaseOwnersSince`. */
+  readonly owner?: string | undefined;
 }
 
 /** The value of a lease's `lease` row. */
-export function encodeLease({ ttlMs, session }: Pick<Lease, "ttlMs" | "session">): Uint8Array {
-  return encode([ttlMs ?? null, session ?? null]);
+export function encodeLease({
+  ttlMs,
+  session,
+  owner,
+}: Pick<Lease, "ttlMs" | "session" | "owner">): Uint8Array {
+  return encode([ttlMs ?? null, session ?? null, ...(owner === undefined ? [] : [owner])]);
 }
 
 /** @throws ProtocolError */
@@ -42,6 +48,7 @@ export function decodeLease(lease: LeaseId, { value, revision, expiresMs }: Stor
     expiresMs,
     ttlMs: f.optional((r) => r.integer(1)),
     session: f.optional((r) => r.text()),
+    owner: f.optional((r) => r.text()),
   };
 }
 
