@@ -103,6 +103,21 @@ it("a certificate lasts 825 days, and is renewed under the same authority", asyn
   });
 });
 
+it("a Secret from another authority is rejected, until it has the present one or downtime is accepted", async () => {
+  await install("tls.enabled=true");
+  const own = (await secret("tls"))["ca.crt"]!;
+  const other = plane.certificate;
+  await plane.call("POST", "secrets", { metadata: { name: "other" }, stringData: { "ca.crt": other } });
+  await expect(upgrade("tls.existingSecret=other")).rejects.toThrow("with another authority");
+  expect(await upgrade("tls.existingSecret=other,acceptDowntime=true")).toContain("Set it to false");
+  const back = "tls.existingSecret=,acceptDowntime=false";
+  await expect(upgrade(back)).rejects.toThrow("with another authority");
+  await plane.call("PATCH", "secrets/other", {
+    stringData: { "ca.crt": other + own.replaceAll("\n", "\r\n") },
+  });
+  expect(await upgrade(back)).not.toContain("acceptDowntime");
+});
+
 it("an unsafe change is rejected with the reason, and the volumes grow by the guide's steps", async () => {
   await install("replicaCount=5");
   await plane.call("POST", "secrets", { metadata: { name: "other" }, stringData: { "nats-token": "other" } });

@@ -5,7 +5,7 @@ const nowMs = 1_000_000;
 
 /**
  * Each letter is a pod, in upper case if it is up to date: r is ready, j has just become ready, u is unready,
- * l has long been unready, c crashes, s stops, and - is missing.
+ * l has long been unready, c crashes, b runs between two crashes, s stops, and - is missing.
  * @param {string} name
  * @param {string} letters
  * @returns {import("../../deploy/helm/kvorum/files/scripts/rollout.mjs").Group}
@@ -19,7 +19,8 @@ function groupOf(name, letters) {
     const conditions = [
       { type: "Ready", status: "rjs".includes(kind) ? "True" : "False", lastTransitionTime },
     ];
-    const status = { conditions, containerStatuses: [{ state: kind === "c" ? {} : { running: {} } }] };
+    const container = { state: kind === "c" ? {} : { running: {} }, restartCount: Number(kind === "b") };
+    const status = { conditions, containerStatuses: [container] };
     const deletion = kind === "s" ? { deletionTimestamp: lastTransitionTime } : {};
     return kind === "-"
       ? []
@@ -45,6 +46,14 @@ it.each([
   ["rrr", "rrs", false, "wait"],
   ["RRU", "rrr", false, "wait"],
   ["crr", "rrr", true, "delete node-0"],
+  ["rcC", "rrr", true, "wait"],
+  ["rcB", "rrr", true, "wait"],
+  ["rc-", "rrr", true, "wait"],
+  ["rcs", "rrr", true, "wait"],
+  ["rrC", "c", true, "wait"],
+  ["rcU", "rrr", true, "delete node-1"],
+  ["cRC", "rrr", true, "delete node-0"],
+  ["ccC", "rrr", true, "delete node-1"],
   ["urr", "rrr", false, "delete node-0"],
   ["urr", "rrr", true, "wait"],
   ["urr", "rrs", false, "wait"],

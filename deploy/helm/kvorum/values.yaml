@@ -11,7 +11,7 @@ imagePullSecrets: []
 replicaCount: 3
 # Whether a cluster with one replica of each key gets three, once it has three nodes. This happens once.
 raiseReplicas: true
-# Permits a change of `tls.enabled` or of the NATS token, and a scale-down to fewer than three zones.
+# Permits a change of `tls.enabled`, the authority or the NATS token, and a scale-down to fewer than three zones.
 acceptDowntime: false
 # Whether the API server itself rejects an unprepared scale-down. It needs Kubernetes 1.30 and the right to create a
 # ValidatingAdmissionPolicy. `auto` adds it only under `helm template`, whose output may be applied without hooks.

@@ -71,6 +71,16 @@
 {{- if and $old $new (ne (get $old "nats-token") (get $new "nats-token")) }}
 {{- fail (printf "auth.existingSecret: restarted nodes could not reach the others with another nats-token: copy that of %s, or set acceptDowntime=true" $mounted.auth) }}
 {{- end }}
+{{- if $mounted.tls }}
+{{- $oldTls := (lookup "v1" "Secret" .Release.Namespace $mounted.tls).data | default dict }}
+{{- $newTls := (include "kvorum.secrets" . | fromJson).tls | default (lookup "v1" "Secret" .Release.Namespace (include "kvorum.tlsSecret" .)).data }}
+{{- $authorities := regexFindAll "BEGINCERTIFICATE-----[^-]+" (get $oldTls "ca.crt" | b64dec | nospace) -1 }}
+{{- $isShared := or (not $authorities) (not $newTls) }}
+{{- range $authorities }}{{ $isShared = or $isShared (get $newTls "ca.crt" | b64dec | nospace | contains .) }}{{ end }}
+{{- if not $isShared }}
+{{- fail (printf "tls.existingSecret: restarted nodes could not reach the others with another authority: put both authorities into ca.crt of %s and of %s, or set acceptDowntime=true" $mounted.tls (include "kvorum.tlsSecret" .)) }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- /* Helm deletes an object that leaves the release, unless it is marked. */}}

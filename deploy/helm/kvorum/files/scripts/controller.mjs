@@ -19,11 +19,11 @@ import {
 import {
   cluster,
   clusterName,
-  listOwn,
   mark,
   marks,
   members,
   ordinalOf,
+  podsOf,
   statefulSet,
   takeOverUpdates,
 } from "./release.mjs";
@@ -41,7 +41,7 @@ async function groupOf(name, component) {
   if (set?.metadata.annotations?.["kvorum/checksum"] !== variable("CHECKSUM"))
     throw new Error(`the StatefulSet ${name} does not have this release's values yet`);
   await takeOverUpdates(set);
-  return { set, pods: await listOwn("pods", component) };
+  return { set, pods: await podsOf(component) };
 }
 
 /** @param {string} node */

@@ -11,13 +11,13 @@ import { admin, adminList, log, messageOf, Rejection, variable } from "./api.mjs
 import {
   cluster,
   clusterName,
-  listOwn,
   mark,
   marks,
   members,
   ordinalOf,
   statefulSet,
   takeOverUpdates,
+  volumeOrdinals,
 } from "./release.mjs";
 
 /**
@@ -90,29 +90,36 @@ async function checkRoom(all) {
     );
 }
 
-/** Moves all replicas off one node. The operation continues if this process ends. @param {string} name */
-async function decommission(name) {
-  let reported = -1;
-  const isDone = async () => {
-    /** @type {Member} */
-    const { membership, replicas } = await admin("GET", `nodes/${name}`);
-    if (membership === "decommissioned" && replicas === 0) return true;
-    if (membership !== "decommissioning") await admin("POST", `nodes/${name}/decommission`);
-    if (replicas !== reported) log(`decommissioning ${name}: ${replicas} replicas are left`);
-    reported = replicas;
-    return false;
+/**
+ * Decommissions the leaving nodes one by one. Each turn lists them anew, because a pod of a recent scale-up
+ * may join meanwhile, and receive the others' replicas. An operation continues if this process ends.
+ */
+async function emptyLeavingNodes() {
+  let reported = "";
+  const turn = async () => {
+    const left = (await members())
+      .filter(({ name }) => ordinalOf(name) >= count)
+      .filter(({ membership, replicas }) => membership !== "decommissioned" || replicas > 0)
+      .sort((a, b) => ordinalOf(b.name) - ordinalOf(a.name));
+    const set = await statefulSet(clusterName());
+    if (set?.metadata.annotations?.[marks.target] !== `${count}`) return "superseded";
+    const node = left.find(({ membership }) => membership === "decommissioning") ?? left[0];
+    if (node === undefined) return "done";
+    if (node.membership !== "decommissioning") await admin("POST", `nodes/${node.name}/decommission`);
+    const line = `decommissioning ${node.name}: ${node.replicas} replicas are left`;
+    if (line !== reported) log(line);
+    reported = line;
+    return "moving";
   };
-  for (; ; await sleep(1_000)) {
-    const set = await retry(() => statefulSet(clusterName()));
-    if (set?.metadata.annotations?.[marks.leaving] !== `${count}`)
-      throw new Error("a later upgrade or rollback has another replicaCount");
-    if (await retry(isDone)) return;
+  for (let state = await retry(turn); state !== "done"; state = await retry(turn)) {
+    if (state === "superseded") throw new Error("a later upgrade or rollback has another replicaCount");
+    await sleep(1_000);
   }
 }
 
-/** Takes back the nodes that an earlier scale-down has emptied. @param {Member[]} all @param {number} from */
-async function recommission(all, from) {
-  for (const { name, membership } of all) {
+/** Takes back the nodes that an earlier scale-down has emptied. @param {number} from */
+async function recommission(from) {
+  for (const { name, membership } of await members()) {
     if (ordinalOf(name) < from || ordinalOf(name) >= count || !membership.startsWith("decommission"))
       continue;
     await admin("POST", `nodes/${name}/recommission`);
@@ -133,6 +140,8 @@ async function scale({ spec: { replicas: live }, metadata: { annotations = {} } 
   const returning = volumes.filter((ordinal) => ordinal >= live && ordinal < count);
   const leavingFrom = Number(annotations[marks.leaving] ?? live);
   if (count >= live && returning.length === 0 && !(marks.leaving in annotations)) return;
+  // The Job of an upgrade that has timed out may still run, and must not undo what follows.
+  await mark({ [marks.target]: `${count}`, [marks.empty]: null });
   const all = await retry(members).catch(async (error) => {
     // More pods may be what restores the quorum, and a pod without a volume has never run.
     if (count >= live || volumes.every((ordinal) => ordinal < count)) return undefined;
@@ -142,44 +151,37 @@ async function scale({ spec: { replicas: live }, metadata: { annotations = {} } 
         : `nodes can be decommissioned only while the cluster responds: ${messageOf(error)}`,
     );
   });
-  if (all === undefined)
-    return mark({
-      [marks.empty]: count < live ? `${count}` : null,
-      ...(count < live && { [marks.leaving]: `${count}` }),
-    });
+  if (all === undefined) {
+    if (count < live) await mark({ [marks.leaving]: `${count}`, [marks.empty]: `${count}` });
+    return;
+  }
   const orphan = returning.find((ordinal) => all.every(({ name }) => ordinalOf(name) !== ordinal));
   if (orphan !== undefined)
     throw new Error(
       `the claim data-${clusterName()}-${orphan} belongs to no node of the cluster, and a removed node cannot start again: delete the claim`,
     );
-  await mark({ [marks.empty]: null });
-  if (count >= live) await mark({ [marks.leaving]: null });
-  await recommission(all, Math.min(leavingFrom, live));
-  if (count >= live) return;
-  const leaving = all.filter(({ name }) => ordinalOf(name) >= count);
-  if (leaving.length > 0) await retry(async () => checkRoom(await members()));
+  // The mark stays until this has succeeded, because without it the next upgrade would skip the hook.
+  await retry(() => recommission(Math.min(leavingFrom, live)));
+  if (count >= live) return mark({ [marks.leaving]: null });
+  if (all.some(({ name }) => ordinalOf(name) >= count)) await retry(async () => checkRoom(await members()));
   await mark({ [marks.leaving]: `${count}` });
-  for (const { name } of leaving.sort((a, b) => ordinalOf(b.name) - ordinalOf(a.name)))
-    await decommission(name);
+  await emptyLeavingNodes();
   await mark({ [marks.empty]: `${count}` });
 }
 
 async function prepare() {
   const set = await retry(() => statefulSet(clusterName()));
-  /** @type {import("./release.mjs").Claim[]} */
-  const claims = await retry(() => listOwn("persistentvolumeclaims", "node"));
-  const volumes = claims
-    .filter(({ metadata, status }) => status.phase === "Bound" && metadata.deletionTimestamp === undefined)
-    .map(({ metadata }) => ordinalOf(metadata.name));
-  if (set !== undefined) checkValues(set);
-  for (const name of [clusterName(), `${clusterName()}-nats`])
-    await retry(() => statefulSet(name).then((each) => each && takeOverUpdates(each)));
-  if (set !== undefined && set.spec.replicas > 0) return scale(set, volumes);
+  const volumes = await retry(volumeOrdinals);
   const needed = Math.max(...volumes) + 1;
-  if (needed > count)
+  if (set !== undefined) checkValues(set);
+  if (set !== undefined && set.spec.replicas > 0) await scale(set, volumes);
+  else if (needed > count)
     throw new Error(
       `the volumes of ${needed} nodes exist: start with replicaCount=${needed}, and lower it afterwards`,
     );
+  // This comes last: after a rejection, a release of an earlier chart has no controller to restart its pods.
+  for (const name of [clusterName(), `${clusterName()}-nats`])
+    await retry(() => statefulSet(name).then((each) => each && takeOverUpdates(each)));
 }
 
 process.on("SIGTERM", () => process.exit(1));

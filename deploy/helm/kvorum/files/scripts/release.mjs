@@ -23,8 +23,9 @@ import { admin, adminList, kubernetes, undefinedIfNotFound, variable } from "./a
  *
  * @typedef {object} Pod
  * @property {Metadata} metadata
- * @property {{ conditions?: Condition[], containerStatuses?: { state: { running?: object } }[] }} status
+ * @property {{ conditions?: Condition[], containerStatuses?: Container[] }} status
  *
+ * @typedef {{ state: { running?: object }, restartCount: number }} Container
  * @typedef {{ type: string, status: string, lastTransitionTime: string }} Condition
  * @typedef {{ metadata: Metadata, status: { phase?: string } }} Claim
  *
@@ -44,6 +45,8 @@ import { admin, adminList, kubernetes, undefinedIfNotFound, variable } from "./a
 
 /** The state of the scripts, as annotations of the nodes' StatefulSet. Helm leaves them alone. */
 export const marks = {
+  /** The `replicaCount` of the latest hook that had work to do. A hook with another count stops. */
+  target: "kvorum/target-count",
   /** Nodes from this ordinal on are being decommissioned for a lower `replicaCount`. */
   leaving: "kvorum/leaving-from",
   /** Nodes from this ordinal on hold nothing. The admission policy permits this number of pods. */
@@ -92,22 +95,23 @@ export async function mark(annotations) {
   await kubernetes("PATCH", "apis/apps/v1", `statefulsets/${clusterName()}`, { metadata: { annotations } });
 }
 
-/**
- * @template T
- * @param {"pods" | "persistentvolumeclaims"} kind
- * @param {"node" | "nats"} component
- * @returns {Promise<T[]>}
- */
-export async function listOwn(kind, component) {
+/** @param {"node" | "nats"} component */
+export async function podsOf(component) {
   const labels = { name: "kvorum", instance: variable("RELEASE"), component };
   const selector = Object.entries(labels).map(([key, value]) => `app.kubernetes.io/${key}=${value}`);
-  /** @type {{ items: T[] }} */
-  const list = await kubernetes(
-    "GET",
-    "api/v1",
-    `${kind}?labelSelector=${encodeURIComponent(`${selector}`)}`,
-  );
+  /** @type {{ items: Pod[] }} */
+  const list = await kubernetes("GET", "api/v1", `pods?labelSelector=${encodeURIComponent(`${selector}`)}`);
   return list.items;
+}
+
+/** Goes by name, as the StatefulSet does: a claim that an operator has created or restored has no labels. */
+export async function volumeOrdinals() {
+  /** @type {{ items: Claim[] }} */
+  const { items } = await kubernetes("GET", "api/v1", "persistentvolumeclaims");
+  return items
+    .filter(({ metadata, status }) => status.phase === "Bound" && metadata.deletionTimestamp === undefined)
+    .filter(({ metadata }) => metadata.name.startsWith("data-"))
+    .map(({ metadata }) => ordinalOf(metadata.name));
 }
 
 /** @returns {Promise<Member[]>} */

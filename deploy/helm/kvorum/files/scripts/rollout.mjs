@@ -41,6 +41,21 @@ function outdatedOf({ set, pods }) {
     .sort((a, b) => b.metadata.name.localeCompare(a.metadata.name, "en", { numeric: true }));
 }
 
+/**
+ * Whether the change may be unable to run: no updated pod is ready, and one is on its way or has failed. One
+ * that runs and is not ready may only lack a quorum.
+ * @param {Group} group
+ */
+function isUnproven(group) {
+  const outdated = outdatedOf(group);
+  const others = group.pods.filter((pod) => !outdated.includes(pod));
+  const isSuspect = (/** @type {Pod} */ pod) =>
+    pod.metadata.deletionTimestamp !== undefined ||
+    !isRunning(pod) ||
+    pod.status.containerStatuses?.some(({ restartCount }) => restartCount > 0);
+  return !others.some(isReady) && (group.pods.length < group.set.spec.replicas || others.some(isSuspect));
+}
+
 /** @param {Group} group @param {number} nowMs */
 function whyUnsettled({ set, pods }, nowMs) {
   const { replicas, minReadySeconds = 0 } = set.spec;
@@ -66,7 +81,13 @@ export async function nextStep(nodes, nats, nowMs, whyNeeded) {
   // The change may be the cure for a pod that is not ready, so it must not wait for that pod.
   const isAnyStopping = [...nodes.pods, ...nats.pods].some(({ metadata }) => metadata.deletionTimestamp);
   for (const pod of outdated.filter((each) => !isReady(each))) {
-    if (!isRunning(pod) || isInOutage(nodes, nowMs)) return { kind: "delete", pod };
+    if (isInOutage(nodes, nowMs)) return { kind: "delete", pod };
+    // The pod may recover as it is, but not with a bad image.
+    if ([nodes, nats].some(isUnproven)) {
+      const why = `${pod.metadata.name} is kept until an updated pod runs: delete it if the change repairs it`;
+      return { kind: "wait", why };
+    }
+    if (!isRunning(pod)) return { kind: "delete", pod };
     if (!isAnyStopping && (nats.pods.includes(pod) || (await whyNeeded(pod.metadata.name)) === undefined))
       return { kind: "delete", pod };
   }
