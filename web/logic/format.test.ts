@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { KvorumError } from "#client";
-import { bytes, duration, errorText, names, percent, rate } from "./format.ts";
+import { bytes, duration, errorText, names, percent, rate, time } from "./format.ts";
 import { hrefOf, parseRoute } from "./route.ts";
 
 it("formats numbers with few digits, and an unknown one as a dash", () => {
@@ -34,4 +34,13 @@ it.each(["a b+c&d=#?%", '"\\\n', "\udcff", "<img src=x>"])("a link holds the key
 it("a damaged link opens its page", () => {
   expect(parseRoute('#/data?key="&prefix=%')).toEqual({ page: "data", parameters: { prefix: "%" } });
   expect(parseRoute("")).toEqual({ page: "", parameters: {} });
+});
+
+it("shows the date of another day, and the year of another year", () => {
+  const at = (year: number, day: number): number => new Date(year, 2, day, 9).getTime();
+  expect([at(2030, 5), at(2030, 4), at(2029, 4)].map((ms) => time(ms, at(2030, 5)))).toEqual([
+    "09:00:00",
+    "4 Mar 09:00:00",
+    "4 Mar 2029 09:00:00",
+  ]);
 });

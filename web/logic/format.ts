@@ -46,12 +46,14 @@ export function percent(share: Maybe): string {
   return share == null ? unknown : `${Number((share * 100).toFixed(share > 0.99 && share < 1 ? 1 : 0))}%`;
 }
 
-/** The local time of day, with the date if that is not today. */
+/** The local time of day, with the date if that is not today, and the year if it is another. */
 export function time(at: number | string, nowMs: number = Date.now()): string {
   const date = new Date(at);
   const clock = date.toLocaleTimeString("en-GB");
-  if (date.toDateString() === new Date(nowMs).toDateString()) return clock;
-  return `${date.toLocaleDateString("en-GB", { day: "numeric", month: "short" })} ${clock}`;
+  const now = new Date(nowMs);
+  if (date.toDateString() === now.toDateString()) return clock;
+  const year = date.getFullYear() === now.getFullYear() ? undefined : "numeric";
+  return `${date.toLocaleDateString("en-GB", { day: "numeric", month: "short", year })} ${clock}`;
 }
 
 /** When a key was last written. Revisions follow the leader's wall clock, in µs. */

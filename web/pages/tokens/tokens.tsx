@@ -32,9 +32,7 @@ function limit(value: number | undefined, text: (value: number) => string) {
 }
 
 function moment(at: string | null) {
-  if (at === null) return <span class="muted">never</span>;
-  const year = new Date(at).getFullYear();
-  return <span title={at}>{year === new Date().getFullYear() ? time(at) : at.slice(0, 10)}</span>;
+  return at === null ? <span class="muted">never</span> : <span title={at}>{time(at)}</span>;
 }
 
 /** A new secret is only in this component's state, so it is gone when the user leaves the page. */
