@@ -6,7 +6,7 @@ import { parseTokenFile } from "#router/http";
 import { realClock, silentLogger } from "#runtime";
 import { expiryValues } from "./certificate-expiry.ts";
 import { watchCredentials } from "./credential-watch.ts";
-import { type Credentials, readCredentials } from "./credentials.ts";
+import { type Credentials, readCredentials, reloadCredentials } from "./credentials.ts";
 
 const pathOf = (name: string): string => join(import.meta.dirname, `../../transport/testing/${name}.pem`);
 const pem = (name: string): string => readFileSync(pathOf(name), "utf8");
@@ -34,6 +34,10 @@ async function mountedSecret() {
   let current = await readCredentials({ ...files, logger: silentLogger });
   const [replaced, errors, timers]: [Credentials[], object[], Set<() => unknown>] = [[], [], new Set()];
   const time = { wallMs: Date.parse("2030-01-01") };
+  const replace = (credentials: Credentials): void => {
+    replaced.push(credentials);
+    current = { ...current, ...credentials };
+  };
   const cancel = watchCredentials({
     files,
     clock: {
@@ -46,15 +50,12 @@ async function mountedSecret() {
     },
     logger: { ...silentLogger, error: (fields) => errors.push(fields) },
     current: () => current,
-    replace: (credentials) => {
-      replaced.push(credentials);
-      current = { ...current, ...credentials };
-    },
+    replace,
   });
   const poll = async (times: number): Promise<void> => {
     for (let i = 0; i < times; i++) for (const run of [...timers]) await (timers.delete(run) && run());
   };
-  return { files, swap, poll, cancel, replaced, errors, timers, time };
+  return { files, swap, poll, cancel, replace, replaced, errors, timers, time };
 }
 
 it("loads a swapped secret once, and nothing while the files are unchanged", async () => {
@@ -67,6 +68,16 @@ it("loads a swapped secret once, and nothing while the files are unchanged", asy
   expect(errors).toEqual([]);
   cancel();
   expect(timers.size).toBe(0);
+});
+
+it("drops a token that a signal has loaded, if the file then returns to its former contents", async () => {
+  const { files, swap, poll, replace, replaced, time } = await mountedSecret();
+  await poll(3);
+  swap({ tokens: `${first.tokens}brief admin\n` });
+  await reloadCredentials(files, replace, time.wallMs);
+  swap({});
+  await poll(2);
+  expect(replaced.at(-1)).toEqual({ tokens: parseTokenFile(first.tokens) });
 });
 
 it("does not load a token line that one poll finds without its prefix", async () => {

@@ -43,7 +43,8 @@ function watchGroup(
   paths: readonly string[],
 ): Cancel {
   let previous: Contents | undefined;
-  let loaded: Contents | undefined;
+  /** A signal may load other contents between two polls, which replaces `credentials`. */
+  let loaded: { readonly contents: Contents; readonly credentials: Credentials } | undefined;
   let loggedProblem: string | undefined;
   let isCancelled = false;
 
@@ -61,7 +62,7 @@ function watchGroup(
     };
     try {
       await reloadCredentials(files, replaceIfChanged, clock.wallMicros() / 1000, read);
-      loaded = contents;
+      loaded = { contents, credentials: current() };
       loggedProblem = undefined;
     } catch (error) {
       const problem = error instanceof Error ? error.message : String(error);
@@ -75,7 +76,8 @@ function watchGroup(
     const contents = new Map<string, Uint8Array | string>();
     for (const path of paths)
       contents.set(path, await readBytes(path).catch(({ message }: Error) => message));
-    if (isDeepStrictEqual(contents, previous) && !isDeepStrictEqual(contents, loaded)) await load(contents);
+    const isInUse = loaded?.credentials === current() && isDeepStrictEqual(contents, loaded.contents);
+    if (isDeepStrictEqual(contents, previous) && !isInUse) await load(contents);
     previous = contents;
     if (!isCancelled) cancelTimer = clock.after(watchEveryMs, poll);
   };
