@@ -563,6 +563,10 @@ export const undrain: Setting<boolean> = switchSetting({
   flag: "undrain",
   help: "if the node is drained when it starts, end the drain; for supervisors that drain a node before they stop it",
 });
+export const checkConfig: Setting<boolean> = switchSetting({
+  flag: "check-config",
+  help: "check the settings, the token file and the files of --tls-cert and --tls-key, and exit without starting",
+});
 export const redis: Setting<HostPort> = addressSetting({
   flag: "redis",
   value: "HOST:PORT",

@@ -65,6 +65,7 @@ export const commands: readonly Command[] = [
       ...set.listenerSettings,
       ...set.serverSettings,
       set.config,
+      set.checkConfig,
     ],
     load: async () => (await import("./server/server.ts")).node,
   },

@@ -26,6 +26,8 @@ import { type AssembledNode, type AssembledRouter, assembleNode, assembleRouter 
 import { readCredentials } from "./credentials.ts";
 import { type Listeners, startListeners } from "./listeners.ts";
 
+export { readCredentials };
+
 /** How long start-up retries the first connection to NATS. */
 const connectTimeoutMs = 30_000;
 

@@ -128,6 +128,22 @@ it("each service can read only its own secret, and no other copy stays on the ho
   );
 });
 
+it("a mistake in an edited file is rejected with the reason, and changes no file on the host", async () => {
+  const installed = (): Promise<string> => machine("a.example").sh("find /etc/kvorum -type f | xargs ls -i");
+  const before = await installed();
+  for (const [file, edit, reason] of [
+    ["tokens", "s/read:read/read:raed/", "line 3: the second word must be"],
+    ["kvorum.json", "s/advertise/advertize/", "advertize"],
+    ["nats-server.conf", "s/max_pending/max_pendign/", "max_pendign"],
+  ]) {
+    const deploy = `cp -a kvorum-prod edited; sed -i ${edit} edited/hosts/a.example/${file}; edited/deploy.sh a.example`;
+    await expect(asOperator(`rm -rf edited; ${deploy}`)).rejects.toThrow(
+      new RegExp(`${reason}[^]*out of date: ${file}`),
+    );
+    expect(await installed()).toBe(before);
+  }
+});
+
 it("deploy.sh --restart restarts every host with its edited configuration", async () => {
   const pid = await machine("c.example").sh("cat /run/kvorum.pid");
   await asOperator(`sed -i '1a "redis": "0.0.0.0:6379",' kvorum-prod/hosts/*/kvorum.json`);

@@ -145,6 +145,30 @@ describe("a rotation", () => {
     await expectRejected(["drop-authority"], "has not reached a, 10.0.0.2:");
   });
 
+  it("keeps the old authority while a host that has missed the second step depends on it", async () => {
+    await step("add-authority");
+    renameSync(join(dir, "hosts/a"), join(dir, "a"));
+    await kvorum("certs", "switch-authority", "--installed", "10.0.0.2");
+    renameSync(join(dir, "a"), join(dir, "hosts/a"));
+    await expectRejected(
+      ["drop-authority", "--installed", "a,10.0.0.2"],
+      "a still has a certificate of the old",
+    );
+    for (const name of ["renew", "drop-authority"]) await step(name);
+  });
+
+  it("loses no key if the guide's commands to go back are run at the first step", async () => {
+    await step("add-authority");
+    const before = contents();
+    const guide = readFileSync(join(import.meta.dirname, "../../../docs/guides/certificates.md"), "utf8");
+    const input = guide
+      .match(/^mv .*/gm)
+      ?.join("\n")
+      .replaceAll("kvorum-prod/", "");
+    expect(spawnSync("sh", { input, cwd: dir, encoding: "utf8" }).stderr).toContain("ca.old.key");
+    expect(contents()).toEqual(before);
+  });
+
   it("covers a host and a client that are added meanwhile, and can go back a step", async () => {
     const old = read("ca.pem");
     travel(10);
@@ -219,6 +243,17 @@ it("install.sh rejects a skipped step, and a key of another certificate", async 
   expect(problem()).toContain("missed a step");
   copyFileSync(join(dir, "ca.key"), join(dir, "hosts/a/key.pem"));
   expect(problem()).toBe("key.pem does not belong to cert.pem\n");
+});
+
+it("node --check-config accepts a host's token file, and names a bad line", async () => {
+  const flags = "--check-config --name=n1 --cluster=c --nats=nats://127.0.0.1:1 --http=127.0.0.1:1".split(
+    " ",
+  );
+  const check = (): Promise<Outcome> =>
+    fixture.kvorum(["node", ...flags, `--data=${dir}/data`, `--token-file=${dir}/hosts/a/tokens`]);
+  expect(await check()).toMatchObject({ code: 0, err: "" });
+  appendFileSync(join(dir, "hosts/a/tokens"), "secret raed\n");
+  expect(await check()).toMatchObject({ code: 1, err: expect.stringContaining("tokens: line 5") });
 });
 
 it.each([

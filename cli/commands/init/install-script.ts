@@ -1,7 +1,7 @@
 /** install.sh, which runs on a host. It is the same for every cluster. @module */
 import { checkCertificates, waitFor, waitForCertificates } from "./host-programs.ts";
 
-/** Its checks come before its first change. */
+/** Its checks come before it replaces any file that a service reads. */
 export const installScript: string = `#!/bin/sh
 # Installs this folder on its host, and starts the services. Run it as root:
 #   sh install.sh [kvorum-VERSION.tgz]      (default: a tarball in this folder, if there is one)
@@ -63,20 +63,30 @@ for user in $users; do
 done
 cd "$here"
 install -d /etc/kvorum
+# All files are written before the first is renamed, so that a full disk cannot part a certificate from its key.
+staged=
+trap 'for file in $staged check-kvorum.json check-nats-server.conf; do rm -f "/etc/kvorum/.$file"; done' EXIT
+stage() { staged="$staged $1"; install -m "$2" -o "$3" -g "$4" "$1" "/etc/kvorum/.$1"; }
+for file in ca.pem cert.pem kvorum.json; do stage "$file" 644 root root; done
+stage key.pem 640 root kvorum
+stage tokens 600 kvorum root
+stage nats-server.conf 600 kvorum-nats root
+[ ! -f kvorum-backup.service ] || stage backup.json 600 kvorum-backup root
+# A running server would only log a bad file, keep a revoked token, and fail at its next start.
+for file in kvorum.json nats-server.conf; do
+  (umask 077 && sed -E 's,/etc/kvorum/(ca.pem|cert.pem|key.pem|tokens)",/etc/kvorum/.\\1",g' "$file" >"/etc/kvorum/.check-$file")
+done
+check() { problem=$(env -i PATH="$PATH" "$@" 2>&1) || fail "/etc/kvorum is unchanged: $problem"; }
+check nats-server -t -c /etc/kvorum/.check-nats-server.conf
+# An earlier build lacks the flag.
+case $(kvorum node --help) in *--check-config*) check kvorum node --check-config --config /etc/kvorum/.check-kvorum.json ;; esac
 if systemctl is-active --quiet kvorum && ! cmp -s kvorum.json /etc/kvorum/kvorum.json; then
   echo "kvorum.json has changed, and applies from the node's next restart"
 fi
 # Running services read these files at any time, so each is replaced in one step.
-put() { install -m "$2" -o "$3" -g "$4" "$1" "/etc/kvorum/.$1"; mv "/etc/kvorum/.$1" "/etc/kvorum/$1"; }
-for file in ca.pem cert.pem kvorum.json; do put "$file" 644 root root; done
-put key.pem 640 root kvorum
-put tokens 600 kvorum root
-put nats-server.conf 600 kvorum-nats root
+for file in $staged; do mv "/etc/kvorum/.$file" "/etc/kvorum/$file"; done
 install -m 644 kvorum.service kvorum-nats.service /etc/systemd/system
-if [ -f kvorum-backup.service ]; then
-  put backup.json 600 kvorum-backup root
-  install -m 644 kvorum-backup.service /etc/systemd/system
-fi
+[ ! -f kvorum-backup.service ] || install -m 644 kvorum-backup.service /etc/systemd/system
 # The credentials may have been rotated on the host. Only systemd reads them.
 if [ -f backup.env ]; then
   [ -e /etc/kvorum/backup.env ] || install -m 600 backup.env /etc/kvorum

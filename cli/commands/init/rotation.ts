@@ -141,6 +141,13 @@ function checkOrder({ dir, rotation, holders }: Folder, step: Step, installed: r
   if (step !== rotation.next)
     throw new Error(`${states[rotation.next]}: the next step is kvorum certs ${rotation.next}`);
   if (step === "add-authority") return;
+  // The receipt of a folder that was out of `hosts/` during the second step is that of the first.
+  const [old] = step === "drop-authority" && "other" in rotation ? certificatesOf(rotation.other.cert) : [];
+  const missed = holders.find(({ certificate }) => old !== undefined && certificate?.verify(old.publicKey));
+  if (missed !== undefined)
+    throw new Error(
+      `${missed.host} still has a certificate of the old authority: run kvorum certs renew --deploy`,
+    );
   const behind = holders.filter(({ host, isDeployed }) => !isDeployed && !installed.includes(host));
   if (behind.length === 0) return;
   throw new Error(

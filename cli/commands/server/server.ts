@@ -13,6 +13,7 @@ import * as set from "../../args/flags.ts";
 import type { Setting } from "../../args/setting.ts";
 import { pair, UsageError, type Values } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
+import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { letHeapGrow } from "./heap.ts";
 import { serveUntilStopped } from "./lifecycle.ts";
 import { stderrLogger } from "./logger.ts";
@@ -30,8 +31,18 @@ const natsMaxPendingBytes = 64 * 2 ** 20;
 /** `kvorum node` */
 export const node: Run = (context) => {
   const options = nodeOptions(context.values);
+  if (context.values.get(set.checkConfig, false)) return checkFiles(options);
   return serve(context, options, async () => (await import("#node/server")).startNode(options));
 };
+
+/** @throws CommandError if a file would keep the server from starting */
+async function checkFiles(options: ServerOptions): Promise<number> {
+  const { readCredentials } = await import("#node/server");
+  await readCredentials(options).catch(({ message }: Error) => {
+    throw new CommandError(exitCodes.failed, message);
+  });
+  return exitCodes.ok;
+}
 
 /** `kvorum router` */
 export const router: Run = (context) => {
