@@ -28,9 +28,12 @@ export const operations: readonly Operation[] = [
   "transfer",
 ];
 
-/** `leader`: each request goes to the node that leads its key. `any`: each client stays with one node. */
-export type Routing = "leader" | "any";
-export const routings: readonly Routing[] = ["leader", "any"];
+/**
+ * `leader`: each request goes to the node that leads its key. `copyset`: the same, but only for the keys of
+ * the first node's copyset, so that the other nodes are idle. `any`: each client stays with one node.
+ */
+export type Routing = "leader" | "copyset" | "any";
+export const routings: readonly Routing[] = ["leader", "copyset", "any"];
 
 /** A request of an open loop. */
 export interface Scheduled {
@@ -67,6 +70,7 @@ export class Clients {
   readonly #keys: readonly Uint8Array[];
   /** The leader of each key. Leaders do not change during a measurement. */
   #leaders: readonly Member[] | undefined;
+  #copysetKeys: readonly number[] | undefined;
   readonly #values: readonly Uint8Array[];
   readonly #unanswered = new Set<number>();
   #sequence = 0;
@@ -84,10 +88,14 @@ export class Clients {
     );
   }
 
-  /** Writes every key once. */
-  fill(): void {
+  /** Writes each key that `routing` uses once. */
+  fill(routing: Routing = "any"): void {
+    const keys = this.#keysOf(routing);
     let next = 0;
-    this.#finish(this.#start("put", 256, this.#keys.length, () => next++, undefined));
+    // A client draws a key before it learns that no request is left.
+    const draw = (): number => keys[next++ % keys.length] as number;
+    const requests = keys.length + (routing === "any" ? 0 : 256);
+    this.#finish(this.#start("put", 256, requests, draw, this.#leadersFor(routing)));
   }
 
   /** @returns the elapsed virtual time, ms */
@@ -99,9 +107,23 @@ export class Clients {
 
   /** Starts the clients. The caller runs the cluster. @returns whether all requests have completed */
   start(operation: Operation, clients: number, requests: number, routing: Routing): () => boolean {
-    if (routing === "leader") this.#leaders ??= this.#keys.map((key) => this.#leaderOf(key));
-    const draw = (): number => this.#random.below(this.#keys.length);
-    return this.#start(operation, clients, requests, draw, routing === "leader" ? this.#leaders : undefined);
+    const keys = this.#keysOf(routing);
+    const draw = (): number => keys[this.#random.below(keys.length)] as number;
+    return this.#start(operation, clients, requests, draw, this.#leadersFor(routing));
+  }
+
+  #leadersFor(routing: Routing): readonly Member[] | undefined {
+    if (routing === "any") return undefined;
+    this.#leaders ??= this.#keys.map((key) => this.#leaderOf(key));
+    return this.#leaders;
+  }
+
+  #keysOf(routing: Routing): readonly number[] {
+    const all = [...this.#keys.keys()];
+    if (routing !== "copyset") return all;
+    const held = new Set(this.#cluster.members[0]?.node.host.groups());
+    this.#copysetKeys ??= all.filter((at) => held.has(this.#shardOf(this.#keys[at] as Uint8Array)));
+    return this.#copysetKeys;
   }
 
   /**

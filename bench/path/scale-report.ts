@@ -1,12 +1,26 @@
 import { busiestOf, median, medianRatio } from "../report/statistics.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
-import { type CostName, costNames, type NodeCosts, type ScaleCell, type ScaleResult } from "./scale.ts";
+import type { Routing } from "./clients.ts";
+import {
+  type CostName,
+  costNames,
+  loadedNodes,
+  type NodeCosts,
+  type ScaleCell,
+  type ScaleResult,
+} from "./scale.ts";
 
 const titles: Readonly<Record<CostName, string>> = {
   cpuMicros: "CPU µs",
   packets: "packets",
   turns: "turns",
   syncs: "syncs",
+};
+
+const targets: Readonly<Record<Routing, string>> = {
+  leader: "the leader",
+  copyset: "the leader, in one copyset",
+  any: "any node",
 };
 
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
@@ -37,12 +51,12 @@ export function scaleReport({ cells, idle }: ScaleResult): string {
           ? `${formatNumber(total)} / ${formatNumber(busiest, 1)}`
           : `${formatNumber(total, 2)} / ${formatNumber(busiest, 3)}`;
       });
-      const capacity = medianRatio(ofControl(cell, busiestOf), busiestOf(roundsOf(cell.rounds, "cpuMicros")));
+      const ratio = medianRatio(ofControl(cell, busiestOf), busiestOf(roundsOf(cell.rounds, "cpuMicros")));
+      const capacity = (ratio * cell.nodes) / loadedNodes(cell.nodes, cell.routing);
       const control = median(ofControl(cell, (rounds) => rounds.map(sum)));
-      const to = cell.routing === "leader" ? "the leader" : "any node";
       return [
         cell.operation,
-        to,
+        targets[cell.routing],
         String(cell.nodes),
         ...costs,
         formatNumber(control),

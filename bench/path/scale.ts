@@ -60,23 +60,29 @@ interface Loaded {
 /**
  * Nodes in one process share a heap and the processor's caches, so each gets slower as they get more
  * numerous, whatever they do. Every size therefore alternates with a control: as many nodes, in independent
- * clusters of three.
+ * clusters of three. The routing `copyset` avoids that cost instead: it loads three nodes of the cluster,
+ * which include placement's leader, and its control is one cluster of three.
  */
 export function measureScale(load: ScaleLoad): ScaleResult {
   const cells: ScaleCell[] = [];
   const idle: IdleCell[] = [];
   for (const nodes of load.nodes) {
-    const subject = start(nodes, load.syncMs, 0);
-    const controls = Array.from({ length: nodes / 3 }, (_, at) => start(3, load.syncMs, at));
+    const widest = load.routings.every((routing) => routing === "copyset") ? "copyset" : "leader";
+    const subject = start(nodes, widest, load.syncMs, 0);
+    const small = Array.from({ length: loadedNodes(nodes, widest) / 3 }, (_, at) =>
+      start(3, widest, load.syncMs, at),
+    );
     for (const operation of load.operations) {
       for (const routing of load.routings) {
         load.log(`${nodes} nodes: ${operation}, sent to ${routing}`);
+        const loaded = loadedNodes(nodes, routing);
+        const controls = small.slice(0, loaded / 3);
         const run = (all: readonly Loaded[], perNode = requestsPerNode): NodeCosts[] =>
           runTogether(all, operation, routing, perNode);
         for (const all of [[subject], controls])
-          run(all, Math.ceil(Math.max(300, warmUpRequestsMin / nodes)));
+          run(all, Math.ceil(Math.max(300, warmUpRequestsMin / loaded)));
         const pairs = Array.from(
-          { length: Math.max(load.rounds, Math.ceil(nodeRoundsMin / nodes)) },
+          { length: Math.max(load.rounds, Math.ceil(nodeRoundsMin / loaded)) },
           () => [run([subject]), run(controls)] as const,
         );
         const rounds = pairs.flatMap(([own]) => own);
@@ -85,15 +91,19 @@ export function measureScale(load: ScaleLoad): ScaleResult {
       }
     }
     idle.push({ nodes, packetsPerSecond: idlePackets(subject.cluster) });
-    for (const { cluster } of [subject, ...controls]) cluster.close();
+    for (const { cluster } of [subject, ...small]) cluster.close();
   }
   return { cells, idle };
 }
 
-function start(nodes: number, syncMs: number, seed: number): Loaded {
+export function loadedNodes(nodes: number, routing: Routing): number {
+  return routing === "copyset" ? 3 : nodes;
+}
+
+function start(nodes: number, routing: Routing, syncMs: number, seed: number): Loaded {
   const cluster = new PathCluster({ nodes, shards: (shardsPerThreeNodes * nodes) / 3, syncMs });
   const clients = new Clients(cluster, keysPerNode * nodes, seededRandom(`path/clients/${seed}`));
-  clients.fill();
+  clients.fill(routing);
   return { cluster, clients };
 }
 
@@ -105,8 +115,9 @@ function runTogether(
   perNode: number,
 ): NodeCosts[] {
   const runs = all.map(({ cluster, clients }) => {
-    const requests = perNode * cluster.members.length;
-    const isDone = clients.start(operation, clientsPerNode * cluster.members.length, requests, routing);
+    const loaded = loadedNodes(cluster.members.length, routing);
+    const requests = perNode * loaded;
+    const isDone = clients.start(operation, clientsPerNode * loaded, requests, routing);
     return { cluster, requests, isDone, before: totalsOf(cluster) };
   });
   for (let left = runs; left.length > 0; left = left.filter(({ isDone }) => !isDone())) {
