@@ -56,7 +56,7 @@ function commitOf(root: string): string {
 }
 
 function measureSyncUs(directory: string): number {
-  const path = join(directory, "sync-probe");
+  const path = join(directory, `sync-probe-${process.pid}`);
   const block = Buffer.alloc(4096, 1);
   const times = new Histogram();
   const file = openSync(path, "w");
