@@ -181,6 +181,7 @@ export {
   type Verdict,
   type Vote,
 } from "./log/commit-step.ts";
+export { compareHolds } from "./log/compare.ts";
 export { type Condition, conditionRevisionsMax } from "./log/condition.ts";
 export {
   type CutClaim,
@@ -486,6 +487,7 @@ export {
   appendPurgeResponse,
   decodePurgeRequest,
   encodePurgeRequest,
+  type PurgeRequest,
   type PurgeResponse,
   purgeMethod,
   readPurgeResponse,

@@ -265,12 +265,15 @@ export const commandValueBytes = (bytes: Uint8Array): number => {
 export const commandGrows = (bytes: Uint8Array): boolean =>
   isPut(bytes) || txnOps(bytes).some((op) => "value" in op || op.kind === "increment");
 
-let lastStep: { readonly command: Uint8Array; readonly step: CommitStep } | undefined;
+const decodedSteps = new WeakMap<Uint8Array, CommitStep>();
 
-/** The step of a commit step command. The last is cached, because the leader reads it several times. */
+/** The step of a commit step command. It is cached, because validation, locking and apply all read it. */
 export function commandStep(command: Uint8Array): CommitStep {
-  if (lastStep?.command !== command) lastStep = { command, step: decodeCommitStep(commandTxn(command)) };
-  return lastStep.step;
+  const known = decodedSteps.get(command);
+  if (known !== undefined) return known;
+  const step = decodeCommitStep(commandTxn(command));
+  decodedSteps.set(command, step);
+  return step;
 }
 
 function txnOps(bytes: Uint8Array): readonly TxnOp[] {

@@ -31,6 +31,8 @@ export interface TxnIntent {
   readonly attribution?: Attribution | undefined;
   /** The caller knows the values that the puts replace, and that a full keyspace may accept them (R85). */
   readonly addsNoData?: boolean | undefined;
+  /** The caller needs no results, so the outcome may have none, and need not wait for the finishes (R87). */
+  readonly omitsResults?: boolean | undefined;
   readonly timeoutMs: number;
 }
 

@@ -3,6 +3,7 @@ import {
   commandCondition,
   commandStored,
   commandTag,
+  compareHolds,
   concatBytes,
   dateMsMax,
   type Expired,
@@ -177,18 +178,8 @@ export class TxnEvaluator {
 
   #compare(compare: TxnCompare): boolean {
     const current = this.#writes.get(compare.key);
-    switch (compare.kind) {
-      case "revision":
-        return (current?.revision ?? 0) === compare.revision;
-      case "value":
-        return hasValue(current, compare.value);
-      case "exists":
-        return (current !== undefined) === compare.exists;
-      case "detached":
-        return current?.lease !== compare.lease;
-      default:
-        return this.#isUnmodified(compare.key, compare.revision, current);
-    }
+    if (compare.kind !== "unmodified") return compareHolds(compare, current);
+    return this.#isUnmodified(compare.key, compare.revision, current);
   }
 
   /** Whether the key is unmodified since it was marked at `revision`. The end of its TTL is a change. */

@@ -4,10 +4,15 @@ import {
   decodePurgeRequest,
   encodePurge,
   type GroupId,
+  type PurgeRequest,
   type ReadRejection,
 } from "#proto";
+import type { GroupHost } from "#raft/host";
 import type { Responder } from "#transport";
 import type { PurgeApplied } from "../apply/command.ts";
+import type { ShardStateMachine } from "../apply/state-machine.ts";
+import { blockerOfRead, type ReadWaits } from "../locking/read-waits.ts";
+import { rangeFootprint } from "../transactions/footprint.ts";
 import type { LocalShards } from "./local-shards.ts";
 import { notLeader } from "./not-leader.ts";
 import type { Proposal } from "./proposer.ts";
@@ -19,12 +24,19 @@ type Propose = (
   done: (applied: PurgeApplied | undefined) => void,
 ) => void;
 
+/** How long a slice waits for its shard's state, and then for locks. The router then sends it again. */
+const waitMsMax = 900;
+
 /** Proposes the slices of routers' purges. They free space, so they pass on a full disk (R36). */
 export class PurgeHandler {
   readonly #shards: LocalShards;
+  readonly #host: GroupHost;
+  readonly #locks: ReadWaits;
   readonly #propose: Propose;
 
-  constructor(shards: LocalShards, propose: Propose) {
+  constructor(shards: LocalShards, host: GroupHost, locks: ReadWaits, propose: Propose) {
+    this.#host = host;
+    this.#locks = locks;
     this.#shards = shards;
     this.#propose = propose;
   }
@@ -47,11 +59,30 @@ export class PurgeHandler {
       encode: () => encodePurge(request),
       resultOf: (applied) => applied as PurgeApplied,
     };
-    this.#propose(group, proposal, (applied) => {
+    const onApplied = (applied: PurgeApplied | undefined): void => {
       if (applied === undefined) return redirect();
       const { clockMicros, purged } = applied;
       if (purged === undefined) reject({ kind: "epoch_mismatch", current: [machine.currentDescriptor] });
       else responder.respond(number, { clockMicros, ...purged }, appendPurgeResponse);
+    };
+    // A new leader may have yet to apply the prepare of an acknowledged transaction.
+    this.#host.read(group, { lease: false, timeoutMs: waitMsMax }, ({ kind }) => {
+      if (kind === "refused") return redirect();
+      this.#afterParts(machine, request, reject, () => this.#propose(group, proposal, onApplied));
     });
+  }
+
+  /** An acknowledged transaction saves its versions at its finish, so the purge must follow that (R87). */
+  #afterParts(
+    machine: ShardStateMachine,
+    { span, inSlots }: PurgeRequest,
+    reject: (result: ReadRejection) => void,
+    resume: () => void,
+  ): void {
+    const footprint = rangeFootprint({ ...span, ...(inSlots && { keys: inSlots }) });
+    const part = blockerOfRead(machine, footprint);
+    if (part === undefined) return resume();
+    const waiting = { machine, footprint, reserves: undefined, earlier: undefined, timeoutMs: waitMsMax };
+    this.#locks.wait({ ...waiting, resume, reject }, part);
   }
 }

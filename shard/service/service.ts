@@ -188,7 +188,9 @@ export class ShardService implements StateMachineFactory {
       origin: this.#options.origin,
       beforeHold: gate.beforeWrite,
     });
-    const purges = new PurgeHandler(this.#shards, (...proposal) => this.#proposeMaintenance(...proposal));
+    const purges = new PurgeHandler(this.#shards, host, this.locking.reads, (...proposal) =>
+      this.#proposeMaintenance(...proposal),
+    );
     rpc.receive(purgeMethod, (...request) => purges.handle(...request));
     rpc.receive(cutMethod, (...request) => cuts.handle(...request));
     rpc.receive(kvMethods.write, (...request) => writes.handle(...request));

@@ -1,7 +1,7 @@
 import type { Router } from "#router/routing";
 import type { NodeProcess } from "../cluster/assembly.ts";
 import type { Mutant } from "./mutant.ts";
-import { withDuplicateSteps, withRepeatedRequests } from "./store-plans.ts";
+import { focused, withDuplicateSteps, withRepeatedRequests } from "./store-plans.ts";
 
 type Send = Router["transactions"]["sender"]["send"];
 type StepResult = Parameters<Parameters<Send>[3]>[0];
@@ -68,6 +68,14 @@ export const coordinatorMutants: readonly Mutant[] = [
         else send(target, step, timeoutMs, done, identity);
       };
     }),
+  },
+  {
+    name: "reads-not-validated",
+    about: "R88: a read-only transaction ignores the changes that its second round of reads finds",
+    plan: focused({ clients: { bank: 6 } }),
+    node: ({ router }) => {
+      router.transactions.reads.isUnchanged = () => true;
+    },
   },
   {
     name: "decide-without-id",

@@ -21,7 +21,7 @@ export const dataResources = {
       id: "transact",
       summary: "Run a transaction atomically on any keys",
       query: ["session"],
-      headers: ["Idempotency-Key", "Kvorum-Session", "Kvorum-Action"],
+      headers: ["Idempotency-Key", "Kvorum-Session", "Kvorum-Action", "Kvorum-Results"],
       body: "Transaction",
       responses: { 200: "TransactionResults" },
       formats: ["application/json", "application/msgpack"],

@@ -272,6 +272,8 @@ export const requestHeaders = {
     "Labels the changes in key history, so that one undo can select them: 1 to 64 visible ASCII characters",
   "Kvorum-Bulk":
     "`1` lets the writes of one shard share a command, which is faster, but one locked key then delays them all. It applies to a batch of puts and deletes of different keys, without leases or an Idempotency-Key",
+  "Kvorum-Results":
+    "`none` leaves `results` empty, so that a transaction over several shards responds one consensus round sooner. Retries must send it too",
   "Kvorum-Session":
     "For client libraries, in place of Idempotency-Key: `ID.SEQUENCE.LOWEST.START` identifies the write within a client session. Needs `session=true`",
   "Kvorum-Trace": "`1` adds a Server-Timing header to the response",

@@ -14,6 +14,16 @@ function post(fixture: HttpFixture, payload: object | string, headers: object = 
 const key = Buffer.from("k");
 
 describe("a transaction", () => {
+  it("R87: omits its results with Kvorum-Results: none, and rejects any other value", async () => {
+    const fixture = createFixture();
+    fixture.onRun = () => outcomeWith({ kind: "applied", succeeded: true, results: [{ kind: "absent" }] });
+    const body = { then: [{ get: { key: "k" } }] };
+    const response = await post(fixture, body, { "kvorum-results": "none" });
+    expect(response.json()).toEqual({ succeeded: true, results: [] });
+    expect((await post(fixture, body, { "kvorum-results": "all" })).statusCode).toBe(400);
+    expect(fixture.txns).toMatchObject([{ omitsResults: true }]);
+  });
+
   it("is sent as one transaction, and returns its results", async () => {
     const fixture = createFixture();
     fixture.onRun = () =>

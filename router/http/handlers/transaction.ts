@@ -39,8 +39,14 @@ export class TransactionHandler {
     const { router } = this.#options;
     const identity = readWriteIdentity(exchange, query);
     const attribution = readAttribution(exchange);
-    router.execute({ keyspace, txn, timeoutMs, attribution, ...identity }, (outcome) =>
-      this.#respond(exchange, format, outcome, sessionsOffer(identity.id, router)),
+    const omitsResults = readOmitsResults(exchange);
+    router.execute({ keyspace, txn, timeoutMs, attribution, omitsResults, ...identity }, (outcome) =>
+      this.#respond(
+        exchange,
+        format,
+        omitsResults ? withoutResults(outcome) : outcome,
+        sessionsOffer(identity.id, router),
+      ),
     );
   }
 
@@ -56,6 +62,18 @@ export class TransactionHandler {
     const results = outcome.results.map((result) => resultFields(result, format.bytes));
     exchange.respond(200, `${head}Content-Type: ${format.type}\r\n`, format.write({ succeeded, results }));
   }
+}
+
+/** @throws Problem */
+function readOmitsResults({ headers }: Exchange): true | undefined {
+  const results = headers["kvorum-results"];
+  if (results === undefined || results === "none") return results && true;
+  throw new Problem("bad_parameter", "header Kvorum-Results: must be none");
+}
+
+/** The response must not depend on how the keys are divided among shards. */
+function withoutResults(outcome: TxnOutcome): TxnOutcome {
+  return outcome.kind === "applied" ? { ...outcome, results: [] } : outcome;
 }
 
 function problemOfAbort(

@@ -10,6 +10,8 @@ type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 /** Reads one key. */
 export class ReadCall extends ReplicaReadCall<ReadOutcome> {
   readonly method: number = kvMethods.read;
+  /** After a success: the clock of the state that was read. */
+  clockMicros = 0;
   readonly #userKey: Uint8Array;
 
   constructor(
@@ -33,6 +35,7 @@ export class ReadCall extends ReplicaReadCall<ReadOutcome> {
     const { clockMicros, result } = readReadResponse(message, start, end);
     this.recordResponse(attempt, clockMicros);
     if (result.kind !== "found" && result.kind !== "absent") return this.onRejection(attempt, result);
+    this.clockMicros = clockMicros;
     this.context.hedges.recordResponse();
     const valueBytes = result.kind === "found" ? result.stored.value.length : 0;
     this.context.traffic.countValue(this.keyspace.descriptor.name, this.#userKey, valueBytes, false);

@@ -75,7 +75,13 @@ export abstract class ReplicaReadCall<Outcome> extends Call {
   }
 
   /** The request fields that all kinds of read share. */
-  protected requestOf({ shard, version }: Attempt): ReadRequest {
+  protected requestOf({ shard, version, node, route: { leader } }: Attempt): ReadRequest {
+    // A follower may still reach a leader that this router cannot, and its read is no weaker.
+    const bypassesLeader =
+      this.#consistency === "leader" &&
+      leader !== undefined &&
+      node !== leader &&
+      this.context.peers.isSuspect(leader);
     const stale = this.#consistency === "stale";
     const { maxStalenessMs, minRevision = 0, snapshot, at } = this.spec;
     return {
@@ -83,7 +89,7 @@ export abstract class ReplicaReadCall<Outcome> extends Call {
       version,
       keyspace: this.keyspace.descriptor.id,
       key: this.key,
-      consistency: this.#consistency,
+      consistency: bypassesLeader ? "linearizable" : this.#consistency,
       minRevision: stale ? minRevision : 0,
       timeoutMs: this.deadlineMs - this.context.clock.nowMs(),
       maxStalenessMs: stale ? maxStalenessMs : undefined,

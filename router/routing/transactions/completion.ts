@@ -13,7 +13,9 @@ export interface Decision {
   readonly decided: Decided;
   readonly served: Served;
   readonly deadlineMs: number;
-  /** No retry can replay the decision, so the parts need not store their receipts. */
+  /** The outcome has no results, and is reported before the parts have finished (R87). */
+  readonly omitsResults: boolean | undefined;
+  /** No retry will ask for the results, so the parts need not store their receipts. */
   readonly skipsReceipts?: boolean;
 }
 
@@ -34,12 +36,12 @@ export class Completion {
   #unfinished: string | undefined;
 
   constructor(context: Context, sender: StepSender, decision: Decision, done: (outcome: TxnOutcome) => void) {
-    const { request, decided, served } = decision;
+    const { request, decided, served, omitsResults = false } = decision;
     this.#context = context;
     this.#sender = sender;
     this.#decision = decision;
     this.#done = done;
-    this.#missingResults = decided.verdict === "abort" ? 0 : request[decided.verdict].length;
+    this.#missingResults = decided.verdict === "abort" || omitsResults ? 0 : request[decided.verdict].length;
     this.#pendingParts = decided.parts.length;
     this.#attempts = served.attempts;
   }
@@ -48,7 +50,8 @@ export class Completion {
     const { txnId, verdict, parts, receipt, commitMicros } = this.#decision.decided;
     this.#take(receipt);
     const leftMs = this.#decision.deadlineMs - this.#context.clock.nowMs();
-    const timeoutMs = this.#missingResults > 0 ? leftMs : backgroundMs;
+    // A finish that times out is repeated by two leaders, which would add to an overload.
+    const timeoutMs = this.#missingResults > 0 ? leftMs : Math.max(leftMs, backgroundMs);
     const options = this.#decision.skipsReceipts === true ? ({ skipsReceipt: true } as const) : {};
     const finish = { kind: "finish", txnId, verdict, commitMicros, ...options } as const;
     for (const part of parts) {

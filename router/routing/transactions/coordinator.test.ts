@@ -190,7 +190,7 @@ describe("after the decision", () => {
     const c = new Coordination();
     const home = { keyspace: { descriptor: keyspace, sorted: [] }, key: noBytes };
     for (let i = 0; i < 501; i++) c.router.transactions.sender.forget(home, `t${i}`);
-    c.clock.advance(100);
+    c.clock.advance(500);
     expect(c.waiting).toMatchObject([{ txnIds: { length: 500 } }, { txnIds: ["t500"] }]);
   });
 });

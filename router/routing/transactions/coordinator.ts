@@ -45,6 +45,7 @@ export interface CoordinatorSpec {
   readonly txn: Resolved;
   readonly identity: WriteIdentity | undefined;
   readonly deadlineMs: number;
+  readonly omitsResults: boolean | undefined;
   /** The cluster version allows the steps' options. */
   readonly hasOptions: boolean;
   /** Undefined if the cluster version allows no commit times. */
@@ -150,10 +151,18 @@ export class Coordinator {
     switch (response.kind) {
       case "decided": {
         if (response.txnId !== txnId || response.parts.length === 0) ended.abort();
-        const { txn, deadlineMs, identity, hasOptions } = this.#spec;
-        const skipsReceipts = hasOptions && identity === undefined;
+        const { txn, deadlineMs, identity, hasOptions, omitsResults } = this.#spec;
+        const skipsReceipts = hasOptions && (identity === undefined || omitsResults === true);
         const [request, home] = [txn.request, this.#home];
-        const decision = { request, home, decided: response, served, deadlineMs, skipsReceipts };
+        const decision = {
+          request,
+          home,
+          decided: response,
+          served,
+          deadlineMs,
+          omitsResults,
+          skipsReceipts,
+        };
         return yield* wait<TxnOutcome>((done) =>
           new Completion(this.#context, this.#sender, decision, done).start(),
         );

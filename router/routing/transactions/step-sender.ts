@@ -9,8 +9,11 @@ import type { Target } from "./plan.ts";
 
 /** The timeout of a step for which no caller waits. If it fails, the leader settles the transaction. */
 export const backgroundMs = 1_000;
-/** Forgets wait this long, so that a shard's share an entry. Well below the age at which leaders settle. */
-const forgetDelayMs = 100;
+/**
+ * Forgets are sent this often, so that those of a shard share an entry, and all share a turn. It is well
+ * below the age at which leaders settle a commit record.
+ */
+const forgetDelayMs = 500;
 const forgetIdsMax = 500;
 
 export type StepResult = TxnOutcome | Responded;
@@ -58,16 +61,23 @@ export class StepSender {
   forget(home: Target, txnId: string): void {
     const shard = this.#context.cache.lookup(home.keyspace, home.key)?.shard.id;
     const batch = this.#forgets.get(shard);
-    if (batch !== undefined && batch.txnIds.length < forgetIdsMax) {
-      batch.txnIds.push(txnId);
-      return;
-    }
-    const next = { home, txnIds: [txnId] };
-    this.#forgets.set(shard, next);
-    this.after(forgetDelayMs, () => {
-      if (this.#forgets.get(shard) === next) this.#forgets.delete(shard);
-      this.send(home, { kind: "forget", txnIds: next.txnIds }, backgroundMs, () => {});
-    });
+    if (this.#isClosed) return;
+    if (this.#forgets.size === 0) this.after(forgetDelayMs, () => this.#sendForgets());
+    if (batch === undefined) this.#forgets.set(shard, { home, txnIds: [txnId] });
+    else batch.txnIds.push(txnId);
+  }
+
+  #sendForgets(): void {
+    const batches = [...this.#forgets.values()];
+    this.#forgets.clear();
+    for (const { home, txnIds } of batches)
+      for (let at = 0; at < txnIds.length; at += forgetIdsMax)
+        this.send(
+          home,
+          { kind: "forget", txnIds: txnIds.slice(at, at + forgetIdsMax) },
+          backgroundMs,
+          () => {},
+        );
   }
 
   /** Runs `run` after the delay, or as soon as the router closes. */

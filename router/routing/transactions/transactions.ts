@@ -22,6 +22,10 @@ import { neutralKeyspace } from "./plan.ts";
 import { isReadOnly, provenanceOf } from "./request.ts";
 import { coordinate } from "./scope.ts";
 import { StepSender } from "./step-sender.ts";
+import { ValidatedReads } from "./validated-reads.ts";
+
+/** Reads may take this share of a timeout. The log gets the rest, and reports the cause of a failure. */
+const readsShare = 0.5;
 
 /** A transaction that the router has admitted. The code that holds it must release its bytes. */
 export interface Admitted {
@@ -36,22 +40,42 @@ export interface Admitted {
   readonly done: (outcome: TxnOutcome) => void;
 }
 
-/** Runs a transaction as one entry if it has one shard and no range, and otherwise by two-phase commit. */
+/**
+ * Runs a transaction as one entry if it has one shard and no range, and otherwise by two-phase commit. One
+ * that only reads is first tried without the log.
+ */
 export class Transactions {
   readonly sender: StepSender;
+  readonly reads: ValidatedReads;
   readonly #context: Context;
   readonly #clusterVersion: () => number;
   readonly #keyspaces: KeyspaceLookup;
 
   constructor(context: Context, clusterVersion: () => number, keyspaces: KeyspaceLookup) {
     this.sender = new StepSender(context);
+    this.reads = new ValidatedReads(context);
     this.#context = context;
     this.#clusterVersion = clusterVersion;
     this.#keyspaces = keyspaces;
   }
 
   run(given: Admitted): void {
-    const admitted = isReadOnly(given.intent.txn) ? withoutIdentity(given) : given;
+    if (!isReadOnly(given.intent.txn)) return this.#runInLog(given);
+    const admitted = withoutIdentity(given);
+    const { intent, timeoutMs } = admitted;
+    const sources = this.#canSpan(admitted) ? this.reads.sourcesOf(intent) : undefined;
+    if (sources === undefined) return this.#runInLog(admitted);
+    const { clock, inFlight } = this.#context;
+    const startMs = clock.nowMs();
+    run(this.reads.run(intent, sources, startMs + readsShare * timeoutMs), (outcome) => {
+      if (outcome === undefined && !this.sender.isClosed)
+        return this.#runInLog({ ...admitted, timeoutMs: startMs + timeoutMs - clock.nowMs() });
+      inFlight.leave(admitted.bytes);
+      admitted.done(outcome ?? this.sender.shuttingDown());
+    });
+  }
+
+  #runInLog(admitted: Admitted): void {
     const { intent, keyspace, timeoutMs, bytes, done } = admitted;
     const context = this.#context;
     const deadlineMs = context.clock.nowMs() + timeoutMs;
@@ -95,7 +119,8 @@ export class Transactions {
     if (response.kind === "decided") {
       // The first request with this idempotency key spanned shards, which have since been merged.
       const home = { keyspace, key };
-      const decision = { request: intent.txn, home, decided: response, served, deadlineMs };
+      const { txn: request, omitsResults } = intent;
+      const decision = { request, home, decided: response, served, deadlineMs, omitsResults };
       new Completion(this.#context, this.sender, decision, done).start();
     } else if (response.kind !== "cross_shard") {
       done(unexpectedResponse(stats, response.kind, served));
@@ -142,7 +167,7 @@ export class Transactions {
     };
     const txn = { request: intent.txn, names, routesOf };
     const through = { context: this.#context, sender: this.sender, clusterVersion: this.#clusterVersion };
-    const spec = { txn, identity: identityOf(intent), deadlineMs };
+    const spec = { txn, identity: identityOf(intent), deadlineMs, omitsResults: intent.omitsResults };
     if (this.#clusterVersion() < stepOptionsSince) {
       const outcome = yield* coordinate(through, { ...spec, hasOptions: false, provenance: undefined });
       // A shard that keeps history shows that the version has risen, which this router has yet to learn.

@@ -131,7 +131,11 @@ export class StoreClient {
     const isNumbered = id !== undefined && sessionShare > 0 && this.random.chance(sessionShare);
     const write = isNumbered ? clientSession.begin(clock.wallMicros()) : undefined;
     const sent = this.#withScratch(call);
-    const intent = { ...requestOf(sent), timeoutMs: plan.timeoutMs };
+    // Every other compare-and-swap is acknowledged before its finishes, as that of a callback is (R87).
+    const isSwap =
+      call.if.length > 1 && call.then.length > 1 && call.then.every(({ kind }) => kind === "put");
+    const omitsResults = isSwap && call.else.length === 0 && called.order % 2 === 0;
+    const intent = { ...requestOf(sent), omitsResults, timeoutMs: plan.timeoutMs };
     const copy = (afterMs: number): Procedure =>
       this.#sendCopy(
         operation,
@@ -152,7 +156,11 @@ export class StoreClient {
     if (afterMs > 0) yield* this.sleep(afterMs);
     const what = describeStoreOperation(operation);
     const response = yield* this.send<TxnOutcome>(what, (router, done) => router.execute(intent, done));
-    const [outcome, earlier] = [outcomeOf(response), operation.outcome];
+    const isBare = intent.omitsResults === true && response?.kind === "applied";
+    const [outcome, earlier] = [
+      outcomeOf(isBare ? { ...response, results: [] } : response),
+      operation.outcome,
+    ];
     if (response?.kind === "applied" && response.replayed) {
       this.context.count("replayed responses");
       if (intent.client !== undefined && this.#spansShards(operation.call))

@@ -1,0 +1,72 @@
+import { expect, it } from "vitest";
+import { emptyTxn } from "#proto";
+import type { TxnOutcome } from "#router/routing";
+import { add, bytes, get, of, TxnCluster } from "../testing/txn-cluster.ts";
+
+const transfer = of(add("a", -1), add("z", 1));
+const found = (value: string) => ({ kind: "found", stored: { value: new Uint8Array(bytes(value)) } });
+
+function proposed({ nodes }: TxnCluster): number {
+  return [...nodes.values()].reduce((sum, { host }) => sum + host.stats.commandsProposed, 0);
+}
+
+it("R87: without results, the response precedes the finish, and reads and purges wait for that", () => {
+  const cluster = new TxnCluster();
+  const finishes: (() => void)[] = [];
+  cluster.onStep("finish", (send) => finishes.push(send));
+  const bare = { id: "once", omitsResults: true };
+  expect(cluster.execute(transfer, bare)).toMatchObject({ kind: "applied", succeeded: true, results: [] });
+  const ended: unknown[] = [];
+  const { router } = cluster.front;
+  const own = { keyspace: "default", timeoutMs: 2_000 };
+  for (const consistency of ["linearizable", "leader", "stale"] as const)
+    router.read({ ...own, key: bytes("z"), consistency }, (outcome) => ended.push(outcome));
+  let purge: unknown;
+  router.purge({ ...own, keys: bytes("z") }, (outcome) => {
+    purge = outcome;
+  });
+  cluster.clock.advance(200);
+  expect([ended, purge]).toEqual([[], undefined]);
+  for (const send of finishes.splice(0)) send();
+  cluster.until("all have ended", () => ended.length === 3 && purge !== undefined);
+  expect([...ended, purge]).toMatchObject([found("1"), found("1"), found("1"), { kind: "purged" }]);
+  expect(cluster.execute(transfer, bare)).toMatchObject({ kind: "applied", replayed: true });
+  expect(cluster.values("a", "z")).toEqual(["-1", "1"]);
+});
+
+it("R88: a read-only transaction proposes nothing, and takes the log only after a change", () => {
+  const cluster = new TxnCluster();
+  cluster.execute(transfer);
+  cluster.settle();
+  const before = proposed(cluster);
+  const exists = (key: string) => ({ kind: "exists", key: bytes(key), exists: true }) as const;
+  expect(cluster.execute(of(get("a"), get("z"), get("y")))).toMatchObject({
+    results: [found("-1"), found("1"), { kind: "absent" }],
+  });
+  expect(cluster.execute({ ...emptyTxn, if: [exists("a"), exists("z")] })).toMatchObject({ succeeded: true });
+  expect(cluster.execute({ ...emptyTxn, if: [exists("y")], else: [get("a")] })).toMatchObject({
+    succeeded: false,
+    results: [found("-1")],
+  });
+  expect(proposed(cluster)).toBe(before);
+
+  const sums: number[] = [];
+  const note = (outcome: TxnOutcome): void => {
+    const results = outcome.kind === "applied" ? outcome.results : [];
+    const values = results.map((one) => (one.kind === "found" ? `${Buffer.from(one.stored.value)}` : "?"));
+    sums.push(Number(values[0]) + Number(values[1]));
+  };
+  for (let i = 0; i < 60; i++) {
+    if (i % 6 === 0) cluster.begin(transfer, {}, () => {});
+    cluster.begin(of(get("a"), get("z")), {}, note);
+    cluster.clock.advance(1);
+  }
+  cluster.until("all have ended", () => sums.length === 60);
+  expect(new Set(sums)).toEqual(new Set([0]));
+  cluster.settle();
+  expect([cluster.front.router.inFlight, cluster.front.router.inFlightBytes]).toEqual([0, 0]);
+
+  const { reads } = cluster.front.router.transactions;
+  const absent = { stored: undefined, shard: 1, clockMicros: 5, attempts: 1 };
+  expect(reads.isUnchanged(absent, { ...absent, clockMicros: 6 })).toBe(false);
+});
