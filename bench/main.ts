@@ -12,6 +12,7 @@ import type { Contender } from "./scenarios/client/application.ts";
 import { measureClients } from "./scenarios/client/measure.ts";
 import { clientReport } from "./scenarios/client/report.ts";
 import { type DashboardResult, dashboardReport, measureDashboard } from "./scenarios/dashboard.ts";
+import { compareFailover } from "./scenarios/failover-comparison.ts";
 import {
   buildComparison,
   dataGrowth,
@@ -101,6 +102,7 @@ async function run(requested: Settings): Promise<void> {
     for (const growth of [dataGrowth(settings), shardGrowth(settings), buildComparison(settings)])
       if (settings.only.includes(growth.part)) await runGrowth(growth, settings, directory, environment);
     if (settings.only.includes("shards")) await runShards(settings, directory, environment);
+    if (settings.only.includes("failover")) await runFailover(settings, directory, environment);
     if (settings.only.includes("watchers")) await runWatchers(settings, directory, environment);
     if (settings.only.includes("snapshots")) await runSnapshots(settings, directory, environment);
     if (settings.only.includes("leases")) await runLeases(settings, directory, environment);
@@ -308,6 +310,13 @@ async function runShards(settings: Settings, directory: string, environment: Env
   }
   const report = shardsReport({ environment, version, idleSeconds: settings.idleSeconds, results });
   publish("shards", report, settings.docs && isCompleteShards(settings));
+}
+
+async function runFailover(settings: Settings, directory: string, environment: Environment): Promise<void> {
+  const options = { ...settings, directory: join(directory, "failover"), version: versionOf(root), log };
+  const report = await compareFailover(options, environment, scope);
+  await scope.end();
+  publish("failover", report, false);
 }
 
 async function runWatchers(settings: Settings, directory: string, environment: Environment): Promise<void> {

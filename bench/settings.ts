@@ -18,6 +18,7 @@ export type Part =
   | "data-growth"
   | "shard-growth"
   | "builds"
+  | "failover"
   | "memory"
   | "history"
   | "shards"
@@ -123,8 +124,8 @@ const parts: readonly Part[] = [
   "history",
   "tenants",
 ];
-/** `builds` runs only if `--only` names it. */
-const namedParts: readonly Part[] = [...parts, "builds"];
+/** `builds` and `failover` run only if `--only` names them. */
+const namedParts: readonly Part[] = [...parts, "builds", "failover"];
 const reshapeParts: readonly ReshapePart[] = ["work", "growth"];
 const systems: readonly System[] = ["kvorum", "etcd"];
 
@@ -155,7 +156,7 @@ export function parseSettings(argv: readonly string[]): Settings {
       counts,
       [16, 1000],
     )
-    .option("--kills <N>", "shards, history: kills per cluster", count, 5)
+    .option("--kills <N>", "shards, failover, history: kills per cluster", count, 5)
     .option("--idle-seconds <N>", "shards: length of the idle measurement", positive, 20)
     .option("--load-processes <N>", "load generator processes", count, 1)
     .option(
@@ -256,7 +257,10 @@ function withStorageOptions(command: Command): Command {
       oneOrThree,
       3,
     )
-    .option("--baseline <DIR>", "service, client, builds, history, tenants: a built checkout to compare with")
+    .option(
+      "--baseline <DIR>",
+      "service, client, builds, failover, history, tenants: a built checkout to compare with",
+    )
     .option("--tiers-mib <N>", "tiers: data size", count, 96)
     .option("--tiers-seconds <N>", "tiers: time in which the data is written", positive, 80)
     .option("--tiers-reads-per-second <N>", "tiers: rate of reads", count, 300)

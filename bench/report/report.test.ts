@@ -133,6 +133,7 @@ it("the table of shards has a column for each cluster", () => {
     natsResidentBytes: 20 * 2 ** 20,
     nodeIdlePercent: 1.25,
     natsIdlePercent: 0.5,
+    bursts: { write: { ms: 1500, failed: 1 }, read: { ms: 700, failed: 2 }, scan: { ms: 90, failed: 0 } },
     failover: { ...failover, kills: [kill(300), kill(900), kill(400)] },
   });
   const report = shardsReport({
@@ -144,6 +145,8 @@ it("the table of shards has a column for each cluster", () => {
   const rows = report.split("\n").filter((line) => line.startsWith("|"));
   expect(cells(rows[0]).slice(1, -1)).toEqual(["shards", "16", "1,000"]);
   const row = (title: string): string[] => cells(rows.find((line) => line.includes(title))).slice(2, -1);
+  expect(row("a write to each idle shard")).toEqual(["1.50", "1.50"]);
+  expect(row("failed calls")).toEqual(["3", "3"]);
   expect(row("time to ready")).toEqual(["4.2", "4.2"]);
   expect(row("gap until all shards take writes, median")).toEqual(["400", "400"]);
   expect(row("gap until all shards take writes, largest")).toEqual(["900", "900"]);

@@ -50,10 +50,10 @@ const acceptMs = 1000;
 const gapLimitMs = 60_000;
 const probeRetryMs = 10;
 /**
- * Writes to the other shards are spread over this time, because a thousand simultaneous writes would be a
+ * The interval between the writes to the other shards, because a thousand simultaneous writes would be a
  * load spike.
  */
-const othersSpreadMs = 250;
+const othersEveryMs = 0.25;
 
 /** Repeatedly kills the node that leads the most shards, under load, and waits for it to return. */
 export async function measureFailover(kvorum: Kvorum, options: FailoverOptions): Promise<FailoverResult> {
@@ -80,6 +80,18 @@ export async function measureFailover(kvorum: Kvorum, options: FailoverOptions):
     await load.stop();
   }
   return { kills: results, probeMs, ...(await load.audit(log)) };
+}
+
+/** One kill, under a load of its own. @throws Error if a write was lost or a read was stale */
+export async function killUnderLoad(kvorum: Kvorum, log: FailoverOptions["log"]): Promise<Kill> {
+  const admin = new Admin(kvorum);
+  const probes = await findProbeKeys(admin);
+  const load = new Workload({ pattern: "readAfterWrite", servers: () => kvorum.clients, clients, pauseMs });
+  load.start();
+  const kill = await killOnce(kvorum, admin, probes).finally(() => load.stop());
+  const { lost, staleReads } = await load.audit(log);
+  if (lost + staleReads > 0) throw new Error(`${lost} writes were lost, and ${staleReads} reads were stale`);
+  return kill;
 }
 
 async function killOnce(kvorum: Kvorum, admin: Admin, probes: ReadonlyMap<number, string>): Promise<Kill> {
@@ -134,7 +146,7 @@ async function probeAll(
   let next = callers.length;
   await Promise.all(
     callers.map(async (caller, at) => {
-      if (at >= led.size) await delay(((at - led.size + 1) / callers.length) * othersSpreadMs);
+      if (at >= led.size) await delay((at - led.size + 1) * othersEveryMs);
       for (let probe = queue[at]; probe !== undefined; probe = queue[next++]) {
         const [shard, key] = probe;
         gaps.push({ shard, ms: await gapOf(caller, key, startedMs) });

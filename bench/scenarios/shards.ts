@@ -3,6 +3,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { Admin } from "../servers/admin.ts";
 import type { Kvorum } from "../servers/kvorum.ts";
 import { cpuUs, processTree, residentBytes } from "../servers/proc.ts";
+import { type Bursts, measureBursts } from "./burst.ts";
 import { type FailoverResult, measureFailover } from "./failover.ts";
 
 export interface ShardsOptions {
@@ -21,13 +22,14 @@ export interface ShardsResult {
   /** Mean over the nodes, in percent of one core. */
   readonly nodeIdlePercent: number;
   readonly natsIdlePercent: number;
-  /** Undefined for a cluster that is measured only while idle. */
+  readonly bursts: Bursts;
+  /** Undefined for a cluster that is too large for it. */
   readonly failover: FailoverResult | undefined;
 }
 
 /** The delay before the idle measurement, during which groups quiesce and caches and the JIT settle. */
 const settleMs = 10_000;
-/** A write to every shard of a larger cluster at once overloads three nodes that share two cores. */
+/** Beyond this, the gap would measure the writes of the probe, and each recovery would take minutes. */
 const failoverShardsMax = 2_000;
 
 export async function measureShards(kvorum: Kvorum, options: ShardsOptions): Promise<ShardsResult> {
@@ -39,9 +41,10 @@ export async function measureShards(kvorum: Kvorum, options: ShardsOptions): Pro
     `a node: ${Math.round(idle.nodeResidentBytes / 2 ** 20)} MiB, ${idle.nodeIdlePercent.toFixed(1)} % of a core; ` +
       `nats-server: ${Math.round(idle.natsResidentBytes / 2 ** 20)} MiB, ${idle.natsIdlePercent.toFixed(1)} %`,
   );
+  const bursts = await measureBursts(kvorum, log);
   const failover =
     shards > failoverShardsMax ? undefined : await measureFailover(kvorum, { kills, shards, log });
-  return { shards, readyMs: kvorum.readyMs, ...idle, failover };
+  return { shards, readyMs: kvorum.readyMs, ...idle, bursts, failover };
 }
 
 type Idle = Pick<

@@ -55,6 +55,8 @@ export interface HostLimits {
   readonly campaignsPerTick: number;
   /** Maximum number of groups that are awake at a time because a node failed, returned or restarted (R20). */
   readonly wakeWindow: number;
+  /** Maximum number of groups that are awake at a time because a request woke them (R20). */
+  readonly requestWindow: number;
 }
 
 const mebibyte = 1024 * 1024;
@@ -74,4 +76,5 @@ export const defaultLimits: HostLimits = {
   sliceRows: 1000,
   campaignsPerTick: 128,
   wakeWindow: 256,
+  requestWindow: 384,
 };

@@ -103,8 +103,12 @@ export class Host implements GroupHost {
     // A quiesced group has had no tick since a follower's disk filled.
     if (group.quiesced) this.#parts.diskSpace.pauseFullFollowers(group);
     group.proposals.add(command, done);
-    this.#parts.scheduler.enqueueWrite(group);
+    // A follower only rejects the command, which must not wait.
+    if (group.role === "leader") this.#parts.failover.requests.request(group, this.#enqueueWrite);
+    else this.#enqueueWrite(group);
   }
+
+  readonly #enqueueWrite = (group: Group): void => this.#parts.scheduler.enqueueWrite(group);
 
   proposeConfChange(id: GroupId, change: ConfChange, done: ProposeDone): void {
     const group = this.#take(id, done);

@@ -6,6 +6,7 @@ import type { Registry } from "../group/registry.ts";
 import type { Scheduler } from "../group/scheduler.ts";
 import type { Health } from "./health.ts";
 import { type Liveness, leaderPenaltyOf } from "./liveness.ts";
+import { RequestWindow } from "./request-window.ts";
 import { WakeQueue } from "./wake-queue.ts";
 
 interface Campaign {
@@ -33,6 +34,7 @@ const repeatedCampaignsMax = 32;
  */
 export class Failover {
   readonly queue: WakeQueue;
+  readonly requests: RequestWindow;
   readonly #registry: Registry;
   readonly #scheduler: Scheduler;
   readonly #liveness: Liveness;
@@ -54,6 +56,7 @@ export class Failover {
     readonly timing: HostTiming;
   }) {
     this.queue = new WakeQueue({ ...parts, campaign: (group) => this.#forgetAndCampaign(group) });
+    this.requests = new RequestWindow(parts);
     this.#registry = parts.registry;
     this.#scheduler = parts.scheduler;
     this.#liveness = parts.liveness;
@@ -212,6 +215,7 @@ export class Failover {
   tickCampaigns(): void {
     for (const campaign of this.#campaigns) campaign.ticksLeft -= 1;
     this.queue.tick();
+    this.requests.tick();
   }
 
   /** Starts the campaigns that are due, up to `campaignsPerTick`. */

@@ -1,0 +1,39 @@
+import { expect, it } from "vitest";
+import { withLeaders } from "../testing/harness.ts";
+
+const requestWindow = 4;
+const groups = Array.from({ length: 90 }, (_, at) => at + 1);
+
+function fixture() {
+  const h = withLeaders({ groups: groups.length, limits: { requestWindow }, syncDelayMs: () => 20 });
+  const awake = (): number => Math.max(...[...h.hosts.values()].map(({ size }) => size.awake));
+  h.until("all groups are quiesced", () => awake() === 0);
+  const outcomes = new Map<number, string>();
+  const write = (group: number): void =>
+    h.host(h.leaderOf(group) ?? 0).propose(group, Buffer.from("x"), ({ kind }) => outcomes.set(group, kind));
+  return { h, awake, outcomes, write };
+}
+
+it("wakes the groups of a burst of writes a window at a time, and applies all (R20)", () => {
+  const { h, awake, outcomes, write } = fixture();
+  for (const group of groups) write(group);
+  let most = 0;
+  h.until("all writes have ended", () => {
+    most = Math.max(most, awake());
+    return outcomes.size === groups.length;
+  });
+  expect(new Set(outcomes.values())).toEqual(new Set(["applied"]));
+  // A node also follows the groups that the other two have woken.
+  expect(most).toBeLessThanOrEqual(6 * requestWindow);
+  h.until("all groups are quiesced again", () => awake() === 0, 1_000);
+});
+
+it("does not let groups that clients keep active starve the others (R20)", () => {
+  const { h, outcomes, write } = fixture();
+  const led = groups.filter((group) => h.leaderOf(group) === 1).slice(0, 2 * requestWindow);
+  for (let round = 0; round < 100; round++) {
+    for (const group of led) write(group);
+    h.run(10);
+  }
+  expect(outcomes.size).toBe(2 * requestWindow);
+});

@@ -1,0 +1,68 @@
+import { placementGroup } from "#proto";
+import type { Clock } from "#runtime";
+import type { HostLimits, HostTiming } from "../config.ts";
+import type { Group } from "../group/group.ts";
+import type { Wake } from "./wake-queue.ts";
+
+interface Place {
+  readonly sinceMs: number;
+  /** Whether a further request has arrived since the group woke. */
+  isBusy: boolean;
+}
+
+/**
+ * Admission control for the groups that requests wake (R20). At most `requestWindow` of them are awake at a
+ * time, and the others wait quiesced, in order of arrival. A group quiesces only after a prompt round trip,
+ * so thousands that woke together would keep each other active with their heartbeats.
+ */
+export class RequestWindow {
+  readonly #parts: { readonly clock: Clock; readonly limits: HostLimits; readonly timing: HostTiming };
+  readonly #places = new Map<Group, Place>();
+  readonly #waiting = new Map<Group, Wake>();
+
+  constructor(parts: { readonly clock: Clock; readonly limits: HostLimits; readonly timing: HostTiming }) {
+    this.#parts = parts;
+  }
+
+  /** Runs `wake` now, unless the group is quiesced and must wait. Placement never waits. */
+  request(group: Group, wake: Wake): void {
+    if (!group.quiesced || group.group === placementGroup) {
+      const place = this.#places.get(group);
+      if (place !== undefined) place.isBusy = true;
+      wake(group);
+    } else if (this.#waiting.size === 0 && this.#hasSpace) this.#admit(group, wake);
+    else this.#waiting.set(group, wake);
+  }
+
+  /** Frees places and admits waiting groups. Runs on every tick. */
+  tick(): void {
+    if (this.#places.size === 0 && this.#waiting.size === 0) return;
+    const nowMs = this.#parts.clock.nowMs();
+    for (const [group, place] of this.#places)
+      if (this.#isDone(group, place, nowMs)) this.#places.delete(group);
+    for (const [group, wake] of this.#waiting) {
+      if (!this.#hasSpace) return;
+      this.#waiting.delete(group);
+      if (!group.closed && group.hasWork) this.#admit(group, wake);
+    }
+  }
+
+  get #hasSpace(): boolean {
+    return this.#places.size < this.#parts.limits.requestWindow;
+  }
+
+  #admit(group: Group, wake: Wake): void {
+    this.#places.set(group, { sinceMs: this.#parts.clock.nowMs(), isBusy: false });
+    wake(group);
+  }
+
+  /**
+   * A group that is merely slow keeps its place, so that admission follows the actual progress. One that
+   * clients keep active, or that cannot quiesce, must not hold it permanently.
+   */
+  #isDone(group: Group, { sinceMs, isBusy }: Place, nowMs: number): boolean {
+    const { electionMinMs, electionMaxMs } = this.#parts.timing;
+    if (group.closed || group.quiesced || group.core.leader === 0) return true;
+    return nowMs - sinceMs > (isBusy ? electionMinMs : 2 * electionMaxMs);
+  }
+}
