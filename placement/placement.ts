@@ -1,4 +1,5 @@
 import {
+  type Address,
   type AdminResponse,
   type ApiType,
   adminMethod,
@@ -289,6 +290,11 @@ export class Placement {
       };
       handleAdmin(context, request.operation, request.parameters, respond);
     });
+  }
+
+  /** The stateless routers. Only the leader knows them. */
+  get routers(): readonly Address[] {
+    return this.#leader?.routers ?? [];
   }
 
   /** Returns the placement leader, unless it is this node. */

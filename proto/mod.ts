@@ -511,6 +511,20 @@ export {
   relayStatus,
 } from "./rpc/relay.ts";
 export {
+  decodeFence,
+  decodeReservationRequest,
+  decodeReservationResult,
+  encodeFence,
+  encodeReservationRequest,
+  encodeReservationResult,
+  type Fence,
+  type ReservationRequest,
+  type ReservationResult,
+  reservationLimits,
+  reservationMethods,
+  reservationsSince,
+} from "./rpc/reservations.ts";
+export {
   decodeRouteDelta,
   decodeRouteTable,
   encodeRouteDelta,

@@ -20,6 +20,8 @@ let running = 0;
 export class OutsideWrites {
   /** The callback was started by another that is still running. */
   readonly isNested: boolean;
+  /** The callback has written any key through the client. */
+  hasWritten = false;
   readonly #caller: Caller;
   readonly #findRead: (range: KeyspaceRange) => string | undefined;
   readonly #inFlight = new Set<Request>();
@@ -106,6 +108,7 @@ export class OutsideWrites {
   }
 
   #note(request: Request, reply?: Reply): void {
+    this.hasWritten = true;
     const isTxn = reply !== undefined && /^\/v1(\/ks\/[^/]+)?\/txn$/.test(request.path);
     const succeeded = isTxn ? jsonOf<{ succeeded: boolean }>(reply).succeeded : undefined;
     for (const range of writtenRanges(request, succeeded)) this.#overwritten ??= this.#findRead(range);

@@ -1,5 +1,6 @@
 import { KvorumError } from "../base/errors.ts";
 import type { Write } from "../base/types.ts";
+import type { Query } from "../calls/caller.ts";
 import { callJson, type Space } from "../calls/space.ts";
 import { bodiesOf, type Condition, type Operation, type OperationResult } from "./operations.ts";
 
@@ -62,6 +63,7 @@ export async function sendTransaction(
   { if: conditions = [], then: onTrue = [], else: onFalse = [] }: Transaction<Operations, Operations>,
   once: boolean,
   options?: Omit<Write, "ttl">,
+  query?: Query,
 ): Promise<{ readonly succeeded: boolean; readonly results: readonly OperationResult[] }> {
   const body = JSON.stringify({
     if: await bodiesOf(conditions, caller.seams.warn),
@@ -69,5 +71,5 @@ export async function sendTransaction(
     else: await bodiesOf(onFalse, caller.seams.warn),
   });
   const headers = { "content-type": "application/json" };
-  return callJson(caller, { method: "POST", path: `${path}/txn`, headers, body, once }, options);
+  return callJson(caller, { method: "POST", path: `${path}/txn`, query, headers, body, once }, options);
 }

@@ -11,7 +11,7 @@ import type { Snapshot, SnapshotOptions } from "../reads/snapshot.ts";
 import { type Bounds, boundsOf, compare } from "../values/bounds.ts";
 import { textOf, toBytes } from "../values/bytes.ts";
 import { bytes } from "../values/codec.ts";
-import { type Stored, storedOf } from "../values/entry.ts";
+import { type Item, type Stored, storedOf } from "../values/entry.ts";
 import { SharedSnapshots, type SnapshotShare } from "./snapshots.ts";
 
 /** The server's limit for one transaction. */
@@ -51,7 +51,8 @@ export interface ReadSet {
 
 /** A part of the store at one instant during the call. */
 type FixedState =
-  | { readonly kind: "keys"; readonly values: ReadonlyMap<string, Stored | null> }
+  /** The `reserved` keys were read separately, so a run that uses them is validated. */
+  | { readonly kind: "keys" | "reserved"; readonly values: ReadonlyMap<string, Stored | null | undefined> }
   | {
       readonly kind: "snapshot";
       readonly id: string;
@@ -78,11 +79,11 @@ export class RunReads {
     this.#client = client;
     this.#deadline = deadline;
     this.#state = state;
-    this.isFixed = state !== undefined;
+    this.isFixed = state !== undefined && state.kind !== "reserved";
   }
 
   async get(at: Located): Promise<Stored | null> {
-    const known = this.#state?.kind === "keys" ? this.#state.values.get(idOf(at)) : undefined;
+    const known = this.#state?.kind === "snapshot" ? undefined : this.#state?.values.get(idOf(at));
     if (known !== undefined) return known;
     const { keyspace, key } = at;
     const options = this.#optionsFor(keyspace, () => boundsOf({ key }));
@@ -170,6 +171,11 @@ export class TxReads {
     return this.#state !== undefined;
   }
 
+  /** Lets the next run use the values that came with its reservation. */
+  setReserved(keys: readonly Located[], items: readonly (Item | null)[]): void {
+    this.#state = { kind: "reserved", values: valuesOf(keys, items) };
+  }
+
   /** Lets later runs read the current state. Never throws. */
   async release(): Promise<void> {
     const state = this.#state;
@@ -186,11 +192,7 @@ export class TxReads {
       keyspace === own ? op.get(key, bytes) : inKeyspace(keyspace, op.get(key, bytes)),
     );
     const { results } = await sendTransaction(space, { then: gets }, false, this.#deadline.call(fixShare));
-    const ids = [...this.#keys.keys()];
-    const values = new Map(
-      results.map((item, i) => [ids[i] ?? "", item.value === null ? null : storedOf(item)]),
-    );
-    return { kind: "keys", values };
+    return { kind: "keys", values: valuesOf([...this.#keys.values()], results) };
   }
 
   /**
@@ -228,6 +230,15 @@ export class TxReads {
       return error === timedOut ? undefined : unavailable(error);
     }
   }
+}
+
+/** @returns null for a key that is absent, and undefined for one that has no item */
+function valuesOf(
+  keys: readonly Located[],
+  items: readonly (Item | null)[],
+): Map<string, Stored | null | undefined> {
+  const storedIn = (item?: Item | null) => (item ? (item.value === null ? null : storedOf(item)) : undefined);
+  return new Map(keys.map((key, i) => [idOf(key), storedIn(items[i])]));
 }
 
 /** The server may be too old, out of snapshots, or deny the token. The reads themselves may still work. */

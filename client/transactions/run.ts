@@ -8,7 +8,8 @@ import { bodiesOf } from "../operations/operations.ts";
 import { sendTransaction } from "../operations/transaction.ts";
 import { TxBuffer } from "./buffer.ts";
 import { KeyQueues, type Place } from "./queues.ts";
-import { type TxClient, TxReads } from "./reads.ts";
+import { idOf, type TxClient, TxReads } from "./reads.ts";
+import { Reservation, reservedKeysMax } from "./reservation.ts";
 import type { Tx, TxOptions } from "./types.ts";
 import { TxRoot } from "./view.ts";
 
@@ -19,7 +20,7 @@ const conflictsBeforeReadQueues = 3;
 /** A run always starts if this much time is left. */
 const lastRunMsMax = 1_000;
 /**
- * A callback loses its place in the queues if it takes this many times as long as the previous run, plus a
+ * A callback loses its place in the queues, and its reservation, if it takes this many times as long as the previous run, plus a
  * margin.
  */
 const holdRunsMax = 2;
@@ -56,6 +57,7 @@ class TxCall<R> {
   readonly #reads: TxReads;
   readonly #slots: CommitSlots;
   readonly #queues: KeyQueues;
+  readonly #reservation: Reservation;
   #place: Place | undefined;
   /** The duration of the previous run, including its commit. */
   #runMs = 0;
@@ -74,6 +76,7 @@ class TxCall<R> {
     this.#slots = new CommitSlots(client.space, this.#deadline, "transaction", idempotencyKey);
     this.#queues = queuesByCaller.get(caller) ?? new KeyQueues();
     queuesByCaller.set(caller, this.#queues);
+    this.#reservation = new Reservation(client.space, this.#deadline, this.#queues);
   }
 
   async finish(): Promise<R> {
@@ -100,7 +103,7 @@ class TxCall<R> {
       // A nested transaction could wait in a queue for the one around it, which waits for it in turn.
       const isQueued = !outside.isNested && outside.overwritten === undefined;
       // Of two commits that update one key, one must fail, and it would hold locks on the server meanwhile.
-      const givesWay = isQueued && this.#place === undefined && this.#queues.hasAny(updated);
+      const givesWay = isQueued && this.#place === undefined && this.#queues.isContended(updated);
       if (isQueued && !givesWay) this.#place ??= this.#queues.join(updated);
       const verdict = givesWay
         ? false
@@ -117,9 +120,11 @@ class TxCall<R> {
         if (await this.#reads.fix(buffer.readSet(), verdict !== false)) continue;
         if (verdict !== false) throw verdict;
       }
-      if (isQueued)
-        await this.#queueFor(updated.length > 0 && conflicts < conflictsBeforeReadQueues ? updated : read);
+      this.#reservation.release();
+      const keys = updated.length > 0 && conflicts < conflictsBeforeReadQueues ? updated : read;
+      if (isQueued) await this.#queueFor(keys);
       if (conflicts > 1) await this.#backOff(conflicts);
+      if (isQueued && written.length > 0) await this.#reserve(run, new Set(keys));
     }
   }
 
@@ -129,8 +134,7 @@ class TxCall<R> {
     const buffer = new TxBuffer(caller, keyspace, this.#reads.begin());
     const { gate } = buffer;
     const outside = new OutsideWrites(caller, (range) => buffer.findRead(range));
-    const holdMs = holdRunsMax * this.#runMs + holdMarginMs;
-    const cancel = this.#place && caller.seams.after(holdMs, () => this.#leave());
+    const cancel = this.#place && caller.seams.after(this.#holdMs, () => this.#leave());
     const callback = async (): Promise<R> => {
       try {
         return await this.#callback(new TxRoot(buffer, keyspace));
@@ -159,7 +163,9 @@ class TxCall<R> {
       () => buffer.scope(),
       () => bodiesOf(transaction.then),
       async (options) => {
-        return (await sendTransaction(this.#client.space, transaction, true, options)).succeeded || undefined;
+        const query = { reservation: this.#reservation.take() };
+        const { succeeded } = await sendTransaction(this.#client.space, transaction, true, options, query);
+        return succeeded || undefined;
       },
     );
     return committed === true;
@@ -190,10 +196,28 @@ class TxCall<R> {
     this.#leave();
     this.#place = this.#queues.join(keys);
     const { turn } = this.#place;
-    const { leftMs } = this.#deadline;
-    // The wait ends in time for one run, in case the queue is long.
-    const waitMs = Math.max(leftMs / 2, leftMs - lastRunMsMax);
+    const waitMs = this.#deadline.leftMs - this.#spareMs;
     await atMost(this.#client.space.caller.seams, waitMs, this.#signal, () => turn.then(() => {}));
+  }
+
+  async #reserve({ buffer, outside }: Run<R>, ids: ReadonlySet<string>): Promise<void> {
+    const keys = buffer
+      .readSet()
+      .keys.filter((key) => ids.has(idOf(key)))
+      .slice(0, reservedKeysMax);
+    if (keys.length === 0) return;
+    // Values from before the run would hide the callback's own writes from it.
+    const items = await this.#reservation.acquire(keys, this.#holdMs, this.#spareMs, !outside.hasWritten);
+    if (items) this.#reads.setReserved(keys, items);
+  }
+
+  get #holdMs(): number {
+    return holdRunsMax * this.#runMs + holdMarginMs;
+  }
+
+  /** A wait ends in time for one run, in case the queue is long. */
+  get #spareMs(): number {
+    return Math.min(this.#deadline.leftMs / 2, lastRunMsMax);
   }
 
   #backOff(conflicts: number): Promise<void> {
@@ -205,6 +229,7 @@ class TxCall<R> {
   #leave(): void {
     this.#place?.leave();
     this.#place = undefined;
+    this.#reservation.release();
   }
 }
 

@@ -19,6 +19,7 @@ import {
   placementGroup,
   ratesMethod,
   relayMethod,
+  reservationMethods,
   type Settings,
   storageRequestCodec,
   storageStatusCodec,
@@ -26,7 +27,7 @@ import {
 } from "#proto";
 import type { GroupView } from "#raft/host";
 import { defaultLimits, defaultTiming, Host, type HostLimits, type HostTiming } from "#raft/host";
-import { DemandLedger, RouteCache, Router, TokenSync } from "#router/routing";
+import { DemandLedger, ReservationQueue, RouteCache, Router, TokenSync } from "#router/routing";
 import type { Cancel } from "#runtime";
 import { allVersionBytes, initialRows, ShardService, type ShardSettings, snapshotSettingsOf } from "#shard";
 import { JoinExchange, Mesh, Rpc, windowsFor } from "#transport";
@@ -67,6 +68,7 @@ export class AssembledNode {
   readonly #identity: Member;
   readonly #lineage: NodeLineageCheck;
   readonly #joins: JoinExchange;
+  readonly #reservations: ReservationQueue;
   readonly #others: OtherClusters;
   /** Undefined while the host starts, which can fail and stop the node. */
   #readiness: Readiness | undefined;
@@ -110,8 +112,7 @@ export class AssembledNode {
       clusterVersion: this.clusterVersion,
       lastSeenMs: (node) => this.mesh.lastSeenMs(addressOf(node)),
     });
-    this.rpc.serve(ratesMethod, new DemandLedger(clock).serve);
-    this.rpc.receive(relayMethod, (...request) => this.router.relay(...request));
+    this.#reservations = this.#serveRouters();
     // No limits until the real settings arrive: the defaults could make shards drop idempotency records or
     // versions early.
     const settings = {
@@ -168,6 +169,19 @@ export class AssembledNode {
     this.routes.isStandby
       ? { systemKeyspace: this.routes.keyspace(systemKeyspace)?.descriptor.id }
       : undefined;
+
+  /** Registers what this node does for all routers, besides serving its shards. */
+  #serveRouters(): ReservationQueue {
+    const { rpc, router, routes } = this;
+    const { clock } = this.#options;
+    const routers = (): Address[] => [...routes.nodes.map(({ id }) => addressOf(id)), ...this.placement.routers];
+    const queue = new ReservationQueue({ clock, rpc, routers });
+    rpc.serve(ratesMethod, new DemandLedger(clock).serve);
+    rpc.receive(relayMethod, (...request) => router.relay(...request));
+    rpc.serve(reservationMethods.reserve, queue.serve);
+    rpc.serve(reservationMethods.fence, router.reservations.fences.serve);
+    return queue;
+  }
 
   #makeMesh(timing: HostTiming): Mesh {
     const { cluster, wire, bulkWire, clock, logger, transportLimits } = this.#options;
@@ -475,6 +489,7 @@ export class AssembledNode {
     this.tokens.close();
     this.routes.close();
     this.router.close();
+    this.#reservations.close();
     endHost();
     this.shards.close();
     this.rpc.close();

@@ -1,5 +1,12 @@
 import { joinAsRouter, type RouterWelcome } from "#placement";
-import { type Address, addressOf, defaultSettings, type NodeId, type Settings } from "#proto";
+import {
+  type Address,
+  addressOf,
+  defaultSettings,
+  type NodeId,
+  reservationMethods,
+  type Settings,
+} from "#proto";
 import { Registration, RouteCache, Router, TokenSync } from "#router/routing";
 import type { Clock, Logger, Random } from "#runtime";
 import { JoinExchange, Mesh, Rpc, type TransportLimits, type Wire, windowsFor } from "#transport";
@@ -87,6 +94,7 @@ export class AssembledRouter {
       lastSeenMs,
     });
     const { rpc, routes: cache } = this;
+    rpc.serve(reservationMethods.fence, this.router.reservations.fences.serve);
     this.tokens = new TokenSync({
       clock,
       logger,

@@ -7,6 +7,7 @@ import { leaseSchemas } from "./lease-schemas.ts";
 import { monitorSchemas } from "./monitor-schemas.ts";
 import { operationSchemas } from "./operation-schemas.ts";
 import { requestSchemas } from "./request-schemas.ts";
+import { reservationSchemas } from "./reservation-schemas.ts";
 import { snapshotSchemas } from "./snapshot-schemas.ts";
 import { standbySchemas } from "./standby-schemas.ts";
 import { tokenSchemas } from "./token-schemas.ts";
@@ -26,6 +27,7 @@ type Schemas = typeof adminSchemas &
   typeof monitorSchemas &
   typeof topSchemas &
   typeof operationSchemas &
+  typeof reservationSchemas &
   typeof requestSchemas;
 
 /**
@@ -35,6 +37,7 @@ type Schemas = typeof adminSchemas &
 export const apiSchemas: Schemas = {
   ...dataSchemas,
   ...operationSchemas,
+  ...reservationSchemas,
   ...historySchemas,
   ...undoSchemas,
   ...leaseSchemas,

@@ -19,6 +19,7 @@ import { KeyHandlers } from "./handlers/key.ts";
 import { LeaseHandlers } from "./handlers/leases.ts";
 import { MultiplexHandler, type MultiplexOptions } from "./handlers/multiplex.ts";
 import { type HttpGauges, Pages, type PagesOptions } from "./handlers/pages.ts";
+import { serveReservation } from "./handlers/reservations.ts";
 import { serveRouteTable } from "./handlers/route-table.ts";
 import { ScanHandler } from "./handlers/scan.ts";
 import { SnapshotHandlers } from "./handlers/snapshots.ts";
@@ -80,6 +81,7 @@ export class ApiService implements Service {
       key: (exchange, body) => this.keys.serve(exchange, body),
       batch: (exchange, body) => batch.serve(exchange, body),
       txn: (exchange, body) => transaction.serve(exchange, body),
+      reservations: (exchange, body) => serveReservation(exchange, body, router),
       routes: (exchange) => serveRouteTable(exchange, cache),
       multiplex: (exchange, body) => multiplex.serve(exchange, body),
       watch: (exchange) => this.#watch.serve(exchange),

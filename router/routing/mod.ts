@@ -40,6 +40,8 @@ export type { VersionsIntent, VersionsOutcome, VersionsPage } from "./past/listi
 export type { PurgeIntent, PurgeOutcome } from "./past/purge.ts";
 export { beforeWindow } from "./past/window.ts";
 export { all, isFailure, type Procedure, run, sleep, wait } from "./procedure.ts";
+export { ReservationQueue } from "./reservations/queue.ts";
+export type { ReservationApi, ReserveIntent } from "./reservations/reservations.ts";
 export {
   type DumpIntent,
   type ReadIntent,

@@ -42,6 +42,7 @@ import { type PurgeIntent, type PurgeOutcome, purge } from "./past/purge.ts";
 import { ObservedClocks } from "./past/shard-clocks.ts";
 import { beforeWindow, checkPast } from "./past/window.ts";
 import { isFailure, run } from "./procedure.ts";
+import { Reservations } from "./reservations/reservations.ts";
 import { KeyspaceLookup } from "./routes/keyspace-lookup.ts";
 import type { RouteCache } from "./routes/route-cache.ts";
 import { encodedIn, type KeyRange, type KeyspaceRoutes } from "./routes/route-map.ts";
@@ -116,6 +117,7 @@ export class Router {
   readonly clusterVersion: () => number;
   readonly snapshots: Snapshots;
   readonly transactions: Transactions;
+  readonly reservations: Reservations;
   readonly leases: Leases;
   readonly standby: Standby;
   readonly audit: AuditLog;
@@ -185,6 +187,7 @@ export class Router {
     });
     this.transactions = new Transactions(this.#context, this.clusterVersion, keyspaces);
     this.resolver = new Resolver(this.transactions.sender, admin);
+    this.reservations = new Reservations(this.#context, this.clusterVersion);
     const backend: LeaseBackend = {
       clock,
       execute: (intent, done) => this.#execute(intent, true, done),
@@ -403,6 +406,7 @@ export class Router {
     this.leases.reaper.close();
     this.standby.close();
     this.rates.close();
+    this.reservations.fences.close();
     this.transactions.sender.close();
     this.snapshots.expire("this node is shutting down");
     for (const call of this.#context.shards.all()) call.expire("this node is shutting down");

@@ -1,4 +1,4 @@
-import type { Router } from "#router/routing";
+import type { Router, WatchListener } from "#router/routing";
 import type { ObservedRouter } from "./http-server.ts";
 import type { UserHistory } from "./user-history.ts";
 
@@ -10,6 +10,8 @@ export interface Observers {
   readonly noteActivity: () => void;
 }
 
+const noRecord = (): void => {};
+
 /** Wraps a node's router to record users' requests and their responses in the history. */
 export function observeRouter(router: Router, { history, isUp, noteActivity }: Observers): ObservedRouter {
   const recording =
@@ -20,8 +22,7 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
       note(outcome);
       done(outcome);
     };
-  const { leases } = router;
-  const noRecord = (): void => {};
+  const { leases, reservations } = router;
   return {
     get stats() {
       return router.stats;
@@ -36,6 +37,11 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
     standby: router.standby,
     audit: router.audit,
     accounts: router.accounts,
+    reservations: {
+      ...reservations,
+      reserve: (intent, done) => reservations.reserve(intent, recording(noRecord, done)),
+      release: (id) => reservations.release(id),
+    },
     leases: {
       stats: leases.stats,
       get pendingCleanups() {
@@ -84,18 +90,20 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
       history.admin(request);
       router.admin(request, timeoutMs, recording(noRecord, done));
     },
-    watch: (intent, listener) => {
-      router.watch(intent, {
-        started: (watch) => listener.started(watch),
-        event: (event, token) => {
-          noteActivity();
-          return listener.event(event, token);
-        },
-        ended: (code, detail) => {
-          noteActivity();
-          listener.ended(code, detail);
-        },
-      });
+    watch: (intent, listener) => router.watch(intent, observeListener(listener, noteActivity)),
+  };
+}
+
+function observeListener(listener: WatchListener, noteActivity: () => void): WatchListener {
+  return {
+    started: (watch) => listener.started(watch),
+    event: (event, token) => {
+      noteActivity();
+      return listener.event(event, token);
+    },
+    ended: (code, detail) => {
+      noteActivity();
+      listener.ended(code, detail);
     },
   };
 }

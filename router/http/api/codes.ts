@@ -37,7 +37,8 @@ export function codesOf(
   }
   if (headers.includes("Idempotency-Key")) add("idempotency_conflict", "idempotency_expired");
   if (codes.includes("storage_full") || (method === "DELETE" && kind !== "admin")) add("contention");
-  const changesKeys = (kind === "key" || kind === "data") && !/^\/v1\/(admin|snapshots)/.test(path);
+  const changesKeys =
+    (kind === "key" || kind === "data") && !/^\/v1\/(admin|snapshots)|\/reservations$/.test(path);
   const changesKeyspaces = path.startsWith("/v1/admin/keyspaces") && method !== "PATCH";
   if (!reads && (changesKeys || changesKeyspaces)) add("standby");
   if (changesKeys && codes.includes("storage_full") && !path.startsWith("/v1/leases")) add("keyspace_full");

@@ -20,7 +20,7 @@ export const dataResources = {
     POST: {
       id: "transact",
       summary: "Run a transaction atomically on any keys",
-      query: ["session"],
+      query: ["session", "reservation"],
       headers: ["Idempotency-Key", "Kvorum-Session", "Kvorum-Action", "Kvorum-Results"],
       body: "Transaction",
       responses: { 200: "TransactionResults" },
@@ -39,6 +39,16 @@ export const dataResources = {
         "precondition_failed",
         "storage_full",
       ],
+    },
+  },
+  reservations: {
+    path: "/v1/reservations",
+    POST: {
+      id: "reserve",
+      summary: "Reserve keys for the next run of a transaction that has conflicted, in order of age",
+      body: "Reservation",
+      responses: { 200: "ReservationState" },
+      codes: ["key_empty", "key_too_large", "no_such_keyspace"],
     },
   },
   routes: {

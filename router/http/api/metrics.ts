@@ -47,6 +47,11 @@ export const commonMetrics = {
     help: "Audit records that are only in this process's log, because its queue for placement was full.",
   },
 
+  kvorum_reservations_total: {
+    type: "counter",
+    help: "Requests through this router for the turn of a transaction that has conflicted, by resulting state.",
+    labels: ["state"],
+  },
   kvorum_leases_granted_total: {
     type: "counter",
     help: "Leases and Consul sessions granted through this router.",

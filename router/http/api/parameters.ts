@@ -136,6 +136,10 @@ export const queryKinds = {
     description:
       "Also erases the old versions of the keys from key history, so that no undo can restore them. Needs the admin level",
   },
+  reservation: {
+    kind: "text",
+    description: "The id of a granted reservation, which is released when the transaction has ended",
+  },
   reverse: { kind: "boolean", description: "Returns keys in descending order" },
   routine: {
     kind: "boolean",

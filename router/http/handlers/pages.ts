@@ -24,7 +24,7 @@ export interface PagesOptions {
   readonly version: string;
   readonly router: Pick<
     Backend["router"],
-    "audit" | "stats" | "accounts" | "inFlight" | "inFlightBytes" | "leases" | "standby"
+    "audit" | "stats" | "accounts" | "inFlight" | "inFlightBytes" | "leases" | "reservations" | "standby"
   >;
   readonly cache: Pick<RouteCache, "stats">;
   readonly readiness: () => Readiness;

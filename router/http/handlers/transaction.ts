@@ -1,17 +1,19 @@
 import type { TxnResult } from "#proto";
-import { opFailureTexts, type Router, type TxnOutcome } from "#router/routing";
+import { opFailureTexts, type TxnIntent, type TxnOutcome } from "#router/routing";
 import { Problem } from "../api/problem.ts";
 import { readAttribution } from "../request/attribution.ts";
 import type { Format } from "../request/formats.ts";
 import { readOperationsRequest } from "../request/operations.ts";
+import { readReservationId } from "../request/reservation.ts";
 import { readTransaction } from "../request/transaction.ts";
 import { readWriteIdentity, sessionsOffer } from "../request/write-identity.ts";
 import type { Exchange } from "../server/exchange.ts";
+import type { Backend } from "../server/service.ts";
 import { type NodeName, problemOf, servedHead } from "./failures.ts";
 import { resultFields } from "./results.ts";
 
 export interface TransactionOptions {
-  readonly router: Pick<Router, "execute" | "clusterVersion">;
+  readonly router: Pick<Backend["router"], "execute" | "clusterVersion" | "reservations">;
   readonly nodeName: NodeName;
   readonly limits: () => { readonly maxValueBytes: number };
 }
@@ -40,14 +42,18 @@ export class TransactionHandler {
     const identity = readWriteIdentity(exchange, query);
     const attribution = readAttribution(exchange);
     const omitsResults = readOmitsResults(exchange);
-    router.execute({ keyspace, txn, timeoutMs, attribution, omitsResults, ...identity }, (outcome) =>
-      this.#respond(
-        exchange,
-        format,
-        omitsResults ? withoutResults(outcome) : outcome,
-        sessionsOffer(identity.id, router),
-      ),
-    );
+    const reservation = query.take("reservation");
+    const id =
+      reservation === undefined ? undefined : readReservationId(reservation, 'parameter "reservation"');
+    const intent = { keyspace, txn, timeoutMs, attribution, omitsResults, ...identity };
+    const execute = (passed: TxnIntent): void =>
+      router.execute(passed, (outcome) => {
+        if (id !== undefined) router.reservations.release(id);
+        const shown = omitsResults ? withoutResults(outcome) : outcome;
+        this.#respond(exchange, format, shown, sessionsOffer(identity.id, router));
+      });
+    if (id === undefined) router.reservations.fences.pass(intent, execute);
+    else execute(intent);
   }
 
   #respond(exchange: Exchange, format: Format, outcome: TxnOutcome, offer: string): void {

@@ -65,18 +65,18 @@ function listIn(value: Readonly<Record<string, unknown>>, name: string): readonl
 }
 
 /** Runs `read`, and prefixes any `Problem` with the position in the transaction. */
-function within<T>(part: string, index: number, read: () => T): T {
+export function within<T>(part: string, index: number, read: () => T): T {
   try {
     return read();
   } catch (error) {
     if (!(error instanceof Problem)) throw error;
-    const fields = part === "if" ? {} : { op: index };
+    const fields = part === "then" || part === "else" ? { op: index } : {};
     throw new Problem(error.code, `${part}[${index}]: ${error.message}`, { ...error.more, fields });
   }
 }
 
 /** @throws Problem */
-function keyspaceIn(fields: unknown): string | undefined {
+export function keyspaceIn(fields: unknown): string | undefined {
   const given = isObject(fields) ? fields["keyspace"] : undefined;
   if (given === undefined) return undefined;
   const name = textIn(given);

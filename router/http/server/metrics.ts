@@ -1,5 +1,5 @@
 import { type Metric, Registry } from "prom-client";
-import type { LeaseApi, RouteCache, Router, StandbyApi } from "#router/routing";
+import type { LeaseApi, ReservationApi, RouteCache, Router, StandbyApi } from "#router/routing";
 import {
   commonMetrics,
   type MetricDefinition,
@@ -171,14 +171,17 @@ export function routerValues(
     inFlight,
     inFlightBytes,
     leases,
+    reservations,
     standby: { gauges },
   }: Pick<Router, "stats" | "accounts" | "inFlight" | "inFlightBytes"> & {
     readonly leases: LeaseApi;
+    readonly reservations: ReservationApi;
     readonly standby: StandbyApi;
   },
   cache: Pick<RouteCache, "stats">,
 ): MetricValues {
   return {
+    kvorum_reservations_total: reservations.stats,
     kvorum_leases_granted_total: leases.stats.granted,
     kvorum_leases_renewed_total: leases.stats.renewed,
     kvorum_leases_revoked_total: leases.stats.revoked,

@@ -1,6 +1,6 @@
 import type { FastifyInstance } from "fastify";
 import type { Code } from "#proto";
-import type { LeaseApi, RouteCache, Router, StandbyApi } from "#router/routing";
+import type { LeaseApi, ReservationApi, RouteCache, Router, StandbyApi } from "#router/routing";
 import type { Clock, Logger } from "#runtime";
 import type { ServerExchange } from "./server-exchange.ts";
 
@@ -43,6 +43,7 @@ export interface Backend {
     | "inFlight"
     | "inFlightBytes"
   > & { readonly leases: LeaseApi; readonly standby: StandbyApi } & {
+    readonly reservations: ReservationApi;
     readonly snapshots: Pick<
       Router["snapshots"],
       "open" | "renew" | "close" | "closeNamed" | "list" | "scopeOf"

@@ -126,6 +126,7 @@ export class HttpFixture {
   readonly server: HttpServer;
   readonly cache: RouteCache;
   readonly accounts: Router["accounts"];
+  readonly reservations: Router["reservations"];
   readonly #pendingAdmin: ((outcome: AdminOutcome) => void)[] = [];
   #pendingRead: (outcome: ReadOutcome) => void = () => {};
 
@@ -140,12 +141,13 @@ export class HttpFixture {
     const cache = new RouteCache({ ...common, seeds: () => [], self: "1" });
     cache.applyTable(routeTable);
     this.cache = cache;
-    const { accounts, audit, leases, stats, snapshots, standby } = new Router({
+    const { accounts, audit, leases, reservations, stats, snapshots, standby } = new Router({
       ...common,
       cache,
       lastSeenMs: () => undefined,
     });
     this.accounts = accounts;
+    this.reservations = reservations;
     this.server = new HttpServer({
       clock: serverClock,
       name: "n1",
@@ -155,6 +157,7 @@ export class HttpFixture {
         audit,
         stats,
         leases,
+        reservations,
         snapshots,
         standby,
         clusterVersion: () => supportedClusterVersion,

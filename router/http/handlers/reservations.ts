@@ -1,0 +1,53 @@
+import type { ReadOutcome } from "#router/routing";
+import { requireType } from "../request/accept.ts";
+import { jsonOfBytes } from "../request/byte-values.ts";
+import { rejectConditions } from "../request/conditions.ts";
+import { readRequest } from "../request/data-request.ts";
+import { parseJsonObject } from "../request/json-body.ts";
+import { readReservation } from "../request/reservation.ts";
+import type { ServerExchange } from "../server/server-exchange.ts";
+import type { Backend } from "../server/service.ts";
+import { resultFields } from "./results.ts";
+
+/** A larger value is left to a GET, whose response counts against the limit on unread ones (R41). */
+const valueBytesMax = 16 * 1024;
+
+/**
+ * `POST /v1/reservations`: waits for the turn of a transaction that has conflicted (R89). It can also read
+ * the keys, which saves the holder a round trip while all others wait.
+ * @throws Problem if the request is invalid
+ */
+export function serveReservation(
+  exchange: ServerExchange,
+  body: Uint8Array,
+  router: Pick<Backend["router"], "read" | "reservations">,
+): void {
+  const { keyspace, timeoutMs } = readRequest(exchange);
+  rejectConditions(exchange.headers);
+  requireType(exchange, "application/json");
+  const { reads, ...intent } = readReservation(parseJsonObject(exchange, body), keyspace, exchange.grant);
+  const { id, keys, ttlMs } = intent;
+  exchange.countOperations(keys.length);
+  // The wait is no load, so it must not occupy the principal's window or count as its latency (R86).
+  exchange.disconnectOnRevocation();
+  router.reservations.reserve({ ...intent, keyspace, timeoutMs }, (outcome) => {
+    if (outcome.state !== "granted") return exchange.json(200, "", outcome);
+    if (exchange.response.destroyed) return router.reservations.release(id);
+    if (!reads) return exchange.json(200, "", outcome);
+    const results: unknown[] = [];
+    let pending = keys.length;
+    // The wait has taken up to three quarters of the timeout.
+    const read = { consistency: "linearizable", timeoutMs: Math.min(ttlMs, timeoutMs / 4) } as const;
+    for (const [i, one] of keys.entries())
+      router.read({ ...read, keyspace: one.keyspace ?? keyspace, key: one.key }, (found) => {
+        results[i] = resultOf(found);
+        if (--pending === 0) exchange.json(200, "", { ...outcome, results });
+      });
+  });
+}
+
+function resultOf(outcome: ReadOutcome): unknown {
+  if (outcome.kind === "failed") return null;
+  if (outcome.kind === "found" && outcome.stored.value.length > valueBytesMax) return null;
+  return resultFields(outcome, jsonOfBytes);
+}
