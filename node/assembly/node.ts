@@ -174,7 +174,10 @@ export class AssembledNode {
   #serveRouters(): ReservationQueue {
     const { rpc, router, routes } = this;
     const { clock } = this.#options;
-    const routers = (): Address[] => [...routes.nodes.map(({ id }) => addressOf(id)), ...this.placement.routers];
+    const routers = (): Address[] => [
+      ...routes.nodes.map(({ id }) => addressOf(id)),
+      ...this.placement.routers,
+    ];
     const queue = new ReservationQueue({ clock, rpc, routers });
     rpc.serve(ratesMethod, new DemandLedger(clock).serve);
     rpc.receive(relayMethod, (...request) => router.relay(...request));

@@ -21,7 +21,11 @@ async function add(tx: Tx, key: string): Promise<void> {
 }
 
 async function reserve(body: object): Promise<unknown> {
-  const init = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
+  const init = {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify(body),
+  };
   return (await cluster.fetch(`${cluster.nodes[0]?.url}/v1/reservations`, init)).json();
 }
 
@@ -54,7 +58,11 @@ it("a client that dies with a reservation delays a retry until it lapses, and no
   const [kv = cluster.client(), rival] = clientsOf(2);
   const startMs = await nowMs();
   const dead = { id: "0123456789abcdef", keys: [{ key: "dead" }], ttl: "1500ms", read: true };
-  expect(await reserve(dead)).toEqual({ state: "granted", waited: false, results: [{ value: null, revision: 0 }] });
+  expect(await reserve(dead)).toEqual({
+    state: "granted",
+    waited: false,
+    results: [{ value: null, revision: 0 }],
+  });
   await kv.transaction((tx) => add(tx, "dead"));
   await kv.at("", counter).update("dead", (n) => (n ?? 0) + 1);
   expect((await nowMs()) - startMs).toBeLessThan(200);

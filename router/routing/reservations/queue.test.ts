@@ -98,7 +98,9 @@ describe("the queue of reservations (R89)", () => {
 describe("the fence of an exclusive reservation (R89)", () => {
   const remove = (name: string): TxnOp => ({ kind: "delete", ...keyOf(name) });
   const intentOf = (compared: string, op: TxnOp, keyspace = "default", timeoutMs = 1_000) => {
-    const conditions = [...compared].map((name) => ({ kind: "revision", ...keyOf(name), revision: 1 }) as const);
+    const conditions = [...compared].map(
+      (name) => ({ kind: "revision", ...keyOf(name), revision: 1 }) as const,
+    );
     return { keyspace, txn: { ...emptyTxn, if: conditions, then: [op] }, timeoutMs };
   };
 
