@@ -20,8 +20,8 @@ const conflictsBeforeReadQueues = 3;
 /** A run always starts if this much time is left. */
 const lastRunMsMax = 1_000;
 /**
- * A callback loses its place in the queues, and its reservation, if it takes this many times as long as the previous run, plus a
- * margin.
+ * A callback loses its place in the queues, and its reservation, if it takes this many times as long as the
+ * previous run, plus a margin.
  */
 const holdRunsMax = 2;
 const holdMarginMs = 250;

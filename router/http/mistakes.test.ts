@@ -24,6 +24,7 @@ const valid: Readonly<Record<string, Request>> = {
   deleteKey: {},
   batch: { body: { ops: [{ delete: { key: "k", if_revision: 7 } }] } },
   transact: { body: { if: [{ key: "k", revision: 7 }], then: [put], else: [{ delete: { key: "k" } }] } },
+  reserve: { body: { id: "0123456789abcdef", keys: [{ key: "k" }], ttl: "1s", age_ms: 7, exclusive: true } },
   multiplex: {
     headers: { "content-type": multiplexType },
     body: Buffer.from(encodeFrames([{ head: "DELETE /v1/kv/k", body: "" }])),
@@ -103,6 +104,7 @@ function sender(method: Method, path: string): (request: Request) => Promise<boo
     compatService: ({ router }) => {
       Object.assign(router.leases, { grant: reached, renew: reached, revoke: reached });
       Object.assign(router.snapshots, { open: reached, renew: reached, close: reached });
+      Object.assign(router.reservations, { reserve: reached });
       Object.assign(router.standby, { enter: timed, apply: timed, changeKeyspace: timed, promote: timed });
       return { register: () => {} };
     },
