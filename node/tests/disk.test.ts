@@ -34,8 +34,7 @@ it("nodes that only serve reads truncate their logs too", () => {
   const cluster = new TestCluster(names, spec, { disk });
   load(cluster);
   cluster.until("the logs are truncated", () => {
-    for (let i = 0; i < 6; i++) cluster.get(`k${i}`);
-    expect(cluster.node("n1").host.size.awake).toBeGreaterThanOrEqual(spec.shards);
+    for (let i = 0; i < 6; i++) expect(cluster.get(`k${i}`)).toMatchObject({ kind: "found" });
     return names.every((name) => logBytes(cluster, name) < 20_000);
   });
 });

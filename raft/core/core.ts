@@ -6,6 +6,7 @@ import { hold, reportSnapshot, reportUnreachable, tickLeader, transferTo } from 
 import { dataBytes, Raft } from "./raft.ts";
 import { propose, receive, stepMessage, tickFollower } from "./step.ts";
 import {
+  type Acknowledged,
   type AppendAck,
   type ConfChange,
   type ConfState,
@@ -175,6 +176,11 @@ export class Core {
     return lowest;
   }
 
+  /** What a member has acknowledged to this leader in its term; undefined on other roles. */
+  acknowledgedBy(id: number): Acknowledged | undefined {
+    return this.#raft.role === "leader" ? this.#raft.peer(id) : undefined;
+  }
+
   status(): CoreStatus {
     const raft = this.#raft;
     const progress = new Map<number, ProgressStatus>();
@@ -279,6 +285,12 @@ export class Core {
   /** With `lazyCommit`, sends the commit index to the followers now. Has no effect except on a leader. */
   shareCommit(): void {
     if (this.#raft.role === "leader") this.#raft.shareCommit();
+  }
+
+  /** Records that the host has sent the commit index to a member, so that a read need not send it again. */
+  noteCommitSent(id: number): void {
+    const peer = this.#raft.peer(id);
+    if (peer !== undefined) peer.sentCommit = Math.min(peer.match, this.#raft.log.committed);
   }
 
   // ---- Configuration

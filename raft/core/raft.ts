@@ -220,7 +220,8 @@ export class Raft {
     }
   }
 
-  broadcastHeartbeat(): void {
+  /** @param isForReads - the host may omit such a heartbeat, so a lazy commit index does not count as sent */
+  broadcastHeartbeat(isForReads = false): void {
     const read = this.reads.waitingNumber;
     for (const peer of this.peers) {
       if (peer.id === this.id) continue;
@@ -229,7 +230,7 @@ export class Raft {
       const heartbeat: MessageDraft = { kind: "heartbeat", to: peer.id, commit };
       if (read > 0) heartbeat.context = String(read);
       this.#sendWithTimestamp(heartbeat);
-      peer.sentCommit = commit;
+      if (!isForReads || this.commitsAtOnce) peer.sentCommit = commit;
     }
   }
 
@@ -521,7 +522,7 @@ export class Raft {
   #serveRead(request: ReadRequest, confirmed: boolean): void {
     if (confirmed || this.isLoneVoter || this.#readsByLease())
       this.respondToRead(request, this.log.committed);
-    else if (this.reads.add(request, this.log.committed)) this.broadcastHeartbeat();
+    else if (this.reads.add(request, this.log.committed)) this.broadcastHeartbeat(true);
   }
 
   #readsByLease(): boolean {

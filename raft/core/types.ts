@@ -288,6 +288,13 @@ export interface ProgressStatus {
   readonly pendingSnapshot: number;
 }
 
+export interface Acknowledged {
+  /** The highest index known to be durable on the member. */
+  readonly match: number;
+  /** The latest batch of reads that it has confirmed: the number in a heartbeat's `context`. */
+  readonly confirmedRead: number;
+}
+
 export interface CoreStatus {
   readonly id: number;
   readonly role: Role;

@@ -131,7 +131,9 @@ export class Host implements GroupHost {
     }
     const deadlineMs = this.#options.clock.nowMs() + options.timeoutMs;
     group.reads.add({ done, lease: options.lease, deadlineMs });
-    this.#parts.scheduler.enqueueWork(group);
+    // Heartbeats keep the lease, so only a `leader` read keeps its group active (R17).
+    if (options.lease) this.#parts.scheduler.enqueueWork(group);
+    else this.#parts.quiescing.enqueueRead(group);
   }
 
   #take(

@@ -30,6 +30,7 @@ import { SnapshotReceiver } from "./snapshots/receive.ts";
 import { SnapshotSender } from "./snapshots/send.ts";
 import { SplitGrace } from "./snapshots/split-grace.ts";
 import { Applier } from "./turn/apply.ts";
+import { Deferral } from "./turn/deferral.ts";
 import { Inbox } from "./turn/inbox.ts";
 import { TurnLoop } from "./turn/loop.ts";
 import { Ticks } from "./turn/ticks.ts";
@@ -50,6 +51,7 @@ export interface HostParts {
   readonly installs: Installs;
   readonly liveness: Liveness;
   readonly failover: Failover;
+  readonly quiescing: Quiescing;
   readonly heartbeats: Heartbeats;
   readonly health: Health;
   readonly transfers: LeaderTransfer;
@@ -115,7 +117,8 @@ export function makeParts(options: HostOptions): HostParts {
 
   const applier = new Applier({ ...base, confChanges, children, takeover });
   const membership = { transfers, diskSpace, removed, confChanges };
-  const parts = { ...base, ...membership, failover, heartbeats, quiescing, compactions };
+  const deferral = new Deferral({ ...base, quiescing });
+  const parts = { ...base, ...membership, failover, heartbeats, quiescing, deferral, compactions };
   const streams = { sender, receiver, installs, splitGrace };
   const inbox = new Inbox({ ...parts, ...streams, replicas });
   const ticks = new Ticks({ ...parts, ...streams });

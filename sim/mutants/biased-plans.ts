@@ -149,11 +149,12 @@ export const withStaleLeaders: Bias = all(
   withFaults(every(1800, 100, 3, () => ({ kind: "isolate", forMs: 1500, target: leader }))),
 );
 
-export const withLeadersPaused: Bias = all(
+export const withIdleLeadersPaused: Bias = all(
   quickElections,
-  neverQuiescing,
   withFaults(every(700, 100, 2, () => ({ kind: "pause", forMs: 600, target: leader }))),
 );
+
+export const withLeadersPaused: Bias = all(withIdleLeadersPaused, neverQuiescing);
 
 /** Followers time out together, and so campaign in the same term. */
 export const withSplitVotes: Bias = all(

@@ -1,7 +1,7 @@
 import { decodeToken, encodeToken } from "#router/routing";
 import type { NodeProcess } from "../cluster/assembly.ts";
 import { noCalls } from "../plan.ts";
-import { all, using, withLaggingFollowers } from "./biased-plans.ts";
+import { all, using, withIdleLeadersPaused, withLaggingFollowers } from "./biased-plans.ts";
 import type { Mutant } from "./mutant.ts";
 
 /** Derives a replica's staleness from the last heartbeat of its presumed leader's node. */
@@ -14,6 +14,16 @@ function usesNodeHeartbeats({ host }: NodeProcess): void {
 }
 
 const heartbeatMs = 100;
+
+/** Takes a leader's quiescence for proof that it still leads. */
+function readsAloneWhileQuiesced({ host }: NodeProcess): void {
+  const read = host.read.bind(host);
+  host.read = (group, options, done) => {
+    const view = host.view(group);
+    if (view?.role === "leader" && view.quiesced) done({ kind: "ready" });
+    else read(group, options, done);
+  };
+}
 
 /** Issues watch tokens that claim the progress of the most advanced shard for all shards. */
 function skipsShards({ router }: NodeProcess): void {
@@ -42,6 +52,15 @@ export const serviceMutants: readonly Mutant[] = [
     about: "R19: staleness is derived from node heartbeats instead of the group's confirmations",
     plan: all(withLaggingFollowers, using({ mix: { ...noCalls, put: 1, staleGet: 2 } })),
     node: usesNodeHeartbeats,
+  },
+  {
+    name: "quiesced-leader-reads-alone",
+    about: "R18, R20: a quiesced leader serves a read without confirming it with a follower",
+    plan: all(
+      withIdleLeadersPaused,
+      using({ keys: 1, thinkMsMax: 100, mix: { ...noCalls, put: 1, get: 6 } }),
+    ),
+    node: readsAloneWhileQuiesced,
   },
   {
     name: "token-that-skips-a-shard",

@@ -33,7 +33,7 @@ export class Quiescence {
     return this.#wakeOn.has(node);
   }
 
-  /** Records an input that is neither a heartbeat nor part of a write. */
+  /** Records an input that is neither a heartbeat nor part of a write or a ReadIndex exchange. */
   noteActivity(nowMs: number): void {
     this.#busyAtMs = nowMs;
   }
@@ -47,7 +47,7 @@ export class Quiescence {
     return nowMs - Math.max(this.#busyAtMs, this.#wroteAtMs);
   }
 
-  /** Time since the last activity other than writes. */
+  /** Time since the last activity other than writes and ReadIndex exchanges. */
   onlyWritesMs(nowMs: number): number {
     return nowMs - this.#busyAtMs;
   }

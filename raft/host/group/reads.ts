@@ -163,18 +163,23 @@ export class Reads {
   /**
    * Retries overdue requests under a new id, and fails reads that are past their deadline. Earlier ids stay
    * valid; otherwise no read could succeed while responses take longer than the retry interval (R39).
+   * @returns whether a request was overdue
    */
-  retry(nowMs: number): void {
-    if (this.#sent.size === 0 && this.#confirmed.length === 0) return;
+  retry(nowMs: number): boolean {
+    if (this.#sent.size === 0 && this.#confirmed.length === 0) return false;
+    let isOverdue = false;
     for (const read of new Set(this.#sent.values())) {
       read.waiters = this.#expire(read.waiters, nowMs);
       if (read.waiters.length === 0) this.#forget(read);
-      else if (nowMs - read.lastAttemptMs >= this.#retryMs) this.#send(read, nowMs);
+      else if (nowMs - read.lastAttemptMs >= this.#retryMs) {
+        isOverdue = true;
+        this.#send(read, nowMs);
+      }
     }
-    if (this.#confirmed.length === 0) return;
     this.#confirmed = this.#confirmed
       .map((read) => ({ ...read, waiters: this.#expire(read.waiters, nowMs) }))
       .filter((read) => read.waiters.length > 0);
+    return isOverdue;
   }
 
   #expire(waiters: readonly ReadWaiter[], nowMs: number): readonly ReadWaiter[] {

@@ -6,7 +6,10 @@ import type { Group } from "./group.ts";
 export class Scheduler {
   readonly #clock: Clock;
   readonly #active: Set<Group> = new Set();
-  /** The groups that have stopped being active since the last call of `takeRecentlyActive`. */
+  /**
+   * The groups that were read while quiesced, or stopped being active, since the last call of
+   * `takeRecentlyActive`.
+   */
   #deactivated: Set<GroupId> = new Set();
   #due: Group[] = [];
   /** Schedules a turn. */
@@ -34,7 +37,7 @@ export class Scheduler {
     this.#deactivated.add(group.group);
   }
 
-  /** The groups that were active or closed at any time since the previous call. */
+  /** The groups that were active, read or closed at any time since the previous call. */
   takeRecentlyActive(): ReadonlySet<GroupId> {
     const groups = this.#deactivated;
     this.#deactivated = new Set();
@@ -62,6 +65,13 @@ export class Scheduler {
   enqueueWork(group: Group): void {
     group.quiescence.noteActivity(this.#clock.nowMs());
     this.wake(group);
+    this.enqueue(group);
+    this.schedule();
+  }
+
+  /** Queues a group that has a new read, and schedules a turn. A quiesced group stays quiesced. */
+  enqueueRead(group: Group): void {
+    if (group.quiesced) this.#deactivated.add(group.group);
     this.enqueue(group);
     this.schedule();
   }

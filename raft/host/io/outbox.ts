@@ -65,6 +65,12 @@ export class Outbox {
     }
   }
 
+  /** Passes a node's entries to the transport now, so that no later urgent message overtakes them. */
+  flushEntries(node: NodeId): void {
+    const { normal } = this.#lanesTo(node);
+    if (normal.messages > 0) this.#send(normal);
+  }
+
   #send(lane: Lane): void {
     const { to, priority, appends } = lane;
     lane.messages = 0;
@@ -74,7 +80,8 @@ export class Outbox {
   }
 }
 
-function bytesOf(message: Message): number {
+/** An upper estimate of the message's encoded size. */
+export function bytesOf(message: Message): number {
   let bytes = 64;
   if (message.entries !== undefined) for (const entry of message.entries) bytes += entry.data.length + 16;
   return bytes;

@@ -5,9 +5,10 @@ import { termMax } from "../log/rows.ts";
 /**
  * The quiesce protocol, carried on the core's messages (R20). `ask`, on a heartbeat, requests that the
  * follower quiesce at this commit index. `differs`, on the response, means that the follower's state differs
- * and it stays active.
+ * and it stays active. `stays`, on a ReadIndex request, means that the follower stays quiesced, so its leader
+ * may too. A build that does not know `stays` ignores it, and wakes the group.
  */
-export type QuiesceFlag = "none" | "ask" | "differs";
+export type QuiesceFlag = "none" | "ask" | "differs" | "stays";
 
 /** A Raft message with its group. */
 export interface GroupMessage {
@@ -65,6 +66,7 @@ const has = {
   transfer: 256,
   ask: 512,
   differs: 1024,
+  stays: 2048,
 } as const;
 
 const contextBytesMax = 255;
@@ -196,5 +198,6 @@ function readEntries(reader: ByteReader): Entry[] {
 
 function quiesceFlagOf(flags: number): QuiesceFlag {
   if ((flags & has.ask) !== 0) return "ask";
+  if ((flags & has.stays) !== 0) return "stays";
   return (flags & has.differs) !== 0 ? "differs" : "none";
 }

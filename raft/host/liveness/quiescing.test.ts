@@ -48,9 +48,9 @@ describe("a group with occasional writes (R20)", () => {
     expect(sent).toEqual(["append", "append", "appendResponse", "appendResponse", "ask", "ask"]);
   });
 
-  it("stays active after a read, so that the next read can use the lease (R17)", () => {
+  it("stays active after a `leader` read, so that the next one can use the lease (R17)", () => {
     const { h, leader } = quiescedGroup();
-    h.read(leader, 1);
+    h.wait("read", (done) => h.host(leader).read(1, { lease: true, timeoutMs: 1_000 }, done));
     h.put(1, "x");
     h.run(quiesceAfterMs - leaseMs);
     expect(h.host(leader).view(1)?.quiesced).toBe(false);

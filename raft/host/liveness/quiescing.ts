@@ -17,6 +17,14 @@ const electionKinds: ReadonlySet<Message["kind"]> = new Set([
   "voteResponse",
 ]);
 
+/** These do not keep a group from quiescing. */
+const passiveKinds: ReadonlySet<Message["kind"]> = new Set([
+  "heartbeat",
+  "heartbeatResponse",
+  "readIndex",
+  "readIndexResponse",
+]);
+
 interface Plan {
   readonly followers: readonly ReplicaId[];
   /** Nodes whose return or restart must wake the group, because their replicas cannot wake it themselves. */
@@ -26,7 +34,8 @@ interface Plan {
 /**
  * Quiesces idle groups (R20). An idle leader asks its followers to quiesce at its commit index, and quiesces
  * without waiting for them. A follower whose state differs declines and stays active. A quiesced group gets
- * no ticks and sends nothing. It wakes on a proposal, a read, a message or the failure of its leader's node.
+ * no ticks. It wakes on a proposal, on most messages, or on the failure of its leader's node. It confirms
+ * linearizable reads without waking, unless a response is overdue.
  */
 export class Quiescing {
   readonly #scheduler: Scheduler;
@@ -35,6 +44,8 @@ export class Quiescing {
   readonly #liveness: Liveness;
   readonly #failover: Failover;
   readonly #timing: HostTiming;
+  /** The groups that were read while quiesced. They get no ticks, so their reads are retried from here. */
+  readonly #reading = new Set<Group>();
 
   constructor(parts: {
     readonly scheduler: Scheduler;
@@ -74,9 +85,35 @@ export class Quiescing {
         commit: core.lastIndex,
       };
       this.#outbox.add(node, group.group, request, "ask");
+      core.noteCommitSent(to);
     }
     this.#quiesce(group, plan.wakeOn);
     return true;
+  }
+
+  /** Queues a linearizable read. It wakes only a group that needs an election. */
+  enqueueRead(group: Group): void {
+    if (group.quiesced) {
+      if (this.#liveness.isLive(group.leaderNode)) this.#reading.add(group);
+      else this.#scheduler.wake(group);
+    }
+    this.#scheduler.enqueueRead(group);
+  }
+
+  /** Runs on every tick. An overdue read wakes its group, whose timers then find a lost quorum or leader. */
+  retryReads(nowMs: number): void {
+    for (const group of this.#reading) {
+      if (group.closed || !group.quiesced || !group.reads.pending) this.#reading.delete(group);
+      else if (group.reads.retry(nowMs)) this.#scheduler.wake(group);
+    }
+  }
+
+  /** The flag of an outgoing message. Those of a quiesced group must not wake the other replicas. */
+  flagOf(group: Group, { kind, commit }: Message): QuiesceFlag {
+    if (kind === "heartbeatResponse" && group.quiescence.takeDeclined()) return "differs";
+    if (!group.quiesced) return "none";
+    if (kind === "readIndex") return "stays";
+    return kind === "heartbeat" && commit === group.core.lastIndex ? "ask" : "none";
   }
 
   /** Only when it quiesces does a follower learn about the others: all on live nodes are caught up. */
@@ -149,25 +186,24 @@ export class Quiescing {
       core.commit === message.commit;
     // A node's failure is signalled only once, so a follower that quiesced under a suspected leader would
     // never wake.
-    if (isCaughtUp && !group.hasWork && this.#liveness.isLive(group.leaderNode)) return this.#quiesce(group);
+    if (isCaughtUp && this.#liveness.isLive(group.leaderNode)) {
+      // A quiesced leader repeats the request with each read that it confirms.
+      if (group.quiesced) return;
+      if (!group.hasWork) return this.#quiesce(group);
+    }
     group.quiescence.decline();
     this.#scheduler.wake(group);
   }
 
   /** Called before a message is stepped. Most messages wake the group. */
   wakeForMessage(group: Group, message: Message, flag: QuiesceFlag, nowMs: number): void {
-    const isHeartbeat = message.kind === "heartbeat" || message.kind === "heartbeatResponse";
     const isElection = electionKinds.has(message.kind);
     if (isWriteMessage(message) || isElection) group.quiescence.noteWrite(nowMs);
-    else if (!isHeartbeat) group.quiescence.noteActivity(nowMs);
+    else if (!passiveKinds.has(message.kind)) group.quiescence.noteActivity(nowMs);
     if (!group.quiesced) return;
     if (message.kind === "vote" || message.kind === "preVote") this.#beforeVote(group, message);
-    // A quiesced leader still receives late heartbeat responses. Only a declined request or a newer term
-    // wakes it.
-    const isSameTerm = message.term <= group.core.term;
-    const isLateResponse = message.kind === "heartbeatResponse" && flag !== "differs" && isSameTerm;
     if (isElection) this.#scheduler.wakeBriefly(group);
-    else if (flag !== "ask" && !isLateResponse) this.#scheduler.wake(group);
+    else if (!leavesQuiesced(group, message, flag)) this.#scheduler.wake(group);
   }
 
   /**
@@ -185,5 +221,19 @@ export class Quiescing {
     const node = group.leaderNode;
     const lastSeenMs = node === undefined ? undefined : this.#liveness.lastHeartbeatMs(node);
     if (lastSeenMs !== undefined) core.step({ kind: "contact", nowMs: lastSeenMs });
+  }
+}
+
+/** Whether a quiesced replica handles the message without waking. */
+function leavesQuiesced({ core }: Group, { kind, term }: Message, flag: QuiesceFlag): boolean {
+  switch (kind) {
+    case "heartbeatResponse":
+    case "readIndexResponse":
+      return flag !== "differs" && term <= core.term;
+    case "readIndex":
+      // An active follower expects heartbeats, and would campaign without them.
+      return flag === "stays" && term === core.term && core.role === "leader";
+    default:
+      return flag === "ask";
   }
 }

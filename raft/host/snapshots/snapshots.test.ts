@@ -32,6 +32,8 @@ function lagging(options: Options): { h: HostHarness; away: NodeId; want: string
     want.push(`v${i}-${"x".repeat(80)}`);
     h.put(1, want.at(-1) ?? "");
   }
+  // The deferred appends would otherwise reach the follower after its restart.
+  h.run(100);
   return { h, away, want };
 }
 

@@ -16,6 +16,7 @@ import type { Replicas } from "../replicas/replicas.ts";
 import type { SnapshotReceiver } from "../snapshots/receive.ts";
 import type { SnapshotSender } from "../snapshots/send.ts";
 import { type BulkMessage, decodeBulk } from "../snapshots/wire.ts";
+import type { Deferral } from "./deferral.ts";
 import { validateMessage } from "./validate-message.ts";
 
 interface Incoming {
@@ -37,6 +38,7 @@ interface InboxParts {
   readonly liveness: Liveness;
   readonly failover: Failover;
   readonly quiescing: Quiescing;
+  readonly deferral: Deferral;
   readonly removed: RemovedMembers;
   readonly sender: SnapshotSender;
   readonly receiver: SnapshotReceiver;
@@ -124,12 +126,13 @@ export class Inbox {
     removed.onMessage(group, message);
     const nowMs = clock.nowMs();
     quiescing.wakeForMessage(group, message, quiesce, nowMs);
+    this.#parts.deferral.beforeStep(group, node, message, nowMs);
     group.core.step({ kind: "message", message, nowMs });
     const { leader, term } = group.core;
     if (leader === message.from && term === message.term) group.leadership.noteLeaderBoot(sender.boot);
-    if (message.kind === "preVote") this.#parts.failover.queue.onPreVote(group, message);
     // The core ignored the snapshot because its log is already up to date.
     if (message.kind === "snapshot" && !group.core.hasPendingSnapshot) receiver.ignored(id);
+    if (message.kind === "preVote") this.#parts.failover.queue.onPreVote(group, message);
     if (quiesce === "ask") quiescing.quiesceIfAgreed(group, message);
     scheduler.enqueue(group);
   }

@@ -14,6 +14,7 @@ import type { Outbox } from "../io/outbox.ts";
 import type { Writer } from "../io/writer.ts";
 import type { Failover } from "../liveness/failover.ts";
 import type { Liveness } from "../liveness/liveness.ts";
+import type { Quiescing } from "../liveness/quiescing.ts";
 import type { ConfChanges } from "../membership/conf-changes.ts";
 import type { HostStats } from "../options.ts";
 import type { Creation, Creations } from "../replicas/creation.ts";
@@ -26,6 +27,7 @@ import type { SnapshotSender } from "../snapshots/send.ts";
 import type { SplitGrace } from "../snapshots/split-grace.ts";
 import type { GroupView } from "../types.ts";
 import type { Applier } from "./apply.ts";
+import type { Deferral } from "./deferral.ts";
 import type { Inbox } from "./inbox.ts";
 import type { Ticks } from "./ticks.ts";
 import { WriteDelay } from "./write-delay.ts";
@@ -55,6 +57,8 @@ interface TurnParts {
   readonly splitGrace: SplitGrace;
   readonly liveness: Liveness;
   readonly failover: Failover;
+  readonly quiescing: Quiescing;
+  readonly deferral: Deferral;
   readonly confChanges: ConfChanges;
   readonly compactions: ManualCompactions;
   readonly onLeadershipChange?: (view: GroupView) => void;
@@ -134,9 +138,9 @@ export class TurnLoop {
     this.#cancelDelay = undefined;
     this.#writeDelay.onTurn();
     this.#working = true;
-    this.#takeInputs();
+    const ticked = this.#takeInputs();
     const readys = this.#gather();
-    for (const { group, ready } of readys) for (const message of ready.sendNow) this.#post(group, message);
+    for (const { group, ready } of readys) this.#postNow(group, ready.sendNow, ticked);
     const batch = engine.batch();
     applier.applyCommitted(readys, batch);
     if (failStop.stopped) return;
@@ -163,12 +167,16 @@ export class TurnLoop {
     return !inbox.isEmpty || ticks.isDue || anyRequests || failover.campaignsDue;
   }
 
-  #takeInputs(): void {
-    const { inbox, ticks, failover } = this.#parts;
+  /** @returns whether the groups were ticked */
+  #takeInputs(): boolean {
+    const { inbox, ticks, failover, deferral } = this.#parts;
     inbox.stepWaiting();
     // Evaluate timeouts only after all received messages have been stepped (R15).
-    if (ticks.isDue && inbox.isEmpty) ticks.run();
+    const ticked = ticks.isDue && inbox.isEmpty;
+    deferral.sendDue(ticked);
+    if (ticked) ticks.run();
     if (failover.campaignsDue) failover.runCampaigns();
+    return ticked;
   }
 
   /** Proposes the queued commands, requests read indexes and takes the Readys. */
@@ -196,17 +204,27 @@ export class TurnLoop {
     this.#noteLeadership(group);
   }
 
+  /** A tick's heartbeats must reach every follower, so its turn defers nothing. */
+  #postNow(group: Group, messages: readonly Message[], ticked: boolean): void {
+    const { deferral } = this.#parts;
+    const pair = ticked || messages.length < 2 ? undefined : deferral.pairOf(group);
+    for (const message of messages) {
+      if (pair === undefined || !deferral.defers(group, pair, message, messages)) this.#post(group, message);
+    }
+  }
+
   #post(group: Group, message: Message): void {
     const node = group.members.nodeOf(message.to);
     if (node === undefined) return;
-    const { splitGrace, sender, outbox, clock } = this.#parts;
+    const { splitGrace, sender, outbox, clock, quiescing, deferral } = this.#parts;
     if (message.kind === "snapshot") {
       if (!splitGrace.delays(group, node, message)) sender.begin(group, node, message);
       return;
     }
-    const differs = message.kind === "heartbeatResponse" && group.quiescence.takeDeclined();
-    if (!differs && group.quiesced && isBareResponse(message)) return;
-    outbox.add(node, group.group, message, differs ? "differs" : "none");
+    const flag = quiescing.flagOf(group, message);
+    if (flag !== "differs" && group.quiesced && isBareResponse(message)) return;
+    deferral.beforeSend(node, message);
+    outbox.add(node, group.group, message, flag);
     if (message.kind === "append" && (message.entries?.length ?? 0) > 0) {
       group.quiescence.noteWrite(clock.nowMs());
     }

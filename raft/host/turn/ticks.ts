@@ -73,6 +73,7 @@ export class Ticks {
     }
     failover.checkPeers();
     failover.tickCampaigns();
+    quiescing.retryReads(nowMs);
     this.#count += 1;
     for (const group of scheduler.active) {
       if (group.installing) continue;
