@@ -18,9 +18,9 @@ async function bundle(): Promise<Rollup.OutputChunk> {
   return chunk;
 }
 
-it("the client bundle has no server code and no dependency, and is under 28 KB gzipped", async () => {
+it("the client bundle has no server code and no dependency, and is under 29 KB gzipped", async () => {
   const { code, imports, moduleIds } = await bundle();
   expect([imports, moduleIds.filter((id) => !/\/client\/(\w+\/)?[\w-]+\.ts$/.test(id))]).toEqual([[], []]);
   expect(code).toContain("KvorumError");
-  expect(gzipSync(code).length).toBeLessThan(28_000);
+  expect(gzipSync(code).length).toBeLessThan(29_000);
 });

@@ -7,6 +7,8 @@ const callsMin = 50;
 const ageMsMin = 1_000;
 /** Others are fetched this many times less often. Reads give no sign that a leader has moved. */
 const freshFactor = 10;
+/** They must also have served this many calls: a refresh costs the servers as much as ten. */
+const freshCallsMin = 500;
 
 /** Splits the path of a key request into the keyspace's path and the escaped key. */
 const keyPath = /^(\/v1(?:\/ks\/[^/]+)?)\/kv\/(.*)/;
@@ -14,6 +16,8 @@ const keyPath = /^(\/v1(?:\/ks\/[^/]+)?)\/kv\/(.*)/;
 interface Keyspace {
   table?: RouteTable;
   fetchedMs: number;
+  /** The client's count of calls at that time. */
+  fetchedCalls: number;
   isOutdated: boolean;
 }
 
@@ -54,11 +58,12 @@ export class Leaders {
     if (space === undefined || ++this.#calls < callsMin) return undefined;
     let keyspace = this.#keyspaces.get(space);
     if (keyspace === undefined) {
-      keyspace = { fetchedMs: -Infinity, isOutdated: false };
+      keyspace = { fetchedMs: -Infinity, fetchedCalls: -Infinity, isOutdated: false };
       this.#keyspaces.set(space, keyspace);
     }
-    const { table, fetchedMs, isOutdated } = keyspace;
-    if (nowMs - fetchedMs > (ageMsMin + (table?.size ?? 0)) * (isOutdated ? 1 : freshFactor))
+    const { table, fetchedMs, fetchedCalls, isOutdated } = keyspace;
+    const ages = (nowMs - fetchedMs) / (ageMsMin + (table?.size ?? 0));
+    if (isOutdated ? ages > 1 : ages > freshFactor && this.#calls - fetchedCalls >= freshCallsMin)
       this.#refresh(space, keyspace);
     const shard = table?.shardOf(unescape(escaped));
     return shard && { at: this.#addresses.get(shard.leader), shard, keyspace };
@@ -80,6 +85,7 @@ export class Leaders {
   #refresh(space: string, keyspace: Keyspace): void {
     const { addresses, get, nowMs } = this.#options;
     keyspace.fetchedMs = nowMs();
+    keyspace.fetchedCalls = this.#calls;
     keyspace.isOutdated = false;
     get(`${space}/routes`)
       .then((reply) => {
