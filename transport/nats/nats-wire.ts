@@ -1,15 +1,14 @@
 import { setTimeout as delay } from "node:timers/promises";
 import {
   type ConnectionOptions,
-  connect,
   errors,
-  type NatsConnection,
-  NatsConnectionImpl,
+  type NatsConnectionImpl,
   type Server,
 } from "@nats-io/transport-node";
 import { type Logger, realClock } from "#runtime";
 import type { Wire, WireHandler } from "../wire.ts";
 import { accessOptions, type NatsAccess, secretHint } from "./access.ts";
+import { connectDirect } from "./direct-transport.ts";
 
 export interface NatsOptions extends NatsAccess {
   /** `nats://host:port` or `tls://…` URLs of one NATS cluster. Servers that it advertises are not used. */
@@ -32,6 +31,11 @@ const closeFlushMs = 500;
 const errorLogEveryMs = 1_000;
 /** A smaller `max_payload` would fragment packets excessively. */
 const maxPayloadBytesMin = 16 * 1024;
+/** Publishes are written at once when this much has accumulated. */
+const queuedBytesMax = 32 * 1024;
+/** A subject that needs no encoding. The client publishes on, or rejects, all others. */
+const plainSubject = /^[!-~]+$/;
+const resolved = Promise.resolve();
 
 /**
  * Opens a new NATS connection. The first connect is retried until it succeeds, is aborted, times out or fails
@@ -40,12 +44,19 @@ const maxPayloadBytesMin = 16 * 1024;
  */
 export async function connectNats(options: NatsOptions): Promise<Wire> {
   const { servers, logger, signal } = options;
-  const client = connectionOptions(options);
+  let wire: NatsWire | undefined;
+  const onMessage: NatsWire["onMessage"] = (sid, subject, data, noResponders) =>
+    wire?.onMessage(sid, subject, data, noResponders);
+  const client = { ...connectionOptions(options), onMessage };
   const deadlineMs = performance.now() + (options.timeoutMs ?? Number.POSITIVE_INFINITY);
   for (let tries = 1; ; tries++) {
     try {
       signal?.throwIfAborted();
-      return wireOf(await connect(client), options);
+      const opened = wireOf(await connectDirect(client), options);
+      return opened.then((connected) => {
+        wire = connected;
+        return connected;
+      });
     } catch (error) {
       const permanent = permanentFailureOf(error, options);
       const isExpired = signal?.aborted === true || performance.now() + retryEveryMs >= deadlineMs;
@@ -74,7 +85,7 @@ function permanentFailureOf(error: unknown, { login }: NatsAccess): string | und
   return isPermanent ? `TLS: ${message}` : undefined;
 }
 
-async function wireOf(connection: NatsConnection, options: NatsOptions): Promise<Wire> {
+async function wireOf(connection: NatsConnectionImpl, options: NatsOptions): Promise<NatsWire> {
   // Restore the servers that the client removed because they did not respond to the first connect.
   connection.setServers([...options.servers]);
   const maxPayloadBytes = connection.info?.max_payload ?? 0;
@@ -122,8 +133,7 @@ function leastRecentlyTried(servers: readonly Server[]): Server | null {
  * Force-closes the connection to a server that no longer responds to pings. The client would wait for its
  * send buffer to drain, which never happens with a hung server.
  */
-function forceClose(connection: NatsConnection): void {
-  if (!(connection instanceof NatsConnectionImpl)) return;
+function forceClose(connection: NatsConnectionImpl): void {
   void connection.protocol.transport.close(new Error("the NATS server does not respond to pings"));
 }
 
@@ -132,14 +142,18 @@ class NatsWire implements Wire {
   #connected = true;
   #epoch = 1;
   #maxPayloadBytes: number;
-  readonly #connection: NatsConnection;
+  readonly #connection: NatsConnectionImpl;
   readonly #logger: Logger;
   readonly #onDenied: () => void;
   #nextErrorLogMs = Number.NEGATIVE_INFINITY;
-  readonly #subscribers = new Set<{ readonly subject: string; readonly handler: WireHandler }>();
+  /** By the id of the subscription, which survives reconnects. */
+  readonly #subscribers = new Map<number, { readonly subject: string; readonly handler: WireHandler }>();
+  /** The publishes that wait for the end of the running code, which then share one write. */
+  #queued: { readonly head: string; readonly data: Uint8Array }[] = [];
+  #queuedBytes = 0;
   readonly #statusHandlers = new Set<(connected: boolean) => void>();
 
-  constructor(connection: NatsConnection, { logger, onDenied }: NatsOptions, maxPayloadBytes: number) {
+  constructor(connection: NatsConnectionImpl, { logger, onDenied }: NatsOptions, maxPayloadBytes: number) {
     this.#connection = connection;
     this.#logger = logger;
     this.#onDenied = onDenied ?? (() => {});
@@ -165,9 +179,17 @@ class NatsWire implements Wire {
 
   publish(subject: string, data: Uint8Array, reply?: string): boolean {
     if (!this.#connected) return false;
+    if (
+      data.length <= this.#maxPayloadBytes &&
+      plainSubject.test(subject) &&
+      plainSubject.test(reply ?? "-")
+    ) {
+      this.#enqueue(`PUB ${subject} ${reply === undefined ? "" : `${reply} `}${data.length}\r\n`, data);
+      return true;
+    }
+    this.#flush();
     try {
-      if (reply === undefined) this.#connection.publish(subject, data);
-      else this.#connection.publish(subject, data, { reply });
+      this.#connection.publish(subject, data, reply === undefined ? {} : { reply });
       return true;
     } catch (error) {
       this.#logger.error({ err: error, subject, bytes: data.length }, "NATS rejected a publish");
@@ -175,31 +197,64 @@ class NatsWire implements Wire {
     }
   }
 
+  #enqueue(head: string, data: Uint8Array): void {
+    if (this.#queued.length === 0) void resolved.then(this.#flush);
+    this.#queued.push({ head, data });
+    this.#queuedBytes += head.length + data.length + 2;
+    if (this.#queuedBytes >= queuedBytesMax) this.#flush();
+  }
+
+  readonly #flush = (): void => {
+    const queued = this.#queued;
+    if (queued.length === 0) return;
+    const frame = Buffer.allocUnsafe(this.#queuedBytes);
+    this.#queued = [];
+    this.#queuedBytes = 0;
+    let at = 0;
+    for (const { head, data } of queued) {
+      at += frame.write(head, at, "latin1");
+      frame.set(data, at);
+      at += data.length + 2;
+      frame[at - 2] = 13;
+      frame[at - 1] = 10;
+    }
+    const { protocol } = this.#connection;
+    if (!protocol.connected) return;
+    // Subscriptions go first, or the response to a publish could arrive before them.
+    protocol["flushPending"]();
+    protocol.transport.send(frame);
+  };
+
   subscribe(subject: string, handler: WireHandler): () => void {
-    const own = { subject, handler };
     const subscription = this.#connection.subscribe(subject, {
-      callback: (error, message) => {
+      callback: (error) => {
         if (error !== null) this.#logger.warn({ err: error, subject }, "a NATS subscription failed");
-        else if (message.headers?.code !== 503) this.#deliver(handler, message.subject, message.data, false);
-        else this.#deliverNoResponders(subject, message.subject, message.data);
       },
     });
-    this.#subscribers.add(own);
+    const sid = subscription.getID();
+    this.#subscribers.set(sid, { subject, handler });
     return () => {
-      this.#subscribers.delete(own);
+      this.#subscribers.delete(sid);
       subscription.unsubscribe();
     };
+  }
+
+  onMessage(sid: number, subject: string, data: Uint8Array, noResponders: boolean): void {
+    const subscriber = this.#subscribers.get(sid);
+    if (subscriber === undefined) return;
+    if (noResponders) this.#deliverNoResponders(subscriber.subject, subject, data);
+    else this.#deliver(subscriber.handler, subject, data, false);
   }
 
   /**
    * The server reports to one arbitrary subscription, and several components of a node share its inbox (R21).
    */
   #deliverNoResponders(inbox: string, reply: string, data: Uint8Array): void {
-    for (const { subject, handler } of [...this.#subscribers])
+    for (const { subject, handler } of [...this.#subscribers.values()])
       if (subject === inbox) this.#deliver(handler, reply, data, true);
   }
 
-  /** An escaping exception would silently stop the client's reader until its ping timer fires. */
+  /** An escaping exception would end the process. */
   #deliver(handler: WireHandler, subject: string, data: Uint8Array, noResponders: boolean): void {
     try {
       handler(subject, data, noResponders);
@@ -219,6 +274,7 @@ class NatsWire implements Wire {
     const connection = this.#connection;
     if (connection.isClosed()) return;
     if (this.#connected) {
+      this.#flush();
       const stop = new AbortController();
       const flushed = connection.flush().catch(() => undefined);
       // An unresponsive server must not delay shutdown.
