@@ -1,5 +1,5 @@
 import type { ProcessResources } from "#proto";
-import type { Cancel, Clock } from "#runtime";
+import { afterAbout, type Cancel, type Clock } from "#runtime";
 
 /** The period of the timer whose lateness is the delay of the event loop. A shorter stall can go unseen. */
 const probeMs = 50;
@@ -45,8 +45,7 @@ export class ResourceMeter {
   }
 
   #probe(): void {
-    const dueMs = this.#clock.nowMs() + probeMs;
-    this.#cancel = this.#clock.after(probeMs, () => {
+    this.#cancel = afterAbout(this.#clock, probeMs, (dueMs) => {
       const lateMs = Math.max(0, this.#clock.nowMs() - dueMs);
       const delays = this.#delays;
       delays.count += 1;

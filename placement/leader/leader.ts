@@ -18,7 +18,7 @@ import {
   type ReportReply,
   type RouteTable,
 } from "#proto";
-import type { Cancel } from "#runtime";
+import { afterAbout, type Cancel } from "#runtime";
 import type { Sender } from "#transport";
 import type { PendingCheck } from "../admin/context.ts";
 import { fingerprint } from "../admin/fingerprint.ts";
@@ -167,7 +167,7 @@ export class Leader {
 
   #tick(): void {
     const { clock } = this.#parts;
-    this.#cancelTick = clock.after(tickMs, () => {
+    this.#cancelTick = afterAbout(clock, tickMs, () => {
       if (this.#stopped) return;
       this.#tick();
       const idleMs = clock.nowMs() - this.#passAtMs;

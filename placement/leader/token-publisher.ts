@@ -9,7 +9,7 @@ import {
   type TokenUse,
   tokenListCodec,
 } from "#proto";
-import type { Cancel } from "#runtime";
+import { afterAbout, type Cancel } from "#runtime";
 import type { PlacementDependencies } from "../dependencies.ts";
 import type { Model } from "../model/model.ts";
 import type { Command } from "../state/commands.ts";
@@ -69,7 +69,7 @@ export class TokenPublisher {
     if (activeLeader() === undefined) return respond();
     this.#recordUses(uses);
     if (version !== state()?.tokensVersion) return respond();
-    const cancel = clock.after(holdMs, () => {
+    const cancel = afterAbout(clock, holdMs, () => {
       this.#held.delete(respond);
       respond();
     });

@@ -1,5 +1,5 @@
 import fc from "fast-check";
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { VirtualClock } from "#runtime";
 import { TimerWheel, WheelTimer } from "./timer-wheel.ts";
 
@@ -70,4 +70,18 @@ it("a stall longer than one revolution loses no timer", () => {
   for (let i = 0; i < 50; i++) wheel.set(new TestTimer(() => ran.push(i)), i * 900);
   clock.advance(60_000);
   expect(ran).toEqual([...Array(50).keys()]);
+});
+
+it("timers that are cleared in time cause one wake-up per timeout, not one each", () => {
+  const clock = new VirtualClock();
+  const after = vi.spyOn(clock, "after");
+  const wheel = new TimerWheel(clock);
+  for (let i = 0; i < 100; i++) {
+    const timer = new TestTimer(() => expect.unreachable());
+    wheel.set(timer, clock.nowMs() + 300);
+    clock.advance(2);
+    wheel.clear(timer);
+    clock.advance(28);
+  }
+  expect(after.mock.calls.filter(([delayMs]) => delayMs > 0).length).toBeLessThanOrEqual(11);
 });

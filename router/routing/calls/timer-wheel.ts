@@ -26,7 +26,8 @@ class Head extends WheelTimer {
 /**
  * Hashed timing wheel (Varghese and Lauck 1987, scheme 6) that multiplexes many timers onto one clock timer.
  * Every request has a deadline, and nearly all are cleared long before they fire. Set and clear are O(1), and
- * a tick scans one slot. A timer that is more than one revolution away stays in its slot until it is due.
+ * a tick scans one slot. A timer that is more than one revolution away stays in its slot until it is due. The
+ * clock timer skips empty slots, so a request that completes in time causes no wake-up of its own.
  */
 export class TimerWheel {
   readonly #clock: Clock;
@@ -35,6 +36,8 @@ export class TimerWheel {
   #count = 0;
   /** The last tick that was processed. */
   #tick = 0;
+  /** The tick for which the clock timer is set. No timer is due earlier. */
+  #wakeTick = Number.POSITIVE_INFINITY;
   #cancelTick: Cancel | undefined;
 
   constructor(clock: Clock) {
@@ -60,7 +63,7 @@ export class TimerWheel {
     if (head.next !== undefined) head.next.previous = timer;
     head.next = timer;
     this.#count += 1;
-    this.#arm();
+    if (timer.dueTick < this.#wakeTick) this.#wakeAt(timer.dueTick);
   }
 
   clear(timer: WheelTimer): void {
@@ -77,14 +80,15 @@ export class TimerWheel {
   close(): void {
     for (const head of this.#slots) while (head.next !== undefined) this.clear(head.next);
     this.#cancelTick?.();
-    this.#cancelTick = undefined;
+    this.#wakeTick = Number.POSITIVE_INFINITY;
   }
 
-  #arm(): void {
-    if (this.#cancelTick !== undefined || this.#count === 0) return;
-    const untilNextMs = (this.#tick + 1) * tickMs - this.#clock.nowMs();
-    this.#cancelTick = this.#clock.after(Math.max(0, untilNextMs), () => {
-      this.#cancelTick = undefined;
+  #wakeAt(tick: number): void {
+    this.#cancelTick?.();
+    this.#wakeTick = tick;
+    this.#cancelTick = this.#clock.after(Math.max(0, tick * tickMs - this.#clock.nowMs()), () => {
+      // The turn sets the next wake-up.
+      this.#wakeTick = Number.NEGATIVE_INFINITY;
       // After a stall, responses waiting in the socket must be read before any timeout fires (R15).
       this.#clock.soon(() => this.#turn());
     });
@@ -104,7 +108,15 @@ export class TimerWheel {
       this.clear(timer);
       timer.run();
     }
-    this.#arm();
+    this.#wakeAtNextSlot();
+  }
+
+  #wakeAtNextSlot(): void {
+    this.#wakeTick = Number.POSITIVE_INFINITY;
+    if (this.#count === 0) return;
+    let tick = this.#tick + 1;
+    while (this.#slots[tick % slotCount]?.next === undefined) tick += 1;
+    this.#wakeAt(tick);
   }
 
   /** Appends a slot's due timers to `due`, in the order in which they were set. */
