@@ -209,11 +209,13 @@ async function probing(kvorum: RunningSystem, work: () => Promise<unknown>): Pro
 export function spaceReport(environment: Environment, version: string, result: SpaceResult): string {
   const mib = (bytes: number): string => formatNumber(bytes / mebibyte);
   const seconds = (ms: number): string => `${formatNumber(ms / 1000)} s`;
+  const [before = 0, during = 0] = result.latencies.map(([, { get }]) => get.quantileUs(0.99));
   const about = [
     ...describeEnvironment(environment),
     `- kvorum ${version} on three nodes, each of which stores all of ${mib(result.bytes)} MiB of JSON in values of 1 KiB`,
     `- ${seconds(result.quietAfterMs)} after the load, a node takes ${formatNumber(result.quietBytes / result.bytes, 2)} bytes of disk per byte of JSON`,
     `- deleting everything takes ${seconds(result.deleteMs)}; tables and blobs are at most a quarter of their size ${seconds(result.quarterAfterMs)} later`,
+    `- p99 of other reads during the deletion, over that before: **${formatNumber(during / before, 1)}**`,
   ];
   const kinds = ["total", "tables", "blobs", "wal", "journal", "ballast"] as const;
   const disks = markdownTable(

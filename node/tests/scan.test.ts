@@ -107,10 +107,8 @@ describe("a long scan", () => {
     const second = c.scan({ limit: 2_000, range: { start: first.rest ?? none, end: none } });
     expect([second.items.length, second.rest]).toEqual([2_000, undefined]);
     const range = { start: Buffer.from("m0001"), end: Buffer.from("m0002") };
-    expect(c.scan({ range, limit: 10 })).toMatchObject({
-      items: { length: 10 },
-      shards: c.shardsOf("default"),
-    });
+    const { items, shards } = c.scan({ range, limit: 10 });
+    expect([items.length, new Set(shards)]).toEqual([10, new Set(c.shardsOf("default"))]);
     expect(c.scan({ range: { start: range.end, end: range.start } })).toMatchObject({
       items: [],
       shards: [],

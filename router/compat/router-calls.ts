@@ -1,5 +1,13 @@
 import type { Attribution, TxnOp, TxnResult } from "#proto";
-import { type Backend, type NodeName, nodeNames, Problem, problemOf, servedHead } from "#router/http";
+import {
+  type Backend,
+  type NodeName,
+  nodeNames,
+  Problem,
+  problemOf,
+  type ServerExchange,
+  servedHead,
+} from "#router/http";
 import {
   executeOps,
   type Failure,
@@ -20,6 +28,8 @@ import { type Clock, plural } from "#runtime";
 type WithoutTimeout<Intent> = Omit<Intent, "timeoutMs">;
 export type Succeeded<Outcome> = Exclude<Outcome, Failure>;
 
+type CallingExchange = Pick<ServerExchange, "timeoutMs" | "keepEndedCall" | "hasClientEnded">;
+
 type LeaseMethod = "grant" | "renew" | "revoke" | "find" | "list";
 type IntentOf<Method extends LeaseMethod> = Parameters<LeaseApi[Method]>[0];
 type OutcomeOf<Method extends LeaseMethod> = Parameters<Parameters<LeaseApi[Method]>[1]>[0];
@@ -36,24 +46,22 @@ export class RouterCalls {
   readonly #router: Backend["router"];
   readonly #clock: Clock;
   readonly #timeoutMs: number;
-  readonly #onEnded: () => void;
+  readonly #exchange: CallingExchange;
   readonly #attribution: Attribution | undefined;
   #deadlineMs: number;
 
-  /** @param onEnded - called in the callback of each call */
   constructor(
     { router, cache, name, clock }: Backend,
-    timeoutMs: number,
-    onEnded: () => void,
+    exchange: CallingExchange,
     attribution: Attribution | undefined,
   ) {
     this.#attribution = attribution;
-    this.#onEnded = onEnded;
+    this.#exchange = exchange;
     this.#router = router;
     this.#clock = clock;
     this.nodeName = nodeNames(name, cache);
-    this.#timeoutMs = timeoutMs;
-    this.#deadlineMs = clock.nowMs() + timeoutMs;
+    this.#timeoutMs = exchange.timeoutMs;
+    this.#deadlineMs = clock.nowMs() + exchange.timeoutMs;
   }
 
   /** Restarts the timeout after a deliberate wait, such as a blocking query. */
@@ -92,7 +100,8 @@ export class RouterCalls {
 
   /** @throws Problem */
   scan(intent: WithoutTimeout<ScanIntent>): Promise<Succeeded<ScanOutcome>> {
-    return this.#call<ScanOutcome>((done) => this.#router.scan({ ...intent, timeoutMs: this.leftMs }, done));
+    const timed = { ...intent, timeoutMs: this.leftMs, isAbandoned: () => this.#exchange.hasClientEnded() };
+    return this.#call<ScanOutcome>((done) => this.#router.scan(timed, done));
   }
 
   /** Calls a method of the router's leases. @throws Problem */
@@ -129,7 +138,7 @@ export class RouterCalls {
   ): Promise<Succeeded<Outcome>> {
     const outcome = await new Promise<Outcome>((resolve) =>
       send((ended) => {
-        this.#onEnded();
+        this.#exchange.keepEndedCall();
         resolve(ended);
       }),
     );

@@ -35,7 +35,7 @@ export class CompatRequest {
     this.parameters = new Parameters(exchange.target.query);
     exchange.timeoutMs = exchange.remainderOf(this.parameters.timeoutMs);
     const attribution = readAttribution(exchange);
-    this.calls = new RouterCalls(backend, exchange.timeoutMs, () => exchange.keepEndedCall(), attribution);
+    this.calls = new RouterCalls(backend, exchange, attribution);
   }
 
   /** Returns a decoded path parameter, empty if it is absent. @throws Problem bad_request */

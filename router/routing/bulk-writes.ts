@@ -33,6 +33,7 @@ export function* writeByShard(
   keyspace: string,
   ops: readonly TxnOp[],
   execute: (txn: Txn) => Procedure<TxnOutcome>,
+  opsMax: number = commandOpsMax,
 ): Procedure<BulkOutcome[]> {
   function* write(part: readonly TxnOp[]): Procedure<BulkOutcome[]> {
     const outcome = yield* execute({ ...emptyTxn, then: part, mode: "independent" });
@@ -51,7 +52,7 @@ export function* writeByShard(
     const shard = routes && cache.lookup(routes, encodedIn(routes, op.key))?.shard.id;
     const bytes = op.key.length + (op.kind === "put" ? op.value.length : 0);
     let last = open.get(shard);
-    if (last === undefined || last.ops.length === commandOpsMax || last.bytes + bytes > commandBytesMax) {
+    if (last === undefined || last.ops.length === opsMax || last.bytes + bytes > commandBytesMax) {
       last = { ops: [], bytes: 0 };
       open.set(shard, last);
       commands.push(last.ops);

@@ -48,6 +48,7 @@ import type { RouteCache } from "./routes/route-cache.ts";
 import { encodedIn, type KeyRange, type KeyspaceRoutes } from "./routes/route-map.ts";
 import { DumpCall, type DumpOutcome } from "./scan/dump-call.ts";
 import { type KeyspaceAccess, RangeDelete, type RangeDeleteIntent } from "./scan/range-delete.ts";
+import { type Patience, ReadAdmission, subjectOf, type Ticket } from "./scan/read-admission.ts";
 import { Scan, type ScanParams } from "./scan/scan.ts";
 import { openPastPart, type PartIntent } from "./snapshots/backup-part.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
@@ -95,9 +96,8 @@ export interface ReadIntent extends ReadSpec {
   readonly timeoutMs: number;
 }
 
-export interface ScanIntent extends ScanParams {
+export interface ScanIntent extends ScanParams, Patience {
   readonly keyspace: string;
-  readonly timeoutMs: number;
 }
 
 /** Without a snapshot or a time, a dump has the shard's present state. */
@@ -124,6 +124,8 @@ export class Router {
   /** The listeners admit each request of a client here, before they call this router. */
   readonly accounts: Accounts;
   readonly rates: RateLimits;
+  /** Scans and listings pass it within this router, and batches before they call it (R91). */
+  readonly largeReads: ReadAdmission;
   /** The keys of the requests, for `/v1/top`. */
   readonly traffic: KeyTraffic;
   /** Lets the shards that this node leads settle the transactions of failed routers. */
@@ -140,6 +142,7 @@ export class Router {
     const { clock, random, logger, rpc, cache } = options;
     this.clusterVersion = options.clusterVersion ?? (() => 1);
     this.traffic = new KeyTraffic(random.fork("traffic"));
+    this.largeReads = new ReadAdmission(clock, this.stats);
     this.#context = {
       clock,
       random,
@@ -151,6 +154,7 @@ export class Router {
       stats: this.stats,
       traffic: this.traffic,
       inFlight: new InFlight(options.limits ?? defaultRouterLimits),
+      largeReads: this.largeReads,
       shards: new CallsByShard(random),
       hedges: new RetryBudget(),
       resends: new RetryBudget(),
@@ -313,7 +317,14 @@ export class Router {
     this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs) => {
       if (this.#rejectsRead(intent, keyspace, intent.range, overheadBytes, done)) return;
       const scanned = intent.at === undefined ? done : this.#withWindow(intent, intent.at, done);
-      new Scan(this.#context, keyspace, intent, timeoutMs, overheadBytes, scanned).advance();
+      const subject = subjectOf(
+        "scan",
+        intent.keyspace,
+        intent.reverse ? intent.range.start : intent.range.end,
+      );
+      this.#queue(subject, intent, timeoutMs, scanned, (ticket, leftMs, ended) =>
+        new Scan(this.#context, keyspace, intent, leftMs, overheadBytes, ticket, ended).advance(),
+      );
     });
   }
 
@@ -338,10 +349,16 @@ export class Router {
     this.stats.scans++;
     this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs) => {
       const failure = checkPast(keyspace.descriptor, this.clusterVersion(), intent.untilMicros);
-      if (failure === undefined)
-        return new Listing(this.#context, keyspace, { ...intent, timeoutMs }, overheadBytes).start(done);
-      this.#context.inFlight.leave(overheadBytes);
-      done(failure);
+      if (failure !== undefined) {
+        this.#context.inFlight.leave(overheadBytes);
+        return done(failure);
+      }
+      const subject = subjectOf("versions", intent.keyspace, intent.range.end);
+      this.#queue(subject, intent, timeoutMs, done, (ticket, leftMs, ended) =>
+        new Listing(this.#context, keyspace, { ...intent, timeoutMs: leftMs }, overheadBytes, ticket).start(
+          ended,
+        ),
+      );
     });
   }
 
@@ -402,6 +419,7 @@ export class Router {
   /** Fails all requests in flight with the outcome known so far, and rejects new ones. */
   close(): void {
     this.#closed = true;
+    this.largeReads.close("this node is shutting down");
     this.audit.close();
     this.leases.reaper.close();
     this.standby.close();
@@ -437,6 +455,35 @@ export class Router {
     this.#lookUp(intent, start, (code, detail) => {
       inFlight.leave(bytes);
       reject(failureOf(this.stats, code, detail, noAttempts));
+    });
+  }
+
+  /**
+   * Starts an admitted page in its turn (R91). It keeps its place until `done` has formatted the response.
+   */
+  #queue<Outcome>(
+    subject: string,
+    { isAbandoned }: Patience,
+    timeoutMs: number,
+    done: (outcome: Outcome | Failure) => void,
+    start: (ticket: Ticket, leftMs: number, ended: (outcome: Outcome | Failure) => void) => void,
+  ): void {
+    this.largeReads.admit({
+      subject,
+      timeoutMs,
+      isAbandoned,
+      start: (ticket, leftMs) =>
+        start(ticket, leftMs, (outcome) => {
+          try {
+            done(outcome);
+          } finally {
+            ticket.release();
+          }
+        }),
+      reject: (failure) => {
+        this.#context.inFlight.leave(overheadBytes);
+        done(failure);
+      },
     });
   }
 

@@ -216,6 +216,8 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
       return reject(read, { kind: "too_stale" });
     }
     if (this.throttle.isSpent) {
+      if (this.throttle.isBackedUp)
+        return reject(read, { kind: "too_busy", detail: "too many large reads are waiting on the replica" });
       return this.throttle.enqueue(request.timeoutMs, (waitedMs) =>
         this.#read(read, stalenessMs === undefined ? undefined : stalenessMs + waitedMs),
       );

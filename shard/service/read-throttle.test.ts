@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { VirtualClock } from "#runtime";
-import { ReadThrottle } from "./read-throttle.ts";
+import { pageLimits, ReadThrottle } from "./read-throttle.ts";
 
 const largeBytes = 6 * 1024 * 1024;
 
@@ -36,4 +36,17 @@ it("R41: a full queue drops its oldest read", () => {
   for (let i = 0; i <= 10_000; i++) throttle.enqueue(1_000, () => served.add(i));
   clock.advance(0);
   expect([served.size, served.has(0)]).toEqual([10_000, false]);
+});
+
+it("R91: a queue of pages is backed up while its oldest read has waited for more than a second", () => {
+  const clock = new VirtualClock();
+  const [pages, values] = [new ReadThrottle(clock, pageLimits), new ReadThrottle(clock)];
+  for (const throttle of [pages, values]) throttle.enqueue(5_000, () => {});
+  clock.advance(1_000);
+  expect(pages.isBackedUp).toBe(false);
+  clock.advance(1);
+  expect([pages.isBackedUp, values.isBackedUp]).toEqual([true, false]);
+  pages.spend(1);
+  clock.advance(0);
+  expect(pages.isBackedUp).toBe(false);
 });

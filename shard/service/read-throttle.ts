@@ -1,7 +1,22 @@
 import type { Clock } from "#runtime";
 
-/** The byte budget per event loop iteration. It bounds the delay of other work and the memory used (R13). */
-const bytesPerIteration = 1024 * 1024;
+interface ThrottleLimits {
+  /** The budget per event loop iteration. It bounds the delay of other work and the memory used (R13). */
+  readonly bytesPerIteration: number;
+  /** The iterations until the budget is renewed. An empty one costs microseconds. */
+  readonly iterations: number;
+  /** While a read has waited for longer, new ones are rejected (R91). */
+  readonly waitMsMax: number;
+}
+
+/** Gets are never rejected, because most are small and the newest is served at once. */
+const valueLimits: ThrottleLimits = {
+  bytesPerIteration: 1024 * 1024,
+  iterations: 1,
+  waitMsMax: Number.POSITIVE_INFINITY,
+};
+/** A request passes several iterations on each node, and should meet one shard's page at most. */
+export const pageLimits: ThrottleLimits = { bytesPerIteration: 256 * 1024, iterations: 4, waitMsMax: 1_000 };
 /** Limits the queue. Reads beyond this would time out before they ran. */
 const queuedMax = 10_000;
 
@@ -18,20 +33,28 @@ interface QueuedRead {
  */
 export class ReadThrottle {
   readonly #clock: Clock;
+  readonly #limits: ThrottleLimits;
   #bytes = 0;
   #isNewestNext = false;
   readonly #queue: QueuedRead[] = [];
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, limits: ThrottleLimits = valueLimits) {
     this.#clock = clock;
+    this.#limits = limits;
   }
 
   get isSpent(): boolean {
-    return this.#bytes >= bytesPerIteration;
+    return this.#bytes >= this.#limits.bytesPerIteration;
+  }
+
+  /** Each router limits its own reads, but many routers together can still send more than can finish. */
+  get isBackedUp(): boolean {
+    const [oldest] = this.#queue;
+    return oldest !== undefined && this.#clock.nowMs() - oldest.sinceMs > this.#limits.waitMsMax;
   }
 
   spend(bytes: number): void {
-    if (this.#bytes === 0) this.#clock.soon(() => this.#drain());
+    if (this.#bytes === 0) this.#drainAfter(this.#limits.iterations);
     this.#bytes += bytes;
   }
 
@@ -39,6 +62,10 @@ export class ReadThrottle {
   enqueue(timeoutMs: number, read: (waitedMs: number) => void): void {
     this.#queue.push({ sinceMs: this.#clock.nowMs(), timeoutMs, read });
     if (this.#queue.length > queuedMax) this.#queue.shift();
+  }
+
+  #drainAfter(iterations: number): void {
+    this.#clock.soon(() => (iterations > 1 ? this.#drainAfter(iterations - 1) : this.#drain()));
   }
 
   #drain(): void {

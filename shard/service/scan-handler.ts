@@ -5,13 +5,17 @@ import {
   type ScanRequest,
   type ShardDescriptor,
 } from "#proto";
+import type { Family, Range, Rows, ScanOptions } from "#storage";
 import type { KeyOrder } from "../store/key-order.ts";
+import type { RowSource } from "../store/ranges.ts";
 import { earliestExpiryMs, readPage } from "../store/scan.ts";
 import { type Footprint, rangeFootprint } from "../transactions/footprint.ts";
 import { type PendingRead, ReadHandler } from "./read-handler.ts";
 
-/** The fixed cost of a page, in bytes of the throttle's budget. */
-const pageCostBytes = 64 * 1024;
+/** The fixed costs of a page, a seek and a row, in bytes of the throttle's budget. */
+const pageCostBytes = 12 * 1024;
+const seekCostBytes = 4 * 1024;
+const rowCostBytes = 512;
 
 /** Serves scans, one page per request. */
 export class ScanHandler extends ReadHandler<ScanRequest> {
@@ -34,15 +38,16 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     const { request, shard, responder, number } = read;
     const { rows, watermarkMs, clockMicros } = this.stateOf(read);
     const missesBefore = this.engine.caches.readMisses;
+    const metered = new MeteredRows(rows);
     const page = readPage(
-      rows,
+      metered,
       request,
       descriptor,
       watermarkMs,
       rows === this.engine ? this.order : undefined,
     );
     const bytes = page.rows.reduce((sum, { length }) => sum + length, 0);
-    this.throttle.spend(bytes + pageCostBytes);
+    this.throttle.spend(pageCostBytes + metered.costBytes);
     if (shard.machine.transactions.locks.size > 0) {
       // A page waits for later parts too: it could show a write that followed such a transaction without it
       // (R45).
@@ -54,6 +59,29 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     if (first !== undefined) shard.load.sample.add(first);
     shard.load.addRead(this.engine.caches.readMisses !== missesBefore);
     responder.respond(number, { ...page, clockMicros, stalenessMs }, appendScanPage, bytes);
+  }
+}
+
+/** Adds up what a page reads. That can be far more than it returns, above all without values. */
+class MeteredRows implements RowSource {
+  costBytes = 0;
+  readonly #source: RowSource;
+
+  constructor(source: RowSource) {
+    this.#source = source;
+  }
+
+  get(family: Family, key: Uint8Array): Uint8Array | undefined {
+    const row = this.#source.get(family, key);
+    this.costBytes += rowCostBytes + (row?.length ?? 0);
+    return row;
+  }
+
+  scan(range: Range, options: ScanOptions): Rows {
+    const run = this.#source.scan(range, options);
+    this.costBytes += seekCostBytes + (run.rows.length / 2) * rowCostBytes;
+    for (const { length } of run.rows) this.costBytes += length;
+    return run;
   }
 }
 

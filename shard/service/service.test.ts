@@ -526,7 +526,7 @@ describe("scans", () => {
     const counts: number[] = [];
     clock.soon(() => counts.push(answers.length));
     clock.advance(0);
-    expect(counts).toEqual([30]);
+    expect([...counts, answers.length]).toEqual([16, 30]);
     expect(new Set(answers)).toEqual(new Set(["page"]));
   });
 

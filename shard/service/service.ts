@@ -56,7 +56,7 @@ import {
   watermarkProposal,
 } from "./proposer.ts";
 import { PurgeHandler } from "./purge-handler.ts";
-import { ReadThrottle } from "./read-throttle.ts";
+import { pageLimits, ReadThrottle } from "./read-throttle.ts";
 import { ScanHandler } from "./scan-handler.ts";
 import { VersionKeeper } from "./version-keeper.ts";
 import { VersionsHandler } from "./versions-handler.ts";
@@ -167,9 +167,15 @@ export class ShardService implements StateMachineFactory {
       this.#proposeMaintenance(group, floorProposal(floorMicros), done),
     );
     const delays = { overdue, locks: this.locking.reads, past: this.pastReads };
-    const versions = new VersionsHandler(host, engine, this.#shards, new ReadThrottle(clock), delays);
+    const versions = new VersionsHandler(
+      host,
+      engine,
+      this.#shards,
+      new ReadThrottle(clock, pageLimits),
+      delays,
+    );
     const reads = new GetHandler(host, engine, this.#shards, readThrottle, delays);
-    const scans = new ScanHandler(host, engine, this.#shards, new ReadThrottle(clock), delays);
+    const scans = new ScanHandler(host, engine, this.#shards, new ReadThrottle(clock, pageLimits), delays);
     scans.order = this.#options.keyOrder;
     const dumps = new DumpHandler(host, engine, this.#shards, readThrottle, delays, clock);
     this.#dumps = dumps;

@@ -164,31 +164,31 @@ it("a page reads a bounded number of slots, and reports how far it got (R13)", (
 
 const plainly = (bytes: Uint8Array): string => Buffer.from(bytes).toString("hex");
 
-it("a page is usually full, although little more is read than is sent", () => {
-  for (const { slots, limit } of [
-    { slots: 16, limit: 14 },
-    { slots: 256, limit: 100 },
-    { slots: 16, limit: 700 },
-  ]) {
-    const present = Array.from({ length: 10_000 }, (_, i) => encodeKey(Buffer.from(`k${i}`), "hash", slots));
-    const engine = engineWith(present, () => 1);
-    let read = 0;
-    const counting = Object.assign(Object.create(engine) as Engine, {
-      scan: (...scan: Parameters<Engine["scan"]>) => {
-        const found = engine.scan(...scan);
-        read += found.rows.length / 2;
-        return found;
-      },
-    });
-    let sent = 0;
-    const pages = 50;
-    for (let i = 0; i < pages; i++) {
-      const keys = { start: Buffer.from(`k${10 + i}`), end: noBytes, slots };
-      sent += readPage(counting, { ...plain, limit, keys }, whole).rows.length / 2;
-    }
-    expect(sent / (pages * limit), `${limit} of ${slots} slots`).toBeGreaterThan(0.75);
-    expect(read / sent, `${limit} of ${slots} slots`).toBeLessThan(slots === 256 ? 12 : 6);
+it.each([
+  { slots: 16, limit: 14, valueBytes: 1, rows: 14, readPerSent: 3.5 },
+  { slots: 16, limit: 87, valueBytes: 1, rows: 87, readPerSent: 1.8 },
+  { slots: 256, limit: 100, valueBytes: 1, rows: 100, readPerSent: 6 },
+  { slots: 16, limit: 700, valueBytes: 1, rows: 700, readPerSent: 1.3 },
+  { slots: 16, limit: 87, valueBytes: 16_000, rows: 6, readPerSent: 4 },
+])("R91: a page of $rows rows from $slots slots is full, and reads little more", (page) => {
+  const { slots, limit, valueBytes } = page;
+  const count = valueBytes === 1 ? 10_000 : 300;
+  const present = Array.from({ length: count }, (_, i) => encodeKey(Buffer.from(`k${i}`), "hash", slots));
+  const engine = engineWith(present, () => valueBytes);
+  let read = 0;
+  const counting = Object.assign(Object.create(engine) as Engine, {
+    scan: (...scan: Parameters<Engine["scan"]>) => {
+      const found = engine.scan(...scan);
+      read += found.rows.length / 2;
+      return found;
+    },
+  });
+  const pages = 20;
+  for (let i = 0; i < pages; i++) {
+    const keys = { start: Buffer.from(`k${10 + i}`), end: noBytes, slots };
+    expect(readPage(counting, { ...plain, limit, keys }, whole).rows.length / 2).toBe(page.rows);
   }
+  expect(read / (pages * page.rows)).toBeLessThan(page.readPerSent);
 });
 
 it.each([false, true])(

@@ -19,6 +19,7 @@ import type { KeyOrder, Slots } from "./key-order.ts";
 import { type Interval, unbounded } from "./known-keys.ts";
 import { dataRange, type KeyRange } from "./owned-rows.ts";
 import type { RowSource } from "./ranges.ts";
+import { SlotRun, userKeyAt } from "./slot-run.ts";
 
 /**
  * Reads one page of a scan. A page is read without yielding, so it shows one state of the shard. The limits
@@ -31,15 +32,16 @@ const bytesMax = 1024 * 1024;
 const readBytesMax = 4 * 1024 * 1024;
 /** Limits the engine scans for one page. */
 const seeksMax = 256;
+/** Limits the further scans of slots that have more than their share of the page. */
+const extensionsMax = 128;
 /** Up to this many rows per slot, a point read of each row costs less than a seek in each slot. */
 const pointReadsPerSlot = 4;
 /** The rows that are read ahead to fill the cache of key order: in all, and at most from one slot. */
 const readAheadRows = 1_024;
 const readAheadRowsOfSlot = 64;
 
-/** Offsets in a row key: of the encoded key, and of the user's key in a hash keyspace. */
+/** The offset of the encoded key in a row key. */
 const encodedAt = 4;
-const userKeyAt = encodedAt + 2;
 
 type Found = Pick<RawPage, "rows" | "rest" | "upTo">;
 type ByKeys = ScanRequest & Required<Pick<ScanRequest, "keys">>;
@@ -91,7 +93,7 @@ function readRows(
       const { rows, rest = known.rest } = pageOf([known.run], wanted, userKeyAt, watermarkMs);
       return { rows, rest, upTo };
     }
-    const { runs, upTo: slotsLeft } = readSlots(engine, request, part, cache?.readsAhead(slots) === true);
+    const { runs, upTo: slotsLeft } = readSlots(engine, request, part, rowsAhead(cache, slots));
     if (slotsLeft === undefined) cache?.learn(slots, intervalOf(runs, request));
     const readTo = slotsLeft ?? upTo;
     return { ...pageOf(runs, wanted, userKeyAt, watermarkMs), upTo: readTo };
@@ -111,6 +113,12 @@ function hasKeys(request: ScanRequest): request is ByKeys {
 function isShort({ limit }: ScanRequest, { first, end }: Slots): boolean {
   const slots = end - first;
   return slots > 1 && slots <= seeksMax && limit <= Math.min(slots * pointReadsPerSlot, rowsMax);
+}
+
+/** The least rows to read from each slot, so that the cache of key order learns more than the page. */
+function rowsAhead(cache: KeyOrder | undefined, slots: Slots): number {
+  if (cache?.readsAhead(slots) !== true) return 0;
+  return Math.min(Math.ceil(readAheadRows / (slots.end - slots.first)), readAheadRowsOfSlot);
 }
 
 /**
@@ -163,20 +171,22 @@ function intervalOf(runs: readonly Rows[], request: ByKeys): Interval {
 }
 
 /**
- * Reads the first rows of each slot. The page ends early if it uses up the rows read from one slot.
+ * Reads the first rows of each slot.
  * @returns `upTo`: the first slot that was not read, if a limit was reached
  */
 function readSlots(
   engine: RowSource,
   request: ByKeys,
   part: KeyRange,
-  readsAhead: boolean,
-): { runs: Rows[]; upTo?: Uint8Array } {
+  ahead: number,
+): { runs: readonly Rows[]; upTo?: Uint8Array } {
   const { keys, reverse, keysOnly } = request;
   const { first, end } = slotsOf(part, keys.slots);
-  const ahead = readsAhead ? Math.min(Math.ceil(readAheadRows / (end - first)), readAheadRowsOfSlot) : 0;
   const limit = Math.max(rowsOfSlot(Math.min(request.limit, rowsMax), end - first), ahead);
-  const pageBytes = Math.max(2 * request.maxBytes, readsAhead ? bytesMax : 0);
+  const pageBytes = Math.max(
+    Math.ceil(1.25 * Math.min(request.maxBytes, bytesMax)),
+    ahead > 0 ? bytesMax : 0,
+  );
   const bytesWanted = keysOnly ? readBytesMax : Math.min(pageBytes, readBytesMax);
   const maxBytes = Math.ceil(bytesWanted / (end - first));
   const runs: Rows[] = [];
@@ -197,20 +207,57 @@ function readSlots(
       slot = rows[0] === undefined ? end : slotAt(encodedKeyOf(rows[0]));
     } else slot = end;
   }
-  return { runs };
+  return { runs: extendRuns(engine, request, runs, readBytesMax - bytes) };
+}
+
+/** The rows to read at first from each slot. Beyond one standard deviation, a second seek is cheaper. */
+function rowsOfSlot(wanted: number, slots: number): number {
+  const share = wanted / slots;
+  return Math.min(wanted, Math.ceil(share + Math.sqrt(share)));
 }
 
 /**
- * The rows to read per slot so that a page of `wanted` rows is usually full. By the birthday problem, some
- * slot has r rows after about (r! · slots^(r - 1))^(1/r) rows. That overestimates for large shares, which are
- * capped at three standard deviations above the mean.
+ * Reads on in the slot whose unfinished run ends first, until the rows up to that end fill the page. Only the
+ * slots that have more than their share are read twice.
  */
-function rowsOfSlot(wanted: number, slots: number): number {
-  const share = wanted / slots;
-  const most = Math.min(wanted, Math.ceil(share + 3 * Math.sqrt(share)) + 3);
-  let rows = 1;
-  for (let chance = 1 / wanted; chance < 1 && rows < most; chance *= rows / share) rows += 1;
-  return rows;
+function extendRuns(
+  engine: RowSource,
+  request: ByKeys,
+  runs: readonly Rows[],
+  budgetBytes: number,
+): readonly Rows[] {
+  if (runs.every(({ finished }) => finished)) return runs;
+  const { reverse, keysOnly } = request;
+  // The row after the page says where the next one starts.
+  const limit = Math.min(request.limit, rowsMax) + 1;
+  const maxBytes = keysOnly ? readBytesMax : Math.min(request.maxBytes, bytesMax);
+  const isBefore = (a: string, b: string): boolean => (reverse ? a > b : a < b);
+  const slots = runs.map((run) => new SlotRun(run));
+  /** The rows whose place in the page is certain. */
+  const certain = { rows: 0, bytes: 0 };
+  for (let seeks = 0, readBytes = 0; seeks < extensionsMax && readBytes < budgetBytes; seeks++) {
+    let first: SlotRun | undefined;
+    for (const slot of slots)
+      if (!slot.finished && (first === undefined || isBefore(slot.last, first.last))) first = slot;
+    if (first === undefined) break;
+    const { last } = first;
+    for (const slot of slots) slot.countWhile((key) => !isBefore(last, key), certain);
+    const [rowsLeft, bytesLeft] = [limit - certain.rows, maxBytes - certain.bytes];
+    if (rowsLeft <= 0 || bytesLeft <= 0) break;
+    const key = first.rows.at(-2) as Uint8Array;
+    const whole = slotRange(slotAt(encodedKeyOf(key)), request);
+    const range = reverse ? { ...whole, end: key } : { ...whole, start: keyAfter(key) };
+    // One slot may have most of the keys, as with a hash tag, so each further read of it doubles.
+    const growth = 2 ** first.extensions;
+    const more = engine.scan(range, {
+      limit: Math.min(rowsLeft, growth * (rowsOfSlot(rowsLeft, slots.length) + 1)),
+      maxBytes: Math.min(bytesLeft, Math.ceil((2 * growth * bytesLeft) / slots.length)),
+      reverse,
+    });
+    for (const { length } of more.rows) readBytes += length;
+    first.extend(more);
+  }
+  return slots;
 }
 
 /** The part of a slot that lies within the request's bounds. */

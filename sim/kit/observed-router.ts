@@ -42,6 +42,7 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
       reserve: (intent, done) => reservations.reserve(intent, recording(noRecord, done)),
       release: (id) => reservations.release(id),
     },
+    largeReads: router.largeReads,
     leases: {
       stats: leases.stats,
       get pendingCleanups() {

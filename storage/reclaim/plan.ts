@@ -15,6 +15,9 @@ const familyPerGarbage = 16;
 const blobsPerGarbage = 8;
 /** The output of a compaction is estimated from a sample, so it may be this much larger. */
 const estimateMargin = 1.1;
+/** A mass deletion removes this share of a family within an interval, and this many `garbageBytesMax`. */
+const drainingShare = 0.05;
+const drainingGarbages = 5;
 
 export function liveBytes(engine: Sizes, only: readonly Family[] = families): number {
   return only.reduce((sum, family) => sum + engine.maintenance.sampledBytes({ family, start: noBytes }), 0);
@@ -65,6 +68,24 @@ export function chooseSpan(
 export function hasBlobGarbage(engine: Sizes, family: Family, limits: ReclaimLimits): boolean {
   const { total, garbage } = engine.maintenance.blobBytes(family);
   return garbage >= limits.garbageBytesMax && total - garbage <= livePerGarbage * garbage;
+}
+
+/**
+ * Whether a mass deletion is in progress. A compaction would then take the cores from requests, to rewrite
+ * rows that are about to be deleted. A disk that is getting full does not wait.
+ * @param liveBytesBefore - one interval ago
+ */
+export function isDraining(
+  engine: Sizes,
+  family: Family,
+  liveBytesBefore: number,
+  limits: ReclaimLimits,
+): boolean {
+  const bytes = liveBytes(engine, [family]);
+  const lostBytesMin = Math.max(drainingShare * liveBytesBefore, drainingGarbages * limits.garbageBytesMax);
+  if (bytes <= limits.garbageBytesMax || liveBytesBefore - bytes < lostBytesMin) return false;
+  const { freeBytes, totalBytes } = engine.diskSpace();
+  return freeBytes > 2 * lowSpaceThresholdBytes(totalBytes);
 }
 
 export interface Slice {

@@ -83,6 +83,18 @@ it("bounds garbage and write amplification under deletes that never pause", () =
   expect(base.rewrittenBytes).toBeLessThan(2.3 * 1800 * rowBytes);
 });
 
+it("rewrites no rows during a mass deletion that is about to delete them", () => {
+  const { clock, base, change } = open(2000, new MemoryDisk(20 * 2 ** 30));
+  // As in a hash keyspace, each step deletes rows all over the range.
+  for (let i = 0; i < 100; i++) {
+    change(i, 2000, undefined, 100);
+    clock.advance(1000);
+  }
+  expect(base.compacted).toEqual([]);
+  clock.advance(10_000);
+  expect([base.dead.weight, base.rewrittenBytes]).toEqual([0, 0]);
+});
+
 it("remembers garbage through a power loss", () => {
   const { disk, change } = open(1000);
   change(0, 500);

@@ -21,7 +21,7 @@ import { rangeOf, spanOf } from "../rows/spans.ts";
 import { stopped } from "../write-callbacks.ts";
 import { Gaps } from "./gaps.ts";
 import { decodeGarbage, encodeGarbage, type Garbage, GarbageMap, sumOf } from "./garbage-map.ts";
-import { chooseSpan, firstSlice, hasBlobGarbage } from "./plan.ts";
+import { chooseSpan, firstSlice, hasBlobGarbage, isDraining, liveBytes } from "./plan.ts";
 
 /** A tombstone counts as this much garbage. That exceeds its size, because it also slows scans. */
 const tombstoneBytes = 128;
@@ -48,6 +48,8 @@ interface FamilyState {
   addedMs: number;
   /** The latest time for the next examination; undefined while nothing has changed since the last. */
   dueMs: number | undefined;
+  /** The family's live bytes when `dueMs` was set. */
+  liveBytesBefore: number;
   /** The blob garbage that the last compaction of the whole family left. */
   blobGarbageLeft: number;
 }
@@ -147,7 +149,13 @@ export class ReclaimingEngine extends EngineWrapper {
     const map = new GarbageMap((span) => this.maintenance.sampledBytes(rangeOf(family, span)));
     const row = this.inner.get("meta", rowKey);
     for (const garbage of row === undefined ? [] : decodeGarbage(row)) map.add(garbage);
-    const counts = { deletes: 0, unsavedBytes: 0, blobGarbageLeft: 0, addedMs: this.#clock.nowMs() };
+    const counts = {
+      deletes: 0,
+      unsavedBytes: 0,
+      blobGarbageLeft: 0,
+      liveBytesBefore: 0,
+      addedMs: this.#clock.nowMs(),
+    };
     const isStored = row !== undefined;
     return { family, rowKey, map, gaps: new Gaps(), taken: [], isStored, dueMs: undefined, ...counts };
   }
@@ -183,7 +191,10 @@ export class ReclaimingEngine extends EngineWrapper {
   }
 
   #examineLater(state: FamilyState): void {
-    state.dueMs ??= this.#clock.nowMs() + this.#limits.intervalMs;
+    if (state.dueMs === undefined) {
+      state.dueMs = this.#clock.nowMs() + this.#limits.intervalMs;
+      state.liveBytesBefore = liveBytes(this.inner, [state.family]);
+    }
     if (this.#stopped) return;
     this.#timer ??= this.#clock.after(this.#limits.pauseMs / 3, () => {
       this.#timer = undefined;
@@ -205,6 +216,9 @@ export class ReclaimingEngine extends EngineWrapper {
   #examine(state: FamilyState): void {
     const { family, map } = state;
     state.dueMs = undefined;
+    const isPaused = this.#clock.nowMs() >= state.addedMs + this.#limits.pauseMs;
+    if (!isPaused && isDraining(this.inner, family, state.liveBytesBefore, this.#limits))
+      return this.#examineLater(state);
     const oldestCursor = this.#oldestCursor;
     const unpinned = map.spans.filter(({ cursors }) => cursors <= oldestCursor);
     const span = chooseSpan(this.inner, family, unpinned, this.#limits);

@@ -132,6 +132,7 @@ function readPage(
     keysOnly: true,
     reverse: false,
     maxBytes: pageBytesMax,
+    isAbandoned: () => context.isClosed(),
   };
   router.scan({ ...intent, timeoutMs, ...freshness, ...how }, (outcome) => {
     if (isMissing(outcome)) take({ items: [] });

@@ -14,6 +14,8 @@ import {
   type ReadSpec,
   type RouteCache,
   type Router,
+  subjectOf,
+  type Ticket,
 } from "#router/routing";
 import type { Clock } from "#runtime";
 import { Problem, problemFields } from "../api/problem.ts";
@@ -35,7 +37,7 @@ const operationsMax = 1_000;
 const readBytesMax = 16 * 1024 * 1024;
 
 export interface BatchOptions {
-  readonly router: Pick<Router, "read" | "execute" | "clusterVersion">;
+  readonly router: Pick<Router, "read" | "execute" | "clusterVersion" | "largeReads">;
   readonly cache: Pick<RouteCache, "keyspace" | "lookup">;
   readonly nodeName: NodeName;
   readonly clock: Clock;
@@ -65,12 +67,13 @@ export class BatchHandler {
     const freshness = readFreshness(query);
     const operations = listOf(parse()).map((value, i) => readOperation(value, `ops[${i}]`, rules));
     exchange.countOperations(operations.length);
-    if (operations.every(({ name }) => name === "get"))
-      exchange.serveAgain = () => this.serve(exchange, body);
+    const isRead = operations.every(({ name }) => name === "get");
+    if (isRead) exchange.serveAgain = () => this.serve(exchange, body);
     else if (freshness.snapshot !== undefined || freshness.at !== undefined)
       throw badParameter(freshness.at === undefined ? "snapshot" : "at", "the batch may contain only gets");
     const request = { exchange, format, operations, keyspace, timeoutMs, id, attribution, freshness };
     const batch = new Batch(this.#options, { ...request, isBulk });
+    if (isRead) return batch.startInTurn();
     const isWrite = ({ op }: Operation): boolean => !(op instanceof Problem) && op.kind !== "get";
     if (exchange.audit && operations.some(isWrite) && exchange.audit.holds(() => batch.start())) return;
     batch.start();
@@ -94,6 +97,11 @@ function readBulk({ headers }: Exchange): boolean {
   const bulk = headers["kvorum-bulk"];
   if (bulk === undefined || bulk === "1") return bulk === "1";
   throw new Problem("bad_parameter", "header Kvorum-Bulk: must be 1");
+}
+
+/** The key up to its last `/` or `:`. Values under one such prefix tend to have similar sizes. */
+function folderOf(key: Uint8Array): Uint8Array {
+  return key.subarray(0, Math.max(key.lastIndexOf(0x2f), key.lastIndexOf(0x3a)) + 1);
 }
 
 /** @returns the position of each operation; undefined unless all can share commands */
@@ -135,6 +143,8 @@ class Batch {
   #readBytes = 0;
   /** The response does not fit the memory limit. A new `Batch` serves the request later. */
   #isDeferred = false;
+  /** Set in a batch of gets. */
+  #ticket: Ticket | undefined;
 
   constructor(options: BatchOptions, request: BatchRequest) {
     this.#options = options;
@@ -153,6 +163,23 @@ class Batch {
         !hasLease(op) &&
         !hasLease(task.ops[0]),
       begin: (task) => this.#begin(task),
+    });
+  }
+
+  /** Starts a batch of gets. It waits like a scan if the last one under the same prefix was large (R91). */
+  startInTurn(): void {
+    const { exchange, operations, keyspace, timeoutMs } = this.#request;
+    const first = operations[0]?.op;
+    if (first === undefined || first instanceof Problem) return this.start();
+    this.#options.router.largeReads.admitIfLarge({
+      subject: subjectOf("batch", keyspace, folderOf(first.key)),
+      timeoutMs,
+      isAbandoned: () => exchange.hasClientEnded(),
+      start: (ticket) => {
+        this.#ticket = ticket;
+        this.start();
+      },
+      reject: (failure) => exchange.fail(problemOf(failure, "")),
     });
   }
 
@@ -190,11 +217,13 @@ class Batch {
   }
 
   #take(index: number, outcome: OpOutcome): void {
+    this.#ticket?.countValue(outcome.kind === "found" ? outcome.stored.value.length : 0);
     // The results so far count as well, since they reach the socket only with the last one.
     if (outcome.kind === "found" && !this.#isDeferred)
       this.#isDeferred = !this.#request.exchange.admitRead(this.#readBytes + outcome.stored.value.length);
     if (this.#isDeferred) {
       this.#results.length = 0;
+      this.#ticket?.release();
       return;
     }
     this.#served.add(outcome);
@@ -250,6 +279,7 @@ class Batch {
     if (this.#failure !== undefined && this.#served.attempts === 0)
       exchange.fail(problemOf(this.#failure, head));
     else exchange.respond(200, `${head}Content-Type: ${format.type}\r\n`, format.results(this.#results));
+    this.#ticket?.release();
   }
 }
 

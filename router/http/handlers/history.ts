@@ -49,7 +49,9 @@ export function serveHistory(exchange: Exchange, { router, nodeName }: HistoryOp
   const cursor = query.take("cursor");
   const position = cursor === undefined ? undefined : readPosition(cursor, order);
   const bytes = query.take("encoding") === "base64" ? base64OfBytes : jsonOfBytes;
-  router.versions({ keyspace, range, untilMicros, position, timeoutMs, ...selection }, (outcome) => {
+  const isAbandoned = (): boolean => exchange.hasClientEnded();
+  const intent = { keyspace, range, untilMicros, position, timeoutMs, isAbandoned, ...selection };
+  router.versions(intent, (outcome) => {
     if (outcome.kind === "failed") return exchange.fail(problemOf(outcome, servedHead(outcome, nodeName)));
     const { versions, rest, earliestMicros: earliest } = outcome;
     const head = headOfMany(outcome, nodeName);

@@ -68,7 +68,8 @@ export class ScanHandler {
     const keysOnly = query.take("keys_only") === true;
     const write = writerFor(query, keysOnly);
     const limit = query.take("limit");
-    const spec = { keyspace, range, reverse, keysOnly, timeoutMs, ...readFreshness(query) };
+    const isAbandoned = (): boolean => exchange.hasClientEnded();
+    const spec = { keyspace, range, reverse, keysOnly, timeoutMs, isAbandoned, ...readFreshness(query) };
     if (asLines) {
       const options = { ...this.#options, write, isClosing: () => this.#isClosing };
       new ScanLines(options, exchange, spec, limit ?? Number.POSITIVE_INFINITY).next();

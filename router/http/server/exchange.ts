@@ -222,6 +222,11 @@ export abstract class Exchange implements AccountedRequest {
     return false;
   }
 
+  /** Whether the client has disconnected, or has closed its side, which looks the same (R91). */
+  hasClientEnded(): boolean {
+    return this.isDisconnected;
+  }
+
   reject(failure: Failure): void {
     this.account = undefined;
     this.fail(problemOf(failure, ""));

@@ -79,6 +79,10 @@ export class ServerExchange extends Exchange implements OpenStream {
     return this.response.destroyed;
   }
 
+  override hasClientEnded(): boolean {
+    return this.isDisconnected || this.request.socket.readableEnded;
+  }
+
   /** Sends the head of a streamed response. @returns false if a response was already sent */
   open(status: number, head: string): boolean {
     if (this.ended) return false;

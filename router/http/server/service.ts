@@ -39,6 +39,7 @@ export interface Backend {
     | "clusterVersion"
     | "stats"
     | "accounts"
+    | "largeReads"
     | "audit"
     | "inFlight"
     | "inFlightBytes"

@@ -27,6 +27,8 @@ import {
 import { realClock, seededRandom, silentLogger, VirtualClock } from "#runtime";
 import { HttpServer, type HttpServerOptions } from "../server/server.ts";
 
+const nothingInFlight = { inFlight: 0, inFlightBytes: 0 };
+
 /** A transaction that the router proposes in the compact encoding. */
 export interface WriteIntent extends Pick<TxnIntent, "keyspace" | "timeoutMs"> {
   readonly key: Uint8Array;
@@ -141,7 +143,7 @@ export class HttpFixture {
     const cache = new RouteCache({ ...common, seeds: () => [], self: "1" });
     cache.applyTable(routeTable);
     this.cache = cache;
-    const { accounts, audit, leases, reservations, stats, snapshots, standby } = new Router({
+    const { accounts, audit, largeReads, leases, reservations, stats, snapshots, standby } = new Router({
       ...common,
       cache,
       lastSeenMs: () => undefined,
@@ -154,6 +156,7 @@ export class HttpFixture {
       version: "0.0.1",
       router: {
         accounts,
+        largeReads,
         audit,
         stats,
         leases,
@@ -161,8 +164,7 @@ export class HttpFixture {
         snapshots,
         standby,
         clusterVersion: () => supportedClusterVersion,
-        inFlight: 0,
-        inFlightBytes: 0,
+        ...nothingInFlight,
         execute: (intent, done) => {
           const outcome = this.#execute(intent);
           if (outcome !== undefined) later(() => done(outcome));

@@ -14,6 +14,7 @@ import { Request, type Rpc, type RpcFailure } from "#transport";
 import type { RouterStats, Served } from "../outcome.ts";
 import type { RouteCache } from "../routes/route-cache.ts";
 import type { KeyspaceRoutes, RouteEntry } from "../routes/route-map.ts";
+import type { ReadAdmission } from "../scan/read-admission.ts";
 import type { KeyTraffic } from "../traffic/key-traffic.ts";
 import type { InFlight } from "./in-flight.ts";
 import type { Peers } from "./peers.ts";
@@ -52,6 +53,7 @@ export interface Context {
   readonly stats: RouterStats;
   readonly traffic: KeyTraffic;
   readonly inFlight: InFlight;
+  readonly largeReads: ReadAdmission;
   readonly shards: CallsByShard;
   /** Budget for reads sent to a second replica. */
   readonly hedges: RetryBudget;

@@ -19,11 +19,16 @@ import { type Contributors, type Failure, failureOf } from "../outcome.ts";
 import { all, isFailure, orFail, type Procedure, run, wait } from "../procedure.ts";
 import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
 import { Contributions } from "../scan/contributions.ts";
+import type { Patience, Ticket } from "../scan/read-admission.ts";
 import { type SliceOutcome, type SliceParams, VersionsCall } from "./versions-call.ts";
 
 /** The size of a page. The first version always fits. */
 const pageBytesMax = 4 * 1024 * 1024;
 const versionOverheadBytes = 128;
+/**
+ * The work of a slice that has reached a limit, however few of the versions that it has passed it returns.
+ */
+const sliceWorkBytes = 256 * 1024;
 /** The shards that the order `time` reads concurrently. */
 const concurrentShardsMax = 8;
 /**
@@ -31,7 +36,7 @@ const concurrentShardsMax = 8;
  */
 const partialSlicesMin = 2;
 
-export interface VersionsIntent extends VersionSelection {
+export interface VersionsIntent extends VersionSelection, Patience {
   readonly keyspace: string;
   /** User keys, not encoded. */
   readonly range: KeyRange;
@@ -42,7 +47,6 @@ export interface VersionsIntent extends VersionSelection {
   readonly untilMicros?: number | undefined;
   /** The `rest` of the previous page of the same order. */
   readonly position?: SliceStart | undefined;
-  readonly timeoutMs: number;
 }
 
 export interface VersionsPage extends Contributors {
@@ -70,6 +74,7 @@ export class Listing {
   readonly #context: Context;
   readonly #keyspace: KeyspaceRoutes;
   readonly #intent: VersionsIntent;
+  readonly #ticket: Ticket;
   readonly #deadlineMs: number;
   readonly #contributions = new Contributions();
   #versions: ListedVersion[] = [];
@@ -84,8 +89,15 @@ export class Listing {
   /** The bytes charged to the router's in-flight limit. */
   #bytes: number;
 
-  constructor(context: Context, keyspace: KeyspaceRoutes, intent: VersionsIntent, bytes: number) {
+  constructor(
+    context: Context,
+    keyspace: KeyspaceRoutes,
+    intent: VersionsIntent,
+    bytes: number,
+    ticket: Ticket,
+  ) {
     this.#context = context;
+    this.#ticket = ticket;
     this.#keyspace = keyspace;
     this.#intent = intent;
     this.#deadlineMs = context.clock.nowMs() + intent.timeoutMs;
@@ -208,6 +220,10 @@ export class Listing {
       new VersionsCall(context, this.#keyspace, params, leftMs, done).advance(),
     );
     if (isFailure(slice)) return slice;
+    this.#ticket.countPage(
+      slice.versions.length,
+      Math.max(bytesOf(slice.versions), slice.rest === undefined ? 0 : sliceWorkBytes),
+    );
     const more = Math.max(0, bytesOf(this.#versions) + bytesOf(slice.versions) - this.#bytes);
     if (!inFlight.grow(more, this.#bytes))
       return failureOf(stats, "too_busy", "this router has too many bytes in flight", { attempts: 0 });

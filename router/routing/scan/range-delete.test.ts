@@ -103,3 +103,52 @@ describe("a range delete", () => {
     expect(keys.deleteAll()).toEqual(unknown);
   });
 });
+
+describe("R91: a large range delete", () => {
+  /** Deletes one round of 576 keys, in 8 commands. @param commandMs - how long each command takes */
+  function deleteRound(commandMs: (command: number) => number, timeoutMs = 10_000) {
+    const keys = new Keys(...Array.from({ length: 576 }, (_, i) => `k${1_000 + i}`));
+    keys.pageKeys = 576;
+    const result: { most: number; outcome?: RangeDeleteOutcome } = { most: 0 };
+    let [sent, inFlight] = [0, 0];
+    const access: KeyspaceAccess = {
+      scan: (...scan) => keys.scan(...scan),
+      execute: ({ txn }, _, done) => {
+        result.most = Math.max(result.most, ++inFlight);
+        const results = txn.then.map(() => ({ kind: "deleted", deleted: true, revision: 9 }) as const);
+        keys.clock.after(commandMs(sent++), () => {
+          inFlight -= 1;
+          done({ kind: "applied", succeeded: true, results, replayed: false, ...served });
+        });
+      },
+    };
+    const context = { clock: keys.clock, cache: { keyspace: () => undefined } } as unknown as Context;
+    const intent = { keyspace: "default", range: { start: noBytes, end: noBytes }, timeoutMs };
+    run(new RangeDelete(access, context, intent).run(), (outcome) => Object.assign(result, { outcome }));
+    return { clock: keys.clock, result, sent: () => sent };
+  }
+
+  it("sends one command at a time, so that other requests wait behind one at most", () => {
+    const { clock, result } = deleteRound(() => 5);
+    clock.advance(40);
+    expect(result).toMatchObject({ most: 1, outcome: { deleted: 576 } });
+  });
+
+  it("overlaps commands that spend their time on the network", () => {
+    const { clock, result } = deleteRound(() => 90);
+    clock.advance(2 * 90);
+    expect(result).toMatchObject({ most: 7, outcome: { deleted: 576 } });
+  });
+
+  it("goes on beside a command that waits for a lock", () => {
+    const { clock, sent } = deleteRound((command) => (command === 0 ? 5_000 : 5));
+    clock.advance(150);
+    expect(sent()).toBe(8);
+  });
+
+  it("R24: sends no command that could time out, and reports its progress", () => {
+    const { clock, result } = deleteRound(() => 10, 52);
+    clock.advance(52);
+    expect(result.outcome).toMatchObject({ kind: "range_deleted", deleted: 360, rest: noBytes });
+  });
+});

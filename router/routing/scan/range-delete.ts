@@ -7,6 +7,7 @@ import type { KeyRange } from "../routes/route-map.ts";
 import type { TxnIntent } from "../txn.ts";
 import { Contributions } from "./contributions.ts";
 import type { ScanParams } from "./scan.ts";
+import { type Place, WorkWindow } from "./work-window.ts";
 
 /** The scan that finds the keys of one round, across all shards. */
 const page = {
@@ -16,6 +17,25 @@ const page = {
   limit: 2_000,
   maxBytes: 2 * 1024 * 1024,
 } as const;
+/**
+ * The keys in flight. Replicas apply a command without yielding, and other requests wait behind all that are
+ * committed together, so a delete sends about one command at a time (R91).
+ */
+const windowKeys = 128;
+const commandKeysMax = 72;
+/** The fixed cost of a command, in keys. */
+const commandCostKeys = 8;
+/** A command that takes longer spends the rest on disks and the network, so the window grows with it. */
+const commandMs = 15;
+/** No command starts after this share of the timeout, once there is progress to report. */
+const sendingShare = 0.9;
+const outOfTime: Failure = {
+  kind: "failed",
+  code: "timeout",
+  detail: "the timeout expired before all keys were deleted",
+  outcome: "not_applied",
+  attempts: 0,
+};
 
 export interface RangeDeleteIntent {
   readonly keyspace: string;
@@ -44,6 +64,9 @@ export class RangeDelete {
   readonly #intent: RangeDeleteIntent;
   readonly #deadlineMs: number;
   readonly #contributions = new Contributions();
+  readonly #window: WorkWindow;
+  /** The duration of the fastest command. */
+  #fastestMs = Number.POSITIVE_INFINITY;
   #deleted = 0;
   /** Set if the keyspace keeps history. It then has an action. */
   #recorded: Attribution | undefined;
@@ -60,6 +83,7 @@ export class RangeDelete {
     this.#context = context;
     this.#intent = intent;
     this.#times = intent.times;
+    this.#window = new WorkWindow(context.clock, windowKeys);
     this.#deadlineMs = context.clock.nowMs() + intent.timeoutMs;
   }
 
@@ -91,9 +115,33 @@ export class RangeDelete {
       this.#recorded ??= withAction(this.#intent.attribution, "delete", random);
     const attribution = this.#recorded ?? this.#intent.attribution;
     const ops = keys.map((key) => ({ kind: "delete", key }) as const);
-    const execute = (txn: Txn): Procedure<TxnOutcome> =>
-      wait((done) => this.#access.execute({ txn, attribution }, this.#leftMs, done));
-    for (const { outcome } of yield* writeByShard(cache, keyspace, ops, execute)) this.#take(outcome);
+    const execute = (txn: Txn): Procedure<TxnOutcome> => this.#execute({ txn, attribution });
+    for (const { outcome } of yield* writeByShard(cache, keyspace, ops, execute, commandKeysMax))
+      this.#take(outcome);
+  }
+
+  /** Sends a command once the window has room for it. */
+  *#execute(write: Pick<TxnIntent, "txn" | "attribution">): Procedure<TxnOutcome> {
+    const { clock, cache } = this.#context;
+    const size = (): number => commandCostKeys + write.txn.then.length;
+    const place = yield* wait<Place>((start) => this.#window.submit({ size, start }));
+    const hasProgress = this.#fastestMs < Number.POSITIVE_INFINITY;
+    if (this.#leftMs <= (hasProgress ? (1 - sendingShare) * this.#intent.timeoutMs : 0)) {
+      place.leave();
+      return outOfTime;
+    }
+    const startMs = clock.nowMs();
+    const outcome = yield* wait<TxnOutcome>((done) => this.#access.execute(write, this.#leftMs, done));
+    if (outcome.kind !== "failed") {
+      this.#fastestMs = Math.min(this.#fastestMs, clock.nowMs() - startMs);
+      // Commands on different nodes do not delay the same requests.
+      const replicas = cache.keyspace(this.#intent.keyspace)?.descriptor.replicas;
+      const nodeSets = replicas === undefined ? 1 : Math.floor(cache.nodes.length / replicas);
+      this.#window.capacity = windowKeys * Math.max(1, nodeSets) * Math.max(1, this.#fastestMs / commandMs);
+    }
+    place.progress();
+    place.leave();
+    return outcome;
   }
 
   #take(outcome: TxnOutcome): void {

@@ -4,6 +4,7 @@ import { type Failure, failureOf, type PageOutcome, type ScanOutcome } from "../
 import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
 import { Contributions } from "./contributions.ts";
 import { PageCall, type ScanSpec } from "./page-call.ts";
+import type { Ticket } from "./read-admission.ts";
 import { type PageSize, type Part, ScanMerge } from "./scan-merge.ts";
 
 /** The range to scan and the size of a page. */
@@ -22,6 +23,7 @@ export class Scan {
   readonly #keyspace: KeyspaceRoutes;
   readonly #params: ScanParams;
   readonly #deadlineMs: number;
+  readonly #ticket: Ticket;
   readonly #done: (outcome: ScanOutcome) => void;
   readonly #merge: ScanMerge;
   /** The calls of the current round. */
@@ -41,6 +43,7 @@ export class Scan {
     params: ScanParams,
     timeoutMs: number,
     bytes: number,
+    ticket: Ticket,
     done: (outcome: ScanOutcome) => void,
   ) {
     this.#context = context;
@@ -48,6 +51,7 @@ export class Scan {
     this.#params = params;
     this.#deadlineMs = context.clock.nowMs() + timeoutMs;
     this.#bytes = bytes;
+    this.#ticket = ticket;
     this.#done = done;
     const boundaries = keyspace.sorted.map(({ shard }) => shard.start);
     this.#merge = new ScanMerge(keyspace.descriptor, params.range, params.reverse, boundaries);
@@ -83,6 +87,7 @@ export class Scan {
     this.#latestMicros = Math.max(this.#latestMicros, page.clockMicros);
     let bytes = 0;
     for (const { key, stored } of rows) bytes += key.length + stored.value.length;
+    this.#ticket.countPage(rows.length, bytes);
     if (!inFlight.grow(bytes, this.#bytes)) {
       const detail = "this router has too many bytes in flight";
       return this.#fail(failureOf(stats, "too_busy", detail, { attempts: this.#attempts }));

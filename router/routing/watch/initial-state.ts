@@ -1,7 +1,8 @@
 import { type Change, inRange, keyAfter, type ScannedRow } from "#proto";
-import { invariant } from "#runtime";
+import { type Cancel, invariant } from "#runtime";
 import type { Failure, PageOutcome } from "../outcome.ts";
 import { PageCall } from "../scan/page-call.ts";
+import type { Ticket } from "../scan/read-admission.ts";
 import type { PageParams } from "../scan/scan-merge.ts";
 import type { KeyIterator, KeyPage } from "./key-iterator.ts";
 import type { CursorOwner, ShardCursor } from "./shard-cursor.ts";
@@ -17,7 +18,7 @@ interface InitialStateOwner extends PageOwner {
 
 type PageState =
   | { readonly kind: "idle" }
-  | { readonly kind: "reading"; readonly call: PageCall }
+  | { readonly kind: "reading"; readonly call: InitialPage }
   /** The page is the state of the cursor's shard at `revision`. The rows from index `at` are undelivered. */
   | ({
       readonly kind: "buffered";
@@ -100,12 +101,12 @@ export class InitialState {
   }
 
   #send(cursor: ShardCursor, params: PageParams): void {
-    const call = initialPageCall(this.#owner, params, (outcome) => {
+    const call = new InitialPage(this.#owner, params, (outcome) => {
       this.#page = { kind: "idle" };
       this.#take(cursor, params, outcome);
     });
     this.#page = { kind: "reading", call };
-    call.advance();
+    call.start();
   }
 
   #take(cursor: ShardCursor, params: PageParams, outcome: Exclude<PageOutcome, Failure>): void {
@@ -118,20 +119,52 @@ export class InitialState {
   }
 }
 
-/** Prepares the read of a page, which the call's `advance` starts. A failure ends the watch. */
-export function initialPageCall(
-  owner: PageOwner,
-  params: PageParams,
-  take: (outcome: Exclude<PageOutcome, Failure>) => void,
-): PageCall {
-  const { context, routes, values } = owner;
-  const scan = { consistency: "linearizable", reverse: false, keysOnly: !values } as const;
-  context.inFlight.join();
-  return new PageCall(context, routes, scan, params, pageTimeoutMs, (outcome) => {
-    if (outcome.kind === "failed") return owner.fail("unavailable", outcome.detail);
-    take(outcome);
-    owner.advance();
-  });
+/** The read of one page of an initial state, in its turn among those of all watches (R91). */
+export class InitialPage {
+  readonly #owner: PageOwner;
+  readonly #params: PageParams;
+  readonly #take: (outcome: Exclude<PageOutcome, Failure>) => void;
+  #withdraw: Cancel | undefined;
+  #started: { readonly call: PageCall; readonly ticket: Ticket } | undefined;
+
+  /** @param take - not called after a failure, which ends the watch */
+  constructor(owner: PageOwner, params: PageParams, take: (outcome: Exclude<PageOutcome, Failure>) => void) {
+    this.#owner = owner;
+    this.#params = params;
+    this.#take = take;
+  }
+
+  start(): void {
+    this.#withdraw = this.#owner.context.largeReads.admitInitialState((ticket) => this.#send(ticket));
+  }
+
+  cancel(): void {
+    this.#withdraw?.();
+    this.#started?.call.cancel();
+    this.#started?.ticket.release();
+  }
+
+  #send(ticket: Ticket): void {
+    const owner = this.#owner;
+    const { context, routes, values } = owner;
+    const scan = { consistency: "linearizable", reverse: false, keysOnly: !values } as const;
+    context.inFlight.join();
+    const call = new PageCall(context, routes, scan, this.#params, pageTimeoutMs, (outcome) => {
+      if (outcome.kind === "failed") owner.fail("unavailable", outcome.detail);
+      else {
+        const { rows } = outcome;
+        ticket.countPage(
+          rows.length,
+          rows.reduce((sum, { key, stored }) => sum + key.length + stored.value.length, 0),
+        );
+        this.#take(outcome);
+        owner.advance();
+      }
+      ticket.release();
+    });
+    this.#started = { call, ticket };
+    call.advance();
+  }
 }
 
 /** The event for a row of the initial state. */

@@ -1,6 +1,5 @@
 import { keyAfter, type ScannedRow } from "#proto";
-import type { PageCall } from "../../scan/page-call.ts";
-import { initialPageCall, type PageOwner } from "../initial-state.ts";
+import { InitialPage, type PageOwner } from "../initial-state.ts";
 import type { KeyIterator, KeyPage } from "../key-iterator.ts";
 
 /**
@@ -13,7 +12,7 @@ export class FuzzyPages {
   /** The highest clock at which a page was read. No change that a page shows has a later commit time. */
   latestMicros = 0;
   readonly #owner: PageOwner;
-  #call: PageCall | undefined;
+  #call: InitialPage | undefined;
   #page: KeyPage | undefined;
   #at = 0;
 
@@ -42,12 +41,12 @@ export class FuzzyPages {
 
   #read(): void {
     const params = this.iterator.params();
-    this.#call = initialPageCall(this.#owner, params, (outcome) => {
+    this.#call = new InitialPage(this.#owner, params, (outcome) => {
       this.#call = undefined;
       this.#page = this.iterator.read(params, outcome);
       this.#at = 0;
       this.latestMicros = Math.max(this.latestMicros, outcome.clockMicros);
     });
-    this.#call.advance();
+    this.#call.start();
   }
 }

@@ -1,0 +1,225 @@
+import { latin1Of } from "#proto";
+import type { Cancel, Clock } from "#runtime";
+import { type Failure, failureOf, type RouterStats } from "../outcome.ts";
+import { type Place, WorkWindow } from "./work-window.ts";
+
+/** The work in progress in each queue. It keeps a node busy, and takes it about 100 ms. */
+const windowBytes = 4 * 1024 * 1024;
+/** The fixed cost of a shard's page and of a row, in bytes of that work. */
+const pageCostBytes = 4 * 1024;
+const rowCostBytes = 256;
+/** What a queue expects after it was idle: about a page of 1,000 values of 1 KiB. */
+const firstEstimateBytes = Math.floor(windowBytes / 3);
+/** A read of more than this makes its subject large. */
+const largeBytesMin = 512 * 1024;
+const subjectsMax = 4_096;
+/** Longer keys name a subject by their beginning. */
+const subjectKeyBytesMax = 128;
+/**
+ * A client that only closes its sending side looks like one that has gone, so a short wait never drops it.
+ */
+const abandonedAfterMs = 250;
+
+/** The caller of a read that may have to wait. */
+export interface Patience {
+  readonly timeoutMs: number;
+  /** Whether the caller has gone. If so, a read that has waited is rejected instead of started. */
+  readonly isAbandoned?: (() => boolean) | undefined;
+}
+
+/** An admitted read. */
+export interface Ticket {
+  /** Counts a shard's page with this many rows, whose keys and values have `bytes` in all. */
+  countPage(rows: number, bytes: number): void;
+  /** Counts the result of a get. */
+  countValue(bytes: number): void;
+  /** Must be called when the read has ended and its result is passed on. Only the first call counts. */
+  release(): void;
+}
+
+/** One of `start` and `reject` is called, once, at once or later. */
+export interface QueuedRead extends Patience {
+  /** From `subjectOf`. */
+  readonly subject: string;
+  /** @param leftMs - the remainder of the timeout */
+  start(ticket: Ticket, leftMs: number): void;
+  reject(failure: Failure): void;
+}
+
+/**
+ * Names what a read reads, so that its size predicts that of the next one.
+ * @param key - what the pages of a range have in common: the bound that they approach
+ */
+export function subjectOf(kind: "scan" | "versions" | "batch", keyspace: string, key: Uint8Array): string {
+  return `${kind} ${keyspace} ${latin1Of(key.subarray(0, subjectKeyBytesMax))}`;
+}
+
+/**
+ * Admission control for reads of many rows (R91, ADR 61). A page needs a response from each of its shards, so
+ * if all pages of an overload ran together, each would get some responses and then time out. A few therefore
+ * run at full speed, and the others wait here, where they cost nothing.
+ *
+ * A request does not show its size: the client's limit is the same for five keys as for a million. Sizes are
+ * therefore learned from responses. Subjects that were large have their own queue, so short listings do not
+ * wait behind them.
+ */
+export class ReadAdmission {
+  readonly #clock: Clock;
+  readonly #stats: RouterStats;
+  readonly #large: ReadQueue;
+  readonly #others: ReadQueue;
+  /** Watches wait without a deadline, so they would keep scans out of a shared queue. */
+  readonly #initialStates: ReadQueue;
+  /** The recent size of each large subject, least recently read first. */
+  readonly #largeSubjects = new Map<string, number>();
+  /** Rejects a read that waits. */
+  readonly #waiting = new Set<(failure: Failure) => void>();
+
+  constructor(clock: Clock, stats: RouterStats) {
+    this.#clock = clock;
+    this.#stats = stats;
+    this.#large = new ReadQueue(clock);
+    this.#others = new ReadQueue(clock);
+    this.#initialStates = new ReadQueue(clock);
+  }
+
+  /** A read waits for at most half of its timeout, so that one that starts can finish. */
+  admit(read: QueuedRead): void {
+    const clock = this.#clock;
+    const { subject, timeoutMs } = read;
+    const arrivedMs = clock.nowMs();
+    let hasStarted = false;
+    let stopWaiting: Cancel | undefined;
+    let queue = this.#queueOf(subject);
+    const learn = (bytes: number): void => this.#learn(subject, bytes);
+    const start = (ticket: Ticket): void => {
+      // A burst for a new subject leaves the queue of the short reads once its first read was large.
+      if (stopWaiting !== undefined && queue === this.#others && this.#largeSubjects.has(subject)) {
+        ticket.release();
+        queue = this.#large;
+        withdraw = queue.submit(start, learn);
+        return;
+      }
+      hasStarted = true;
+      const waitedMs = stopWaiting === undefined ? 0 : clock.nowMs() - arrivedMs;
+      stopWaiting?.();
+      const isGone = waitedMs >= abandonedAfterMs && read.isAbandoned?.() === true;
+      if (!isGone && waitedMs <= timeoutMs / 2) return read.start(ticket, timeoutMs - waitedMs);
+      ticket.release();
+      read.reject(this.#tooBusy());
+    };
+    let withdraw = queue.submit(start, learn);
+    if (hasStarted) return;
+    const reject = (failure: Failure): void => {
+      stopWaiting?.();
+      withdraw();
+      read.reject(failure);
+    };
+    const cancelTimer = clock.after(timeoutMs / 2, () => reject(this.#tooBusy()));
+    stopWaiting = () => {
+      cancelTimer();
+      this.#waiting.delete(reject);
+    };
+    this.#waiting.add(reject);
+  }
+
+  /** Like `admit`, for reads that are nearly always small: they wait only if their subject was large. */
+  admitIfLarge(read: QueuedRead): void {
+    const { subject, timeoutMs } = read;
+    if (this.#largeSubjects.has(subject)) return this.admit(read);
+    const learn = (bytes: number): void => this.#learn(subject, bytes);
+    read.start(new Meter(undefined, learn), timeoutMs);
+  }
+
+  /** Queues a page of a watch's initial state. @returns a function that withdraws it while it waits */
+  admitInitialState(start: (ticket: Ticket) => void): Cancel {
+    return this.#initialStates.submit(start, () => {});
+  }
+
+  /** Fails the reads that wait. Watches withdraw their own. */
+  close(detail: string): void {
+    for (const reject of this.#waiting)
+      reject(failureOf(this.#stats, "unavailable", detail, { attempts: 0 }));
+  }
+
+  #queueOf(subject: string): ReadQueue {
+    return this.#largeSubjects.has(subject) ? this.#large : this.#others;
+  }
+
+  #tooBusy(): Failure {
+    return failureOf(this.#stats, "too_busy", "too many large reads are waiting on this node", {
+      attempts: 0,
+    });
+  }
+
+  #learn(subject: string, bytes: number): void {
+    const subjects = this.#largeSubjects;
+    const recentBytes = nextEstimate(subjects.get(subject) ?? 0, bytes);
+    subjects.delete(subject);
+    if (recentBytes <= largeBytesMin) return;
+    subjects.set(subject, recentBytes);
+    const [oldest] = subjects.keys();
+    if (subjects.size > subjectsMax && oldest !== undefined) subjects.delete(oldest);
+  }
+}
+
+/** Rises at once, and falls by half with each smaller read. */
+function nextEstimate(estimateBytes: number, bytes: number): number {
+  return Math.max(bytes, Math.floor(estimateBytes / 2));
+}
+
+/** A window whose reads are expected to be as large as its latest ones. */
+class ReadQueue {
+  readonly #window: WorkWindow;
+  #estimateBytes = 0;
+
+  constructor(clock: Clock) {
+    this.#window = new WorkWindow(clock, windowBytes);
+  }
+
+  /** @param measured - receives the size of the read, if a shard has responded */
+  submit(start: (ticket: Ticket) => void, measured: (bytes: number) => void): Cancel {
+    // As in TCP's slow start, a burst must first show that its reads are small.
+    if (this.#window.isIdle) this.#estimateBytes = firstEstimateBytes;
+    const learn = (bytes: number): void => {
+      this.#estimateBytes = nextEstimate(this.#estimateBytes, bytes);
+      measured(bytes);
+    };
+    return this.#window.submit({
+      // Two reads always fit, so that one uses the thread while the other waits for the network.
+      size: () => Math.min(this.#estimateBytes, windowBytes / 2),
+      start: (place) => start(new Meter(place, learn)),
+    });
+  }
+}
+
+/** Adds up the work of one read. */
+class Meter implements Ticket {
+  readonly #place: Place | undefined;
+  readonly #learn: (bytes: number) => void;
+  #bytes = 0;
+
+  constructor(place: Place | undefined, learn: (bytes: number) => void) {
+    this.#place = place;
+    this.#learn = learn;
+  }
+
+  countPage(rows: number, bytes: number): void {
+    this.#add(pageCostBytes + rows * rowCostBytes + bytes);
+  }
+
+  countValue(bytes: number): void {
+    this.#add(rowCostBytes + bytes);
+  }
+
+  #add(bytes: number): void {
+    this.#bytes += bytes;
+    this.#place?.progress();
+  }
+
+  release(): void {
+    if (this.#bytes > 0) this.#learn(this.#bytes);
+    this.#bytes = 0;
+    this.#place?.leave();
+  }
+}
