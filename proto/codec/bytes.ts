@@ -3,6 +3,9 @@ export const noBytes: Uint8Array = new Uint8Array(0);
 /** Leading bytes that are compared in JavaScript. A native call costs about as much as this many. */
 const inlineCompareBytes = 24;
 
+/** Up to this length, a string is cheaper to build without a `Buffer` and a native call. */
+const inlineTextBytes = 32;
+
 /** Compares in the storage engine's bytewise order. Returns a negative number, zero or a positive number. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length);
@@ -33,6 +36,7 @@ export function keyAfter(key: Uint8Array): Uint8Array {
 
 /** Converts bytes to a string losslessly, for use as a `Map` key. */
 export function latin1Of(bytes: Uint8Array): string {
+  if (bytes.length <= inlineTextBytes) return Reflect.apply(String.fromCharCode, undefined, bytes);
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1");
 }
 

@@ -7,13 +7,7 @@
 import { encode, FieldReader, ProtocolError } from "../codec/msgpack.ts";
 import { encodedKeyBytesMax } from "../keys/keys.ts";
 import type { Fingerprint } from "./idempotency.ts";
-import {
-  type Provenance,
-  provenanceFields,
-  readCommitTime,
-  readProvenance,
-  readTimeMicros,
-} from "./provenance.ts";
+import { type Provenance, provenanceFields, readProvenance, readTimeMicros } from "./provenance.ts";
 import { type Branch, decodeTxn, emptyTxn, encodeTxn, type Txn, txnKeys, txnOpsMax } from "./txn.ts";
 import { type BranchFailure, failureFields, readFailure } from "./txn-result.ts";
 
@@ -128,7 +122,7 @@ export interface Finish {
    * The transaction has no idempotency key, so no later request can need the receipt, and it is not stored
    * (R69).
    */
-  readonly skipsReceipt?: true;
+  readonly skipsReceipt?: true | undefined;
   /** The commit time that the home has chosen, if the transaction has one. */
   readonly commitMicros?: number | undefined;
 }
@@ -151,6 +145,7 @@ export interface Forget {
 export type CommitStep = Prepare | Decide | Finish | Resolve | Forget;
 
 const tags = { prepare: 1, decide: 2, finish: 3, resolve: 4, forget: 5 } as const;
+const tagValues = Object.values(tags);
 
 export function encodeCommitStep(step: CommitStep): Uint8Array {
   return encode([tags[step.kind], ...stepFields(step)]);
@@ -200,31 +195,39 @@ function stepFields(step: CommitStep): readonly unknown[] {
  */
 export function decodeCommitStep(bytes: Uint8Array): CommitStep {
   const f = FieldReader.of(bytes, "commit step");
-  switch (f.choice(Object.values(tags))) {
-    case tags.prepare:
-      return {
-        kind: "prepare",
-        ...readTry(f),
-        home: readAddress(f.any()),
-        isSole: f.boolean(),
-        ...f.optional((r) => ({ provenance: readProvenance(r.any()) })),
-      };
-    case tags.decide:
+  switch (f.choice(tagValues)) {
+    // Every replica decodes every step. In V8, a spread would cost more than all the checks together.
+    case tags.prepare: {
+      const { txnId, ticket, priority, hasElse, part } = readTry(f);
+      const [home, isSole] = [readAddress(f.any()), f.boolean()];
+      const provenance = f.optional((r) => readProvenance(r.any()));
+      return { kind: "prepare", txnId, ticket, priority, hasElse, part, home, isSole, provenance };
+    }
+    case tags.decide: {
+      const { txnId, ticket, priority, hasElse, part } = readTry(f);
+      const votes = readVote(f.any());
+      const parts = atMost(f.list(readAddress), txnOpsMax, "parts");
+      const fingerprint = { length: f.integer(), checksum: f.integer() };
+      const provenance = f.optional((r) => readProvenance(r.any()));
+      const votedMicros = provenance && readTimeMicros(f);
       return {
         kind: "decide",
-        ...readTry(f),
-        votes: readVote(f.any()),
-        parts: atMost(f.list(readAddress), txnOpsMax, "parts"),
-        fingerprint: { length: f.integer(), checksum: f.integer() },
-        ...f.optional((r) => ({ provenance: readProvenance(r.any()), votedMicros: readTimeMicros(r) })),
+        txnId,
+        ticket,
+        priority,
+        hasElse,
+        part,
+        votes,
+        parts,
+        fingerprint,
+        provenance,
+        votedMicros,
       };
+    }
     case tags.finish: {
-      const finish = { kind: "finish", txnId: readTxnId(f.any()), verdict: readVerdict(f) } as const;
-      return {
-        ...finish,
-        ...(readOption(f) ? { skipsReceipt: true } : {}),
-        ...readCommitTime(f, readTimeMicros),
-      };
+      const [txnId, verdict] = [readTxnId(f.any()), readVerdict(f)];
+      const skipsReceipt = readOption(f) || undefined;
+      return { kind: "finish", txnId, verdict, skipsReceipt, commitMicros: f.optional(readTimeMicros) };
     }
     case tags.resolve:
       return { kind: "resolve", txnId: readTxnId(f.any()), ticket: f.integer(1) };

@@ -39,7 +39,7 @@ export function evaluateStep(
     case "decide":
       return decideOnce(shard, command, step, tx, wallMicros);
     case "finish":
-      return txnEffect(shard, finish(shard, { ...step, key }, tx), false);
+      return txnEffect(shard, finish(shard, step, key, tx), false);
     case "resolve":
       return effectOf(shard, { kind: "resolved", ...resolve(shard, step.txnId, step.ticket, tx) });
     default:
@@ -51,7 +51,7 @@ export function evaluateStep(
 /** Applies the leader's own finish or forget. Has no effect on a frozen shard. */
 export function applySettle(shard: ShardState, command: SettleCommand, { tx }: ApplyContext): ClockResult {
   if (shard.frozen === undefined) {
-    if (command.kind === "finish") finish(shard, command, tx);
+    if (command.kind === "finish") finish(shard, command, command.key, tx);
     else shard.transactions.forget(command.txnId, tx);
   }
   return { clockMicros: shard.clockMicros };

@@ -13,7 +13,7 @@ import {
 } from "#proto";
 import type { OverlayBatch } from "#storage";
 import { lockStatus } from "./locks.ts";
-import { PartEvaluator } from "./part.ts";
+import { originOf, PartEvaluator } from "./part.ts";
 import type { ShardState } from "./shard-state.ts";
 
 /**
@@ -54,7 +54,7 @@ export function decide(
   const readBytes = checked.readBytes + votes[verdict].readBytes;
   if (readBytes > txnReadBytesMax && votes[verdict].failure === undefined) return { kind: "read_limit" };
   const commitMicros = provenance && shard.chooseCommitTime(step.votedMicros ?? 0);
-  const staged = part.stage(verdict, readBytes, provenance && { ...provenance, txnId, commitMicros });
+  const staged = part.stage(verdict, readBytes, originOf(provenance, txnId, commitMicros));
   const failure = firstFailure(votes[verdict].failure, staged.failure);
   if (failure !== undefined) return { ...aborted, succeeded, failure };
   staged.commit();

@@ -3,6 +3,7 @@ import {
   type BranchTrial,
   type CountedRange,
   compareBytes,
+  type Provenance,
   type Receipt,
   type TxnOp,
   type TxnPart,
@@ -31,6 +32,23 @@ export interface Checked {
 export interface StagedBranch extends BranchTrial {
   readonly receipt: Receipt;
   commit(): void;
+}
+
+/** What history records of a part's changes. Nothing without a provenance. */
+export function originOf(
+  provenance: Provenance | undefined,
+  txnId: string,
+  commitMicros: number | undefined,
+): Origin | undefined {
+  return (
+    provenance && {
+      by: provenance.by,
+      action: provenance.action,
+      extent: provenance.extent,
+      txnId,
+      commitMicros,
+    }
+  );
 }
 
 /** Evaluates one shard's part of a transaction. No other transaction's lock may be in its way. */

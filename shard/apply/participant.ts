@@ -15,7 +15,7 @@ import {
 import type { OverlayBatch } from "#storage";
 import { receiptRequest } from "../transactions/receipts.ts";
 import { lockStatus } from "./locks.ts";
-import { PartEvaluator } from "./part.ts";
+import { originOf, PartEvaluator } from "./part.ts";
 import type { ShardState } from "./shard-state.ts";
 
 const untried: BranchTrial = { readBytes: 0 };
@@ -66,7 +66,8 @@ export function prepare(
  */
 export function finish(
   shard: ShardState,
-  { txnId, key, verdict, skipsReceipt, commitMicros }: Finish & { readonly key: Uint8Array },
+  { txnId, verdict, skipsReceipt, commitMicros }: Finish,
+  key: Uint8Array,
   tx: OverlayBatch,
 ): Uint8Array {
   const { transactions, idempotency } = shard;
@@ -74,19 +75,19 @@ export function finish(
   if (part !== undefined) transactions.removePart(part, tx);
   if (verdict === "abort") return noReceipt;
   const { keyspace } = shard.currentDescriptor;
-  const request = receiptRequest(keyspace, key, txnId);
   if (part === undefined) {
+    const request = receiptRequest(keyspace, key, txnId);
     const known = idempotency.find(tx, request, { clockMicros: shard.clockMicros, wallMicros: 0 });
     return known?.kind === "done" ? known.response : noReceipt;
   }
   const { provenance } = part.prepare;
   if (commitMicros !== undefined) shard.reachCommitTime(commitMicros);
-  const origin = provenance && { ...provenance, txnId, commitMicros };
+  const origin = originOf(provenance, txnId, commitMicros);
   const receipt = new PartEvaluator(shard, part.prepare.part, tx, part.wallMicros).execute(verdict, origin);
   if (commitMicros === undefined || provenance === undefined) shard.noteUntimedCommit(tx);
   const response = encodeCommitResponse({ kind: "finished", receipt });
   // After a recovery, the row may belong to another shard (R57).
   if (skipsReceipt !== true && shard.holds(keyspace, key))
-    idempotency.record(tx, request, response, shard.clockMicros);
+    idempotency.record(tx, receiptRequest(keyspace, key, txnId), response, shard.clockMicros);
   return response;
 }

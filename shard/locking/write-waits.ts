@@ -243,8 +243,12 @@ export class WriteWaits {
     const access = accessOf(write.command);
     if (access === undefined) return undefined;
     const step = commandTag(write.command) === operationTags.step ? commandStep(write.command) : undefined;
+    const { txnId, keyspace, footprint, decisive } = access;
     return {
-      ...access,
+      txnId,
+      keyspace,
+      footprint,
+      decisive,
       write,
       priority: step !== undefined && "priority" in step ? step.priority : this.#clock.wallMicros(),
       expiresMs: Number.POSITIVE_INFINITY,

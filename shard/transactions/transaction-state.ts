@@ -126,9 +126,11 @@ export class TransactionState {
   }
 
   #lock(stored: StoredPart): Part {
-    const { txnId, priority, part } = stored.prepare;
-    const held = { ...stored, txnId, priority, footprint: footprintOf(part.txn, part.ranges) };
-    const name = nameOf(txnId, stored.key);
+    const { key, prepare, sinceMicros, wallMicros, expiresMs } = stored;
+    const { txnId, priority, part } = prepare;
+    const footprint = footprintOf(part.txn, part.ranges);
+    const held = { key, prepare, sinceMicros, wallMicros, expiresMs, txnId, priority, footprint };
+    const name = nameOf(txnId, key);
     invariant(!this.#parts.has(name), "a part is prepared once (R49)");
     this.#parts.set(name, held);
     this.#locks.add(held);

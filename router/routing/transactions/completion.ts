@@ -52,8 +52,8 @@ export class Completion {
     const leftMs = this.#decision.deadlineMs - this.#context.clock.nowMs();
     // A finish that times out is repeated by two leaders, which would add to an overload.
     const timeoutMs = this.#missingResults > 0 ? leftMs : Math.max(leftMs, backgroundMs);
-    const options = this.#decision.skipsReceipts === true ? ({ skipsReceipt: true } as const) : {};
-    const finish = { kind: "finish", txnId, verdict, commitMicros, ...options } as const;
+    const skipsReceipt = this.#decision.skipsReceipts || undefined;
+    const finish = { kind: "finish", txnId, verdict, commitMicros, skipsReceipt } as const;
     for (const part of parts) {
       const target = this.#sender.targetOf(part);
       if (target === undefined) this.#onFinished(undefined);
@@ -89,10 +89,11 @@ export class Completion {
     const done = this.#done;
     if (done === undefined || (this.#missingResults > 0 && this.#pendingParts > 0)) return;
     this.#done = undefined;
-    const served = { replayed: false, ...this.#decision.served, attempts: this.#attempts };
+    const { shard, servedBy, replayed = false } = this.#decision.served;
+    const served = { shard, servedBy, replayed, attempts: this.#attempts };
     if (this.#missingResults <= 0) {
       const { succeeded, failure } = this.#decision.decided;
-      if (failure === undefined) done({ ...served, kind: "applied", succeeded, results: this.#results });
+      if (failure === undefined) done({ kind: "applied", succeeded, results: this.#results, ...served });
       else done({ ...served, kind: "aborted", succeeded, ...failure });
       return;
     }

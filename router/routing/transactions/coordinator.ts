@@ -129,9 +129,18 @@ export class Coordinator {
     const { txn, identity, hasOptions, provenance } = this.#spec;
     const txnId = this.#context.random.hex(12);
     const ticket = Math.max(plan.home.route.clockMicros, this.#abortedThrough + 1, probeTicket + 1);
-    const common = { request: txn.request, priority: this.#priority, fingerprint: this.#fingerprint };
-    const spec = { ...common, txnId, ticket, plan, identity, hasOptions, provenance, leftMs: this.#leftMs };
-    const current = new Try(this.#sender, spec);
+    const current = new Try(this.#sender, {
+      request: txn.request,
+      priority: this.#priority,
+      fingerprint: this.#fingerprint,
+      txnId,
+      ticket,
+      plan,
+      identity,
+      hasOptions,
+      provenance,
+      leftMs: this.#leftMs,
+    });
     return yield* this.#conclude(current, txnId, yield* current.run());
   }
 

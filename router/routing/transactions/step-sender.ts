@@ -6,6 +6,7 @@ import { type Failure, failureOf, type TxnOutcome } from "../outcome.ts";
 import { type Procedure, wait } from "../procedure.ts";
 import type { WriteIdentity } from "../write-identity.ts";
 import type { Target } from "./plan.ts";
+import { StepWaves } from "./step-waves.ts";
 
 /** The timeout of a step for which no caller waits. If it fails, the leader settles the transaction. */
 export const backgroundMs = 1_000;
@@ -25,10 +26,12 @@ export class StepSender {
   readonly #forgets = new Map<number | undefined, { readonly home: Target; readonly txnIds: string[] }>();
   /** The timers, with their callbacks. */
   readonly #timers = new Map<Cancel, () => void>();
+  readonly #waves: StepWaves;
   #isClosed = false;
 
   constructor(context: Context) {
     this.#context = context;
+    this.#waves = new StepWaves(context.clock);
   }
 
   /** Sends a step under one sequence number, so that it is applied at most once (R49). */
@@ -43,7 +46,17 @@ export class StepSender {
     if (this.#isClosed) return done(this.shuttingDown());
     const operation = { kind: "step", body: encodeCommitStep(step), ...identity } as const;
     context.inFlight.join();
-    new WriteCall(context, keyspace, key, operation, timeoutMs, 0, done, done).advance();
+    let leave = (): void => {};
+    const end = (result: StepResult): void => {
+      leave();
+      done(result);
+    };
+    // The call is created at once, so that a wait counts against its timeout.
+    const call = new WriteCall(context, keyspace, key, operation, timeoutMs, 0, end, end);
+    this.#waves.add((left) => {
+      leave = left;
+      call.advance();
+    });
   }
 
   /** `send` for a procedure. */
@@ -102,6 +115,7 @@ export class StepSender {
 
   close(): void {
     this.#isClosed = true;
+    this.#waves.flush();
     for (const [cancel, run] of this.#timers) {
       cancel();
       run();

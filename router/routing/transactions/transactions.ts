@@ -3,6 +3,7 @@ import {
   commitStepsSince,
   encodeTxn,
   inRange,
+  type Provenance,
   stepOptionsSince,
   systemKeyspace,
   txnKeys,
@@ -18,6 +19,7 @@ import { encodedIn, type KeyspaceRoutes } from "../routes/route-map.ts";
 import { crossShardDetail, type TxnIntent } from "../txn.ts";
 import { attributionIn, entryIdentityOf, identityOf } from "../write-identity.ts";
 import { Completion } from "./completion.ts";
+import type { CoordinatorSpec } from "./coordinator.ts";
 import { neutralKeyspace } from "./plan.ts";
 import { isReadOnly, provenanceOf } from "./request.ts";
 import { coordinate } from "./scope.ts";
@@ -167,15 +169,23 @@ export class Transactions {
     };
     const txn = { request: intent.txn, names, routesOf };
     const through = { context: this.#context, sender: this.sender, clusterVersion: this.#clusterVersion };
-    const spec = { txn, identity: identityOf(intent), deadlineMs, omitsResults: intent.omitsResults };
+    const [identity, { omitsResults }] = [identityOf(intent), intent];
+    const specOf = (provenance: Provenance | undefined): CoordinatorSpec => ({
+      txn,
+      identity,
+      deadlineMs,
+      omitsResults,
+      hasOptions: provenance !== undefined,
+      provenance,
+    });
     if (this.#clusterVersion() < stepOptionsSince) {
-      const outcome = yield* coordinate(through, { ...spec, hasOptions: false, provenance: undefined });
+      const outcome = yield* coordinate(through, specOf(undefined));
       // A shard that keeps history shows that the version has risen, which this router has yet to learn.
       const isOutdated = outcome.kind === "failed" && outcome.detail === untimedStepDetail;
       if (!isOutdated || outcome.outcome !== "not_applied") return outcome;
     }
     const provenance = provenanceOf(intent.txn, intent.keyspace, intent.attribution);
-    return yield* coordinate(through, { ...spec, hasOptions: true, provenance });
+    return yield* coordinate(through, specOf(provenance));
   }
 }
 

@@ -4,6 +4,7 @@ import {
   emptyTxn,
   type Fingerprint,
   type PartAddress,
+  type Prepare,
   type Provenance,
   type TxnPart,
   type TxnTry,
@@ -83,15 +84,27 @@ export class Try {
 
   /** @returns the first result that is no vote under locks, which aborts the try; undefined if none is */
   #prepare(): Procedure<StepResult | undefined> {
-    const { plan, leftMs } = this.#spec;
+    const { plan, leftMs, txnId, ticket, priority, provenance, request } = this.#spec;
+    const hasElse = request.else.length > 0;
     const home = addressOf(plan.home);
     const isSole = plan.others.length === 1;
     return wait((done) => {
       for (const part of plan.others) {
         if (this.#state === "aborted") return;
         this.#pending += 1;
-        const fields = this.#fields(this.#encoded(part, part.ranges));
-        this.#sender.send(part, { kind: "prepare", ...fields, home, isSole }, leftMs(), (result) => {
+        const own = this.#encoded(part, part.ranges);
+        const step: Prepare = {
+          kind: "prepare",
+          txnId,
+          ticket,
+          priority,
+          hasElse,
+          part: own,
+          provenance,
+          home,
+          isSole,
+        };
+        this.#sender.send(part, step, leftMs(), (result) => {
           this.#onPrepared(part, result);
           if (this.#state === "aborted") done(result);
           else if (this.#locked.length === plan.others.length) done(undefined);
@@ -139,10 +152,15 @@ export class Try {
   }
 
   *#decide(part: TxnPart, votes: Vote, parts: readonly PartAddress[]): Procedure<TryEnd> {
-    const { plan, fingerprint, identity, leftMs } = this.#spec;
+    const { plan, fingerprint, identity, leftMs, txnId, ticket, priority, provenance, request } = this.#spec;
     const step: Decide = {
       kind: "decide",
-      ...this.#fields(part),
+      txnId,
+      ticket,
+      priority,
+      hasElse: request.else.length > 0,
+      part,
+      provenance,
       votes,
       parts,
       fingerprint,
@@ -153,17 +171,16 @@ export class Try {
     return { kind: "decide", result };
   }
 
-  #fields(part: TxnPart): TxnTry {
-    const { txnId, ticket, priority, request, provenance } = this.#spec;
-    return { txnId, ticket, priority, hasElse: request.else.length > 0, part, provenance };
-  }
-
   #encoded({ txn, positions }: Part, planned: readonly CountedRange[]): TxnPart {
     const ranges = planned.map(
       (range): CountedRange =>
         this.#spec.hasOptions && range.keys !== undefined ? { ...range, countsSlots: true } : range,
     );
-    return { txn: { ...txn, mode: this.#spec.request.mode }, ranges, positions };
+    return {
+      txn: { if: txn.if, then: txn.then, else: txn.else, mode: this.#spec.request.mode },
+      ranges,
+      positions,
+    };
   }
 }
 

@@ -1,0 +1,86 @@
+import type { Cancel, Clock } from "#runtime";
+
+/** With fewer steps in flight, a wave would save too little to wait for. */
+const stepsMin = 4;
+/** Bounds the delay that a slow step, such as one that waits for a lock, causes for the others. */
+export const holdMsMax = 20;
+const sampleEveryMs = 100;
+/** A thread with more idle time has no use for the CPU that waves save. */
+const idleShareMax = 0.5;
+
+/** Sends a step, and calls `done` once when it has a result. */
+type Start = (done: () => void) => void;
+
+interface Wave {
+  pending: number;
+  /** Set once the wave takes no more steps, and holds later ones back. */
+  cancel?: Cancel;
+}
+
+/**
+ * Group commit for the steps of a busy router (ADR 58). Steps wait until the previous wave has its results,
+ * and then share packets, turns, syncs and entries. A step is only delayed, so safety is not involved.
+ */
+export class StepWaves {
+  readonly #clock: Clock;
+  #wave: Wave | undefined;
+  readonly #held: Start[] = [];
+  #inFlight = 0;
+  #isBusy = false;
+  #sampledMs: number;
+  #idleMs: number;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#sampledMs = clock.nowMs();
+    this.#idleMs = clock.idleMs();
+  }
+
+  add(start: Start): void {
+    if (this.#wave?.cancel !== undefined) return void this.#held.push(start);
+    if (this.#wave === undefined && this.#sampleBusy()) this.#open();
+    const wave = this.#wave;
+    if (wave !== undefined) wave.pending += 1;
+    this.#inFlight += 1;
+    start(() => {
+      this.#inFlight -= 1;
+      if (wave === undefined) return;
+      wave.pending -= 1;
+      // The steps that follow from the last results join the next wave.
+      if (wave.pending === 0 && wave.cancel !== undefined) this.#clock.soon(() => this.#end(wave));
+    });
+  }
+
+  /** Sends the steps that are held back. */
+  flush(): void {
+    if (this.#wave !== undefined) this.#end(this.#wave);
+  }
+
+  #open(): void {
+    const wave: Wave = { pending: 0 };
+    this.#wave = wave;
+    this.#clock.soon(() => {
+      if (this.#wave !== wave) return;
+      if (wave.pending === 0 || this.#inFlight < stepsMin) this.#end(wave);
+      else wave.cancel = this.#clock.after(holdMsMax, () => this.#end(wave));
+    });
+  }
+
+  #end(wave: Wave): void {
+    if (this.#wave !== wave) return;
+    wave.cancel?.();
+    this.#wave = undefined;
+    for (const start of this.#held.splice(0)) this.add(start);
+  }
+
+  #sampleBusy(): boolean {
+    const nowMs = this.#clock.nowMs();
+    const tookMs = nowMs - this.#sampledMs;
+    if (tookMs < sampleEveryMs) return this.#isBusy;
+    const idleMs = this.#clock.idleMs();
+    this.#isBusy = (idleMs - this.#idleMs) / tookMs < idleShareMax;
+    this.#sampledMs = nowMs;
+    this.#idleMs = idleMs;
+    return this.#isBusy;
+  }
+}
