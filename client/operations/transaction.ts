@@ -57,19 +57,27 @@ export async function runTransaction<
 
 type Operations = readonly Operation<unknown>[];
 
-/** @param once - false only if the transaction writes nothing, so that it is safe to repeat */
+/**
+ * @param once - false only if the transaction writes nothing, so that it is safe to repeat
+ * @param commit - the query of a callback's commit. That needs no results, so a server may respond after the
+ *   decide (R87).
+ */
 export async function sendTransaction(
   { caller, path }: Space,
   { if: conditions = [], then: onTrue = [], else: onFalse = [] }: Transaction<Operations, Operations>,
   once: boolean,
   options?: Omit<Write, "ttl">,
-  query?: Query,
+  commit?: Query,
 ): Promise<{ readonly succeeded: boolean; readonly results: readonly OperationResult[] }> {
   const body = JSON.stringify({
     if: await bodiesOf(conditions, caller.seams.warn),
     then: await bodiesOf(onTrue, caller.seams.warn),
     else: await bodiesOf(onFalse, caller.seams.warn),
   });
-  const headers = { "content-type": "application/json" };
-  return callJson(caller, { method: "POST", path: `${path}/txn`, query, headers, body, once }, options);
+  const headers = { "content-type": "application/json", ...(commit && { "kvorum-results": "none" }) };
+  return callJson(
+    caller,
+    { method: "POST", path: `${path}/txn`, query: commit, headers, body, once },
+    options,
+  );
 }

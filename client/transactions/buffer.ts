@@ -171,7 +171,7 @@ export class TxBuffer {
    * state.
    */
   get needsValidation(): boolean {
-    return !this.#reads.isFixed && (this.#scans.length > 0 || this.#states("read").length > 1);
+    return !this.#reads.isFixed && (this.#scans.length > 0 || this.#reads.gets > 1);
   }
 
   /** Identifies the keys that were read, or written. */

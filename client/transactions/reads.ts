@@ -71,6 +71,8 @@ export class RunReads {
   isFixed: boolean;
   /** A read failed because the snapshot has ended. The callback must not be judged by that. */
   isSnapshotGone = false;
+  /** The number of keys that the run has requested. */
+  gets = 0;
   readonly #client: TxClient;
   readonly #deadline: Deadline;
   readonly #state: FixedState | undefined;
@@ -83,10 +85,15 @@ export class RunReads {
   }
 
   async get(at: Located): Promise<Stored | null> {
+    this.gets += 1;
     const known = this.#state?.kind === "snapshot" ? undefined : this.#state?.values.get(idOf(at));
     if (known !== undefined) return known;
     const { keyspace, key } = at;
-    const options = this.#optionsFor(keyspace, () => boundsOf({ key }));
+    const given = this.#optionsFor(keyspace, () => boundsOf({ key }));
+    // Lets the reads that the callback starts together be counted. A run with several is validated, so its
+    // reads need no ReadIndex, and no result depends on the clocks of the leader's lease (R67).
+    await undefined;
+    const options: Read = this.gets > 1 ? { consistency: "leader", ...given } : given;
     const entry = await this.#client.keysOf(keyspace).get(key, options).catch(this.#fail);
     return entry && storedOfEntry(entry);
   }

@@ -58,7 +58,9 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
     // A read of the past does not take effect during its request, so the checker must not see it.
     read: (intent, done) =>
       router.read(intent, recording(intent.at === undefined ? history.read(intent) : noRecord, done)),
-    execute: (intent, done) => router.execute(intent, recording(history.txn(intent), done)),
+    // The checker needs the revision of every write. The HTTP layer still omits the results.
+    execute: (intent, done) =>
+      router.execute({ ...intent, omitsResults: undefined }, recording(history.txn(intent), done)),
     scan: (intent, done) =>
       router.scan(intent, recording(intent.at === undefined ? history.scan(intent) : noRecord, done)),
     versions: (intent, done) => router.versions(intent, recording(noRecord, done)),

@@ -8,6 +8,7 @@ import {
   extents,
   type Resolution,
   requestHeaderBytes,
+  stepMinClusterVersion,
   systemKeyspace,
 } from "#proto";
 import { Fixture, keyspace, respondToWrite, shard, table } from "../testing/fixture.ts";
@@ -97,7 +98,7 @@ describe("R75: a router", () => {
     const prepares = steps.waiting;
     const sent = [...prepares, ...steps.respond(vote, 700).respond(vote, 700).waiting];
     expect(sent.map(({ kind }) => kind)).toEqual(["prepare", "prepare", "decide"]);
-    expect(sent.filter((step) => "provenance" in step || "votedMicros" in step)).toEqual([]);
+    expect(sent.filter((step) => stepMinClusterVersion(step) > 5)).toEqual([]);
   });
 });
 
