@@ -39,6 +39,7 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
     accounts: router.accounts,
     reservations: {
       ...reservations,
+      admit: (intent) => reservations.admit(intent),
       reserve: (intent, done) => reservations.reserve(intent, recording(noRecord, done)),
       release: (id) => reservations.release(id),
     },

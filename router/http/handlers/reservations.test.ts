@@ -1,4 +1,4 @@
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
 import { httpFixtures, served } from "../testing/fixture.ts";
 
@@ -62,4 +62,37 @@ it("a granted reservation has no result for a large value, or for a read that fa
     waited: true,
     results: [null, { value: "v", revision: 4, content_type: "text/plain" }, null],
   });
+});
+
+it("R86: the keys that a principal waits for or reads are limited, and others keep a reserve", async () => {
+  const secrets = { greedy: "g".repeat(32), other: "o".repeat(32) };
+  const tokens = parseTokenFile(`${secrets.greedy} greedy:write\n${secrets.other} other:write`);
+  const fixture = createFixture({ tokens: tokens as TokenRule[] });
+  const keys = Array.from({ length: 32 }, (_, i) => ({ key: `${i}` }));
+  const post = async (name: keyof typeof secrets, payload: object = { ...valid, keys, read: true }) => {
+    const headers = { host: "localhost", authorization: `Bearer ${secrets[name]}` };
+    return (
+      await fixture.server.inject({ method: "POST", url: "/v1/reservations", headers, payload })
+    ).json();
+  };
+  const granted = { state: "granted", waited: true } as const;
+  const waiters: (() => void)[] = [];
+  fixture.reservations.reserve = (_intent, done) => void waiters.push(() => done(granted));
+  const waiting = Array.from({ length: 128 }, () => post("greedy"));
+  await vi.waitFor(() => expect(waiters).toHaveLength(128), 20_000);
+  fixture.reservations.reserve = ({ keys }, done) => done(keys.length > 0 ? granted : { state: "released" });
+  const { onRead } = fixture;
+  fixture.onRead = () => undefined;
+  waiters.shift()?.();
+  fixture.onRead = onRead;
+  expect(await post("greedy")).toMatchObject({
+    state: "unavailable",
+    detail: expect.stringContaining("4096"),
+  });
+  expect(await post("greedy", { id: valid.id })).toEqual({ state: "released" });
+  expect(await post("other")).toMatchObject(granted);
+  for (const grant of waiters) grant();
+  await Promise.all(waiting.slice(1));
+  void waiting[0]?.catch(() => {});
+  expect(await post("greedy")).toMatchObject(granted);
 });

@@ -27,13 +27,26 @@ export function serveReservation(
   requireType(exchange, "application/json");
   const { reads, ...intent } = readReservation(parseJsonObject(exchange, body), keyspace, exchange.grant);
   const { id, keys, ttlMs } = intent;
+  const request = { ...intent, keyspace, timeoutMs };
+  if (keys.length === 0)
+    return router.reservations.reserve(request, (outcome) => exchange.json(200, "", outcome));
   exchange.countOperations(keys.length);
+  const free = router.reservations.admit(intent);
+  if (typeof free !== "function") return exchange.json(200, "", free);
+  // The places outlast a client that disconnects, because its wait and its reads do.
+  const respond = (result: object): void => {
+    free();
+    exchange.json(200, "", result);
+  };
   // The wait is no load, so it must not occupy the principal's window or count as its latency (R86).
   exchange.disconnectOnRevocation();
-  router.reservations.reserve({ ...intent, keyspace, timeoutMs }, (outcome) => {
-    if (outcome.state !== "granted") return exchange.json(200, "", outcome);
-    if (exchange.response.destroyed) return router.reservations.release(id);
-    if (!reads) return exchange.json(200, "", outcome);
+  router.reservations.reserve(request, (outcome) => {
+    if (outcome.state !== "granted") return respond(outcome);
+    if (exchange.response.destroyed) {
+      free();
+      return router.reservations.release(id);
+    }
+    if (!reads) return respond(outcome);
     const results: unknown[] = [];
     let pending = keys.length;
     // The wait has taken up to three quarters of the timeout.
@@ -41,7 +54,7 @@ export function serveReservation(
     for (const [i, one] of keys.entries())
       router.read({ ...read, keyspace: one.keyspace ?? keyspace, key: one.key }, (found) => {
         results[i] = resultOf(found);
-        if (--pending === 0) exchange.json(200, "", { ...outcome, results });
+        if (--pending === 0) respond({ ...outcome, results });
       });
   });
 }

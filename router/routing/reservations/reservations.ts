@@ -10,6 +10,7 @@ import {
   reservationsSince,
 } from "#proto";
 import type { Context } from "../calls/call.ts";
+import { Places } from "../tenants/reserve.ts";
 import type { InKeyspace } from "../transactions/request.ts";
 import { digestOf, Fences } from "./fences.ts";
 
@@ -18,8 +19,8 @@ import { digestOf, Fences } from "./fences.ts";
  * queue needs no other way to learn that a waiter has gone.
  */
 const requestMsMax = 1_000;
-/** Approximate size of a request in flight. */
-const requestBytes = 2_048;
+/** Limit of the keys of the requests that one router has open. */
+const openKeysMax = 4_096;
 
 export interface ReserveIntent
   extends Pick<ReservationRequest, "id" | "owner" | "ageMs" | "ttlMs" | "isExclusive"> {
@@ -45,13 +46,14 @@ const outcomes: Readonly<Record<ReservationResult, ReserveOutcome>> = {
 };
 
 /** What the listeners use of `Reservations`. */
-export type ReservationApi = Pick<Reservations, "reserve" | "release" | "fences" | "stats">;
+export type ReservationApi = Pick<Reservations, "admit" | "reserve" | "release" | "fences" | "stats">;
 
 /** A router's side of reservations, which affect only liveness: every commit is validated (R89). */
 export class Reservations {
   readonly fences: Fences;
   /** The outcomes of requests for keys, by state. */
   readonly stats = { granted: 0, waiting: 0, unavailable: 0 };
+  readonly #places = new Places(openKeysMax);
   readonly #context: Context;
   readonly #clusterVersion: () => number;
 
@@ -61,8 +63,24 @@ export class Reservations {
     this.#clusterVersion = clusterVersion;
   }
 
+  /**
+   * Takes a place for each key of a request. A request that waits is outside its principal's window, so it
+   * would otherwise fill the router's limit of requests in flight, and the reserve above that (R86).
+   * @returns a function that frees the places, or the outcome if the principal has none left
+   */
+  admit({ owner, keys }: Pick<ReserveIntent, "owner" | "keys">): (() => void) | ReserveOutcome {
+    if (!this.#places.hasPlaceFor(owner)) {
+      this.stats.unavailable += 1;
+      return unavailable(this.#places.fullText(owner, "keys are being reserved"));
+    }
+    const places = keys.map(() => this.#places.take(owner));
+    return () => {
+      for (const free of places) free();
+    };
+  }
+
+  /** A request with keys must have been admitted. */
   reserve(intent: ReserveIntent, done: (outcome: ReserveOutcome) => void): void {
-    const { inFlight } = this.#context;
     const timeoutMs = Math.min(intent.timeoutMs, requestMsMax);
     const request = {
       ...intent,
@@ -70,14 +88,9 @@ export class Reservations {
       ageMs: Math.min(intent.ageMs, reservationLimits.ageMsMax),
       waitMs: Math.floor(timeoutMs / 2),
     };
-    const end = (outcome: ReserveOutcome): void => {
+    this.#send(request, timeoutMs, (outcome) => {
       if (outcome.state !== "released" && request.keys.length > 0) this.stats[outcome.state] += 1;
       done(outcome);
-    };
-    if (!inFlight.enter(requestBytes)) return end(unavailable("this router has too many requests in flight"));
-    this.#send(request, timeoutMs, (outcome) => {
-      inFlight.leave(requestBytes);
-      end(outcome);
     });
   }
 
