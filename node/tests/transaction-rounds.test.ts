@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { emptyTxn } from "#proto";
+import { emptyTxn, reservationsSince } from "#proto";
 import type { TxnOutcome } from "#router/routing";
 import { add, bytes, get, of, TxnCluster } from "../testing/txn-cluster.ts";
 
@@ -69,4 +69,52 @@ it("R88: a read-only transaction proposes nothing, and takes the log only after 
   const { reads } = cluster.front.router.transactions;
   const absent = { stored: undefined, shard: 1, clockMicros: 5, attempts: 1 };
   expect(reads.isUnchanged(absent, { ...absent, clockMicros: 6 })).toBe(false);
+});
+
+it("R41: the values that a read-only transaction holds are charged, and limited like those it returns", () => {
+  const cluster = new TxnCluster();
+  const { router } = cluster.front;
+  const value = Buffer.alloc(900_000);
+  const large = ["b", "c", "d", "e", "f"];
+  for (const key of large) cluster.execute(of({ kind: "put", key: bytes(key), value, contentType: "" }));
+  const finishes: (() => void)[] = [];
+  cluster.onStep("finish", (send) => finishes.push(send));
+  cluster.execute(transfer, { omitsResults: true });
+  const heldBytesWith = (keys: readonly string[], ended: unknown[]): number => {
+    const before = router.inFlightBytes;
+    const conditions = [...keys, "z"].map(
+      (key) => ({ kind: "exists", key: bytes(key), exists: true }) as const,
+    );
+    cluster.begin({ ...emptyTxn, if: conditions }, {}, (outcome) => ended.push(outcome));
+    cluster.clock.advance(100);
+    return router.inFlightBytes - before;
+  };
+  const ended: unknown[] = [];
+  expect(heldBytesWith(large.slice(0, 2), ended)).toBeGreaterThan(2 * value.length);
+  const { crossShardTxns } = router.stats;
+  expect(heldBytesWith(large, ended)).toBeLessThan(value.length);
+  expect(router.stats.crossShardTxns).toBe(crossShardTxns + 1);
+  cluster.until("both have ended", () => {
+    for (const send of finishes.splice(0)) send();
+    return ended.length === 2;
+  });
+  expect(ended).toMatchObject([{ succeeded: true }, { succeeded: true }]);
+  cluster.settle();
+  expect([router.inFlight, router.inFlightBytes]).toEqual([0, 0]);
+});
+
+it("R89: reservations that wait leave the router's capacity to other requests", () => {
+  const cluster = new TxnCluster();
+  const { router } = cluster.front;
+  cluster.until("version 6", () => router.clusterVersion() >= reservationsSince);
+  router.setLimits({ ...router.limits, requests: 8 });
+  const wanted = { keyspace: "default", keys: [{ key: bytes("hot") }], owner: "greedy", isExclusive: false };
+  for (let i = 0; i < 20; i++) {
+    router.reservations.reserve(
+      { ...wanted, id: `${i}`, ageMs: 0, ttlMs: 2_000, timeoutMs: 5_000 },
+      () => {},
+    );
+    cluster.clock.advance(5);
+  }
+  expect(cluster.execute(of(add("a")))).toMatchObject({ kind: "applied" });
 });

@@ -31,6 +31,14 @@ export interface Reading extends Served {
   readonly clockMicros: number;
 }
 
+/** The rounds of one transaction. */
+interface Attempt {
+  readonly sources: ReadonlyMap<string, Source>;
+  readonly deadlineMs: number;
+  /** The size of the values read, which is charged to the router's in-flight limit. */
+  heldBytes: number;
+}
+
 /** By `nameOf`. */
 type Readings = ReadonlyMap<string, Reading>;
 
@@ -60,13 +68,23 @@ export class ValidatedReads {
     return sources;
   }
 
-  /** @returns undefined if a key has changed, a read has failed, or the values exceed the read limit */
+  /** @returns undefined if a key has changed, a read has failed, or the values exceed a limit */
   *run(
-    { keyspace: own, txn }: TxnIntent,
+    intent: TxnIntent,
     sources: ReadonlyMap<string, Source>,
     deadlineMs: number,
   ): Procedure<TxnOutcome | undefined> {
-    const first = yield* this.#readAll(sources, deadlineMs);
+    const { inFlight } = this.#context;
+    const attempt = { sources, deadlineMs, heldBytes: 0 };
+    inFlight.join();
+    const outcome = yield* this.#readTwice(intent, attempt);
+    inFlight.leave(attempt.heldBytes);
+    return outcome;
+  }
+
+  *#readTwice({ keyspace: own, txn }: TxnIntent, attempt: Attempt): Procedure<TxnOutcome | undefined> {
+    const { sources } = attempt;
+    const first = yield* this.#readAll(attempt);
     if (first === undefined) return undefined;
     const storedAt = (item: InKeyspace<{ key: Uint8Array }>) => readingIn(first, nameOf(item, own)).stored;
     const succeeded = txn.if.every((one) => one.kind !== "unmodified" && compareHolds(one, storedAt(one)));
@@ -75,7 +93,7 @@ export class ValidatedReads {
     if (readBytes > txnReadBytesMax) return undefined;
     // A failed condition without a second branch is decided by the one read that shows it.
     const needsValidation = sources.size > 1 && (succeeded || values.length > 0);
-    const second = needsValidation ? yield* this.#readAll(sources, deadlineMs) : new Map<string, Reading>();
+    const second = needsValidation ? yield* this.#readAll(attempt) : new Map<string, Reading>();
     if (second === undefined) return undefined;
     for (const [name, again] of second)
       if (!this.isUnchanged(readingIn(first, name), again)) return undefined;
@@ -100,25 +118,41 @@ export class ValidatedReads {
     return a.revision === b.revision && a.expiresMs === b.expiresMs && a.lease === b.lease;
   }
 
-  /** @returns undefined as soon as a read fails */
-  #readAll(sources: ReadonlyMap<string, Source>, deadlineMs: number): Procedure<Readings | undefined> {
+  /**
+   * A read carries its value even for a condition, and the value is held while other reads wait (R41).
+   * @returns undefined as soon as a read fails, or the values exceed the read limit or the router's memory
+   */
+  #readAll(attempt: Attempt): Procedure<Readings | undefined> {
+    const { sources, deadlineMs } = attempt;
     const context = this.#context;
     const timeoutMs = deadlineMs - context.clock.nowMs();
-    const readings = new Map<string, Reading>();
+    const limitBytes = attempt.heldBytes + txnReadBytesMax;
+    let readings: Map<string, Reading> | undefined = new Map();
     return wait((done) => {
       if (timeoutMs <= 0) return done(undefined);
       for (const [name, { keyspace, key }] of sources) {
         context.inFlight.join();
         const call: ReadCall = new ReadCall(context, keyspace, key, linearizable, timeoutMs, 0, (outcome) => {
-          if (outcome.kind === "failed") return done(undefined);
-          const { shard, servedBy, attempts } = outcome;
+          if (readings === undefined) return;
           const stored = outcome.kind === "found" ? outcome.stored : undefined;
+          if (outcome.kind === "failed" || !this.#hold(attempt, stored?.value.length ?? 0, limitBytes)) {
+            readings = undefined;
+            return done(undefined);
+          }
+          const { shard, servedBy, attempts } = outcome;
           readings.set(name, { stored, clockMicros: call.clockMicros, shard, servedBy, attempts });
           if (readings.size === sources.size) done(readings);
         });
         call.advance();
       }
     });
+  }
+
+  #hold(attempt: Attempt, bytes: number, limitBytes: number): boolean {
+    const { heldBytes } = attempt;
+    if (heldBytes + bytes > limitBytes || !this.#context.inFlight.grow(bytes, heldBytes)) return false;
+    attempt.heldBytes += bytes;
+    return true;
   }
 }
 
