@@ -8,6 +8,7 @@ import { describeEnvironment, type Environment, isReproducible, versionOf } from
 import { shardsReport, throughputReport } from "./report/report.ts";
 import { replaceSection } from "./report/table.ts";
 import { measureBeside } from "./scenarios/beside.ts";
+import { checkoutsReport, measureCheckouts } from "./scenarios/checkouts.ts";
 import type { Contender } from "./scenarios/client/application.ts";
 import { measureClients } from "./scenarios/client/measure.ts";
 import { clientReport } from "./scenarios/client/report.ts";
@@ -42,7 +43,7 @@ import { measureWatchers, watchersReport } from "./scenarios/watchers.ts";
 import { etcdVersion, startEtcd } from "./servers/etcd.ts";
 import { type Kvorum, startKvorum } from "./servers/kvorum.ts";
 import { redisVersion, startRedis, waitEnvironment } from "./servers/redis.ts";
-import type { RunningSystem } from "./servers/served.ts";
+import { type RunningSystem, urlOf } from "./servers/served.ts";
 import {
   hasThroughput,
   isCompleteClient,
@@ -95,6 +96,7 @@ async function run(requested: Settings): Promise<void> {
     const settings = { ...requested, docs: requested.docs && isReproducible(environment) };
     if (settings.only.includes("service")) await runService(settings, directory, environment);
     if (settings.only.includes("client")) await runClient(settings, directory, environment);
+    if (settings.only.includes("checkouts")) await runCheckouts(settings, directory, environment);
     if (settings.only.includes("scale")) await runScale(settings, directory, environment);
     if (hasThroughput(settings)) await runThroughput(settings, directory, environment);
     if (ycsbWorkloads.some((part) => settings.only.includes(part)))
@@ -144,6 +146,15 @@ async function runClient(settings: Settings, directory: string, environment: Env
   await scope.end();
   const report = clientReport({ ...options, environment, contenders, samples });
   publish("client", report, settings.docs && isCompleteClient(settings));
+}
+
+async function runCheckouts(settings: Settings, directory: string, environment: Environment): Promise<void> {
+  const { shards, seconds } = settings;
+  const options = { directory: join(directory, "checkouts"), version: versionOf(root), shards, seconds };
+  const kvorum = await startKvorum({ ...options, restart: false }, scope);
+  const turns = await measureCheckouts(kvorum.hosts.map(urlOf), { ...settings, log });
+  await scope.end();
+  publish("checkouts", checkoutsReport(environment, options, turns), settings.docs);
 }
 
 async function runScale(settings: Settings, directory: string, environment: Environment): Promise<void> {

@@ -20,6 +20,7 @@ describe("the command line", () => {
       only: [
         "service",
         "client",
+        "checkouts",
         "scale",
         "put",
         "put-keyed",

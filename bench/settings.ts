@@ -12,6 +12,7 @@ import { tenantsRows } from "./scenarios/tenants.ts";
 export type Part =
   | "service"
   | "client"
+  | "checkouts"
   | "scale"
   | Workload
   | "beside"
@@ -104,6 +105,7 @@ const throughputParts: readonly Part[] = [...workloads, "beside"];
 const parts: readonly Part[] = [
   "service",
   "client",
+  "checkouts",
   "scale",
   ...throughputParts,
   ...ycsbWorkloads,
