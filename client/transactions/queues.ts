@@ -8,6 +8,8 @@ export interface Place {
 
 /** Limit of the hot keys that a client remembers. */
 const hotMax = 1_000;
+/** A key stays hot until this many of its reservations in a row have been granted at once. */
+const coolingGrants = 3;
 
 /**
  * First-come, first-served queues for the transactions of one client that update a key. Only the first of a
@@ -18,18 +20,30 @@ const hotMax = 1_000;
 export class KeyQueues {
   /** The client requests no reservation before this monotonic time. */
   reservesFromMs: number = -Infinity;
+  /** Until this monotonic time, the client assumes that others compete for its keys. */
+  hasRivalsUntilMs: number = -Infinity;
   readonly #last = new Map<string, Promise<void>>();
-  /** The keys whose last reservation had to wait for another client. */
-  readonly #hot = new Set<string>();
+  /**
+   * The keys whose reservations have had to wait for another client, with the grants left until they cool.
+   */
+  readonly #hot = new Map<string, number>();
 
-  /** Whether a commit of these keys would probably conflict. */
-  isContended(keys: readonly string[]): boolean {
-    return keys.some((key) => this.#last.has(key) || this.#hot.has(key));
+  hasAny(keys: readonly string[]): boolean {
+    return keys.some((key) => this.#last.has(key));
   }
 
-  setHot(keys: readonly string[], isHot: boolean): void {
+  /** Whether a commit of these keys would probably conflict with one of another client. */
+  isHot(keys: readonly string[]): boolean {
+    return keys.some((key) => this.#hot.has(key));
+  }
+
+  noteReservation(keys: readonly string[], hasWaited: boolean): void {
     if (this.#hot.size > hotMax) this.#hot.clear();
-    for (const key of keys) this.#hot[isHot ? "add" : "delete"](key);
+    for (const key of keys) {
+      const left = hasWaited ? coolingGrants : (this.#hot.get(key) ?? 0) - 1;
+      if (left > 0) this.#hot.set(key, left);
+      else this.#hot.delete(key);
+    }
   }
 
   join(keys: readonly string[]): Place {

@@ -89,7 +89,7 @@ export class Reservation {
       if (error.retryable) this.release();
       this.#id = undefined;
     } finally {
-      queues.setHot(keys.map(idOf), waited);
+      queues.noteReservation(keys.map(idOf), waited);
     }
     return undefined;
   }

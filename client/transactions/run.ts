@@ -17,6 +17,8 @@ import { TxRoot } from "./view.ts";
 const pauseShareMax = 1 / 24;
 /** After this many conflicts, a transaction also queues for the keys that it only reads. */
 const conflictsBeforeReadQueues = 3;
+/** After a failed commit, the retries of the whole client reserve their keys for this long. */
+const rivalsMs = 1_000;
 /** A run always starts if this much time is left. */
 const lastRunMsMax = 1_000;
 /**
@@ -103,13 +105,15 @@ class TxCall<R> {
       // A nested transaction could wait in a queue for the one around it, which waits for it in turn.
       const isQueued = !outside.isNested && outside.overwritten === undefined;
       // Of two commits that update one key, one must fail, and it would hold locks on the server meanwhile.
-      const givesWay = isQueued && this.#place === undefined && this.#queues.isContended(updated);
+      const isContended = this.#queues.hasAny(updated) || this.#queues.isHot(updated);
+      const givesWay = isQueued && this.#place === undefined && isContended;
       if (isQueued && !givesWay) this.#place ??= this.#queues.join(updated);
       const verdict = givesWay
         ? false
         : await (written.length > 0 ? this.#commit(buffer) : this.#validate(buffer));
       if (verdict === true) return run;
       outside.checkRepeatable("transaction", "write through tx, and do not nest transactions");
+      if (!givesWay) this.#queues.hasRivalsUntilMs = seams.nowMs() + rivalsMs;
       this.#runMs = Math.max(1, seams.nowMs() - startMs);
       // A commit that the timeout cuts short would turn a certain `not_applied` into `unknown`.
       const isLate = this.#deadline.leftMs < Math.min(2 * this.#runMs, lastRunMsMax);
@@ -124,7 +128,9 @@ class TxCall<R> {
       const keys = updated.length > 0 && conflicts < conflictsBeforeReadQueues ? updated : read;
       if (isQueued) await this.#queueFor(keys);
       if (conflicts > 1) await this.#backOff(conflicts);
-      if (isQueued && written.length > 0) await this.#reserve(run, new Set(keys));
+      // The local queue is enough while only this client updates the keys.
+      const hasRival = !givesWay || seams.nowMs() < this.#queues.hasRivalsUntilMs || this.#queues.isHot(keys);
+      if (isQueued && hasRival && written.length > 0) await this.#reserve(run, new Set(keys));
     }
   }
 

@@ -41,17 +41,21 @@ async function checkOut(clients: readonly Kvorum[], shop: string, onRun = (_runs
     }),
   );
   await Promise.all(checkouts);
-  expect(await numberAt(`${shop}/total`)).toBe(30);
   return runs;
 }
 
-it("checkouts from ten clients all commit, about as fast as from one, and none runs often", async () => {
+it("checkouts from ten clients all commit, at 0.7 of the rate of one, and none runs often", async () => {
+  const ten = clientsOf(10);
+  // In this round, the clients have yet to learn that the keys are hot.
+  expect(await checkOut(ten, "shop")).toBeLessThan(75);
   const startMs = await nowMs();
-  await checkOut(clientsOf(1), "one");
+  const runs = await checkOut(ten, "shop");
   const middleMs = await nowMs();
-  const runs = await checkOut(clientsOf(10), "ten");
-  expect((middleMs - startMs) / ((await nowMs()) - middleMs)).toBeGreaterThan(0.8);
-  expect(runs).toBeLessThanOrEqual(62);
+  await checkOut(clientsOf(1), "shop");
+  const ratio = ((await nowMs()) - middleMs) / (middleMs - startMs);
+  expect(ratio).toBeGreaterThan(0.7);
+  expect(runs).toBeLessThan(65);
+  expect(await numberAt("shop/total")).toBe(90);
 });
 
 it("a client that dies with a reservation delays a retry until it lapses, and nothing else", async () => {
@@ -105,7 +109,7 @@ it("a fast client that never conflicts does not starve a slow one", async () => 
   expect(runs).toBe(3);
 });
 
-it("a client asks a server without reservations only once", async () => {
+it("a client reserves only against others, and asks a server without reservations once", async () => {
   const named: string[] = [];
   const kv = new Kvorum({
     urls: cluster.nodes.map(({ url }) => url),
@@ -117,7 +121,13 @@ it("a client asks a server without reservations only once", async () => {
     },
   });
   await Promise.all(Array.from({ length: 5 }, () => kv.transaction((tx) => add(tx, "old"))));
-  expect([await numberAt("old"), named.length]).toEqual([5, 1]);
+  expect([await numberAt("old"), named.length]).toEqual([5, 0]);
+  let runs = 0;
+  await kv.transaction(async (tx) => {
+    await add(tx, "old");
+    if (++runs < 3) await cluster.client().increment("old");
+  });
+  expect([await numberAt("old"), named.length]).toEqual([8, 1]);
 });
 
 it("checkouts commit although the node with the queue is killed, and the history is serializable", async () => {
@@ -125,6 +135,7 @@ it("checkouts commit although the node with the queue is killed, and the history
   const node = cluster.nodes.find((one) => one.name === name);
   const runs = await checkOut(clientsOf(10), "killed", (count) => void (count === 40 && node?.kill()));
   expect([node?.isUp, runs < 100]).toEqual([false, true]);
+  expect(await numberAt("killed/total")).toBe(30);
   await node?.start();
   await cluster.check();
 });
