@@ -83,6 +83,9 @@ describe("R85: a keyspace at its size limit", () => {
   it("R24: a write that may be a retry is not reported as not applied", async () => {
     const inDoubt = { code: "keyspace_full", outcome: "unknown", attempt_outcome: "not_applied" };
     expect(await sendOnce("/v1/txn", { then: [put("y")] })).toMatchObject(inDoubt);
+    expect(await sendOnce("/v1/batch", { ops: [put("z"), { get: { key: "z" } }] })).toMatchObject({
+      results: [{ error: inDoubt }, { value }],
+    });
     const kv = new Kvorum({ url: cluster.url, token: "admin" });
     const writes = [kv.put("new", 1), kv.put("new", 1, { idempotencyKey: "given" })];
     expect(await cluster.settled(Promise.allSettled(writes))).toMatchObject(

@@ -262,7 +262,8 @@ class Batch {
     const { exchange, format, operations } = this.#request;
     const isRead = operations[index]?.name === "get";
     const outcome = isRead ? undefined : (problem.more.outcome ?? "not_applied");
-    this.#finish(index, format.write({ error: problemFields(problem, exchange.requestId, outcome) }));
+    const error = problemFields(problem, exchange.requestId, outcome, exchange.headers);
+    this.#finish(index, format.write({ error }));
   }
 
   #finish(index: number, written: string | Uint8Array): void {
