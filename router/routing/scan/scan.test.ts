@@ -46,6 +46,16 @@ describe("a scan", () => {
     expect([fixture.router.inFlight, fixture.router.inFlightBytes]).toEqual([0, 0]);
   });
 
+  it("reads one shard after another for a principal that is limited to its share (R86)", () => {
+    const fixture = new Fixture(two);
+    const outcomes = scan(fixture, { shardsAtOnce: 1 });
+    expect(fixture.scans).toHaveLength(1);
+    respondToScan(fixture.scans[0], { rows: row("b") });
+    respondToScan(fixture.scans[1], { rows: row("a") });
+    expect(keysOf(outcomes[0])).toEqual(["a", "b"]);
+    expect([fixture.router.inFlight, fixture.router.inFlightBytes]).toEqual([0, 0]);
+  });
+
   it("continues when a shard splits during the scan", () => {
     const fixture = new Fixture();
     const outcomes = scan(fixture);

@@ -11,6 +11,8 @@ import { type PageSize, type Part, ScanMerge } from "./scan-merge.ts";
 export interface ScanParams extends ScanSpec, PageSize {
   /** User keys, not encoded. */
   readonly range: KeyRange;
+  /** How many shards are read at a time. Default: all. */
+  readonly shardsAtOnce?: number | undefined;
 }
 
 /**
@@ -28,6 +30,8 @@ export class Scan {
   readonly #merge: ScanMerge;
   /** The calls of the current round. */
   readonly #calls = new Set<PageCall>();
+  /** Those of them that `shardsAtOnce` holds back. */
+  #unstarted: PageCall[] = [];
   readonly #pages = new Map<Part, ScanPage>();
   readonly #contributions = new Contributions();
   #attempts = 0;
@@ -74,8 +78,10 @@ export class Scan {
       inFlight.join();
       this.#calls.add(call);
     }
+    const first = [...this.#calls];
+    this.#unstarted = first.splice(this.#params.shardsAtOnce ?? first.length);
     // A call that fails synchronously cancels the others.
-    for (const call of [...this.#calls]) if (this.#calls.has(call)) call.advance();
+    for (const call of first) if (this.#calls.has(call)) call.advance();
   }
 
   #take(part: Part, page: Exclude<PageOutcome, Failure>): void {
@@ -95,6 +101,7 @@ export class Scan {
     this.#bytes += bytes;
     this.#pages.set(part, page);
     if (this.#calls.size === 0) this.advance();
+    else this.#unstarted.pop()?.advance();
   }
 
   /** Returns the rows that are already final as a short page, if the caller makes progress with it. */

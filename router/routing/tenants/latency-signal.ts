@@ -19,7 +19,7 @@ const shrinkMax = 0.5;
 
 /**
  * One kind of latency of a light principal, or the delay of the event loop. It compares the samples with a
- * baseline, which is taken while the heavy principals have the smallest window, and derives from that the
+ * baseline, which is taken while the heavy principals nearly stop, and derives from that the
  * window that they may have.
  */
 export class LatencySignal {

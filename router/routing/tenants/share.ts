@@ -52,6 +52,8 @@ const rangeUnits = 16;
 /** The size of a scan's chunk for each unit of the window, and the least window that this applies to. */
 const chunkOfUnit: PageSize = { limit: 16, maxBytes: unitBytes };
 const chunkUnitsMin = 8;
+/** The units of the window for each shard that a chunk reads at a time. */
+const unitsOfShard = 2;
 /** Work is held for half of its timeout, so that it can still finish, and at most for this long. */
 const holdMsMax = 2_000;
 /** Bounds the held bodies. The budget for bodies does not, because it forgets those of closed connections. */
@@ -175,10 +177,13 @@ export class Share {
     return loads.some(({ wasLimiting }) => wasLimiting);
   }
 
-  #chunkSize(wanted: PageSize): PageSize {
-    if (!this.isLimited) return wanted;
-    const units = Math.max(chunkUnitsMin, Math.floor(this.#scans.window));
+  /** A light request that met the reads of all shards together would wait for all of them. */
+  #chunkSize(wanted: PageSize): ChunkSize {
+    if (!this.isLimited) return { limit: wanted.limit, maxBytes: wanted.maxBytes };
+    const window = Math.floor(this.#scans.window);
+    const units = Math.max(chunkUnitsMin, window);
     return {
+      shardsAtOnce: Math.max(1, Math.floor(window / unitsOfShard)),
       limit: Math.min(wanted.limit, units * chunkOfUnit.limit),
       maxBytes: Math.min(wanted.maxBytes, units * chunkOfUnit.maxBytes),
     };
@@ -235,6 +240,11 @@ export function isSmallRenewal({ isRenewal }: SharedRequest, bytes: number): boo
   return isRenewal && bytes <= unitBytesOfItems;
 }
 
+export interface ChunkSize extends PageSize {
+  /** How many shards are read at a time. Default: all. */
+  readonly shardsAtOnce?: number;
+}
+
 /** One read of a scan. One of `read` and `reject` is called, once. */
 export interface ScanChunk {
   /** The most that the scan wants. */
@@ -243,7 +253,7 @@ export interface ScanChunk {
   /** The scan holds part of a page in memory, so it precedes scans that hold nothing. */
   readonly isUrgent: boolean;
   /** @param done - must be called with the bytes that were read, or with undefined after a failure */
-  readonly read: (size: PageSize, done: (bytes: number | undefined) => void) => void;
+  readonly read: (size: ChunkSize, done: (bytes: number | undefined) => void) => void;
   readonly reject: (failure: Failure) => void;
 }
 

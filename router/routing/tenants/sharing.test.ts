@@ -149,8 +149,9 @@ class Fixture {
       size: { limit: 1_000, maxBytes: 2 ** 20 },
       timeoutMs: 5_000,
       isUrgent: false,
-      read: ({ limit }, done) =>
+      read: ({ limit, shardsAtOnce = Infinity }, done) =>
         this.work(limit / 20, () => {
+          this.of(`${name} shards`).latenciesMs.push(shardsAtOnce);
           this.of(`${name} rows`).latenciesMs.push(limit);
           done(limit * 200);
           this.scan(name);
@@ -195,6 +196,14 @@ describe("R86: sharing a process", () => {
     expect([f.of("victim").failures, f.of("flood").failures]).toEqual([[], []]);
   });
 
+  it("takes the baseline while the flood nearly stops, so that it includes none of the flood's work", () => {
+    const f = limited();
+    f.run(4_000 - ((f.clock.wallMicros() / 1_000) % 4_000) + 100);
+    f.run(140);
+    // One request at a time would be served 56 times.
+    expect(f.served("flood")).toBeLessThan(6);
+  });
+
   it("counts the held requests of each principal", () => {
     const f = limited();
     const heldOf = (name: string): number => f.accounts.of({ name }).usage.held;
@@ -211,6 +220,7 @@ describe("R86: sharing a process", () => {
     // A whole scan takes 50 ms, and the smallest chunk 6.4 ms.
     expect(f.p99Ms("victim")).toBeLessThan(10);
     expect(Math.max(...f.of("flood rows").latenciesMs)).toBeLessThan(200);
+    expect(Math.max(...f.of("flood shards").latenciesMs)).toBeLessThan(8);
     expect(f.served("flood rows")).toBeGreaterThan(100);
   });
 

@@ -21,6 +21,11 @@ const lightBurstUnits = 64;
  */
 const windowMin = 1;
 /**
+ * The window while a baseline is taken. One request at a time on every node can saturate a small cluster, and
+ * the baseline would then include the queue that it is meant to reveal.
+ */
+const baselineWindow = 0.05;
+/**
  * A protected principal with this demand is halfway between a light one, whose latency matters, and a heavy
  * one, with which the others share equally.
  */
@@ -69,6 +74,7 @@ interface Contest {
   readonly largestUnits: number;
   /** It approaches the demand of the lightest principal as that grows. */
   readonly windowMin: number;
+  readonly baselineWindow: number;
   readonly factor: number;
   /** The latencies of the light principals, and the delay of the event loop. */
   readonly signals: readonly LatencySignal[];
@@ -219,6 +225,7 @@ export class Sharing implements ShareContext {
       lightUnitsMax,
       largestUnits,
       windowMin: Math.max(windowMin, leastUnits * heaviness),
+      baselineWindow: Math.max(baselineWindow, leastUnits * heaviness),
       factor: tolerance.heavy + (tolerance.light - tolerance.heavy) * lightness,
       signals: [this.#loop, ...light.flatMap(({ signals }) => Object.values(signals))],
     };
@@ -238,7 +245,7 @@ export class Sharing implements ShareContext {
       kind: "limiting",
       sinceMs: nowMs,
       needsBaseline: !isKnown,
-      window: isKnown ? window : contest.windowMin,
+      window: isKnown ? window : contest.baselineWindow,
       limitedMs: nowMs,
     });
   }
@@ -259,7 +266,8 @@ export class Sharing implements ShareContext {
       this.#setState({ kind: "observing", strikes: 0 });
       return;
     } else this.#adjust(sampled, contest, this.#allowed(contest, nowMs), wasLimiting);
-    state.window = Math.max(contest.windowMin, phaseMs < forMs ? 0 : this.#allowed(contest, nowMs));
+    state.window =
+      phaseMs < forMs ? contest.baselineWindow : Math.max(contest.windowMin, this.#allowed(contest, nowMs));
   }
 
   #allowed({ signals }: Contest, nowMs: number): number {
