@@ -170,11 +170,11 @@ export class Reads {
     let isOverdue = false;
     for (const read of new Set(this.#sent.values())) {
       read.waiters = this.#expire(read.waiters, nowMs);
+      // A request outlives its reads, or those with short timeouts would never wake a quiesced group (R20).
+      if (nowMs - read.lastAttemptMs < this.#retryMs) continue;
+      isOverdue = true;
       if (read.waiters.length === 0) this.#forget(read);
-      else if (nowMs - read.lastAttemptMs >= this.#retryMs) {
-        isOverdue = true;
-        this.#send(read, nowMs);
-      }
+      else this.#send(read, nowMs);
     }
     this.#confirmed = this.#confirmed
       .map((read) => ({ ...read, waiters: this.#expire(read.waiters, nowMs) }))

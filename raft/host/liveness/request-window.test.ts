@@ -28,6 +28,34 @@ it("wakes the groups of a burst of writes a window at a time, and applies all (R
   h.until("all groups are quiesced again", () => awake() === 0, 1_000);
 });
 
+it("does not let a read start the writes that wait for the window (R20)", () => {
+  const { h, outcomes, write } = fixture();
+  const led = groups.filter((group) => h.leaderOf(group) === 1);
+  for (const group of led) write(group);
+  const last = led.at(-1) ?? 0;
+  const lastIndex = h.host(1).view(last)?.lastIndex;
+  expect(h.read(1, last).outcome).toBe("ready");
+  expect(h.host(1).view(last)?.lastIndex).toBe(lastIndex);
+  h.until("all writes have ended", () => outcomes.size === led.length);
+});
+
+it("does not make writes wait for groups that `leader` reads keep active (R20)", () => {
+  const { h, outcomes, write } = fixture();
+  const [last = 0, ...others] = groups.filter((group) => h.leaderOf(group) === 1);
+  const read = others.slice(0, requestWindow);
+  const writeWhileReading = (written: readonly number[]): void => {
+    for (const group of written) write(group);
+    while (!written.every((group) => outcomes.has(group))) {
+      for (const group of read) h.host(1).read(group, { lease: true, timeoutMs: 1_000 }, () => {});
+      h.run(10);
+    }
+  };
+  writeWhileReading(read);
+  const startMs = h.clock.nowMs();
+  writeWhileReading([last]);
+  expect(h.clock.nowMs() - startMs).toBeLessThan(200);
+});
+
 it("does not let groups that clients keep active starve the others (R20)", () => {
   const { h, outcomes, write } = fixture();
   const led = groups.filter((group) => h.leaderOf(group) === 1).slice(0, 2 * requestWindow);

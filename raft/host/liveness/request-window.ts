@@ -6,6 +6,7 @@ import type { Wake } from "./wake-queue.ts";
 
 interface Place {
   readonly sinceMs: number;
+  readonly isForWrite: boolean;
   /** Whether a further request has arrived since the group woke. */
   isBusy: boolean;
 }
@@ -52,7 +53,11 @@ export class RequestWindow {
   }
 
   #admit(group: Group, wake: Wake): void {
-    this.#places.set(group, { sinceMs: this.#parts.clock.nowMs(), isBusy: false });
+    this.#places.set(group, {
+      sinceMs: this.#parts.clock.nowMs(),
+      isForWrite: group.proposals.pending,
+      isBusy: false,
+    });
     wake(group);
   }
 
@@ -60,9 +65,12 @@ export class RequestWindow {
    * A group that is merely slow keeps its place, so that admission follows the actual progress. One that
    * clients keep active, or that cannot quiesce, must not hold it permanently.
    */
-  #isDone(group: Group, { sinceMs, isBusy }: Place, nowMs: number): boolean {
-    const { electionMinMs, electionMaxMs } = this.#parts.timing;
-    if (group.closed || group.quiesced || group.core.leader === 0) return true;
+  #isDone(group: Group, { sinceMs, isForWrite, isBusy }: Place, nowMs: number): boolean {
+    const { electionMinMs, electionMaxMs, leaseMs } = this.#parts.timing;
+    const { core } = group;
+    if (group.closed || group.quiesced || core.leader === 0) return true;
+    // All replicas took the write promptly, so the group quiesces on this tick unless it has other work.
+    if (isForWrite && core.isLevel && nowMs - core.confirmedMs <= leaseMs) return true;
     return nowMs - sinceMs > (isBusy ? electionMinMs : 2 * electionMaxMs);
   }
 }

@@ -103,6 +103,13 @@ describe("a linearizable read of a quiesced group (R18, R20)", () => {
     expect(h.read(second, 1).commands).toContain("new");
   });
 
+  it("finds an unresponsive leader, even if each read times out before its retry", () => {
+    const { h, faults, leader, first } = fixture();
+    faults.drops = (from, to) => from === leader || to === leader;
+    h.wait("read", (done) => h.host(first).read(1, { lease: false, timeoutMs: readRetryMs / 3 }, done));
+    h.until("the follower wakes", () => h.host(first).view(1)?.quiesced === false, readRetryMs);
+  });
+
   it("does not keep a group from quiescing after a write, however often it comes", () => {
     const { h, sent, leader, second } = fixture();
     h.put(1, "x");

@@ -187,7 +187,8 @@ export class TurnLoop {
     for (const group of scheduler.takeDue()) {
       group.clearDue();
       if (group.closed || group.installing) continue;
-      group.proposals.proposeCommands();
+      // The commands of a quiesced group wait for the request window, even if a read queues it (R20).
+      if (!group.quiesced) group.proposals.proposeCommands();
       confChanges.propose(group);
       group.removalBarrier.step();
       group.reads.requestIndex(nowMs);
