@@ -32,6 +32,7 @@ import { reshapeReport } from "./scenarios/reshape/report.ts";
 import { measureScale, scaleReport, shardsFor } from "./scenarios/scale.ts";
 import { measureService, type ServiceSample } from "./scenarios/service/measure.ts";
 import { serviceReport } from "./scenarios/service/report.ts";
+import { measureScans, scansReport } from "./scenarios/scans.ts";
 import { measureShards, type ShardsResult } from "./scenarios/shards.ts";
 import { measureIdleOpenings, measureSnapshotsUnderLoad, snapshotsReport } from "./scenarios/snapshots.ts";
 import { measureSpace, spaceReport } from "./scenarios/space.ts";
@@ -109,6 +110,7 @@ async function run(requested: Settings): Promise<void> {
     if (settings.only.includes("snapshots")) await runSnapshots(settings, directory, environment);
     if (settings.only.includes("leases")) await runLeases(settings, directory, environment);
     if (settings.only.includes("tiers")) await runTiers(settings, directory, environment);
+    if (settings.only.includes("scans")) await runScans(settings, directory, environment);
     if (settings.only.includes("space")) await runSpace(settings, directory, environment);
     if (settings.only.includes("dashboard")) await runDashboard(settings, directory, environment);
     if (settings.only.includes("redis")) await runRedis(settings, directory, environment);
@@ -384,6 +386,15 @@ async function runTiers(settings: Settings, directory: string, environment: Envi
   );
   const shortfalls = tiersShortfalls(result);
   if (shortfalls.length > 0) throw new Error(`tiers: ${shortfalls.join("; ")}`);
+}
+
+async function runScans(settings: Settings, directory: string, environment: Environment): Promise<void> {
+  const version = versionOf(root);
+  const options = { directory: join(directory, "scans"), version, shards: settings.shards, restart: false };
+  const turns = await measureScans(await startKvorum(options, scope), { ...settings, log });
+  await scope.end();
+  const isComplete = settings.scansMib >= 64 && settings.scansSeconds >= 15;
+  publish("scans", scansReport(environment, version, settings, turns), settings.docs && isComplete);
 }
 
 async function runSpace(settings: Settings, directory: string, environment: Environment): Promise<void> {

@@ -42,6 +42,7 @@ describe("the command line", () => {
           "snapshots",
           "leases",
           "tiers",
+          "scans",
           "space",
           "redis",
         ],

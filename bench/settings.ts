@@ -30,6 +30,7 @@ export type Part =
   | "dashboard"
   | "tenants"
   | "tiers"
+  | "scans"
   | "space"
   | "redis";
 
@@ -82,6 +83,9 @@ export interface Settings {
   readonly watchers: number;
   readonly leases: number;
   readonly blockedLeases: number;
+  readonly scansMib: number;
+  readonly scansValueBytes: number;
+  readonly scansSeconds: number;
   readonly spaceMib: number;
   readonly redisRequests: number;
   readonly historyRows: readonly HistoryRow[];
@@ -118,6 +122,7 @@ const parts: readonly Part[] = [
     "snapshots",
     "leases",
     "tiers",
+    "scans",
     "space",
     "redis",
   ] as const),
@@ -266,6 +271,9 @@ function withStorageOptions(command: Command): Command {
     .option("--tiers-mib <N>", "tiers: data size", count, 96)
     .option("--tiers-seconds <N>", "tiers: time in which the data is written", positive, 80)
     .option("--tiers-reads-per-second <N>", "tiers: rate of reads", count, 300)
+    .option("--scans-mib <N>", "scans: data size", count, 64)
+    .option("--scans-value-bytes <N>", "scans: value size", atMost(2 ** 20), 1024)
+    .option("--scans-seconds <N>", "scans: length of each turn", positive, 15)
     .option("--space-mib <N>", "space: size of the JSON values", count, 1024)
     .option("--memory-mib <N>", "memory: the node's budget", count, 512)
     .option("--memory-data-mib <N>", "memory: data size", count, 5120)
