@@ -19,6 +19,8 @@ const pauseShareMax = 1 / 24;
 const conflictsBeforeReadQueues = 3;
 /** After a failed commit, the retries of the whole client reserve their keys for this long. */
 const rivalsMs = 1_000;
+/** A first run on a hot key waits for a turn only if the time left is enough for this many more. */
+const runsToGiveWay = 3;
 /** A run always starts if this much time is left. */
 const lastRunMsMax = 1_000;
 /**
@@ -104,8 +106,10 @@ class TxCall<R> {
       const updated = written.filter((key) => wasRead.has(key));
       // A nested transaction could wait in a queue for the one around it, which waits for it in turn.
       const isQueued = !outside.isNested && outside.overwritten === undefined;
+      // A key cools only by reservations, so a call without time for one would fail on it every time.
+      const mayWait = this.#deadline.leftMs > runsToGiveWay * (seams.nowMs() - startMs);
       // Of two commits that update one key, one must fail, and it would hold locks on the server meanwhile.
-      const isContended = this.#queues.hasAny(updated) || this.#queues.isHot(updated);
+      const isContended = this.#queues.hasAny(updated) || (mayWait && this.#queues.isHot(updated));
       const givesWay = isQueued && this.#place === undefined && isContended;
       if (isQueued && !givesWay) this.#place ??= this.#queues.join(updated);
       const verdict = givesWay

@@ -109,6 +109,22 @@ it("a fast client that never conflicts does not starve a slow one", async () => 
   expect(runs).toBe(3);
 });
 
+it("a key that was once contended does not fail a call that has time for only one run", async () => {
+  const [kv = cluster.client(), rival] = clientsOf(2);
+  await reserve({ id: "0123456789abcdef", keys: [{ key: "cooled" }], ttl: "300ms" });
+  let runs = 0;
+  await kv.transaction(async (tx) => {
+    await add(tx, "cooled");
+    if (++runs === 1) await rival?.increment("cooled");
+  });
+  const slowly = async (tx: Tx): Promise<void> => {
+    await add(tx, "cooled");
+    await cluster.advance(600);
+  };
+  await kv.transaction(slowly, { timeout: "1500ms" });
+  expect(await numberAt("cooled")).toBe(3);
+});
+
 it("a client reserves only against others, and asks a server without reservations once", async () => {
   const named: string[] = [];
   const kv = new Kvorum({
