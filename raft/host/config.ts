@@ -57,6 +57,8 @@ export interface HostLimits {
   readonly wakeWindow: number;
   /** Maximum number of groups that are awake at a time because a request woke them (R20). */
   readonly requestWindow: number;
+  /** Maximum number of quiesced groups that confirm reads at a time (R20). */
+  readonly readWindow: number;
 }
 
 const mebibyte = 1024 * 1024;
@@ -77,4 +79,5 @@ export const defaultLimits: HostLimits = {
   campaignsPerTick: 128,
   wakeWindow: 256,
   requestWindow: 384,
+  readWindow: 1024,
 };

@@ -132,9 +132,11 @@ export class Host implements GroupHost {
     const deadlineMs = this.#options.clock.nowMs() + options.timeoutMs;
     group.reads.add({ done, lease: options.lease, deadlineMs });
     // Heartbeats keep the lease, so only a `leader` read keeps its group active (R17).
-    if (options.lease) this.#parts.scheduler.enqueueWork(group);
+    if (options.lease) this.#parts.failover.requests.request(group, this.#enqueueWork);
     else this.#parts.quiescing.enqueueRead(group);
   }
+
+  readonly #enqueueWork = (group: Group): void => this.#parts.scheduler.enqueueWork(group);
 
   #take(
     id: GroupId,

@@ -81,7 +81,7 @@ export class Failover {
 
   /** Checks peer liveness. Must run after the sockets have been polled (R15). */
   checkPeers(): void {
-    const { lost, back } = this.#liveness.check();
+    const { lost, back } = this.#liveness.check(this.#registry.size);
     for (const node of lost) this.#nodeLost(node, "silent");
     for (const node of back) this.#nodeBack(node);
   }

@@ -33,6 +33,10 @@ export class Health {
   #syncMs: number | undefined;
   #spaceAtMs = Number.NEGATIVE_INFINITY;
   #syncsAtMs: number;
+  readonly #tickMs: number;
+  #checkedAtMs: number | undefined;
+  /** The most by which a check has been late, beyond one tick, since the last sample of the syncs. */
+  #stallMs = 0;
 
   constructor(parts: {
     readonly engine: Engine;
@@ -50,6 +54,7 @@ export class Health {
     this.#logger = parts.logger;
     const { tickMs, heartbeatMs, slowSyncMs } = parts.timing;
     this.#isCold = parts.isCold;
+    this.#tickMs = tickMs;
     this.#slowSyncMs = slowSyncMs;
     this.#syncs = new SlowSyncs(slowSyncMs);
     this.#spaceEveryMs = ticksPerSpace * tickMs;
@@ -77,6 +82,8 @@ export class Health {
   check(): boolean {
     const before = this.ailment;
     const nowMs = this.#clock.nowMs();
+    this.#stallMs = Math.max(this.#stallMs, nowMs - (this.#checkedAtMs ?? nowMs) - 2 * this.#tickMs);
+    this.#checkedAtMs = nowMs;
     this.#followTier();
     if (nowMs - this.#spaceAtMs >= this.#spaceEveryMs) {
       this.#spaceAtMs = nowMs;
@@ -107,8 +114,9 @@ export class Health {
     const syncMs = this.#writer.takeSyncMs();
     if (syncMs !== undefined) {
       this.#syncMs = syncMs;
-      this.#syncs.sample(syncMs, this.#liveness.syncsMs(this.#cold));
+      this.#syncs.sample(syncMs, this.#liveness.syncsMs(this.#cold), this.#stallMs);
     }
+    this.#stallMs = 0;
     // An idle node does not sync, so it needs a probe to detect that the disk has recovered.
     if (this.#syncs.slow) this.#writer.probeSync();
   }

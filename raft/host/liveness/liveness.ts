@@ -64,6 +64,14 @@ export function decodeHeartbeat(body: Uint8Array): Heartbeat {
 }
 
 /**
+ * A node with more groups than this tolerates a longer silence, by so much per further group. Its peers stall
+ * for longer, and each false suspicion starts thousands of elections that cause the next one. Active groups
+ * keep their own timeouts, and "no responders" is not delayed.
+ */
+const promptGroupsMax = 1_000;
+const silenceMsPerGroup = 0.4;
+
+/**
  * The failure detector. A peer is suspected after an election timeout without a heartbeat, or when NATS
  * reports no responders under the conditions of R21. Liveness is tracked per node, not per group.
  */
@@ -164,9 +172,15 @@ export class Liveness {
     return node;
   }
 
-  /** Must run after the sockets are polled (R15). @returns the newly suspected and the recovered peers */
-  check(): { readonly lost: readonly NodeId[]; readonly back: readonly NodeId[] } {
+  /**
+   * Must run after the sockets are polled (R15).
+   * @param groups - the number of groups on this node
+   * @returns the newly suspected and the recovered peers
+   */
+  check(groups: number): { readonly lost: readonly NodeId[]; readonly back: readonly NodeId[] } {
     const nowMs = this.#clock.nowMs();
+    const silenceMsMax =
+      this.#timing.electionMinMs + Math.max(0, groups - promptGroupsMax) * silenceMsPerGroup;
     const lost: NodeId[] = [];
     const back: NodeId[] = [];
     for (const node of this.#peers) {
@@ -177,7 +191,7 @@ export class Liveness {
           this.#suspected.delete(node);
           back.push(node);
         }
-      } else if (nowMs - lastSeenMs > this.#timing.electionMinMs) {
+      } else if (nowMs - lastSeenMs > silenceMsMax) {
         this.#suspected.set(node, lastSeenMs);
         lost.push(node);
       }

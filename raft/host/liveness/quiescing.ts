@@ -1,6 +1,6 @@
-import type { NodeId, ReplicaId } from "#proto";
+import { type NodeId, placementGroup, type ReplicaId } from "#proto";
 import { isQuorum, type Message } from "#raft/core";
-import type { HostTiming } from "../config.ts";
+import type { HostLimits, HostTiming } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
 import type { Scheduler } from "../group/scheduler.ts";
@@ -46,6 +46,9 @@ export class Quiescing {
   readonly #timing: HostTiming;
   /** The groups that were read while quiesced. They get no ticks, so their reads are retried from here. */
   readonly #reading = new Set<Group>();
+  /** Quiesced groups whose reads wait for a place among those. */
+  readonly #waitingToRead = new Set<Group>();
+  readonly #limits: HostLimits;
 
   constructor(parts: {
     readonly scheduler: Scheduler;
@@ -54,7 +57,9 @@ export class Quiescing {
     readonly liveness: Liveness;
     readonly failover: Failover;
     readonly timing: HostTiming;
+    readonly limits: HostLimits;
   }) {
+    this.#limits = parts.limits;
     this.#failover = parts.failover;
     this.#scheduler = parts.scheduler;
     this.#registry = parts.registry;
@@ -93,18 +98,38 @@ export class Quiescing {
 
   /** Queues a linearizable read. It wakes only a group that needs an election. */
   enqueueRead(group: Group): void {
-    if (group.quiesced) {
-      if (this.#liveness.isLive(group.leaderNode)) this.#reading.add(group);
-      else this.#scheduler.wake(group);
+    if (group.quiesced && !this.#reading.has(group)) {
+      if (!this.#hasReadSpace && group.group !== placementGroup) return void this.#waitingToRead.add(group);
+      this.#reading.add(group);
     }
+    if (group.quiesced && !this.#liveness.isLive(group.leaderNode)) this.#wakeForRead(group);
     this.#scheduler.enqueueRead(group);
   }
+
+  /** Thousands of simultaneous reads would all be overdue, and would all be repeated. */
+  get #hasReadSpace(): boolean {
+    return this.#reading.size < this.#limits.readWindow;
+  }
+
+  #wakeForRead(group: Group): void {
+    this.#failover.requests.request(group, this.#wake);
+  }
+
+  readonly #wake = (group: Group): void => this.#scheduler.wake(group);
 
   /** Runs on every tick. An overdue read wakes its group, whose timers then find a lost quorum or leader. */
   retryReads(nowMs: number): void {
     for (const group of this.#reading) {
       if (group.closed || !group.quiesced || !group.reads.pending) this.#reading.delete(group);
-      else if (group.reads.retry(nowMs)) this.#scheduler.wake(group);
+      else if (group.reads.retry(nowMs)) {
+        this.#scheduler.enqueue(group);
+        this.#wakeForRead(group);
+      }
+    }
+    for (const group of this.#waitingToRead) {
+      if (!this.#hasReadSpace) return;
+      this.#waitingToRead.delete(group);
+      if (!group.closed) this.enqueueRead(group);
     }
   }
 

@@ -1,11 +1,17 @@
 import { expect, it } from "vitest";
-import { withLeaders } from "../testing/harness.ts";
+import { defaultTiming } from "../config.ts";
+import { HostHarness, withLeaders } from "../testing/harness.ts";
+import { Liveness } from "./liveness.ts";
 
 const requestWindow = 4;
 const groups = Array.from({ length: 90 }, (_, at) => at + 1);
 
 function fixture() {
-  const h = withLeaders({ groups: groups.length, limits: { requestWindow }, syncDelayMs: () => 20 });
+  const h = withLeaders({
+    groups: groups.length,
+    limits: { requestWindow, readWindow: 8 },
+    syncDelayMs: () => 20,
+  });
   const awake = (): number => Math.max(...[...h.hosts.values()].map(({ size }) => size.awake));
   h.until("all groups are quiesced", () => awake() === 0);
   const outcomes = new Map<number, string>();
@@ -64,4 +70,25 @@ it("does not let groups that clients keep active starve the others (R20)", () =>
     h.run(10);
   }
   expect(outcomes.size).toBe(2 * requestWindow);
+});
+
+it.each([false, true])("confirms a burst of reads a window at a time, with lease: %s (R20)", (lease) => {
+  const { h, awake } = fixture();
+  const outcomes: string[] = [];
+  for (const group of groups)
+    h.host(1).read(group, { lease, timeoutMs: 60_000 }, ({ kind }) => outcomes.push(kind));
+  h.run(10);
+  expect(outcomes.length).toBeLessThanOrEqual(16);
+  expect(awake()).toBeLessThanOrEqual(requestWindow);
+  h.until("all reads have ended", () => outcomes.length === groups.length, 60_000);
+  expect(new Set(outcomes)).toEqual(new Set(["ready"]));
+});
+
+it("tolerates a longer silence on a node with thousands of groups (R20)", () => {
+  const h = new HostHarness({ nodes: 1 });
+  const liveness = new Liveness(h.clock, h.transport(1), defaultTiming);
+  liveness.setPeers(new Set([2]), () => undefined);
+  h.run(defaultTiming.electionMinMs + 1);
+  expect(liveness.check(10_000).lost).toEqual([]);
+  expect(liveness.check(1_000).lost).toEqual([2]);
 });

@@ -11,15 +11,22 @@ interface Place {
   isBusy: boolean;
 }
 
+/** The window's smallest size, and its growth per tick, as shares of `requestWindow`. */
+const shareMin = 1 / 4;
+const shareStep = 1 / 16;
+
 /**
  * Admission control for the groups that requests wake (R20). At most `requestWindow` of them are awake at a
  * time, and the others wait quiesced, in order of arrival. A group quiesces only after a prompt round trip,
- * so thousands that woke together would keep each other active with their heartbeats.
+ * so thousands that woke together would keep each other active with their heartbeats. The window therefore
+ * halves while its groups are slow, and grows while they are prompt (AIMD).
  */
 export class RequestWindow {
   readonly #parts: { readonly clock: Clock; readonly limits: HostLimits; readonly timing: HostTiming };
   readonly #places = new Map<Group, Place>();
   readonly #waiting = new Map<Group, Wake>();
+  #share = shareMin;
+  #halvedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(parts: { readonly clock: Clock; readonly limits: HostLimits; readonly timing: HostTiming }) {
     this.#parts = parts;
@@ -39,8 +46,18 @@ export class RequestWindow {
   tick(): void {
     if (this.#places.size === 0 && this.#waiting.size === 0) return;
     const nowMs = this.#parts.clock.nowMs();
-    for (const [group, place] of this.#places)
+    const { leaseMs } = this.#parts.timing;
+    let isSlow = false;
+    for (const [group, place] of this.#places) {
       if (this.#isDone(group, place, nowMs)) this.#places.delete(group);
+      else isSlow ||= !place.isBusy && group.hasWork && nowMs - place.sinceMs > leaseMs / 2;
+    }
+    if (this.#waiting.size === 0) return;
+    if (!isSlow) this.#share = Math.min(1, this.#share + shareStep);
+    else if (nowMs - this.#halvedAtMs > leaseMs) {
+      this.#share = Math.max(shareMin, this.#share / 2);
+      this.#halvedAtMs = nowMs;
+    }
     for (const [group, wake] of this.#waiting) {
       if (!this.#hasSpace) return;
       this.#waiting.delete(group);
@@ -49,7 +66,7 @@ export class RequestWindow {
   }
 
   get #hasSpace(): boolean {
-    return this.#places.size < this.#parts.limits.requestWindow;
+    return this.#places.size < this.#share * this.#parts.limits.requestWindow;
   }
 
   #admit(group: Group, wake: Wake): void {

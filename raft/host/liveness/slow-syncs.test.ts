@@ -32,3 +32,11 @@ describe("a disk compared with its peers (R39)", () => {
     expect(syncs.slow).toBe(false);
   });
 });
+
+it("does not blame the disk for a stalled event loop (R39)", () => {
+  const syncs = new SlowSyncs(100);
+  for (let sample = 0; sample < 5; sample++) syncs.sample(350, [1, 1], 200);
+  expect(syncs.slow).toBe(false);
+  for (let sample = 0; sample < 5; sample++) syncs.sample(900, [1, 1], 200);
+  expect(syncs.slow).toBe(true);
+});

@@ -25,10 +25,13 @@ export class SlowSyncs {
 
   /**
    * Records one sample.
-   * @param ownMs - this node's sync latency since the previous sample
+   * @param measuredMs - this node's sync latency since the previous sample
    * @param othersMs - the sync latencies of the nodes of its tier that share a group with this one
+   * @param stallMs - the longest delay of the event loop meanwhile. It delays both the start of a sync and
+   *   the notice of its end, and is no fault of the disk.
    */
-  sample(ownMs: number, othersMs: readonly number[]): void {
+  sample(measuredMs: number, othersMs: readonly number[], stallMs = 0): void {
+    const ownMs = measuredMs - 2 * stallMs;
     const median = [...othersMs].sort((a, b) => a - b)[(othersMs.length - 1) >> 1];
     // To recover, latency must fall below half the threshold.
     const margin = this.#slow ? 2 : 1;
