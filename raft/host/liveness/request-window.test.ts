@@ -65,7 +65,7 @@ it("does not make writes wait for groups that `leader` reads keep active (R20)",
 it("does not let groups that clients keep active starve the others (R20)", () => {
   const { h, outcomes, write } = fixture();
   const led = groups.filter((group) => h.leaderOf(group) === 1).slice(0, 2 * requestWindow);
-  for (let round = 0; round < 100; round++) {
+  for (let round = 0; round < 200; round++) {
     for (const group of led) write(group);
     h.run(10);
   }
