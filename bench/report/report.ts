@@ -188,8 +188,8 @@ function shardsTable(results: readonly ShardsResult[]): string {
     ["memory of nats-server (RSS), MiB", ({ natsResidentBytes }) => mebibytes(natsResidentBytes)],
     ["idle CPU of a node, % of a core", ({ nodeIdlePercent }) => formatNumber(nodeIdlePercent, 1)],
     ["idle CPU of nats-server, % of a core", ({ natsIdlePercent }) => formatNumber(natsIdlePercent, 1)],
-    ["a write to each idle shard at once, s", ({ bursts }) => formatNumber(bursts.write.ms / 1000, 2)],
-    ["a read of each idle shard at once, s", ({ bursts }) => formatNumber(bursts.read.ms / 1000, 2)],
+    ["a write to each idle shard, s", ({ bursts }) => formatNumber(bursts.write.ms / 1000, 2)],
+    ["a read of each idle shard, s", ({ bursts }) => formatNumber(bursts.read.ms / 1000, 2)],
     ["a scan over all idle shards, s", ({ bursts }) => formatNumber(bursts.scan.ms / 1000, 2)],
     [
       "failed calls of these three",
