@@ -2,7 +2,15 @@ import { placementGroup } from "#proto";
 import type { Clock } from "#runtime";
 import type { HostLimits, HostTiming } from "../config.ts";
 import type { Group } from "../group/group.ts";
+import type { Registry } from "../group/registry.ts";
 import type { Wake } from "./wake-queue.ts";
+
+interface RequestWindowParts {
+  readonly registry: Registry;
+  readonly clock: Clock;
+  readonly limits: HostLimits;
+  readonly timing: HostTiming;
+}
 
 interface Place {
   readonly sinceMs: number;
@@ -14,6 +22,8 @@ interface Place {
 /** The window's smallest size, and its growth per tick, as shares of `requestWindow`. */
 const shareMin = 1 / 4;
 const shareStep = 1 / 16;
+/** A node with up to this many windows of groups sustains them all awake, so a wait would only cost rate. */
+const unlimitedWindows = 4;
 
 /**
  * Admission control for the groups that requests wake (R20). At most `requestWindow` of them are awake at a
@@ -22,19 +32,21 @@ const shareStep = 1 / 16;
  * halves while its groups are slow, and grows while they are prompt (AIMD).
  */
 export class RequestWindow {
-  readonly #parts: { readonly clock: Clock; readonly limits: HostLimits; readonly timing: HostTiming };
+  readonly #parts: RequestWindowParts;
   readonly #places = new Map<Group, Place>();
   readonly #waiting = new Map<Group, Wake>();
   #share = shareMin;
   #halvedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(parts: { readonly clock: Clock; readonly limits: HostLimits; readonly timing: HostTiming }) {
+  constructor(parts: RequestWindowParts) {
     this.#parts = parts;
   }
 
   /** Runs `wake` now, unless the group is quiesced and must wait. Placement never waits. */
   request(group: Group, wake: Wake): void {
-    if (!group.quiesced || group.group === placementGroup) {
+    const { registry, limits } = this.#parts;
+    if (registry.size <= unlimitedWindows * limits.requestWindow) wake(group);
+    else if (!group.quiesced || group.group === placementGroup) {
       const place = this.#places.get(group);
       if (place !== undefined) place.isBusy = true;
       wake(group);
