@@ -132,7 +132,8 @@ export class Host implements GroupHost {
     const deadlineMs = this.#options.clock.nowMs() + options.timeoutMs;
     group.reads.add({ done, lease: options.lease, deadlineMs });
     // Heartbeats keep the lease, so only a `leader` read keeps its group active (R17).
-    if (options.lease) this.#parts.failover.requests.request(group, this.#enqueueWork);
+    const { requests } = this.#parts.failover;
+    if (options.lease && requests.admitsLease(group)) requests.request(group, this.#enqueueWork);
     else this.#parts.quiescing.enqueueRead(group);
   }
 

@@ -92,3 +92,13 @@ it("tolerates a longer silence on a node with thousands of groups (R20)", () => 
   expect(liveness.check(10_000).lost).toEqual([]);
   expect(liveness.check(1_000).lost).toEqual([2]);
 });
+
+it("does not make a write wait behind a burst of `leader` reads (R20)", () => {
+  const { h, outcomes, write } = fixture();
+  const [last = 0, ...others] = groups.filter((group) => h.leaderOf(group) === 1);
+  for (const group of others) h.host(1).read(group, { lease: true, timeoutMs: 60_000 }, () => {});
+  const startMs = h.clock.nowMs();
+  write(last);
+  h.until("the write has ended", () => outcomes.has(last));
+  expect(h.clock.nowMs() - startMs).toBeLessThan(200);
+});

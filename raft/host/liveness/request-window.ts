@@ -44,14 +44,23 @@ export class RequestWindow {
 
   /** Runs `wake` now, unless the group is quiesced and must wait. Placement never waits. */
   request(group: Group, wake: Wake): void {
-    const { registry, limits } = this.#parts;
-    if (registry.size <= unlimitedWindows * limits.requestWindow) wake(group);
+    if (this.#isUnlimited) wake(group);
     else if (!group.quiesced || group.group === placementGroup) {
       const place = this.#places.get(group);
       if (place !== undefined) place.isBusy = true;
       wake(group);
     } else if (this.#waiting.size === 0 && this.#hasSpace) this.#admit(group, wake);
     else this.#waiting.set(group, wake);
+  }
+
+  /**
+   * Whether a `leader` read may keep the group active. It holds a place far longer than a write, and can be
+   * confirmed without one, so it never waits and leaves half of the window to writes.
+   */
+  admitsLease(group: Group): boolean {
+    if (this.#isUnlimited || !group.quiesced) return true;
+    const size = this.#share * this.#parts.limits.requestWindow;
+    return this.#waiting.size === 0 && this.#places.size + 1 <= size / 2;
   }
 
   /** Frees places and admits waiting groups. Runs on every tick. */
@@ -75,6 +84,10 @@ export class RequestWindow {
       this.#waiting.delete(group);
       if (!group.closed && group.hasWork) this.#admit(group, wake);
     }
+  }
+
+  get #isUnlimited(): boolean {
+    return this.#parts.registry.size <= unlimitedWindows * this.#parts.limits.requestWindow;
   }
 
   get #hasSpace(): boolean {
