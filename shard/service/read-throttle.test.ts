@@ -4,6 +4,17 @@ import { pageLimits, ReadThrottle } from "./read-throttle.ts";
 
 const largeBytes = 6 * 1024 * 1024;
 
+it("runs no queued read after its node has closed the engine", () => {
+  const clock = new VirtualClock();
+  const throttle = new ReadThrottle(clock);
+  let reads = 0;
+  throttle.spend(largeBytes);
+  throttle.enqueue(1_000, () => reads++);
+  throttle.close();
+  clock.advance(1);
+  expect(reads).toBe(0);
+});
+
 it("R13: one large value is read per event loop iteration, alternating between the newest and oldest request", () => {
   const clock = new VirtualClock();
   const throttle = new ReadThrottle(clock);

@@ -64,6 +64,11 @@ export class ReadThrottle {
     if (this.#queue.length > queuedMax) this.#queue.shift();
   }
 
+  /** Drops the queued reads, which must not reach the engine after it has closed. */
+  close(): void {
+    this.#queue.length = 0;
+  }
+
   #drainAfter(iterations: number): void {
     this.#clock.soon(() => (iterations > 1 ? this.#drainAfter(iterations - 1) : this.#drain()));
   }

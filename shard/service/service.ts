@@ -99,6 +99,7 @@ export class ShardService implements StateMachineFactory {
   #proposer: Proposer | undefined;
   #changes: ChangesHandler | undefined;
   #dumps: DumpHandler | undefined;
+  #throttles: readonly ReadThrottle[] = [];
   #reportDetached: ShardEvents["leaseLeft"] | undefined;
   #clockBad = false;
   #draining = false;
@@ -162,20 +163,17 @@ export class ShardService implements StateMachineFactory {
     };
     const writes = new WriteHandler(host, this.#shards, gate, clock, this.locking);
     const readThrottle = new ReadThrottle(clock);
+    const versionThrottle = new ReadThrottle(clock, pageLimits);
+    const scanThrottle = new ReadThrottle(clock, pageLimits);
+    this.#throttles = [readThrottle, versionThrottle, scanThrottle];
     const overdue = new OverdueReads(clock, this.#expiry, () => clusterVersion() >= watermarkSince);
     this.pastReads = new PastReads(host, this.#shards, clock, (group, floorMicros, done) =>
       this.#proposeMaintenance(group, floorProposal(floorMicros), done),
     );
     const delays = { overdue, locks: this.locking.reads, past: this.pastReads };
-    const versions = new VersionsHandler(
-      host,
-      engine,
-      this.#shards,
-      new ReadThrottle(clock, pageLimits),
-      delays,
-    );
+    const versions = new VersionsHandler(host, engine, this.#shards, versionThrottle, delays);
     const reads = new GetHandler(host, engine, this.#shards, readThrottle, delays);
-    const scans = new ScanHandler(host, engine, this.#shards, new ReadThrottle(clock, pageLimits), delays);
+    const scans = new ScanHandler(host, engine, this.#shards, scanThrottle, delays);
     scans.order = this.#options.keyOrder;
     const dumps = new DumpHandler(host, engine, this.#shards, readThrottle, delays, clock);
     this.#dumps = dumps;
@@ -217,6 +215,7 @@ export class ShardService implements StateMachineFactory {
     this.locking.settler.close();
     this.#changes?.close();
     this.#dumps?.close();
+    for (const throttle of this.#throttles) throttle.close();
   }
 
   make(group: GroupId, replica: ReplicaId): StateMachine | undefined {
