@@ -124,7 +124,7 @@ export class Router {
   /** The listeners admit each request of a client here, before they call this router. */
   readonly accounts: Accounts;
   readonly rates: RateLimits;
-  /** Scans and listings pass it within this router, and batches before they call it (R91). */
+  /** Scans and listings pass it within this router, and batches before they call it (R90). */
   readonly largeReads: ReadAdmission;
   /** The keys of the requests, for `/v1/top`. */
   readonly traffic: KeyTraffic;
@@ -459,7 +459,7 @@ export class Router {
   }
 
   /**
-   * Starts an admitted page in its turn (R91). It keeps its place until `done` has formatted the response.
+   * Starts an admitted page in its turn (R90). It keeps its place until `done` has formatted the response.
    */
   #queue<Outcome>(
     subject: string,

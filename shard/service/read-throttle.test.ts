@@ -49,7 +49,7 @@ it("R41: a full queue drops its oldest read", () => {
   expect([served.size, served.has(0)]).toEqual([10_000, false]);
 });
 
-it("R91: a queue of pages is backed up while its oldest read has waited for more than a second", () => {
+it("R90: a queue of pages is backed up while its oldest read has waited for more than a second", () => {
   const clock = new VirtualClock();
   const [pages, values] = [new ReadThrottle(clock, pageLimits), new ReadThrottle(clock)];
   for (const throttle of [pages, values]) throttle.enqueue(5_000, () => {});

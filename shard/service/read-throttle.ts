@@ -5,7 +5,7 @@ interface ThrottleLimits {
   readonly bytesPerIteration: number;
   /** The iterations until the budget is renewed. An empty one costs microseconds. */
   readonly iterations: number;
-  /** While a read has waited for longer, new ones are rejected (R91). */
+  /** While a read has waited for longer, new ones are rejected (R90). */
   readonly waitMsMax: number;
 }
 

@@ -170,7 +170,7 @@ it.each([
   { slots: 256, limit: 100, valueBytes: 1, rows: 100, readPerSent: 6 },
   { slots: 16, limit: 700, valueBytes: 1, rows: 700, readPerSent: 1.3 },
   { slots: 16, limit: 87, valueBytes: 16_000, rows: 6, readPerSent: 4 },
-])("R91: a page of $rows rows from $slots slots is full, and reads little more", (page) => {
+])("R90: a page of $rows rows from $slots slots is full, and reads little more", (page) => {
   const { slots, limit, valueBytes } = page;
   const count = valueBytes === 1 ? 10_000 : 300;
   const present = Array.from({ length: count }, (_, i) => encodeKey(Buffer.from(`k${i}`), "hash", slots));

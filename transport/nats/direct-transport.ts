@@ -15,7 +15,7 @@ interface DirectOptions extends ConnectionOptions {
 /** All plain sockets read into this buffer, and each read is consumed before the next. */
 const readBuffer = Buffer.allocUnsafeSlow(64 * 1024);
 
-/** Connects like the client's own `connect`, but passes all messages to `onMessage` (ADR 62). */
+/** Connects like the client's own `connect`, but passes all messages to `onMessage` (ADR 61). */
 export async function connectDirect(options: DirectOptions): Promise<NatsConnectionImpl> {
   if ([options.servers ?? []].flat().some((url) => /^wss?:\/\//.test(url)))
     throw errors.InvalidArgumentError.format("servers", "cannot be WebSocket URLs");

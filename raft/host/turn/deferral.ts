@@ -55,7 +55,7 @@ interface DeferralParts {
 }
 
 /**
- * Defers the messages that a quorum does not need (ADR 65). A leader with two followers sends each append and
+ * Defers the messages that a quorum does not need (ADR 62). A leader with two followers sends each append and
  * each read confirmation to the faster one. The other gets the appends in one batch at the next tick, and the
  * confirmation not at all. If the first does not respond within `hedgeMs`, the other gets both.
  *

@@ -166,7 +166,7 @@ class Batch {
     });
   }
 
-  /** Starts a batch of gets. It waits like a scan if the last one under the same prefix was large (R91). */
+  /** Starts a batch of gets. It waits like a scan if the last one under the same prefix was large (R90). */
   startInTurn(): void {
     const { exchange, operations, keyspace, timeoutMs } = this.#request;
     const first = operations[0]?.op;

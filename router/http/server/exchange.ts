@@ -222,7 +222,7 @@ export abstract class Exchange implements AccountedRequest {
     return false;
   }
 
-  /** Whether the client has disconnected, or has closed its side, which looks the same (R91). */
+  /** Whether the client has disconnected, or has closed its side, which looks the same (R90). */
   hasClientEnded(): boolean {
     return this.isDisconnected;
   }

@@ -104,7 +104,7 @@ describe("a range delete", () => {
   });
 });
 
-describe("R91: a large range delete", () => {
+describe("R90: a large range delete", () => {
   /** Deletes one round of 576 keys, in 8 commands. @param commandMs - how long each command takes */
   function deleteRound(commandMs: (command: number) => number, timeoutMs = 10_000) {
     const keys = new Keys(...Array.from({ length: 576 }, (_, i) => `k${1_000 + i}`));

@@ -19,7 +19,7 @@ const page = {
 } as const;
 /**
  * The keys in flight. Replicas apply a command without yielding, and other requests wait behind all that are
- * committed together, so a delete sends about one command at a time (R91).
+ * committed together, so a delete sends about one command at a time (R90).
  */
 const windowKeys = 128;
 const commandKeysMax = 72;

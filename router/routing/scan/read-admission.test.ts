@@ -77,7 +77,7 @@ class Scanned extends Fixture {
   }
 }
 
-describe("R91: large reads", () => {
+describe("R90: large reads", () => {
   it("serve 200 clients as many pages as 8, read no page in vain, and reject the rest as retryable", () => {
     const [few, many] = [8, 200].map((clients) => {
       const fixture = new Scanned();

@@ -55,7 +55,7 @@ export function subjectOf(kind: "scan" | "versions" | "batch", keyspace: string,
 }
 
 /**
- * Admission control for reads of many rows (R91, ADR 61). A page needs a response from each of its shards, so
+ * Admission control for reads of many rows (R90, ADR 60). A page needs a response from each of its shards, so
  * if all pages of an overload ran together, each would get some responses and then time out. A few therefore
  * run at full speed, and the others wait here, where they cost nothing.
  *

@@ -119,7 +119,7 @@ export class InitialState {
   }
 }
 
-/** The read of one page of an initial state, in its turn among those of all watches (R91). */
+/** The read of one page of an initial state, in its turn among those of all watches (R90). */
 export class InitialPage {
   readonly #owner: PageOwner;
   readonly #params: PageParams;
