@@ -30,9 +30,9 @@ import { measureRedis, type RedisTarget, redisReport } from "./scenarios/redis.t
 import { measureReshape } from "./scenarios/reshape/measure.ts";
 import { reshapeReport } from "./scenarios/reshape/report.ts";
 import { measureScale, scaleReport, shardsFor } from "./scenarios/scale.ts";
+import { measureScans, scansReport } from "./scenarios/scans.ts";
 import { measureService, type ServiceSample } from "./scenarios/service/measure.ts";
 import { serviceReport } from "./scenarios/service/report.ts";
-import { measureScans, scansReport } from "./scenarios/scans.ts";
 import { measureShards, type ShardsResult } from "./scenarios/shards.ts";
 import { measureIdleOpenings, measureSnapshotsUnderLoad, snapshotsReport } from "./scenarios/snapshots.ts";
 import { measureSpace, spaceReport } from "./scenarios/space.ts";
