@@ -81,7 +81,7 @@ export class ApiService implements Service {
       key: (exchange, body) => this.keys.serve(exchange, body),
       batch: (exchange, body) => batch.serve(exchange, body),
       txn: (exchange, body) => transaction.serve(exchange, body),
-      reservations: (exchange, body) => serveReservation(exchange, body, router),
+      reservations: (exchange, body) => serveReservation(exchange, body, router, cache),
       routes: (exchange) => serveRouteTable(exchange, cache),
       multiplex: (exchange, body) => multiplex.serve(exchange, body),
       watch: (exchange) => this.#watch.serve(exchange),

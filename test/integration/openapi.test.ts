@@ -156,6 +156,10 @@ const provocations: Readonly<Record<string, (operation: DocumentedOperation) => 
     if (path === "/v1/admin/standby/changes") return undefined;
     if (path === "/v1/snapshots") return json(path, { keyspaces: ["nowhere"] });
     if (path === "/v1/txn") return json(path, { if: [{ keyspace: "nowhere", key: "k", exists: true }] });
+    if (path.endsWith("/reservations")) {
+      const keys = [{ keyspace: "nowhere", key: "k" }];
+      return json(example(operation).path, { id: "0123456789abcdef", keys, ttl: "1s" });
+    }
     const since = path.endsWith("/undo") ? { since: "2026-01-01T00:00:00Z" } : {};
     return example(operation, { keyspace: "nowhere", name: "nowhere", ...since });
   },

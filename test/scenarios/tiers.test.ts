@@ -7,7 +7,7 @@ it("shards change tier under load while nodes lose power and placement's leader 
     nodes: 6,
     shards: 2,
     partition: "range",
-    faultMs: 6000,
+    faultMs: 8000,
     clients: 2,
     thinkMsMax: 150,
     timing: { ...calmPlan().timing, tickMs: 50, heartbeatMs: 100, electionMinMs: 400, electionMaxMs: 600 },

@@ -7,7 +7,10 @@ import { parseJsonObject } from "../request/json-body.ts";
 import { readReservation } from "../request/reservation.ts";
 import type { ServerExchange } from "../server/server-exchange.ts";
 import type { Backend } from "../server/service.ts";
+import { problemOf } from "./failures.ts";
 import { resultFields } from "./results.ts";
+
+type Router = Pick<Backend["router"], "read" | "reservations">;
 
 /** A larger value is left to a GET, whose response counts against the limit on unread ones (R41). */
 const valueBytesMax = 16 * 1024;
@@ -20,12 +23,30 @@ const valueBytesMax = 16 * 1024;
 export function serveReservation(
   exchange: ServerExchange,
   body: Uint8Array,
-  router: Pick<Backend["router"], "read" | "reservations">,
+  router: Router,
+  cache: Pick<Backend["cache"], "keyspace">,
 ): void {
   const { keyspace, timeoutMs } = readRequest(exchange);
   rejectConditions(exchange.headers);
   requireType(exchange, "application/json");
-  const { reads, ...intent } = readReservation(parseJsonObject(exchange, body), keyspace, exchange.grant);
+  const reservation = readReservation(parseJsonObject(exchange, body), keyspace, exchange.grant);
+  const proceed = (): void => reserve(exchange, router, reservation, keyspace, timeoutMs);
+  const unknown = reservation.keys.find((one) => cache.keyspace(one.keyspace ?? keyspace) === undefined);
+  if (unknown === undefined) return proceed();
+  // The keyspace may be newer than this router's routes. A read waits for them.
+  const target = { keyspace: unknown.keyspace ?? keyspace, key: unknown.key };
+  router.read({ ...target, consistency: "stale", timeoutMs: timeoutMs / 4 }, (found) =>
+    found.kind === "failed" ? exchange.fail(problemOf(found, "")) : proceed(),
+  );
+}
+
+function reserve(
+  exchange: ServerExchange,
+  router: Router,
+  { reads, ...intent }: ReturnType<typeof readReservation>,
+  keyspace: string,
+  timeoutMs: number,
+): void {
   const { id, keys, ttlMs } = intent;
   const request = { ...intent, keyspace, timeoutMs };
   if (keys.length === 0)
