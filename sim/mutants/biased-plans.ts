@@ -149,12 +149,18 @@ export const withStaleLeaders: Bias = all(
   withFaults(every(1800, 100, 3, () => ({ kind: "isolate", forMs: 1500, target: leader }))),
 );
 
-export const withIdleLeadersPaused: Bias = all(
-  quickElections,
-  withFaults(every(700, 100, 2, () => ({ kind: "pause", forMs: 600, target: leader }))),
-);
+function withPausesOfLeaders(count: number): Bias {
+  const pauses = every(700, 100, count, () => ({ kind: "pause", forMs: 600, target: leader }));
+  return all(quickElections, withFaults(pauses));
+}
 
-export const withLeadersPaused: Bias = all(withIdleLeadersPaused, neverQuiescing);
+export const withLeadersPaused: Bias = all(withPausesOfLeaders(2), neverQuiescing);
+
+/** Few writes, so that most pauses find the group quiesced. */
+export const withIdleLeadersPaused: Bias = all(
+  withPausesOfLeaders(12),
+  using({ keys: 1, thinkMsMax: 100, callTimeoutMs: 100, mix: { ...noCalls, put: 1, get: 6 } }),
+);
 
 /** Followers time out together, and so campaign in the same term. */
 export const withSplitVotes: Bias = all(

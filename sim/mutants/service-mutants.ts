@@ -56,10 +56,7 @@ export const serviceMutants: readonly Mutant[] = [
   {
     name: "quiesced-leader-reads-alone",
     about: "R18, R20: a quiesced leader serves a read without confirming it with a follower",
-    plan: all(
-      withIdleLeadersPaused,
-      using({ keys: 1, thinkMsMax: 100, mix: { ...noCalls, put: 1, get: 6 } }),
-    ),
+    plan: withIdleLeadersPaused,
     node: readsAloneWhileQuiesced,
   },
   {
