@@ -14,7 +14,7 @@ import { openSnapshot, type Snapshot, type SnapshotOptions } from "./reads/snaps
 import { runCallback } from "./transactions/run.ts";
 import type { Tx, TxOptions } from "./transactions/types.ts";
 import { TypedKeys } from "./typed-keys.ts";
-import { anyValue, bytes, type Codec } from "./values/codec.ts";
+import { anyValue, bytes } from "./values/codec.ts";
 
 export type { Addresses, KvorumOptions };
 
@@ -65,16 +65,6 @@ export class Kvorum extends TypedKeys<Value> {
     const options = { ...this.#options, keyspace: name };
     callers.set(options, this.#space.caller);
     return new Kvorum(options);
-  }
-
-  /**
-   * Returns a view of the keys that start with `prefix`. Keys are passed and returned without the prefix. A
-   * codec gives the values a type: `kv.at("users/", json(User))`.
-   */
-  at(prefix: string): Keys<Value>;
-  at<T>(prefix: string, codec: Codec<T>): Keys<T>;
-  at(prefix: string, codec: Codec<Value> = anyValue): Keys<Value> {
-    return new TypedKeys(this.#space, prefix, codec);
   }
 
   /**
@@ -140,6 +130,6 @@ export class Kvorum extends TypedKeys<Value> {
    * @throws KvorumError `conflict` if the lock is still held after `wait`
    */
   lock(key: Key, options: LockOptions): Promise<Lock> {
-    return acquireLock(this.#space.caller, this, key, options);
+    return acquireLock(this.#space.caller, this, this.#options.keyspace ?? "default", key, options);
   }
 }

@@ -24,6 +24,7 @@ export type {
   Keys,
   Lease,
   LeaseOptions,
+  Listing,
   Live,
   LiveOptions,
   Lock,

@@ -13,6 +13,7 @@ import type {
   KeepTtl,
   Key,
   Keys,
+  Listing,
   Live,
   LiveOptions,
   OnInvalid,
@@ -63,6 +64,12 @@ export class TypedKeys<T> implements Keys<T> {
     this.#space = space;
     this.#codec = codec;
     this.#prefix = new KeyPrefix(prefix);
+  }
+
+  at(prefix: string): Keys<T>;
+  at<U>(prefix: string, codec: Codec<U>): Keys<U>;
+  at(prefix: string, codec: Codec<T> = this.#codec): Keys<T> {
+    return new TypedKeys(this.#space, this.#prefix.text + prefix, codec);
   }
 
   async get(key: Key, options: Read = {}): Promise<Entry<T> | null> {
@@ -166,8 +173,15 @@ export class TypedKeys<T> implements Keys<T> {
     );
   }
 
+  async count(range: Range, options?: Read): Promise<number> {
+    let count = 0;
+    for await (const { entries } of this.scan(range, { ...options, keysOnly: true }).pages())
+      count += entries.length;
+    return count;
+  }
+
   /** The checks have made `keys` a range, and each `Date` a string. */
-  history(keys: Key | Range, options: HistoryOptions = {}): AsyncIterable<Version<T>> {
+  history(keys: Key | Range, options: HistoryOptions = {}): Listing<Version<T>> {
     const { caller, path } = this.#space;
     const { since, until, by, action, type, order } = options;
     const query = { since, until, by, action, type, order } as Query;

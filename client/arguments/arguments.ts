@@ -307,9 +307,12 @@ export const incrementOptions: Check = writing(incrementing);
 
 type Methods = { readonly [Kind in "throwing" | "rejecting"]: Record<string, Record<string, Check>> };
 
+const at = { prefix: string, codec };
+
 /** The methods of `Keys`. */
 export const keysMethods: Methods = {
   throwing: {
+    at,
     scan: { range, options: reading({ ...scanning, ...read }) },
     history: { keys: keyOrRange, options: reading(listing) },
     watch: { range: ranges, options: reading(watching) },
@@ -317,6 +320,7 @@ export const keysMethods: Methods = {
   rejecting: {
     get: { key, options: reading(read) },
     getMany: { keys: listOf(key), options: reading({ ...read, onInvalid }) },
+    count: { range, options: reading(read) },
     put: { key, value, options: writing({ ...call, ...lifetime, ...conditional }) },
     delete: { key, options: writing({ ...call, ...deleting, ...conditional, purge: flag }) },
     increment: { key, by, options: writing({ ...call, ...incrementing }) },
@@ -350,23 +354,37 @@ const transaction = fields(
   },
 );
 
-export const viewMethods: Methods["throwing"] = { keyspace: { name }, at: { prefix: string, codec } };
+const keyspace = { name };
+
+/** The methods that `Tx` adds to `TxKeys`. */
+export const txRootMethods: Methods["throwing"] = {
+  keyspace,
+  guard: {
+    held: (given, own, warn) => (fieldOf(given, "fence") ? given : lease(given, own, warn)),
+  },
+};
 
 /** The methods of `TxKeys`. Those without options reject a condition there, which they would ignore. */
 export const txMethods: Methods = {
   throwing: {
+    at,
     scan: { range, options: reading({ reverse: flag, limit: limit(), onInvalid }) },
     put: { key, value, options: writing(lifetime) },
     delete: { key, options: writing(deleting) },
     increment: { key, by, options: incrementOptions },
   },
-  rejecting: { get: { key, options: reading({}) } },
+  rejecting: {
+    get: { key, options: reading({}) },
+    getMany: { keys: listOf(key), options: reading({ onInvalid }) },
+    update: { key, change: callback, options: writing(lifetime) },
+  },
 };
 
 /** The methods of `SnapshotKeys`. */
 export const snapshotMethods: Methods = {
-  throwing: { scan: { range, options: reading(scanning) } },
+  throwing: { at, scan: { range, options: reading(scanning) } },
   rejecting: {
+    count: { range, options: reading(call) },
     get: { key, options: reading(call) },
     getMany: { keys: listOf(key), options: reading({ ...call, onInvalid }) },
   },
@@ -374,7 +392,7 @@ export const snapshotMethods: Methods = {
 
 /** The methods that `Kvorum` adds to `Keys`. */
 export const clientMethods: Methods = {
-  throwing: viewMethods,
+  throwing: { keyspace },
   rejecting: {
     batch: { operations, options: writing(read) },
     txn: { transaction, options: callOptions },

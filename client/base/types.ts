@@ -35,6 +35,15 @@ type Plain<V> = V extends Json
       ? { [Name in keyof V]: Plain<V[Name]> | Extract<V[Name], undefined> }
       : never;
 
+/** Converts values of type `T` to and from their stored form. Its exceptions reach the caller unchanged. */
+export interface Codec<T> {
+  /** Stored with each value. */
+  readonly contentType: string;
+  encode(value: T): string | Uint8Array | Promise<string | Uint8Array>;
+  /** @param contentType - the content type that the value was stored with, possibly by another client */
+  decode(bytes: Uint8Array, contentType: string): T | Promise<T>;
+}
+
 /** A number of milliseconds, or a string with a unit, such as `"30s"`. */
 export type Duration = number | `${number}${"ms" | "s" | "m" | "h" | "d"}`;
 
@@ -189,8 +198,14 @@ export interface Page<T> {
   readonly cursor: string | null;
 }
 
-/** Entries in key order, fetched lazily. The call's timeout applies to each page. */
-export interface Scan<T> extends AsyncIterable<Entry<T>> {
+/** Items that are fetched lazily, page by page. The call's timeout applies to each page. */
+export interface Listing<Item> extends AsyncIterable<Item> {
+  /** Fetches all items. Set a `limit` unless they are known to fit in memory. */
+  toArray(): Promise<Item[]>;
+}
+
+/** Entries in key order. */
+export interface Scan<T> extends Listing<Entry<T>> {
   pages(): AsyncIterable<Page<T>>;
 }
 
@@ -327,6 +342,8 @@ export interface LockOptions extends Call {
 
 /** A lock, held exclusively until `lost` is aborted. It keeps the process alive until it is released. */
 export interface Lock extends AsyncDisposable {
+  readonly keyspace: string;
+  readonly key: Key;
   /**
    * Fencing token, which increases with each holder. The protected resource should reject a token below the
    * highest that it has seen, because a paused process may not know yet that it has lost the lock.
@@ -348,7 +365,7 @@ export interface Lease extends AsyncDisposable {
   readonly id: string;
   /**
    * Aborted before the lease can have expired, and at the next renewal after another process has revoked it.
-   * The reason says why. A paused process learns this late, so guard important writes with `when.lease`.
+   * The reason says why. A paused process learns this late, so guard important writes with `tx.guard`.
    */
   readonly lost: AbortSignal;
   /**
@@ -363,6 +380,13 @@ export interface Lease extends AsyncDisposable {
  * gives `bad_parameter`.
  */
 export interface Keys<T> {
+  /**
+   * Returns a view of the keys that start with `prefix`. Keys are passed and returned without the prefix. A
+   * codec gives the values a type: `kv.at("users/", json(User))`. The view of a view appends its prefix, and
+   * inherits the codec by default.
+   */
+  at(prefix: string): Keys<T>;
+  at<U>(prefix: string, codec: Codec<U>): Keys<U>;
   /** Reads a key. @returns null if the key is absent */
   get(key: Key, options?: Read): Promise<Entry<T> | null>;
   /**
@@ -412,10 +436,15 @@ export interface Keys<T> {
   /** Iterates over a range in key order. */
   scan(range: Range, options?: ScanOptions): Scan<T>;
   /**
+   * Counts the keys of a range. Like a scan, it is exact at one instant only with `at` or a snapshot. The
+   * timeout applies to each request.
+   */
+  count(range: Range, options?: Read): Promise<number>;
+  /**
    * Iterates over the changes of a key or a range, newest first. The timeout applies to each page.
    * @throws KvorumError `compacted` if the keyspace keeps no key history, or `until` is before its window
    */
-  history(keys: Key | Range, options?: HistoryOptions): AsyncIterable<Version<T>>;
+  history(keys: Key | Range, options?: HistoryOptions): Listing<Version<T>>;
   /**
    * Deletes all keys in a range; `{ all: true }` deletes every key. This is not atomic: a key that is written
    * meanwhile may or may not survive.

@@ -1,4 +1,5 @@
 import { msOf } from "../arguments/duration.ts";
+import type { KvorumError } from "../base/errors.ts";
 import type { Call, Key, Keys, Lock, LockOptions, Value } from "../base/types.ts";
 import { atMost, sleep } from "../base/within.ts";
 import type { Caller } from "../calls/caller.ts";
@@ -11,6 +12,7 @@ const pollMs = 1_000;
 export async function acquireLock(
   caller: Caller,
   keys: Keys<Value>,
+  keyspace: string,
   key: Key,
   { ttl, wait, value = "", ...call }: LockOptions,
 ): Promise<Lock> {
@@ -21,7 +23,27 @@ export async function acquireLock(
   for (;;) {
     const startMs = nowMs();
     const taken = await keys.put(key, value, { ...call, timeout, ttl: ttlMs, ifAbsent: true });
-    if (taken.ok) return new HeldLock(caller, keys, key, taken.revision, ttlMs, startMs);
+    if (taken.ok) {
+      const fence = taken.revision;
+      const renewal = new Renewal(caller.seams, ttlMs, startMs, async (options) => {
+        const { ok } = await keys.touch(key, ttlMs, { ...options, ifRevision: fence });
+        if (!ok) throw lockLost();
+      });
+      const release = async (): Promise<void> => {
+        renewal.stop("the lock was released");
+        await keys.delete(key, { ifRevision: fence, timeout: ttlMs }).catch(() => {});
+      };
+      return {
+        keyspace,
+        key,
+        fence,
+        get lost() {
+          return renewal.lost;
+        },
+        release,
+        [Symbol.asyncDispose]: release,
+      };
+    }
     if (nowMs() >= endMs) {
       throw conflict(`the lock has been held since revision ${taken.current}`);
     }
@@ -56,36 +78,6 @@ async function untilRemoved(keys: Keys<Value>, key: Key, options: Call): Promise
   }
 }
 
-class HeldLock implements Lock {
-  declare readonly fence: number;
-  readonly #keys: Keys<Value>;
-  readonly #key: Key;
-  readonly #ttlMs: number;
-  readonly #renewal: Renewal;
-
-  /** @param startMs - when the lock was requested; its TTL started no earlier */
-  constructor(caller: Caller, keys: Keys<Value>, key: Key, fence: number, ttlMs: number, startMs: number) {
-    this.#keys = keys;
-    this.#key = key;
-    this.fence = fence;
-    this.#ttlMs = ttlMs;
-    this.#renewal = new Renewal(caller.seams, ttlMs, startMs, async (call) => {
-      const { ok } = await keys.touch(key, ttlMs, { ...call, ifRevision: fence });
-      if (!ok) throw conflict("the lock was lost: it expired or was deleted");
-    });
-  }
-
-  get lost(): AbortSignal {
-    return this.#renewal.lost;
-  }
-
-  async release(): Promise<void> {
-    this.#renewal.stop("the lock was released");
-    const options = { ifRevision: this.fence, timeout: this.#ttlMs };
-    await this.#keys.delete(this.#key, options).catch(() => {});
-  }
-
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.release();
-  }
+export function lockLost(): KvorumError {
+  return conflict("the lock was lost: it expired or was deleted");
 }

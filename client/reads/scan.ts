@@ -1,4 +1,4 @@
-import type { Call, ScanOptions } from "../base/types.ts";
+import type { Call, Listing, ScanOptions } from "../base/types.ts";
 import type { Caller, Query } from "../calls/caller.ts";
 import { callJson } from "../calls/space.ts";
 import type { JsonBytes } from "../values/bytes.ts";
@@ -16,7 +16,7 @@ type Reader<E> = (item: ScannedItem) => E | Promise<E | null>;
 type PageOptions = Call & Pick<ScanOptions, "cursor" | "limit">;
 
 /** A paginated scan or history. Each page is a separate call, which any node can serve. */
-export class Pages<E> {
+export class Pages<E> implements Listing<E> {
   readonly #caller: Caller;
   readonly #path: string;
   readonly #query: Query;
@@ -50,4 +50,14 @@ export class Pages<E> {
   async *[Symbol.asyncIterator](): AsyncGenerator<E> {
     for await (const { entries } of this.pages()) yield* entries;
   }
+
+  toArray(): Promise<E[]> {
+    return arrayOf(this);
+  }
+}
+
+export async function arrayOf<E>(items: AsyncIterable<E>): Promise<E[]> {
+  const list: E[] = [];
+  for await (const item of items) list.push(item);
+  return list;
 }

@@ -19,7 +19,7 @@ import type { Caller } from "../calls/caller.ts";
 import { callJson } from "../calls/space.ts";
 import { boundsOf, isEmpty } from "../values/bounds.ts";
 import { toJson } from "../values/bytes.ts";
-import { anyValue, type Codec } from "../values/codec.ts";
+import type { Codec } from "../values/codec.ts";
 
 export interface SnapshotOptions extends Call {
   /** The keyspaces to cover. Default: the client's. */
@@ -36,6 +36,10 @@ type SnapshotScanOptions = Omit<ScanOptions, "consistency" | "at">;
 
 /** Reads keys as they were at a snapshot. Each method throws `snapshot_gone` once it is closed or expired. */
 export interface SnapshotKeys<T> {
+  /** Like `Keys.at`. */
+  at(prefix: string): SnapshotKeys<T>;
+  at<U>(prefix: string, codec: Codec<U>): SnapshotKeys<U>;
+  count(range: Range, options?: Call): Promise<number>;
   get(key: Key, options?: Call): Promise<Entry<T> | null>;
   getMany<const K extends readonly Key[]>(
     keys: K,
@@ -46,11 +50,7 @@ export interface SnapshotKeys<T> {
 }
 
 /** One keyspace at a snapshot. */
-export interface SnapshotKeyspace extends SnapshotKeys<Value> {
-  /** Like `Kvorum.at`. */
-  at(prefix: string): SnapshotKeys<Value>;
-  at<T>(prefix: string, codec: Codec<T>): SnapshotKeys<T>;
-}
+export interface SnapshotKeyspace extends SnapshotKeys<Value> {}
 
 /**
  * The state of all shards at one point in time. It renews itself until it is closed or the program drops it,
@@ -66,8 +66,7 @@ export interface Snapshot extends SnapshotKeyspace, AsyncDisposable {
 }
 
 /** The part of `Kvorum` that a snapshot reads through. */
-interface Keyspace {
-  at<T>(prefix: string, codec: Codec<T>): Keys<T>;
+interface Keyspace extends Keys<Value> {
   keyspace(name: string): Keyspace;
 }
 
@@ -95,8 +94,8 @@ export async function openSnapshot(
     control.abort();
     await caller.call({ method: "DELETE", path: `/v1/snapshots/${held.snapshot}` }).catch(() => {});
   };
-  const keyspace = (other: string): SnapshotKeyspace => keyspaceAt(own.keyspace(other), held, caller);
-  return { ...keyspaceAt(own, held, caller), id, keyspace, close, [Symbol.asyncDispose]: close };
+  const keyspace = (other: string): SnapshotKeyspace => keysAt(own.keyspace(other), held, caller);
+  return { ...keysAt(own, held, caller), id, keyspace, close, [Symbol.asyncDispose]: close };
 }
 
 /**
@@ -155,20 +154,18 @@ async function keepOpen(
   }
 }
 
-function keyspaceAt(keyspace: Keyspace, consistency: Held, { seams }: Caller): SnapshotKeyspace {
-  const at = <T>(prefix: string, codec = anyValue as Codec<T>): SnapshotKeys<T> => {
-    const keys = keyspace.at(prefix, codec);
-    const scan = (range: Range, options?: SnapshotScanOptions) => {
-      const pages = keys.scan(range, { ...options, consistency });
-      heldByScans.set(pages, consistency);
-      return pages;
-    };
-    const reads: SnapshotKeys<T> = {
-      get: (key, options) => keys.get(key, { ...options, consistency }),
-      getMany: (many, options) => keys.getMany(many, { ...options, consistency }),
-      scan: scan as SnapshotKeys<T>["scan"],
-    };
-    return addChecks(reads, "snapshot.", () => seams.warn, snapshotMethods);
+function keysAt<T>(keys: Keys<T>, consistency: Held, caller: Caller): SnapshotKeys<T> {
+  const scan = (range: Range, options?: SnapshotScanOptions) => {
+    const pages = keys.scan(range, { ...options, consistency });
+    heldByScans.set(pages, consistency);
+    return pages;
   };
-  return { ...at<Value>(""), at };
+  const reads: SnapshotKeys<T> = {
+    at: (...view: [string]) => keysAt(keys.at(...view), consistency, caller),
+    get: (key, options) => keys.get(key, { ...options, consistency }),
+    getMany: (many, options) => keys.getMany(many, { ...options, consistency }),
+    count: (range, options) => keys.count(range, { ...options, consistency }),
+    scan: scan as SnapshotKeys<T>["scan"],
+  };
+  return addChecks(reads, "snapshot.", () => caller.seams.warn, snapshotMethods);
 }

@@ -67,7 +67,10 @@ const lifetime = { ttl, keepTtl: flag, lease };
 const scanning = { ...call, reverse: flag, limit: integer, cursor: string, keysOnly: flag, onInvalid: hint };
 const operations = [required("object", op.get("k"))];
 
+const at = { prefix, codec };
 const keys = {
+  at,
+  count: { range, options: read },
   get: { key, options: read },
   getMany: { keys: [key], options: { ...read, onInvalid: hint } },
   put: { key, value, options: { ...write, ...lifetime, ...condition } },
@@ -95,6 +98,9 @@ const keys = {
   live: { range, options: { ...call, consistent: flag, onInvalid: hint } },
 };
 const txKeys = {
+  at,
+  getMany: { keys: [key], options: { onInvalid: hint } },
+  update: { key, change: callback, options: lifetime },
   get: { key },
   scan: { range, options: { reverse: flag, limit: integer, onInvalid: hint } },
   put: { key, value, options: lifetime },
@@ -102,11 +108,13 @@ const txKeys = {
   increment: { key, by: integer, options: { ttl } },
 };
 const snapshotKeys = {
+  at,
+  count: { range, options: call },
   get: { key, options: call },
   getMany: { keys: [key], options: { ...call, onInvalid: hint } },
   scan: { range, options: scanning },
 };
-const views = { at: { prefix, codec }, keyspace: { name } };
+const views = { keyspace: { name } };
 
 /** The admin API's methods come from one table, and so do their checks. */
 function adminMethods(admin: object): Record<string, Parameters> {
@@ -192,10 +200,13 @@ export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces
       lease: { lease: required("string", "id") },
       count: { range, count: revision },
     }),
-    tx: { open: (use) => kv.transaction(use), methods: { ...txKeys, ...views } },
+    tx: {
+      open: (use) => kv.transaction(use),
+      methods: { ...txKeys, ...views, guard: { held: required("string", "id") } },
+    },
     txView: { open: (use) => kv.transaction((tx) => use(tx.at("p/"))), methods: txKeys },
     snapshot: of(snapshot, { ...snapshotKeys, ...views, close: {} }),
-    snapshotKeyspace: of(snapshot.keyspace("n"), { ...snapshotKeys, at: views.at }),
+    snapshotKeyspace: of(snapshot.keyspace("n"), snapshotKeys),
     snapshotView: of(snapshot.at("p/"), snapshotKeys),
     lease: of(await kv.lease({ ttl: "1h" }), { revoke: { options: call } }),
     lock: of(await kv.lock("k", { ttl: "1h" }), { release: {} }),

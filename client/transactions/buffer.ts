@@ -1,8 +1,9 @@
 import { KvorumError } from "../base/errors.ts";
-import type { Key } from "../base/types.ts";
+import type { Key, Lock } from "../base/types.ts";
 import type { Located, Scope } from "../callbacks/commit-slots.ts";
 import type { KeyspaceRange } from "../callbacks/written-ranges.ts";
 import type { Caller } from "../calls/caller.ts";
+import { lockLost } from "../coordination/lock.ts";
 import { type Condition, inKeyspace, type Operation, when } from "../operations/operations.ts";
 import { type Bounds, boundsOf, compare, holds, isEmpty } from "../values/bounds.ts";
 import { textOf, toBytes, toJson } from "../values/bytes.ts";
@@ -28,6 +29,14 @@ interface KeyState extends Located {
   /** The revision that was read; 0 if the key was absent. */
   revision?: number;
   writes: readonly Buffered[];
+  /** The latest `update` of the key. */
+  turn?: Promise<unknown>;
+}
+
+/** A condition that another run cannot meet once it has failed. */
+export interface Guard {
+  readonly condition: Condition;
+  readonly error: () => KvorumError;
 }
 
 /** One pass over a range. */
@@ -44,6 +53,8 @@ interface ScanState {
 export class TxBuffer {
   readonly gate: TxGate = new TxGate();
   readonly caller: Caller;
+  /** By the lease's id, or the lock's key and fence. */
+  readonly guards: Map<string, Guard> = new Map();
   readonly #own: string;
   readonly #reads: RunReads;
   readonly #keys = new Map<string, KeyState>();
@@ -68,6 +79,27 @@ export class TxBuffer {
   write(keyspace: string, write: Buffered, replaces: boolean): void {
     const state = this.#stateOf(keyspace, write.operation.key);
     state.writes = replaces ? [write] : [...state.writes, write];
+  }
+
+  /** Runs the updates of a key one after another. Otherwise both would read the same value. */
+  inTurn<R>(keyspace: string, key: Key, update: () => Promise<R>): Promise<R> {
+    const state = this.#stateOf(keyspace, key);
+    const turn = state.turn?.then(update, update) ?? update();
+    state.turn = turn;
+    return turn;
+  }
+
+  /** @param held - a lock, or the id of a lease */
+  guard(held: Lock | string): void {
+    this.gate.checkOpen();
+    if (typeof held === "string") {
+      const facts = { status: 404, outcome: "not_applied" } as const;
+      const error = () => new KvorumError("no_such_lease", "the lease has ended", facts);
+      this.guards.set(held, { condition: when.lease(held), error });
+    } else {
+      const condition = this.#located(held.keyspace, when.revision(held.key, held.fence));
+      this.guards.set(`${idOf(held)} ${held.fence}`, { condition, error: lockLost });
+    }
   }
 
   /**
@@ -214,7 +246,10 @@ export class TxBuffer {
     );
     for (const { keyspace, key } of [...read, ...written, ...starts])
       if (!firstKeys.has(keyspace)) firstKeys.set(keyspace, textOf(key));
-    return { keys: [...keys.values()], home: JSON.stringify([this.#own, ...firstKeys]) };
+    return {
+      keys: [...keys.values()],
+      home: JSON.stringify([this.#own, ...firstKeys, ...this.guards.keys()]),
+    };
   }
 
   #states(kind: "read" | "written"): KeyState[] {

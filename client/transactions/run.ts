@@ -4,7 +4,7 @@ import { CommitSlots } from "../callbacks/commit-slots.ts";
 import { Deadline, type Settled } from "../callbacks/deadline.ts";
 import { OutsideWrites } from "../callbacks/outside-writes.ts";
 import type { Space } from "../calls/space.ts";
-import { bodiesOf } from "../operations/operations.ts";
+import { bodiesOf, type Condition } from "../operations/operations.ts";
 import { sendTransaction } from "../operations/transaction.ts";
 import { TxBuffer } from "./buffer.ts";
 import { KeyQueues, type Place } from "./queues.ts";
@@ -115,6 +115,8 @@ class TxCall<R> {
       const verdict = givesWay
         ? false
         : await (written.length > 0 ? this.#commit(buffer) : this.#validate(buffer));
+      // A commit has checked the guards. If it failed, only this check can tell whether they were the cause.
+      if (!givesWay && (verdict !== true || written.length === 0)) await this.#checkGuards(buffer);
       if (verdict === true) return run;
       outside.checkRepeatable("transaction", "write through tx, and do not nest transactions");
       if (!givesWay) this.#queues.hasRivalsUntilMs = seams.nowMs() + rivalsMs;
@@ -168,7 +170,8 @@ class TxCall<R> {
   /** @returns false if a read is no longer current */
   async #commit(buffer: TxBuffer): Promise<boolean> {
     if (buffer.isInconsistent) return false;
-    const transaction = { if: buffer.conditions(), then: buffer.operations() };
+    const guards = [...buffer.guards.values()].map(({ condition }) => condition);
+    const transaction = { if: [...buffer.conditions(), ...guards], then: buffer.operations() };
     const committed = await this.#slots.commit(
       () => buffer.scope(),
       () => bodiesOf(transaction.then),
@@ -192,12 +195,21 @@ class TxCall<R> {
     const conditions = buffer.needsValidation ? buffer.conditions() : [];
     if (conditions.length === 0) return true;
     try {
-      return (await sendTransaction(this.#client.space, { if: conditions }, false, this.#deadline.call()))
-        .succeeded;
+      return await this.#areMet(conditions);
     } catch (error) {
       if (KvorumError.is(error, "bad_request", "request_too_large")) return error;
       throw error;
     }
+  }
+
+  /** @throws KvorumError if a lease or lock of the run is no longer held */
+  async #checkGuards({ guards }: TxBuffer): Promise<void> {
+    for (const { condition, error } of guards.values()) if (!(await this.#areMet([condition]))) throw error();
+  }
+
+  async #areMet(conditions: readonly Condition[]): Promise<boolean> {
+    const { space } = this.#client;
+    return (await sendTransaction(space, { if: conditions }, false, this.#deadline.call())).succeeded;
   }
 
   async #queueFor(keys: readonly string[]): Promise<void> {

@@ -4,6 +4,9 @@ import type {
   Entry,
   KeepTtl,
   Key,
+  Lease,
+  Listing,
+  Lock,
   OnInvalid,
   Range,
   Value,
@@ -34,15 +37,33 @@ export interface TxScanOptions extends OnInvalid {
  * The entries of a range in key order. Await it for an array, or iterate with `for await`, which fetches
  * pages as it goes. Nothing is read before either.
  */
-export type TxScan<T> = Promise<Entry<T>[]> & AsyncIterable<Entry<T>>;
+export type TxScan<T> = Promise<Entry<T>[]> & Listing<Entry<T>>;
 
 /**
  * Keys with values of type `T` inside a transaction. Writes are buffered until the callback returns. Reads
  * see them, with revision 0.
  */
 export interface TxKeys<T> {
+  /** Returns a view of the keys that start with `prefix`, as `Keys.at` does. */
+  at(prefix: string): TxKeys<T>;
+  at<U>(prefix: string, codec: Codec<U>): TxKeys<U>;
   /** @returns null if the key is absent */
   get(key: Key): Promise<Entry<T> | null>;
+  /** Reads several keys concurrently. An absent or skipped entry is null. */
+  getMany<const K extends readonly Key[]>(
+    keys: K,
+    options?: OnInvalid,
+  ): Promise<{ [I in keyof K]: Entry<T> | null }>;
+  /**
+   * Reads a key and writes what `change` returns, as `Keys.update` does: null stands for an absent key.
+   * Concurrent updates of one key run in the order of their calls. It must be awaited.
+   * @returns the new entry, or null if the key is now absent
+   */
+  update(
+    key: Key,
+    change: (old: T | null) => T | null | Promise<T | null>,
+    options?: TxPutOptions,
+  ): Promise<Entry<T> | null>;
   /**
    * Reads a range, with the writes that were buffered before this call. The transaction commits only if no
    * key was changed, added or removed meanwhile in the part of the range that the callback has consumed.
@@ -59,9 +80,12 @@ export interface TxKeys<T> {
 
 /** The argument of a `transaction` callback. */
 export interface Tx extends TxKeys<Value> {
-  /** Returns a view of the keys that start with `prefix`, as `Kvorum.at` does. */
-  at(prefix: string): TxKeys<Value>;
-  at<T>(prefix: string, codec: Codec<T>): TxKeys<T>;
+  /**
+   * Lets the transaction commit only while the lease (or its id) or the lock is held. The server checks this
+   * atomically with the writes. Otherwise nothing is applied, the callback does not run again, and the call
+   * throws `no_such_lease`, or `conflict` for a lock.
+   */
+  guard(held: Lease | Lock | string): void;
   /** Returns the same transaction in another keyspace. */
   keyspace(name: string): Tx;
 }

@@ -1,8 +1,9 @@
-import { txMethods, viewMethods } from "../arguments/arguments.ts";
+import { txMethods, txRootMethods } from "../arguments/arguments.ts";
 import { addChecks } from "../arguments/check.ts";
-import type { Duration, Entry, Key, Range, Value } from "../base/types.ts";
+import type { Duration, Entry, Key, Lock, OnInvalid, Range, Value } from "../base/types.ts";
 import { leaseIdOf } from "../coordination/lease.ts";
 import { op } from "../operations/operations.ts";
+import { arrayOf } from "../reads/scan.ts";
 import { textOf, toBytes } from "../values/bytes.ts";
 import { anyValue, type Codec, contentTypeOf, counter, encodeValue } from "../values/codec.ts";
 import { entryOf } from "../values/entry.ts";
@@ -30,11 +31,22 @@ class TxView<T> implements TxKeys<T> {
     this.#codec = codec;
   }
 
+  at(prefix: string): TxKeys<T>;
+  at<U>(prefix: string, codec: Codec<U>): TxKeys<U>;
+  at(prefix: string, codec: Codec<T> = this.#codec): TxKeys<T> {
+    return new TxView(this.#buffer, this.#keyspace, this.#prefix.text + prefix, codec);
+  }
+
   get(key: Key): Promise<Entry<T> | null> {
-    return this.#buffer.gate.read(async () => {
-      const stored = await this.#buffer.get(this.#keyspace, this.#prefix.wholeKey(key));
-      return stored && entryOf(key, { codec: this.#codec, prefix: this.#prefix.text }, stored);
-    });
+    return this.#buffer.gate.read(() => this.#get(key));
+  }
+
+  getMany<const K extends readonly Key[]>(
+    keys: K,
+    options?: OnInvalid,
+  ): Promise<{ [I in keyof K]: Entry<T> | null }> {
+    const entries = this.#buffer.gate.read(() => Promise.all(keys.map((key) => this.#get(key, options))));
+    return entries as Promise<{ [I in keyof K]: Entry<T> | null }>;
   }
 
   scan(range: Range, options: TxScanOptions = {}): TxScan<T> {
@@ -49,12 +61,9 @@ class TxView<T> implements TxKeys<T> {
         if (entry !== null) yield entry;
       }
     }
-    const all = gate.read(async () => {
-      const list: Entry<T>[] = [];
-      for await (const entry of entries(true)) list.push(entry);
-      return list;
-    }, true);
+    const all = gate.read(() => arrayOf(entries(true)), true);
     return Object.assign(all, {
+      toArray: () => all,
       [Symbol.asyncIterator](): AsyncIterator<Entry<T>> {
         const iterator = entries(false);
         return { next: () => gate.read(() => iterator.next()), return: () => iterator.return(undefined) };
@@ -79,6 +88,23 @@ class TxView<T> implements TxKeys<T> {
     this.#buffer.write(this.#keyspace, { operation, after }, !options.keepTtl);
   }
 
+  update(
+    key: Key,
+    change: (old: T | null) => T | null | Promise<T | null>,
+    { keepTtl, ...lifetime }: TxPutOptions = {},
+  ): Promise<Entry<T> | null> {
+    const update = async (): Promise<Entry<T> | null> => {
+      const old = await this.#get(key);
+      const value = await change(old === null ? null : old.value);
+      if (value !== null) this.put(key, value, keepTtl && old ? { keepTtl } : lifetime);
+      else if (old) this.delete(key);
+      return this.#get(key);
+    };
+    return this.#buffer.gate.read(async () =>
+      this.#buffer.inTurn(this.#keyspace, this.#prefix.wholeKey(key), update),
+    );
+  }
+
   delete(key: Key): void {
     const operation = op.delete(this.#prefix.wholeKey(key));
     this.#buffer.write(this.#keyspace, { operation, after: () => Promise.resolve(null) }, true);
@@ -94,6 +120,11 @@ class TxView<T> implements TxKeys<T> {
     this.#buffer.write(this.#keyspace, { operation, after }, false);
   }
 
+  async #get(key: Key, options?: OnInvalid): Promise<Entry<T> | null> {
+    const stored = await this.#buffer.get(this.#keyspace, this.#prefix.wholeKey(key));
+    return stored && entryOf(key, { ...options, codec: this.#codec, prefix: this.#prefix.text }, stored);
+  }
+
   #expiryOf(options: Ttl): string | undefined {
     return this.#buffer.caller.expiryOf(options)?.toISOString();
   }
@@ -102,22 +133,19 @@ class TxView<T> implements TxKeys<T> {
 /** Implements `Tx`. */
 export class TxRoot extends TxView<Value> implements Tx {
   readonly #buffer: TxBuffer;
-  readonly #keyspace: string;
 
   static {
-    addChecks(TxRoot.prototype, "tx.", (tx) => tx.#buffer.caller.seams.warn, { throwing: viewMethods });
+    addChecks(TxRoot.prototype, "tx.", (tx) => tx.#buffer.caller.seams.warn, { throwing: txRootMethods });
   }
 
   constructor(buffer: TxBuffer, keyspace: string) {
     super(buffer, keyspace, "", anyValue);
     this.#buffer = buffer;
-    this.#keyspace = keyspace;
   }
 
-  at(prefix: string): TxKeys<Value>;
-  at<T>(prefix: string, codec: Codec<T>): TxKeys<T>;
-  at(prefix: string, codec: Codec<Value> = anyValue): TxKeys<Value> {
-    return new TxView(this.#buffer, this.#keyspace, prefix, codec);
+  /** The check has replaced a lease with its id. */
+  guard(held: Lock | string): void {
+    this.#buffer.guard(held);
   }
 
   keyspace(name: string): Tx {

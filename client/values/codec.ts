@@ -1,17 +1,10 @@
 import { schema as checkSchema } from "../arguments/arguments.ts";
 import { classOf, type Fields, ignore, kindOf, type Warn } from "../arguments/check.ts";
 import { type ErrorFacts, type Issue, KvorumError } from "../base/errors.ts";
-import type { Json, Value } from "../base/types.ts";
+import type { Codec, Json, Value } from "../base/types.ts";
 import { isWellFormed, utf8Of } from "./bytes.ts";
 
-/** Converts values of type `T` to and from their stored form. Its exceptions reach the caller unchanged. */
-export interface Codec<T> {
-  /** Stored with each value. */
-  readonly contentType: string;
-  encode(value: T): string | Uint8Array | Promise<string | Uint8Array>;
-  /** @param contentType - the content type that the value was stored with, possibly by another client */
-  decode(bytes: Uint8Array, contentType: string): T | Promise<T>;
-}
+export type { Codec };
 
 /** The interface that schema libraries share: https://standardschema.dev */
 export interface StandardSchemaV1<Input = unknown, Output = Input> {
