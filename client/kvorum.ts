@@ -47,7 +47,7 @@ export class Kvorum extends TypedKeys<Value> {
     const { keyspace = "default" } = all;
     const caller = shared ?? callerFor(all);
     const path = keyspace === "default" ? "/v1" : `/v1/ks/${encodeURIComponent(keyspace)}`;
-    const space = { caller, path };
+    const space = { caller, keyspace, path };
     super(space, "", anyValue);
     this.#options = all;
     this.#space = space;
@@ -100,11 +100,10 @@ export class Kvorum extends TypedKeys<Value> {
    * its reads; `conflict` if it overwrote its own reads outside `tx`; or what the callback throws
    */
   transaction<R>(callback: (tx: Tx) => R | Promise<R>, options: TxOptions = {}): Promise<R> {
-    const { keyspace = "default" } = this.#options;
     const keysOf = (name: string): Keys<Uint8Array> =>
-      (name === keyspace ? this : this.keyspace(name)).at("", bytes);
+      (name === this.#space.keyspace ? this : this.keyspace(name)).at("", bytes);
     const snapshot = (scope: SnapshotOptions): Promise<Snapshot> => this.snapshot(scope);
-    return runCallback({ space: this.#space, keyspace, keysOf, snapshot }, callback, options);
+    return runCallback({ space: this.#space, keysOf, snapshot }, callback, options);
   }
 
   /**
@@ -113,7 +112,7 @@ export class Kvorum extends TypedKeys<Value> {
    * @throws KvorumError `conflict` if `max_open_snapshots` are open
    */
   snapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
-    return openSnapshot(this.#space.caller, this, this.#options.keyspace ?? "default", options);
+    return openSnapshot(this.#space, this, options);
   }
 
   /**
@@ -130,6 +129,6 @@ export class Kvorum extends TypedKeys<Value> {
    * @throws KvorumError `conflict` if the lock is still held after `wait`
    */
   lock(key: Key, options: LockOptions): Promise<Lock> {
-    return acquireLock(this.#space.caller, this, this.#options.keyspace ?? "default", key, options);
+    return acquireLock(this.#space, this, key, options);
   }
 }

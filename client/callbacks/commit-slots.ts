@@ -2,9 +2,8 @@ import { KvorumError } from "../base/errors.ts";
 import type { Key } from "../base/types.ts";
 import type { Caller, CallOptions } from "../calls/caller.ts";
 import type { Space } from "../calls/space.ts";
-import { bodiesOf, type Condition, inKeyspace, op, when } from "../operations/operations.ts";
+import { bodiesOf, type Condition, located, op, when } from "../operations/operations.ts";
 import type { Deadline } from "./deadline.ts";
-import { keyspaceOf } from "./written-ranges.ts";
 
 export interface Located {
   readonly keyspace: string;
@@ -167,7 +166,7 @@ export class CommitSlots {
     const replies = await Promise.all(
       keys.map(async ({ keyspace, key }) => {
         const bodies = (...parts: Condition[]): Promise<object[]> =>
-          bodiesOf(parts.map((part) => (keyspace === keyspaceOf(path) ? part : inKeyspace(keyspace, part))));
+          bodiesOf(parts.map((part) => located(this.#space, keyspace, part)));
         // Servers record only requests that may write. These conditions contradict each other, so this one
         // never does.
         const body = JSON.stringify({

@@ -1,15 +1,24 @@
 /**
  * Detects a callback that invalidates its own reads by writing through the client. Each of its runs would
  * conflict, and would apply that write again (R67). This needs `AsyncLocalStorage`, which tells the
- * callback's calls from concurrent ones; browsers have none.
+ * callback's calls from concurrent ones. A bundle for browsers has `outside-writes-browser.ts` in its place.
  * @module
  */
 
 import { KvorumError } from "../base/errors.ts";
 import { Caller, type CallOptions, type Reply, type Request } from "../calls/caller.ts";
-import { asyncStorage } from "../transport/defaults.ts";
 import { type HttpResponse, jsonOf } from "../transport/http.ts";
+import { asyncStorage } from "../transport/platform.ts";
+import { holds } from "../values/bounds.ts";
+import { textOf, toBytes } from "../values/bytes.ts";
+import type { Located } from "./commit-slots.ts";
 import { type KeyspaceRange, writtenRanges } from "./written-ranges.ts";
+
+/** What a run has read. */
+export interface ReadSet {
+  readonly keys: readonly Located[];
+  readonly ranges: readonly KeyspaceRange[];
+}
 
 /** Holds the runs that the current code is part of, outermost first. */
 const storage = asyncStorage<readonly OutsideWrites[]>();
@@ -23,15 +32,15 @@ export class OutsideWrites {
   /** The callback has written any key through the client. */
   hasWritten = false;
   readonly #caller: Caller;
-  readonly #findRead: (range: KeyspaceRange) => string | undefined;
+  readonly #reads: () => ReadSet;
   readonly #inFlight = new Set<Request>();
   #isRunning = false;
   #overwritten: string | undefined;
 
-  /** @param findRead - returns a key of the range that the run depends on, if there is one */
-  constructor(caller: Caller, findRead: (range: KeyspaceRange) => string | undefined) {
+  /** @param reads - returns what the run has started to read so far */
+  constructor(caller: Caller, reads: () => ReadSet) {
     this.#caller = caller;
-    this.#findRead = findRead;
+    this.#reads = reads;
     this.isNested = OutsideWrites.#runsOf(caller).length > 0;
   }
 
@@ -111,8 +120,22 @@ export class OutsideWrites {
     this.hasWritten = true;
     const isTxn = reply !== undefined && /^\/v1(\/ks\/[^/]+)?\/txn$/.test(request.path);
     const succeeded = isTxn ? jsonOf<{ succeeded: boolean }>(reply).succeeded : undefined;
-    for (const range of writtenRanges(request, succeeded)) this.#overwritten ??= this.#findRead(range);
+    const reads = this.#reads();
+    for (const range of writtenRanges(request, succeeded)) this.#overwritten ??= findRead(reads, range);
   }
+}
+
+/** @returns a key of the written range, or its start, if a change there can invalidate one of the reads */
+function findRead({ keys, ranges }: ReadSet, written: KeyspaceRange): string | undefined {
+  const read = keys.find(
+    ({ keyspace, key }) => keyspace === written.keyspace && holds(written, toBytes(key)),
+  );
+  if (read) return textOf(read.key);
+  const isScanned = ranges.some(
+    (range) =>
+      range.keyspace === written.keyspace && (holds(range, written.start) || holds(written, range.start)),
+  );
+  return isScanned ? textOf(written.start) : undefined;
 }
 
 /** A `Caller` that reports its writes to the callbacks that make them. */

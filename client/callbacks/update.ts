@@ -3,14 +3,12 @@ import type { Attach, Entry, KeepTtl, Key, Keys, Write } from "../base/types.ts"
 import { pause } from "../base/within.ts";
 import type { Space } from "../calls/space.ts";
 import { leaseIdOf } from "../coordination/lease.ts";
-import { holds } from "../values/bounds.ts";
-import { textOf, toBytes } from "../values/bytes.ts";
+import { textOf } from "../values/bytes.ts";
 import { type Codec, encodeValue } from "../values/codec.ts";
 import { writtenEntry } from "../values/entry.ts";
 import { CommitSlots } from "./commit-slots.ts";
 import { Deadline } from "./deadline.ts";
 import { OutsideWrites } from "./outside-writes.ts";
-import { keyspaceOf } from "./written-ranges.ts";
 
 /** Exponential backoff after a conflict. The cap is low, because a writer that waits long would never win. */
 const pauseMsMin = 10;
@@ -35,12 +33,10 @@ export async function update<T>(
   const { caller } = space;
   const deadline = new Deadline(caller, options);
   const slots = new CommitSlots(space, deadline, "update", idempotencyKey);
-  const own = { keyspace: keyspaceOf(space.path), key: textOf(whole) };
+  const own = { keyspace: space.keyspace, key: textOf(whole) };
   for (let pauseMs = pauseMsMin; ; pauseMs = Math.min(2 * pauseMs, pauseMsMax)) {
     const old = await keys.get(key, deadline.call());
-    const outside = new OutsideWrites(caller, (range) =>
-      range.keyspace === own.keyspace && holds(range, toBytes(whole)) ? own.key : undefined,
-    );
+    const outside = new OutsideWrites(caller, () => ({ keys: [own], ranges: [] }));
     const result = await outside.during(() =>
       deadline.run("update", () => change(old === null ? null : old.value)),
     );

@@ -11,19 +11,14 @@ type OperationBody = Readonly<Record<string, { readonly key: JsonBytes; readonly
 
 const dataPath = /^\/v1(?:\/ks\/([^/]+))?(?:\/(kv|txn|batch|scan)(?:\/(.*)|\?(.*))?)?$/;
 
-/** @param path - that of a `Space` or of a request for its data */
-export function keyspaceOf(path: string): string {
-  return decodeURIComponent(dataPath.exec(path)?.[1] ?? "default");
-}
-
 /**
  * The keys whose revisions a request changes if it is applied. A touch changes none.
  * @param succeeded - which branch of a transaction ran; undefined for either
  */
 export function writtenRanges({ method, path, query, body }: Request, succeeded?: boolean): KeyspaceRange[] {
-  const [, , route, inPath, inQuery = ""] = dataPath.exec(path) ?? [];
+  const [, escaped = "default", route, inPath, inQuery = ""] = dataPath.exec(path) ?? [];
   if (route === undefined || method === "GET" || query?.["touch"]) return [];
-  const own = keyspaceOf(path);
+  const own = decodeURIComponent(escaped);
   if (route === "kv" || route === "scan") {
     const fields = (inPath === undefined ? inQuery : `key=${inPath}`).split("&").map((one) => one.split("="));
     const range = Object.fromEntries(fields.map(([name, value = ""]) => [name, unescapeKey(value)]));

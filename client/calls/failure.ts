@@ -2,6 +2,7 @@ import type { ApiType, Outcome } from "#proto";
 import { type Code, KvorumError } from "../base/errors.ts";
 import { timedOut } from "../base/within.ts";
 import { jsonOf } from "../transport/http.ts";
+import { isUnconnected, type NetworkError } from "../transport/platform.ts";
 
 /** Why one attempt failed. */
 export interface Failure {
@@ -33,28 +34,6 @@ export class Unfinished extends Error {
     super(problem.detail);
     this.problem = problem;
   }
-}
-
-/** An error of Node's network stack. */
-interface NetworkError {
-  readonly code?: string;
-  readonly message?: string;
-  readonly syscall?: string;
-  /** One for each address of a name. */
-  readonly errors?: readonly NetworkError[];
-}
-
-/**
- * Whether the error is a failure to connect, which alone proves that nothing was sent (R24). For most codes
- * only the system call shows that: an established socket also reports `EHOSTUNREACH`, from `read` or `write`.
- */
-function isUnconnected({ code = "", message = "", syscall, errors }: NetworkError): boolean {
-  if (Array.isArray(errors) && errors.length > 0) return errors.every(isUnconnected);
-  // A custom `fetch` may keep only the message, which starts with the system call.
-  const call = syscall ?? /^(connect|read|write) E/.exec(message)?.[1];
-  if (call === undefined) return /^(ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT)$/.test(code);
-  // A reset comes from a peer that had accepted the connection.
-  return call === "getaddrinfo" || (call === "connect" && code !== "ECONNRESET");
 }
 
 /** @param body - the body of an error response */

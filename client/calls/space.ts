@@ -6,6 +6,7 @@ import type { Caller, CallOptions, Query, Request } from "./caller.ts";
 /** A keyspace, and the `Caller` that sends its requests. */
 export interface Space {
   readonly caller: Caller;
+  readonly keyspace: string;
   /** The path prefix of `/kv/…`. */
   readonly path: string;
 }

@@ -3,6 +3,7 @@ import type { KvorumError } from "../base/errors.ts";
 import type { Call, Key, Keys, Lock, LockOptions, Value } from "../base/types.ts";
 import { atMost, sleep } from "../base/within.ts";
 import type { Caller } from "../calls/caller.ts";
+import type { Space } from "../calls/space.ts";
 import { conflict, Renewal, renewableMs } from "./renewal.ts";
 
 /** How often a waiting caller reads the lock. */
@@ -10,9 +11,8 @@ const pollMs = 1_000;
 
 /** @throws KvorumError `conflict` if the lock is still held after `wait` */
 export async function acquireLock(
-  caller: Caller,
+  { caller, keyspace }: Space,
   keys: Keys<Value>,
-  keyspace: string,
   key: Key,
   { ttl, wait, value = "", ...call }: LockOptions,
 ): Promise<Lock> {

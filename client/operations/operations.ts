@@ -15,7 +15,7 @@ import type {
   Value,
 } from "../base/types.ts";
 import type { Problem } from "../calls/failure.ts";
-import { expectedRevision, ttlOf } from "../calls/space.ts";
+import { expectedRevision, type Space, ttlOf } from "../calls/space.ts";
 import { leaseIdOf } from "../coordination/lease.ts";
 import { boundsOf } from "../values/bounds.ts";
 import { toJson } from "../values/bytes.ts";
@@ -170,6 +170,11 @@ export function inKeyspace<Part extends Condition | Operation<unknown>>(keyspace
     return Object.fromEntries(Object.entries(fields).map(([kind, own]) => [kind, { ...own, keyspace }]));
   };
   return { ...part, body };
+}
+
+/** Like `inKeyspace`, but names only another keyspace than the request's. */
+export function located<Part extends Condition>(space: Space, keyspace: string, part: Part): Part {
+  return keyspace === space.keyspace ? part : inKeyspace(keyspace, part);
 }
 
 export function bodiesOf(parts: readonly Condition[], warn?: Warn): Promise<object[]> {

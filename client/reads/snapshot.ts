@@ -16,7 +16,7 @@ import type {
 } from "../base/types.ts";
 import { sleep } from "../base/within.ts";
 import type { Caller } from "../calls/caller.ts";
-import { callJson } from "../calls/space.ts";
+import { callJson, type Space } from "../calls/space.ts";
 import { boundsOf, isEmpty } from "../values/bounds.ts";
 import { toJson } from "../values/bytes.ts";
 import type { Codec } from "../values/codec.ts";
@@ -70,11 +70,9 @@ interface Keyspace extends Keys<Value> {
   keyspace(name: string): Keyspace;
 }
 
-/** @param name - the name of `own` */
 export async function openSnapshot(
-  caller: Caller,
+  { caller, keyspace: name }: Space,
   own: Keyspace,
-  name: string,
   { keyspaces = [name], prefix, start, end, ttl = 60_000, ...call }: SnapshotOptions,
 ): Promise<Snapshot> {
   const scope = { keyspaces, ...scopeOf(prefix, start, end) };

@@ -1,16 +1,18 @@
 import { KvorumError } from "../base/errors.ts";
 import type { Key, Lock } from "../base/types.ts";
 import type { Located, Scope } from "../callbacks/commit-slots.ts";
+import type { ReadSet } from "../callbacks/outside-writes.ts";
 import type { KeyspaceRange } from "../callbacks/written-ranges.ts";
 import type { Caller } from "../calls/caller.ts";
+import type { Space } from "../calls/space.ts";
 import { lockLost } from "../coordination/lock.ts";
-import { type Condition, inKeyspace, type Operation, when } from "../operations/operations.ts";
+import { type Condition, located, type Operation, when } from "../operations/operations.ts";
 import { type Bounds, boundsOf, compare, holds, isEmpty } from "../values/bounds.ts";
 import { textOf, toBytes, toJson } from "../values/bytes.ts";
 import { counter } from "../values/codec.ts";
 import type { Stored } from "../values/entry.ts";
 import { TxGate } from "./gate.ts";
-import { idOf, type ReadSet, type Row, type RunReads } from "./reads.ts";
+import { idOf, type Row, type RunReads } from "./reads.ts";
 
 /** A loop may end at any entry, so its pages start small and grow. */
 const pageRowsMin = 32;
@@ -55,7 +57,7 @@ export class TxBuffer {
   readonly caller: Caller;
   /** By the lease's id, or the lock's key and fence. */
   readonly guards: Map<string, Guard> = new Map();
-  readonly #own: string;
+  readonly #space: Space;
   readonly #reads: RunReads;
   readonly #keys = new Map<string, KeyState>();
   readonly #scans: ScanState[] = [];
@@ -63,10 +65,10 @@ export class TxBuffer {
   #hasChanged = false;
   #firstRead: Located | undefined;
 
-  /** @param own - the keyspace that the commit is sent to */
-  constructor(caller: Caller, own: string, reads: RunReads) {
-    this.caller = caller;
-    this.#own = own;
+  /** @param space - where the commit is sent */
+  constructor(space: Space, reads: RunReads) {
+    this.caller = space.caller;
+    this.#space = space;
     this.#reads = reads;
   }
 
@@ -97,7 +99,7 @@ export class TxBuffer {
       const error = () => new KvorumError("no_such_lease", "the lease has ended", facts);
       this.guards.set(held, { condition: when.lease(held), error });
     } else {
-      const condition = this.#located(held.keyspace, when.revision(held.key, held.fence));
+      const condition = located(this.#space, held.keyspace, when.revision(held.key, held.fence));
       this.guards.set(`${idOf(held)} ${held.fence}`, { condition, error: lockLost });
     }
   }
@@ -177,19 +179,23 @@ export class TxBuffer {
   /** The conditions under which all reads are still current. */
   conditions(): Condition[] {
     const revisions = [...this.#keys.values()].flatMap(({ keyspace, key, revision }) =>
-      revision === undefined ? [] : this.#located(keyspace, when.revision(key, revision)),
+      revision === undefined ? [] : located(this.#space, keyspace, when.revision(key, revision)),
     );
     const counts = this.#scans.flatMap(({ range, consumed, count }) =>
       consumed === undefined
         ? []
-        : this.#located(range.keyspace, when.count({ start: consumed.start, end: consumed.end }, count)),
+        : located(
+            this.#space,
+            range.keyspace,
+            when.count({ start: consumed.start, end: consumed.end }, count),
+          ),
     );
     return [...revisions, ...counts];
   }
 
   operations(): Operation<unknown>[] {
     return [...this.#keys.values()].flatMap(({ keyspace, writes }) =>
-      writes.map(({ operation }) => this.#located(keyspace, operation)),
+      writes.map(({ operation }) => located(this.#space, keyspace, operation)),
     );
   }
 
@@ -215,17 +221,12 @@ export class TxBuffer {
     return { keys: this.#states("read"), ranges: this.#scans.map(({ range }) => range) };
   }
 
-  /** @returns a key of the range, or its start, if a change there can invalidate a read that has started */
-  findRead(range: KeyspaceRange): string | undefined {
-    const { keyspace } = range;
-    for (const state of this.#keys.values())
-      if (state.read && state.keyspace === keyspace && holds(range, toBytes(state.key)))
-        return textOf(state.key);
-    const isScanned = this.#scans.some(
-      ({ range: scanned, fetched = scanned }) =>
-        scanned.keyspace === keyspace && (holds(fetched, range.start) || holds(range, fetched.start)),
-    );
-    return isScanned ? textOf(range.start) : undefined;
+  /** The reads that have started, and that a write can therefore invalidate. */
+  startedReads(): ReadSet {
+    return {
+      keys: [...this.#keys.values()].filter(({ read }) => read),
+      ranges: this.#scans.map(({ range, fetched }) => ({ ...range, ...fetched })),
+    };
   }
 
   /**
@@ -248,7 +249,7 @@ export class TxBuffer {
       if (!firstKeys.has(keyspace)) firstKeys.set(keyspace, textOf(key));
     return {
       keys: [...keys.values()],
-      home: JSON.stringify([this.#own, ...firstKeys, ...this.guards.keys()]),
+      home: JSON.stringify([this.#space.keyspace, ...firstKeys, ...this.guards.keys()]),
     };
   }
 
@@ -256,10 +257,6 @@ export class TxBuffer {
     return [...this.#keys.values()].filter(({ revision, writes }) =>
       kind === "read" ? revision !== undefined : writes.length > 0,
     );
-  }
-
-  #located<T extends Condition>(keyspace: string, part: T): T {
-    return keyspace === this.#own ? part : inKeyspace(keyspace, part);
   }
 
   /** The value of a key after `writes`. */

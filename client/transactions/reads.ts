@@ -3,9 +3,10 @@ import type { Entry, Keys, Read } from "../base/types.ts";
 import { atMost, timedOut, within } from "../base/within.ts";
 import type { Located } from "../callbacks/commit-slots.ts";
 import type { Deadline } from "../callbacks/deadline.ts";
+import type { ReadSet } from "../callbacks/outside-writes.ts";
 import type { KeyspaceRange } from "../callbacks/written-ranges.ts";
 import type { Space } from "../calls/space.ts";
-import { inKeyspace, op } from "../operations/operations.ts";
+import { located, op } from "../operations/operations.ts";
 import { sendTransaction } from "../operations/transaction.ts";
 import type { Snapshot, SnapshotOptions } from "../reads/snapshot.ts";
 import { type Bounds, boundsOf, compare } from "../values/bounds.ts";
@@ -32,7 +33,6 @@ const snapshotsByCaller = new WeakMap<Space["caller"], SharedSnapshots>();
 /** A client in one keyspace. */
 export interface TxClient {
   readonly space: Space;
-  readonly keyspace: string;
   /** Reads without a codec, so that views with different codecs share the reads. */
   readonly keysOf: (keyspace: string) => Keys<Uint8Array>;
   readonly snapshot: (options: SnapshotOptions) => Promise<Snapshot>;
@@ -41,12 +41,6 @@ export interface TxClient {
 export interface Row {
   readonly key: Uint8Array;
   readonly stored: Stored;
-}
-
-/** What a run has read. */
-export interface ReadSet {
-  readonly keys: readonly Located[];
-  readonly ranges: readonly KeyspaceRange[];
 }
 
 /** A part of the store at one instant during the call. */
@@ -194,9 +188,9 @@ export class TxReads {
   }
 
   async #fetchKeys(): Promise<FixedState> {
-    const { space, keyspace: own } = this.#client;
+    const { space } = this.#client;
     const gets = [...this.#keys.values()].map(({ keyspace, key }) =>
-      keyspace === own ? op.get(key, bytes) : inKeyspace(keyspace, op.get(key, bytes)),
+      located(space, keyspace, op.get(key, bytes)),
     );
     const { results } = await sendTransaction(space, { then: gets }, false, this.#deadline.call(fixShare));
     return { kind: "keys", values: valuesOf([...this.#keys.values()], results) };

@@ -141,11 +141,11 @@ class TxCall<R> {
   }
 
   async #run(): Promise<Run<R>> {
-    const { space, keyspace } = this.#client;
-    const { caller } = space;
-    const buffer = new TxBuffer(caller, keyspace, this.#reads.begin());
+    const { space } = this.#client;
+    const { caller, keyspace } = space;
+    const buffer = new TxBuffer(space, this.#reads.begin());
     const { gate } = buffer;
-    const outside = new OutsideWrites(caller, (range) => buffer.findRead(range));
+    const outside = new OutsideWrites(caller, () => buffer.startedReads());
     const cancel = this.#place && caller.seams.after(this.#holdMs, () => this.#leave());
     const callback = async (): Promise<R> => {
       try {

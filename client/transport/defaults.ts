@@ -1,6 +1,6 @@
 import type { Fetch, Seams } from "../base/seams.ts";
 import type { HttpFetch } from "./http.ts";
-import { builtin, canBypassFetch, closeIdle, nodeFetch, pooled } from "./node-fetch.ts";
+import { cheapest, soon } from "./platform.ts";
 
 /** 24.8 days. A timer with a longer delay would fire immediately. */
 const delayMsMax = 2 ** 31 - 1;
@@ -18,7 +18,7 @@ export const defaultSeams: Omit<Seams, "fetch"> = {
     if (isWeak) (timer as { unref?(): void }).unref?.();
     return () => clearTimeout(timer);
   },
-  soon: builtin<{ setImmediate: Seams["soon"] }>("timers")?.setImmediate,
+  soon,
   hex(bytes) {
     while (digits.length < 2 * bytes) {
       const words = crypto.getRandomValues(new Uint32Array(256));
@@ -42,19 +42,8 @@ export function overFetch(fetch: Fetch): HttpFetch {
   return (url, init) => fetch(url, { ...init, headers: new Headers(init.headers) } as RequestInit);
 }
 
-const overGlobalFetch = overFetch((url, init) => globalThis.fetch(url, init));
-
 /** The cheapest transport that behaves like the global `fetch`. */
-export const defaultFetch: HttpFetch = async (url, init) => {
-  if (canBypassFetch()) {
-    const response = await nodeFetch(url, init, pooled(url, init.method));
-    // Only a proxy redirects. `fetch` knows the rules for following it.
-    if (response.status < 301 || response.status > 308 || response.status === 304) return response;
-    void response.cancel();
-  }
-  return await overGlobalFetch(url, init);
-};
-defaultFetch.closeIdle = closeIdle;
+export const defaultFetch: HttpFetch = cheapest(overFetch((url, init) => globalThis.fetch(url, init)));
 
 /** `KVORUM_URL`, which `kvorum dev -- CMD` sets; in a browser, the page's origin. */
 export function defaultUrls(): string {
@@ -64,21 +53,6 @@ export function defaultUrls(): string {
 
 export function defaultToken(): string | undefined {
   return (globalThis as Globals).process?.env?.["KVORUM_TOKEN"];
-}
-
-/** The part of `AsyncLocalStorage` that the client uses. */
-export interface AsyncStorage<T> {
-  getStore(): T | undefined;
-  run<R>(store: T, work: () => R): R;
-  disable(): void;
-}
-
-/** @returns undefined if the runtime has no `AsyncLocalStorage` */
-export function asyncStorage<T>(): AsyncStorage<T> | undefined {
-  const Storage = builtin<{ AsyncLocalStorage?: new () => AsyncStorage<T> }>(
-    "async_hooks",
-  )?.AsyncLocalStorage;
-  return Storage && new Storage();
 }
 
 interface Globals {

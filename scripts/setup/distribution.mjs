@@ -30,6 +30,7 @@ const launcher = "dist/node/main.js";
  * @typedef {object} Manifest
  * @property {Record<string, Target & { require?: Target }>} exports
  * @property {Record<string, string>} bin
+ * @property {Record<string, string>} browser - the files that bundlers for browsers replace
  * @property {import("./modules.mjs").Imports} imports
  */
 
@@ -47,7 +48,7 @@ export function distribute(root) {
     writeFileSync(join(root, file), content);
   };
   /** @type {Manifest} */
-  const { exports, bin, imports } = JSON.parse(read("package.json"));
+  const { exports, bin, browser, imports } = JSON.parse(read("package.json"));
   /** @param {Manifest["exports"][string][]} targets */
   const filesOf = (targets) => targets.flatMap((target) => [target.types, target.default]);
 
@@ -55,9 +56,13 @@ export function distribute(root) {
   chmodSync(join(root, launcher), 0o755);
 
   const dual = Object.values(exports).filter((target) => target.require !== undefined);
-  const commonJs = new Map([["dist/cjs/package.json", '{ "type": "commonjs" }\n']]);
+  const replaced = Object.entries(browser).filter(([file]) => file.startsWith("./dist/"));
+  const forBrowsers = replaced.map(([, file]) => file);
+  // A bundler reads the field `browser` of the manifest that is nearest to a file.
+  const manifest = JSON.stringify({ type: "commonjs", browser: Object.fromEntries(replaced) });
+  const commonJs = new Map([["dist/cjs/package.json", `${manifest.replaceAll("./dist/", "./")}\n`]]);
   rmSync(join(root, clientPackage, "dist"), { recursive: true, force: true });
-  for (const file of reachableFrom(root, filesOf(dual), imports)) {
+  for (const file of reachableFrom(root, [...filesOf(dual), ...forBrowsers], imports)) {
     const isTypes = file.endsWith(".d.ts");
     if (isTypes) write(file, structural(read(file)));
     write(`${clientPackage}/${file}`, withRelativeImports(file, read(file), imports));
@@ -70,7 +75,7 @@ export function distribute(root) {
   }
   write(`${clientPackage}/LICENSE`, read("LICENSE"));
 
-  const entries = [...filesOf(Object.values(exports)), ...Object.values(bin), ...programs];
+  const entries = [...filesOf(Object.values(exports)), ...Object.values(bin), ...programs, ...forBrowsers];
   const shipped = new Set([...reachableFrom(root, entries, imports), ...commonJs.keys()]);
   ignoreOthers(root, "dist", shipped);
 }

@@ -9,6 +9,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { basename, join } from "node:path";
+import { build } from "vite";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { printFigure } from "../support/figures.ts";
 import { runCommand } from "../support/launcher/command.ts";
@@ -336,6 +337,28 @@ describe("the client and the adapters", () => {
     // Jest and older bundlers cannot require an ES module, as Node can.
     expect(await run(process.execPath, ["--no-experimental-require-module", "-e", code])).toBe("4\n");
   });
+
+  it.each(["kvorum", "kvorum-client"])(
+    "%s omits Node's code from a bundle for browsers, in both forms",
+    async (name) => {
+      const input = join(app, `${name}-page.js`);
+      writeFileSync(
+        input,
+        `import { Kvorum } from "${name}"; globalThis.forms = [Kvorum, require("${name}").Kvorum];`,
+      );
+      const built = await build({
+        configFile: false,
+        logLevel: "error",
+        build: { write: false, rolldownOptions: { input } },
+      });
+      const [chunk] = [built].flat().flatMap((one) => ("output" in one ? one.output : []));
+      const files = chunk?.type === "chunk" ? chunk.moduleIds.map((id) => basename(id)) : [];
+      expect(files.filter((file) => /^(platform|outside-writes|node-fetch)/.test(file)).sort()).toEqual([
+        ...Array(2).fill("outside-writes-browser.js"),
+        ...Array(2).fill("platform-browser.js"),
+      ]);
+    },
+  );
 
   it("have types for CommonJS, which accept a client of another form or package", async () => {
     const project = join(app, "commonjs");

@@ -1,0 +1,9 @@
+/** Replaces `platform.ts` in a bundle for browsers. @module */
+import type * as platform from "./platform.ts";
+
+export const soon: typeof platform.soon = undefined;
+
+export const cheapest: typeof platform.cheapest = (global) => global;
+
+/** A browser does not say why a request failed, so it may always have been sent (R24). */
+export const isUnconnected: typeof platform.isUnconnected = () => false;
