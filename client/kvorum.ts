@@ -5,6 +5,9 @@ import type { Key, Keys, Lease, LeaseOptions, Lock, LockOptions, Read, Value, Wr
 import type { Caller } from "./calls/caller.ts";
 import type { Space } from "./calls/space.ts";
 import { type Addresses, callerFor, type KvorumOptions, optionsOf } from "./client-options.ts";
+import { collectionSignature } from "./collections/arguments.ts";
+import { openCollection } from "./collections/collection.ts";
+import type { Collection, CollectionOptions, Indexes } from "./collections/types.ts";
 import { grantLease } from "./coordination/lease.ts";
 import { acquireLock } from "./coordination/lock.ts";
 import { type BatchResults, runBatch } from "./operations/batch.ts";
@@ -34,6 +37,9 @@ export class Kvorum extends TypedKeys<Value> {
 
   static {
     addChecks(Kvorum.prototype, "", (kv) => kv.#space.caller.seams.warn, clientMethods);
+    addChecks(Kvorum.prototype, "", (kv) => kv.#space.caller.seams.warn, {
+      throwing: { collection: collectionSignature },
+    });
   }
 
   /**
@@ -65,6 +71,29 @@ export class Kvorum extends TypedKeys<Value> {
     const options = { ...this.#options, keyspace: name };
     callers.set(options, this.#space.caller);
     return new Kvorum(options);
+  }
+
+  /**
+   * Returns a collection: records with secondary indexes, under keys that start with `name` and `!`. It sends
+   * no request. The first write stores which indexes there are; add a later one with `buildIndex`.
+   */
+  collection<T = Value, I extends Indexes<T> = Indexes<T>>(
+    name: string,
+    options?: CollectionOptions<T, I>,
+  ): Collection<T, I>;
+  collection(name: string, options?: object): Collection<Value> {
+    // The check has converted `indexes` to a map.
+    const { keyspace = "default" } = this.#options;
+    const { warn } = this.#space.caller.seams;
+    return openCollection({
+      kv: this,
+      warn,
+      keyspace,
+      name,
+      codec: anyValue,
+      indexes: new Map(),
+      ...options,
+    });
   }
 
   /**

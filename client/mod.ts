@@ -47,6 +47,19 @@ export type {
   Writable,
   Write,
 } from "./base/types.ts";
+export type {
+  Collection,
+  CollectionOptions,
+  Index,
+  Indexes,
+  IndexOptions,
+  IndexRange,
+  IndexValue,
+  TxCollection,
+  TxIndex,
+  TxUniqueIndex,
+  UniqueIndex,
+} from "./collections/types.ts";
 export { type Addresses, Kvorum, type KvorumOptions } from "./kvorum.ts";
 export type { BatchResults } from "./operations/batch.ts";
 export {
@@ -71,3 +84,4 @@ export {
   type StandardSchemaV1,
   text,
 } from "./values/codec.ts";
+export { parseTuple, type TuplePart, tuple } from "./values/tuple.ts";

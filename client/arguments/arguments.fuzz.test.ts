@@ -40,6 +40,7 @@ const wrong: Readonly<Record<Kind, readonly unknown[]>> = {
     ...foreign,
     ...foreign.map((field) => [{ field }]).slice(1),
   ],
+  part: ["\ud800", 1n << 127n, {}, [], new Date(Number.NaN), new Uint16Array(1), ...foreign],
   choice: ["", "key", true, {}, ...foreign],
   hint: [],
 };
@@ -130,7 +131,7 @@ describe.each(Object.entries(surfaces))("R66: %s", (surface, { open, methods }) 
         if (method === "Kvorum" && path.length === 1 && typeof value === "string") continue;
         const { error, isSent, isAsync } = await attempt(surface, method, path, value);
         const isNamed =
-          name === "value"
+          name === "value" && method !== "get"
             ? KvorumError.is(error, "invalid_value")
             : KvorumError.is(error, "bad_parameter") &&
               error.message.includes(method === "Kvorum" ? method : name);

@@ -225,7 +225,7 @@ const idempotencyKey = is(
 );
 
 /** The options of every call. A read ignores `idempotencyKey`, but may share its options with a write. */
-const call: Table<Call & Pick<Write, "idempotencyKey">> = {
+export const call: Table<Call & Pick<Write, "idempotencyKey">> = {
   signal: nullable(is("an AbortSignal", (given) => isFunction(fieldOf(given, "addEventListener")))),
   timeout: duration,
   traceparent: nullable(lenient("a W3C traceparent", (given) => isString(given) && /^[ -~]*$/.test(given))),
@@ -305,7 +305,7 @@ export const callOptions: Check = writing(call);
 const incrementing = { ttl, keepTtl: unused };
 export const incrementOptions: Check = writing(incrementing);
 
-type Methods = { readonly [Kind in "throwing" | "rejecting"]: Record<string, Record<string, Check>> };
+export type Methods = { readonly [Kind in "throwing" | "rejecting"]: Record<string, Record<string, Check>> };
 
 const at = { prefix: string, codec };
 

@@ -1,7 +1,10 @@
 import type { Outcome, Code as ServerCode } from "#proto";
 
-/** A server's error code (docs/reference/errors.md), or `invalid_value` if a codec rejects a value. */
-export type Code = ServerCode | "invalid_value";
+/**
+ * A server's error code (docs/reference/errors.md); `invalid_value` if a codec or an index rejects a value;
+ * or `duplicate` if a unique index has the value for another record.
+ */
+export type Code = ServerCode | "invalid_value" | "duplicate";
 
 /** One failed HTTP request of a call. */
 export interface Attempt {
@@ -25,6 +28,7 @@ export interface ErrorFacts {
   readonly attempts?: readonly Attempt[];
   readonly issues?: readonly Issue[];
   readonly key?: string | undefined;
+  readonly index?: string | undefined;
   readonly cause?: unknown;
 }
 
@@ -48,6 +52,8 @@ export class KvorumError<C extends Code = Code> extends Error {
   declare readonly issues: readonly Issue[];
   /** For `invalid_value` on a read: the key of the value, in the form of `Entry.key`. */
   declare readonly key: string | undefined;
+  /** For an error about an index of a collection: its name. `key` is then the record that it rejects. */
+  declare readonly index: string | undefined;
 
   static {
     Object.defineProperty(KvorumError.prototype, brand, { value: true });
@@ -69,6 +75,7 @@ export class KvorumError<C extends Code = Code> extends Error {
     this.attempts = facts.attempts ?? [];
     this.issues = facts.issues ?? [];
     this.key = facts.key;
+    this.index = facts.index;
   }
 
   /** Whether `error` is a `KvorumError`, with one of `codes` if given. Works across copies of the package. */

@@ -15,35 +15,31 @@ export interface ScannedItem extends Item {
 type Reader<E> = (item: ScannedItem) => E | Promise<E | null>;
 type PageOptions = Call & Pick<ScanOptions, "cursor" | "limit">;
 
-/** A paginated scan or history. Each page is a separate call, which any node can serve. */
-export class Pages<E> implements Listing<E> {
-  readonly #caller: Caller;
-  readonly #path: string;
-  readonly #query: Query;
-  readonly #options: PageOptions;
-  readonly #read: Reader<E>;
+interface PageOf<E> {
+  readonly entries: readonly E[];
+  readonly cursor: string | null;
+}
 
-  constructor(caller: Caller, path: string, query: Query, options: PageOptions, read: Reader<E>) {
-    this.#caller = caller;
-    this.#path = path;
-    this.#query = query;
+/** Fetches at most `limit` items after the cursor. */
+type FetchPage<E> = (cursor: string | undefined, limit: number) => Promise<PageOf<E>>;
+
+/** A listing that is fetched page by page. */
+export class Paged<E> implements Listing<E> {
+  readonly #options: PageOptions;
+  readonly #nextPage: FetchPage<E>;
+
+  constructor(options: PageOptions, nextPage: FetchPage<E>) {
     this.#options = options;
-    this.#read = read;
+    this.#nextPage = nextPage;
   }
 
-  async *pages(): AsyncGenerator<{ readonly entries: readonly E[]; readonly cursor: string | null }> {
+  async *pages(): AsyncGenerator<PageOf<E>> {
     let { cursor, limit: left = Number.POSITIVE_INFINITY } = this.#options;
     do {
-      const query = { ...this.#query, cursor, limit: Math.min(left, pageLimit) };
-      const page = await callJson<{ items: ScannedItem[]; cursor: string | null }>(
-        this.#caller,
-        { method: "GET", path: this.#path, query },
-        this.#options,
-      );
-      const entries = (await Promise.all(page.items.map(this.#read))).filter((entry) => entry !== null);
-      left -= entries.length;
-      yield { entries, cursor: page.cursor };
+      const page = await this.#nextPage(cursor, left);
+      left -= page.entries.length;
       cursor = page.cursor ?? undefined;
+      yield page;
     } while (cursor !== undefined && left > 0);
   }
 
@@ -53,6 +49,21 @@ export class Pages<E> implements Listing<E> {
 
   toArray(): Promise<E[]> {
     return arrayOf(this);
+  }
+}
+
+/** A scan or history. Each page is a separate call, which any node can serve. */
+export class Pages<E> extends Paged<E> {
+  constructor(caller: Caller, path: string, query: Query, options: PageOptions, read: Reader<E>) {
+    super(options, async (cursor, limit) => {
+      const page = await callJson<{ items: ScannedItem[]; cursor: string | null }>(
+        caller,
+        { method: "GET", path, query: { ...query, cursor, limit: Math.min(limit, pageLimit) } },
+        options,
+      );
+      const entries = (await Promise.all(page.items.map(read))).filter((entry) => entry !== null);
+      return { entries, cursor: page.cursor };
+    });
   }
 }
 

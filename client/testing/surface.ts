@@ -17,6 +17,8 @@ export type Kind =
   | "function"
   | "object"
   | "value"
+  /** A part of a tuple. */
+  | "part"
   /** An invalid one is ignored with a warning. */
   | "hint";
 
@@ -116,6 +118,30 @@ const snapshotKeys = {
 };
 const views = { keyspace: { name } };
 
+const part = required("part", 1);
+const indexName = required("string", "n");
+const indexRange = {
+  prefix: required("part", "a"),
+  start: new Slot("part", "a"),
+  end: new Slot("part", "b"),
+};
+
+function recordMethods(options: Parameters): Record<string, Parameters> {
+  return {
+    put: { key: prefix, value, options },
+    update: { key: prefix, change: callback, options },
+    delete: { key: prefix, options },
+    index: { name: indexName },
+  };
+}
+
+function pick<T extends Record<string, Parameters>>(
+  methods: T,
+  ...names: (keyof T)[]
+): Record<string, Parameters> {
+  return Object.fromEntries(Object.entries(methods).filter(([method]) => names.includes(method)));
+}
+
 /** The admin API's methods come from one table, and so do their checks. */
 function adminMethods(admin: object): Record<string, Parameters> {
   const common = { fields: { dry_run: flag }, options: call };
@@ -138,6 +164,37 @@ export interface Surface {
   readonly methods: Readonly<Record<string, Parameters>>;
 }
 
+function of(target: object, methods: Surface["methods"]): Surface {
+  return { open: (use) => use(target), methods };
+}
+
+function collectionSurfaces(kv: exported.Kvorum): Record<string, Surface> {
+  const collection = kv.collection("c", { indexes: { n: { by: () => 1, unique: true } } });
+  return {
+    collection: of(collection, {
+      ...recordMethods(write),
+      ...pick(keys, "get", "getMany", "scan", "count", "watch"),
+      in: {},
+      buildIndex: { name: indexName, options: call },
+      dropIndex: { name: indexName, options: call },
+      checkIndexes: { options: { ...call, repair: flag } },
+    }),
+    index: of(collection.index("n"), {
+      get: { value: part, options: call },
+      scan: { range: indexRange, options: { ...read, reverse: flag, limit: integer, onInvalid: hint } },
+      count: { range: indexRange, options: read },
+    }),
+    txCollection: {
+      open: (use) => kv.transaction((tx) => use(collection.in(tx))),
+      methods: { ...recordMethods({}), ...pick(txKeys, "get", "getMany", "scan") },
+    },
+    txIndex: {
+      open: (use) => kv.transaction((tx) => use(collection.in(tx).index("n"))),
+      methods: { get: { value: part }, scan: { ...txKeys.scan, range: indexRange } },
+    },
+  };
+}
+
 /** Once the handles are open, the servers reject every request, so that each call ends at its first one. */
 export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces: Record<string, Surface> }> {
   const fixture = new ClientFixture({ batching: false, leaderRouting: false });
@@ -148,10 +205,6 @@ export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces
   };
   fixture.answer = ({ what }) => (what.includes("/watch") ? ready : { body: { id: "id", revision: 1 } });
   const snapshot = await kv.snapshot();
-  const of = (target: object, methods: Surface["methods"]): Surface => ({
-    open: (use) => use(target),
-    methods,
-  });
   const surfaces: Record<string, Surface> = {
     exports: of(
       { ...exported, Kvorum: (options: never) => new exported.Kvorum(options), KvorumError: undefined },
@@ -167,6 +220,8 @@ export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces
           },
         },
         json: { schema: required("object", { "~standard": { validate: () => ({}) } }) },
+        tuple: { part },
+        parseTuple: { key: required("string", "sa!") },
         inKeyspace: { keyspace: prefix, part: operations[0] },
       },
     ),
@@ -178,12 +233,14 @@ export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces
         transaction: { if: [required("object", when.exists("k"))], then: operations, else: operations },
         options: write,
       },
+      collection: { name: prefix, options: { codec, indexes: { n: { by: callback, unique: flag } } } },
       transaction: { callback, options: call },
       snapshot: { options: { ...call, keyspaces: [name], prefix: bound, start: bound, end: bound, ttl } },
       lease: { options: { ...call, ttl: needsTtl } },
       lock: { key, options: { ...call, ttl: needsTtl, wait: ttl, value: new Slot("value", "v") } },
     }),
     view: of(kv.at("p/"), keys),
+    ...collectionSurfaces(kv),
     admin: of(kv.admin, adminMethods(kv.admin)),
     op: of(op, {
       put: { key, value, options: { ...lifetime, ...condition, codec } },

@@ -1,5 +1,5 @@
 import { txMethods, txRootMethods } from "../arguments/arguments.ts";
-import { addChecks } from "../arguments/check.ts";
+import { addChecks, mismatch } from "../arguments/check.ts";
 import type { Duration, Entry, Key, Lock, OnInvalid, Range, Value } from "../base/types.ts";
 import { leaseIdOf } from "../coordination/lease.ts";
 import { op } from "../operations/operations.ts";
@@ -141,6 +141,11 @@ export class TxRoot extends TxView<Value> implements Tx {
   constructor(buffer: TxBuffer, keyspace: string) {
     super(buffer, keyspace, "", anyValue);
     this.#buffer = buffer;
+  }
+
+  /** For the layers that work inside a caller's transaction. @throws KvorumError `bad_parameter` */
+  static bufferOf(tx: Tx): TxBuffer {
+    return tx instanceof TxRoot ? tx.#buffer : mismatch("tx", "the argument of a transaction's callback", tx);
   }
 
   /** The check has replaced a lease with its id. */

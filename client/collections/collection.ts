@@ -1,0 +1,100 @@
+/**
+ * Assembles the public objects of a collection. Their checks convert the values and ranges of an index to
+ * keys.
+ * @module
+ */
+import type { Methods } from "../arguments/arguments.ts";
+import { addChecks, is } from "../arguments/check.ts";
+import type { Call, Range, Read, ScanOptions } from "../base/types.ts";
+import type { Tx, TxOptions } from "../transactions/types.ts";
+import { TxRoot } from "../transactions/view.ts";
+import { clientChecks, maintenanceMethods, txChecks } from "./arguments.ts";
+import { getByValue, scanIndex, whileReady } from "./index-reads.ts";
+import { type Declared, txViewsOf, viewsOf } from "./layout.ts";
+import { buildIndex, checkIndexes, dropIndex } from "./maintenance.ts";
+import type { Collection, Updater } from "./types.ts";
+import { deleteRecord, putRecord } from "./writes.ts";
+
+/** The records of a page of an index are one batch, which may read 16 MiB. */
+const pageRecordsMax = 100;
+
+export function openCollection<T>(own: Declared<T>): Collection<T> {
+  const { kv } = own;
+  const views = viewsOf(own);
+  const methods = {
+    ...bound(views.records, "get", "getMany", "scan", "count", "watch"),
+    put: (key: string, record: T, options?: TxOptions) =>
+      kv.transaction((tx) => inTransaction(own, tx).put(key, record), options),
+    update: (key: string, change: Updater<T>, options?: TxOptions) =>
+      kv.transaction((tx) => inTransaction(own, tx).update(key, change), options),
+    delete: (key: string, options?: TxOptions) =>
+      kv.transaction((tx) => inTransaction(own, tx).delete(key), options),
+    in: (tx: Tx) => inTransaction(own, tx),
+    index(name: string) {
+      const source = { own, name, ...views };
+      return checked(own, clientChecks.index, {
+        // A record that is found had the value when it was read. Only a transaction can show that none had.
+        get: async (value: string, options?: Call) =>
+          (await getByValue(source, value, options)) ??
+          kv.transaction((tx) => getByValue({ own, name, ...txViewsOf(own, tx) }, value), options),
+        scan: (range: Range, options: ScanOptions = {}) => scanIndex(source, range, options, pageRecordsMax),
+        count: (range: Range, options: Read = {}) =>
+          whileReady(source, options, (_, prefix) => views.entries.at(prefix).count(range, options)),
+      });
+    },
+    buildIndex: (name: string, options?: Call) => buildIndex(own, name, options),
+    dropIndex: (name: string, options?: Call) => dropIndex(own, name, options),
+    checkIndexes: (options?: Call) => checkIndexes(own, options),
+  };
+  const name = declaredName(own);
+  const rejecting = { ...clientChecks.writes, ...maintenanceMethods(name) };
+  return checked(own, { throwing: { index: { name } }, rejecting }, methods) as object as Collection<T>;
+}
+
+function inTransaction<T>(own: Declared<T>, given: Tx) {
+  const buffer = TxRoot.bufferOf(given);
+  const tx = given.keyspace(own.keyspace);
+  const views = txViewsOf(own, tx);
+  // `then` marks the write as awaited, so that the transaction fails if its callback returns before it.
+  const write = <R>(key: string, work: () => Promise<R>): Promise<R> =>
+    buffer.gate
+      .read(async () => buffer.inTurn(own.keyspace, `${own.name}!records/${key}`, work))
+      .then((result) => result);
+  const methods = {
+    ...bound(views.records, "get", "getMany", "scan"),
+    put: (key: string, record: T) => write(key, () => putRecord(own, tx, key, record)),
+    update: (key: string, change: Updater<T>) =>
+      write(key, async () => {
+        const record = await change((await views.records.get(key))?.value ?? null);
+        await (record === null ? deleteRecord(own, tx, key) : putRecord(own, tx, key, record));
+        return record;
+      }),
+    delete: (key: string) => write(key, () => deleteRecord(own, tx, key)),
+    index(name: string) {
+      const source = { own, name, ...views };
+      return checked(own, txChecks.index, {
+        get: (value: string) => getByValue(source, value),
+        // One page, so that a loop never meets the entries that it adds.
+        scan: (range: Range, options: ScanOptions = {}) =>
+          scanIndex(source, range, options, Number.POSITIVE_INFINITY),
+      });
+    },
+  };
+  const throwing = { index: { name: declaredName(own) } };
+  return checked(own, { throwing, rejecting: txChecks.writes }, methods);
+}
+
+function declaredName<T>({ indexes }: Declared<T>) {
+  return is("a declared index", (given) => indexes.has(given as string));
+}
+
+function checked<T, O extends object>(own: Declared<T>, methods: Methods, target: O): O {
+  return addChecks(target, `${own.name}.`, () => own.warn, methods);
+}
+
+function bound<O extends Record<Name, (...args: never[]) => unknown>, Name extends keyof O>(
+  target: O,
+  ...names: Name[]
+): Pick<O, Name> {
+  return Object.fromEntries(names.map((name) => [name, target[name].bind(target)])) as Pick<O, Name>;
+}

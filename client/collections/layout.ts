@@ -1,0 +1,139 @@
+/**
+ * The keys of a collection, and its stored definition. This is a stored format
+ * (docs/reference/collection-format.md).
+ * @module
+ */
+import type { Warn } from "../arguments/check.ts";
+import { type Code, type ErrorFacts, KvorumError } from "../base/errors.ts";
+import type { Call, Keys, Value } from "../base/types.ts";
+import type { Tx, TxKeys, TxOptions } from "../transactions/types.ts";
+import { toBytes } from "../values/bytes.ts";
+import { anyValue, type Codec, text } from "../values/codec.ts";
+import { tuple, tupleOf } from "../values/tuple.ts";
+import type { IndexOptions } from "./types.ts";
+
+/** The server's limit. */
+const keyBytesMax = 4_096;
+
+export const definitionKey = "definition";
+
+/** An index in the stored definition. A dropped one stays there, so that its generation is never reused. */
+export interface StoredIndex {
+  readonly name: string;
+  readonly unique: boolean;
+  /** Part of each entry's key, so that a drop cannot delete entries of a later build. */
+  readonly generation: number;
+  readonly state: "building" | "ready" | "dropped";
+}
+
+export type Definition = readonly StoredIndex[];
+
+export interface Client extends Keys<Value> {
+  transaction<R>(callback: (tx: Tx) => R | Promise<R>, options?: TxOptions): Promise<R>;
+}
+
+/** The keys of a collection. */
+export interface Views<T> {
+  /** Holds `definitionKey`. */
+  readonly root: Keys<Definition>;
+  readonly records: Keys<T>;
+  /**
+   * The entries that each record has. A write finds its old entries here, so it depends neither on the old
+   * record being valid nor on the `by` function that indexed it.
+   */
+  readonly lists: Keys<readonly string[]>;
+  /** Maps each index entry to the key of its record. */
+  readonly entries: Keys<string>;
+}
+
+/** The same inside a transaction. */
+export interface TxViews<T> {
+  readonly root: TxKeys<Definition>;
+  readonly records: TxKeys<T>;
+  readonly lists: TxKeys<readonly string[]>;
+  readonly entries: TxKeys<string>;
+}
+
+/** A collection as this process declares it. */
+export interface Declared<T> {
+  readonly kv: Client;
+  readonly warn: Warn | undefined;
+  readonly keyspace: string;
+  readonly name: string;
+  readonly codec: Codec<T>;
+  readonly indexes: ReadonlyMap<string, IndexOptions<T>>;
+}
+
+export function viewsOf<T>(own: Declared<T>, source: object = own.kv): Views<T> {
+  const root = (source as Keys<Value>).at(`${own.name}!`, anyValue);
+  return {
+    root,
+    records: root.at("records/", own.codec),
+    lists: root.at("lists/"),
+    entries: root.at("index/", text),
+  } as object as Views<T>;
+}
+
+/** A transaction has the same `at` as a client. */
+export const txViewsOf = viewsOf as object as <T>(own: Declared<T>, tx: Tx) => TxViews<T>;
+
+/** The common prefix of the entries of an index. */
+export function prefixOf({ name, generation }: StoredIndex): string {
+  return `${tuple(name, generation)}/`;
+}
+
+/**
+ * The entry of a record in an index, without the index's prefix. The second `!` ends the value. An entry of a
+ * unique index omits the record's key, so that two records with one value need the same entry.
+ * @returns undefined if the record is not indexed
+ * @throws KvorumError `invalid_value`
+ */
+export function entryOf<T>(own: Declared<T>, index: StoredIndex, key: string, record: T): string | undefined {
+  try {
+    const value = own.indexes.get(index.name)?.by(record);
+    if ([value].flat().includes(undefined)) return undefined;
+    const entry = `${tupleOf(value, "its value")}!${index.unique ? "" : key}`;
+    if (toBytes(`${own.name}!index/${prefixOf(index)}${entry}`).length <= keyBytesMax) return entry;
+    throw new RangeError(`its entry exceeds ${keyBytesMax} bytes`);
+  } catch (cause) {
+    throw indexError(own, index.name, "invalid_value", `rejects the record "${key}": ${cause}`, {
+      key,
+      cause,
+    });
+  }
+}
+
+/**
+ * What stands for an absent definition. The indexes of an empty collection are complete. Records without a
+ * definition have been imported as plain keys, so they have no index yet.
+ */
+export async function initialDefinition<T>(own: Declared<T>, options?: Call): Promise<Definition> {
+  const { root, records } = viewsOf(own);
+  const found = await records.scan({}, { ...options, limit: 1, keysOnly: true }).toArray();
+  // The record may be that of a first write since the caller's read, which has stored a definition too.
+  if (found.length > 0 && !(await root.get(definitionKey, options))) return [];
+  return [...own.indexes].map(([name, { unique = false }]) => ({
+    name,
+    unique,
+    generation: 1,
+    state: "ready",
+  }));
+}
+
+/** @throws KvorumError `conflict` unless this process declares the index as it is stored (R91) */
+export function checkDeclared<T>(own: Declared<T>, { name, unique }: StoredIndex): void {
+  const declared = own.indexes.get(name);
+  if (declared === undefined || (declared.unique ?? false) !== unique)
+    throw indexError(own, name, "conflict", `is stored with unique: ${unique}; declare it so, or drop it`);
+}
+
+export function indexError(
+  own: { readonly name: string },
+  index: string,
+  code: Code,
+  problem: string,
+  facts?: ErrorFacts,
+): KvorumError {
+  const message = `the index "${index}" of "${own.name}" ${problem}`;
+  return new KvorumError(code, message, { outcome: "not_applied", index, ...facts });
+}

@@ -1,0 +1,144 @@
+/** Builds, drops and checks the indexes of a live collection (R91). @module */
+import type { Call, Entry, Scan } from "../base/types.ts";
+import { tuple } from "../values/tuple.ts";
+import {
+  checkDeclared,
+  type Declared,
+  definitionKey,
+  indexError,
+  initialDefinition,
+  prefixOf,
+  type StoredIndex,
+  txViewsOf,
+  viewsOf,
+} from "./layout.ts";
+import { setEntries, wantedEntries } from "./writes.ts";
+
+/** The records in flight. Each has its own transaction, so a busy record repeats only its own. */
+const sliceRecords = 64;
+const reportedKeysMax = 1_000;
+
+/**
+ * Once the definition has the index, every write maintains it. The scan starts after that, so it meets every
+ * record that was written without the index.
+ */
+export async function buildIndex<T>(own: Declared<T>, name: string, options?: Call): Promise<void> {
+  const { records, entries } = viewsOf(own);
+  const unique = own.indexes.get(name)?.unique ?? false;
+  const index = await changeIndex(own, name, options, (old) =>
+    old && old.state !== "dropped"
+      ? old
+      : { name, unique, generation: (old?.generation ?? 0) + 1, state: "building" },
+  );
+  checkDeclared(own, index);
+  if (index.state === "ready") return;
+  // Holds a key up to which all records are indexed. A drop deletes it with the entries.
+  const progress = prefixOf(index).slice(0, -1);
+  const start = (await entries.get(progress, options))?.value ?? "";
+  await inSlices(
+    (cursor) => records.scan({ start }, { ...options, cursor, limit: sliceRecords, keysOnly: true }),
+    ({ key }) => reindex(own, key, true, options),
+    ({ key }) => entries.put(progress, key, options),
+  );
+  await changeIndex(own, name, options, (old) => {
+    if (old?.generation === index.generation && old.state !== "dropped") return { ...old, state: "ready" };
+    throw indexError(own, name, "conflict", "was dropped during its build");
+  });
+  await entries.delete(progress, options);
+}
+
+export async function dropIndex<T>(own: Declared<T>, name: string, options?: Call): Promise<void> {
+  const { generation } = await changeIndex(own, name, options, (old) => {
+    if (old) return { ...old, state: "dropped" };
+    throw indexError(own, name, "not_found", "does not exist");
+  });
+  await viewsOf(own).entries.deleteRange({ start: tuple(name), end: tuple(name, generation + 1) }, options);
+}
+
+/** Entries come first, because one that is left over may hold the unique value that another record needs. */
+export async function checkIndexes<T>(
+  own: Declared<T>,
+  { repair = false, ...options }: Call & { readonly repair?: boolean | undefined } = {},
+): Promise<string[]> {
+  const { records, entries } = viewsOf(own);
+  const wrong = new Set<string>();
+  const check = async (key: string, entry?: string): Promise<void> => {
+    if ((await reindex(own, key, repair, options, entry)) && wrong.size < reportedKeysMax) wrong.add(key);
+  };
+  await inSlices(
+    (cursor) => entries.scan({}, { ...options, cursor, limit: sliceRecords }),
+    // The progress of a build ends with its tuple.
+    ({ key, value }) => key.includes("!/") && check(value, key),
+  );
+  await inSlices(
+    (cursor) => records.scan({}, { ...options, cursor, limit: sliceRecords, keysOnly: true }),
+    ({ key }) => check(key),
+  );
+  return [...wrong];
+}
+
+/**
+ * Compares a record with its entries, in one transaction.
+ * @param only - an entry that names the record; only whether the record should have it is checked
+ * @returns whether they disagreed
+ */
+function reindex<T>(
+  own: Declared<T>,
+  key: string,
+  repair: boolean,
+  options?: Call,
+  only?: string,
+): Promise<boolean> {
+  return own.kv.transaction(async (tx) => {
+    const { records, lists, entries } = txViewsOf(own, tx);
+    const [record, list] = await Promise.all([records.get(key), lists.get(key)]);
+    const wanted = record ? await wantedEntries(own, tx, key, record.value) : new Map<string, string>();
+    if (only !== undefined) {
+      const isLeftOver = !wanted.has(only) && (await entries.get(only))?.value === key;
+      if (isLeftOver && repair) entries.delete(only);
+      if (isLeftOver && repair && !record) lists.delete(key);
+      return isLeftOver;
+    }
+    const all = [...wanted.keys()];
+    const holders = await entries.getMany(all);
+    const missing = all.filter((entry, i) => holders[i]?.value !== key || !list?.value.includes(entry));
+    if (repair) await setEntries(own, tx, key, wanted, missing);
+    return missing.length > 0;
+  }, options);
+}
+
+/** Changes one index of the definition. An unchanged definition is not written, so that no writer repeats. */
+function changeIndex<T>(
+  own: Declared<T>,
+  name: string,
+  options: Call | undefined,
+  change: (old: StoredIndex | undefined) => StoredIndex,
+): Promise<StoredIndex> {
+  return own.kv.transaction(async (tx) => {
+    const { root } = txViewsOf(own, tx);
+    const stored = (await root.get(definitionKey))?.value;
+    const definition = stored ?? (await initialDefinition(own, options));
+    const old = definition.find((one) => one.name === name);
+    const index = change(old);
+    if (index !== old || !stored)
+      root.put(definitionKey, [...definition.filter((one) => one !== old), index]);
+    return index;
+  }, options);
+}
+
+/** @param finish - receives the last entry of each slice, after all of them have been visited */
+async function inSlices<V>(
+  scan: (cursor?: string) => Scan<V>,
+  visit: (entry: Entry<V>) => unknown,
+  finish?: (last: Entry<V>) => unknown,
+): Promise<void> {
+  let next: string | undefined;
+  do {
+    for await (const { entries, cursor } of scan(next).pages()) {
+      await Promise.all(entries.map(visit));
+      const last = entries.at(-1);
+      if (last) await finish?.(last);
+      next = cursor ?? undefined;
+    }
+  } while (next);
+}

@@ -1,0 +1,139 @@
+import type { Call, Entry, Keys, Listing, Read, Scan, ScanOptions } from "../base/types.ts";
+import type { Tx, TxKeys, TxOptions, TxScanOptions } from "../transactions/types.ts";
+import type { Codec } from "../values/codec.ts";
+import type { TuplePart } from "../values/tuple.ts";
+
+type Part = TuplePart | undefined;
+
+export interface IndexOptions<T> {
+  /**
+   * Returns the record's value in the index; an array makes the index compound. With undefined, also as a
+   * part, the record is not indexed. The result must depend only on the record. To change it, add an index
+   * with another name.
+   */
+  readonly by: (record: T) => Part | readonly [Part, ...Part[]];
+  /** At most one record may have each value. `null` is a value. */
+  readonly unique?: boolean | undefined;
+}
+
+/** The indexes of a collection, by name. */
+export type Indexes<T> = { readonly [name: string]: IndexOptions<T> };
+
+export interface CollectionOptions<T, I> {
+  /** Default: values are stored as by `Kvorum.put`. */
+  readonly codec?: Codec<T> | undefined;
+  readonly indexes?: I | undefined;
+}
+
+/** The type of the values in an index. */
+export type IndexValue<Options> = Options extends { readonly by: (record: never) => infer V }
+  ? Defined<V>
+  : never;
+
+type Defined<V> = V extends readonly unknown[]
+  ? { readonly [I in keyof V]: Exclude<V[I], undefined> }
+  : Exclude<V, undefined>;
+
+/** The value, or one or more leading parts of a compound one. */
+type Leading<V> = V extends readonly [...infer Head, unknown]
+  ? V | (Head extends [] ? never : Leading<readonly [...Head]>)
+  : V;
+
+/** Values of an index. Several fields select those that satisfy all of them, and `{}` selects all. */
+export interface IndexRange<V> {
+  /** Exactly this value. */
+  readonly key?: V;
+  /** The values that start with this text, or the compound values that start with these parts. */
+  readonly prefix?: Leading<Extract<V, string | readonly unknown[]>> | (V extends string ? string : never);
+  /** Inclusive. */
+  readonly start?: Leading<V> | undefined;
+  /** Exclusive. */
+  readonly end?: Leading<V> | undefined;
+}
+
+/** Reads of an index throw `conflict` unless it has been built. */
+export interface Index<T, V> {
+  /**
+   * Iterates over the records in the order of their values, and then of their keys. Each record has its value
+   * in the range. One whose value changes during the scan may be missed or seen twice, unless the scan reads
+   * a snapshot or a past time.
+   */
+  scan(range: IndexRange<V>, options?: Omit<ScanOptions, "keysOnly">): Scan<T>;
+  /** Counts the records in a range, without reading them. */
+  count(range: IndexRange<V>, options?: Read): Promise<number>;
+}
+
+export interface UniqueIndex<T, V> extends Index<T, V> {
+  /** A linearizable read of the record with this value. @returns null if there is none */
+  get(value: V, options?: Call): Promise<Entry<T> | null>;
+}
+
+/**
+ * Records of type `T` with indexes. A write changes a record and its index entries in one transaction (R91).
+ * It throws `duplicate` if a unique index has the value for another record; `invalid_value` if the codec or a
+ * `by` function rejects the record; and `conflict` if the stored collection has an index that `I` lacks.
+ */
+export interface Collection<T, I = Indexes<T>>
+  extends Pick<Keys<T>, "get" | "getMany" | "scan" | "count" | "watch"> {
+  put(key: string, value: T, options?: TxOptions): Promise<void>;
+  /**
+   * `change` receives the record, or null if it is absent, and returns the new one, or null to delete it. It
+   * is called again if another write intervenes.
+   * @returns what `change` has returned
+   */
+  update(key: string, change: Updater<T>, options?: TxOptions): Promise<T | null>;
+  /** Also deletes a record that the codec rejects. `deleted` says whether it existed. */
+  delete(key: string, options?: TxOptions): Promise<{ readonly deleted: boolean }>;
+  index<Name extends keyof I & string>(
+    name: Name,
+  ): I[Name] extends { readonly unique: true }
+    ? UniqueIndex<T, IndexValue<I[Name]>>
+    : Index<T, IndexValue<I[Name]>>;
+  /** Returns the collection inside a transaction of the same cluster. Its writes must be awaited. */
+  in(tx: Tx): TxCollection<T, I>;
+  /**
+   * Adds an index to the stored collection, and indexes the existing records while writers run. From its
+   * start, writers that lack the index are rejected. A repeated call continues an interrupted one, and does
+   * nothing if the index is built. The timeout applies to each step.
+   * @throws KvorumError `duplicate` or `invalid_value`, with the `key` of a record to correct first
+   */
+  buildIndex(name: keyof I & string, options?: Call): Promise<void>;
+  /**
+   * Removes an index from the stored collection, and deletes its entries. Writers that still declare it
+   * ignore it. Repeat the call if it fails.
+   * @throws KvorumError `not_found` if the collection never had the index
+   */
+  dropIndex(name: string, options?: Call): Promise<void>;
+  /**
+   * Compares all records with all index entries while writers run. With `repair`, it corrects the entries.
+   * The timeout applies to each step.
+   * @returns the keys of the records whose entries were wrong, at most 1,000
+   */
+  checkIndexes(options?: Call & { readonly repair?: boolean | undefined }): Promise<string[]>;
+}
+
+export type Updater<T> = (old: T | null) => T | null | Promise<T | null>;
+
+export interface TxIndex<T, V> {
+  /** The transaction commits only if the part of the range that has been fetched is unchanged. */
+  scan(range: IndexRange<V>, options?: TxScanOptions): Listing<Entry<T>>;
+}
+
+export interface TxUniqueIndex<T, V> extends TxIndex<T, V> {
+  get(value: V): Promise<Entry<T> | null>;
+}
+
+/**
+ * A collection inside a transaction. Writes take effect in the order of their calls, and each is checked at
+ * once. One that throws has changed nothing, so the transaction may continue.
+ */
+export interface TxCollection<T, I = Indexes<T>> extends Pick<TxKeys<T>, "get" | "getMany" | "scan"> {
+  put(key: string, value: T): Promise<void>;
+  update(key: string, change: Updater<T>): Promise<T | null>;
+  delete(key: string): Promise<{ readonly deleted: boolean }>;
+  index<Name extends keyof I & string>(
+    name: Name,
+  ): I[Name] extends { readonly unique: true }
+    ? TxUniqueIndex<T, IndexValue<I[Name]>>
+    : TxIndex<T, IndexValue<I[Name]>>;
+}

@@ -1,0 +1,100 @@
+/** Changes a record and its index entries inside a transaction (R91). @module */
+import type { Tx } from "../transactions/types.ts";
+import { TxRoot } from "../transactions/view.ts";
+import { toBytes } from "../values/bytes.ts";
+import { bytes, contentTypeOf, encodeValue } from "../values/codec.ts";
+import {
+  checkDeclared,
+  type Declared,
+  definitionKey,
+  entryOf,
+  indexError,
+  initialDefinition,
+  prefixOf,
+  txViewsOf,
+} from "./layout.ts";
+
+/** The index entries that a record must have, each with the name of its index. */
+export type Wanted = ReadonlyMap<string, string>;
+
+/**
+ * Reads the definition in the transaction, so that the commit fails if an index has been added meanwhile.
+ * Writers share the lock on it, and do not conflict there.
+ */
+export async function wantedEntries<T>(own: Declared<T>, tx: Tx, key: string, record: T): Promise<Wanted> {
+  const { root } = txViewsOf(own, tx);
+  const definition =
+    (await root.get(definitionKey)) ??
+    (await root.update(definitionKey, (old) => old ?? initialDefinition(own)));
+  const wanted = new Map<string, string>();
+  for (const index of definition?.value ?? []) {
+    if (index.state === "dropped") continue;
+    checkDeclared(own, index);
+    const entry = entryOf(own, index, key, record);
+    if (entry !== undefined) wanted.set(prefixOf(index) + entry, index.name);
+  }
+  return wanted;
+}
+
+/**
+ * Replaces the entries of a record. It buffers all its writes or none.
+ * @param suspects - entries to correct even if the record's list says that they are right
+ * @throws KvorumError `duplicate`
+ */
+export async function setEntries<T>(
+  own: Declared<T>,
+  tx: Tx,
+  key: string,
+  wanted: Wanted,
+  suspects: readonly string[] = [],
+): Promise<void> {
+  const { lists, entries } = txViewsOf(own, tx);
+  const listed = (await lists.get(key))?.value ?? [];
+  const list = [...wanted.keys()];
+  const changed = [...listed, ...list].filter((entry) => listed.includes(entry) !== wanted.has(entry));
+  changed.push(...suspects);
+  if (changed.length === 0) return;
+  // The requests of concurrent writes overlap here. In its turn, a write sees the entries of the earlier
+  // ones.
+  await entries.getMany(changed);
+  await TxRoot.bufferOf(tx).inTurn(own.keyspace, `${own.name}!index/`, async () => {
+    const holders = await entries.getMany(changed);
+    for (const holder of holders) {
+      const index = holder && holder.value !== key && wanted.get(holder.key);
+      if (index)
+        throw indexError(
+          own,
+          index,
+          "duplicate",
+          `is unique, and "${holder.value}" has the value of "${key}"`,
+          {
+            key,
+          },
+        );
+    }
+    for (const [i, entry] of changed.entries()) {
+      if (wanted.has(entry)) entries.put(entry, key);
+      else if (holders[i]?.value === key) entries.delete(entry);
+    }
+    if (list.length > 0) lists.put(key, list);
+    else lists.delete(key);
+  });
+}
+
+export async function putRecord<T>(own: Declared<T>, tx: Tx, key: string, value: T): Promise<void> {
+  const { codec } = own;
+  const contentType = contentTypeOf(codec, value);
+  const encoded = await encodeValue(codec, value, own.warn);
+  // A schema may transform the value, and `by` must see what every later read sees.
+  const record = await codec.decode(toBytes(encoded), contentType);
+  await setEntries(own, tx, key, await wantedEntries(own, tx, key, record));
+  txViewsOf({ ...own, codec: { ...codec, contentType, encode: () => encoded } }, tx).records.put(key, value);
+}
+
+/** The record's list names all its entries, so a delete needs no definition. */
+export async function deleteRecord<T>(own: Declared<T>, tx: Tx, key: string): Promise<{ deleted: boolean }> {
+  const records = txViewsOf(own, tx).records.at("", bytes);
+  const [old] = await Promise.all([records.get(key), setEntries(own, tx, key, new Map())]);
+  if (old) records.delete(key);
+  return { deleted: old !== null };
+}
