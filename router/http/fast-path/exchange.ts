@@ -40,8 +40,10 @@ export class FastExchange extends Exchange {
   }
 
   protected override send(status: number, head: string, body: Uint8Array | string, last: boolean): void {
-    const connection = last ? "Connection: close" : keepAliveFields;
-    const completeHead = `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${head}${dateField(this.clock)}${connection}\r\n\r\n`;
+    const statusLine =
+      status === 200 ? "HTTP/1.1 200 OK\r\n" : `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n`;
+    const ends = headEnds(this.clock);
+    const completeHead = statusLine + head + (last ? ends.closing : ends.keptAlive);
     if (body.length > smallBytesMax) {
       this.text = completeHead;
       this.body = typeof body === "string" ? Buffer.from(body) : body;
@@ -54,17 +56,20 @@ export class FastExchange extends Exchange {
 
 const keepAliveFields = `Connection: keep-alive\r\nKeep-Alive: timeout=${keepAliveMs / 1000}`;
 
-let date = "";
-let dateSecond = 0;
+let ends = { second: Number.NaN, keptAlive: "", closing: "" };
 
-/** The `Date` header, formatted at most once per second. */
-function dateField(clock: Clock): string {
+/**
+ * The end of a head, from its `Date` header on, formatted at most once per second. `join` returns one piece
+ * of text, whereas V8 would walk the pieces of a concatenation again for every response.
+ */
+function headEnds(clock: Clock): typeof ends {
   const second = Math.floor(clock.wallMicros() / 1_000_000);
-  if (second !== dateSecond) {
-    dateSecond = second;
-    date = `Date: ${new Date(second * 1000).toUTCString()}\r\n`;
+  if (second !== ends.second) {
+    const date = `Date: ${new Date(second * 1000).toUTCString()}`;
+    const endWith = (connection: string): string => [date, connection, "\r\n"].join("\r\n");
+    ends = { second, keptAlive: endWith(keepAliveFields), closing: endWith("Connection: close") };
   }
-  return date;
+  return ends;
 }
 
 /** The bytes as Latin-1: one character per byte. */

@@ -158,7 +158,7 @@ export class KeyHandlers {
       exchange.respond(304, head, noBytes);
       return;
     }
-    exchange.respond(200, `${head}${sandboxHead}Content-Type: ${fieldValue(contentType)}\r\n`, value);
+    exchange.respond(200, head + valueHead(contentType), value);
   }
 }
 
@@ -166,6 +166,17 @@ const jsonHead = "Content-Type: application/json\r\n";
 /** Values are untrusted content. These headers keep a browser from running one as a page of this origin. */
 export const sandboxHead: string =
   "X-Content-Type-Options: nosniff\r\nContent-Security-Policy: sandbox; default-src 'none'\r\n";
+
+let lastValueHead: { readonly contentType: string; readonly head: string } | undefined;
+
+/** The headers that describe a value. Consecutive values usually have one type, so the last is cached. */
+function valueHead(contentType: string): string {
+  if (contentType !== lastValueHead?.contentType) {
+    const head = [sandboxHead, "Content-Type: ", fieldValue(contentType), "\r\n"].join("");
+    lastValueHead = { contentType, head };
+  }
+  return lastValueHead.head;
+}
 
 /** Parses the increment or touch of a `POST`. @throws Problem */
 function readChange({ key, query }: KeyedRequest, exchange: Exchange): TxnOp {

@@ -16,6 +16,8 @@ import { decodeBytes, decodeText } from "./escapes.ts";
  */
 export class Query {
   readonly #raw: ReadonlyMap<string, readonly string[]>;
+  /** Kept, because the requests of a client repeat their query and so share this object. */
+  #timeoutMs: number | undefined = undefined;
 
   private constructor(raw: ReadonlyMap<string, readonly string[]>) {
     this.#raw = raw;
@@ -73,7 +75,8 @@ export class Query {
 
   /** The `timeout` parameter, or its default. @throws Problem bad_parameter */
   timeoutMs(): number {
-    return this.take("timeout") ?? defaultTimeoutMs;
+    this.#timeoutMs ??= this.take("timeout") ?? defaultTimeoutMs;
+    return this.#timeoutMs;
   }
 
   /** The timeout of a query that has not been checked. If it is invalid, this returns the default. */
