@@ -57,3 +57,19 @@ export function withToken(headers: HttpInit["headers"], token: string | undefine
 export function checkHeader(name: string, value: string): void {
   if (/[^\t -~\x80-\xff]/.test(value)) throw new TypeError(`the header ${name} has an invalid character`);
 }
+
+/** The headers in the head of a response or a frame. Most are never read, so they are not parsed in advance. */
+export class HeadFields {
+  readonly #head: string;
+  readonly #lowerCase: string;
+
+  constructor(head: string) {
+    this.#head = head;
+    this.#lowerCase = head.toLowerCase();
+  }
+
+  get(name: string): string | null {
+    const at = this.#lowerCase.indexOf(`\n${name}:`);
+    return at < 0 ? null : this.#head.slice(at + name.length + 2, this.#head.indexOf("\r", at)).trim();
+  }
+}

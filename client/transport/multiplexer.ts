@@ -2,7 +2,15 @@ import { onAbort } from "../base/abort.ts";
 import type { Seams } from "../base/seams.ts";
 import { type Limit, timedOut } from "../base/within.ts";
 import { encodeFrames, type Frame, FrameReader, framesMax, multiplexType } from "./frames.ts";
-import { type HttpFetch, type HttpInit, type HttpResponse, type Reply, replyOf, withToken } from "./http.ts";
+import {
+  HeadFields,
+  type HttpFetch,
+  type HttpInit,
+  type HttpResponse,
+  type Reply,
+  replyOf,
+  withToken,
+} from "./http.ts";
 
 /** A request with a longer target and body travels alone, because sharing would save little. */
 const sharedLengthMax = 16 * 1024;
@@ -247,20 +255,4 @@ function multiplexed(attempts: readonly Pending[]): Outgoing {
   });
   const headers = { "content-type": multiplexType };
   return { method: "POST", target: "/v1/multiplex", headers, body: encodeFrames(frames) };
-}
-
-/** The headers in the head of a frame. Most are never read, so they are not parsed in advance. */
-class HeadFields {
-  readonly #head: string;
-  readonly #lowerCase: string;
-
-  constructor(head: string) {
-    this.#head = head;
-    this.#lowerCase = head.toLowerCase();
-  }
-
-  get(name: string): string | null {
-    const at = this.#lowerCase.indexOf(`\n${name}: `);
-    return at < 0 ? null : this.#head.slice(at + name.length + 3, this.#head.indexOf("\r", at));
-  }
 }

@@ -3,7 +3,7 @@ import { joined } from "./frames.ts";
 import type { ChunkReader, HttpInit, HttpResponse } from "./http.ts";
 
 /** An idle connection is closed after this long, or earlier if the server's `Keep-Alive` header says so. */
-const idleMs = 30_000;
+export const idleMs = 30_000;
 
 interface Globals {
   readonly process?: { getBuiltinModule?(name: string): unknown };
@@ -12,9 +12,12 @@ interface Globals {
 
 type HttpModule = Pick<typeof import("node:http"), "request" | "Agent">;
 
+const builtins: Record<string, unknown> = {};
+
 /** Returns a module of Node without an import, which bundlers for browsers would try to resolve. */
 export function builtin<T>(name: string): T | undefined {
-  return (globalThis as unknown as Globals).process?.getBuiltinModule?.(name) as T | undefined;
+  builtins[name] ??= (globalThis as unknown as Globals).process?.getBuiltinModule?.(name);
+  return builtins[name] as T | undefined;
 }
 
 let checkedFetch: unknown;
@@ -51,14 +54,37 @@ function isPlainAgent(dispatcher: Globals[symbol]): boolean {
   return Object.values(dispatcher[options] ?? {}).every((value) => value === undefined || value === Infinity);
 }
 
+/** The diagnostics channels on which `node:http` reports a client's requests. */
+let channels: readonly { readonly hasSubscribers: boolean }[] | undefined;
+const checkedRequests = new WeakMap<object, boolean>();
+
+/** Whether the program intercepts or traces the requests of `node:http`, as mocks and instrumentation do. */
+export function isObserved(url: string): boolean {
+  const { request } = builtin(protocolOf(url)) as HttpModule;
+  if (!checkedRequests.has(request))
+    checkedRequests.set(request, /^function request\(.*\bClientRequest\b/s.test(`${request}`));
+  channels ??= ["request.created", "request.start", "response.finish"].map((name) =>
+    (builtin("diagnostics_channel") as typeof import("node:diagnostics_channel")).channel(
+      `http.client.${name}`,
+    ),
+  );
+  return !checkedRequests.get(request) || channels.some(({ hasSubscribers }) => hasSubscribers);
+}
+
+/**
+ * Names the pool of a request's connection. A connection leaves the server's fast path at its first other
+ * request (ADR 6), so those have their own pool.
+ */
+export function poolOf(url: string, method: string): string {
+  return method !== "POST" && url.includes("/kv/") ? "keys" : "other";
+}
+
 const agents = new Map<string, Agent>();
 
 /** The options that reuse connections. Idle connections do not keep the process alive. */
 export function pooled(url: string, method: string): RequestOptions {
   const protocol = protocolOf(url);
-  // A connection leaves the server's fast path at its first other request (ADR 6), so those have their own
-  // pool.
-  const pool = protocol + (method !== "POST" && url.includes("/kv/"));
+  const pool = protocol + poolOf(url, method);
   let agent = agents.get(pool);
   if (agent === undefined) {
     agent = new (builtin(protocol) as HttpModule).Agent({ keepAlive: true, timeout: idleMs });

@@ -6,21 +6,25 @@
 import type { Seams } from "../base/seams.ts";
 import type { HttpFetch } from "./http.ts";
 import { builtin, canBypassFetch, closeIdle, nodeFetch, pooled } from "./node-fetch.ts";
+import { closeIdleSockets, socketFetch } from "./socket-fetch.ts";
 
 export const soon: Seams["soon"] = builtin<{ setImmediate: Seams["soon"] }>("timers")?.setImmediate;
 
-/** Uses `node:http` whenever it would behave like `global`, the transport over the global `fetch`. */
+/** Uses plain sockets or `node:http` whenever they would behave like `global`, the transport over the global `fetch`. */
 export function cheapest(global: HttpFetch): HttpFetch {
   const send: HttpFetch = async (url, init) => {
     if (canBypassFetch()) {
-      const response = await nodeFetch(url, init, pooled(url, init.method));
+      const response = await (socketFetch(url, init) ?? nodeFetch(url, init, pooled(url, init.method)));
       // Only a proxy redirects. `fetch` knows the rules for following it.
       if (response.status < 301 || response.status > 308 || response.status === 304) return response;
-      void response.cancel();
+      void response.body?.getReader().cancel();
     }
     return await global(url, init);
   };
-  send.closeIdle = closeIdle;
+  send.closeIdle = (url) => {
+    closeIdle(url);
+    closeIdleSockets(url);
+  };
   return send;
 }
 

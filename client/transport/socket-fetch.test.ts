@@ -1,0 +1,129 @@
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
+import { once } from "node:events";
+import http from "node:http";
+import { type AddressInfo, createServer, type Socket } from "node:net";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { Kvorum } from "../kvorum.ts";
+import { closeIdleSockets, socketFetch } from "./socket-fetch.ts";
+
+/** A server that passes each request, of one packet, to `respond`. */
+async function serve(respond: (socket: Socket, request: string) => void) {
+  const sockets: Socket[] = [];
+  const server = createServer((socket) => {
+    sockets.push(socket.on("error", () => {}));
+    socket.on("data", (request) => respond(socket, request.toString("latin1")));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => {
+    server.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const send = (key: string, signal = new AbortController().signal) =>
+    socketFetch(`${origin}/v1/kv/${key}?`, { method: "GET", headers: {}, body: null, signal })!;
+  const get = async (key: string, signal?: AbortSignal) =>
+    Buffer.from(await (await send(key, signal)).arrayBuffer()).toString();
+  return { origin, sockets, send, get };
+}
+
+const response = (body: string, fields = "") =>
+  `HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\n${fields}Content-Length: ${body.length}\r\n\r\n${body}`;
+const keyOf = (request: string) => /kv\/(\w+)/.exec(request)![1]!;
+const echo = (socket: Socket, request: string) => socket.write(response(keyOf(request)));
+
+it("a key request is written as one piece, with the address's path and its body's length", async () => {
+  const requests: string[] = [];
+  const { origin } = await serve((socket, request) => {
+    requests.push(request);
+    socket.write(response('{"revision":1}'));
+  });
+  await new Kvorum({ url: `${origin}/kv`, token: "t" }).put("a b", "é");
+  expect(requests).toEqual([expect.stringMatching(/^PUT \/kv\/v1\/kv\/a%20b\?timeout=\d+ms HTTP\/1.1\r\n/)]);
+  expect(requests[0]).toContain(`\r\nhost: ${origin.slice(7)}\r\n`);
+  expect(requests[0]).toMatch(/authorization: Bearer t\r\ncontent-length: 2\r\n\r\n\xc3\xa9$/);
+});
+
+it("concurrent requests get their own responses, and later ones reuse the connections", async () => {
+  const value = (key: string) => key.repeat(40_000);
+  const { get, sockets } = await serve((socket, request) => socket.write(response(value(keyOf(request)))));
+  const keys = Array.from({ length: 8 }, (_, at) => `k${at}`);
+  for (let round = 0; round < 3; round++)
+    expect(await Promise.all(keys.map((key) => get(key)))).toEqual(keys.map(value));
+  expect(sockets).toHaveLength(8);
+});
+
+it.each([
+  ["has surplus bytes", `${response("a")}${response("b")}`],
+  ["closes it", response("a", "Connection: close\r\n")],
+  ["allows too short an idle time", response("a", "Keep-Alive: timeout=1\r\n")],
+])("a connection is not reused after a response that %s", async (_, text) => {
+  const { get, sockets } = await serve((socket) => socket.write(text));
+  expect([await get("a"), await get("a"), sockets.length]).toEqual(["a", "a", 2]);
+});
+
+it.each([
+  ["sends bytes on it", (socket: Socket) => socket.write(response("late"))],
+  ["closes it", (socket: Socket) => socket.end()],
+  ["is slow on another", (_: Socket, origin: string) => closeIdleSockets(origin)],
+])("an idle connection is closed if the server %s", async (_, act) => {
+  const { get, sockets, origin } = await serve(echo);
+  await get("a");
+  act(sockets[0]!, origin);
+  await once(sockets[0]!, "close");
+  expect([await get("b"), sockets.length]).toEqual(["b", 2]);
+});
+
+it("an abort closes the connection, so a late response reaches no other request", async () => {
+  const control = new AbortController();
+  const { get, sockets } = await serve((socket, request) =>
+    keyOf(request) === "slow" ? control.abort() : echo(socket, request),
+  );
+  await expect(get("slow", control.signal)).rejects.toMatchObject({ cause: { message: "aborted" } });
+  sockets[0]!.write(response("slow"));
+  expect(await get("b")).toBe("b");
+});
+
+it("an abort after the response leaves the connection's next request alone", async () => {
+  const control = new AbortController();
+  const { get, sockets } = await serve(echo);
+  await get("a", control.signal);
+  const next = get("b");
+  control.abort();
+  expect([await next, sockets.length]).toEqual(["b", 1]);
+});
+
+it("the parts of a body can be read before its end", async () => {
+  const { send, sockets } = await serve((socket) => socket.write(response("ab").slice(0, -1)));
+  const reader = (await send("a")).body!.getReader();
+  expect((await reader.read()).value).toEqual(Uint8Array.of(97));
+  sockets[0]!.end();
+  await expect(reader.read()).rejects.toThrow("terminated");
+});
+
+it.each([
+  ["no response", (socket: Socket) => socket.end()],
+  ["a malformed response", (socket: Socket) => socket.write("-ERR\r\n\r\n")],
+])("R24: %s leaves the outcome unknown", async (_, respond) => {
+  const { origin } = await serve(respond);
+  const put = new Kvorum({ url: origin, retry: false }).put("a", 1);
+  await expect(put).rejects.toMatchObject({ code: "unavailable", outcome: "unknown" });
+});
+
+it("a token with a line break inside is never sent", async () => {
+  const { origin, sockets } = await serve(echo);
+  await expect(new Kvorum({ url: origin, token: "a\r\nb: c", retry: false }).get("a")).rejects.toThrow(
+    "Invalid character",
+  );
+  expect(sockets).toEqual([]);
+});
+
+it("a program that intercepts or traces node:http sees the key requests", async () => {
+  const kv = new Kvorum((await serve(echo)).origin);
+  const traced = vi.fn();
+  subscribe("http.client.request.start", traced);
+  await kv.get("a").finally(() => unsubscribe("http.client.request.start", traced));
+  const intercepted = vi.spyOn(http, "request");
+  onTestFinished(() => intercepted.mockRestore());
+  await kv.get("a");
+  expect([traced.mock.calls.length, intercepted.mock.calls.length]).toEqual([1, 1]);
+});
