@@ -19,6 +19,7 @@ import { serveUntilStopped } from "./lifecycle.ts";
 import { stderrLogger } from "./logger.ts";
 import { defaultMemoryBytes, machineMemory } from "./memory.ts";
 import { natsAccess } from "./nats-access.ts";
+import { optimiseEarly } from "./optimiser.ts";
 
 /**
  * Internal: the file descriptor of the pipe through which a supervisor stops its nodes, and learns that they
@@ -170,6 +171,7 @@ function serve(
 ): Promise<number> {
   const { environment, io } = context;
   const { logger } = options;
+  const clock = realClock();
   letHeapGrow(options.memoryBytes);
   for (const event of ["uncaughtException", "unhandledRejection"]) {
     process.on(event, (error: unknown) => {
@@ -186,11 +188,12 @@ function serve(
     start: async () => {
       const running = await start();
       pipe?.write("started\n");
+      optimiseEarly(clock);
       return running;
     },
     signals: process,
     ...(pipe === undefined ? {} : { stopPipe: pipe }),
-    clock: realClock(),
+    clock,
     logger,
     exitNow: (code) => process.exit(code),
     printError: (line) => io.err(`${line}\n`),

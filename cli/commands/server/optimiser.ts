@@ -1,0 +1,19 @@
+import { setFlagsFromString } from "node:v8";
+import type { Clock } from "#runtime";
+
+/** The code of start-up and of the first elections is not worth compiling. */
+const delayMs = 3_000;
+
+/**
+ * Makes V8 optimise a function after about a hundred calls. By default it waits for thousands, so a server
+ * with a hundred requests a second would run unoptimised code for many minutes (ADR 61). V8 reads the flags
+ * whenever it counts anew.
+ */
+export function optimiseEarly(clock: Clock): void {
+  const flags = process.versions.node.startsWith("20.")
+    ? ["--interrupt-budget=2000"]
+    : ["--invocation-count-for-turbofan=100", "--minimum-invocations-after-ic-update=50"];
+  clock.after(delayMs, () => {
+    for (const flag of flags) setFlagsFromString(flag);
+  });
+}
