@@ -74,6 +74,7 @@ export { TokenSync } from "./tokens/token-sync.ts";
 export { TokenTable } from "./tokens/token-table.ts";
 export { type KeyInterval, KeyTraffic } from "./traffic/key-traffic.ts";
 export type { InKeyspace, RangeCount, TxnRequest } from "./transactions/request.ts";
+export { isUnchanged, type Reading } from "./transactions/validated-reads.ts";
 export { type PlainWrite, plainWriteOf, type TxnIntent } from "./txn.ts";
 export type { Span } from "./undo/spans.ts";
 export {

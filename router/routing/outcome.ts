@@ -29,7 +29,8 @@ export type TxnOutcome = (Served & TxnResult & { readonly replayed: boolean }) |
 export type ReadOutcome =
   /** `stalenessMs` is set for stale reads: an upper bound, or 0 if the read fell back to linearizable. */
   | (Served & { readonly kind: "found"; readonly stored: StoredValue; readonly stalenessMs?: number })
-  | (Served & { readonly kind: "absent"; readonly stalenessMs?: number })
+  /** `clockMicros` is the clock of the state that was read. Every command of the shard raises it. */
+  | (Served & { readonly kind: "absent"; readonly clockMicros?: number; readonly stalenessMs?: number })
   | Failure;
 
 /** One page from one shard. */

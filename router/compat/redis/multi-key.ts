@@ -1,6 +1,7 @@
 /** Makes commands on several keys atomic, as in Redis, within the limits of a transaction. @module */
 
 import { type TxnOp, txnOpsMax, txnReadBytesMax } from "#proto";
+import { isUnchanged, type Reading } from "#router/routing";
 import type { OpResult } from "./command.ts";
 
 /** Whether the operations are several, and within the limits of one transaction. */
@@ -14,9 +15,8 @@ export function fitsTransaction(ops: readonly TxnOp[], outcomes: readonly OpResu
 
 /**
  * Checks by reading again that independent reads saw one state. That costs far less than a transaction, which
- * writes to the log of every shard. Revisions never repeat, so a key that has its first revision has had it
- * all the time. The absent keys are read first, so each was absent at a moment when all the others had their
- * values.
+ * writes to the log of every shard. An absent key is unchanged only if its whole shard is (R88). The only
+ * absent key is exempt: it is read again before the others, so it was absent while they all had their values.
  * @param first - the outcome of each of `gets`
  */
 export function confirmReads(
@@ -29,10 +29,14 @@ export function confirmReads(
     const chosen = [...gets.entries()].filter(([i]) => first[i]?.kind === kind);
     let open = chosen.length;
     let areCurrent = true;
+    const isOnlyAbsent = kind === "absent" && chosen.length === 1;
     if (open === 0) next();
     for (const [i, get] of chosen) {
       read(get, (outcome) => {
-        areCurrent &&= revisionOf(outcome) === revisionOf(first[i]);
+        const before = first[i];
+        areCurrent &&= isOnlyAbsent
+          ? outcome.kind === "absent"
+          : isReading(before) && isReading(outcome) && isUnchanged(before, outcome);
         open -= 1;
         if (open > 0) return;
         if (areCurrent) next();
@@ -43,7 +47,6 @@ export function confirmReads(
   round("absent", () => round("found", () => done(true)));
 }
 
-function revisionOf(outcome: OpResult | undefined): number | undefined {
-  if (outcome?.kind === "found") return outcome.stored.revision;
-  return outcome?.kind === "absent" ? 0 : undefined;
+function isReading(outcome: OpResult | undefined): outcome is OpResult & Reading {
+  return outcome?.kind === "found" || outcome?.kind === "absent";
 }

@@ -10,8 +10,6 @@ type Mutable<T> = { -readonly [K in keyof T]: T[K] };
 /** Reads one key. */
 export class ReadCall extends ReplicaReadCall<ReadOutcome> {
   readonly method: number = kvMethods.read;
-  /** After a success: the clock of the state that was read. */
-  clockMicros = 0;
   readonly #userKey: Uint8Array;
 
   constructor(
@@ -35,7 +33,6 @@ export class ReadCall extends ReplicaReadCall<ReadOutcome> {
     const { clockMicros, result } = readReadResponse(message, start, end);
     this.recordResponse(attempt, clockMicros);
     if (result.kind !== "found" && result.kind !== "absent") return this.onRejection(attempt, result);
-    this.clockMicros = clockMicros;
     this.context.hedges.recordResponse();
     const valueBytes = result.kind === "found" ? result.stored.value.length : 0;
     this.context.traffic.countValue(this.keyspace.descriptor.name, this.#userKey, valueBytes, false);
@@ -44,7 +41,7 @@ export class ReadCall extends ReplicaReadCall<ReadOutcome> {
     const outcome: Mutable<Success> =
       result.kind === "found"
         ? { kind: "found", stored: result.stored, shard, servedBy, attempts }
-        : { kind: "absent", shard, servedBy, attempts };
+        : { kind: "absent", clockMicros, shard, servedBy, attempts };
     // A stale read that fell back to linearizable has no staleness.
     if (this.spec.consistency === "stale") outcome.stalenessMs = result.stalenessMs ?? 0;
     this.end();

@@ -18,6 +18,7 @@ import { type InKeyspace, isReadOnly } from "./request.ts";
 /** Limit of the distinct keys. Each takes two requests, and a part takes all keys of its shard in one. */
 export const validatedKeysMax = 32;
 const linearizable = { consistency: "linearizable" } as const;
+const noReadings: Readings = new Map();
 
 interface Source {
   readonly keyspace: KeyspaceRoutes;
@@ -25,10 +26,23 @@ interface Source {
 }
 
 /** What one linearizable read has found. */
-export interface Reading extends Served {
-  readonly stored: StoredValue | undefined;
-  /** The clock of the state that was read. Every command of the shard raises it. */
-  readonly clockMicros: number;
+export interface Reading extends Pick<Served, "shard"> {
+  readonly kind: "found" | "absent";
+  readonly stored?: StoredValue;
+  /** For an absent key: the clock of the state that was read. */
+  readonly clockMicros?: number;
+}
+
+/**
+ * A revision never returns to its key. Absence does, and leaves no trace, so an absent key counts as
+ * unchanged only if its whole shard is (R88).
+ */
+export function isUnchanged(before: Reading, after: Reading): boolean {
+  const [a, b] = [before.stored, after.stored];
+  if (a === undefined || b === undefined)
+    return a === b && before.shard === after.shard && before.clockMicros === after.clockMicros;
+  // A touch keeps the revision.
+  return a.revision === b.revision && a.expiresMs === b.expiresMs && a.lease === b.lease;
 }
 
 /** The rounds of one transaction. */
@@ -40,7 +54,7 @@ interface Attempt {
 }
 
 /** By `nameOf`. */
-type Readings = ReadonlyMap<string, Reading>;
+type Readings = ReadonlyMap<string, Reading & Served>;
 
 /**
  * Runs a read-only transaction without a log entry or a lock (ADR 58). It reads every key, and after the last
@@ -48,6 +62,8 @@ type Readings = ReadonlyMap<string, Reading>;
  * rounds, which is the serialization point (R88).
  */
 export class ValidatedReads {
+  /** A field, so that a mutant can replace it. */
+  isUnchanged: typeof isUnchanged = isUnchanged;
   readonly #context: Context;
 
   constructor(context: Context) {
@@ -93,7 +109,7 @@ export class ValidatedReads {
     if (readBytes > txnReadBytesMax) return undefined;
     // A failed condition without a second branch is decided by the one read that shows it.
     const needsValidation = sources.size > 1 && (succeeded || values.length > 0);
-    const second = needsValidation ? yield* this.#readAll(attempt) : new Map<string, Reading>();
+    const second = needsValidation ? yield* this.#readAll(attempt) : noReadings;
     if (second === undefined) return undefined;
     for (const [name, again] of second)
       if (!this.isUnchanged(readingIn(first, name), again)) return undefined;
@@ -107,18 +123,6 @@ export class ValidatedReads {
   }
 
   /**
-   * A revision never returns to its key. Absence does, and leaves no trace, so an absent key counts as
-   * unchanged only if its whole shard is (R88).
-   */
-  isUnchanged(before: Reading, after: Reading): boolean {
-    const [a, b] = [before.stored, after.stored];
-    if (a === undefined || b === undefined)
-      return a === b && before.shard === after.shard && before.clockMicros === after.clockMicros;
-    // A touch keeps the revision.
-    return a.revision === b.revision && a.expiresMs === b.expiresMs && a.lease === b.lease;
-  }
-
-  /**
    * A read carries its value even for a condition, and the value is held while other reads wait (R41).
    * @returns undefined as soon as a read fails, or the values exceed the read limit or the router's memory
    */
@@ -127,23 +131,21 @@ export class ValidatedReads {
     const context = this.#context;
     const timeoutMs = deadlineMs - context.clock.nowMs();
     const limitBytes = attempt.heldBytes + txnReadBytesMax;
-    let readings: Map<string, Reading> | undefined = new Map();
+    let readings: Map<string, Reading & Served> | undefined = new Map();
     return wait((done) => {
       if (timeoutMs <= 0) return done(undefined);
       for (const [name, { keyspace, key }] of sources) {
         context.inFlight.join();
-        const call: ReadCall = new ReadCall(context, keyspace, key, linearizable, timeoutMs, 0, (outcome) => {
+        new ReadCall(context, keyspace, key, linearizable, timeoutMs, 0, (outcome) => {
           if (readings === undefined) return;
           const stored = outcome.kind === "found" ? outcome.stored : undefined;
           if (outcome.kind === "failed" || !this.#hold(attempt, stored?.value.length ?? 0, limitBytes)) {
             readings = undefined;
             return done(undefined);
           }
-          const { shard, servedBy, attempts } = outcome;
-          readings.set(name, { stored, clockMicros: call.clockMicros, shard, servedBy, attempts });
+          readings.set(name, outcome);
           if (readings.size === sources.size) done(readings);
-        });
-        call.advance();
+        }).advance();
       }
     });
   }
@@ -160,7 +162,7 @@ function nameOf({ keyspace, key }: InKeyspace<{ key: Uint8Array }>, own: string)
   return `${keyspace ?? own}/${latin1Of(key)}`;
 }
 
-function readingIn(readings: Readings, name: string): Reading {
+function readingIn(readings: Readings, name: string): Reading & Served {
   const reading = readings.get(name);
   invariant(reading !== undefined, "a round reads every key of the transaction");
   return reading;

@@ -1,0 +1,47 @@
+import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import type { TxnOp } from "#proto";
+import { TenantCluster } from "../testing/tenants.ts";
+import { bytes, of } from "../testing/txn-cluster.ts";
+
+const cluster = new TenantCluster();
+const { router } = cluster.front;
+const put = (key: string): TxnOp => ({ kind: "put", key: bytes(key), value: bytes("1"), contentType: "" });
+
+beforeAll(() => cluster.open());
+afterAll(() => cluster.close());
+
+/** Runs the reads of a command one at a time, each after the transaction that `before` returns. */
+async function withWrites(command: string, before: (key: string) => readonly TxnOp[]): Promise<string[]> {
+  const read = router.read.bind(router);
+  const queue: (() => void)[] = [];
+  const spy = vi.spyOn(router, "read").mockImplementation((intent, done) => {
+    const start = (): void =>
+      cluster.begin(of(...before(`${Buffer.from(intent.key)}`)), {}, () =>
+        read(intent, (outcome) => {
+          queue.shift();
+          queue[0]?.();
+          done(outcome);
+        }),
+      );
+    if (queue.push(start) === 1) start();
+  });
+  return await cluster.redis(command).finally(() => spy.mockRestore());
+}
+
+it("R88: MGET does not report two keys as absent if one of them has existed at every instant", async () => {
+  const moveFrom = (key: string): TxnOp[] => [
+    { kind: "delete", key: bytes(key) },
+    put(key === "a" ? "z" : "a"),
+  ];
+  expect(await withWrites("MGET a z", moveFrom)).toEqual(["*2", "$1", "1", "$-1"]);
+});
+
+it("MGET needs no transaction for absent keys in idle shards, or for one absent key in a busy shard", async () => {
+  const { stats } = router;
+  cluster.execute(of(put("b")));
+  const { writes } = stats;
+  expect(await cluster.redis("MGET b c y")).toEqual(["*3", "$1", "1", "$-1", "$-1"]);
+  expect(stats.writes).toBe(writes);
+  expect(await withWrites("MGET b c", () => [put("d")])).toEqual(["*2", "$1", "1", "$-1"]);
+  expect(stats.writes).toBe(writes + 4);
+});
