@@ -455,8 +455,8 @@ export class AssembledNode {
   }
 
   /**
-   * Stops the node, with `handOver` after transferring leadership. Calls `done` when all activity has
-   * stopped. The caller closes the engine and the wires.
+   * Stops the node after its commit steps, and with `handOver` after transferring leadership. Calls `done`
+   * when all activity has stopped. The caller closes the engine and the wires.
    */
   stop(options: { readonly handOver: boolean }, done: () => void): void {
     const end = (): void => {
@@ -466,8 +466,9 @@ export class AssembledNode {
       });
       done();
     };
-    if (options.handOver && !this.#stopped) this.handOver(end);
-    else end();
+    const drain = (): void => this.router.transactions.sender.drain(end);
+    if (options.handOver && !this.#stopped) this.handOver(drain);
+    else drain();
   }
 
   /** Stops like a crash: no callback runs and no message is sent afterwards. */

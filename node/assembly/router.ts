@@ -157,6 +157,14 @@ export class AssembledRouter {
     return this.#settings;
   }
 
+  /** Stops the router after its commit steps. The caller closes the wire. */
+  stop(done: () => void): void {
+    this.router.transactions.sender.drain(() => {
+      this.kill();
+      done();
+    });
+  }
+
   kill(): void {
     if (this.#stopped) return;
     this.#stopped = true;

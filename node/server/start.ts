@@ -98,7 +98,7 @@ export async function startRouter(options: RouterOptions): Promise<RunningServer
       const dependencies = { wire, clock, random: cryptoRandom(), logger, onFatal: fatal.raise };
       return assembleRouter({ cluster, ...named, ...dependencies, ...limitsOf(options) }, resolve);
     });
-    closers.unshift(() => Promise.resolve(router.kill()));
+    closers.unshift(() => new Promise((resolve) => router.stop(resolve)));
     const listeners = await startListeners({ ...options, http }, credentials, {
       kind: "router",
       name: name ?? "router",

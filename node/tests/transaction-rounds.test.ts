@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
 import { emptyTxn, reservationsSince } from "#proto";
-import type { TxnOutcome } from "#router/routing";
+import { isUnchanged, type TxnOutcome } from "#router/routing";
+import type { AssembledNode } from "../assembly/node.ts";
 import { add, bytes, get, of, TxnCluster } from "../testing/txn-cluster.ts";
 
 const transfer = of(add("a", -1), add("z", 1));
@@ -32,6 +33,37 @@ it("R87: without results, the response precedes the finish, and reads and purges
   expect([...ended, purge]).toMatchObject([found("1"), found("1"), found("1"), { kind: "purged" }]);
   expect(cluster.execute(transfer, bare)).toMatchObject({ kind: "applied", replayed: true });
   expect(cluster.values("a", "z")).toEqual(["-1", "1"]);
+});
+
+it.each(["router", "node"])("R87: a %s finishes its acknowledged transactions before it stops", (kind) => {
+  const cluster = new TxnCluster();
+  const { front, nodes } = cluster;
+  const node = [...nodes.values()].find(({ host }) =>
+    host.groups().every((id) => id === 0 || host.view(id)?.role !== "leader"),
+  );
+  if (node === undefined) throw new Error("two shards have at most two leaders");
+  const intent = { keyspace: "default", txn: transfer, timeoutMs: 5_000, omitsResults: true };
+  const others = [...nodes.values()].filter((one) => one !== node);
+  const stats = cluster.wait<AssembledNode["shards"]["lockStats"][]>("the process has stopped", (done) => {
+    const stopped = (): void => done(others.map(({ shards }) => shards.lockStats));
+    if (kind === "router") front.router.execute(intent, () => front.stop(stopped));
+    else node.router.execute(intent, () => node.stop({ handOver: false }, stopped));
+  });
+  expect(stats.some(({ commitRecords }) => commitRecords > 0)).toBe(true);
+  expect(stats.map(({ parts }) => parts)).toEqual([0, 0]);
+});
+
+it("R87: a router stops after a second although a finish has no response", () => {
+  const cluster = new TxnCluster();
+  const { front, clock } = cluster;
+  const tookMs = cluster.wait<number>("the router has stopped", (stopped) =>
+    cluster.begin(transfer, { omitsResults: true }, () => {
+      const startMs = clock.nowMs();
+      for (const node of cluster.nodes.values()) node.kill();
+      front.stop(() => stopped(clock.nowMs() - startMs));
+    }),
+  );
+  expect(tookMs).toBeCloseTo(1_000, -2);
 });
 
 it("R88: a read-only transaction proposes nothing, and takes the log only after a change", () => {
@@ -66,9 +98,8 @@ it("R88: a read-only transaction proposes nothing, and takes the log only after 
   cluster.settle();
   expect([cluster.front.router.inFlight, cluster.front.router.inFlightBytes]).toEqual([0, 0]);
 
-  const { reads } = cluster.front.router.transactions;
-  const absent = { stored: undefined, shard: 1, clockMicros: 5, attempts: 1 };
-  expect(reads.isUnchanged(absent, { ...absent, clockMicros: 6 })).toBe(false);
+  const absent = { kind: "absent", shard: 1, clockMicros: 5 } as const;
+  expect(isUnchanged(absent, { ...absent, clockMicros: 6 })).toBe(false);
 });
 
 it("R41: the values that a read-only transaction holds are charged, and limited like those it returns", () => {

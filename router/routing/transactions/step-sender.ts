@@ -16,6 +16,7 @@ export const backgroundMs = 1_000;
  */
 const forgetDelayMs = 500;
 const forgetIdsMax = 500;
+const drainPollMs = 5;
 
 export type StepResult = TxnOutcome | Responded;
 
@@ -27,6 +28,7 @@ export class StepSender {
   /** The timers, with their callbacks. */
   readonly #timers = new Map<Cancel, () => void>();
   readonly #waves: StepWaves;
+  #inFlight = 0;
   #isClosed = false;
 
   constructor(context: Context) {
@@ -46,8 +48,10 @@ export class StepSender {
     if (this.#isClosed) return done(this.shuttingDown());
     const operation = { kind: "step", body: encodeCommitStep(step), ...identity } as const;
     context.inFlight.join();
+    this.#inFlight += 1;
     let leave = (): void => {};
     const end = (result: StepResult): void => {
+      this.#inFlight -= 1;
       leave();
       done(result);
     };
@@ -101,6 +105,25 @@ export class StepSender {
       run();
     });
     this.#timers.set(cancel, run);
+  }
+
+  /**
+   * Calls `done` once no step is in flight, or after `backgroundMs`. A router that stopped earlier would
+   * leave the keys of acknowledged transactions locked until their leaders settle them (R87).
+   */
+  drain(done: () => void): void {
+    const { clock } = this.#context;
+    const untilMs = clock.nowMs() + backgroundMs;
+    const poll = (): void => {
+      if (this.#inFlight === 0 || clock.nowMs() >= untilMs) done();
+      else clock.after(drainPollMs, poll);
+    };
+    poll();
+  }
+
+  /** The number of steps that wait for the next wave. */
+  get heldSteps(): number {
+    return this.#waves.held;
   }
 
   get isClosed(): boolean {

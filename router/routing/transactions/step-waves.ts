@@ -36,6 +36,10 @@ export class StepWaves {
     this.#idleMs = clock.idleMs();
   }
 
+  get held(): number {
+    return this.#held.length;
+  }
+
   add(start: Start): void {
     if (this.#wave?.cancel !== undefined) return void this.#held.push(start);
     if (this.#wave === undefined && this.#sampleBusy()) this.#open();
