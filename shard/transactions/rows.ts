@@ -12,6 +12,8 @@ import {
   encode,
   FieldReader,
   type GroupId,
+  groupRow,
+  metaTags,
   type Prepare,
   ProtocolError,
   readAddress,
@@ -21,8 +23,13 @@ import type { Engine } from "#storage";
 import { allRows } from "../store/ranges.ts";
 import { type RowWriter, stateParts, stateRow } from "../store/state-rows.ts";
 
+interface Numbered {
+  /** The row's key. Without a number, the key has the transaction's id, as below cluster version 6. */
+  readonly number?: number | undefined;
+}
+
 /** A prepared part, as it is stored. */
-export interface StoredPart {
+export interface StoredPart extends Numbered {
   /** The key by which the prepare was routed. */
   readonly key: Uint8Array;
   readonly prepare: Prepare;
@@ -34,7 +41,7 @@ export interface StoredPart {
   readonly expiresMs: number;
 }
 
-export interface StoredCommit extends CommitRecord {
+export interface StoredCommit extends CommitRecord, Numbered {
   /** The key by which the decide was routed. The record follows it through splits. */
   readonly key: Uint8Array;
 }
@@ -46,21 +53,42 @@ export interface TransactionRows {
 }
 
 const format = 1;
+const numberBytes = 4;
 /** The names under which a commit record stores its verdict. They must never change (R38). */
 const storedVerdicts = { then: "steps", else: "otherwise" } as const;
 
 /** Unique, as a transaction id has no space. A merge can bring two parts of one transaction together. */
-function partRow(group: GroupId, txnId: string, key: Uint8Array): Uint8Array {
-  return concatBytes(stateRow(group, stateParts.parts), Buffer.from(`${txnId} `), key);
+function partRow(group: GroupId, { number, prepare, key }: StoredPart): Uint8Array {
+  if (number !== undefined) return numberedRow(group, stateParts.parts, number);
+  return concatBytes(stateRow(group, stateParts.parts), Buffer.from(`${prepare.txnId} `), key);
 }
 
-function commitRow(group: GroupId, txnId: string): Uint8Array {
+function commitRow(group: GroupId, { number, txnId }: StoredCommit): Uint8Array {
+  if (number !== undefined) return numberedRow(group, stateParts.commits, number);
   return concatBytes(stateRow(group, stateParts.commits), Buffer.from(txnId));
+}
+
+/** A number follows a zero byte, with which no transaction id starts. */
+function numberedRow(group: GroupId, part: number, number: number): Uint8Array {
+  const prefix = groupRow(metaTags.shardState, group);
+  const row = Buffer.allocUnsafe(prefix.length + 2 + numberBytes);
+  row.set(prefix);
+  row[prefix.length] = part;
+  row[prefix.length + 1] = 0;
+  row.writeUIntBE(number, prefix.length + 2, numberBytes);
+  return row;
+}
+
+/** @param rest - a row's key after its part @throws ProtocolError */
+function numberOf(rest: Uint8Array): Numbered {
+  if (rest[0] !== 0) return {};
+  if (rest.length !== 1 + numberBytes) throw new ProtocolError("transaction state: invalid row number");
+  return { number: Buffer.from(rest).readUIntBE(1, numberBytes) };
 }
 
 /** @param encoded - the prepare as it is in the log */
 export function putPart(tx: RowWriter, group: GroupId, part: StoredPart, encoded: Uint8Array): void {
-  const { key, prepare, sinceMicros, wallMicros, expiresMs } = part;
+  const { key, sinceMicros, wallMicros, expiresMs } = part;
   const value = encode([
     format,
     key,
@@ -69,11 +97,11 @@ export function putPart(tx: RowWriter, group: GroupId, part: StoredPart, encoded
     wallMicros,
     Number.isFinite(expiresMs) ? expiresMs : null,
   ]);
-  tx.put("meta", partRow(group, prepare.txnId, key), value);
+  tx.put("meta", partRow(group, part), value);
 }
 
-export function deletePart(tx: RowWriter, group: GroupId, { prepare, key }: StoredPart): void {
-  tx.delete("meta", partRow(group, prepare.txnId, key));
+export function deletePart(tx: RowWriter, group: GroupId, part: StoredPart): void {
+  tx.delete("meta", partRow(group, part));
 }
 
 export function putCommit(tx: RowWriter, group: GroupId, commit: StoredCommit): void {
@@ -86,11 +114,11 @@ export function putCommit(tx: RowWriter, group: GroupId, commit: StoredCommit): 
     parts.map(addressFields),
     ...commitTimeFields(commitMicros),
   ];
-  tx.put("meta", commitRow(group, txnId), encode(fields));
+  tx.put("meta", commitRow(group, commit), encode(fields));
 }
 
-export function deleteCommit(tx: RowWriter, group: GroupId, txnId: string): void {
-  tx.delete("meta", commitRow(group, txnId));
+export function deleteCommit(tx: RowWriter, group: GroupId, commit: StoredCommit): void {
+  tx.delete("meta", commitRow(group, commit));
 }
 
 export function putAbortedThrough(tx: RowWriter, group: GroupId, abortedThrough: number): void {
@@ -107,8 +135,9 @@ export function loadTransactionRows(engine: Pick<Engine, "scan">, group: GroupId
     const f = FieldReader.of(Uint8Array.from(value), "transaction state");
     f.choice([format]);
     const kind = row[start.length - 1];
+    const numbered = numberOf(row.subarray(start.length));
     if (kind === stateParts.abortedThrough) found.abortedThrough = f.integer();
-    else if (kind === stateParts.parts) found.parts.push(readPart(f));
+    else if (kind === stateParts.parts) found.parts.push({ ...readPart(f), ...numbered });
     else
       found.commits.push({
         txnId: f.text(),
@@ -116,6 +145,7 @@ export function loadTransactionRows(engine: Pick<Engine, "scan">, group: GroupId
         verdict: f.choice(Object.values(storedVerdicts)) === storedVerdicts.then ? "then" : "else",
         parts: f.list(readAddress),
         ...readCommitTime(f),
+        ...numbered,
       });
   }
   return found;

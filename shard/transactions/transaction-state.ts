@@ -4,6 +4,7 @@ import type { Engine } from "#storage";
 import type { RowsCopy, RowWriter } from "../store/state-rows.ts";
 import { footprintOf } from "./footprint.ts";
 import { type Holder, LockTable } from "./lock-table.ts";
+import { RowNumbers } from "./row-numbers.ts";
 import {
   deleteCommit,
   deletePart,
@@ -27,6 +28,8 @@ export class TransactionState {
   readonly #parts = new Map<string, Part>();
   readonly #commits = new Map<string, StoredCommit>();
   #locks = new LockTable<Part>();
+  #partNumbers = new RowNumbers();
+  #commitNumbers = new RowNumbers();
   #abortedThrough = 0;
   /** Called in apply when a part or commit record is added, or a part removed. Must only schedule work. */
   onChange: () => void = ignore;
@@ -60,8 +63,10 @@ export class TransactionState {
 
   /** @param encoded - the prepare as it is in the log */
   addPart(part: StoredPart, encoded: Uint8Array, tx: RowWriter): void {
-    putPart(tx, this.#group, part, encoded);
-    const { txnId, footprint } = this.#lock(part);
+    // Only cluster version 6 has provenances and commit times, so no replica of an older build applies this.
+    const held = this.#lock(part, part.prepare.provenance && this.#partNumbers.take());
+    putPart(tx, this.#group, held, encoded);
+    const { txnId, footprint } = held;
     const rival = this.#locks.conflict(footprint, 0, (holder) => holder.txnId !== txnId);
     invariant(rival === undefined, "no two transactions hold conflicting locks (R44)");
     this.onChange();
@@ -71,18 +76,29 @@ export class TransactionState {
     deletePart(tx, this.#group, part);
     invariant(this.#parts.delete(nameOf(part.txnId, part.key)), "only a prepared part finishes (R49)");
     this.#locks.remove(part);
+    this.#partNumbers.free(part.number);
     this.onChange();
   }
 
-  addCommit(commit: StoredCommit, tx: RowWriter): void {
+  addCommit({ txnId, key, verdict, parts, commitMicros }: StoredCommit, tx: RowWriter): void {
+    const number = commitMicros === undefined ? undefined : this.#commitNumbers.take();
+    this.#putCommit({ txnId, key, verdict, parts, commitMicros, number }, tx);
+  }
+
+  #putCommit(commit: StoredCommit, tx: RowWriter): void {
     invariant(commit.parts.length > 0, "a commit record names the parts that it waits for (R50)");
+    this.forget(commit.txnId, tx);
     putCommit(tx, this.#group, commit);
     this.#commits.set(commit.txnId, commit);
     this.onChange();
   }
 
   forget(txnId: string, tx: RowWriter): void {
-    if (this.#commits.delete(txnId)) deleteCommit(tx, this.#group, txnId);
+    const commit = this.#commits.get(txnId);
+    if (commit === undefined) return;
+    this.#commits.delete(txnId);
+    this.#commitNumbers.free(commit.number);
+    deleteCommit(tx, this.#group, commit);
   }
 
   abortThrough(ticket: number, tx: RowWriter): void {
@@ -110,7 +126,8 @@ export class TransactionState {
   absorb(source: TransactionState, tx: RowWriter): void {
     invariant(source.#parts.size === 0, "the source of a merge has no parts (R53)");
     this.abortThrough(source.#abortedThrough, tx);
-    for (const commit of source.#commits.values()) this.addCommit(commit, tx);
+    // New numbers would depend on the order in memory, which a restart changes (R38).
+    for (const commit of source.#commits.values()) this.#putCommit({ ...commit, number: undefined }, tx);
   }
 
   /** @throws ProtocolError */
@@ -120,16 +137,18 @@ export class TransactionState {
     this.#parts.clear();
     this.#commits.clear();
     this.#locks = new LockTable();
-    for (const part of parts) this.#lock(part);
+    this.#partNumbers = new RowNumbers(parts);
+    this.#commitNumbers = new RowNumbers(commits);
+    for (const part of parts) this.#lock(part, part.number);
     for (const commit of commits) this.#commits.set(commit.txnId, commit);
     this.onChange();
   }
 
-  #lock(stored: StoredPart): Part {
+  #lock(stored: StoredPart, number: number | undefined): Part {
     const { key, prepare, sinceMicros, wallMicros, expiresMs } = stored;
     const { txnId, priority, part } = prepare;
     const footprint = footprintOf(part.txn, part.ranges);
-    const held = { key, prepare, sinceMicros, wallMicros, expiresMs, txnId, priority, footprint };
+    const held = { key, prepare, sinceMicros, wallMicros, expiresMs, number, txnId, priority, footprint };
     const name = nameOf(txnId, key);
     invariant(!this.#parts.has(name), "a part is prepared once (R49)");
     this.#parts.set(name, held);
