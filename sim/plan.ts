@@ -104,6 +104,8 @@ export interface MachinesPlan {
   readonly pollMicrosMax: number;
   /** The fraction of process starts whose event loop reports no idle time. */
   readonly busyShare: number;
+  /** The same for stateless routers, which then send their commit steps in waves. Default: 0. */
+  readonly busyRouterShare?: number;
   /** The cluster version that the nodes support until they are upgraded. Default: that of this build. */
   readonly initialVersion?: number;
   readonly tiers?: TiersPlan;

@@ -62,8 +62,10 @@ function withStore(plan: Plan): Plan {
   const random = seededRandom(`store/${plan.seed}`);
   const kinds = storeFaultKinds.filter((kind) => random.fork(kind).chance(kind === "upgrade" ? 0.1 : 0.35));
   const isUpgraded = kinds.includes("upgrade");
+  const isCrowded = random.fork("crowded").chance(0.25);
+  const workload = planStore(random.fork("workload"), kinds);
   const store = {
-    ...planStore(random.fork("workload"), kinds),
+    ...(isCrowded ? crowded(workload) : workload),
     past: planPast(random.fork("past"), isUpgraded),
   };
   // The machines that these faults start run the new build, which would raise the cluster version too early.
@@ -89,11 +91,23 @@ function withStore(plan: Plan): Plan {
     store: isHealthy ? { ...store, lockMsMax: 3000 } : store,
     faultKinds,
     statelessRouters,
+    busyRouterShare: isCrowded ? 1 : 0.5,
     early: false,
     // Commit times are easily in order unless the shards' clocks differ by more than a transaction lasts.
     wallOffsetMsMax: Math.max(plan.wallOffsetMsMax, pick(random.fork("skew"), [0, 30, 200])),
     ...(isUpgraded ? { initialVersion: pick(random.fork("initial version"), [4, 5]) } : {}),
     faults: faults.map((fault) => nearBurst(fault, store, random)).sort((a, b) => a.atMs - b.atMs),
+  };
+}
+
+/** Many transfers start together at a busy router, so that they form waves and meet reservations. */
+function crowded(store: StorePlan): StorePlan {
+  return {
+    ...store,
+    clients: { ...store.clients, bank: 5 },
+    statelessShares: { ...store.statelessShares, writers: 0.9 },
+    jitterMsMax: 2,
+    reserveShare: 0.5,
   };
 }
 
@@ -121,6 +135,7 @@ function planStore(random: Random, faultKinds: readonly StoreFaultKind[]): Store
     hasScratch: faultKinds.includes("deleteKeyspace"),
     idShare: pick(random, [0, 0.2, 0.6]),
     sessionShare: pick(random.fork("client sessions"), [0, 0.5, 1]),
+    reserveShare: pick(random.fork("reserve"), [0, 0.3]),
     burstEveryMs: pick(random, [200, 300, 400]),
     startsAtOnce: true,
     jitterMsMax: pick(random, [2, 8, 20]),

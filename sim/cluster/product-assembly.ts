@@ -98,10 +98,7 @@ export const productAssembly: Assembly = {
           routes,
           tokens: assembled.tokens,
           ready: () => assembled.ready(),
-          stop: (stopped) => {
-            assembled.kill();
-            stopped();
-          },
+          stop: (stopped) => assembled.stop(stopped),
           kill: () => assembled.kill(),
         },
       });

@@ -74,7 +74,7 @@ export class SimRouter implements Endpoint {
       driftPpm: 0,
       wallOffsetMicros: 0,
       pollMicrosMax: plan.pollMicrosMax,
-      busy: false,
+      busy: random.fork("busy").chance(plan.busyRouterShare ?? 0),
     });
     const nowMs = (): number => worldClock.nowMs();
     const gate = new PacketGate();

@@ -20,6 +20,8 @@ export interface StorePlan {
   readonly idShare: number;
   /** The fraction of those that have a sequence number of a client session instead (R59). Default: 0. */
   readonly sessionShare?: number;
+  /** The fraction of transactions with conditions that first reserve their keys (R89). Default: 0. */
+  readonly reserveShare?: number;
   /** All clients start an action at this interval, so that few operations suffice for many conflicts. */
   readonly burstEveryMs: number;
   /**

@@ -123,6 +123,7 @@ export class StoreClient {
    */
   *run(scenario: KeyHistory, call: StoreCall): Procedure<StoreOutcome> {
     const { plan, clock, clientSession } = this.context;
+    const reservation = yield* this.#reserve(call);
     const called = this.now();
     const operation: StoreOperation = { id: called.order, client: this.name, call, called };
     scenario.operations.push(operation);
@@ -140,6 +141,7 @@ export class StoreClient {
       this.#sendCopy(
         operation,
         { ...intent, ...(write === undefined ? { id } : { client: write.attempt() }) },
+        reservation,
         afterMs,
       );
     const isRepeated = id !== undefined && this.random.chance(0.3);
@@ -152,10 +154,53 @@ export class StoreClient {
     return outcome;
   }
 
-  *#sendCopy(operation: StoreOperation, intent: TxnIntent, afterMs: number): Procedure {
+  /**
+   * Waits for a turn at the keys of some transactions, as a client does after a conflict (R89).
+   * @returns the id for the commit to carry; undefined for some reservations, which must lapse
+   */
+  *#reserve(call: StoreCall): Procedure<string | undefined> {
+    const { plan, count } = this.context;
+    const { reserveShare = 0, timeoutMs } = plan;
+    if (reserveShare === 0 || call.if.length === 0 || !this.random.chance(reserveShare)) return undefined;
+    const keys = txnItems(call).flatMap((item) => ("key" in item ? addressOf(item.key) : []));
+    const [id, isExclusive] = [this.unique(), this.random.chance(0.5)];
+    const intent = { id, owner: this.name, keyspace: "default", keys, ageMs: 0, ttlMs: 200, isExclusive };
+    const response = yield* this.send<{ readonly kind: string }>(`reserve ${id}`, (router, done) =>
+      router.reservations.reserve({ ...intent, timeoutMs }, ({ state }) => done({ kind: state })),
+    );
+    if (response?.kind === "granted") count("reservations granted");
+    return this.random.chance(0.2) ? undefined : id;
+  }
+
+  /** Treats reservations as `POST /v1/txn` does. */
+  #execute(intent: TxnIntent, reservation: string | undefined): RouterRequest<TxnOutcome> {
+    const { count } = this.context;
+    return (router, done) => {
+      const { reservations, transactions } = router;
+      let isHeld = false;
+      const execute = (passed: TxnIntent): void => {
+        if (isHeld) count("transactions held back by a reservation");
+        router.execute(passed, (outcome) => {
+          if (reservation !== undefined) reservations.release(reservation);
+          done(outcome);
+        });
+        if (transactions.sender.heldSteps > 0) count("transactions that waited for a wave");
+      };
+      if (reservation === undefined) reservations.fences.pass(intent, execute);
+      else execute(intent);
+      isHeld = true;
+    };
+  }
+
+  *#sendCopy(
+    operation: StoreOperation,
+    intent: TxnIntent,
+    reservation: string | undefined,
+    afterMs: number,
+  ): Procedure {
     if (afterMs > 0) yield* this.sleep(afterMs);
     const what = describeStoreOperation(operation);
-    const response = yield* this.send<TxnOutcome>(what, (router, done) => router.execute(intent, done));
+    const response = yield* this.send<TxnOutcome>(what, this.#execute(intent, reservation));
     const isBare = intent.omitsResults === true && response?.kind === "applied";
     const [outcome, earlier] = [
       outcomeOf(isBare ? { ...response, results: [] } : response),
