@@ -1,6 +1,6 @@
 import { keysMethods } from "./arguments/arguments.ts";
 import { addChecks } from "./arguments/check.ts";
-import { badParameter, type Code } from "./base/errors.ts";
+import { badParameter, type Code, KvorumError } from "./base/errors.ts";
 import type {
   Attach,
   Call,
@@ -20,6 +20,7 @@ import type {
   Ordered,
   OrderedChange,
   Purge,
+  PutManyOptions,
   Range,
   Read,
   Refused,
@@ -37,6 +38,8 @@ import type { Query, Request } from "./calls/caller.ts";
 import { callJson, conditionHeaders, freshness, type Space, ttlOf } from "./calls/space.ts";
 import { leaseIdOf } from "./coordination/lease.ts";
 import { getMany } from "./operations/batch.ts";
+import { writeMany } from "./operations/many.ts";
+import { op, type PutOperationOptions } from "./operations/operations.ts";
 import { openLive } from "./reads/live.ts";
 import { Pages, type ScannedItem } from "./reads/scan.ts";
 import { type AnyChange, KeyWatch } from "./reads/watch.ts";
@@ -132,6 +135,23 @@ export class TypedKeys<T> implements Keys<T> {
     );
   }
 
+  async putMany(
+    entries: Iterable<readonly [Key, T]>,
+    { ttl, keepTtl, lease, ...call }: PutManyOptions = {},
+  ): Promise<void> {
+    const options = { ttl, keepTtl, lease, codec: this.#codec } as PutOperationOptions<T>;
+    const puts = [...entries].map(
+      ([key, value]) => [textOf(key), op.put(this.#prefix.wholeKey(key), value, options)] as const,
+    );
+    await writeMany(this.#space, "putMany", new Map(puts), call);
+  }
+
+  async deleteMany(keys: Iterable<Key>, options: Call = {}): Promise<{ readonly deleted: number }> {
+    const deletes = [...keys].map((key) => [textOf(key), op.delete(this.#prefix.wholeKey(key))] as const);
+    const results = await writeMany(this.#space, "deleteMany", new Map(deletes), options);
+    return { deleted: results.filter(({ deleted }) => deleted).length };
+  }
+
   async increment(key: Key, by = 1, options: Write = {}): Promise<Counted> {
     const query = { increment: by, ttl: ttlOf(options) };
     const request = { method: "POST", path: this.#pathOf(key), query, once: true } as const;
@@ -173,10 +193,24 @@ export class TypedKeys<T> implements Keys<T> {
     );
   }
 
-  async count(range: Range, options?: Read): Promise<number> {
+  async count(range: Range, options: Read = {}): Promise<number> {
+    const { caller, path } = this.#space;
+    const target = `${path}/count?${this.#prefix.scanQuery(range)}`;
     let count = 0;
-    for await (const { entries } of this.scan(range, { ...options, keysOnly: true }).pages())
-      count += entries.length;
+    try {
+      for (let cursor: string | undefined; ; ) {
+        const request = { method: "GET", path: target, query: { ...freshness(options), cursor } } as const;
+        const part = await callJson<{ count: number; cursor: string | null }>(caller, request, options);
+        count += part.count;
+        if (part.cursor === null) return count;
+        cursor = part.cursor;
+      }
+    } catch (error) {
+      if (!KvorumError.is(error, "no_such_route")) throw error;
+    }
+    // An older server cannot count, so the client counts the keys of a scan.
+    count = 0;
+    for await (const _ of this.scan(range, { ...options, keysOnly: true })) count += 1;
     return count;
   }
 

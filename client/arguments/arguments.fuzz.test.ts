@@ -32,6 +32,7 @@ const wrong: Readonly<Record<Kind, readonly unknown[]>> = {
   flag: ["yes", 2, {}, [], ...foreign.filter((value) => !Number.isNaN(value))],
   function: [true, {}, [], ...foreign],
   object: ["k", 7, true, {}, [], () => {}, ...foreign],
+  iterable: [null, "k", 7, {}, [7], [[7, "v"]], () => {}, Uint8Array.of(1), ...foreign],
   value: [
     7n,
     () => {},

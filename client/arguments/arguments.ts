@@ -307,6 +307,23 @@ export const incrementOptions: Check = writing(incrementing);
 
 export type Methods = { readonly [Kind in "throwing" | "rejecting"]: Record<string, Record<string, Check>> };
 
+/** A string is iterable too, but as a list of keys it would select its characters. */
+function iterableOf(check: Check): Check {
+  const list = listOf(check);
+  return (given, own, warn) =>
+    list(
+      typeof given === "object" && Symbol.iterator in Object(given) ? [...(given as [])] : given,
+      own,
+      warn,
+    );
+}
+
+const entry: Check = (given, own, warn) =>
+  Array.isArray(given) ? [key(given[0], `${own}[0]`, warn), given[1]] : mismatch(own, "[key, value]", given);
+
+/** One idempotency key cannot cover several requests. */
+const { idempotencyKey: _, ...callOfMany } = call;
+
 const at = { prefix: string, codec };
 
 /** The methods of `Keys`. */
@@ -323,6 +340,8 @@ export const keysMethods: Methods = {
     count: { range, options: reading(read) },
     put: { key, value, options: writing({ ...call, ...lifetime, ...conditional }) },
     delete: { key, options: writing({ ...call, ...deleting, ...conditional, purge: flag }) },
+    putMany: { entries: iterableOf(entry), options: writing({ ...callOfMany, ...lifetime }) },
+    deleteMany: { keys: iterableOf(key), options: writing(callOfMany) },
     increment: { key, by, options: writing({ ...call, ...incrementing }) },
     touch: { key, ttl: duration, options: writing({ ...call, ...conditional, ttl: unused }) },
     update: { key, change: callback, options: writing({ ...call, ...lifetime }) },

@@ -29,6 +29,7 @@ export interface ErrorFacts {
   readonly issues?: readonly Issue[];
   readonly key?: string | undefined;
   readonly index?: string | undefined;
+  readonly applied?: readonly string[] | undefined;
   readonly cause?: unknown;
 }
 
@@ -54,6 +55,8 @@ export class KvorumError<C extends Code = Code> extends Error {
   declare readonly key: string | undefined;
   /** For an error about an index of a collection: its name. `key` is then the record that it rejects. */
   declare readonly index: string | undefined;
+  /** For `putMany` and `deleteMany`: the keys that are known to be applied, in the form of `Entry.key`. */
+  declare readonly applied: readonly string[] | undefined;
 
   static {
     Object.defineProperty(KvorumError.prototype, brand, { value: true });
@@ -75,6 +78,7 @@ export class KvorumError<C extends Code = Code> extends Error {
     this.attempts = facts.attempts ?? [];
     this.issues = facts.issues ?? [];
     this.key = facts.key;
+    this.applied = facts.applied;
     this.index = facts.index;
   }
 

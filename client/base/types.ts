@@ -120,6 +120,8 @@ export interface Attach {
   readonly lease?: Lease | string | undefined;
 }
 
+export type PutManyOptions = Omit<Write, "idempotencyKey"> & KeepTtl & Attach;
+
 export interface OnInvalid {
   /**
    * What a read of several keys does with a value that the codec rejects. `throw`, the default: the read
@@ -328,8 +330,17 @@ export interface Live<T> extends ReadonlyMap<string, Entry<T>>, Disposable {
    * @returns a function that removes the listener
    */
   onChange(listener: (key: string, entry: Entry<T> | undefined) => void): () => void;
+  /** While it is `reconnecting`, the map may be outdated. A silent connection counts as lost after 12 s. */
+  readonly status: LiveStatus;
+  /**
+   * @param listener - called for each change of `status`
+   * @returns a function that removes the listener
+   */
+  onStatus(listener: (status: LiveStatus) => void): () => void;
   close(): void;
 }
+
+export type LiveStatus = "connected" | "reconnecting" | "closed";
 
 export interface LockOptions extends Call {
   /** How long the lock outlives a crashed holder; at least 3 s. The client renews it while it is held. */
@@ -401,6 +412,14 @@ export interface Keys<T> {
   put<V>(key: Key, value: Writable<T, V>, options: Write & KeepTtl & Attach & If): Promise<Done | Refused>;
   /** Writes a key. */
   put<V>(key: Key, value: Writable<T, V>, options?: Write & KeepTtl & Attach): Promise<Done>;
+  /**
+   * Writes any number of keys, such as a `Map` or `Object.entries(…)`. Of two entries for a key, the later
+   * one counts. This is not atomic, and the timeout applies to each request.
+   * @throws KvorumError whose `applied` lists the keys that are known to be written
+   */
+  putMany<V>(entries: Iterable<readonly [Key, Writable<T, V>]>, options?: PutManyOptions): Promise<void>;
+  /** Deletes any number of keys, as `putMany` writes them. `deleted` counts those that existed. */
+  deleteMany(keys: Iterable<Key>, options?: Call): Promise<{ readonly deleted: number }>;
   /** Deletes a key if it is at `ifRevision`. */
   delete(key: Key, options: Write & Purge & { readonly ifRevision: number }): Promise<Done | Refused>;
   /** Deletes a key. `deleted` says whether it existed. */
@@ -436,8 +455,8 @@ export interface Keys<T> {
   /** Iterates over a range in key order. */
   scan(range: Range, options?: ScanOptions): Scan<T>;
   /**
-   * Counts the keys of a range. Like a scan, it is exact at one instant only with `at` or a snapshot. The
-   * timeout applies to each request.
+   * Counts the keys of a range on the servers. Like a scan, it is exact at one instant only with `at` or a
+   * snapshot. The timeout applies to each request.
    */
   count(range: Range, options?: Read): Promise<number>;
   /**

@@ -9,8 +9,8 @@ import { textOf } from "../values/bytes.ts";
 import type { Decoding } from "../values/entry.ts";
 import { bodiesOf, getOperation, type Operation, type OperationResult } from "./operations.ts";
 
-/** The server's limit for one request. */
-const operationsMax = 1_000;
+/** The server's limit for one batch or transaction. */
+export const operationsMax = 1_000;
 
 /** The result or error of each operation. A failed operation does not affect the others. */
 export type BatchResults<Ops extends readonly Operation<unknown>[]> = {

@@ -33,6 +33,28 @@ function lostOf(live: Live<Value>): Promise<unknown> {
   });
 }
 
+it("a live map reports each change of its status once, and stays reconnecting until an event arrives", async () => {
+  const fixture = new ClientFixture();
+  let resolve = (_: string): void => {};
+  const later = new Promise<string>((done) => {
+    resolve = done;
+  });
+  const live = await open(
+    fixture,
+    { pieces: [begun, ready, later] },
+    problem(503, "unavailable"),
+    { pieces: [line("problem", "", { code: "unavailable", status: 503 })] },
+    { pieces: [put("t6", "a/1", 1), put("t7", "a/1", 2)] },
+  );
+  const statuses = [live.status];
+  live.onStatus((status) => statuses.push(status));
+  live.onStatus(() => statuses.push("closed"))();
+  resolve(ready);
+  await fixture.settle(lostOf(live));
+  expect(statuses).toEqual(["connected", "reconnecting", "connected", "reconnecting", "closed"]);
+  expect(live.status).toBe("closed");
+});
+
 it("a live map starts with all keys, and reports changes until it is lost", async () => {
   const fixture = new ClientFixture();
   const live = await open(

@@ -2,10 +2,10 @@ import { callback } from "../arguments/arguments.ts";
 import { addChecks, type Warn } from "../arguments/check.ts";
 import { onAbort } from "../base/abort.ts";
 import { timeoutError } from "../base/errors.ts";
-import type { Entry, Keys, Live, LiveOptions, OnInvalid, Range } from "../base/types.ts";
+import type { Entry, Keys, Live, LiveOptions, LiveStatus, OnInvalid, Range } from "../base/types.ts";
 import { timedOut, within } from "../base/within.ts";
 import type { Caller } from "../calls/caller.ts";
-import type { AnyChange } from "./watch.ts";
+import type { KeyWatch } from "./watch.ts";
 
 /** The watch must be established within this share of the timeout. The rest is left for loading the keys. */
 const connectShare = 0.9;
@@ -31,7 +31,7 @@ export async function openLive<T>(
     initial: true,
     signal: map.lost,
     onInvalid,
-  });
+  }) as KeyWatch<T>;
   try {
     await within(caller.seams, timeoutMs, undefined, () => map.follow(watch, caller.seams.warn));
     return map;
@@ -44,6 +44,8 @@ export async function openLive<T>(
 
 class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
   declare readonly lost: AbortSignal;
+  declare status: LiveStatus;
+  readonly #statusListeners = new Set<(status: LiveStatus) => void>();
   readonly #control = new AbortController();
   readonly #listeners = new Set<Listener<T>>();
   readonly #isConsistent: boolean | undefined;
@@ -54,7 +56,9 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
   readonly #staged = new Map<string, Entry<T> | undefined>();
 
   static {
-    addChecks(LiveMap.prototype, "", () => undefined, { throwing: { onChange: { listener: callback } } });
+    addChecks(LiveMap.prototype, "", () => undefined, {
+      throwing: { onChange: { listener: callback }, onStatus: { listener: callback } },
+    });
   }
 
   constructor(signal: AbortSignal | undefined, isConsistent: boolean | undefined) {
@@ -73,8 +77,14 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
     return () => this.#listeners.delete(listener);
   }
 
+  onStatus(listener: (status: LiveStatus) => void): () => void {
+    this.#statusListeners.add(listener);
+    return () => this.#statusListeners.delete(listener);
+  }
+
   close(reason?: unknown): void {
     this.#control.abort(reason);
+    this.#setStatus("closed");
   }
 
   [Symbol.dispose](): void {
@@ -91,7 +101,8 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
   }
 
   /** Resolves when the map holds all current keys, and keeps applying changes afterwards. */
-  follow(watch: AsyncIterable<AnyChange<T>>, warn: Warn | undefined): Promise<void> {
+  follow(watch: KeyWatch<T>, warn: Warn | undefined): Promise<void> {
+    watch.onStatus = (status) => this.#setStatus(status);
     return new Promise((resolve, reject) => {
       let isLoaded = false;
       const ready = (): void => {
@@ -108,7 +119,7 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
     });
   }
 
-  async #read(watch: AsyncIterable<AnyChange<T>>, ready: () => void): Promise<void> {
+  async #read(watch: KeyWatch<T>, ready: () => void): Promise<void> {
     const staged = this.#staged;
     let isReady = false;
     for await (const event of watch) {
@@ -128,6 +139,12 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
     }
   }
 
+  #setStatus(status: LiveStatus): void {
+    if (this.status === status || this.status === "closed") return;
+    this.status = status;
+    notify(this.#statusListeners, status);
+  }
+
   #apply(key: string, entry: Entry<T> | undefined): void {
     if (this.#isConsistent) this.#staged.set(key, entry);
     else this.#publish([[key, entry]]);
@@ -144,15 +161,17 @@ class LiveMap<T> extends Map<string, Entry<T>> implements Live<T> {
       if (entry === undefined) this.delete(key);
       else this.set(key, entry);
     }
-    for (const [key, entry] of changed) {
-      for (const listener of this.#listeners) {
-        try {
-          listener(key, entry);
-        } catch (error) {
-          // Report a listener's error as an unhandled rejection. The map and the other listeners continue.
-          void Promise.reject(error);
-        }
-      }
+    for (const [key, entry] of changed) notify(this.#listeners, key, entry);
+  }
+}
+
+function notify<Args extends unknown[]>(listeners: Iterable<(...args: Args) => void>, ...args: Args): void {
+  for (const listener of listeners) {
+    try {
+      listener(...args);
+    } catch (error) {
+      // Report a listener's error as an unhandled rejection. The map and the other listeners continue.
+      void Promise.reject(error);
     }
   }
 }

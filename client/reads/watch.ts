@@ -6,6 +6,7 @@ import type {
   Entry,
   Key,
   KeyChange,
+  LiveStatus,
   Ordered,
   OrderedChange,
   Watch,
@@ -51,6 +52,8 @@ export interface Reading<T> {
 /** A watch that reconnects as needed, and resumes after the last event that it received. */
 export class KeyWatch<T> implements Watch<T, AnyChange<T>> {
   declare token: string | undefined;
+  /** For a live map: called for each event of a connection, and after the connection is lost. */
+  declare onStatus?: (status: LiveStatus) => void;
   readonly #space: Space;
   readonly #selector: string;
   readonly #options: WatchOptions & Partial<Ordered>;
@@ -147,6 +150,7 @@ export class KeyWatch<T> implements Watch<T, AnyChange<T>> {
           if (order && line.type === "progress" && !line.time)
             throw badParameter("watch: the server ignores order; upgrade it");
           this.token = line.token;
+          this.onStatus?.("connected");
           yield line;
         }
       } catch (error) {
@@ -157,6 +161,7 @@ export class KeyWatch<T> implements Watch<T, AnyChange<T>> {
           initial = true;
         } else if (!hasConnected || !error.retryable) throw error;
       }
+      this.onStatus?.("reconnecting");
       await pause(caller.seams, caller.jittered(pauseMs), signal);
     }
   }

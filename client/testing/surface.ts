@@ -16,6 +16,7 @@ export type Kind =
   | "choice"
   | "function"
   | "object"
+  | "iterable"
   | "value"
   /** A part of a tuple. */
   | "part"
@@ -77,6 +78,8 @@ const keys = {
   getMany: { keys: [key], options: { ...read, onInvalid: hint } },
   put: { key, value, options: { ...write, ...lifetime, ...condition } },
   delete: { key, options: { ...write, ifRevision: revision, purge: flag } },
+  putMany: { entries: required("iterable", [["k", "v"]]), options: { ...call, ...lifetime } },
+  deleteMany: { keys: required("iterable", new Set(["k"])), options: call },
   increment: { key, by: integer, options: { ...write, ttl } },
   touch: { key, ttl: needsTtl, options: { ...write, ifRevision: revision } },
   update: { key, change: callback, options: { ...call, ...lifetime } },
@@ -270,6 +273,7 @@ export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces
     // The other two are internal.
     live: of(await kv.live({}), {
       onChange: { listener: callback },
+      onStatus: { listener: callback },
       close: {},
       follow: {},
       removingInvalid: {},

@@ -6,6 +6,7 @@ import type { Deadline } from "../callbacks/deadline.ts";
 import type { ReadSet } from "../callbacks/outside-writes.ts";
 import type { KeyspaceRange } from "../callbacks/written-ranges.ts";
 import type { Space } from "../calls/space.ts";
+import { operationsMax } from "../operations/batch.ts";
 import { located, op } from "../operations/operations.ts";
 import { sendTransaction } from "../operations/transaction.ts";
 import type { Snapshot, SnapshotOptions } from "../reads/snapshot.ts";
@@ -15,8 +16,6 @@ import { bytes } from "../values/codec.ts";
 import { type Item, type Stored, storedOf } from "../values/entry.ts";
 import { SharedSnapshots, type SnapshotShare } from "./snapshots.ts";
 
-/** The server's limit for one transaction. */
-const operationsMax = 1_000;
 /** The server's limit for the prefix of a snapshot. */
 const prefixBytesMax = 256;
 /** How long a snapshot outlives a process that dies during the transaction. */
