@@ -5,15 +5,18 @@ import type { Clock } from "#runtime";
 const delayMs = 3_000;
 
 /**
- * Makes V8 optimise a function after about a hundred calls. By default it waits for thousands, so a server
+ * Makes V8 optimise a function after a few hundred calls. By default it waits for thousands, so a server
  * with a hundred requests a second would run unoptimised code for many minutes (ADR 61). V8 reads the flags
  * whenever it counts anew.
  */
-export function optimiseEarly(clock: Clock): void {
+export function optimiseEarly(
+  clock: Pick<Clock, "after">,
+  setFlag: (flag: string) => void = setFlagsFromString,
+): void {
   const flags = process.versions.node.startsWith("20.")
     ? ["--interrupt-budget=2000"]
     : ["--invocation-count-for-turbofan=100", "--minimum-invocations-after-ic-update=50"];
   clock.after(delayMs, () => {
-    for (const flag of flags) setFlagsFromString(flag);
+    for (const flag of flags) setFlag(flag);
   });
 }
