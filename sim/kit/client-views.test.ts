@@ -87,7 +87,7 @@ describe("in a transaction", () => {
     ["lock", "conflict", () => kv.lock("lock", { ttl: "1h" })],
     ["lock of another keyspace", "conflict", () => kv.keyspace("other").lock("lock", { ttl: "1h" })],
   ];
-  it.each(holders)("a guard commits only while its %s is held", async (name, code, hold) => {
+  it.each(holders)("R67: a guard commits only while its %s is held", async (name, code, hold) => {
     const held = await hold();
     let runs = 0;
     const write = (meanwhile: () => PromiseLike<unknown> | false, idempotencyKey?: string) =>
