@@ -84,10 +84,10 @@ export class Kvorum extends TypedKeys<Value> {
   collection(name: string, options?: object): Collection<Value> {
     // The check has converted `indexes` to a map.
     const { keyspace = "default" } = this.#options;
-    const { warn } = this.#space.caller.seams;
+    const { caller } = this.#space;
     return openCollection({
       kv: this,
-      warn,
+      caller,
       keyspace,
       name,
       codec: anyValue,

@@ -6,27 +6,41 @@
 import type { Methods } from "../arguments/arguments.ts";
 import { addChecks, is } from "../arguments/check.ts";
 import type { Call, Range, Read, ScanOptions } from "../base/types.ts";
+import { Deadline } from "../callbacks/deadline.ts";
 import type { Tx, TxOptions } from "../transactions/types.ts";
 import { TxRoot } from "../transactions/view.ts";
 import { clientChecks, maintenanceMethods, txChecks } from "./arguments.ts";
-import { getByValue, scanIndex, whileReady } from "./index-reads.ts";
-import { type Declared, txViewsOf, viewsOf } from "./layout.ts";
+import { getByValue, type Step, scanIndex, whileReady } from "./index-reads.ts";
+import { type Declared, prefixOf, txViewsOf, viewsOf } from "./layout.ts";
 import { buildIndex, checkIndexes, dropIndex } from "./maintenance.ts";
 import type { Collection, Updater } from "./types.ts";
-import { deleteRecord, putRecord } from "./writes.ts";
+import { define, deleteRecord, putRecord } from "./writes.ts";
 
 /** The records of a page of an index are one batch, which may read 16 MiB. */
 const pageRecordsMax = 100;
 
+/** A transaction limits the time of its reads itself. */
+const txStep: Step = () => ({});
+
 export function openCollection<T>(own: Declared<T>): Collection<T> {
   const { kv } = own;
   const views = viewsOf(own);
+  let defined: Promise<void> | undefined;
+  const write = <R>(options: TxOptions | undefined, work: (tx: Tx) => Promise<R>): Promise<R> => {
+    const first = defined ?? define(own);
+    defined = first;
+    return kv.transaction((tx) => first.then(() => work(tx)), options);
+  };
+  const start = (options: Read = {}): Step => {
+    const deadline = new Deadline(own.caller, options);
+    return () => deadline.call();
+  };
   const methods = {
     ...bound(views.records, "get", "getMany", "scan", "count", "watch"),
     put: (key: string, record: T, options?: TxOptions) =>
-      kv.transaction((tx) => inTransaction(own, tx).put(key, record), options),
+      write(options, (tx) => inTransaction(own, tx).put(key, record)),
     update: (key: string, change: Updater<T>, options?: TxOptions) =>
-      kv.transaction((tx) => inTransaction(own, tx).update(key, change), options),
+      write(options, (tx) => inTransaction(own, tx).update(key, change)),
     delete: (key: string, options?: TxOptions) =>
       kv.transaction((tx) => inTransaction(own, tx).delete(key), options),
     in: (tx: Tx) => inTransaction(own, tx),
@@ -34,12 +48,17 @@ export function openCollection<T>(own: Declared<T>): Collection<T> {
       const source = { own, name, ...views };
       return checked(own, clientChecks.index, {
         // A record that is found had the value when it was read. Only a transaction can show that none had.
-        get: async (value: string, options?: Call) =>
-          (await getByValue(source, value, options)) ??
-          kv.transaction((tx) => getByValue({ own, name, ...txViewsOf(own, tx) }, value), options),
-        scan: (range: Range, options: ScanOptions = {}) => scanIndex(source, range, options, pageRecordsMax),
-        count: (range: Range, options: Read = {}) =>
-          whileReady(source, options, (_, prefix) => views.entries.at(prefix).count(range, options)),
+        async get(value: string, options?: Call) {
+          const step = start(options);
+          const confirm = (tx: Tx) => getByValue({ own, name, ...txViewsOf(own, tx) }, value, txStep);
+          return (await getByValue(source, value, step)) ?? kv.transaction(confirm, step());
+        },
+        scan: (range: Range, options: ScanOptions = {}) =>
+          scanIndex(source, range, options, pageRecordsMax, start),
+        count(range: Range, options?: Read) {
+          const step = start(options);
+          return whileReady(source, step, (index) => views.entries.at(prefixOf(index)).count(range, step()));
+        },
       });
     },
     buildIndex: (name: string, options?: Call) => buildIndex(own, name, options),
@@ -73,10 +92,10 @@ function inTransaction<T>(own: Declared<T>, given: Tx) {
     index(name: string) {
       const source = { own, name, ...views };
       return checked(own, txChecks.index, {
-        get: (value: string) => getByValue(source, value),
+        get: (value: string) => getByValue(source, value, txStep),
         // One page, so that a loop never meets the entries that it adds.
         scan: (range: Range, options: ScanOptions = {}) =>
-          scanIndex(source, range, options, Number.POSITIVE_INFINITY),
+          scanIndex(source, range, options, Number.POSITIVE_INFINITY, () => txStep),
       });
     },
   };
@@ -89,7 +108,7 @@ function declaredName<T>({ indexes }: Declared<T>) {
 }
 
 function checked<T, O extends object>(own: Declared<T>, methods: Methods, target: O): O {
-  return addChecks(target, `${own.name}.`, () => own.warn, methods);
+  return addChecks(target, `${own.name}.`, () => own.caller.seams.warn, methods);
 }
 
 function bound<O extends Record<Name, (...args: never[]) => unknown>, Name extends keyof O>(

@@ -32,29 +32,38 @@ export interface Source<T> {
   readonly entries: Reader<string>;
 }
 
+/** Returns the options of the next request of a read, with the time that is left. */
+export type Step = () => Read;
+
+/**
+ * @param before - the index as an earlier request has seen it
+ * @throws KvorumError `conflict` unless the index is complete (R91)
+ */
+async function readyIndex<T>(
+  { own, name, root }: Source<T>,
+  step: Step,
+  before?: StoredIndex,
+): Promise<StoredIndex> {
+  const definition = (await root.get(definitionKey, step()))?.value ?? (await initialDefinition(own, step));
+  const index = definition.find((one) => one.name === name);
+  if (index?.state !== "ready" || index.generation !== (before ?? index).generation)
+    throw indexError(own, name, "conflict", "is not built; call buildIndex");
+  checkDeclared(own, index);
+  return index;
+}
+
 /**
  * Runs a read of an index's entries. The index must be complete both before and after it, because a drop
- * deletes the entries outside any transaction (R91).
- * @param read - receives the index and the prefix of its entries
- * @throws KvorumError `conflict`
+ * deletes the entries outside any transaction.
  */
 export async function whileReady<T, R>(
-  { own, name, root }: Source<T>,
-  options: Read,
-  read: (index: StoredIndex, prefix: string) => Promise<R>,
+  source: Source<T>,
+  step: Step,
+  read: (index: StoredIndex) => Promise<R>,
 ): Promise<R> {
-  const ready = async (before?: StoredIndex): Promise<StoredIndex> => {
-    const definition =
-      (await root.get(definitionKey, options))?.value ?? (await initialDefinition(own, options));
-    const index = definition.find((one) => one.name === name);
-    if (index?.state !== "ready" || index.generation !== (before ?? index).generation)
-      throw indexError(own, name, "conflict", "is not built; call buildIndex");
-    checkDeclared(own, index);
-    return index;
-  };
-  const index = await ready();
-  const result = await read(index, prefixOf(index));
-  await ready(index);
+  const index = await readyIndex(source, step);
+  const result = await read(index);
+  await readyIndex(source, step, index);
   return result;
 }
 
@@ -76,36 +85,36 @@ async function recordsOf<T>(
 }
 
 /** Outside a transaction, null may also mean that the value has just passed to another record. */
-export function getByValue<T>(
-  source: Source<T>,
-  value: string,
-  options: Read = {},
-): Promise<Entry<T> | null> {
-  return whileReady(source, options, async (index, prefix) => {
-    if (!index.unique) throw indexError(source.own, index.name, "bad_parameter", "is not unique; use scan");
-    const found = await source.entries.get(prefix + value, options);
-    return (found && (await recordsOf(source, index, [found], options))[0]) ?? null;
-  });
+export async function getByValue<T>(source: Source<T>, value: string, step: Step): Promise<Entry<T> | null> {
+  const index = await readyIndex(source, step);
+  if (!index.unique) throw indexError(source.own, index.name, "bad_parameter", "is not unique; use scan");
+  const found = await source.entries.get(prefixOf(index) + value, step());
+  return (found && (await recordsOf(source, index, [found], step()))[0]) ?? null;
 }
 
-/** A cursor is the last entry of its page, without the index's prefix. */
+/**
+ * A cursor is the last entry of its page, without the index's prefix.
+ * @param start - starts the time limit of a page
+ */
 export function scanIndex<T>(
   source: Source<T>,
   range: Range,
-  options: ScanOptions,
+  { reverse, limit, keysOnly: _, cursor, onInvalid, ...read }: ScanOptions,
   pageMax: number,
+  start: (options: Read) => Step,
 ): Scan<T> {
-  const { reverse, limit: _, keysOnly: __, cursor: first, onInvalid, ...read } = options;
-  if (first && !holds(boundsOf(range), toBytes(first)))
+  if (cursor && !holds(boundsOf(range), toBytes(cursor)))
     throw badParameter("scan: cursor is outside the range");
-  return new Paged(options, (cursor, left) =>
-    whileReady(source, read, async (index, prefix) => {
+  return new Paged({ cursor, limit }, (after, left) => {
+    const step = start(read);
+    return whileReady(source, step, async (index) => {
+      const prefix = prefixOf(index);
       const limit = Math.min(left, pageMax);
-      const rest = cursor && (reverse ? { end: cursor } : { start: `${cursor}\0` });
+      const rest = after && (reverse ? { end: after } : { start: `${after}\0` });
       const bounds = boundsOf({ ...range, ...rest }, (key) => prefix + key);
-      const found = await source.entries.scan(bounds, { ...read, reverse, limit }).toArray();
-      const entries = await recordsOf(source, index, found, { ...read, onInvalid });
+      const found = await source.entries.scan(bounds, { ...step(), reverse, limit }).toArray();
+      const entries = await recordsOf(source, index, found, { ...step(), onInvalid });
       return { entries, cursor: found[limit - 1]?.key.slice(prefix.length) ?? null };
-    }),
-  );
+    });
+  });
 }

@@ -1,11 +1,11 @@
 /**
  * The keys of a collection, and its stored definition. This is a stored format
- * (docs/reference/collection-format.md).
+ * (docs/guides/collections.md).
  * @module
  */
-import type { Warn } from "../arguments/check.ts";
 import { type Code, type ErrorFacts, KvorumError } from "../base/errors.ts";
 import type { Call, Keys, Value } from "../base/types.ts";
+import type { Caller } from "../calls/caller.ts";
 import type { Tx, TxKeys, TxOptions } from "../transactions/types.ts";
 import { toBytes } from "../values/bytes.ts";
 import { anyValue, type Codec, text } from "../values/codec.ts";
@@ -57,7 +57,7 @@ export interface TxViews<T> {
 /** A collection as this process declares it. */
 export interface Declared<T> {
   readonly kv: Client;
-  readonly warn: Warn | undefined;
+  readonly caller: Caller;
   readonly keyspace: string;
   readonly name: string;
   readonly codec: Codec<T>;
@@ -107,11 +107,11 @@ export function entryOf<T>(own: Declared<T>, index: StoredIndex, key: string, re
  * What stands for an absent definition. The indexes of an empty collection are complete. Records without a
  * definition have been imported as plain keys, so they have no index yet.
  */
-export async function initialDefinition<T>(own: Declared<T>, options?: Call): Promise<Definition> {
+export async function initialDefinition<T>(own: Declared<T>, step = (): Call => ({})): Promise<Definition> {
   const { root, records } = viewsOf(own);
-  const found = await records.scan({}, { ...options, limit: 1, keysOnly: true }).toArray();
+  const found = await records.scan({}, { ...step(), limit: 1, keysOnly: true }).toArray();
   // The record may be that of a first write since the caller's read, which has stored a definition too.
-  if (found.length > 0 && !(await root.get(definitionKey, options))) return [];
+  if (found.length > 0 && !(await root.get(definitionKey, step()))) return [];
   return [...own.indexes].map(([name, { unique = false }]) => ({
     name,
     unique,

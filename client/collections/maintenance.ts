@@ -117,7 +117,7 @@ function changeIndex<T>(
   return own.kv.transaction(async (tx) => {
     const { root } = txViewsOf(own, tx);
     const stored = (await root.get(definitionKey))?.value;
-    const definition = stored ?? (await initialDefinition(own, options));
+    const definition = stored ?? (await initialDefinition(own));
     const old = definition.find((one) => one.name === name);
     const index = change(old);
     if (index !== old || !stored)

@@ -12,10 +12,25 @@ import {
   initialDefinition,
   prefixOf,
   txViewsOf,
+  viewsOf,
 } from "./layout.ts";
 
 /** The index entries that a record must have, each with the name of its index. */
 export type Wanted = ReadonlyMap<string, string>;
+
+/**
+ * Stores the definition of a new collection ahead of its first writes, which would otherwise all conflict on
+ * it. Never throws: a write that finds no definition stores it in its own transaction.
+ */
+export async function define<T>(own: Declared<T>): Promise<void> {
+  const { root } = viewsOf(own);
+  try {
+    if (!(await root.get(definitionKey)))
+      await root.put(definitionKey, await initialDefinition(own), { ifAbsent: true });
+  } catch {
+    // The write reports a failure that lasts.
+  }
+}
 
 /**
  * Reads the definition in the transaction, so that the commit fails if an index has been added meanwhile.
@@ -84,7 +99,7 @@ export async function setEntries<T>(
 export async function putRecord<T>(own: Declared<T>, tx: Tx, key: string, value: T): Promise<void> {
   const { codec } = own;
   const contentType = contentTypeOf(codec, value);
-  const encoded = await encodeValue(codec, value, own.warn);
+  const encoded = await encodeValue(codec, value, own.caller.seams.warn);
   // A schema may transform the value, and `by` must see what every later read sees.
   const record = await codec.decode(toBytes(encoded), contentType);
   await setEntries(own, tx, key, await wantedEntries(own, tx, key, record));

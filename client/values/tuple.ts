@@ -1,7 +1,7 @@
 /**
  * Tuple keys: text whose byte order is the order of its parts. Each part is a type letter, a body and `!`,
  * which sorts before everything that a body contains. This is a stored format
- * (docs/reference/collection-format.md).
+ * (docs/guides/collections.md).
  * @module
  */
 import { string } from "../arguments/arguments.ts";

@@ -246,8 +246,7 @@ describe("R91: writes", () => {
     expect(await stored()).toEqual([]);
   });
 
-  it("writers of different records do not conflict on the definition", async () => {
-    await fill();
+  it("writers of different records do not conflict on the definition, even of a new collection", async () => {
     let runs = 0;
     const write = (i: number): unknown =>
       usersOf(i % 2 ? kv : rival).update(`u${i}`, () => ({ email: `e${i}`, age: ++runs }));
@@ -268,7 +267,7 @@ describe("R91: writes", () => {
   ])("a bad index value names the index and the record: %s", async (cause, by) => {
     const error = { code: "invalid_value", index: "n", key: "a", message: expect.stringContaining(cause) };
     await expect(kv.collection("c", { indexes: { n: { by } } }).put("a", 1)).rejects.toMatchObject(error);
-    expect(await stored()).toEqual([]);
+    expect(await keysOf(kv.scan({}))).toBe("c!definition");
   });
 
   it("index the value that the schema makes of a record", async () => {
@@ -285,6 +284,10 @@ describe("R91: writes", () => {
     for (const key of ["ada", "bob"]) await kv.put(`users!records/${key}`, "broken");
     await expect(keysOf(users.index("age").scan({}))).rejects.toMatchObject({ code: "invalid_value" });
     expect(await keysOf(users.index("age").scan({}, { onInvalid: "skip" }))).toBe("di,cy");
+    await expect(users.checkIndexes()).rejects.toMatchObject({
+      code: "invalid_value",
+      key: expect.stringMatching(/ada|bob/),
+    });
     await users.put("ada", { age: 1 });
     await users.delete("bob");
     expect([await users.index("email").count({}), await users.checkIndexes()]).toEqual([1, []]);

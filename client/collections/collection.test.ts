@@ -1,0 +1,40 @@
+/** What scripted servers can show. `sim/kit/client-collections.test.ts` has the tests against a cluster. */
+import { expect, it } from "vitest";
+import type { Call } from "../base/types.ts";
+import { ClientFixture } from "../testing/fixture.ts";
+import type { UniqueIndex } from "./types.ts";
+
+const definition = [{ name: "n", unique: true, generation: 1, state: "ready" }];
+
+it.each<[string, (index: UniqueIndex<unknown, number>, options: Call) => Promise<unknown>]>([
+  ["get", (index, options) => index.get(1, options)],
+  ["count", (index, options) => index.count({}, options)],
+  ["scan", (index, options) => index.scan({}, options).toArray()],
+])("the requests of an index's %s share its timeout", async (_name, read) => {
+  const fixture = new ClientFixture({ urls: "http://n1", retry: false, batching: false });
+  fixture.answer = ({ what }) => ({
+    afterMs: 400,
+    headers: { "content-type": "application/json", etag: '"1"' },
+    body: what.endsWith("definition") ? definition : { items: [], count: 0, cursor: null },
+  });
+  const index = fixture.kv.collection("c", { indexes: { n: { by: () => 1, unique: true } } }).index("n");
+  expect(await fixture.settle(read(index, { timeout: "1s" }))).toMatchObject({ code: "timeout" });
+  expect([fixture.received.length, fixture.nowMs]).toEqual([3, 1_000]);
+});
+
+it.each([
+  ["options.index is unknown", { index: {} }],
+  ["options.indexes.n.uniq is unknown", { indexes: { n: { by: () => 1, uniq: true } } }],
+  ["options.indexes.n must be an object", { indexes: { n: () => 1 } }],
+])("R66: a misspelt declaration is rejected: %s", (message, options) => {
+  expect(() => new ClientFixture().kv.collection("c", options as never)).toThrow(message);
+});
+
+it("R66: an undeclared index, a TTL and a client in the place of a transaction are rejected", async () => {
+  const { kv, received } = new ClientFixture();
+  const collection = kv.collection("c");
+  expect(() => collection.index("constructor")).toThrow("c.index: name must be a declared index");
+  expect(() => collection.in(kv as never)).toThrow("tx must be");
+  await expect(collection.put("k", 1, { ttl: "1s" } as never)).rejects.toThrow("options.ttl");
+  expect(received).toEqual([]);
+});
