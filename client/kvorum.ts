@@ -10,14 +10,19 @@ import { openCollection } from "./collections/collection.ts";
 import type { Collection, CollectionOptions, Indexes } from "./collections/types.ts";
 import { grantLease } from "./coordination/lease.ts";
 import { acquireLock } from "./coordination/lock.ts";
+import { queueMethods } from "./jobs/arguments.ts";
+import { QueueStore } from "./jobs/store.ts";
+import type { QueueOptions } from "./jobs/types.ts";
 import { type BatchResults, runBatch } from "./operations/batch.ts";
 import type { Operation } from "./operations/operations.ts";
 import { runTransaction, type Transaction, type TransactionResult } from "./operations/transaction.ts";
+import { JobQueue } from "./queues/queue.ts";
+import type { Queue } from "./queues/types.ts";
 import { openSnapshot, type Snapshot, type SnapshotOptions } from "./reads/snapshot.ts";
 import { runCallback } from "./transactions/run.ts";
 import type { Tx, TxOptions } from "./transactions/types.ts";
 import { TypedKeys } from "./typed-keys.ts";
-import { anyValue, bytes } from "./values/codec.ts";
+import { anyValue, bytes, type Codec } from "./values/codec.ts";
 
 export type { Addresses, KvorumOptions };
 
@@ -37,6 +42,7 @@ export class Kvorum extends TypedKeys<Value> {
 
   static {
     addChecks(Kvorum.prototype, "", (kv) => kv.#space.caller.seams.warn, clientMethods);
+    addChecks(Kvorum.prototype, "", (kv) => kv.#space.caller.seams.warn, queueMethods);
     addChecks(Kvorum.prototype, "", (kv) => kv.#space.caller.seams.warn, {
       throwing: { collection: collectionSignature },
     });
@@ -133,6 +139,16 @@ export class Kvorum extends TypedKeys<Value> {
       (name === this.#space.keyspace ? this : this.keyspace(name)).at("", bytes);
     const snapshot = (scope: SnapshotOptions): Promise<Snapshot> => this.snapshot(scope);
     return runCallback({ space: this.#space, keysOf, snapshot }, callback, options);
+  }
+
+  /**
+   * Returns the queue of this name, of 1 to 128 characters. It needs no creation. A codec gives its jobs a
+   * type: `kv.queue("mails", json(Mail))`.
+   */
+  queue(name: string, codec?: undefined, options?: QueueOptions): Queue<Value>;
+  queue<T>(name: string, codec: Codec<T>, options?: QueueOptions): Queue<T>;
+  queue(name: string, codec: Codec<Value> = anyValue, options?: QueueOptions): Queue<Value> {
+    return new JobQueue(this, new QueueStore(this.#space, name, codec, options));
   }
 
   /**

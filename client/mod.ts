@@ -62,6 +62,7 @@ export type {
   TxUniqueIndex,
   UniqueIndex,
 } from "./collections/types.ts";
+export type { AddOptions, QueueOptions, TxQueue } from "./jobs/types.ts";
 export { type Addresses, Kvorum, type KvorumOptions } from "./kvorum.ts";
 export type { BatchResults } from "./operations/batch.ts";
 export {
@@ -75,6 +76,7 @@ export {
   when,
 } from "./operations/operations.ts";
 export type { Transaction, TransactionResult } from "./operations/transaction.ts";
+export type { Added, FailedJob, Job, Queue, QueueCounts, WorkOptions } from "./queues/types.ts";
 export type { Snapshot, SnapshotKeys, SnapshotKeyspace, SnapshotOptions } from "./reads/snapshot.ts";
 export type { Tx, TxKeys, TxOptions, TxPutOptions, TxScan, TxScanOptions } from "./transactions/types.ts";
 export {

@@ -72,7 +72,7 @@ export const duration: Check = is(
   (given) => (isString(given) || isNumeric(given)) && parseDuration(`${given}`) > 0,
 );
 /** The client computes expiry times, and a `Date` ends at 8.64e15 ms. */
-const ttl: Check = (given, own, warn) =>
+export const ttl: Check = (given, own, warn) =>
   parseDuration(`${duration(given, own, warn)}`) < 8e15 ? given : mismatch(own, "at most 3650d", given);
 export const flag: Check = boolean((given) =>
   given === "true" || given === 1 ? true : given === "false" || !given ? false : undefined,

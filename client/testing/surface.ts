@@ -119,6 +119,20 @@ const snapshotKeys = {
   getMany: { keys: [key], options: { ...call, onInvalid: hint } },
   scan: { range, options: scanning },
 };
+const adding = { delay: ttl, attempts: integer, id: string, idTtl: ttl };
+const queue = { name: prefix, codec, options: { partitions: integer, prefix: string } };
+const txQueueMethods = { add: { value, options: adding } };
+const queueMethods = {
+  add: { value, options: { ...call, ...adding } },
+  work: {
+    handler: callback,
+    options: { concurrency: integer, signal: call.signal, ttl, backoff: ttl, onError: call.trace },
+  },
+  counts: { options: call },
+  failed: { options: call },
+  retry: { id: prefix, options: call },
+  remove: { id: prefix, options: call },
+};
 const views = { keyspace: { name } };
 
 const part = required("part", 1);
@@ -231,6 +245,7 @@ export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces
     Kvorum: of(kv, {
       ...keys,
       ...views,
+      queue,
       batch: { operations, options: { ...read, ...write } },
       txn: {
         transaction: { if: [required("object", when.exists("k"))], then: operations, else: operations },
@@ -244,6 +259,8 @@ export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces
     }),
     view: of(kv.at("p/"), keys),
     ...collectionSurfaces(kv),
+    queue: of(kv.queue("q"), queueMethods),
+    txQueue: { open: (use) => kv.transaction((tx) => use(tx.queue("q"))), methods: txQueueMethods },
     admin: of(kv.admin, adminMethods(kv.admin)),
     op: of(op, {
       put: { key, value, options: { ...lifetime, ...condition, codec } },
@@ -262,7 +279,7 @@ export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces
     }),
     tx: {
       open: (use) => kv.transaction(use),
-      methods: { ...txKeys, ...views, guard: { held: required("string", "id") } },
+      methods: { ...txKeys, ...views, queue, guard: { held: required("string", "id") } },
     },
     txView: { open: (use) => kv.transaction((tx) => use(tx.at("p/"))), methods: txKeys },
     snapshot: of(snapshot, { ...snapshotKeys, ...views, close: {} }),

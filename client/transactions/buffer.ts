@@ -58,6 +58,8 @@ export class TxBuffer {
   /** By the lease's id, or the lock's key and fence. */
   readonly guards: Map<string, Guard> = new Map();
   readonly #space: Space;
+  /** Settles after the writes that the callback need not await, but that depend on a read. */
+  declare deferred: Promise<unknown> | undefined;
   readonly #reads: RunReads;
   readonly #keys = new Map<string, KeyState>();
   readonly #scans: ScanState[] = [];

@@ -13,6 +13,7 @@ import type {
   Writable,
   Write,
 } from "../base/types.ts";
+import type { QueueOptions, TxQueue } from "../jobs/types.ts";
 import type { Codec } from "../values/codec.ts";
 
 /**
@@ -86,6 +87,9 @@ export interface Tx extends TxKeys<Value> {
    * throws `no_such_lease`, or `conflict` for a lock.
    */
   guard(held: Lease | Lock | string): void;
+  /** Returns a queue whose jobs are added with the transaction's other writes; see `Kvorum.queue`. */
+  queue(name: string, codec?: undefined, options?: QueueOptions): TxQueue<Value>;
+  queue<T>(name: string, codec: Codec<T>, options?: QueueOptions): TxQueue<T>;
   /** Returns the same transaction in another keyspace. */
   keyspace(name: string): Tx;
 }

@@ -2,6 +2,9 @@ import { txMethods, txRootMethods } from "../arguments/arguments.ts";
 import { addChecks, mismatch } from "../arguments/check.ts";
 import type { Duration, Entry, Key, Lock, OnInvalid, Range, Value } from "../base/types.ts";
 import { leaseIdOf } from "../coordination/lease.ts";
+import { queueMethods } from "../jobs/arguments.ts";
+import { QueueStore } from "../jobs/store.ts";
+import type { QueueOptions, TxQueue } from "../jobs/types.ts";
 import { op } from "../operations/operations.ts";
 import { arrayOf } from "../reads/scan.ts";
 import { textOf, toBytes } from "../values/bytes.ts";
@@ -9,6 +12,7 @@ import { anyValue, type Codec, contentTypeOf, counter, encodeValue } from "../va
 import { entryOf } from "../values/entry.ts";
 import { KeyPrefix } from "../values/ranges.ts";
 import { type Buffered, incremented, type TxBuffer } from "./buffer.ts";
+import { txQueue } from "./jobs.ts";
 import type { Tx, TxKeys, TxPutOptions, TxScan, TxScanOptions } from "./types.ts";
 
 type Ttl = { readonly ttl?: Duration };
@@ -133,14 +137,17 @@ class TxView<T> implements TxKeys<T> {
 /** Implements `Tx`. */
 export class TxRoot extends TxView<Value> implements Tx {
   readonly #buffer: TxBuffer;
+  readonly #keyspace: string;
 
   static {
     addChecks(TxRoot.prototype, "tx.", (tx) => tx.#buffer.caller.seams.warn, { throwing: txRootMethods });
+    addChecks(TxRoot.prototype, "tx.", (tx) => tx.#buffer.caller.seams.warn, queueMethods);
   }
 
   constructor(buffer: TxBuffer, keyspace: string) {
     super(buffer, keyspace, "", anyValue);
     this.#buffer = buffer;
+    this.#keyspace = keyspace;
   }
 
   /** For the layers that work inside a caller's transaction. @throws KvorumError `bad_parameter` */
@@ -151,6 +158,19 @@ export class TxRoot extends TxView<Value> implements Tx {
   /** The check has replaced a lease with its id. */
   guard(held: Lock | string): void {
     this.#buffer.guard(held);
+  }
+
+  queue(name: string, codec?: undefined, options?: QueueOptions): TxQueue<Value>;
+  queue<T>(name: string, codec: Codec<T>, options?: QueueOptions): TxQueue<T>;
+  queue(name: string, codec: Codec<Value> = anyValue, options?: QueueOptions): TxQueue<Value> {
+    const [{ caller }, keyspace] = [this.#buffer, this.#keyspace];
+    const store = new QueueStore(
+      { caller, keyspace, path: `/v1/ks/${encodeURIComponent(keyspace)}` },
+      name,
+      codec,
+      options,
+    );
+    return txQueue(this.#buffer, this, store);
   }
 
   keyspace(name: string): Tx {

@@ -1,0 +1,48 @@
+/** What the parameters of queues accept (R66). An unknown option is an error. @module */
+import * as a from "../arguments/arguments.ts";
+import { type Check, fields, is, optional, type Signature, type Table } from "../arguments/check.ts";
+import type { Call } from "../base/types.ts";
+import { isWellFormed } from "../values/bytes.ts";
+import { partitionsMax } from "./layout.ts";
+import type { AddOptions, QueueOptions } from "./types.ts";
+
+export function options(table: Readonly<Record<string, Check>>): Check {
+  return optional(fields(table, () => true));
+}
+
+/** A repeated `add` writes another key, so it cannot share an idempotency key; `id` serves that purpose. */
+const { idempotencyKey: _, ...withoutKey } = a.call;
+export const call: Table<Call> = withoutKey;
+export const callOptions: Check = options(call);
+
+export function integerUpTo(max: number): Check {
+  return is(
+    `an integer from 1 to ${max}`,
+    (given) => Number.isInteger(given) && (given as number) >= 1 && (given as number) <= max,
+  );
+}
+
+/** With these limits, the longest key of a job is within the limit of a key. */
+export const shortText: Check = is(
+  "a string of 1 to 128 characters",
+  (given) => typeof given === "string" && /^.{1,128}$/s.test(given) && isWellFormed(given),
+);
+
+const queueOptions: Table<QueueOptions> = {
+  partitions: integerUpTo(partitionsMax),
+  prefix: (given, own, warn) => (given === "" ? given : shortText(given, own, warn)),
+};
+
+/** The method that both `Kvorum` and `Tx` have. */
+export const queueMethods: { readonly throwing: Record<string, Signature> } = {
+  throwing: { queue: { name: shortText, codec: a.codec, options: options(queueOptions) } },
+};
+
+export const adding: Table<AddOptions> = {
+  // A computed delay may be 0 or less.
+  delay: (given, own, warn) =>
+    typeof given === "number" && given <= 0 ? undefined : a.ttl(given, own, warn),
+  attempts: integerUpTo(1e6),
+  id: shortText,
+  idTtl: a.ttl,
+};

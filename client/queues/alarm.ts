@@ -1,0 +1,89 @@
+import type { Cancel } from "#runtime";
+import { ignore } from "../arguments/check.ts";
+import { parseName } from "../jobs/layout.ts";
+import type { Worker } from "./context.ts";
+import type { Partition } from "./partition.ts";
+
+/** About the time that a claim takes. Idle workers spread their reactions over this much for each of them. */
+const spreadMs = 8;
+
+/** Tells a session when its partition may have a due job, without polling. */
+export class Alarm<T> {
+  /** The session clears this before it reads the head of the queue. */
+  isDue = true;
+  /** The other workers of the partition. */
+  rivals = 0;
+  readonly #worker: Worker<T>;
+  readonly #partition: Partition;
+  readonly #fail: (error: unknown) => void;
+  #watching: AbortController | undefined;
+  #atMs = Infinity;
+  #cancel: Cancel = ignore;
+
+  /** @param fail - receives the error that ends the watch */
+  constructor(worker: Worker<T>, partition: Partition, fail: (error: unknown) => void) {
+    this.#worker = worker;
+    this.#partition = partition;
+    this.#fail = fail;
+  }
+
+  /** Sets `isDue` after `delayMs`, unless an earlier timer does. */
+  ringIn(delayMs: number): void {
+    const { store, slots } = this.#worker;
+    const { after, nowMs } = store.space.caller.seams;
+    if (delayMs <= 0) {
+      this.isDue = true;
+      slots.notify();
+    } else if (nowMs() + delayMs < this.#atMs) {
+      this.#cancel();
+      this.#atMs = nowMs() + delayMs;
+      this.#cancel = after(delayMs, () => {
+        this.#atMs = Infinity;
+        this.ringIn(0);
+      });
+    }
+  }
+
+  /** Sets `isDue` when the job at this key is due. */
+  ringFor(key: string): void {
+    const isDelayed = key.startsWith("delayed/");
+    this.ringIn(isDelayed ? (Number(parseName(key).time) - Number(this.#worker.store.time())) / 1_000 : 0);
+  }
+
+  /** Watches for new jobs. A session with a backlog does not, because each worker would receive every job. */
+  watch(isWanted: boolean): void {
+    if (!isWanted) {
+      this.#watching?.abort();
+      this.#watching = undefined;
+    } else if (!this.#watching) {
+      this.#watching = new AbortController();
+      const { signal } = this.#watching;
+      this.#follow(signal).catch((error: unknown) => signal.aborted || this.#fail(error));
+    }
+  }
+
+  close(): void {
+    this.watch(false);
+    this.#cancel();
+    this.#atMs = -Infinity;
+  }
+
+  /** A worker reacts to a new job after a random wait, and not at all if another has claimed it by then. */
+  async #follow(signal: AbortSignal): Promise<void> {
+    const { after, hex } = this.#worker.store.space.caller.seams;
+    const unclaimed = new Set<string>();
+    const ranges = [{ prefix: "waiting/" }, { prefix: "delayed/" }];
+    for await (const change of this.#partition.keys.watch(ranges, { signal })) {
+      if (change.type === "put") {
+        const { key } = change.entry;
+        const ring = (): unknown => unclaimed.delete(key) && this.ringFor(key);
+        unclaimed.add(key);
+        if (this.rivals > 0) after((this.rivals * spreadMs * Number.parseInt(hex(1), 16)) / 256, ring, true);
+        else ring();
+      } else if ("key" in change) unclaimed.delete(change.key);
+      // The watch has missed the jobs that were added before it was ready. After a `reset` it would list all
+      // jobs, but the backlog that this finds ends it.
+      else this.ringIn(0);
+    }
+  }
+}

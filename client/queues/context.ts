@@ -1,0 +1,20 @@
+import type { QueueStore } from "../jobs/store.ts";
+import type { Slots } from "./slots.ts";
+import type { Job, QueueClient } from "./types.ts";
+
+/** What the sessions of one call of `work` share. */
+export interface Worker<T> {
+  readonly client: QueueClient;
+  readonly store: QueueStore<T>;
+  readonly handler: (job: Job<T>) => unknown;
+  readonly slots: Slots;
+  readonly ttlMs: number;
+  readonly backoffMs: number;
+  /** Aborted when the worker is to start no more jobs. */
+  readonly stop: AbortSignal;
+  readonly report: (error: unknown, job?: Job<T>) => void;
+  /** Makes the worker serve at least this many partitions. */
+  readonly grow: (partitions: number) => void;
+  /** Makes `work` wait for a task. If the task fails, the worker stops with its error. */
+  readonly track: (task: Promise<unknown>) => void;
+}

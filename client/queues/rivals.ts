@@ -1,0 +1,56 @@
+import type { Call } from "../base/types.ts";
+import { partitionsIn } from "../jobs/layout.ts";
+import { failure } from "./attempt.ts";
+import type { Worker } from "./context.ts";
+import { batchJobsMax, batchLimit, type Partition } from "./partition.ts";
+
+/**
+ * Follows the workers of a partition, and returns the jobs of those that are gone. It also passes on the
+ * numbers of partitions, which the first partition holds.
+ * @param alarm - receives the number of other workers
+ * @throws the reason of the call's signal
+ */
+export async function followWorkers<T>(
+  worker: Worker<T>,
+  partition: Partition,
+  call: Call,
+  alarm: { rivals: number },
+): Promise<void> {
+  const workers = new Set<string>();
+  const ranges = [{ prefix: "workers/" }, { prefix: "partitions/" }];
+  for await (const change of partition.keys.watch(ranges, { ...call, initial: true })) {
+    if (change.type === "put") {
+      const { key } = change.entry;
+      if (key.startsWith("workers/")) workers.add(key);
+      worker.grow(partitionsIn(key));
+    } else if (change.type === "reset") workers.clear();
+    else if (change.type === "ready") await recover(worker, partition, call, "active/");
+    else if (workers.delete(change.key))
+      await recover(worker, partition, call, change.key.replace("workers", "active"));
+    alarm.rivals = workers.size - 1;
+  }
+}
+
+/**
+ * Ends the attempts under `prefix` whose workers are gone. They count as failed, so that a job which kills its
+ * worker is set aside in the end. Of several workers that try this at once, one succeeds.
+ */
+async function recover<T>(
+  worker: Worker<T>,
+  partition: Partition,
+  call: Call,
+  prefix: string,
+): Promise<void> {
+  for (let start = prefix; ; ) {
+    const jobs = await partition.read({ prefix, start }, batchJobsMax, call);
+    const owner = jobs[0]?.key.split("/")[1];
+    if (owner === undefined) return;
+    // A worker's key never returns, so one read proves that the jobs are free to take (R92).
+    if (await partition.keys.get(`workers/${owner}`, call)) start = `active/${owner}0`;
+    else {
+      const owned = jobs.filter(({ key }) => key.split("/")[1] === owner).filter(batchLimit());
+      const moves = owned.map((job) => failure(worker, job, "its worker died, or lost the cluster"));
+      await partition.move(moves, call);
+    }
+  }
+}

@@ -1,0 +1,32 @@
+/** The concurrency that the partitions of one worker share, and the waits that depend on it. */
+export class Slots {
+  /** Neither running a job nor reserved for a claim. */
+  declare free: number;
+  /** The sessions whose claimed jobs wait for slots. Those jobs go before any new claim. */
+  starting = 0;
+  readonly #waiters = new Set<() => void>();
+
+  constructor(free: number) {
+    this.free = free;
+  }
+
+  /**
+   * Resolves once `isMet` returns true. It is called now and at each `notify`, the longest waiter's first, so
+   * it can take a slot before another does.
+   */
+  until(isMet: () => unknown): Promise<void> {
+    return new Promise((resolve) => {
+      const check = (): void => {
+        if (isMet() && this.#waiters.delete(check)) resolve();
+      };
+      this.#waiters.add(check);
+      check();
+    });
+  }
+
+  /** Reports that a condition may have changed. @param released - the slots that have become free */
+  notify(released = 0): void {
+    this.free += released;
+    for (const check of this.#waiters) check();
+  }
+}
