@@ -2,7 +2,8 @@ import { describe, expect, it } from "vitest";
 import type { ReplicaReport } from "#proto";
 import type { GroupHost, GroupView } from "#raft/host";
 import { VirtualClock } from "#runtime";
-import { differs, ReplicaReporter } from "./replica-reporter.ts";
+import { differs } from "../model/report-changes.ts";
+import { ReplicaReporter } from "./replica-reporter.ts";
 
 const descriptor = {
   id: 1,
@@ -132,6 +133,31 @@ describe("replica reports (R33)", () => {
     expect(report()).toMatchObject({ replicas: [{ group: 1, state: "leaderless" }], removed: [2] });
     host.suspects = true;
     expect(report().replicas).toHaveLength(1_000);
+  });
+
+  it("inspects thousands of used groups in turns, yet reports a change of leader at once (R13)", () => {
+    const { host, reporter } = setUp();
+    for (let group = 1; group <= 3_000; group++) host.views.set(group, leading);
+    const report = (full = false): number[] => {
+      const { replicas } = reporter.collect(full);
+      reporter.acknowledged(replicas, [], full);
+      host.active.clear();
+      return replicas.map(({ group }) => group);
+    };
+    report(true);
+    report();
+    for (const group of host.groups()) {
+      host.views.set(group, { ...leading, lastIndex: 1_000 });
+      host.active.add(group);
+    }
+    host.views.set(2_000, leaderless);
+    reporter.touch(2_000);
+    host.viewCalls = 0;
+    const reported = new Set(report());
+    expect(host.viewCalls).toBeLessThan(400);
+    expect(reported).toContain(2_000);
+    for (let turn = 0; turn < 12; turn++) for (const group of report()) reported.add(group);
+    expect(reported.size).toBe(3_000);
   });
 
   it("withholds a leader's membership until it is settled (R10)", () => {

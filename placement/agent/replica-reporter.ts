@@ -1,20 +1,17 @@
 import {
-  compareBytes,
   firstLogIndex,
   type GroupId,
-  isSameEpoch,
   type LeadReport,
   type LoadReport,
   type NodeId,
-  noBytes,
   type PeerReport,
   type ReplicaReport,
   type ShardDescriptor,
   type SplitHint,
-  temperatureOf,
 } from "#proto";
 import type { GroupView } from "#raft/host";
 import type { PlacementDependencies, ShardStats, SplitKeyRequest } from "../dependencies.ts";
+import { differs, liveBytes, stateDiffers, temperatureDiffers } from "../model/report-changes.ts";
 import { Stalls } from "./stalls.ts";
 
 /** How long a shard's size is cached. It is more expensive to obtain than the rest of a report. */
@@ -23,11 +20,8 @@ const statsIntervalMs = 2_000;
 const hintRetentionMs = 30_000;
 /** The replicas that each report inspects in rotation, in case one has changed without a notification. */
 const sweepGroups = 64;
-
-/**
- * A lag that crosses this number of entries is always reported, so that a replica that catches up is noticed.
- */
-const nearlyCaughtUpLag = 64;
+/** The most groups that a report inspects only because they have had requests (R13). */
+const usedGroupsMax = 256;
 
 /**
  * Builds the replica section of a node's reports and tracks what placement has acknowledged. It inspects only
@@ -41,8 +35,10 @@ export class ReplicaReporter {
   readonly #descriptorOf: (group: GroupId) => ShardDescriptor | undefined;
   /** The last report of each replica that placement acknowledged. */
   readonly #acknowledged = new Map<GroupId, ReplicaReport>();
-  /** The groups to inspect. A group leaves when its report is acknowledged and shows no load. */
+  /** The groups that the next report inspects. A group stays until a change of its state is acknowledged. */
   readonly #touched = new Set<GroupId>();
+  /** The groups that were active or have load. They take turns, oldest first. */
+  readonly #used = new Set<GroupId>();
   readonly #stats = new Map<GroupId, { readonly atMs: number; readonly stats: ShardStats | undefined }>();
   readonly #hints = new Map<GroupId, { readonly atMs: number; readonly hint: SplitHint }>();
   readonly #stalls = new Stalls();
@@ -87,7 +83,7 @@ export class ReplicaReporter {
   collect(full: boolean): { readonly replicas: ReplicaReport[]; readonly removed: GroupId[] } {
     const host = this.#parts.host();
     const nowMs = this.#parts.clock.nowMs();
-    for (const group of host.takeRecentlyActive()) this.#touched.add(group);
+    this.#touchUsed();
     for (const group of full ? host.groups() : this.#takeSweep()) this.#touched.add(group);
     this.#touchForSuspicions();
     const replicas: ReplicaReport[] = [];
@@ -110,8 +106,9 @@ export class ReplicaReporter {
         size === "due" ||
         (this.reportsTemperatures && temperatureDiffers(previous, report));
       if (hasChanged) replicas.push(report);
-      else if (size === "reported" && report.load === undefined && report.lead?.splitHint === undefined)
-        this.#touched.delete(group);
+      if (size !== "reported" || isChanging(previous, report)) continue;
+      this.#touched.delete(group);
+      if (hasChanged || report.load !== undefined) this.#used.add(group);
     }
     return { replicas, removed };
   }
@@ -135,6 +132,21 @@ export class ReplicaReporter {
 
   #isLimited({ keyspace }: ShardDescriptor): boolean {
     return this.#parts.shards.hasSizeLimit?.(keyspace) === true;
+  }
+
+  #touchUsed(): void {
+    for (const group of this.#parts.host().takeRecentlyActive()) {
+      const descriptor = this.#descriptorOf(group);
+      // A late size would let a keyspace exceed its limit further (R85).
+      if (descriptor !== undefined && this.#isLimited(descriptor)) this.#touched.add(group);
+      else this.#used.add(group);
+    }
+    let left = usedGroupsMax;
+    for (const group of this.#used) {
+      if (left-- === 0) return;
+      this.#used.delete(group);
+      this.#touched.add(group);
+    }
   }
 
   #takeSweep(): GroupId[] {
@@ -265,14 +277,12 @@ export class ReplicaReporter {
   }
 }
 
-function liveBytes({
-  bytes,
-  versionBytes = 0,
-}: {
-  readonly bytes: number;
-  readonly versionBytes?: number;
-}): number {
-  return Math.round(bytes) - Math.round(versionBytes);
+/** Whether placement may be waiting for the replica's next report, which then must not wait for its turn. */
+function isChanging(previous: ReplicaReport | undefined, now: ReplicaReport): boolean {
+  if (previous === undefined || stateDiffers(previous, now)) return true;
+  if (now.lead === undefined) return false;
+  const { splitHint, descriptor } = now.lead;
+  return splitHint !== undefined || descriptor.replicas.some(({ role }) => role !== "voter");
 }
 
 /** Whether every replica has durably stored the log up to `index`. */
@@ -284,72 +294,4 @@ function isOnAllReplicas(
   return replicas.every(
     ({ replicaId }) => replicaId === replica || (progress.get(replicaId)?.match ?? 0) >= index,
   );
-}
-
-/** Whether a change is worth reporting. Small changes of sizes, rates and lags are not. */
-export function differs(previous: ReplicaReport, now: ReplicaReport): boolean {
-  if (previous.replicaId !== now.replicaId || previous.term !== now.term || previous.state !== now.state)
-    return true;
-  if (previous.confVersion !== now.confVersion || loadDiffers(previous.load, now.load)) return true;
-  const [a, b] = [previous.lead, now.lead];
-  if (a === undefined || b === undefined) return a !== b;
-  if (!isSameEpoch(a.descriptor.epoch, b.descriptor.epoch)) return true;
-  if (a.peers.length !== b.peers.length) return true;
-  if (a.frozen?.index !== b.frozen?.index || a.frozen?.everywhere !== b.frozen?.everywhere) return true;
-  if (a.rooted !== b.rooted || a.historySerial !== b.historySerial) return true;
-  return (
-    a.isOneKey !== b.isOneKey ||
-    hintDiffers(a.splitHint, b.splitHint) ||
-    differsEnough(a.bytes, b.bytes, 4_096) ||
-    differsEnough(liveBytes(a), liveBytes(b), 4_096) ||
-    differsEnough(a.keys, b.keys, 10) ||
-    (a.keys === 0) !== (b.keys === 0) ||
-    differsEnough(a.writesPerSecond, b.writesPerSecond, 5) ||
-    differsEnough(a.readsPerSecond, b.readsPerSecond, 5) ||
-    b.peers.some((peer, i) => peerDiffers(a.peers[i], peer))
-  );
-}
-
-function loadDiffers(previous: LoadReport | undefined, now: LoadReport | undefined): boolean {
-  if (previous === undefined || now === undefined) return previous !== now;
-  return (
-    previous.version !== now.version ||
-    hintDiffers(previous.splitHint, now.splitHint) ||
-    differsEnough(previous.writesPerSecond, now.writesPerSecond, 5) ||
-    differsEnough(previous.readsPerSecond, now.readsPerSecond, 5) ||
-    differsEnough(previous.missesPerSecond ?? 0, now.missesPerSecond ?? 0, 5) ||
-    differsEnough(previous.sustainedPerSecond, now.sustainedPerSecond, 5)
-  );
-}
-
-/** The lowest `cold_qps` is 1, and a shard's temperature is the sum over up to five replicas. */
-function temperatureDiffers({ load: previous }: ReplicaReport, { load: now }: ReplicaReport): boolean {
-  if (previous === undefined || now === undefined) return false;
-  const [a, b] = [temperatureOf(previous), temperatureOf(now)];
-  return (a === 0) !== (b === 0) || differsEnough(a, b, 0.15);
-}
-
-function hintDiffers(previous: SplitHint | undefined, now: SplitHint | undefined): boolean {
-  if (previous === undefined || now === undefined) return previous !== now;
-  const same = previous.by === now.by && previous.ways === now.ways && previous.blocked === now.blocked;
-  const [a, b] = [previous.boundaries, now.boundaries];
-  return !same || a.length !== b.length || a.some((key, i) => compareBytes(key, b[i] ?? noBytes) !== 0);
-}
-
-function peerDiffers(previous: PeerReport | undefined, now: PeerReport): boolean {
-  if (previous === undefined || previous.replicaId !== now.replicaId) return true;
-  if (previous.active !== now.active || previous.state !== now.state) return true;
-  // A lag that reaches zero is always reported, so that a check for full replication does not wait for more
-  // load.
-  const hasCaughtUp = now.lag === 0 && previous.lag > 0;
-  return (
-    hasCaughtUp ||
-    previous.lag > nearlyCaughtUpLag !== now.lag > nearlyCaughtUpLag ||
-    differsEnough(previous.lag, now.lag, 128)
-  );
-}
-
-/** Whether two values differ by more than `minimum` and by more than a tenth of the larger one. */
-function differsEnough(a: number, b: number, minimum: number): boolean {
-  return Math.abs(a - b) > Math.max(minimum, Math.max(a, b) / 10);
 }

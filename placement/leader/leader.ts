@@ -42,6 +42,7 @@ import type { PlacementMachine } from "../state/machine.ts";
 import { findNode, jobOf, nextNodeId } from "../state/state.ts";
 import { tierOfNode } from "../state/tiers.ts";
 import { compactEverywhere } from "./compaction.ts";
+import { Planning } from "./planning.ts";
 import { RoutePublisher } from "./routes.ts";
 import { plan } from "./schedule.ts";
 import { Waiters } from "./waiters.ts";
@@ -55,6 +56,8 @@ const idlePassMsPerShard = 3;
 const coalesceMs = 10;
 const coalesceMsPerShard = 0.25;
 const coalesceMsMax = 750;
+/** Beyond the size at which that limit applies, a change of rates alone waits this long for a pass. */
+const trafficPassMsPerShard = 0.5;
 /** An order is resent if no report has shown its effect within this time. */
 const resendMs = 1_000;
 const ordersPerReplyMax = 256;
@@ -92,8 +95,10 @@ export class Leader {
   /** The number of proposals in flight. */
   #outstanding = 0;
   readonly #waiters: Waiters;
+  readonly #planning: Planning;
   #passAtMs = Number.NEGATIVE_INFINITY;
   #dirty = true;
+  #hasNewTraffic = false;
   #lastNodesFingerprint = "";
   #announced: string | undefined;
   #orders: ReadonlyMap<NodeId, readonly Order[]> = new Map();
@@ -112,6 +117,7 @@ export class Leader {
     this.term = term;
     this.#reports = new ReportStore(term);
     this.#waiters = new Waiters(parts.clock);
+    this.#planning = new Planning(parts.clock);
     this.plans = new PlanCache(term, (text) => fingerprint([parts.clusterId, text]));
     this.#routes = new RoutePublisher({
       clusterId: parts.clusterId,
@@ -139,6 +145,7 @@ export class Leader {
     this.#active = false;
     this.#cancelTick();
     this.#cancelPass?.();
+    this.#planning.cancel();
     this.#waiters.stop();
   }
 
@@ -172,9 +179,10 @@ export class Leader {
       this.#tick();
       const idleMs = clock.nowMs() - this.#passAtMs;
       if (idleMs < this.#coalesceMs) return;
+      const msPerShard = this.#hasNewTraffic ? trafficPassMsPerShard : idlePassMsPerShard;
       if (
         this.#dirty ||
-        idleMs >= Math.max(idlePassMs, idlePassMsPerShard * this.#machine.state.shards.size) ||
+        idleMs >= Math.max(idlePassMs, msPerShard * this.#machine.state.shards.size) ||
         this.#hasRunning() ||
         this.#nodesFingerprint() !== this.#lastNodesFingerprint
       ) {
@@ -263,7 +271,9 @@ export class Leader {
     this.#cancelPass?.();
     this.#cancelPass = undefined;
     this.#passAtMs = this.#parts.clock.nowMs();
-    this.#dirty = false;
+    // A running plan must be allowed to finish, and does not see the changes since its start.
+    this.#dirty = this.#planning.isRunning;
+    this.#hasNewTraffic = false;
     const model = this.model();
     this.#lastNodesFingerprint = this.#nodesFingerprint();
     this.#emitEvents(model);
@@ -271,7 +281,11 @@ export class Leader {
     this.#routes.update(model);
     this.#announceChanges(model);
     // While proposals are in flight, the model is about to change, so planning would use stale state.
-    if (this.#outstanding === 0) for (const command of plan(model)) this.#propose(command);
+    if (this.#outstanding === 0 && !this.#planning.isRunning) {
+      this.#planning.run(plan(model), this.#passAtMs, (commands) => {
+        for (const command of commands) this.#propose(command);
+      });
+    }
     this.#orders = this.#deferPlacementDestroys(planOrders(model));
     this.#nudgeForNew();
   }
@@ -294,6 +308,7 @@ export class Leader {
   #propose(command: Command, done?: (result: ProposalOutcome) => void): void {
     const versionError = checkClusterVersion(command, this.#clusterVersion);
     if (versionError !== undefined) return done?.({ ok: false, detail: versionError });
+    this.#planning.cancel();
     this.#outstanding += 1;
     this.#parts.host().propose(placementGroup, encodeCommand(command), (outcome) => {
       this.#outstanding -= 1;
@@ -345,8 +360,9 @@ export class Leader {
     if (tooOld !== undefined) return { kind: "not_a_member", detail: tooOld };
     const nowMs = this.#parts.clock.nowMs();
     const gapMs = state.settings.suspect_after_ms;
-    const { wantFull, changed } = this.#reports.take(node, from.boot, report, nowMs, gapMs);
-    if (changed) this.changed();
+    const { wantFull, changed, isOnlyTraffic } = this.#reports.take(node, from.boot, report, nowMs, gapMs);
+    if (isOnlyTraffic && this.#coalesceMs === coalesceMsMax) this.#hasNewTraffic = true;
+    else if (changed) this.changed();
     this.#routes.onVersionReported(from.address, report.routes);
     const current = report.settingsVersion === state.settingsVersion;
     return {

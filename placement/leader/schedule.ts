@@ -54,11 +54,17 @@ const checkers: readonly Checker[] = [
 /**
  * Runs one scheduling pass and returns the commands to propose. If there is a fact to record or an operation
  * to advance, new work waits for the next pass, so that it is planned from current state.
+ * It yields before each checker, because most of them visit every shard (R13).
  */
-export function plan(model: Model): readonly Command[] {
-  const updates = [...recorders, checkOperations].flatMap((check) => [...check(model)]);
+export function* plan(model: Model): Generator<undefined, readonly Command[]> {
+  const updates: Command[] = [];
+  for (const check of [...recorders, checkOperations]) {
+    yield;
+    for (const command of check(model)) updates.push(command);
+  }
   if (updates.length > 0 || !model.warm) return updates;
   for (const check of checkers) {
+    yield;
     const commands = check(model);
     if (commands.length > 0) return commands;
   }

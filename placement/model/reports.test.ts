@@ -56,6 +56,17 @@ describe("reports (R33)", () => {
     expect(reports.take(2, "b", quiet, 1_000, gapMs)).toEqual({ wantFull: false, changed: false });
   });
 
+  it("tells a change of rates alone from one that placement must act on at once", () => {
+    const reports = new ReportStore(term);
+    reports.take(2, "b", report({ info, replicas: [replica(1), replica(2)] }), 0, gapMs);
+    const take = (sequence: number, ...replicas: ReplicaReport[]) =>
+      reports.take(2, "b", report({ sequence, baseTerm: term, baseSequence: 1, replicas }), 0, gapMs);
+    const load = { version: 1, writesPerSecond: 0, readsPerSecond: 50, sustainedPerSecond: 0 };
+    expect(take(2, { ...replica(1), load }).isOnlyTraffic).toBe(true);
+    expect(take(3, replica(1), replica(2, "leaderless"))).toEqual({ wantFull: false, changed: true });
+    expect(take(4, replica(3))).toEqual({ wantFull: false, changed: true });
+  });
+
   it("accepts a node's reports again after a forged sequence number has aged (R40)", () => {
     const reports = new ReportStore(term);
     const first = report({ sequence: Number.MAX_SAFE_INTEGER, info, replicas: [replica(1)] });

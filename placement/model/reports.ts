@@ -8,6 +8,7 @@ import type {
   ReplicaReport,
   RouteVersion,
 } from "#proto";
+import { stateDiffers } from "./report-changes.ts";
 
 /** The number of reports over which a clock is estimated. The least delayed one gives the best estimate. */
 const clockSamples = 3;
@@ -39,6 +40,8 @@ export interface IngestResult {
   readonly wantFull: boolean;
   /** The report changed something that scheduling depends on. */
   readonly changed: boolean;
+  /** Set if that is only rates and lags. */
+  readonly isOnlyTraffic?: true;
 }
 
 /** Holds the reports of one placement term. A new leader starts with an empty store. */
@@ -104,9 +107,13 @@ export class ReportStore {
     if (full) this.#changed = undefined;
     for (const { group } of report.replicas) this.#changed?.add(group);
     for (const group of report.removed) this.#changed?.add(group);
-    const changed =
-      full || report.replicas.length > 0 || report.removed.length > 0 || report.ailment !== same?.ailment;
-    return { wantFull: false, changed: changed || !steady };
+    const changed = full || !steady || report.removed.length > 0 || report.ailment !== same.ailment;
+    if (changed || report.replicas.length === 0) return { wantFull: false, changed };
+    const isOnlyTraffic = report.replicas.every((replica) => {
+      const before = same.replicas.get(replica.group);
+      return before !== undefined && !stateDiffers(before, replica);
+    });
+    return { wantFull: false, changed: true, ...(isOnlyTraffic && { isOnlyTraffic }) };
   }
 }
 

@@ -1,0 +1,42 @@
+import { afterEach, expect, it, vi } from "vitest";
+import { VirtualClock } from "#runtime";
+import type { Command } from "../state/commands.ts";
+import { PlacementHarness } from "../testing/harness.ts";
+import { Leader } from "./leader.ts";
+import { Planning } from "./planning.ts";
+
+afterEach(() => void vi.restoreAllMocks());
+
+it("yields to the event loop between the slices of a long plan (R13)", () => {
+  const clock = new VirtualClock();
+  let steps = 0;
+  function* slowPlan(): Generator<undefined, readonly Command[]> {
+    for (; steps < 10; steps++) yield;
+    return [];
+  }
+  const planning = new Planning({ nowMs: () => 15 * steps, after: (ms, run) => clock.after(ms, run) });
+  const done = vi.fn();
+  planning.run(slowPlan(), 0, done);
+  expect([steps, planning.isRunning]).toEqual([2, true]);
+  clock.advance(1);
+  expect(done).toHaveBeenCalledExactlyOnceWith([]);
+  expect(planning.isRunning).toBe(false);
+});
+
+it("drops a sliced plan when a command is proposed, and then plans again (R13)", () => {
+  const h = new PlacementHarness();
+  const models = vi.spyOn(Leader.prototype, "model");
+  h.bootstrap("n1");
+  h.run(5_000);
+  const leader = models.mock.contexts.at(-1) as Leader;
+  const { run } = Planning.prototype;
+  const done = vi.fn();
+  const runs = vi.spyOn(Planning.prototype, "run").mockImplementationOnce(function (this: Planning, steps) {
+    run.call(this, steps, Number.NEGATIVE_INFINITY, done);
+    leader.command({ name: "node.delete", id: 9, force: false, reason: "" }, () => {});
+  });
+  leader.changed();
+  h.run(500);
+  expect(done).not.toHaveBeenCalled();
+  expect(runs.mock.calls.length).toBeGreaterThan(1);
+});

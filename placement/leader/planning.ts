@@ -1,0 +1,45 @@
+import type { Cancel, Clock } from "#runtime";
+import type { Command } from "../state/commands.ts";
+
+/** A plan yields to the event loop after this long. */
+const sliceMs = 20;
+
+/**
+ * Runs one plan at a time, in slices (R13). With thousands of shards, a whole plan would stall the node's
+ * groups for most of an election timeout. A plan reads the live state, so it must be cancelled before that
+ * changes.
+ */
+export class Planning {
+  readonly #clock: Pick<Clock, "nowMs" | "after">;
+  #cancel: Cancel | undefined;
+
+  constructor(clock: Pick<Clock, "nowMs" | "after">) {
+    this.#clock = clock;
+  }
+
+  get isRunning(): boolean {
+    return this.#cancel !== undefined;
+  }
+
+  /**
+   * Calls `done` at once if the plan fits the first slice.
+   * @param sinceMs - when the caller began the work that counts towards that slice
+   */
+  run(
+    steps: Iterator<undefined, readonly Command[]>,
+    sinceMs: number,
+    done: (commands: readonly Command[]) => void,
+  ): void {
+    this.#cancel = undefined;
+    while (this.#clock.nowMs() - sinceMs < sliceMs) {
+      const step = steps.next();
+      if (step.done === true) return done(step.value);
+    }
+    this.#cancel = this.#clock.after(0, () => this.run(steps, this.#clock.nowMs(), done));
+  }
+
+  cancel(): void {
+    this.#cancel?.();
+    this.#cancel = undefined;
+  }
+}

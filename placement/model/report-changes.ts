@@ -1,0 +1,107 @@
+/** Compares two reports of one replica (R33). @module */
+import {
+  compareBytes,
+  isSameEpoch,
+  type LoadReport,
+  noBytes,
+  type PeerReport,
+  type ReplicaReport,
+  type SplitHint,
+  temperatureOf,
+} from "#proto";
+
+/** A lag that crosses this many entries is always reported, so that a replica that catches up is noticed. */
+const nearlyCaughtUpLag = 64;
+
+export function liveBytes({
+  bytes,
+  versionBytes = 0,
+}: {
+  readonly bytes: number;
+  readonly versionBytes?: number;
+}): number {
+  return Math.round(bytes) - Math.round(versionBytes);
+}
+
+/** Whether a change is worth reporting. Small changes of sizes, rates and lags are not. */
+export function differs(previous: ReplicaReport, now: ReplicaReport): boolean {
+  return stateDiffers(previous, now) || trafficDiffers(previous, now);
+}
+
+/** Like `differs`, but ignores rates and lags, which every request changes. */
+export function stateDiffers(previous: ReplicaReport, now: ReplicaReport): boolean {
+  if (previous.replicaId !== now.replicaId || previous.term !== now.term || previous.state !== now.state)
+    return true;
+  if (previous.confVersion !== now.confVersion || hintDiffers(previous.load?.splitHint, now.load?.splitHint))
+    return true;
+  const [a, b] = [previous.lead, now.lead];
+  if (a === undefined || b === undefined) return a !== b;
+  if (!isSameEpoch(a.descriptor.epoch, b.descriptor.epoch)) return true;
+  if (a.peers.length !== b.peers.length) return true;
+  if (a.frozen?.index !== b.frozen?.index || a.frozen?.everywhere !== b.frozen?.everywhere) return true;
+  if (a.rooted !== b.rooted || a.historySerial !== b.historySerial) return true;
+  return (
+    a.isOneKey !== b.isOneKey ||
+    hintDiffers(a.splitHint, b.splitHint) ||
+    differsEnough(a.bytes, b.bytes, 4_096) ||
+    differsEnough(liveBytes(a), liveBytes(b), 4_096) ||
+    differsEnough(a.keys, b.keys, 10) ||
+    (a.keys === 0) !== (b.keys === 0) ||
+    b.peers.some((peer, i) => peerDiffers(a.peers[i], peer))
+  );
+}
+
+function trafficDiffers(previous: ReplicaReport, now: ReplicaReport): boolean {
+  if (loadDiffers(previous.load, now.load)) return true;
+  const [a, b] = [previous.lead, now.lead];
+  if (a === undefined || b === undefined) return false;
+  return (
+    differsEnough(a.writesPerSecond, b.writesPerSecond, 5) ||
+    differsEnough(a.readsPerSecond, b.readsPerSecond, 5) ||
+    b.peers.some(({ lag }, i) => lagDiffers(a.peers[i]?.lag ?? 0, lag))
+  );
+}
+
+function loadDiffers(previous: LoadReport | undefined, now: LoadReport | undefined): boolean {
+  if (previous === undefined || now === undefined) return previous !== now;
+  return (
+    previous.version !== now.version ||
+    differsEnough(previous.writesPerSecond, now.writesPerSecond, 5) ||
+    differsEnough(previous.readsPerSecond, now.readsPerSecond, 5) ||
+    differsEnough(previous.missesPerSecond ?? 0, now.missesPerSecond ?? 0, 5) ||
+    differsEnough(previous.sustainedPerSecond, now.sustainedPerSecond, 5)
+  );
+}
+
+/** The lowest `cold_qps` is 1, and a shard's temperature is the sum over up to five replicas. */
+export function temperatureDiffers({ load: previous }: ReplicaReport, { load: now }: ReplicaReport): boolean {
+  if (previous === undefined || now === undefined) return false;
+  const [a, b] = [temperatureOf(previous), temperatureOf(now)];
+  return (a === 0) !== (b === 0) || differsEnough(a, b, 0.15);
+}
+
+function hintDiffers(previous: SplitHint | undefined, now: SplitHint | undefined): boolean {
+  if (previous === undefined || now === undefined) return previous !== now;
+  const same = previous.by === now.by && previous.ways === now.ways && previous.blocked === now.blocked;
+  const [a, b] = [previous.boundaries, now.boundaries];
+  return !same || a.length !== b.length || a.some((key, i) => compareBytes(key, b[i] ?? noBytes) !== 0);
+}
+
+function peerDiffers(previous: PeerReport | undefined, now: PeerReport): boolean {
+  if (previous === undefined || previous.replicaId !== now.replicaId) return true;
+  return previous.active !== now.active || previous.state !== now.state;
+}
+
+/** A lag that reaches zero is always reported, so that a check for full replication needs no further load. */
+function lagDiffers(previous: number, now: number): boolean {
+  return (
+    (now === 0 && previous > 0) ||
+    previous > nearlyCaughtUpLag !== now > nearlyCaughtUpLag ||
+    differsEnough(previous, now, 128)
+  );
+}
+
+/** Whether two values differ by more than `minimum` and by more than a tenth of the larger one. */
+function differsEnough(a: number, b: number, minimum: number): boolean {
+  return Math.abs(a - b) > Math.max(minimum, Math.max(a, b) / 10);
+}
