@@ -148,7 +148,8 @@ export class LocalShards implements StateMachineFactory {
   get(group: GroupId): ReadyShard | undefined {
     const shard = this.#shards.get(group);
     const descriptor = shard?.machine.descriptor;
-    return shard === undefined || descriptor === undefined ? undefined : { ...shard, descriptor };
+    if (shard === undefined || descriptor === undefined) return undefined;
+    return { machine: shard.machine, load: shard.load, size: shard.size, descriptor };
   }
 
   /** Returns any replica and allocates nothing, because every request calls it. */

@@ -7,6 +7,8 @@ export class Quiescence {
   #quiesced = false;
   #wakeOn: ReadonlySet<NodeId> = noNodes;
   #declined = false;
+  #wokeToWrite = false;
+  #sinceMs = Number.NEGATIVE_INFINITY;
   #busyAtMs: number;
   #wroteAtMs = Number.NEGATIVE_INFINITY;
 
@@ -18,12 +20,26 @@ export class Quiescence {
     return this.#quiesced;
   }
 
-  begin(wakeOn: ReadonlySet<NodeId> = noNodes): void {
+  /** When the group last quiesced or woke. */
+  get sinceMs(): number {
+    return this.#sinceMs;
+  }
+
+  /** Whether a write woke the group, and it has had no other activity since. */
+  get isOnlyWriting(): boolean {
+    return this.#wokeToWrite && this.#busyAtMs < this.#sinceMs;
+  }
+
+  begin(nowMs: number, wakeOn: ReadonlySet<NodeId> = noNodes): void {
+    this.#sinceMs = nowMs;
     this.#quiesced = true;
+    this.#wokeToWrite = false;
     this.#wakeOn = wakeOn;
   }
 
-  end(): void {
+  end(nowMs: number, toWrite: boolean): void {
+    this.#wokeToWrite = toWrite;
+    this.#sinceMs = nowMs;
     this.#quiesced = false;
     this.#wakeOn = noNodes;
   }
@@ -41,6 +57,10 @@ export class Quiescence {
   /** Records write activity: commands arrived, or entries were sent or acknowledged. */
   noteWrite(nowMs: number): void {
     this.#wroteAtMs = nowMs;
+  }
+
+  wroteSince(atMs: number): boolean {
+    return this.#wroteAtMs >= atMs;
   }
 
   idleMs(nowMs: number): number {

@@ -103,15 +103,20 @@ export class Scheduler {
     this.enqueue(group);
   }
 
-  #resume(group: Group, nowMs: number, toPropose: boolean): void {
-    group.quiescence.end();
+  /** Wakes a follower that has received an append. */
+  wakeToAppend(group: Group): void {
+    this.#resume(group, this.#clock.nowMs(), true);
+  }
+
+  #resume(group: Group, nowMs: number, toWrite: boolean): void {
+    group.quiescence.end(nowMs, toWrite);
     this.#active.add(group);
-    group.core.step({ kind: "wake", nowMs, toPropose });
+    group.core.step({ kind: "wake", nowMs, toPropose: toWrite });
   }
 
   /** @param wakeOn - on a leader, the nodes whose return wakes the group */
   quiesce(group: Group, wakeOn?: ReadonlySet<NodeId>): void {
-    group.quiescence.begin(wakeOn);
+    group.quiescence.begin(this.#clock.nowMs(), wakeOn);
     // Keep unapplied entries cached: a follower may have learned of their commit from the quiesce request.
     group.log.release(group.applied);
     this.#active.delete(group);

@@ -66,7 +66,7 @@ export function decodeHeartbeat(body: Uint8Array): Heartbeat {
 /**
  * A node with more groups than this tolerates a longer silence, by so much per further group. Its peers stall
  * for longer, and each false suspicion starts thousands of elections that cause the next one. Active groups
- * keep their own timeouts, and "no responders" is not delayed.
+ * have their own timeouts, and "no responders" is not delayed.
  */
 const promptGroupsMax = 1_000;
 const silenceMsPerGroup = 0.4;

@@ -1,11 +1,13 @@
-import { type NodeId, placementGroup, type ReplicaId } from "#proto";
+import type { NodeId, ReplicaId } from "#proto";
 import { isQuorum, type Message } from "#raft/core";
+import type { Clock } from "#runtime";
 import type { HostLimits, HostTiming } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
 import type { Scheduler } from "../group/scheduler.ts";
 import type { Outbox } from "../io/outbox.ts";
 import { isWriteMessage, type QuiesceFlag } from "../io/wire.ts";
+import { AdmissionWindow } from "./admission-window.ts";
 import type { Failover } from "./failover.ts";
 import type { Liveness } from "./liveness.ts";
 
@@ -44,13 +46,14 @@ export class Quiescing {
   readonly #liveness: Liveness;
   readonly #failover: Failover;
   readonly #timing: HostTiming;
-  /** The groups that were read while quiesced. They get no ticks, so their reads are retried from here. */
-  readonly #reading = new Set<Group>();
-  /** Quiesced groups whose reads wait for a place among those. */
-  readonly #waitingToRead = new Set<Group>();
-  readonly #limits: HostLimits;
+  /**
+   * The quiesced groups that confirm reads. They get no ticks, so their reads are retried from here.
+   * Thousands of simultaneous reads would all be overdue, and would all be repeated.
+   */
+  readonly #reading: AdmissionWindow;
 
   constructor(parts: {
+    readonly clock: Clock;
     readonly scheduler: Scheduler;
     readonly registry: Registry;
     readonly outbox: Outbox;
@@ -59,7 +62,10 @@ export class Quiescing {
     readonly timing: HostTiming;
     readonly limits: HostLimits;
   }) {
-    this.#limits = parts.limits;
+    this.#reading = new AdmissionWindow(parts.clock, {
+      size: () => parts.limits.readWindow,
+      isDone: (group) => group.closed || !group.quiesced || !group.reads.pending,
+    });
     this.#failover = parts.failover;
     this.#scheduler = parts.scheduler;
     this.#registry = parts.registry;
@@ -73,9 +79,7 @@ export class Quiescing {
     const { core } = group;
     // Unsent messages would wake the followers again.
     if (core.role !== "leader" || !this.#isIdle(group, nowMs) || core.hasReady()) return false;
-    // Require recent contact with a quorum: a partitioned leader must stay active for check-quorum to depose
-    // it.
-    if (nowMs - core.confirmedMs > this.#timing.leaseMs) return false;
+    if (!this.#hasReachedQuorum(group, nowMs)) return false;
     const plan = this.#plan(group);
     if (plan === undefined) return false;
     for (const to of plan.followers) {
@@ -96,19 +100,39 @@ export class Quiescing {
     return true;
   }
 
-  /** Queues a linearizable read. It wakes only a group that needs an election. */
-  enqueueRead(group: Group): void {
-    if (group.quiesced && !this.#reading.has(group)) {
-      if (!this.#hasReadSpace && group.group !== placementGroup) return void this.#waitingToRead.add(group);
-      this.#reading.add(group);
-    }
-    if (group.quiesced && !this.#liveness.isLive(group.leaderNode)) this.#wakeForRead(group);
-    this.#scheduler.enqueueRead(group);
+  /**
+   * A partitioned leader must stay active for check-quorum to depose it. One that woke only to write needs no
+   * prompt response: on a busy node it would stay active, and its heartbeats would delay the responses more.
+   */
+  #hasReachedQuorum({ core: { confirmedMs }, quiescence }: Group, nowMs: number): boolean {
+    if (nowMs - confirmedMs <= this.#timing.leaseMs) return true;
+    return quiescence.isOnlyWriting && confirmedMs >= quiescence.sinceMs;
   }
 
-  /** Thousands of simultaneous reads would all be overdue, and would all be repeated. */
-  get #hasReadSpace(): boolean {
-    return this.#reading.size < this.#limits.readWindow;
+  /**
+   * Whether the group needs few ticks, because it will quiesce as soon as its write is complete. With
+   * thousands of groups, the heartbeats of such groups would cost a slow node more than their writes, and its
+   * stalls would start elections. Their leader's node is monitored as if they were still quiesced.
+   */
+  isTransient(group: Group): boolean {
+    if (this.#failover.requests.isUnlimited || !group.quiescence.isOnlyWriting) return false;
+    return this.#liveness.isLive(group.leaderNode);
+  }
+
+  /** Queues a linearizable read. It wakes only a group that needs an election. */
+  enqueueRead(group: Group): void {
+    this.#reading.enter(group, this.#read);
+  }
+
+  readonly #read = (group: Group): void => {
+    if (group.quiesced && !this.#liveness.isLive(group.leaderNode)) this.#wakeForRead(group);
+    this.#scheduler.enqueueRead(group);
+  };
+
+  /** After a turn has processed the group, passes on the places that its requests held. */
+  settle(group: Group): void {
+    this.#reading.settle(group);
+    this.#failover.requests.settle(group);
   }
 
   #wakeForRead(group: Group): void {
@@ -119,18 +143,13 @@ export class Quiescing {
 
   /** Runs on every tick. An overdue read wakes its group, whose timers then find a lost quorum or leader. */
   retryReads(nowMs: number): void {
-    for (const group of this.#reading) {
-      if (group.closed || !group.quiesced || !group.reads.pending) this.#reading.delete(group);
-      else if (group.reads.retry(nowMs)) {
-        this.#scheduler.enqueue(group);
-        this.#wakeForRead(group);
-      }
+    this.#reading.sweep(nowMs);
+    for (const group of this.#reading.admitted.keys()) {
+      if (!group.reads.retry(nowMs)) continue;
+      this.#scheduler.enqueue(group);
+      this.#wakeForRead(group);
     }
-    for (const group of this.#waitingToRead) {
-      if (!this.#hasReadSpace) return;
-      this.#waitingToRead.delete(group);
-      if (!group.closed) this.enqueueRead(group);
-    }
+    this.#reading.admitWaiting();
   }
 
   /** The flag of an outgoing message. Those of a quiesced group must not wake the other replicas. */
@@ -228,6 +247,7 @@ export class Quiescing {
     if (!group.quiesced) return;
     if (message.kind === "vote" || message.kind === "preVote") this.#beforeVote(group, message);
     if (isElection) this.#scheduler.wakeBriefly(group);
+    else if (message.kind === "append" && group.role === "follower") this.#scheduler.wakeToAppend(group);
     else if (!leavesQuiesced(group, message, flag)) this.#scheduler.wake(group);
   }
 
@@ -250,8 +270,12 @@ export class Quiescing {
 }
 
 /** Whether a quiesced replica handles the message without waking. */
-function leavesQuiesced({ core }: Group, { kind, term }: Message, flag: QuiesceFlag): boolean {
+function leavesQuiesced({ core, quiescence }: Group, message: Message, flag: QuiesceFlag): boolean {
+  const { kind, term, reject, sentAtMs = Number.POSITIVE_INFINITY } = message;
   switch (kind) {
+    case "appendResponse":
+      // A leader repeats an append whose acknowledgement is late. The quiesce request followed that copy.
+      return reject !== true && term === core.term && core.role === "leader" && sentAtMs < quiescence.sinceMs;
     case "heartbeatResponse":
     case "readIndexResponse":
       return flag !== "differs" && term <= core.term;

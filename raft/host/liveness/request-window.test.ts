@@ -1,23 +1,40 @@
 import { expect, it } from "vitest";
 import { defaultTiming } from "../config.ts";
+import { readMessages } from "../io/wire.ts";
 import { HostHarness, withLeaders } from "../testing/harness.ts";
 import { Liveness } from "./liveness.ts";
 
 const requestWindow = 4;
-const groups = Array.from({ length: 90 }, (_, at) => at + 1);
+const readWindow = 8;
+const groups = Array.from({ length: 45 }, (_, at) => at + 1);
 
-function fixture() {
+function fixture(syncMs = 20) {
+  /** The Raft messages since all groups quiesced. Those of a muted node are lost, but not its heartbeats. */
+  const network = { sent: [] as string[], muted: 0 };
+  const disk = { syncMs: 1 };
   const h = withLeaders({
     groups: groups.length,
-    limits: { requestWindow, readWindow: 8 },
-    syncDelayMs: () => 20,
+    limits: { requestWindow, readWindow },
+    syncDelayMs: () => disk.syncMs,
+    tap: (node, transport) => {
+      const send = transport.send.bind(transport);
+      transport.send = (to, channel, body, priority) => {
+        for (const { message, quiesce } of readMessages(body))
+          network.sent.push(quiesce === "ask" ? quiesce : message.kind);
+        return network.muted === node ? "queued" : send(to, channel, body, priority);
+      };
+      return transport;
+    },
   });
   const awake = (): number => Math.max(...[...h.hosts.values()].map(({ size }) => size.awake));
   h.until("all groups are quiesced", () => awake() === 0);
+  network.sent = [];
+  disk.syncMs = syncMs;
+  const count = (kind: string): number => network.sent.filter((sent) => sent === kind).length;
   const outcomes = new Map<number, string>();
   const write = (group: number): void =>
     h.host(h.leaderOf(group) ?? 0).propose(group, Buffer.from("x"), ({ kind }) => outcomes.set(group, kind));
-  return { h, awake, outcomes, write };
+  return { h, awake, outcomes, write, network, count };
 }
 
 it("wakes the groups of a burst of writes a window at a time, and applies all (R20)", () => {
@@ -73,15 +90,49 @@ it("does not let groups that clients keep active starve the others (R20)", () =>
 });
 
 it.each([false, true])("confirms a burst of reads a window at a time, with lease: %s (R20)", (lease) => {
-  const { h, awake } = fixture();
+  const { h, awake, network } = fixture();
   const outcomes: string[] = [];
+  const startMs = h.clock.nowMs();
   for (const group of groups)
     h.host(1).read(group, { lease, timeoutMs: 60_000 }, ({ kind }) => outcomes.push(kind));
-  h.run(10);
-  expect(outcomes.length).toBeLessThanOrEqual(16);
-  expect(awake()).toBeLessThanOrEqual(requestWindow);
-  h.until("all reads have ended", () => outcomes.length === groups.length, 60_000);
+  h.until("the first requests are sent", () => network.sent.length > 0);
+  expect(network.sent.length).toBeLessThanOrEqual(2 * readWindow);
+  h.until("all reads have ended", () => outcomes.length === groups.length);
   expect(new Set(outcomes)).toEqual(new Set(["ready"]));
+  expect(awake()).toBeLessThanOrEqual(3 * requestWindow);
+  // A place passes on with the response, and not at the next tick.
+  expect(h.clock.nowMs() - startMs).toBeLessThan(defaultTiming.tickMs);
+});
+
+it("admits the next write as soon as all replicas have the previous one (R20)", () => {
+  const { h, outcomes, write } = fixture(1);
+  const startMs = h.clock.nowMs();
+  for (const group of groups) write(group);
+  h.until("all writes have ended", () => outcomes.size === groups.length);
+  expect(h.clock.nowMs() - startMs).toBeLessThan(2 * defaultTiming.tickMs);
+});
+
+it("quiesces a group after a slow write, with one round of heartbeats (R20)", () => {
+  const { h, awake, outcomes, write, count } = fixture(400);
+  write(1);
+  h.until("the write has ended", () => outcomes.has(1));
+  h.run(2 * defaultTiming.tickMs);
+  expect(awake()).toBe(0);
+  // The acknowledgements of the repeated appends arrive after that.
+  h.run(1_000);
+  expect([count("heartbeat"), count("ask")]).toEqual([2, 2]);
+});
+
+it("starts no election in a written group whose leader's node stalls briefly (R20)", () => {
+  const { h, awake, outcomes, write, network, count } = fixture();
+  write(1);
+  h.until("the write has ended", () => outcomes.has(1));
+  network.muted = h.leaderOf(1) ?? 0;
+  h.run(defaultTiming.electionMaxMs + 200);
+  expect(count("preVote")).toBe(0);
+  // The followers have missed the quiesce request, and must not wait forever.
+  network.muted = 0;
+  h.until("all groups are quiesced", () => awake() === 0, 5_000);
 });
 
 it("tolerates a longer silence on a node with thousands of groups (R20)", () => {

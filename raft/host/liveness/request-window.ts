@@ -1,22 +1,14 @@
-import { placementGroup } from "#proto";
 import type { Clock } from "#runtime";
 import type { HostLimits, HostTiming } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { Registry } from "../group/registry.ts";
-import type { Wake } from "./wake-queue.ts";
+import { AdmissionWindow, type Start } from "./admission-window.ts";
 
 interface RequestWindowParts {
   readonly registry: Registry;
   readonly clock: Clock;
   readonly limits: HostLimits;
   readonly timing: HostTiming;
-}
-
-interface Place {
-  readonly sinceMs: number;
-  readonly isForWrite: boolean;
-  /** Whether a further request has arrived since the group woke. */
-  isBusy: boolean;
 }
 
 /** The window's smallest size, and its growth per tick, as shares of `requestWindow`. */
@@ -26,31 +18,39 @@ const shareStep = 1 / 16;
 const unlimitedWindows = 4;
 
 /**
- * Admission control for the groups that requests wake (R20). At most `requestWindow` of them are awake at a
- * time, and the others wait quiesced, in order of arrival. A group quiesces only after a prompt round trip,
- * so thousands that woke together would keep each other active with their heartbeats. The window therefore
- * halves while its groups are slow, and grows while they are prompt (AIMD).
+ * Admission control for the groups that requests wake (R20). At most `requestWindow` of them work at a time.
+ * An active group costs ticks and heartbeats, so on a saturated thread more of them only lower the rate. The
+ * window therefore halves while ticks are late, and otherwise grows while groups wait (AIMD). A slow disk or
+ * network does not shrink it.
  */
 export class RequestWindow {
   readonly #parts: RequestWindowParts;
-  readonly #places = new Map<Group, Place>();
-  readonly #waiting = new Map<Group, Wake>();
+  readonly #window: AdmissionWindow;
   #share = shareMin;
+  #tickedAtMs = Number.POSITIVE_INFINITY;
   #halvedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(parts: RequestWindowParts) {
     this.#parts = parts;
+    this.#window = new AdmissionWindow(parts.clock, {
+      size: () => this.#size,
+      isDone: (group, sinceMs, nowMs) => this.#isDone(group, sinceMs, nowMs),
+    });
   }
 
-  /** Runs `wake` now, unless the group is quiesced and must wait. Placement never waits. */
-  request(group: Group, wake: Wake): void {
-    if (this.#isUnlimited) wake(group);
-    else if (!group.quiesced || group.group === placementGroup) {
-      const place = this.#places.get(group);
-      if (place !== undefined) place.isBusy = true;
-      wake(group);
-    } else if (this.#waiting.size === 0 && this.#hasSpace) this.#admit(group, wake);
-    else this.#waiting.set(group, wake);
+  /** Whether the node has so few groups that requests never wait. */
+  get isUnlimited(): boolean {
+    return this.#parts.registry.size <= unlimitedWindows * this.#parts.limits.requestWindow;
+  }
+
+  get anyWaiting(): boolean {
+    return this.#window.anyWaiting;
+  }
+
+  /** Runs `wake` now, unless the group is quiesced and must wait. */
+  request(group: Group, wake: Start): void {
+    if (this.isUnlimited) wake(group);
+    else this.#window.enter(group, wake);
   }
 
   /**
@@ -58,61 +58,44 @@ export class RequestWindow {
    * confirmed without one, so it never waits and leaves half of the window to writes.
    */
   admitsLease(group: Group): boolean {
-    if (this.#isUnlimited || !group.quiesced) return true;
-    const size = this.#share * this.#parts.limits.requestWindow;
-    return this.#waiting.size === 0 && this.#places.size + 1 <= size / 2;
+    if (this.isUnlimited || !group.quiesced) return true;
+    return !this.anyWaiting && this.#window.admitted.size + 1 <= this.#size / 2;
   }
 
-  /** Frees places and admits waiting groups. Runs on every tick. */
+  /** Called after a turn has processed the group. */
+  settle(group: Group): void {
+    this.#window.settle(group);
+  }
+
   tick(): void {
-    if (this.#places.size === 0 && this.#waiting.size === 0) return;
-    const nowMs = this.#parts.clock.nowMs();
-    const { leaseMs } = this.#parts.timing;
-    let isSlow = false;
-    for (const [group, place] of this.#places) {
-      if (this.#isDone(group, place, nowMs)) this.#places.delete(group);
-      else isSlow ||= !place.isBusy && group.hasWork && nowMs - place.sinceMs > leaseMs / 2;
-    }
-    if (this.#waiting.size === 0) return;
-    if (!isSlow) this.#share = Math.min(1, this.#share + shareStep);
-    else if (nowMs - this.#halvedAtMs > leaseMs) {
+    const { clock, timing } = this.#parts;
+    const nowMs = clock.nowMs();
+    const isLate = nowMs - this.#tickedAtMs > 2 * timing.tickMs;
+    this.#tickedAtMs = nowMs;
+    this.#window.sweep(nowMs);
+    if (!this.anyWaiting) return;
+    if (!isLate) this.#share = Math.min(1, this.#share + shareStep);
+    else if (nowMs - this.#halvedAtMs > timing.leaseMs) {
       this.#share = Math.max(shareMin, this.#share / 2);
       this.#halvedAtMs = nowMs;
     }
-    for (const [group, wake] of this.#waiting) {
-      if (!this.#hasSpace) return;
-      this.#waiting.delete(group);
-      if (!group.closed && group.hasWork) this.#admit(group, wake);
-    }
+    this.#window.admitWaiting();
   }
 
-  get #isUnlimited(): boolean {
-    return this.#parts.registry.size <= unlimitedWindows * this.#parts.limits.requestWindow;
-  }
-
-  get #hasSpace(): boolean {
-    return this.#places.size < this.#share * this.#parts.limits.requestWindow;
-  }
-
-  #admit(group: Group, wake: Wake): void {
-    this.#places.set(group, {
-      sinceMs: this.#parts.clock.nowMs(),
-      isForWrite: group.proposals.pending,
-      isBusy: false,
-    });
-    wake(group);
+  get #size(): number {
+    return this.#share * this.#parts.limits.requestWindow;
   }
 
   /**
-   * A group that is merely slow keeps its place, so that admission follows the actual progress. One that
-   * clients keep active, or that cannot quiesce, must not hold it permanently.
+   * A write holds its place until all replicas have it, so that admission follows the slowest node. A group
+   * that clients keep active, or that cannot quiesce, must not hold it permanently.
    */
-  #isDone(group: Group, { sinceMs, isForWrite, isBusy }: Place, nowMs: number): boolean {
-    const { electionMinMs, electionMaxMs, leaseMs } = this.#parts.timing;
+  #isDone(group: Group, sinceMs: number, nowMs: number): boolean {
+    const { electionMinMs, electionMaxMs } = this.#parts.timing;
     const { core } = group;
     if (group.closed || group.quiesced || core.leader === 0) return true;
-    // All replicas took the write promptly, so the group quiesces on this tick unless it has other work.
-    if (isForWrite && core.isLevel && nowMs - core.confirmedMs <= leaseMs) return true;
-    return nowMs - sinceMs > (isBusy ? electionMinMs : 2 * electionMaxMs);
+    if (group.quiescence.wroteSince(sinceMs) && !group.proposals.pending && core.isLevel) return true;
+    const heldMs = nowMs - sinceMs;
+    return heldMs > electionMinMs && (core.confirmedMs >= sinceMs || heldMs > 2 * electionMaxMs);
   }
 }

@@ -4,6 +4,7 @@ import type { Clock } from "#runtime";
 import type { HostLimits, HostTiming } from "../config.ts";
 import type { Group } from "../group/group.ts";
 import type { Scheduler } from "../group/scheduler.ts";
+import { AdmissionWindow, type Start } from "./admission-window.ts";
 import { campaignRank } from "./campaign-order.ts";
 import type { Liveness } from "./liveness.ts";
 
@@ -29,9 +30,6 @@ interface Behind {
   readonly atMs: number;
 }
 
-/** Wakes a group, unless the reason has gone by the time that the group is admitted. */
-export type Wake = (group: Group) => void;
-
 interface WakeQueueParts {
   readonly scheduler: Scheduler;
   readonly liveness: Liveness;
@@ -51,20 +49,21 @@ interface WakeQueueParts {
 export class WakeQueue {
   readonly #parts: WakeQueueParts;
   readonly #elections = new Map<Group, Election>();
-  readonly #wakes = new Map<Group, Set<Wake>>();
-  /** The groups that occupy the window, with their time of admission. */
-  readonly #admitted = new Map<Group, number>();
+  readonly #window: AdmissionWindow;
   readonly #behind = new WeakMap<Group, Behind>();
   #ticksPerRank = ticksPerRankMin;
 
   constructor(parts: WakeQueueParts) {
     this.#parts = parts;
+    this.#window = new AdmissionWindow(parts.clock, {
+      size: () => parts.limits.wakeWindow,
+      isDone: (group, sinceMs, nowMs) => this.#isDone(group, nowMs - sinceMs),
+    });
   }
 
   /** Runs `wake` now if the window has space, and otherwise when the group is admitted. */
-  wake(group: Group, wake: Wake): void {
-    if (!group.quiesced || this.#hasSpace) this.#admit(group, wake);
-    else this.#wakes.set(group, (this.#wakes.get(group) ?? new Set()).add(wake));
+  wake(group: Group, wake: Start): void {
+    this.#window.enter(group, wake);
   }
 
   /**
@@ -93,7 +92,7 @@ export class WakeQueue {
     election.rank = campaignRank(group, election.lost, liveness, replicas) ?? election.rank;
     if (election.rank > 0) return;
     this.#elections.delete(group);
-    if (this.#isNeeded(group, election)) this.#admit(group, campaign);
+    if (this.#isNeeded(group, election)) this.#window.admit(group, campaign);
   }
 
   /** Forgotten after an election timeout, because the voters may have caught up. */
@@ -111,16 +110,14 @@ export class WakeQueue {
   defer(group: Group): boolean {
     const { scheduler, limits } = this.#parts;
     if (group.core.leader !== 0 || scheduler.active.size <= 2 * limits.wakeWindow) return false;
-    if (group.hasWork || this.#admitted.has(group) || group.core.hasReady()) return false;
+    if (group.hasWork || this.#window.admitted.has(group) || group.core.hasReady()) return false;
     if (!this.elect(group, 0)) return false;
     scheduler.quiesce(group);
     return true;
   }
 
   tick(): void {
-    const nowMs = this.#parts.clock.nowMs();
-    for (const [group, sinceMs] of this.#admitted)
-      if (this.#isDone(group, nowMs - sinceMs)) this.#admitted.delete(group);
+    this.#window.sweep(this.#parts.clock.nowMs());
     const wanted = ticksPerRankMin + Math.floor(this.#elections.size / electionsPerTick);
     const highest = this.#elections.size === 0 ? ticksPerRankMin : Math.max(this.#ticksPerRank, wanted);
     this.#ticksPerRank = Math.min(highest, ticksPerRankMax);
@@ -144,30 +141,16 @@ export class WakeQueue {
     // possible.
     const later = due.filter(([, { rank }]) => rank > 0).reverse();
     for (const [group, election] of [...due.filter(([, { rank }]) => rank === 0), ...later]) {
-      if (group.quiesced && !(this.#hasSpace && this.#isWorthWaking(group))) continue;
+      if (group.quiesced && !(this.#window.hasSpace && this.#isWorthWaking(group))) continue;
       this.#elections.delete(group);
-      if (this.#isNeeded(group, election)) this.#admit(group, this.#parts.campaign);
+      if (this.#isNeeded(group, election)) this.#window.admit(group, this.#parts.campaign);
     }
-    for (const [group, wakes] of this.#wakes) {
-      if (!this.#hasSpace) return;
-      this.#wakes.delete(group);
-      if (!group.closed) for (const wake of wakes) this.#admit(group, wake);
-    }
+    this.#window.admitWaiting();
   }
 
   /** Whether a majority of the group's voters are on nodes that are not suspected. */
   hasLiveQuorum({ conf, members }: Group): boolean {
     return isQuorum(conf.voters, conf.outgoing, (id) => this.#parts.liveness.isLive(members.nodeOf(id)));
-  }
-
-  get #hasSpace(): boolean {
-    return this.#admitted.size < this.#parts.limits.wakeWindow;
-  }
-
-  #admit(group: Group, wake: Wake): void {
-    const wasQuiesced = group.quiesced;
-    wake(group);
-    if (wasQuiesced && !group.quiesced) this.#admitted.set(group, this.#parts.clock.nowMs());
   }
 
   /** A group without a live quorum would stay active, so such groups leave half the window to the others. */

@@ -131,9 +131,12 @@ export class Deferral {
     }
   }
 
-  /** Runs in each turn, after the received messages have been stepped (R15). */
-  sendDue(isTick: boolean): void {
-    if (isTick) for (const node of this.#peers.keys()) this.#sendAppends(node);
+  /**
+   * Runs in each turn, after the received messages have been stepped (R15).
+   * @param allAppends - sends them even if the quorum does not need them
+   */
+  sendDue(allAppends: boolean): void {
+    if (allAppends) for (const node of this.#peers.keys()) this.#sendAppends(node);
     if (!this.#isHedgeDue) return;
     this.#isHedgeDue = false;
     const dueMs = this.#parts.clock.nowMs() - hedgeMs;

@@ -173,7 +173,8 @@ export class TurnLoop {
     inbox.stepWaiting();
     // Evaluate timeouts only after all received messages have been stepped (R15).
     const ticked = ticks.isDue && inbox.isEmpty;
-    deferral.sendDue(ticked);
+    // A write holds its place in the window until both followers have it (R20).
+    deferral.sendDue(ticked || failover.requests.anyWaiting);
     if (ticked) ticks.run();
     if (failover.campaignsDue) failover.runCampaigns();
     return ticked;
@@ -202,6 +203,7 @@ export class TurnLoop {
   #afterStep(group: Group): void {
     if (group.closed || group.installing) return;
     group.reads.serve();
+    this.#parts.quiescing.settle(group);
     this.#noteLeadership(group);
   }
 

@@ -80,10 +80,11 @@ export class Ticks {
       diskSpace.pauseFullFollowers(group);
       // Quiesce before the tick, which may send a heartbeat.
       if (quiescing.quiesceIfIdle(group, nowMs) || failover.queue.defer(group)) continue;
-      // A follower that should not lead gets every third tick, which triples its election timeout (R35, R39).
-      if (this.#count % 3 === 0 || !failover.yields(group)) group.core.step({ kind: "tick", nowMs });
-      group.reads.retry(nowMs);
-      scheduler.enqueue(group);
+      // Every third tick triples the timeouts of a follower that should not lead (R35, R39), and of a
+      // transient group (R20). That group's heartbeats still come twice within any follower's timeout.
+      const isTicked = this.#count % 3 === 0 || !(quiescing.isTransient(group) || failover.yields(group));
+      if (isTicked) group.core.step({ kind: "tick", nowMs });
+      if (group.reads.retry(nowMs) || isTicked) scheduler.enqueue(group);
     }
     heartbeats.refreshIfChanged();
     if (nowMs - this.#lastHousekeepingMs >= housekeepingEveryMs) this.#housekeeping(nowMs);
