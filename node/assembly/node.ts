@@ -48,6 +48,8 @@ const handOverPollMs = 20;
 
 /** The delay before a node without known peers searches again. */
 const searchAgainMs = 1_000;
+/** How old the size in a report to placement may be. */
+const sizeAgeMsMax = 3_000;
 
 /** A running node: all its components, wired together. */
 export class AssembledNode {
@@ -73,6 +75,7 @@ export class AssembledNode {
   /** Undefined while the host starts, which can fail and stop the node. */
   #readiness: Readiness | undefined;
   #members: readonly NodeId[];
+  #size = { bytes: 0, atMs: Number.NEGATIVE_INFINITY };
   #cancelSearch: Cancel = () => {};
   #cancelUndrain: Cancel = () => {};
   /** The node is shutting down and must not become a leader again. */
@@ -308,15 +311,24 @@ export class AssembledNode {
   #capacity(): ReturnType<PlacementDependencies["capacity"]> {
     const { freeBytes, totalBytes } = this.engine.diskSpace();
     const { row, block } = this.engine.caches.usage();
-    const { bytes } = this.engine.approximateSize({ family: "data", start: new Uint8Array(0) });
     return {
       diskFreeBytes: freeBytes,
       diskTotalBytes: totalBytes,
-      bytes: bytes + allVersionBytes(this.engine),
+      bytes: this.#storedBytes(),
       fsyncP99Ms: this.engine.syncP99Ms,
       ailment: this.host.ailment,
       cachedBytes: Math.round(row.usedBytes + (block?.usedBytes ?? 0)),
     };
+  }
+
+  /** The estimate reads up to 256 rows, and is only displayed, so not every report makes a new one. */
+  #storedBytes(): number {
+    const nowMs = this.#options.clock.nowMs();
+    if (nowMs - this.#size.atMs >= sizeAgeMsMax) {
+      const { bytes } = this.engine.approximateSize({ family: "data", start: new Uint8Array(0) });
+      this.#size = { bytes: bytes + allVersionBytes(this.engine), atMs: nowMs };
+    }
+    return this.#size.bytes;
   }
 
   /** The nodes to request routes from. */
