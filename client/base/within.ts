@@ -11,6 +11,9 @@ export interface Limit {
   expire?: () => void;
 }
 
+/** Node creates a signal when it is first read, which costs more than all the rest of `within`. */
+type Work<T> = (control: Pick<AbortController, "signal">) => Promise<T>;
+
 /**
  * Aborts `work` after `time`, in ms, or when `outer` aborts. Rejects then even if `work` ignores its signal.
  * @throws `timedOut`, or the reason of `outer`
@@ -19,7 +22,7 @@ export function within<T>(
   { after }: Pick<Seams, "after">,
   time: number | Limit,
   outer: AbortSignal | undefined,
-  work: (signal: AbortSignal) => Promise<T>,
+  work: Work<T>,
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     if (outer?.aborted) return reject(outer.reason);
@@ -37,7 +40,7 @@ export function within<T>(
       cancel();
       forget();
     };
-    work(control.signal).then(resolve, reject).finally(finish);
+    void work(control).then(resolve, reject).then(finish);
   });
 }
 
@@ -46,7 +49,7 @@ export async function atMost(
   seams: Pick<Seams, "after">,
   ms: number,
   outer: AbortSignal | undefined,
-  work: (signal: AbortSignal) => Promise<void>,
+  work: Work<unknown>,
 ): Promise<void> {
   try {
     await within(seams, ms, outer, work);

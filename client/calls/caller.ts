@@ -316,7 +316,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     signal: AbortSignal | undefined,
     read: (response: R) => Promise<T>,
   ): Promise<T> {
-    return within(this.seams, limit, signal, async (ended) => {
+    return within(this.seams, limit, signal, async ({ signal: ended }) => {
       const token = await this.#options.token();
       const init = { method, headers: withToken(headers, token), body, signal: ended };
       return read(await this.#fetch(this.#options.urls[at] + target, init));

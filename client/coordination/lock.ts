@@ -49,7 +49,7 @@ export async function acquireLock(
     }
     // Polls as well as watches: after a mass expiry, the key's `expire` event comes seconds after it is
     // absent.
-    await atMost(caller.seams, endMs - nowMs(), call.signal, (signal) => {
+    await atMost(caller.seams, endMs - nowMs(), call.signal, ({ signal }) => {
       const done = new AbortController();
       // Not `AbortSignal.any`: it would pass on the reason `timedOut`, which `sleep` takes for a normal
       // wake-up.

@@ -21,7 +21,7 @@ class OnDemand<T> extends Promise<T> {
     onValue?: ((value: T) => A | PromiseLike<A>) | null,
     onError?: ((error: unknown) => B | PromiseLike<B>) | null,
   ): Promise<A | B> {
-    const next = this.#source(Boolean(onValue)).then(onValue, onError);
+    const next = this.#source(!!onValue).then(onValue, onError);
     if (onValue) return next;
     // `read.catch(…)` awaits the read only if its own result is awaited.
     return new OnDemand((isAwaited) => {
@@ -47,6 +47,10 @@ export class TxGate {
   /** The reads in flight, and whether each is awaited. The promises never reject. */
   readonly #reads = new Map<Promise<unknown>, boolean>();
 
+  get hasReads(): boolean {
+    return this.#reads.size > 0;
+  }
+
   /** @throws KvorumError `bad_parameter` if the callback has returned */
   checkOpen(): void {
     if (this.#state !== "ended") return;
@@ -58,7 +62,7 @@ export class TxGate {
   read<T>(work: () => Promise<T>, isLazy = false): Promise<T> {
     let started: { readonly result: Promise<T>; readonly ended: Promise<unknown> } | undefined;
     const start = (isAwaited: boolean): Promise<T> => {
-      if (started === undefined) {
+      if (!started) {
         const result = work();
         const end = (): boolean => this.#reads.delete(ended);
         const ended: Promise<unknown> = result.then(end, end);
@@ -75,8 +79,8 @@ export class TxGate {
   close(hasReturned: boolean): void {
     if (this.#state !== "open") return;
     const awaited = hasReturned ? [...this.#reads.values()].filter(Boolean).length : 0;
-    this.#state = awaited > 0 ? "abandoned" : "ended";
-    if (awaited > 0)
+    this.#state = awaited ? "abandoned" : "ended";
+    if (awaited)
       this.#failure = badParameter(
         `transaction: the callback returned with ${awaited} pending reads: ${advice}`,
       );
@@ -87,10 +91,10 @@ export class TxGate {
    * @throws KvorumError `bad_parameter` if the run must not commit
    */
   async checkComplete({ soon }: Pick<Seams, "soon">): Promise<void> {
-    if (this.#failure === undefined) {
+    if (!this.#failure) {
       await Promise.all(this.#reads.keys());
       await new Promise<void>((resolve) => (soon ? soon(resolve) : resolve()));
     }
-    if (this.#failure !== undefined) throw this.#failure;
+    if (this.#failure) throw this.#failure;
   }
 }

@@ -110,7 +110,7 @@ class TxCall<R> {
       const mayWait = this.#deadline.leftMs > runsToGiveWay * (seams.nowMs() - startMs);
       // Of two commits that update one key, one must fail, and it would hold locks on the server meanwhile.
       const isContended = this.#queues.hasAny(updated) || (mayWait && this.#queues.isHot(updated));
-      const givesWay = isQueued && this.#place === undefined && isContended;
+      const givesWay = isQueued && !this.#place && isContended;
       if (isQueued && !givesWay) this.#place ??= this.#queues.join(updated);
       const verdict = givesWay
         ? false
@@ -157,8 +157,10 @@ class TxCall<R> {
     try {
       const result = await outside.during(() => this.#deadline.run("transaction", callback));
       if ("value" in result) {
-        const check = await this.#deadline.run("transaction", () => gate.checkComplete(caller.seams));
-        if ("error" in check) throw check.error;
+        const check = (): Promise<void> => gate.checkComplete(caller.seams);
+        // Only a read can take long, and a time limit costs a timer.
+        if (gate.hasReads) await this.#deadline.run("transaction", check);
+        await check();
       }
       return { buffer, outside, result };
     } finally {
@@ -214,12 +216,12 @@ class TxCall<R> {
 
   async #queueFor(keys: readonly string[]): Promise<void> {
     const held = this.#place?.keys;
-    if (held !== undefined && keys.every((key) => held.has(key))) return;
+    if (held && keys.every((key) => held.has(key))) return;
     this.#leave();
     this.#place = this.#queues.join(keys);
     const { turn } = this.#place;
     const waitMs = this.#deadline.leftMs - this.#spareMs;
-    await atMost(this.#client.space.caller.seams, waitMs, this.#signal, () => turn.then(() => {}));
+    await atMost(this.#client.space.caller.seams, waitMs, this.#signal, () => turn);
   }
 
   async #reserve({ buffer, outside }: Run<R>, ids: ReadonlySet<string>): Promise<void> {
