@@ -2,8 +2,16 @@ import type { Cancel, Clock } from "#runtime";
 
 /** With fewer steps in flight, a wave would save too little to wait for. */
 const stepsMin = 4;
-/** Bounds the delay that a slow step, such as one that waits for a lock, causes for the others. */
-export const holdMsMax = 20;
+/**
+ * Bound the delay that slow steps, such as those that wait for locks, cause for the others. A large wave
+ * takes longer than the minimum without any, and the steps behind it would drift apart into small ones.
+ */
+export const holdMsMin = 20;
+export const holdMsMax = 100;
+const holdMsPerStep = 2;
+/** A wave does not wait for this share of its steps beyond `awaitedMin`. A large one always has slow ones. */
+const stragglerShare = 0.25;
+const awaitedMin = 8;
 const sampleEveryMs = 100;
 /** A thread with more idle time has no use for the CPU that waves save. */
 const idleShareMax = 0.5;
@@ -12,9 +20,14 @@ const idleShareMax = 0.5;
 type Start = (done: () => void) => void;
 
 interface Wave {
+  size: number;
   pending: number;
   /** Set once the wave takes no more steps, and holds later ones back. */
   cancel?: Cancel;
+}
+
+function stragglersOf({ size }: Wave): number {
+  return Math.floor(stragglerShare * Math.max(0, size - awaitedMin));
 }
 
 /**
@@ -44,14 +57,18 @@ export class StepWaves {
     if (this.#wave?.cancel !== undefined) return void this.#held.push(start);
     if (this.#wave === undefined && this.#sampleBusy()) this.#open();
     const wave = this.#wave;
-    if (wave !== undefined) wave.pending += 1;
+    if (wave !== undefined) {
+      wave.size += 1;
+      wave.pending += 1;
+    }
     this.#inFlight += 1;
     start(() => {
       this.#inFlight -= 1;
       if (wave === undefined) return;
       wave.pending -= 1;
       // The steps that follow from the last results join the next wave.
-      if (wave.pending === 0 && wave.cancel !== undefined) this.#clock.soon(() => this.#end(wave));
+      if (wave.pending === stragglersOf(wave) && wave.cancel !== undefined)
+        this.#clock.soon(() => this.#end(wave));
     });
   }
 
@@ -61,12 +78,13 @@ export class StepWaves {
   }
 
   #open(): void {
-    const wave: Wave = { pending: 0 };
+    const wave: Wave = { size: 0, pending: 0 };
     this.#wave = wave;
     this.#clock.soon(() => {
       if (this.#wave !== wave) return;
-      if (wave.pending === 0 || this.#inFlight < stepsMin) this.#end(wave);
-      else wave.cancel = this.#clock.after(holdMsMax, () => this.#end(wave));
+      const holdMs = Math.min(holdMsMax, Math.max(holdMsMin, holdMsPerStep * wave.size));
+      if (wave.pending <= stragglersOf(wave) || this.#inFlight < stepsMin) this.#end(wave);
+      else wave.cancel = this.#clock.after(holdMs, () => this.#end(wave));
     });
   }
 
