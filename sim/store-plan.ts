@@ -96,7 +96,7 @@ function withStore(plan: Plan): Plan {
     // Commit times are easily in order unless the shards' clocks differ by more than a transaction lasts.
     wallOffsetMsMax: Math.max(plan.wallOffsetMsMax, pick(random.fork("skew"), [0, 30, 200])),
     ...(isUpgraded ? { initialVersion: pick(random.fork("initial version"), [4, 5]) } : {}),
-    faults: faults.map((fault) => nearBurst(fault, store, random)).sort((a, b) => a.atMs - b.atMs),
+    faults: faults.map((fault) => nearBurst(fault, workload, random)).sort((a, b) => a.atMs - b.atMs),
   };
 }
 
