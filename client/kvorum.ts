@@ -3,7 +3,7 @@ import { clientMethods } from "./arguments/arguments.ts";
 import { addChecks, warnings } from "./arguments/check.ts";
 import type { Key, Keys, Lease, LeaseOptions, Lock, LockOptions, Read, Value, Write } from "./base/types.ts";
 import type { Caller } from "./calls/caller.ts";
-import type { Space } from "./calls/space.ts";
+import { type Space, spaceOf } from "./calls/space.ts";
 import { type Addresses, callerFor, type KvorumOptions, optionsOf } from "./client-options.ts";
 import { collectionSignature } from "./collections/arguments.ts";
 import { openCollection } from "./collections/collection.ts";
@@ -58,8 +58,7 @@ export class Kvorum extends TypedKeys<Value> {
     const all = shared ? (options as KvorumOptions) : optionsOf(options, surplus);
     const { keyspace = "default" } = all;
     const caller = shared ?? callerFor(all);
-    const path = keyspace === "default" ? "/v1" : `/v1/ks/${encodeURIComponent(keyspace)}`;
-    const space = { caller, keyspace, path };
+    const space = spaceOf(caller, keyspace);
     super(space, "", anyValue);
     this.#options = all;
     this.#space = space;

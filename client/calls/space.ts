@@ -11,6 +11,11 @@ export interface Space {
   readonly path: string;
 }
 
+export function spaceOf(caller: Caller, keyspace: string): Space {
+  const path = keyspace === "default" ? "/v1" : `/v1/ks/${encodeURIComponent(keyspace)}`;
+  return { caller, keyspace, path };
+}
+
 export async function callJson<T>(caller: Caller, request: Request, options?: CallOptions): Promise<T> {
   return jsonOf(await caller.call(request, options));
 }

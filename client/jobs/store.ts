@@ -88,7 +88,8 @@ export class QueueStore<T> {
     const key = `${this.prefixOf(0)}partitions/${this.partitions}`;
     const nowMs = space.caller.seams.nowMs();
     if (nowMs < (announcedUntilMs.get(space.path + key) ?? nowMs)) return;
-    await sendTransaction(space, { if: [when.absent(key)], then: [op.put(key, "")] }, true, call);
+    // It is safe to repeat, and an idempotency key would depend on the clock that it is to correct.
+    await sendTransaction(space, { if: [when.absent(key)], then: [op.put(key, "")] }, false, call);
     announcedUntilMs.set(space.path + key, nowMs + announcedMs);
   }
 

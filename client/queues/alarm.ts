@@ -17,6 +17,8 @@ export class Alarm<T> {
   readonly #partition: Partition;
   readonly #fail: (error: unknown) => void;
   #watching: AbortController | undefined;
+  /** The time of the last job that a timer has waited for. */
+  #reached = "";
   #atMs = Infinity;
   #cancel: Cancel = ignore;
 
@@ -27,8 +29,17 @@ export class Alarm<T> {
     this.#fail = fail;
   }
 
-  /** Sets `isDue` after `delayMs`, unless an earlier timer does. */
-  ringIn(delayMs: number): void {
+  /**
+   * The jobs up to this time are due. The estimate of the servers' time can stand still for a second while it
+   * is corrected, so a job that a timer has waited for is due in any case.
+   */
+  now(): string {
+    const time = this.#worker.store.time();
+    return time > this.#reached ? time : this.#reached;
+  }
+
+  /** Sets `isDue` after `delayMs`, unless an earlier timer does. @param time - of the job that is due then */
+  ringIn(delayMs: number, time: string = this.#reached): void {
     const { store, slots } = this.#worker;
     const { after, nowMs } = store.space.caller.seams;
     if (delayMs <= 0) {
@@ -39,6 +50,7 @@ export class Alarm<T> {
       this.#atMs = nowMs() + delayMs;
       this.#cancel = after(delayMs, () => {
         this.#atMs = Infinity;
+        this.#reached = time;
         this.ringIn(0);
       });
     }
@@ -46,8 +58,8 @@ export class Alarm<T> {
 
   /** Sets `isDue` when the job at this key is due. */
   ringFor(key: string): void {
-    const isDelayed = key.startsWith("delayed/");
-    this.ringIn(isDelayed ? (Number(parseName(key).time) - Number(this.#worker.store.time())) / 1_000 : 0);
+    const { time } = parseName(key);
+    this.ringIn(key.startsWith("delayed/") ? (Number(time) - Number(this.now())) / 1_000 : 0, time);
   }
 
   /** Watches for new jobs. A session with a backlog does not, because each worker would receive every job. */

@@ -49,7 +49,7 @@ export class JobQueue<T> implements Queue<T> {
     const store = this.#store;
     const deadline = new Deadline(store.space.caller, given);
     const { id, writes } = await store.addition(await store.encode(value), given, given);
-    const then = writes.map(({ key, ...put }) => op.put(key, null, put));
+    const then = writes.map(({ key, ...put }) => op.put(key, "", put));
     const transaction = { if: given.id ? [when.absent(store.idKey(id))] : [], then };
     return { id, added: (await sendTransaction(store.space, transaction, true, deadline.call())).succeeded };
   }

@@ -2,6 +2,7 @@ import type { Call } from "../base/types.ts";
 import { partitionsIn } from "../jobs/layout.ts";
 import { failure } from "./attempt.ts";
 import type { Worker } from "./context.ts";
+import type { Holder } from "./holder.ts";
 import { batchJobsMax, batchLimit, type Partition } from "./partition.ts";
 
 /**
@@ -12,7 +13,7 @@ import { batchJobsMax, batchLimit, type Partition } from "./partition.ts";
  */
 export async function followWorkers<T>(
   worker: Worker<T>,
-  partition: Partition,
+  { partition, id, lock }: Holder,
   call: Call,
   alarm: { rivals: number },
 ): Promise<void> {
@@ -25,6 +26,8 @@ export async function followWorkers<T>(
       worker.grow(partitionsIn(key));
     } else if (change.type === "reset") workers.clear();
     else if (change.type === "ready") await recover(worker, partition, call, "active/");
+    // Ends the session now, not at its next renewal.
+    else if (change.key === `workers/${id}`) await lock.release();
     else if (workers.delete(change.key))
       await recover(worker, partition, call, change.key.replace("workers", "active"));
     alarm.rivals = workers.size - 1;

@@ -2,6 +2,7 @@ import { ignore } from "../arguments/check.ts";
 import { onAbort } from "../base/abort.ts";
 import type { Call, Range } from "../base/types.ts";
 import { Deadline } from "../callbacks/deadline.ts";
+import { conflict } from "../coordination/renewal.ts";
 import { nameIn, parseName } from "../jobs/layout.ts";
 import { KeyQueues } from "../transactions/queues.ts";
 import { Reservation } from "../transactions/reservation.ts";
@@ -12,8 +13,10 @@ import type { Holder } from "./holder.ts";
 import { batchLimit, type StoredJob } from "./partition.ts";
 import { followWorkers } from "./rivals.ts";
 
-/** For each job that ends within this time of its claim, the next claim takes two beyond the free slots. */
-const quickMs = 100;
+/** Beyond the free slots, a claim takes the jobs that would end within this time, at the pace of the last. */
+const aheadMs = 100;
+/** That is at most this many for each job that has shown the pace. */
+const growthMax = 16;
 /** Claimed jobs that have found no slot after this time return to the queue. */
 const unstartedMs = 250;
 /** How long a worker that dies in its turn delays the others. */
@@ -36,8 +39,10 @@ export class Session<T> {
   /** The slots that it has taken for jobs that have not started. */
   #reserved = 0;
   #running = 0;
-  /** The jobs that have ended quickly since the last claim. */
+  /** The jobs that have ended within `aheadMs` of their claim, since the last claim. */
   #quick = 0;
+  /** How long after its claim the last of them ended. */
+  #quickMs = 0;
 
   constructor(worker: Worker<T>, holder: Holder) {
     this.#worker = worker;
@@ -52,8 +57,10 @@ export class Session<T> {
     const { slots, stop } = worker;
     const { lock } = holder;
     const { signal } = this.#ended;
-    const forget = [stop, lock.lost].map((cause) => onAbort(cause, () => this.#end(cause.reason)));
-    followWorkers(worker, holder.partition, this.#call, alarm).catch(this.#end);
+    const forget = [stop, lock.lost].map((cause) =>
+      onAbort(cause, () => this.#end(conflict("the worker was paused or cut off for longer than its ttl"))),
+    );
+    followWorkers(worker, holder, this.#call, alarm).catch(this.#end);
     try {
       while (!stop.aborted) {
         const { flushed } = holder;
@@ -86,7 +93,7 @@ export class Session<T> {
     try {
       if (alarm.rivals > 0)
         await turn.acquire([{ keyspace, key: holder.partition.prefix }], turnMs, 0, false);
-      const ahead = 2 * this.#quick;
+      const ahead = Math.floor(this.#quick * Math.min(growthMax, aheadMs / this.#quickMs));
       const wanted = this.#reserved + slots.free + ahead;
       this.#quick = 0;
       alarm.isDue = false;
@@ -116,7 +123,8 @@ export class Session<T> {
   async #readHead(limit: number): Promise<StoredJob[]> {
     const read = (range: Range, most = limit) => this.#holder.partition.read(range, most, this.#call);
     const prefix = "delayed/";
-    const end = prefix + this.#worker.store.time();
+    // A slash follows the time in a key, and sorts before this end.
+    const end = `${prefix}${this.#alarm.now()}0`;
     const [waiting, [next]] = await Promise.all([read({ prefix: "waiting/" }), read({ prefix }, 1)]);
     if (next) this.#alarm.ringFor(next.key);
     if (!next || next.key >= end) return waiting;
@@ -137,7 +145,11 @@ export class Session<T> {
       slots.notify();
     });
     const onReturn = (): void => {
-      if (nowMs() - claimedMs < quickMs) this.#quick += 1;
+      const tookMs = nowMs() - claimedMs;
+      if (tookMs < aheadMs) {
+        this.#quick += 1;
+        this.#quickMs = tookMs;
+      }
       slots.notify(1);
     };
     slots.starting += 1;

@@ -76,8 +76,9 @@ async function serve<T>(worker: Worker<T>, index: number): Promise<void> {
       await new Session(worker, new Holder(partition, id, lock, ttlMs)).run();
     } catch (error) {
       if (stop.aborted) return;
-      // The request, the token or the keyspace is wrong.
-      if (KvorumError.is(error) && error.status >= 400 && error.status <= 404) throw error;
+      // The request, the token or the keyspace is wrong. After an unknown outcome, it may be the clock.
+      if (KvorumError.is(error) && error.status >= 400 && error.status <= 404 && error.outcome !== "unknown")
+        throw error;
       worker.report(error);
       await sleep(caller.seams, caller.jittered(restartMs), stop).catch(ignore);
     }

@@ -23,7 +23,7 @@ export function txQueue<T>(buffer: TxBuffer, tx: Tx, store: QueueStore<T>): TxQu
       await Promise.all([readId(), before]);
       const { writes } = await store.addition(payload, given);
       if (await readId()) return;
-      for (const { key, codec, ...lifetime } of writes) tx.at("", codec).put(key, null, lifetime);
+      for (const { key, codec, ...lifetime } of writes) tx.at("", codec).put(key, "", lifetime);
     };
     // As an awaited read, an `add` that comes too late fails the run instead of being lost.
     buffer.deferred = buffer.gate.read(write).then(ignore);

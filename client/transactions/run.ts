@@ -149,7 +149,9 @@ class TxCall<R> {
     const cancel = this.#place && caller.seams.after(this.#holdMs, () => this.#leave());
     const callback = async (): Promise<R> => {
       try {
-        return await this.#callback(new TxRoot(buffer, keyspace));
+        const value = await this.#callback(new TxRoot(buffer, keyspace));
+        if (buffer.deferred !== undefined) await buffer.deferred;
+        return value;
       } finally {
         gate.close(true);
       }

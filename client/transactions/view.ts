@@ -1,6 +1,7 @@
 import { txMethods, txRootMethods } from "../arguments/arguments.ts";
 import { addChecks, mismatch } from "../arguments/check.ts";
 import type { Duration, Entry, Key, Lock, OnInvalid, Range, Value } from "../base/types.ts";
+import { spaceOf } from "../calls/space.ts";
 import { leaseIdOf } from "../coordination/lease.ts";
 import { queueMethods } from "../jobs/arguments.ts";
 import { QueueStore } from "../jobs/store.ts";
@@ -163,13 +164,7 @@ export class TxRoot extends TxView<Value> implements Tx {
   queue(name: string, codec?: undefined, options?: QueueOptions): TxQueue<Value>;
   queue<T>(name: string, codec: Codec<T>, options?: QueueOptions): TxQueue<T>;
   queue(name: string, codec: Codec<Value> = anyValue, options?: QueueOptions): TxQueue<Value> {
-    const [{ caller }, keyspace] = [this.#buffer, this.#keyspace];
-    const store = new QueueStore(
-      { caller, keyspace, path: `/v1/ks/${encodeURIComponent(keyspace)}` },
-      name,
-      codec,
-      options,
-    );
+    const store = new QueueStore(spaceOf(this.#buffer.caller, this.#keyspace), name, codec, options);
     return txQueue(this.#buffer, this, store);
   }
 

@@ -217,6 +217,17 @@ describe("TTLs, counters and transactions", () => {
       ],
     },
     {
+      name: "the condition of a touch fails after the key has expired",
+      history: [
+        putFor("a", 10, 5, 0, 1),
+        op(
+          { kind: "touch", ttlMs: 9, condition: { match: [5] } },
+          { kind: "conditionFailed", revision: 0 },
+          [20, 21],
+        ),
+      ],
+    },
+    {
       name: "a touch of unknown outcome explains a different expiry time",
       history: [
         putFor("a", 10, 5, 0, 1),

@@ -201,7 +201,7 @@ export function earliestExpiryMs({ ttl }: Value, { zeroMs, offMsMax }: Clocks): 
 }
 
 function conditionOf(call: KeyCall): HistoryCondition | undefined {
-  return call.kind === "put" || call.kind === "delete" ? call.condition : undefined;
+  return "condition" in call ? call.condition : undefined;
 }
 
 /** Returns the key's state given that the call's condition holds, or undefined if it cannot hold. */

@@ -56,6 +56,11 @@ export class Cluster implements TestCluster {
   }
 
   client(options: Omit<KvorumOptions, "fetch" | "seams"> = {}): Kvorum {
+    return new Kvorum({ urls: this.nodes.map(({ url }) => url), ...options, ...this.clientSeams() });
+  }
+
+  /** The network, clock and randomness of a new client. */
+  clientSeams(): KvorumOptions {
     const { clock, random } = this.#simulation;
     this.#clients += 1;
     const world = {
@@ -65,7 +70,7 @@ export class Cluster implements TestCluster {
       time: this.#time,
       fetch: this.fetch,
     };
-    return new Kvorum({ urls: this.nodes.map(({ url }) => url), ...options, ...clientOptions(world) });
+    return clientOptions(world);
   }
 
   async leaderOf(key: string | Uint8Array): Promise<TestNode> {

@@ -1,0 +1,130 @@
+import { Kvorum, type KvorumOptions, type Seams } from "#client";
+import type { Cluster } from "./test-cluster.ts";
+import type { TestCluster } from "./types.ts";
+
+export interface ProcessOptions extends Omit<KvorumOptions, "fetch" | "seams"> {
+  /** Its wall clock minus the cluster's. */
+  readonly skewMs?: number;
+  /** Replaces the body of each transaction, to inject a bug. */
+  readonly rewrite?: (body: string) => string;
+}
+
+/** A request of a process, and its response once that has arrived. */
+export interface Exchange {
+  readonly what: string;
+  readonly body: string;
+  succeeded?: boolean;
+}
+
+/** An application's process with one client, which a test can kill and pause. */
+export class ClientProcess {
+  readonly kv: Kvorum;
+  readonly requests: Exchange[] = [];
+  readonly warnings: string[] = [];
+  /** The responses to the requests that this accepts are lost, although the cluster has served them. */
+  losesResponse: (request: Exchange) => boolean = () => false;
+  readonly #seams: Seams;
+  readonly #death = new AbortController();
+  #pause: { readonly sinceMs: number; readonly waiters: (() => void)[] } | undefined;
+  #pausedMs = 0;
+
+  constructor(
+    cluster: TestCluster,
+    { skewMs = 0, rewrite = (body) => body, ...options }: ProcessOptions = {},
+  ) {
+    const world = (cluster as Cluster).clientSeams();
+    this.#seams = { ...world.seams, fetch: world.fetch } as Seams;
+    const fetch: Seams["fetch"] = async (url, init) => {
+      const { pathname } = new URL(url);
+      const isTxn = pathname.endsWith("/txn");
+      const body = isTxn ? rewrite(`${init.body}`) : "";
+      const request: Exchange = { what: `${init.method} ${decodeURIComponent(pathname)}`, body };
+      await this.#running();
+      this.requests.push(request);
+      const signal = AbortSignal.any([this.#death.signal, ...(init.signal ? [init.signal] : [])]);
+      try {
+        const response = await this.#seams.fetch(url, { ...init, ...(isTxn && { body }), signal });
+        if (isTxn && response.ok) request.succeeded = /"succeeded":true/.test(await response.clone().text());
+        if (this.losesResponse(request)) throw new TypeError("fetch failed");
+        return response;
+      } finally {
+        await this.#running();
+      }
+    };
+    const seams: Partial<Seams> = {
+      ...world.seams,
+      nowMs: () => this.#nowMs(),
+      wallMs: () => this.#seams.wallMs() + skewMs,
+      after: (delayMs, run, isAwaited) => this.#after(delayMs, run, isAwaited),
+      // A dead process would never report the end of its callback.
+      onCallback: undefined,
+      warn: (message) => this.warnings.push(message),
+    };
+    this.kv = new Kvorum({
+      urls: cluster.nodes.map(({ url }) => url),
+      batching: false,
+      ...options,
+      fetch,
+      seams,
+    });
+  }
+
+  get isAlive(): boolean {
+    return !this.#death.signal.aborted;
+  }
+
+  /** Closes its connections. None of its timers, requests or responses has any further effect. */
+  kill(): void {
+    this.#death.abort();
+  }
+
+  /**
+   * Holds its timers, requests and responses. Its monotonic clock stops too, as in a suspended virtual machine,
+   * so it cannot tell afterwards that a TTL has ended.
+   */
+  pause(): void {
+    this.#pause ??= { sinceMs: this.#seams.nowMs(), waiters: [] };
+  }
+
+  resume(): void {
+    const pause = this.#pause;
+    if (pause === undefined) return;
+    this.#pausedMs += this.#seams.nowMs() - pause.sinceMs;
+    this.#pause = undefined;
+    for (const waiter of pause.waiters) waiter();
+  }
+
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => this.#after(ms, resolve));
+  }
+
+  #nowMs(): number {
+    return (this.#pause?.sinceMs ?? this.#seams.nowMs()) - this.#pausedMs;
+  }
+
+  #running(): Promise<void> {
+    return new Promise((resolve) => this.#whenRunning(resolve));
+  }
+
+  #whenRunning(run: () => void): void {
+    if (!this.isAlive) return;
+    if (this.#pause === undefined) run();
+    else this.#pause.waiters.push(() => this.#whenRunning(run));
+  }
+
+  #after(delayMs: number, run: () => void, isAwaited = false): () => void {
+    const atMs = this.#nowMs() + delayMs;
+    let isCancelled = false;
+    const fire = (): void => {
+      if (isCancelled) return;
+      if (this.#nowMs() < atMs - 0.01) cancel = start();
+      else run();
+    };
+    const start = () => this.#seams.after(atMs - this.#nowMs(), () => this.#whenRunning(fire), isAwaited);
+    let cancel = start();
+    return () => {
+      isCancelled = true;
+      cancel();
+    };
+  }
+}
