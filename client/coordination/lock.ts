@@ -1,5 +1,4 @@
 import { msOf } from "../arguments/duration.ts";
-import type { KvorumError } from "../base/errors.ts";
 import type { Call, Key, Keys, Lock, LockOptions, Value } from "../base/types.ts";
 import { atMost, sleep } from "../base/within.ts";
 import type { Caller } from "../calls/caller.ts";
@@ -27,7 +26,7 @@ export async function acquireLock(
       const fence = taken.revision;
       const renewal = new Renewal(caller.seams, ttlMs, startMs, async (options) => {
         const { ok } = await keys.touch(key, ttlMs, { ...options, ifRevision: fence });
-        if (!ok) throw lockLost();
+        if (!ok) throw conflict("the lock was lost: it expired or was deleted");
       });
       const release = async (): Promise<void> => {
         renewal.stop("the lock was released");
@@ -76,8 +75,4 @@ async function untilRemoved(keys: Keys<Value>, key: Key, options: Call): Promise
     if (type === "put") isHeld = true;
     else if (type !== "ready" || !isHeld) return;
   }
-}
-
-export function lockLost(): KvorumError {
-  return conflict("the lock was lost: it expired or was deleted");
 }

@@ -1,11 +1,10 @@
-import { KvorumError } from "../base/errors.ts";
+import { type Code, KvorumError } from "../base/errors.ts";
 import type { Key, Lock } from "../base/types.ts";
 import type { Located, Scope } from "../callbacks/commit-slots.ts";
 import type { ReadSet } from "../callbacks/outside-writes.ts";
 import type { KeyspaceRange } from "../callbacks/written-ranges.ts";
 import type { Caller } from "../calls/caller.ts";
 import type { Space } from "../calls/space.ts";
-import { lockLost } from "../coordination/lock.ts";
 import { type Condition, located, type Operation, when } from "../operations/operations.ts";
 import { type Bounds, boundsOf, compare, holds, isEmpty } from "../values/bounds.ts";
 import { textOf, toBytes, toJson } from "../values/bytes.ts";
@@ -38,7 +37,8 @@ interface KeyState extends Located {
 /** A condition that another run cannot meet once it has failed. */
 export interface Guard {
   readonly condition: Condition;
-  readonly error: () => KvorumError;
+  /** The code, status and message of the error after its failure. */
+  readonly loss: readonly [Code, number, string];
 }
 
 /** One pass over a range. */
@@ -97,12 +97,16 @@ export class TxBuffer {
   guard(held: Lock | string): void {
     this.gate.checkOpen();
     if (typeof held === "string") {
-      const facts = { status: 404, outcome: "not_applied" } as const;
-      const error = () => new KvorumError("no_such_lease", "the lease has ended", facts);
-      this.guards.set(held, { condition: when.lease(held), error });
+      this.guards.set(held, {
+        condition: when.lease(held),
+        loss: ["no_such_lease", 404, "the lease has ended"],
+      });
     } else {
       const condition = located(this.#space, held.keyspace, when.revision(held.key, held.fence));
-      this.guards.set(`${idOf(held)} ${held.fence}`, { condition, error: lockLost });
+      this.guards.set(`${idOf(held)} ${held.fence}`, {
+        condition,
+        loss: ["conflict", 409, "the lock is no longer held"],
+      });
     }
   }
 

@@ -116,7 +116,9 @@ class TxCall<R> {
         ? false
         : await (written.length > 0 ? this.#commit(buffer) : this.#validate(buffer));
       // A commit has checked the guards. If it failed, only this check can tell whether they were the cause.
-      if (!givesWay && (verdict !== true || written.length === 0)) await this.#checkGuards(buffer);
+      const isInDoubt = !givesWay && (verdict !== true || written.length === 0);
+      const loss = isInDoubt && buffer.guards.size > 0 && (await this.#findLoss(buffer));
+      if (loss) return { ...run, result: { error: loss } };
       if (verdict === true) return run;
       outside.checkRepeatable("transaction", "write through tx, and do not nest transactions");
       if (!givesWay) this.#queues.hasRivalsUntilMs = seams.nowMs() + rivalsMs;
@@ -206,9 +208,14 @@ class TxCall<R> {
     }
   }
 
-  /** @throws KvorumError if a lease or lock of the run is no longer held */
-  async #checkGuards({ guards }: TxBuffer): Promise<void> {
-    for (const { condition, error } of guards.values()) if (!(await this.#areMet([condition]))) throw error();
+  /** @returns the error for a lease or lock of the run that is no longer held */
+  async #findLoss({ guards }: TxBuffer): Promise<KvorumError | undefined> {
+    for (const { condition, loss } of guards.values()) {
+      if (await this.#areMet([condition])) continue;
+      const [code, status, message] = loss;
+      return new KvorumError(code, message, { status, outcome: "not_applied" });
+    }
+    return undefined;
   }
 
   async #areMet(conditions: readonly Condition[]): Promise<boolean> {

@@ -82,6 +82,21 @@ describe("in a transaction", () => {
     expect(await kv.count({})).toBe(0);
   });
 
+  it("R24: a lost guard does not hide that an earlier call with the idempotency key has committed", async () => {
+    const lock = await kv.lock("lock", { ttl: "1h" });
+    const order = () =>
+      kv.transaction(
+        async (tx) => {
+          tx.guard(lock);
+          if (!(await tx.get("order"))) tx.put("order", 1);
+        },
+        { idempotencyKey: "order" },
+      );
+    await order();
+    await lock.release();
+    await expect(order()).rejects.toMatchObject({ code: "idempotency_conflict", outcome: "unknown" });
+  });
+
   const holders: [string, string, () => Promise<Lease | Lock>][] = [
     ["lease", "no_such_lease", () => kv.lease({ ttl: "1h" })],
     ["lock", "conflict", () => kv.lock("lock", { ttl: "1h" })],
@@ -106,6 +121,7 @@ describe("in a transaction", () => {
     expect(await kv.transaction((tx) => tx.guard(held))).toBeUndefined();
     await expect(write(() => held[Symbol.asyncDispose]())).rejects.toMatchObject({
       code,
+      retryable: false,
       outcome: "not_applied",
     });
     await using _successor = await hold();
