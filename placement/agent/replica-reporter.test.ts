@@ -156,6 +156,8 @@ describe("replica reports (R33)", () => {
     const reported = new Set(report());
     expect(host.viewCalls).toBeLessThan(400);
     expect(reported).toContain(2_000);
+    // The agent spaces its reports by this number.
+    expect(reporter.pending).toBeGreaterThan(2_000);
     for (let turn = 0; turn < 12; turn++) for (const group of report()) reported.add(group);
     expect(reported.size).toBe(3_000);
   });

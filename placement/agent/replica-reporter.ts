@@ -55,9 +55,9 @@ export class ReplicaReporter {
     this.#descriptorOf = descriptorOf;
   }
 
-  /** The number of groups that the next report will inspect, at least. */
+  /** The number of groups that wait for an inspection. */
   get pending(): number {
-    return this.#touched.size;
+    return this.#touched.size + this.#used.size;
   }
 
   touch(group: GroupId): void {

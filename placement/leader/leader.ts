@@ -56,8 +56,11 @@ const idlePassMsPerShard = 3;
 const coalesceMs = 10;
 const coalesceMsPerShard = 0.25;
 const coalesceMsMax = 750;
-/** Beyond the size at which that limit applies, a change of rates alone waits this long for a pass. */
+/** A large cluster is one at that limit. There, a change of rates alone waits this long for a pass. */
 const trafficPassMsPerShard = 0.5;
+/** Its passes also pause for this multiple of their duration, which leaves a busy thread to the requests. */
+const pauseFactor = 8;
+const pauseMsMax = 4_000;
 /** An order is resent if no report has shown its effect within this time. */
 const resendMs = 1_000;
 const ordersPerReplyMax = 256;
@@ -97,6 +100,7 @@ export class Leader {
   readonly #waiters: Waiters;
   readonly #planning: Planning;
   #passAtMs = Number.NEGATIVE_INFINITY;
+  #passTookMs = 0;
   #dirty = true;
   #hasNewTraffic = false;
   #lastNodesFingerprint = "";
@@ -262,8 +266,13 @@ export class Leader {
   }
 
   get #coalesceMs(): number {
-    const scaledMs = coalesceMsPerShard * this.#machine.state.shards.size;
-    return Math.min(Math.max(coalesceMs, scaledMs), coalesceMsMax);
+    if (!this.#isLarge) return Math.max(coalesceMs, coalesceMsPerShard * this.#machine.state.shards.size);
+    const pauseMs = pauseFactor * (this.#passTookMs + this.#planning.laterSlicesMs);
+    return Math.min(Math.max(coalesceMsMax, pauseMs), pauseMsMax);
+  }
+
+  get #isLarge(): boolean {
+    return coalesceMsPerShard * this.#machine.state.shards.size >= coalesceMsMax;
   }
 
   #pass(): void {
@@ -288,6 +297,7 @@ export class Leader {
     }
     this.#orders = this.#deferPlacementDestroys(planOrders(model));
     this.#nudgeForNew();
+    this.#passTookMs = this.#parts.clock.nowMs() - this.#passAtMs;
   }
 
   /**
@@ -361,7 +371,7 @@ export class Leader {
     const nowMs = this.#parts.clock.nowMs();
     const gapMs = state.settings.suspect_after_ms;
     const { wantFull, changed, isOnlyTraffic } = this.#reports.take(node, from.boot, report, nowMs, gapMs);
-    if (isOnlyTraffic && this.#coalesceMs === coalesceMsMax) this.#hasNewTraffic = true;
+    if (isOnlyTraffic && this.#isLarge) this.#hasNewTraffic = true;
     else if (changed) this.changed();
     this.#routes.onVersionReported(from.address, report.routes);
     const current = report.settingsVersion === state.settingsVersion;

@@ -20,7 +20,7 @@ it("yields to the event loop between the slices of a long plan (R13)", () => {
   expect([steps, planning.isRunning]).toEqual([2, true]);
   clock.advance(1);
   expect(done).toHaveBeenCalledExactlyOnceWith([]);
-  expect(planning.isRunning).toBe(false);
+  expect([planning.isRunning, planning.laterSlicesMs]).toEqual([false, 8 * 15]);
 });
 
 it("drops a sliced plan when a command is proposed, and then plans again (R13)", () => {

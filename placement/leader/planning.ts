@@ -12,6 +12,7 @@ const sliceMs = 20;
 export class Planning {
   readonly #clock: Pick<Clock, "nowMs" | "after">;
   #cancel: Cancel | undefined;
+  #costMs = 0;
 
   constructor(clock: Pick<Clock, "nowMs" | "after">) {
     this.#clock = clock;
@@ -19,6 +20,11 @@ export class Planning {
 
   get isRunning(): boolean {
     return this.#cancel !== undefined;
+  }
+
+  /** The time that the latest plan has taken after its first slice, excluding its pauses. */
+  get laterSlicesMs(): number {
+    return this.#costMs;
   }
 
   /**
@@ -31,11 +37,17 @@ export class Planning {
     done: (commands: readonly Command[]) => void,
   ): void {
     this.#cancel = undefined;
+    this.#costMs = 0;
     while (this.#clock.nowMs() - sinceMs < sliceMs) {
       const step = steps.next();
       if (step.done === true) return done(step.value);
     }
-    this.#cancel = this.#clock.after(0, () => this.run(steps, this.#clock.nowMs(), done));
+    this.#cancel = this.#clock.after(0, () => {
+      const startMs = this.#clock.nowMs();
+      const costMs = this.#costMs;
+      this.run(steps, startMs, done);
+      this.#costMs = costMs + this.#clock.nowMs() - startMs;
+    });
   }
 
   cancel(): void {

@@ -116,7 +116,7 @@ export class Quiescing {
    */
   isTransient(group: Group): boolean {
     if (this.#failover.requests.isUnlimited || !group.quiescence.isOnlyWriting) return false;
-    return this.#liveness.isLive(group.leaderNode);
+    return this.#liveness.anySuspected ? this.#liveness.isLive(group.leaderNode) : group.core.leader !== 0;
   }
 
   /** Queues a linearizable read. It wakes only a group that needs an election. */
