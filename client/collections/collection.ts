@@ -11,7 +11,7 @@ import type { Tx, TxOptions } from "../transactions/types.ts";
 import { TxRoot } from "../transactions/view.ts";
 import { clientChecks, maintenanceMethods, txChecks } from "./arguments.ts";
 import { getByValue, type Step, scanIndex, whileReady } from "./index-reads.ts";
-import { type Declared, prefixOf, txViewsOf, viewsOf } from "./layout.ts";
+import { type Declared, definitionKey, prefixOf, txViewsOf, viewsOf } from "./layout.ts";
 import { buildIndex, checkIndexes, dropIndex } from "./maintenance.ts";
 import type { Collection, Updater } from "./types.ts";
 import { define, deleteRecord, putRecord } from "./writes.ts";
@@ -84,7 +84,9 @@ function inTransaction<T>(own: Declared<T>, given: Tx) {
     put: (key: string, record: T) => write(key, () => putRecord(own, tx, key, record)),
     update: (key: string, change: Updater<T>) =>
       write(key, async () => {
-        const record = await change((await views.records.get(key))?.value ?? null);
+        const { records, lists, root } = views;
+        const [old] = await Promise.all([records.get(key), lists.get(key), root.get(definitionKey)]);
+        const record = await change(old?.value ?? null);
         await (record === null ? deleteRecord(own, tx, key) : putRecord(own, tx, key, record));
         return record;
       }),

@@ -102,6 +102,8 @@ export async function putRecord<T>(own: Declared<T>, tx: Tx, key: string, value:
   const encoded = await encodeValue(codec, value, own.caller.seams.warn);
   // A schema may transform the value, and `by` must see what every later read sees.
   const record = await codec.decode(toBytes(encoded), contentType);
+  // The list shares a round trip with the definition.
+  void txViewsOf(own, tx).lists.get(key);
   await setEntries(own, tx, key, await wantedEntries(own, tx, key, record));
   txViewsOf({ ...own, codec: { ...codec, contentType, encode: () => encoded } }, tx).records.put(key, value);
 }
