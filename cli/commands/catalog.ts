@@ -4,6 +4,7 @@ import * as audit from "./admin/audit-flags.ts";
 import { topRows, within } from "./admin/flags.ts";
 import { dataCommands } from "./data/catalog.ts";
 import { certsCommand, initCommand } from "./init/command.ts";
+import { queuesCommand } from "./queues/command.ts";
 import { standbyCommands } from "./standby/catalog.ts";
 import { tokensCommand } from "./tokens/command.ts";
 
@@ -136,6 +137,7 @@ export const commands: readonly Command[] = [
     load: async () => (await import("./server/nats-config.ts")).natsConfig,
   },
   ...dataCommands,
+  queuesCommand,
   {
     name: "status",
     summary: "Show the health of the cluster",
