@@ -17,6 +17,7 @@ import { LeasesPage } from "./pages/data/leases.tsx";
 import { NodePage } from "./pages/node.tsx";
 import { OverviewPage } from "./pages/overview/overview.tsx";
 import { PlansPage } from "./pages/plans/plans.tsx";
+import { QueuesPage } from "./pages/queues/queues.tsx";
 import { SettingsPage } from "./pages/settings.tsx";
 import { ShardsPage } from "./pages/shards/shards.tsx";
 import { SlowRequestsPage } from "./pages/slow-requests.tsx";
@@ -42,6 +43,7 @@ const pages: readonly Page[] = [
   { name: "slow", title: "Slow requests", View: SlowRequestsPage },
   { name: "plans", title: "Plans", View: PlansPage },
   { name: "data", title: "Data", View: DataPage, needs: "readsKeys" },
+  { name: "queues", title: "Queues", View: QueuesPage, needs: "readsKeys" },
   { name: "leases", title: "Leases", View: LeasesPage },
   { name: "top", title: "Top", View: TopPage, needs: "readsKeys" },
   { name: "tokens", title: "Tokens", View: TokensPage, needs: "changesCluster" },

@@ -122,7 +122,7 @@ describe("the pages Tokens, Top and Audit", { tags: ["slow"] }, () => {
 
   it("a restricted token sees only its keys and itself, and a metrics token only its access", async () => {
     await switchTo(secret);
-    expect(await pages().allTextContents()).toEqual(["Data", "Top", "Access"]);
+    expect(await pages().allTextContents()).toEqual(["Data", "Queues", "Top", "Access"]);
     await open("Top");
     await rows("Hottest keys").first().waitFor();
     expect(await page.locator("main").innerText()).not.toMatch(/hidden|ops/);

@@ -192,6 +192,28 @@ it("lists a lease with its keys, and revokes it only after a confirmation", asyn
   expect(await kv.get("app/held")).toBeNull();
 });
 
+it("shows a queue's failed job as text, and retries it", async () => {
+  const queue = kv.queue(markup);
+  await queue.add(markup, { id: markup, attempts: 1 });
+  const stop = new AbortController();
+  const fail = (): never => {
+    stop.abort();
+    throw new Error(markup);
+  };
+  await queue.work(fail, { signal: stop.signal });
+  await open("Queues");
+  const row = (counts: string) => region("Jobs by queue").getByRole("row", { name: `${markup} ${counts}` });
+  await row("0 0 0 1").getByRole("link").click();
+  await region("Failed jobs")
+    .getByRole("row", { name: `${markup} Error: ${markup} ${markup} 1` })
+    .waitFor();
+  expect(await page.locator("main img").count()).toBe(0);
+  await button("Retry").click();
+  await see("This queue has no failed job.");
+  await row("1 0 0 0").waitFor();
+  expect(await queue.counts()).toMatchObject({ waiting: 1, failed: 0 });
+});
+
 it("opens a shard from the map by keyboard, and says why it is there", async () => {
   await open("Shards");
   await see(`${shards} shards`, region("Shard map"));
@@ -223,6 +245,9 @@ it("a read token is offered no change, and the server accepts none", async () =>
   await open("Settings");
   await see("split_qps", region("Cluster settings"));
   expect(await page.locator("main").getByRole("button").count()).toBe(0);
+  await open("Queues");
+  await region("Jobs by queue").getByRole("link").click();
+  await see("Your token may not retry them.");
   await open("Slow requests");
   await see("from 500 ms on", region("Latest slow requests"));
   await open("Data");
@@ -240,12 +265,18 @@ it("a token for a prefix gets only its keys", async () => {
   await switchTo("app-secret");
   expect(await page.getByRole("navigation", { name: "Pages" }).getByRole("link").allTextContents()).toEqual([
     "Data",
+    "Queues",
     "Top",
     "Access",
   ]);
   await open("Data");
   await see("app/config", region("Keys"));
   expect(await page.getByText(markup).count()).toBe(0);
+  await kv.queue("own", undefined, { prefix: "app/" }).add(1);
+  await open("Queues");
+  await see("Your token may not read these queues.");
+  await page.getByText("with the prefix app/").click();
+  await region("Jobs by queue").getByRole("row", { name: "own 1 0 0 0" }).waitFor();
 });
 
 it("after a node is added, rejects an outdated plan and runs exactly the previewed one", async () => {

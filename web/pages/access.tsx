@@ -48,13 +48,17 @@ export function AccessPage() {
   const { access, may, signOut } = useDashboard();
   const { name, server, version, token_required: hasToken } = access;
   const abilities = [
-    { what: "Browse and follow keys, and see the hottest", needs: "read", isAllowed: may.readsKeys },
+    {
+      what: "Browse and follow keys, and see queues and the hottest keys",
+      needs: "read",
+      isAllowed: may.readsKeys,
+    },
     {
       what: "See the overview, shards, operations and leases",
       needs: "read, on all keyspaces",
       isAllowed: may.seesCluster,
     },
-    { what: "Create, edit and delete keys", needs: "write", isAllowed: may.writesKeys },
+    { what: "Create, edit and delete keys, and retry jobs", needs: "write", isAllowed: may.writesKeys },
     { what: "Revoke leases", needs: "write, on all keyspaces", isAllowed: may.revokesLeases },
     {
       what: "Preview, apply and cancel plans",

@@ -1,13 +1,13 @@
 import { useMemo, useState } from "preact/hooks";
 import type { Kvorum } from "#client";
 import type { Scope } from "../../api/types.ts";
-import { covers, grantsOf, listableScope } from "../../logic/permissions.ts";
+import { covers, listableScope } from "../../logic/permissions.ts";
 import { hrefOf, type Route } from "../../logic/route.ts";
 import { filtersIn, historyHref } from "../../logic/selection.ts";
 import { navigate } from "../../state/browser.ts";
 import { DashboardContext, useDashboard } from "../../state/dashboard.ts";
-import { usePoll } from "../../state/use-poll.ts";
-import { Empty, PageHead, Segments, Select, submitting } from "../../ui/basics.tsx";
+import { Empty, PageHead, Segments } from "../../ui/basics.tsx";
+import { KeyspaceSelect, PrefixForm } from "../../ui/scope.tsx";
 import { HistoryView } from "../history/history.tsx";
 import { Versions } from "../history/versions.tsx";
 import { Changes } from "./changes.tsx";
@@ -29,12 +29,9 @@ export function DataPage({ parameters }: Route) {
 }
 
 function Data({ scope, parameters }: Pick<Route, "parameters"> & { readonly scope: Scope }) {
-  const { api, access, may } = useDashboard();
+  const { api, access } = useDashboard();
   const { keyspace, prefix } = scope;
-  const granted = grantsOf(access, "read").flatMap((grant) => grant.keyspace ?? []);
   const kv = useMemo(() => api.kv.keyspace(keyspace), [api, keyspace]);
-  const keyspaces = usePoll(may.seesCluster ? "keyspaces" : undefined, () => api.poll.listKeyspaces());
-  const names = new Set([...(keyspaces.data ?? []).map(({ name }) => name), ...granted, keyspace]);
   const view = parameters["view"] === "history" ? "history" : undefined;
   const filters = filtersIn(parameters);
   return (
@@ -51,15 +48,14 @@ function Data({ scope, parameters }: Pick<Route, "parameters"> & { readonly scop
             navigate(next === "keys" ? hrefOf("data", { ...scope }) : historyHref({ keyspace, prefix }))
           }
         />
-        <Select
-          label="Keyspace"
-          value={keyspace}
-          options={[...names].map((name) => [name, name])}
+        <KeyspaceSelect
+          keyspace={keyspace}
           onChange={(next) => navigate(hrefOf("data", { keyspace: next, view }))}
         />
         <PrefixForm
           key={prefix}
           prefix={prefix}
+          placeholder="Prefix, such as users/"
           linkTo={(next) => hrefOf("data", { keyspace, prefix: next, view, ...filters })}
         />
         {covers(access, "write", { keyspace, prefix }) && (
@@ -80,28 +76,6 @@ function Data({ scope, parameters }: Pick<Route, "parameters"> & { readonly scop
         />
       )}
     </>
-  );
-}
-
-function PrefixForm({
-  prefix,
-  linkTo,
-}: {
-  readonly prefix: string;
-  readonly linkTo: (prefix: string) => string;
-}) {
-  const [text, setText] = useState(prefix);
-  return (
-    <form class="controls" onSubmit={submitting(() => navigate(linkTo(text)))}>
-      <input
-        type="text"
-        aria-label="Prefix"
-        placeholder="Prefix, such as users/"
-        value={text}
-        onInput={(event) => setText(event.currentTarget.value)}
-      />
-      <button type="submit">Browse</button>
-    </form>
   );
 }
 

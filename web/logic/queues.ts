@@ -1,0 +1,47 @@
+/** When the page Queues counts a queue, and how it shows a payload. @module */
+import type { QueueCounts } from "#client";
+import { utf8Of } from "#client/bytes";
+import { bytes } from "./format.ts";
+import { visible } from "./keys.ts";
+
+/** A count reads every key of the queue, so an open page counts at most this many jobs of one a second. */
+const jobsPerSecond = 2_000;
+const payloadCharsMax = 160;
+
+export interface CountedQueue extends QueueCounts {
+  readonly name: string;
+  /** When the count ended. */
+  readonly atMs: number;
+}
+
+/** Counts the named queues one after another. A large one keeps its earlier counts until it is due. */
+export async function countQueues(
+  names: readonly string[],
+  earlier: readonly CountedQueue[],
+  count: (name: string) => Promise<QueueCounts>,
+  nowMs: () => number,
+): Promise<CountedQueue[]> {
+  const counted: CountedQueue[] = [];
+  for (const name of names) {
+    const fresh = earlier.find((queue) => queue.name === name && nowMs() < dueMs(queue));
+    counted.push(fresh ?? { name, ...(await count(name)), atMs: nowMs() });
+  }
+  return counted;
+}
+
+function dueMs({ atMs, waiting, delayed, active, failed }: CountedQueue): number {
+  return atMs + (1_000 * (waiting + delayed + active + failed)) / jobsPerSecond;
+}
+
+/** Like `visible`, but keeps the line breaks of a message and the backslashes of JSON. */
+export function readable(text: string): string {
+  return text.replace(/[^\\\n]+/g, visible);
+}
+
+/** The start of a text, or the size of other bytes. */
+export function payloadText(payload: Uint8Array): string {
+  const text = utf8Of(payload);
+  if (text === undefined || text === "") return `(${bytes(payload.length)})`;
+  const start = [...text.slice(0, 2 * payloadCharsMax)].slice(0, payloadCharsMax).join("");
+  return readable(start) + (start.length < text.length ? "…" : "");
+}

@@ -1,0 +1,102 @@
+import { useState } from "preact/hooks";
+import { directoryPrefix, type ListedJob, type QueueDirectory } from "#client/queues";
+import { count, time } from "../../logic/format.ts";
+import { visible } from "../../logic/keys.ts";
+import { covers } from "../../logic/permissions.ts";
+import { payloadText, readable } from "../../logic/queues.ts";
+import { hrefOf } from "../../logic/route.ts";
+import { useDashboard } from "../../state/dashboard.ts";
+import { useAction } from "../../state/use-action.ts";
+import { usePoll, useRefresh } from "../../state/use-poll.ts";
+import { Card, Failure, Loaded, Notice } from "../../ui/basics.tsx";
+import { type Column, Table, useCursors } from "../../ui/table.tsx";
+
+const pageJobs = 20;
+
+interface FailedJobsProps {
+  readonly directory: QueueDirectory;
+  readonly keyspace: string;
+  readonly prefix: string;
+  readonly name: string;
+  /** The list is not polled, because it has the payloads. It is loaded again when this changes. */
+  readonly version: number;
+  readonly onRetried: () => void;
+}
+
+function columnsOf(keyspace: string, prefix: string): Column<ListedJob>[] {
+  return [
+    { title: "Job", class: "mono job-id", cell: ({ id }) => visible(id) },
+    {
+      title: "Error and payload",
+      class: "wide",
+      cell: ({ error, value, key }) => (
+        <>
+          <div class="job-error">{readable(error)}</div>
+          <a class="mono" href={hrefOf("data", { keyspace, prefix: directoryPrefix(prefix), key })}>
+            {payloadText(value)}
+          </a>
+        </>
+      ),
+    },
+    { title: "Attempts", class: "number", cell: ({ attempts }) => count(attempts) },
+    { title: "Failed", class: "number muted", cell: ({ failedAt }) => time(failedAt.getTime()) },
+  ];
+}
+
+export function FailedJobs({ directory, keyspace, prefix, name, version, onRetried }: FailedJobsProps) {
+  const { access } = useDashboard();
+  const { cursor, pager } = useCursors();
+  const page = usePoll(`page ${cursor}`, () => directory.failed(name, pageJobs, cursor));
+  useRefresh(page, version);
+  const action = useAction();
+  const [result, setResult] = useState<string>();
+  const retry = async (id: string): Promise<void> => {
+    setResult(undefined);
+    const isRetried = await directory.open(name).retry(id);
+    setResult(`${visible(id)} ${isRetried ? "is back in the queue" : "was already retried or removed"}.`);
+    page.refresh();
+    onRetried();
+  };
+  const mayRetry = covers(access, "write", { keyspace, prefix: directoryPrefix(prefix) });
+  const columns = columnsOf(keyspace, prefix);
+  if (mayRetry)
+    columns.push({
+      title: "Action",
+      cell: ({ id }) => (
+        <button type="button" disabled={action.isBusy} onClick={() => action.run(() => retry(id))}>
+          Retry
+        </button>
+      ),
+    });
+  const controls = [
+    !mayRetry && (
+      <span key="note" class="note">
+        Your token may not retry them.
+      </span>
+    ),
+    <button key="reload" type="button" onClick={page.refresh}>
+      Reload
+    </button>,
+  ];
+  return (
+    <Card title="Failed jobs" note={<span class="mono">{visible(name)}</span>} controls={controls}>
+      <Failure error={action.error} />
+      {result !== undefined && <Notice tone="info">{result}</Notice>}
+      <Loaded from={page}>
+        {({ items, cursor: next }) => (
+          <>
+            <Table
+              stacks
+              columns={columns}
+              rows={items}
+              keyOf={({ key }) => key}
+              pageRows={pageJobs}
+              empty={cursor === undefined ? "This queue has no failed job." : "No more failed jobs."}
+            />
+            {pager(next)}
+          </>
+        )}
+      </Loaded>
+    </Card>
+  );
+}

@@ -1,0 +1,137 @@
+import { useMemo } from "preact/hooks";
+import { directoryPrefix, QueueDirectory } from "#client/queues";
+import { count, time } from "../../logic/format.ts";
+import { visible } from "../../logic/keys.ts";
+import { covers, grantsOf, grantText, listableScope } from "../../logic/permissions.ts";
+import { type CountedQueue, countQueues } from "../../logic/queues.ts";
+import { hrefOf, type Route } from "../../logic/route.ts";
+import { navigate } from "../../state/browser.ts";
+import { useDashboard } from "../../state/dashboard.ts";
+import { usePoll } from "../../state/use-poll.ts";
+import { Badge, Card, Loaded, Notice, PageHead } from "../../ui/basics.tsx";
+import { KeyspaceSelect, PrefixForm } from "../../ui/scope.tsx";
+import { type Column, Table, useCursors } from "../../ui/table.tsx";
+import { FailedJobs } from "./failed-jobs.tsx";
+
+const pauseMs = 5_000;
+const pageQueues = 10;
+
+interface Place {
+  readonly keyspace: string;
+  /** The queues' `prefix` option. */
+  readonly prefix: string;
+}
+
+export function QueuesPage({ parameters }: Route) {
+  const { access } = useDashboard();
+  const granted = listableScope(access, { keyspace: "default", prefix: "" });
+  const { keyspace = granted.keyspace, prefix = "", queue } = parameters;
+  const place = { keyspace, prefix };
+  return (
+    <>
+      <PageHead title="Queues">
+        <KeyspaceSelect
+          keyspace={keyspace}
+          onChange={(next) => navigate(hrefOf("queues", { keyspace: next }))}
+        />
+        <PrefixForm
+          key={prefix}
+          prefix={prefix}
+          placeholder="Prefix option, if any"
+          linkTo={(next) => hrefOf("queues", { keyspace, prefix: next })}
+        />
+      </PageHead>
+      {covers(access, "read", { keyspace, prefix: directoryPrefix(prefix) }) ? (
+        <Queues key={hrefOf("queues", place)} place={place} selected={queue} />
+      ) : (
+        <Forbidden {...place} />
+      )}
+    </>
+  );
+}
+
+function Forbidden({ keyspace, prefix }: Place) {
+  const grants = grantsOf(useDashboard().access, "read");
+  // A grant for the keys of one queue is not a `prefix` option.
+  const links = grants
+    .filter((grant) => grant.prefix?.includes(directoryPrefix("")) !== true)
+    .map((grant) => (
+      <a key={grantText(grant)} href={hrefOf("queues", { keyspace: grant.keyspace, prefix: grant.prefix })}>
+        Show the queues of {grant.keyspace}
+        {grant.prefix !== undefined && ` with the prefix ${visible(grant.prefix)}`}
+      </a>
+    ));
+  return (
+    <Notice tone="warning" action={links}>
+      <strong>Your token may not read these queues.</strong> It needs to read the keys of {keyspace} that
+      start with <code>{visible(directoryPrefix(prefix))}</code>, and has only:{" "}
+      {grants.map(grantText).join("; ")}
+    </Notice>
+  );
+}
+
+function columnsOf(place: Place): readonly Column<CountedQueue>[] {
+  return [
+    {
+      title: "Queue",
+      class: "wide mono",
+      cell: ({ name }) => <a href={hrefOf("queues", { ...place, queue: name })}>{visible(name)}</a>,
+    },
+    { title: "Waiting", class: "number", cell: ({ waiting }) => count(waiting) },
+    { title: "Delayed", class: "number", cell: ({ delayed }) => count(delayed) },
+    { title: "Active", class: "number", cell: ({ active }) => count(active) },
+    {
+      title: "Failed",
+      class: "number",
+      cell: ({ failed }) => (failed === 0 ? 0 : <Badge tone="critical">{count(failed)}</Badge>),
+    },
+    { title: "Counted", class: "number muted", cell: ({ atMs }) => time(atMs) },
+  ];
+}
+
+function Queues({ place, selected }: { readonly place: Place; readonly selected: string | undefined }) {
+  const { api } = useDashboard();
+  const directory = useMemo(() => new QueueDirectory(api.kv.keyspace(place.keyspace), place.prefix), [api]);
+  const { cursor, pager } = useCursors();
+  const page = usePoll<{ queues: readonly CountedQueue[]; next: string | null }>(
+    `page ${cursor}`,
+    async (earlier) => {
+      const { items, cursor: next } = await directory.names(pageQueues, cursor);
+      const countOf = (name: string) => directory.open(name).counts();
+      return { queues: await countQueues(items, earlier?.queues ?? [], countOf, Date.now), next };
+    },
+    () => pauseMs,
+  );
+  return (
+    <>
+      <Card title="Jobs by queue" note="A large queue is counted less often.">
+        <Loaded from={page}>
+          {({ queues, next }) => (
+            <>
+              <Table
+                stacks
+                columns={columnsOf(place)}
+                rows={queues}
+                keyOf={({ name }) => name}
+                empty={`No queue is in this keyspace${place.prefix === "" ? "" : " with this prefix"}.`}
+              />
+              {pager(next)}
+            </>
+          )}
+        </Loaded>
+      </Card>
+      {selected === undefined ? (
+        page.data?.queues[0] !== undefined && <p class="note">Select a queue to see its failed jobs.</p>
+      ) : (
+        <FailedJobs
+          key={selected}
+          {...place}
+          directory={directory}
+          name={selected}
+          version={page.data?.queues.find(({ name }) => name === selected)?.failed ?? 0}
+          onRetried={page.refresh}
+        />
+      )}
+    </>
+  );
+}
