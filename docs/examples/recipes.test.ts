@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, it } from "vitest";
 import { campaign, leaderAddress } from "./recipes/leader.ts";
 import { limitOf } from "./recipes/limits.ts";
 import { save, writeInvoices } from "./recipes/lock.ts";
-import { add, finish, take, work } from "./recipes/queue.ts";
+import { upload, work } from "./recipes/queue.ts";
 import { follow, register } from "./recipes/services.ts";
 import { Sessions } from "./recipes/sessions.ts";
 import { openFeatures, rollOut } from "./recipes/settings.ts";
@@ -56,7 +56,7 @@ it("lock: a holder that has lost it unknowingly cannot write", async () => {
   await using stopped = await kv.lock("{invoices}lock", { ttl: "10s" });
   await kv.delete("{invoices}lock");
   await Promise.all([writeInvoices(kv, ["01", "02"]), writeInvoices(cluster.client(), ["03"])]);
-  await expect(save(kv, "04", stopped.fence)).rejects.toThrow("another process");
+  await expect(save(kv, "04", stopped)).rejects.toMatchObject({ code: "conflict" });
   const written = await kv.getMany(["{invoices}01", "{invoices}02", "{invoices}03", "{invoices}04"]);
   expect(written.map((entry) => entry !== null)).toEqual([true, true, true, false]);
 });
@@ -119,7 +119,19 @@ it("settings: the end of the updates is reported, unless the map was closed", as
   const features = await open();
   await kv.admin.removeKeyspace("app");
   await until(() => features.lost.aborted);
-  expect(reported).toMatchObject([{ code: "no_such_keyspace" }]);
+  expect(reported.filter((error) => KvorumError.is(error))).toMatchObject([{ code: "no_such_keyspace" }]);
+});
+
+it("settings: an outage is reported, and the last values stay", async () => {
+  const kv = cluster.client();
+  const reported: unknown[] = [];
+  await rollOut(kv, "dark", 0.1);
+  using features = await openFeatures(kv, (error) => reported.push(error));
+  for (const node of cluster.nodes) await node.kill();
+  await until(() => reported.length > 0);
+  expect([`${reported}`, features.has("dark")]).toEqual(["Error: the features may be outdated", true]);
+  for (const node of cluster.nodes) await node.start();
+  await until(() => features.status === "connected");
 });
 
 it("services: an instance is listed again after an outage, also beside an invalid entry", async () => {
@@ -175,54 +187,22 @@ it("sessions: expire 30 minutes after their last use", async () => {
   expect(await sessions.use(id)).toBeUndefined();
 });
 
-it("queue: only one worker finishes a job, even if another has failed", async () => {
+it("queue: each upload is summarised and counted once, also after a failed attempt", async () => {
   const kv = cluster.client();
-  await add(kv, { to: "ada" });
-  await add(kv, { to: "bob" });
-  const [first, second] = [await take(kv, "w1", unexpected), await take(kv, "w2", unexpected)];
-  if (first === undefined || second === undefined) throw new Error("there are two jobs");
-  expect([first.job.value, second.job.value, await take(kv, "w3", unexpected)]).toEqual([
-    { to: "ada" },
-    { to: "bob" },
-    undefined,
-  ]);
-  expect(await finish(kv, second)).toBe(true);
-  await cluster.advance("31s");
-  const again = await take(kv, "w3", unexpected);
-  expect(again?.job.value).toEqual({ to: "ada" });
-  expect(await finish(kv, first)).toBe(false);
-  expect(again && (await finish(kv, again))).toBe(true);
-  expect(await take(kv, "w1", unexpected)).toBeUndefined();
-});
-
-it("queue: an idle worker runs the job of a dead one, a job that failed, and jobs after an outage", async () => {
-  const kv = cluster.client();
-  await add(kv, "abandoned");
-  await take(kv, "dead", unexpected);
-  await putInvalid("{mails}jobs/0");
-  const ran: unknown[] = [];
-  const reported = new Set<unknown>();
+  const ran: string[] = [];
   const stop = new AbortController();
-  const working = work(
-    cluster.client(),
-    "w1",
-    (job) => {
-      ran.push(job);
-      return ran.length === 2 ? Promise.reject(new Error("the job failed")) : Promise.resolve();
-    },
-    { signal: stop.signal, report: (error) => reported.add(KvorumError.is(error) ? error.code : `${error}`) },
-  );
-  await until(() => ran.length === 1);
-  await add(kv, "fails once");
-  await until(() => ran.length === 3);
-  await cluster.advance("1s");
-  await outage();
-  await add(kv, "late");
-  await until(() => ran.includes("late"));
-  expect(ran).toEqual(["abandoned", "fails once", "fails once", "late"]);
-  expect([...reported]).toEqual(["invalid_value", "Error: the job failed"]);
+  const summarise = (content: string): Promise<string> =>
+    ran.push(content) === 1 ? Promise.reject(new Error("busy")) : Promise.resolve(content.slice(0, 2));
+  const working = work(cluster.client(), summarise, stop.signal);
+  await upload(kv, "a", "first");
+  await until(async () => (await kv.get("summaries/a")) !== null);
+  await upload(kv, "b", "second");
+  await until(async () => (await kv.get("summaries/b")) !== null);
   stop.abort();
   await working;
+  expect(ran).toEqual(["first", "first", "second"]);
+  const stored = await kv.getMany(["summaries/a", "summaries/b", "summarised"]);
+  expect(stored.map((entry) => entry?.value)).toEqual(["fi", "se", "2"]);
 });
 
 it("transfer: a negative amount takes nothing from the receiver", async () => {
@@ -267,5 +247,6 @@ it("unique index: one of two users gets an address, and changing it frees it", a
   const won = await Promise.all(["ada", "bob"].map((user) => setEmail(cluster.client(), user, "a@x")));
   expect(won.toSorted()).toEqual([false, true]);
   expect(await setEmail(kv, won[0] ? "ada" : "bob", "b@x")).toBe(true);
+  expect(await setEmail(kv, "eve", "B@x")).toBe(false);
   expect(await setEmail(kv, "eve", "a@x")).toBe(true);
 });

@@ -1,16 +1,16 @@
-import { type Kvorum, KvorumError } from "kvorum";
+import { type Kvorum, KvorumError, type Lock } from "kvorum";
 
 /** Runs `lead` in one of the calling processes at a time. `lead` must return when `stop` aborts. */
 export async function campaign(
   kv: Kvorum,
   address: string,
-  lead: (stop: AbortSignal, fence: number) => Promise<void>,
+  lead: (stop: AbortSignal, lock: Lock) => Promise<void>,
   signal: AbortSignal,
 ): Promise<void> {
   while (!signal.aborted) {
     try {
       await using lock = await kv.lock("leader", { ttl: "5s", value: address, wait: Infinity, signal });
-      await lead(AbortSignal.any([lock.lost, signal]), lock.fence);
+      await lead(AbortSignal.any([lock.lost, signal]), lock);
     } catch (error) {
       // Campaign again after losing the lock or the connection.
       if (!signal.aborted && !(KvorumError.is(error) && error.retryable)) throw error;

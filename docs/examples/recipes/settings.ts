@@ -13,8 +13,9 @@ const schema = z.object({ isOn: z.boolean(), share: z.number().min(0).max(1).def
 export async function openFeatures(kv: Kvorum, report: (error: unknown) => void): Promise<Live<Feature>> {
   // Without `onInvalid`, one invalid value would stop the updates of all features.
   const features = await kv.at("features/", json(schema)).live({}, { onInvalid: report });
-  features.lost.addEventListener("abort", () => {
-    if (KvorumError.is(features.lost.reason)) report(features.lost.reason);
+  features.onStatus((status) => {
+    if (status === "reconnecting") report(new Error("the features may be outdated"));
+    if (status === "closed" && KvorumError.is(features.lost.reason)) report(features.lost.reason);
   });
   return features;
 }

@@ -1,15 +1,19 @@
-import { type Kvorum, text } from "kvorum";
+import { json, type Kvorum, KvorumError } from "kvorum";
+import * as z from "zod";
 
-/** Sets a user's address, which no other user may have. @returns false if the address is taken */
-export function setEmail(kv: Kvorum, user: string, email: string): Promise<boolean> {
-  return kv.transaction(async (tx) => {
-    const emails = tx.at("email-of/", text);
-    const users = tx.at("user-of/", text);
-    const [old, owner] = await Promise.all([emails.get(user), users.get(email)]);
-    if (owner !== null) return owner.value === user;
-    if (old !== null) users.delete(old.value);
-    emails.put(user, email);
-    users.put(email, user);
-    return true;
+const User = z.object({ email: z.string() });
+
+/** Sets a user's address, which no other user may have in any spelling. @returns false if it is taken */
+export async function setEmail(kv: Kvorum, user: string, email: string): Promise<boolean> {
+  const users = kv.collection("users", {
+    codec: json(User),
+    indexes: { email: { by: (record) => record.email.toLowerCase(), unique: true } },
   });
+  try {
+    await users.put(user, { email });
+    return true;
+  } catch (error) {
+    if (KvorumError.is(error, "duplicate")) return false;
+    throw error;
+  }
 }
