@@ -123,6 +123,16 @@ it("quiesces a group after a slow write, with one round of heartbeats (R20)", ()
   expect([count("heartbeat"), count("ask")]).toEqual([2, 2]);
 });
 
+it("quiesces a written group although no response is prompt, and ignores late copies (R20)", () => {
+  const { h, awake, outcomes, write, count } = fixture(400);
+  h.network.setDefaultLink({ delayMsMin: 130, delayMsMax: 130 });
+  write(1);
+  h.until("the write has ended", () => outcomes.has(1));
+  h.until("the group is quiesced", () => awake() === 0, 500);
+  h.run(2_000);
+  expect([count("appendResponse") > 2, count("ask"), awake()]).toEqual([true, 2, 0]);
+});
+
 it("starts no election in a written group whose leader's node stalls briefly (R20)", () => {
   const { h, awake, outcomes, write, network, count } = fixture();
   write(1);
