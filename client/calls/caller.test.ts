@@ -109,6 +109,14 @@ describe("a call", () => {
     expect(fixture.nowMs).toBe(0);
   });
 
+  it("R90: ends with too_busy instead of a last attempt that has too little time", async () => {
+    const fixture = new ClientFixture({ urls: "http://n1", timeout: 2_200 });
+    const busy = problem(429, "too_busy", { retry_after_ms: 700, outcome: "not_applied" });
+    fixture.answer = ({ atMs }) => (atMs < 2_100 ? busy : "silence");
+    expect((await failureOf(fixture, fixture.kv.get("a"))).code).toBe("too_busy");
+    expect(fixture.received.map(({ atMs }) => atMs)).toEqual([0, 700, 1_400]);
+  });
+
   it("is not retried if the request itself is rejected", async () => {
     const fixture = new ClientFixture();
     fixture.answer = () => problem(409, "not_a_number", { outcome: "not_applied", request_id: "r-1" });

@@ -248,7 +248,9 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         const retryInMs = (retryAtMs[isLimited ? at : (at + 1) % urls.length] ?? 0) - nowMs();
         const waitMs = Math.max(retryInMs, isRound && !isReplaced ? this.jittered(pauseMs) : 0);
         if (isRound) pauseMs = Math.min(2 * pauseMs, pauseMsMax);
-        if (nowMs() + waitMs >= endMs) throw state.failure(tried, options);
+        // After three attempts, a short last attempt would only turn `too_busy` into a timeout.
+        const leastMs = tried.code === "too_busy" && turn > 1 ? tried.retryAfterMs : 0;
+        if (nowMs() + waitMs + leastMs >= endMs) throw state.failure(tried, options);
         if (waitMs > 0) await pause(seams, waitMs, options.signal);
       }
     } finally {

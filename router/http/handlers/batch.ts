@@ -217,6 +217,7 @@ class Batch {
   }
 
   #take(index: number, outcome: OpOutcome): void {
+    if (outcome.kind === "failed") this.#ticket?.countFailure();
     this.#ticket?.countValue(outcome.kind === "found" ? outcome.stored.value.length : 0);
     // The results so far count as well, since they reach the socket only with the last one.
     if (outcome.kind === "found" && !this.#isDeferred)

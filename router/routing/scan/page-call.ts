@@ -9,7 +9,15 @@ import type { PageParams } from "./scan-merge.ts";
 export interface ScanSpec extends ReadSpec {
   readonly reverse: boolean;
   readonly keysOnly: boolean;
+  /** The read has waited for its turn (R90). */
+  readonly hasWaited?: boolean;
 }
+
+/**
+ * A page that has waited for its turn is hedged this many times later. Its replica may keep it queued for a
+ * second, and a hedge would only read it twice (R42).
+ */
+const overloadPatience = 4;
 
 /** Reads one page from the shard that holds the page's start key. */
 export class PageCall extends ReplicaReadCall<PageOutcome> {
@@ -28,6 +36,10 @@ export class PageCall extends ReplicaReadCall<PageOutcome> {
     super(context, keyspace, params.start, scan, timeoutMs, 0, done);
     this.#scan = scan;
     this.#params = params;
+  }
+
+  protected override get retryTimeoutMs(): number {
+    return super.retryTimeoutMs * (this.#scan.hasWaited === true ? overloadPatience : 1);
   }
 
   override append(attempt: Attempt, to: ByteWriter): void {

@@ -24,6 +24,8 @@ const pages = { large: pageWith(80_000), small: pageWith(10) };
  */
 class Scanned extends Fixture {
   shardPages = 0;
+  /** How long the thread stalls before a page. */
+  stallMs: (page: number) => number = () => 0;
   readonly #queue: SentCall[] = [];
   #isBusy = false;
 
@@ -70,7 +72,7 @@ class Scanned extends Fixture {
     if (this.clock.nowMs() >= call.atMs + scanOf(call).timeoutMs) return this.clock.soon(() => this.#serve());
     const isLarge = this.#prefixOf(call) === "large";
     this.shardPages += 1;
-    this.clock.after(isLarge ? shardPageMs : 0, () => {
+    this.clock.after(this.stallMs(this.shardPages) + (isLarge ? shardPageMs : 0), () => {
       call.reply(isLarge ? pages.large : pages.small);
       this.#serve();
     });
@@ -89,6 +91,34 @@ describe("R90: large reads", () => {
     expect(many?.pages).toBeGreaterThanOrEqual(0.95 * (few?.pages ?? 0));
     expect(many?.shardPages).toBeLessThan(1.05 * shards * (many?.pages ?? 0));
     expect([few?.codes, many?.codes]).toEqual([new Set(), new Set(["too_busy"])]);
+  });
+
+  it("are still served on a machine that stalls, whose silences resemble those of an election", () => {
+    const fixture = new Scanned();
+    fixture.stallMs = (page) => (page % 12 === 0 ? 150 : 0);
+    const result = fixture.flood(200);
+    fixture.clock.advance(12_000);
+    expect(result.pages).toBeGreaterThan((0.7 * fixture.shardPages) / shards);
+  });
+
+  it("that fail do not make their successors seem small", () => {
+    const fixture = new Scanned();
+    for (let i = 0; i < 3; i++) fixture.scan("large", () => {}, { timeoutMs: 20 });
+    for (let i = 0; i < 20; i++) fixture.scan("large", () => {});
+    fixture.clock.advance(50);
+    expect(fixture.scans.length).toBe(6 * shards);
+  });
+
+  it("R42: are hedged late once they have waited, and tell the rejected to stay away", () => {
+    const fixture = new Scanned();
+    const outcomes: ScanOutcome[] = [];
+    for (let i = 0; i < 3; i++) fixture.scan("large", () => {});
+    fixture.scan("down", () => {});
+    fixture.scan("large", (outcome) => outcomes.push(outcome), { timeoutMs: 10 });
+    fixture.clock.advance(1_000);
+    expect([fixture.router.stats.hedges, outcomes]).toMatchObject([0, [{ retryAfterMs: 2_000 }]]);
+    fixture.clock.advance(1_000);
+    expect(fixture.router.stats.hedges).toBeGreaterThan(0);
   });
 
   it("delay a short listing only by the few that are in progress", () => {

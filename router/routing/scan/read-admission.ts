@@ -19,6 +19,8 @@ const subjectKeyBytesMax = 128;
  * A client that only closes its sending side looks like one that has gone, so a short wait never drops it.
  */
 const abandonedAfterMs = 250;
+/** A queue that outlasts a read does not drain soon, and every retry takes CPU from the reads that run. */
+const retryAfterMs = 2_000;
 
 /** The caller of a read that may have to wait. */
 export interface Patience {
@@ -29,10 +31,14 @@ export interface Patience {
 
 /** An admitted read. */
 export interface Ticket {
+  /** The read has waited for others, so a slow response means a busy replica rather than a failed one. */
+  readonly hasWaited: boolean;
   /** Counts a shard's page with this many rows, whose keys and values have `bytes` in all. */
   countPage(rows: number, bytes: number): void;
   /** Counts the result of a get. */
   countValue(bytes: number): void;
+  /** Reports that a part has failed. The read then says nothing about the size of the next one. */
+  countFailure(): void;
   /** Must be called when the read has ended and its result is passed on. Only the first call counts. */
   release(): void;
 }
@@ -128,7 +134,7 @@ export class ReadAdmission {
     const { subject, timeoutMs } = read;
     if (this.#largeSubjects.has(subject)) return this.admit(read);
     const learn = (bytes: number): void => this.#learn(subject, bytes);
-    read.start(new Meter(undefined, learn), timeoutMs);
+    read.start(new Meter(undefined, false, learn), timeoutMs);
   }
 
   /** Queues a page of a watch's initial state. @returns a function that withdraws it while it waits */
@@ -147,9 +153,8 @@ export class ReadAdmission {
   }
 
   #tooBusy(): Failure {
-    return failureOf(this.#stats, "too_busy", "too many large reads are waiting on this node", {
-      attempts: 0,
-    });
+    const detail = "too many large reads are waiting on this node";
+    return { ...failureOf(this.#stats, "too_busy", detail, { attempts: 0 }), retryAfterMs };
   }
 
   #learn(subject: string, bytes: number): void {
@@ -185,21 +190,27 @@ class ReadQueue {
       this.#estimateBytes = nextEstimate(this.#estimateBytes, bytes);
       measured(bytes);
     };
-    return this.#window.submit({
+    let hasWaited = false;
+    const withdraw = this.#window.submit({
       // Two reads always fit, so that one uses the thread while the other waits for the network.
       size: () => Math.min(this.#estimateBytes, windowBytes / 2),
-      start: (place) => start(new Meter(place, learn)),
+      start: (place) => start(new Meter(place, hasWaited, learn)),
     });
+    hasWaited = true;
+    return withdraw;
   }
 }
 
 /** Adds up the work of one read. */
 class Meter implements Ticket {
+  readonly hasWaited: boolean;
   readonly #place: Place | undefined;
   readonly #learn: (bytes: number) => void;
   #bytes = 0;
+  #hasFailed = false;
 
-  constructor(place: Place | undefined, learn: (bytes: number) => void) {
+  constructor(place: Place | undefined, hasWaited: boolean, learn: (bytes: number) => void) {
+    this.hasWaited = hasWaited;
     this.#place = place;
     this.#learn = learn;
   }
@@ -212,13 +223,17 @@ class Meter implements Ticket {
     this.#add(rowCostBytes + bytes);
   }
 
+  countFailure(): void {
+    this.#hasFailed = true;
+  }
+
   #add(bytes: number): void {
     this.#bytes += bytes;
     this.#place?.progress();
   }
 
   release(): void {
-    if (this.#bytes > 0) this.#learn(this.#bytes);
+    if (this.#bytes > 0 && !this.#hasFailed) this.#learn(this.#bytes);
     this.#bytes = 0;
     this.#place?.leave();
   }

@@ -52,7 +52,7 @@ export class Scan {
   ) {
     this.#context = context;
     this.#keyspace = keyspace;
-    this.#params = params;
+    this.#params = ticket.hasWaited ? { ...params, hasWaited: true } : params;
     this.#deadlineMs = context.clock.nowMs() + timeoutMs;
     this.#bytes = bytes;
     this.#ticket = ticket;
@@ -106,6 +106,7 @@ export class Scan {
 
   /** Returns the rows that are already final as a short page, if the caller makes progress with it. */
   #fail(failure: Failure): void {
+    this.#ticket.countFailure();
     this.#merge.take(this.#pages);
     const { range, reverse } = this.#params;
     const { rest } = this.#merge.page(this.#params);

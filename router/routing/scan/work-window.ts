@@ -4,11 +4,16 @@ import type { Cancel, Clock } from "#runtime";
  * If no started job makes progress for this long, they all wait for an election, a lock or a distant node,
  * and use no capacity. The age of a job cannot show that, because overload makes every job old.
  */
-const silenceMs = 100;
+const silenceMsMin = 100;
+/**
+ * A machine that is short of CPU falls silent too. Each silence that ends with a response therefore doubles
+ * the time, up to this, until no job waits.
+ */
+const silenceMsMax = 1_600;
 
 /** A started job's part of the window. */
 export interface Place {
-  /** Reports that a response has arrived. */
+  /** Reports that a response has arrived. A job that had fallen silent occupies the window again. */
   progress(): void;
   /** Frees the place. Only the first call counts. */
   leave(): void;
@@ -28,10 +33,13 @@ export class WorkWindow {
   capacity: number;
   readonly #clock: Clock;
   readonly #waiting = new Set<Job>();
-  /** The size of each job that occupies the window. */
-  readonly #started = new Map<Place, number>();
+  /** The jobs that occupy the window, and their total size. */
+  readonly #started = new Set<Place>();
   #used = 0;
   #progressMs = 0;
+  #silenceMs = silenceMsMin;
+  /** The silence that has last emptied the window. */
+  #lastSilenceMs = 0;
   #isDispatching = false;
   #isWatching = false;
 
@@ -62,23 +70,30 @@ export class WorkWindow {
         this.#waiting.delete(job);
         job.start(this.#occupy(size));
       }
+      this.#silenceMs = silenceMsMin;
     } finally {
       this.#isDispatching = false;
     }
   }
 
   #occupy(size: number): Place {
+    let hasLeft = false;
     const place: Place = {
       progress: () => {
         this.#progressMs = this.#clock.nowMs();
+        if (hasLeft || this.#started.has(place)) return;
+        this.#silenceMs = Math.min(2 * this.#lastSilenceMs, silenceMsMax);
+        this.#started.add(place);
+        this.#used += size;
       },
       leave: () => {
+        hasLeft = true;
         if (!this.#started.delete(place)) return;
         this.#used -= size;
         this.#dispatch();
       },
     };
-    this.#started.set(place, size);
+    this.#started.add(place);
     this.#used += size;
     place.progress();
     return place;
@@ -90,13 +105,14 @@ export class WorkWindow {
     const clock = this.#clock;
     const check = (): void => {
       this.#isWatching = false;
-      if (clock.nowMs() - this.#progressMs >= silenceMs) {
+      if (clock.nowMs() - this.#progressMs >= this.#silenceMs) {
+        this.#lastSilenceMs = this.#silenceMs;
         this.#started.clear();
         this.#used = 0;
       }
       this.#dispatch();
     };
     // After a stall of the event loop, first read the responses that are waiting in the socket (R15).
-    clock.after(Math.max(1, this.#progressMs + silenceMs - clock.nowMs()), () => clock.soon(check));
+    clock.after(Math.max(1, this.#progressMs + this.#silenceMs - clock.nowMs()), () => clock.soon(check));
   }
 }

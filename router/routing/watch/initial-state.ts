@@ -147,7 +147,8 @@ export class InitialPage {
   #send(ticket: Ticket): void {
     const owner = this.#owner;
     const { context, routes, values } = owner;
-    const scan = { consistency: "linearizable", reverse: false, keysOnly: !values } as const;
+    const { hasWaited } = ticket;
+    const scan = { consistency: "linearizable", reverse: false, keysOnly: !values, hasWaited } as const;
     context.inFlight.join();
     const call = new PageCall(context, routes, scan, this.#params, pageTimeoutMs, (outcome) => {
       if (outcome.kind === "failed") owner.fail("unavailable", outcome.detail);
