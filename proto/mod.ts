@@ -200,6 +200,14 @@ export {
   snapshotTtlMsMax,
 } from "./log/cut.ts";
 export {
+  type DeleteSlice,
+  decodeDeleteSlice,
+  deleteSliceKey,
+  deleteSlicesSince,
+  encodeDeleteSlice,
+  type Sliced,
+} from "./log/delete-slice.ts";
+export {
   decodeExpire,
   decodeWatermark,
   type ExpireCommand,

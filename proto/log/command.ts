@@ -8,6 +8,7 @@ import { contentTypeBytesMax } from "../keys/value-row.ts";
 import type { ClientWrite } from "./client-write.ts";
 import { type CommitStep, decodeCommitStep } from "./commit-step.ts";
 import { type Condition, conditionRevisionsMax } from "./condition.ts";
+import { decodeDeleteSlice, deleteSliceKey } from "./delete-slice.ts";
 import { type Fingerprint, fingerprintOf, idempotencyKeyBytesMax, isCommandId } from "./idempotency.ts";
 import { type Attribution, isAttributionText, noAttribution } from "./provenance.ts";
 import { decodeTxn, type TxnOp } from "./txn.ts";
@@ -64,7 +65,9 @@ type Operation =
    */
   | { readonly kind: "txn"; readonly body: Uint8Array; readonly id?: string }
   /** `body` is a step of a two-phase commit, from `encodeCommitStep`. Only a decide may have an `id`. */
-  | { readonly kind: "step"; readonly body: Uint8Array; readonly id?: string };
+  | { readonly kind: "step"; readonly body: Uint8Array; readonly id?: string }
+  /** `body` is a slice of a range delete, from `encodeDeleteSlice`. Only a router's session identifies it. */
+  | { readonly kind: "slice"; readonly body: Uint8Array; readonly id?: string };
 
 /** One write in a shard's log. It is opaque to Raft; the leader's write handler and apply read it. */
 export interface KvCommand {
@@ -82,7 +85,7 @@ export const sequenceMax: number = 2 ** 48 - 1;
 export const keyspaceMax: number = 2 ** 32 - 1;
 
 /** Tags never change. A router's commands have tags below 64, and the shard's internal ones the rest. */
-export const operationTags = { put: 1, delete: 2, txn: 3, step: 4 } as const;
+export const operationTags = { put: 1, delete: 2, txn: 3, step: 4, slice: 5 } as const;
 
 /**
  * The layout of a command, little-endian. The router's bytes go unchanged into the log entry and to the
@@ -98,6 +101,7 @@ export const operationTags = { put: 1, delete: 2, txn: 3, step: 4 } as const;
  * put: u8 length, content type | value, to the end
  * transaction: u8 length, idempotency key | MessagePack, to the end; the key above is its first key
  * commit step: u8 length, idempotency key | MessagePack, to the end
+ * delete slice: u8 0 | MessagePack, to the end
  * ```
  *
  * The end of a put has the same layout as the end of a `data` row. Each side of a condition is the number of
@@ -277,7 +281,7 @@ export function commandStep(command: Uint8Array): CommitStep {
 }
 
 function txnOps(bytes: Uint8Array): readonly TxnOp[] {
-  if (isCompact(bytes)) return [];
+  if (isCompact(bytes) || bytes[0] === operationTags.slice) return [];
   const step = bytes[0] === operationTags.step ? commandStep(bytes) : undefined;
   if (step !== undefined && !("part" in step)) return [];
   const txn = step?.part.txn ?? decodeTxn(commandTxn(bytes));
@@ -293,7 +297,7 @@ export function checkCommand(bytes: Uint8Array): void {
   const tag = bytes[0];
   const flags = bytes[1] ?? 0;
   const keyBytes = readU16(bytes, keyBytesAt);
-  if (tag === undefined || tag < operationTags.put || tag > operationTags.step)
+  if (tag === undefined || tag < operationTags.put || tag > operationTags.slice)
     fail(`unknown operation ${tag}`);
   if ((flags & ~flagAttribution) > (flagClient | flagCondition)) fail(`unknown flags ${flags}`);
   if (keyBytes === 0 || keyBytes > encodedKeyBytesMax) fail(`invalid key length ${keyBytes}`);
@@ -374,13 +378,21 @@ function checkTxn(bytes: Uint8Array): void {
     if (commandStep(bytes).kind !== "decide" && id.length > 0) fail("only a decide has an idempotency key");
     return;
   }
+  if (bytes[0] === operationTags.slice) return checkDeleteSlice(bytes);
   const txn = decodeTxn(commandTxn(bytes));
   const first = txn.if[0] ?? txn.then[0] ?? txn.else[0];
   if (first === undefined || !equalBytes(first.key, commandKey(bytes)))
     fail("the routing key is not the transaction's first key");
 }
 
+function checkDeleteSlice(bytes: Uint8Array): void {
+  if (hasClientIdentity(bytes) || commandId(bytes).length > 0) fail("a delete slice has no client identity");
+  if (!equalBytes(deleteSliceKey(decodeDeleteSlice(commandTxn(bytes))), commandKey(bytes)))
+    fail("the routing key is not the start of the slice");
+}
+
 function readOperation(bytes: Uint8Array): KvOperation {
+  if (bytes[0] === operationTags.slice) return { kind: "slice", body: commandTxn(bytes) };
   if (!isCompact(bytes)) {
     const kind = bytes[0] === operationTags.step ? "step" : "txn";
     const [body, id] = [commandTxn(bytes), latin1Of(commandId(bytes))];

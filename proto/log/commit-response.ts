@@ -14,6 +14,7 @@ import {
   verdicts,
   voteFields,
 } from "./commit-step.ts";
+import type { Sliced } from "./delete-slice.ts";
 import { commitTimeFields, readCommitTime } from "./provenance.ts";
 import {
   type BranchFailure,
@@ -69,8 +70,8 @@ export interface Decided {
 }
 
 /**
- * The response to a commit step or a transaction. Both share the records of idempotency keys, so after a
- * split or a merge either can replay the response of the other.
+ * The response to a commit step, a transaction or a delete slice. The first two share the records of
+ * idempotency keys, so after a split or a merge either can replay the response of the other.
  */
 export type CommitResponse =
   | TxnResponse
@@ -83,7 +84,8 @@ export type CommitResponse =
   /** The part holds no lock any more. There is no receipt after an abort, or if it has aged out. */
   | { readonly kind: "finished"; readonly receipt?: Receipt }
   | ({ readonly kind: "resolved" } & Resolution)
-  | { readonly kind: "forgotten" };
+  | { readonly kind: "forgotten" }
+  | Sliced;
 
 /** Above the tags of `TxnResponse`. */
 const tags = {
@@ -94,6 +96,7 @@ const tags = {
   finished: 20,
   resolved: 21,
   forgotten: 22,
+  sliced: 23,
 } as const;
 
 export function encodeCommitResponse(response: CommitResponse): Uint8Array {
@@ -120,6 +123,14 @@ export function encodeCommitResponse(response: CommitResponse): Uint8Array {
         tags.resolved,
         verdicts.indexOf(response.verdict),
         ...commitTimeFields(response.commitMicros),
+      ]);
+    case "sliced":
+      return encode([
+        tags.sliced,
+        response.deleted,
+        response.commitMicros,
+        response.locked,
+        response.rest ?? null,
       ]);
     case "read_limit":
     case "forgotten":
@@ -156,6 +167,14 @@ export function decodeCommitResponse(bytes: Uint8Array): CommitResponse {
     }
     case tags.resolved:
       return { kind: "resolved", verdict: readVerdict(f), ...readCommitTime(f) };
+    case tags.sliced:
+      return {
+        kind: "sliced",
+        deleted: f.integer(),
+        commitMicros: f.integer(),
+        locked: f.list((key) => new FieldReader([key], "locked key").bytes()),
+        rest: f.optional((r) => r.bytes()),
+      };
     case tags.read_limit:
       return { kind: "read_limit" };
     default:

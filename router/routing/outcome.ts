@@ -77,6 +77,8 @@ export type RangeDeleteOutcome =
       readonly deleted: number;
       /** Set if time ran out or a shard failed: keys may remain from this key on. */
       readonly rest?: Uint8Array;
+      /** With `rest`, for a large range of a hash keyspace: the encoded key before which none remains. */
+      readonly from?: Uint8Array;
       /** The action of the deletes, if the keyspace keeps history. */
       readonly action?: string;
       /** With `action`: their commit times, unless no key was found. */

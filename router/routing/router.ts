@@ -2,6 +2,7 @@ import {
   type AdminRequest,
   type Code,
   clientSessionsSince,
+  deleteSlicesSince,
   keyAfter,
   type NodeId,
   noBytes,
@@ -50,6 +51,7 @@ import { DumpCall, type DumpOutcome } from "./scan/dump-call.ts";
 import { type KeyspaceAccess, RangeDelete, type RangeDeleteIntent } from "./scan/range-delete.ts";
 import { type Patience, ReadAdmission, subjectOf, type Ticket } from "./scan/read-admission.ts";
 import { Scan, type ScanParams } from "./scan/scan.ts";
+import { sendSlice } from "./scan/slice-call.ts";
 import { openPastPart, type PartIntent } from "./snapshots/backup-part.ts";
 import { Snapshots } from "./snapshots/snapshots.ts";
 import { isForeignWrite, standbyFailure } from "./standby/gate.ts";
@@ -362,7 +364,7 @@ export class Router {
     });
   }
 
-  /** Deletes a range in key order, not atomically. It may stop early; `rest` then says where to continue. */
+  /** Deletes a range, not atomically. It may stop early; `rest` then says where to continue. */
   deleteRange(intent: RangeDeleteIntent, done: (outcome: RangeDeleteOutcome) => void): void {
     if (this.#context.cache.isStandby) return done(standbyFailure);
     const { keyspace } = intent;
@@ -370,6 +372,14 @@ export class Router {
       scan: (params, timeoutMs, found) => this.scan({ ...params, keyspace, timeoutMs }, found),
       execute: (write, timeoutMs, executed) =>
         this.#execute({ ...write, keyspace, timeoutMs }, false, executed),
+      hasSlices: () => this.clusterVersion() >= deleteSlicesSince,
+      deleteSlice: (write, timeoutMs, deleted) => {
+        this.stats.writes++;
+        const reject = (failure: Failure): void => deleted({ ...failure, outcome: "not_applied" });
+        this.#admit({ keyspace, timeoutMs }, overheadBytes, reject, (_, leftMs) =>
+          sendSlice(this.#context, write, leftMs, overheadBytes, deleted),
+        );
+      },
     };
     run(new RangeDelete(access, this.#context, intent).run(), done);
   }
@@ -475,6 +485,7 @@ export class Router {
       start: (ticket, leftMs) =>
         start(ticket, leftMs, (outcome) => {
           try {
+            if (isFailure(outcome)) ticket.countFailure();
             done(outcome);
           } finally {
             ticket.release();

@@ -65,7 +65,10 @@ export function isReplayOfOther(operation: KvOperation, response: Uint8Array): b
 }
 
 /** A keyspace without history has no use for an attribution, so its commands carry none. */
-export function attributionIn({ attribution }: TxnIntent, keyspace: KeyspaceRoutes): Attribution | undefined {
+export function attributionIn(
+  { attribution }: Pick<TxnIntent, "attribution">,
+  keyspace: KeyspaceRoutes,
+): Attribution | undefined {
   return attribution !== undefined && keepsHistory(keyspace.descriptor) ? attribution : undefined;
 }
 

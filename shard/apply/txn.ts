@@ -161,6 +161,11 @@ export class TxnEvaluator {
     if (hasDeleted) shard.nextTimestamp(0);
   }
 
+  /** Deletes keys that the caller has found stored, without reading them. @param keys - ascending */
+  deleteStored(keys: readonly Uint8Array[]): void {
+    this.#writes.deleteStored(keys);
+  }
+
   #deleteAsExpired(key: Uint8Array): void {
     this.#writes.expire(key, this.#writes.nextRevision());
     this.#writes.commit();

@@ -19,6 +19,7 @@ import { hashOfKey } from "../dedup/sessions/page.ts";
 import type { KnownWrite } from "../dedup/sessions/sessions.ts";
 import type { ApplyContext } from "./command.ts";
 import { evaluateStep } from "./commit-step.ts";
+import { evaluateDeleteSlice } from "./delete-slice.ts";
 import { lockedEffect, lockStatus } from "./locks.ts";
 import { evaluateOnce } from "./once.ts";
 import type { ShardState } from "./shard-state.ts";
@@ -31,7 +32,7 @@ const reusedSequence: WriteResult = {
 /** The caller already has an outcome, so this response has no receiver and must not claim one. */
 const lateDuplicate: WriteResult = { kind: "unknown" };
 
-/** Applies a router's write: a compact put or delete, a transaction or a step of a two-phase commit. */
+/** Applies a router's write: a compact put or delete, a transaction, a commit step or a slice of a delete. */
 export function applyWrite(shard: ShardState, command: Uint8Array, at: ApplyContext): WriteResponse {
   const result = checkAndEvaluate(shard, command, at);
   return { clockMicros: shard.clockMicros, result };
@@ -74,6 +75,7 @@ function evaluateWrite(
   // A leader whose clock lags the watermark must not set a TTL that has already ended (R26).
   const wallMicros = watermarkMs > 0 ? Math.max(stampMicros, (watermarkMs + 1) * 1000) : stampMicros;
   if (tag === operationTags.step) return evaluateStep(shard, command, tx, wallMicros);
+  if (tag === operationTags.slice) return evaluateDeleteSlice(shard, command, tx, wallMicros);
   const status = lockStatus(shard, command, tx);
   if (status === "locked") return lockedEffect(shard);
   const isTxn = tag === operationTags.txn;

@@ -25,7 +25,7 @@ export interface StandbyGate {
  */
 export function isForeignWrite(command: Uint8Array, { systemKeyspace }: StandbyGate): boolean {
   if (commandKeyspace(command) === systemKeyspace) return false;
-  if (isCompact(command)) return true;
+  if (isCompact(command) || command[0] === operationTags.slice) return true;
   if (command[0] !== operationTags.step) return hasWrite(decodeTxn(commandTxn(command)));
   const step = commandStep(command);
   const isFollowers =

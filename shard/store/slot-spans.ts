@@ -1,5 +1,7 @@
 /** Where a range of user keys lies among the encoded keys of a hash keyspace. @module */
-import { compareBytes, concatBytes, type KeyBounds, noBytes, slotAt, slotBoundary } from "#proto";
+import { compareBytes, concatBytes, type KeyBounds, noBytes, type Purge, slotAt, slotBoundary } from "#proto";
+import type { Budget } from "./budget.ts";
+import type { KeyRange } from "./owned-rows.ts";
 
 const lastSlot = 0xffff;
 
@@ -20,4 +22,51 @@ export function spanInSlot(from: Uint8Array, keys: KeyBounds): KeyBounds {
   const start = compareBytes(from, first) > 0 ? from : first;
   if (keys.end.length > 0) return { start, end: concatBytes(slotBoundary(slot), keys.end) };
   return { start, end: nextSlotStart(slot) ?? noBytes };
+}
+
+/** One kind of rows that are ordered by key. */
+export interface WalkedRows {
+  /** Spends the budget on the rows of these keys. @returns the key at which to continue, if it ends first */
+  visit(keys: KeyRange): Uint8Array | undefined;
+  /** The first of these keys that has a row. */
+  firstKey(keys: KeyRange): Uint8Array | undefined;
+}
+
+/**
+ * Visits the selected keys of a shard, slot by slot, until the budget is spent.
+ * @returns the encoded key at which the span continues; undefined at its end
+ */
+export function walkSelection(
+  shard: KeyRange,
+  { span, inSlots }: Purge,
+  budget: Budget,
+  rows: WalkedRows,
+): Uint8Array | undefined {
+  const { keyspace } = shard;
+  const isCut = shard.end.length > 0 && isBefore(shard.end, span.end);
+  const end = isCut ? shard.end : span.end;
+  let at: Uint8Array | undefined = compareBytes(span.start, shard.start) < 0 ? shard.start : span.start;
+  while (at !== undefined && isBefore(at, end)) {
+    if (budget.isSpent) return at;
+    const part = inSlots === undefined ? { start: at, end } : spanInSlot(at, inSlots);
+    // A slot's span must not reach another shard's rows, even if a router has the wrong partition.
+    const keys = {
+      keyspace,
+      start: part.start,
+      end: part.end.length > 0 && isBefore(part.end, end) ? part.end : end,
+    };
+    const rest = isBefore(keys.start, keys.end) ? rows.visit(keys) : undefined;
+    if (rest !== undefined) return rest;
+    budget.spendSeek();
+    at = inSlots && nextUsedSlot(rows, { keyspace, start: at, end });
+  }
+  return isCut ? shard.end : undefined;
+}
+
+/** The first slot after that of `start` that has rows. There may be far more slots than keys. */
+function nextUsedSlot(rows: WalkedRows, keys: KeyRange): Uint8Array | undefined {
+  const start = nextSlotStart(slotAt(keys.start));
+  if (start === undefined || !isBefore(start, keys.end)) return undefined;
+  const key = rows.firstKey({ ...keys, start });
+  return key && slotBoundary(slotAt(key));
 }

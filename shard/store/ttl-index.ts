@@ -58,6 +58,17 @@ export function markOf(rows: Pick<Engine, "get">, keyspace: number, key: Uint8Ar
   return Buffer.from(value.buffer, value.byteOffset, markedBytes).readDoubleBE(plainBytes);
 }
 
+/** Whether any key from `first` to `last`, both included, has an entry. */
+export function hasEntryBetween(
+  rows: Pick<Engine, "scan">,
+  keyspace: number,
+  first: Uint8Array,
+  last: Uint8Array,
+): boolean {
+  const [start, end] = [expiryRow(keyspace, first), keyAfter(expiryRow(keyspace, last))];
+  return rows.scan({ family: "meta", start, end }, { limit: 1 }).rows.length > 0;
+}
+
 /** Reads the first entries of `range`. `rest` is the unread part, if any. @throws ProtocolError */
 export function scanTtlIndex(
   engine: Pick<Engine, "scan">,

@@ -18,7 +18,7 @@ import { invariant } from "#runtime";
 import type { OverlayBatch } from "#storage";
 import type { LoggedCommit } from "./change-log.ts";
 import { hasVersionBetween } from "./latest-change.ts";
-import { expiryRow, expiryValue, indexedExpiryMs, markOf } from "./ttl-index.ts";
+import { expiryRow, expiryValue, hasEntryBetween, indexedExpiryMs, markOf } from "./ttl-index.ts";
 import { storedExpiryMs } from "./user-rows.ts";
 import { amendVersion, type Version, type VersionKind, versionRow } from "./versions.ts";
 
@@ -76,7 +76,7 @@ type StagedChange = { readonly key: Uint8Array; readonly revision: number } & (
   | { readonly kind: "put"; readonly stored: StoredValue }
   | { readonly kind: "encodedPut"; readonly value: Uint8Array }
   /** `isStored`: the row is known to exist. Otherwise the key may have been created in this write set. */
-  | { readonly kind: "delete"; readonly isStored: boolean }
+  | { readonly kind: "delete"; readonly isStored: boolean; readonly isUnmarked?: boolean }
   | { readonly kind: "expire" }
   /** Saves a version and changes nothing else. */
   | { readonly kind: "absentDelete" }
@@ -142,6 +142,21 @@ export class WriteSet {
   /** Deletes a key that `get` has returned. */
   delete(key: Uint8Array, revision: number): void {
     this.#stage({ kind: "delete", key, revision, isStored: this.#staged(key) === undefined });
+  }
+
+  /**
+   * Deletes keys that the caller has found stored, and commits each on its own. One seek in the TTL index
+   * usually replaces a lookup of every key's mark.
+   * @param keys - ascending
+   */
+  deleteStored(keys: readonly Uint8Array[]): void {
+    const [first, last] = [keys[0], keys.at(-1)];
+    if (first === undefined || last === undefined) return;
+    const isUnmarked = !hasEntryBetween(this.#batch, this.#keyspace, first, last);
+    for (const key of keys) {
+      this.#stage({ kind: "delete", key, revision: this.nextRevision(), isStored: true, isUnmarked });
+      this.commit();
+    }
   }
 
   /** Deletes a key that `get` has not found. Only key history can show that. */
@@ -304,7 +319,7 @@ export class WriteSet {
     this.#shard.ttls?.keyWritten?.(this.#shard.group, this.#keyspace, key, lease);
     if (change.kind === "delete" || change.kind === "expire") {
       if (change.kind === "expire") this.dropIndexEntry(key);
-      else this.#clearMark(key);
+      else if (change.isUnmarked !== true) this.#clearMark(key);
       if (this.#isVoid(change)) return;
       this.#batch.delete("data", row);
       this.#shard.changeLog.recordRemoval(change.kind, row, revision, logged);

@@ -33,6 +33,8 @@ export function accessOf(command: Uint8Array): Access | undefined {
     const decisive = txn.else.length === 0 && txn.mode !== "independent" ? txn.if : [];
     return { txnId: "", keyspace, footprint: footprintOf(txn, []), decisive };
   }
+  // A slice skips the locked keys.
+  if (commandTag(command) === operationTags.slice) return undefined;
   const step = commandStep(command);
   if (!("part" in step)) return undefined;
   const { txnId, hasElse, part } = step;

@@ -8,13 +8,16 @@ import { keyOf } from "./router-calls.ts";
 export interface RangeDeleteCall {
   readonly start: string;
   readonly end: string;
+  /** With the default, the few keys of a run would never be deleted in slices. */
+  readonly sliceKeys?: number | undefined;
 }
 
 export function rangeDeleteRequest(
-  { start, end }: RangeDeleteCall,
+  { start, end, sliceKeys }: RangeDeleteCall,
   timeoutMs: number,
 ): RouterRequest<RangeDeleteOutcome> {
-  const intent = { keyspace: "default", range: { start: keyOf(start), end: keyOf(end) }, timeoutMs };
+  const range = { start: keyOf(start), end: keyOf(end) };
+  const intent = { keyspace: "default", range, timeoutMs, sliceKeys };
   return (router, done) => router.deleteRange(intent, done);
 }
 

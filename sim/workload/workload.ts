@@ -231,6 +231,7 @@ export class Workload {
     const range = {
       start: random.chance(0.4) ? "" : pickOne(random, keys),
       end: random.chance(0.4) ? "" : pickOne(random, keys),
+      sliceKeys: random.chance(0.25) ? undefined : 1 + random.below(2),
     };
     const called = history.moment(clock.nowMs());
     this.#requests.send(

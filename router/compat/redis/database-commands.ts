@@ -4,6 +4,7 @@ import {
   type AuditResult,
   auditTarget,
   type KeyRange,
+  type RangeDeleteIntent,
   type ReadSpec,
   type ScannedItem,
 } from "#router/routing";
@@ -252,21 +253,25 @@ function flush(
   context: DatabaseContext,
   [database, ...others]: readonly number[],
   done: (reply: Reply, result: AuditResult) => void,
-  start: Uint8Array = noBytes,
+  position: Pick<RangeDeleteIntent, "range" | "from"> = { range: everything },
   attribution = context.grant.attribution,
   count = 0,
 ): void {
   const progress = { count, action: attribution?.action };
   if (database === undefined) return done(ok, { outcome: "ok", ...progress });
   if (context.isClosed()) return done(ok, { outcome: "partial", ...progress });
-  const intent = { keyspace: keyspaceOf(database), range: { ...everything, start }, attribution, timeoutMs };
+  const intent = { keyspace: keyspaceOf(database), ...position, attribution, timeoutMs };
   context.router.deleteRange(intent, (outcome) => {
     if (outcome.kind === "failed" && !isMissing(outcome))
       return done(errorOf(outcome), { ...resultOfFailure(outcome.code, outcome.outcome), ...progress });
-    const { rest = undefined, action = undefined, deleted = 0 } = outcome.kind === "failed" ? {} : outcome;
+    const page = outcome.kind === "failed" ? undefined : outcome;
+    const { rest, from, action, deleted = 0 } = page ?? {};
     // All pages share the action of the first, so that one undo selects them.
     const next = action === undefined ? attribution : { by: attribution?.by ?? "", action };
-    if (rest === undefined) flush(context, others, done, noBytes, next, count + deleted);
-    else flush(context, [database, ...others], done, rest, next, count + deleted);
+    if (rest === undefined) flush(context, others, done, undefined, next, count + deleted);
+    else {
+      const left = { range: { ...everything, start: rest }, from };
+      flush(context, [database, ...others], done, left, next, count + deleted);
+    }
   });
 }

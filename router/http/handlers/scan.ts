@@ -101,8 +101,8 @@ export class ScanHandler {
       if (outcome.kind === "failed") return this.#fail(exchange, outcome);
       const { deleted, rest, action } = outcome;
       exchange.audit?.note({ count: deleted, action, isPartial: rest !== undefined });
-      const isPlain = rest === undefined || action === undefined;
-      const cursor = isPlain ? cursorOf(rest) : recordedCursorOf(outcome, [rest]);
+      const isPlain = rest === undefined || (action === undefined && outcome.from === undefined);
+      const cursor = isPlain ? cursorOf(rest) : recordedCursorOf(outcome, [rest, outcome.from ?? null]);
       const head = headOfMany(outcome, this.#options.nodeName);
       if (purge === undefined) exchange.json(200, head, { deleted, cursor, ...recordedFields(outcome) });
       else if (rest !== undefined) exchange.json(200, head, { deleted, cursor });
@@ -138,11 +138,19 @@ function writerFor(query: Query, keysOnly: boolean): (item: ScannedItem) => stri
   };
 }
 
-/** In a keyspace with history, the cursor also has the action and the times so far. @throws Problem */
+/**
+ * The cursor of a large range also has the position of its slices. In a keyspace with history, it has the
+ * action and the times so far.
+ * @throws Problem
+ */
 function readDeletePage(exchange: Exchange, query: Query): Omit<RangeDeleteIntent, "keyspace" | "timeoutMs"> {
   const cursor = query.take("cursor");
   if (!isRecordedCursor(cursor))
     return { range: readKeyRange(query, false), attribution: readAttribution(exchange) };
-  const { rest, ...recorded } = readRecordedCursor(exchange, cursor, (f) => f.bytes());
-  return { range: remainderOf(readBounds(query), rest), ...recorded };
+  const { rest, ...recorded } = readRecordedCursor(exchange, cursor, (f) => ({
+    start: f.bytes(),
+    from: f.optional((r) => r.bytes()),
+  }));
+  const range = remainderOf(readBounds(query), rest.start);
+  return { range, ...(rest.from && { from: rest.from }), ...recorded };
 }

@@ -82,11 +82,15 @@ export function readRecordedCursor<Rest>(
       f.optional(readTimeMicros),
     ];
     if (!isAttributionText(action)) throw new ProtocolError("cursor: invalid action");
-    if ((given?.action || action) !== action)
+    if (action !== "" && (given?.action || action) !== action)
       throw badParameter("cursor", "belongs to a request with another Kvorum-Action");
     const times =
       sinceMicros === undefined || untilMicros === undefined ? undefined : { sinceMicros, untilMicros };
-    return { attribution: { by: given?.by ?? "", action }, times, rest: readRest(f) };
+    return {
+      attribution: { by: given?.by ?? "", action: given?.action || action },
+      times,
+      rest: readRest(f),
+    };
   } catch (error) {
     throw error instanceof ProtocolError
       ? badParameter("cursor", "belongs to another kind of request")

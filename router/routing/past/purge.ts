@@ -59,7 +59,8 @@ export function* purge(
   }
 }
 
-function selectionOf(keyspace: KeyspaceRoutes, keys: PurgeIntent["keys"]): Purge {
+/** The encoded keys that hold a user key, or a range of them. */
+export function selectionOf(keyspace: KeyspaceRoutes, keys: PurgeIntent["keys"]): Purge {
   if (keys instanceof Uint8Array) {
     const start = encodedIn(keyspace, keys);
     return { span: { start, end: keyAfter(start) }, inSlots: undefined };

@@ -51,6 +51,9 @@ class Keys implements KeyspaceAccess {
     done({ kind: "applied", succeeded: true, results, replayed: false, ...served });
   }
 
+  readonly hasSlices = (): boolean => false;
+  readonly deleteSlice = (): void => expect.unreachable();
+
   deleteAll(): RangeDeleteOutcome | undefined {
     let outcome: RangeDeleteOutcome | undefined;
     const context = { clock: this.clock, cache: { keyspace: () => undefined } } as unknown as Context;
@@ -104,14 +107,16 @@ describe("a range delete", () => {
   });
 });
 
-describe("R90: a large range delete", () => {
-  /** Deletes one round of 576 keys, in 8 commands. @param commandMs - how long each command takes */
+describe("R90: a large range delete without slices", () => {
+  /** Deletes one round of 1,024 keys, in 8 commands. @param commandMs - how long each command takes */
   function deleteRound(commandMs: (command: number) => number, timeoutMs = 10_000) {
-    const keys = new Keys(...Array.from({ length: 576 }, (_, i) => `k${1_000 + i}`));
-    keys.pageKeys = 576;
+    const keys = new Keys(...Array.from({ length: 1_024 }, (_, i) => `k${1_000 + i}`));
+    keys.pageKeys = 1_024;
     const result: { most: number; outcome?: RangeDeleteOutcome } = { most: 0 };
     let [sent, inFlight] = [0, 0];
     const access: KeyspaceAccess = {
+      hasSlices: keys.hasSlices,
+      deleteSlice: keys.deleteSlice,
       scan: (...scan) => keys.scan(...scan),
       execute: ({ txn }, _, done) => {
         result.most = Math.max(result.most, ++inFlight);
@@ -123,7 +128,12 @@ describe("R90: a large range delete", () => {
       },
     };
     const context = { clock: keys.clock, cache: { keyspace: () => undefined } } as unknown as Context;
-    const intent = { keyspace: "default", range: { start: noBytes, end: noBytes }, timeoutMs };
+    const intent = {
+      keyspace: "default",
+      range: { start: noBytes, end: noBytes },
+      timeoutMs,
+      sliceKeys: 256,
+    };
     run(new RangeDelete(access, context, intent).run(), (outcome) => Object.assign(result, { outcome }));
     return { clock: keys.clock, result, sent: () => sent };
   }
@@ -131,13 +141,13 @@ describe("R90: a large range delete", () => {
   it("sends one command at a time, so that other requests wait behind one at most", () => {
     const { clock, result } = deleteRound(() => 5);
     clock.advance(40);
-    expect(result).toMatchObject({ most: 1, outcome: { deleted: 576 } });
+    expect(result).toMatchObject({ most: 1, outcome: { deleted: 1_024 } });
   });
 
   it("overlaps commands that spend their time on the network", () => {
     const { clock, result } = deleteRound(() => 90);
-    clock.advance(2 * 90);
-    expect(result).toMatchObject({ most: 7, outcome: { deleted: 576 } });
+    clock.advance(3 * 90);
+    expect(result).toMatchObject({ most: 6, outcome: { deleted: 1_024 } });
   });
 
   it("goes on beside a command that waits for a lock", () => {
@@ -149,6 +159,6 @@ describe("R90: a large range delete", () => {
   it("R24: sends no command that could time out, and reports its progress", () => {
     const { clock, result } = deleteRound(() => 10, 52);
     clock.advance(52);
-    expect(result.outcome).toMatchObject({ kind: "range_deleted", deleted: 360, rest: noBytes });
+    expect(result.outcome).toMatchObject({ kind: "range_deleted", deleted: 640, rest: noBytes });
   });
 });

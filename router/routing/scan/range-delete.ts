@@ -1,13 +1,25 @@
-import { type Attribution, keepsHistory, type Txn } from "#proto";
+import {
+  type Attribution,
+  compareBytes,
+  decodeKey,
+  keepsHistory,
+  noBytes,
+  type Sliced,
+  type Txn,
+} from "#proto";
 import { timesWith, withAction, workingShare, writeByShard } from "../bulk-writes.ts";
 import type { Context } from "../calls/call.ts";
 import type { Failure, RangeDeleteOutcome, ScanOutcome, TxnOutcome, WrittenTimes } from "../outcome.ts";
+import { selectionOf } from "../past/purge.ts";
 import { type Procedure, wait } from "../procedure.ts";
-import type { KeyRange } from "../routes/route-map.ts";
+import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
 import type { TxnIntent } from "../txn.ts";
 import { Contributions } from "./contributions.ts";
+import { DeletePace, sliceKeysDefault } from "./delete-pace.ts";
 import type { ScanParams } from "./scan.ts";
-import { type Place, WorkWindow } from "./work-window.ts";
+import type { SliceOutcome, SliceWrite } from "./slice-call.ts";
+import { deleteSpan } from "./slices.ts";
+import type { Place } from "./work-window.ts";
 
 /** The scan that finds the keys of one round, across all shards. */
 const page = {
@@ -17,34 +29,25 @@ const page = {
   limit: 2_000,
   maxBytes: 2 * 1024 * 1024,
 } as const;
-/**
- * The keys in flight. Replicas apply a command without yielding, and other requests wait behind all that are
- * committed together, so a delete sends about one command at a time (R90).
- */
-const windowKeys = 128;
-const commandKeysMax = 72;
-/** The fixed cost of a command, in keys. */
-const commandCostKeys = 8;
-/** A command that takes longer spends the rest on disks and the network, so the window grows with it. */
-const commandMs = 15;
-/** No command starts after this share of the timeout, once there is progress to report. */
-const sendingShare = 0.9;
-const outOfTime: Failure = {
-  kind: "failed",
-  code: "timeout",
-  detail: "the timeout expired before all keys were deleted",
-  outcome: "not_applied",
-  attempts: 0,
-};
+/** Slices write to the log of every shard. That pays from about one full slice for this many shards. */
+const shardsPerSlice = 16;
+/** A key that a command names costs as much as this many in a slice, because every replica looks it up. */
+const namedKeyCost = 2;
+/** A cursor must fit into the head of a request. A shortened position is merely an earlier one. */
+const positionBytesMax = 128;
 
 export interface RangeDeleteIntent {
   readonly keyspace: string;
   /** User keys, not encoded. */
   readonly range: KeyRange;
+  /** The `from` of the previous page. Without it, the shards that are done are searched again. */
+  readonly from?: Uint8Array | undefined;
   readonly attribution?: Attribution | undefined;
   /** The `times` of the previous page, which this page extends. */
   readonly times?: WrittenTimes | undefined;
   readonly timeoutMs: number;
+  /** Tests and the simulator use small slices, so that a few keys take the path of a large range. */
+  readonly sliceKeys?: number | undefined;
 }
 
 /** The router's methods, bound to one keyspace. */
@@ -55,19 +58,29 @@ export interface KeyspaceAccess {
     timeoutMs: number,
     done: (outcome: TxnOutcome) => void,
   ): void;
+  /** Whether the cluster version allows `deleteSlice` (R11). */
+  hasSlices(): boolean;
+  deleteSlice(write: SliceWrite, timeoutMs: number, done: (outcome: SliceOutcome) => void): void;
 }
 
-/** Scans a page of keys and deletes them, in rounds, until the range is empty or time runs out. */
+/** Where the next page continues. */
+type Remainder = Pick<Exclude<RangeDeleteOutcome, Failure>, "rest" | "from">;
+
+/**
+ * Deletes a range until it is empty or time runs out (ADR 60). It scans a page of keys and deletes them by
+ * name, which writes only to the shards that have some. If more remain, the shards find and delete them in
+ * slices. Below the cluster version of slices, further rounds of the first kind follow.
+ */
 export class RangeDelete {
   readonly #access: KeyspaceAccess;
   readonly #context: Pick<Context, "clock" | "cache" | "random">;
   readonly #intent: RangeDeleteIntent;
-  readonly #deadlineMs: number;
+  readonly #sliceKeys: number;
+  readonly #pace: DeletePace;
   readonly #contributions = new Contributions();
-  readonly #window: WorkWindow;
-  /** The duration of the fastest command. */
-  #fastestMs = Number.POSITIVE_INFINITY;
   #deleted = 0;
+  /** The next page would start after this one's start. */
+  #hasAdvanced = false;
   /** Set if the keyspace keeps history. It then has an action. */
   #recorded: Attribution | undefined;
   #times: WrittenTimes | undefined;
@@ -83,72 +96,73 @@ export class RangeDelete {
     this.#context = context;
     this.#intent = intent;
     this.#times = intent.times;
-    this.#window = new WorkWindow(context.clock, windowKeys);
-    this.#deadlineMs = context.clock.nowMs() + intent.timeoutMs;
+    this.#sliceKeys = intent.sliceKeys ?? sliceKeysDefault;
+    this.#pace = new DeletePace(context, intent, this.#sliceKeys);
   }
 
   *run(): Procedure<RangeDeleteOutcome> {
-    const { range: whole, timeoutMs } = this.#intent;
+    const { range: whole, keyspace, from, timeoutMs } = this.#intent;
     let range = whole;
-    while (this.#leftMs >= (1 - workingShare) * timeoutMs) {
-      const params = { ...page, range };
-      const found = yield* wait<ScanOutcome>((done) => this.#access.scan(params, this.#leftMs, done));
-      if (found.kind === "failed") return this.#failed({ ...found, outcome: "not_applied" }, range);
+    while (this.#pace.leftMs >= (1 - workingShare) * timeoutMs) {
+      const routes = this.#access.hasSlices() ? this.#context.cache.keyspace(keyspace) : undefined;
+      if (routes !== undefined && (this.#hasAdvanced || from !== undefined))
+        return this.#end(yield* this.#deleteInSlices(routes, range));
+      const params = { ...page, range, limit: this.#pageKeys(routes) };
+      const found = yield* wait<ScanOutcome>((done) => this.#access.scan(params, this.#pace.leftMs, done));
+      if (found.kind === "failed") {
+        this.#fail({ ...found, outcome: "not_applied" });
+        break;
+      }
       this.#contributions.addAll(found);
-      yield* this.#delete(found.items.map(({ key }) => key));
-      if (this.#failure !== undefined) return this.#failed(this.#failure, range);
-      if (found.rest === undefined) return this.#result({});
+      yield* this.#deleteByName(found.items.map(({ key }) => key));
+      if (this.#failure !== undefined) break;
+      if (found.rest === undefined) return this.#end({});
       range = { ...whole, start: found.rest };
+      this.#hasAdvanced = true;
     }
-    return this.#result({ rest: range.start });
+    return this.#end({ rest: range.start });
   }
 
-  get #leftMs(): number {
-    return this.#deadlineMs - this.#context.clock.nowMs();
+  /** @param routes - set if slices can follow */
+  #pageKeys(routes: KeyspaceRoutes | undefined): number {
+    if (routes === undefined) return page.limit;
+    return Math.min(
+      page.limit,
+      this.#sliceKeys * Math.ceil(Math.max(1, routes.sorted.length) / shardsPerSlice),
+    );
   }
 
-  *#delete(keys: readonly Uint8Array[]): Procedure {
+  #attribution(): Attribution | undefined {
     const { cache, random } = this.#context;
-    const { keyspace } = this.#intent;
+    const { keyspace, attribution } = this.#intent;
     const routes = cache.keyspace(keyspace);
     if (routes !== undefined && keepsHistory(routes.descriptor))
-      this.#recorded ??= withAction(this.#intent.attribution, "delete", random);
-    const attribution = this.#recorded ?? this.#intent.attribution;
-    const ops = keys.map((key) => ({ kind: "delete", key }) as const);
-    const execute = (txn: Txn): Procedure<TxnOutcome> => this.#execute({ txn, attribution });
-    for (const { outcome } of yield* writeByShard(cache, keyspace, ops, execute, commandKeysMax))
-      this.#take(outcome);
+      this.#recorded ??= withAction(attribution, "delete", random);
+    return this.#recorded ?? attribution;
   }
 
-  /** Sends a command once the window has room for it. */
+  *#deleteByName(keys: readonly Uint8Array[]): Procedure {
+    const attribution = this.#attribution();
+    const ops = keys.map((key) => ({ kind: "delete", key }) as const);
+    const execute = (txn: Txn): Procedure<TxnOutcome> => this.#execute({ txn, attribution });
+    const opsMax = Math.ceil(this.#sliceKeys / namedKeyCost);
+    const commands = yield* writeByShard(this.#context.cache, this.#intent.keyspace, ops, execute, opsMax);
+    for (const { outcome } of commands) this.#take(outcome);
+  }
+
   *#execute(write: Pick<TxnIntent, "txn" | "attribution">): Procedure<TxnOutcome> {
-    const { clock, cache } = this.#context;
-    const size = (): number => commandCostKeys + write.txn.then.length;
-    const place = yield* wait<Place>((start) => this.#window.submit({ size, start }));
-    const hasProgress = this.#fastestMs < Number.POSITIVE_INFINITY;
-    if (this.#leftMs <= (hasProgress ? (1 - sendingShare) * this.#intent.timeoutMs : 0)) {
-      place.leave();
-      return outOfTime;
-    }
-    const startMs = clock.nowMs();
-    const outcome = yield* wait<TxnOutcome>((done) => this.#access.execute(write, this.#leftMs, done));
-    if (outcome.kind !== "failed") {
-      this.#fastestMs = Math.min(this.#fastestMs, clock.nowMs() - startMs);
-      // Commands on different nodes do not delay the same requests.
-      const replicas = cache.keyspace(this.#intent.keyspace)?.descriptor.replicas;
-      const nodeSets = replicas === undefined ? 1 : Math.floor(cache.nodes.length / replicas);
-      this.#window.capacity = windowKeys * Math.max(1, nodeSets) * Math.max(1, this.#fastestMs / commandMs);
-    }
-    place.progress();
+    const place = yield* this.#pace.turn(() => namedKeyCost * write.txn.then.length);
+    const outcome = yield* this.#pace.send<TxnOutcome>(place, (timeoutMs, done) =>
+      this.#access.execute(write, timeoutMs, done),
+    );
     place.leave();
     return outcome;
   }
 
   #take(outcome: TxnOutcome): void {
     this.#contributions.add(outcome);
-    if (outcome.kind === "failed") {
-      if (this.#failure?.outcome !== "unknown") this.#failure = outcome;
-    } else if (outcome.kind === "applied") {
+    if (outcome.kind === "failed") this.#fail(outcome);
+    else if (outcome.kind === "applied") {
       const [first] = outcome.results;
       // The commit time of a command is the first revision that it draws (R75).
       if (first?.kind === "deleted") this.#times = timesWith(this.#times, first.revision);
@@ -157,22 +171,67 @@ export class RangeDelete {
     }
   }
 
+  *#deleteInSlices(routes: KeyspaceRoutes, range: KeyRange): Procedure<Remainder> {
+    const { from = noBytes } = this.#intent;
+    const { span, inSlots } = selectionOf(routes, range);
+    // `from` comes from a client's cursor, which must not reach other keys.
+    const start = compareBytes(from, span.start) > 0 ? from : span.start;
+    const owner = {
+      pace: this.#pace,
+      sliceKeys: this.#sliceKeys,
+      deleteSlice: (part: KeyRange, place: Place) =>
+        this.#deleteSlice(routes, { span: part, inSlots, limit: this.#sliceKeys }, place),
+    };
+    const boundaries = routes.sorted.map(({ shard }) => shard.start);
+    const position = yield* deleteSpan(owner, { ...span, start }, boundaries);
+    if (position === undefined) return {};
+    // In a hash keyspace, the position says nothing about the order of user keys.
+    const next = inSlots === undefined ? position : position.subarray(0, positionBytesMax);
+    this.#hasAdvanced ||= compareBytes(next, start) > 0;
+    return inSlots === undefined ? { rest: next } : { rest: range.start, from: next };
+  }
+
+  *#deleteSlice(
+    routes: KeyspaceRoutes,
+    slice: SliceWrite["slice"],
+    place: Place,
+  ): Procedure<Sliced | undefined> {
+    const write = { routes, slice, attribution: this.#attribution() };
+    const outcome = yield* this.#pace.send<SliceOutcome>(place, (timeoutMs, done) =>
+      this.#access.deleteSlice(write, timeoutMs, done),
+    );
+    this.#contributions.add(outcome);
+    if (outcome.kind === "failed") {
+      this.#fail(outcome);
+      return undefined;
+    }
+    this.#deleted += outcome.deleted;
+    if (outcome.deleted > 0) this.#times = timesWith(this.#times, outcome.commitMicros);
+    if (outcome.deleted > 0 && outcome.rest !== undefined) yield* this.#pace.pause();
+    if (outcome.locked.length === 0) return outcome;
+    place.leave();
+    yield* this.#deleteByName(outcome.locked.map((key) => decodeKey(key, routes.descriptor.partition)));
+    return this.#failure === undefined ? outcome : undefined;
+  }
+
+  #fail(failure: Failure): void {
+    if (this.#failure?.outcome !== "unknown") this.#failure = failure;
+  }
+
   /**
    * If there was progress and the failed part was certainly not applied, reports a partial result; the caller
    * meets the error when it continues. If the outcome is unknown, no count would be accurate, so the request
    * fails (R24).
    */
-  #failed(failure: Failure, left: KeyRange): RangeDeleteOutcome {
-    const hasProgress = this.#deleted > 0 || left !== this.#intent.range;
-    return failure.outcome === "not_applied" && hasProgress ? this.#result({ rest: left.start }) : failure;
-  }
-
-  #result(partial: { readonly rest?: Uint8Array }): RangeDeleteOutcome {
+  #end(remainder: Remainder): RangeDeleteOutcome {
+    const failure = this.#failure;
+    const hasProgress = this.#deleted > 0 || this.#hasAdvanced;
+    if (failure !== undefined && !(failure.outcome === "not_applied" && hasProgress)) return failure;
     const recorded = this.#recorded && { action: this.#recorded.action, times: this.#times };
     return {
       kind: "range_deleted",
       deleted: this.#deleted,
-      ...partial,
+      ...remainder,
       ...recorded,
       ...this.#contributions.all,
     };

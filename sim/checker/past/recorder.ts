@@ -112,7 +112,8 @@ export class Recorder {
     const { command } = applied;
     const txn = commandTag(command) === operationTags.txn ? decodeTxn(commandTxn(command)) : undefined;
     const start = (): Transaction => transactionOf(applied, commandAttribution(command));
-    const whole = txn?.mode === "independent" ? undefined : start();
+    const isIndependent = txn?.mode === "independent" || commandTag(command) === operationTags.slice;
+    const whole = isIndependent ? undefined : start();
     const writes = applied.writes.map((row) => writeOf(row, whole ?? start()));
     this.ledger.record({ ...applied, reads: txn === undefined ? [] : txnKeys(txn), ranges: [], writes });
   }

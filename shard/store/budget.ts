@@ -1,0 +1,44 @@
+import { keyAfter } from "#proto";
+import type { OverlayBatch, Range } from "#storage";
+
+/** Counts the rows that a command visits, so that its end does not depend on the engine's pages (R38). */
+export class Budget {
+  #rows: number;
+  #bytes: number;
+
+  constructor(rows: number, bytes: number) {
+    this.#rows = rows;
+    this.#bytes = bytes;
+  }
+
+  get isSpent(): boolean {
+    return this.#rows <= 0 || this.#bytes <= 0;
+  }
+
+  /** Counts a seek as some rows. */
+  spendSeek(): void {
+    this.#rows -= 8;
+  }
+
+  /** Visits rows until the budget is spent. @returns the last one, or undefined if the range ended first */
+  walk(
+    batch: OverlayBatch,
+    range: Range,
+    visit: (row: Uint8Array, value: Uint8Array) => void,
+    reverse = false,
+  ): Uint8Array | undefined {
+    for (let rest = range; ; ) {
+      const { rows, finished } = batch.scan(rest, { limit: this.#rows, maxBytes: this.#bytes, reverse });
+      for (let i = 0; i < rows.length; i += 2) {
+        const [row, value] = [rows[i] as Uint8Array, rows[i + 1] as Uint8Array];
+        visit(row, value);
+        this.#rows -= 1;
+        this.#bytes -= row.length + value.length;
+        if (this.isSpent) return row;
+      }
+      const last = rows.at(-2);
+      if (finished || last === undefined) return undefined;
+      rest = reverse ? { ...rest, end: last } : { ...rest, start: keyAfter(last) };
+    }
+  }
+}

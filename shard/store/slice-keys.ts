@@ -1,0 +1,36 @@
+import { type DeleteSlice, encodedKeyOf, expiryOfRow, keyAfter } from "#proto";
+import type { OverlayBatch } from "#storage";
+import { Budget } from "./budget.ts";
+import { dataRange, type KeyRange } from "./owned-rows.ts";
+import { walkSelection } from "./slot-spans.ts";
+
+/** A slice ends with the row that reaches this size. Part of the log's meaning (R11). */
+const sliceBytes = 1_048_576;
+
+/**
+ * Finds the stored keys of a slice, in the order of encoded keys (R13).
+ * @param watermarkMs - rows whose TTL ends at or before it are left to expiry (R26)
+ * @returns `rest`: the encoded key at which the span continues; undefined at its end
+ */
+export function sliceKeys(
+  batch: OverlayBatch,
+  shard: KeyRange,
+  slice: DeleteSlice,
+  watermarkMs: number,
+): { readonly keys: readonly Uint8Array[]; readonly rest: Uint8Array | undefined } {
+  const budget = new Budget(slice.limit, sliceBytes);
+  const keys: Uint8Array[] = [];
+  const rest = walkSelection(shard, slice, budget, {
+    visit: (range) => {
+      const last = budget.walk(batch, dataRange(range), (row, value) => {
+        if (expiryOfRow(value) > watermarkMs) keys.push(encodedKeyOf(row));
+      });
+      return last && keyAfter(encodedKeyOf(last));
+    },
+    firstKey: (range) => {
+      const [row] = batch.scan(dataRange(range), { limit: 1 }).rows;
+      return row && encodedKeyOf(row);
+    },
+  });
+  return { keys, rest };
+}
