@@ -3,14 +3,24 @@
  * @module
  */
 import type { Experiment } from "../mutants/hunt.ts";
+import { largeRanges } from "./large-ranges.ts";
 import { lockDelay } from "./lock-delay.ts";
 import { oldRouters } from "./old-routers.ts";
 import { recovery } from "./recovery.ts";
 import { redisWatch } from "./redis-watch.ts";
+import { reservations } from "./reservations.ts";
 import { type Focus, runFocused } from "./run.ts";
 import { storedTokens } from "./tokens.ts";
 
-export const focuses: readonly Focus[] = [recovery, oldRouters, lockDelay, redisWatch, storedTokens];
+export const focuses: readonly Focus[] = [
+  recovery,
+  oldRouters,
+  lockDelay,
+  redisWatch,
+  storedTokens,
+  reservations,
+  largeRanges,
+];
 
 export const focusedExperiments: readonly Experiment[] = focuses.flatMap((focus) =>
   focus.mutants.map(

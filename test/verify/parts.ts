@@ -20,6 +20,8 @@ const focusedRuns = {
   "lock-delay": "Consul's lock delay",
   "redis-watch": "Redis's WATCH",
   tokens: "stored tokens",
+  reservations: "reservations",
+  "large-ranges": "large scans and range deletes",
 };
 
 export function listParts(options: Options): readonly Part[] {
