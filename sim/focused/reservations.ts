@@ -109,6 +109,7 @@ async function reserve(
 }
 
 function release(endpoint: Endpoint, id: string): void {
+  if (!endpoint.alive) return;
   endpoint.request(
     (router: Router, done) => done(router.reservations.release(id)),
     () => {},
