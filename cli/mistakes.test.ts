@@ -20,7 +20,7 @@ function check(command: Command, words: readonly string[]): readonly string[] {
 const changingKeys = "put del undo incr touch batch txn import restore queues".split(" ");
 const others = [
   ...["standby", "promote", "tokens", "certs", "audit", "top"],
-  ..."dev node host router init nats-config get scan history watch leases export snapshots backup status nodes shards".split(
+  ..."dev node host router init nats-config get scan count history watch leases export snapshots backup status nodes shards".split(
     " ",
   ),
   ..."keyspaces operations rebalance compact config locate why recover demo bench doctor version completion".split(

@@ -76,6 +76,7 @@ const attempts: Readonly<Record<string, Attempt>> = {
   watch: range,
   scan: range,
   deleteRange: range,
+  count: range,
   listHistory: range,
   undo: { query: "prefix=a/&since=1772366400000000" },
   grantLease: { body: { ttl: "1h" } },

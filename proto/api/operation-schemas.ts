@@ -122,6 +122,14 @@ export const operationSchemas = {
     type: "string",
     contentMediaType: "application/x-ndjson",
   },
+  KeyCount: {
+    description:
+      "The number of keys that this request has counted, and a cursor for the rest, or null. Add up the counts of all requests",
+    type: "object",
+    required: ["count", "cursor"],
+    properties: { count: { type: "integer" }, cursor: { type: ["string", "null"] } },
+    examples: [{ count: 1_204, cursor: null }],
+  },
   DeletedRange: {
     description:
       "The number of keys deleted, and a cursor to continue from, or null if the whole range was deleted",

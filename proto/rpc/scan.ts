@@ -16,7 +16,7 @@ import {
  * keyspace, optionally by user key. A page is a snapshot of its range at the clock that it reports.
  *
  * ```
- * response: u8 kind | u64 clock | u32 staleness in ms | u32 length | MessagePack of `rest` and `upTo` | rows
+ * response: u8 kind | u64 clock | u32 staleness in ms | u32 length | MessagePack [rest, upTo, count] | rows
  * row:      u16 key length | u32 stored row length | encoded key | stored row
  * ```
  *
@@ -51,6 +51,8 @@ export interface ScanRequest extends ShardReadParams {
   readonly strict: boolean;
   /** Omits the values. Revision, content type and expiry are still returned. */
   readonly keysOnly: boolean;
+  /** Requests `count` in place of the rows. An older replica ignores this, and returns the rows. */
+  readonly countOnly?: boolean | undefined;
 }
 
 export interface ScannedRow {
@@ -73,6 +75,8 @@ export interface ScanPage {
    * page.
    */
   readonly upTo?: Uint8Array;
+  /** For `countOnly`. There is then no `rest`, and `upTo` may be any encoded key. */
+  readonly count?: number;
   /** An upper bound, on stale reads only. */
   readonly stalenessMs?: number;
 }
@@ -100,8 +104,14 @@ export function encodeScanRequest(r: ScanRequest): Uint8Array {
     r.maxBytes,
     r.strict,
     r.keysOnly,
-    ...(r.past !== undefined ? [null, pastFields(r.past)] : r.cut === undefined ? [] : [r.cut]),
+    ...trailingFields(r),
   ]);
+}
+
+function trailingFields({ cut, past, countOnly }: ScanRequest): readonly unknown[] {
+  const state = past === undefined ? [cut ?? null, null] : [null, pastFields(past)];
+  if (countOnly === true) return [...state, true];
+  return past !== undefined ? state : cut === undefined ? [] : [cut];
 }
 
 /** @throws ProtocolError; keys are views */
@@ -131,6 +141,7 @@ export function decodeScanRequest(bytes: Uint8Array): ScanRequest {
     keysOnly: f.boolean(),
     cut: f.optional((r) => r.text()),
     past: f.optional(readPast),
+    countOnly: f.optional((r) => r.boolean()),
   };
 }
 
@@ -151,16 +162,17 @@ export interface RawPage {
   readonly rows: readonly Uint8Array[];
   readonly rest: Uint8Array | undefined;
   readonly upTo: Uint8Array | undefined;
+  readonly count?: number;
 }
 
 export function appendScanPage(
   to: ByteWriter,
-  { clockMicros, stalenessMs, rows, rest, upTo }: RawPage,
+  { clockMicros, stalenessMs, rows, rest, upTo, count }: RawPage,
 ): void {
   to.u8(pageKind);
   to.u64(clockMicros);
   to.u32(stalenessMs === undefined ? noStaleness : Math.min(Math.ceil(stalenessMs), noStaleness - 1));
-  const bounds = encode([rest ?? null, upTo ?? null]);
+  const bounds = encode([rest ?? null, upTo ?? null, ...(count === undefined ? [] : [count])]);
   to.u32(bounds.length);
   to.bytes(bounds);
   for (let at = 0; at < rows.length; at += 2) {
@@ -182,6 +194,7 @@ export function readScanResponse(message: Uint8Array, start: number, end: number
   const bounds = FieldReader.of(page.bytes(page.u32()), "scan bounds");
   const rest = bounds.optional((f) => f.bytes());
   const upTo = bounds.optional((f) => f.bytes());
+  const count = bounds.optional((f) => f.integer());
   const rows: ScannedRow[] = [];
   while (page.remaining > 0) {
     const [keyBytes, rowBytes] = [page.u16(), page.u32()];
@@ -194,6 +207,7 @@ export function readScanResponse(message: Uint8Array, start: number, end: number
       rows,
       ...(rest === undefined ? {} : { rest }),
       ...(upTo === undefined ? {} : { upTo }),
+      ...(count === undefined ? {} : { count }),
       ...(stalenessMs === noStaleness ? {} : { stalenessMs }),
     },
   };

@@ -12,6 +12,7 @@ import { AdminHandlers, type AdminOptions, type JsonObject, readAdminHead } from
 import { serveAudit } from "./handlers/audit.ts";
 import { BackupHandler } from "./handlers/backup.ts";
 import { BatchHandler } from "./handlers/batch.ts";
+import { serveCount } from "./handlers/count.ts";
 import { DashboardHandlers, type DashboardOptions } from "./handlers/dashboard.ts";
 import { nodeNames } from "./handlers/failures.ts";
 import { serveHistory } from "./handlers/history.ts";
@@ -86,6 +87,7 @@ export class ApiService implements Service {
       multiplex: (exchange, body) => multiplex.serve(exchange, body),
       watch: (exchange) => this.#watch.serve(exchange),
       scan: (exchange) => this.#scan.serve(exchange),
+      count: (exchange) => serveCount(exchange, { router, clock, nodeName }),
       history: (exchange) => serveHistory(exchange, { router, nodeName }),
       undo: (exchange) => serveUndo(exchange, router),
       backup: (exchange) => backup.serve(exchange),

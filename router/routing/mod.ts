@@ -52,6 +52,7 @@ export { Registration } from "./routes/registration.ts";
 export { RouteCache } from "./routes/route-cache.ts";
 export { encodedIn, type KeyRange } from "./routes/route-map.ts";
 export { Contributions } from "./scan/contributions.ts";
+export type { CountIntent, CountOutcome, CountPart } from "./scan/count.ts";
 export type { DumpOutcome } from "./scan/dump-call.ts";
 export type { DumpPage, DumpReader } from "./scan/dump-reader.ts";
 export type { RangeDeleteIntent } from "./scan/range-delete.ts";

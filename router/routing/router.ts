@@ -47,6 +47,7 @@ import { Reservations } from "./reservations/reservations.ts";
 import { KeyspaceLookup } from "./routes/keyspace-lookup.ts";
 import type { RouteCache } from "./routes/route-cache.ts";
 import { encodedIn, type KeyRange, type KeyspaceRoutes } from "./routes/route-map.ts";
+import { type CountIntent, type CountOutcome, countRound } from "./scan/count.ts";
 import { DumpCall, type DumpOutcome } from "./scan/dump-call.ts";
 import { type KeyspaceAccess, RangeDelete, type RangeDeleteIntent } from "./scan/range-delete.ts";
 import { type Patience, ReadAdmission, subjectOf, type Ticket } from "./scan/read-admission.ts";
@@ -326,6 +327,22 @@ export class Router {
       );
       this.#queue(subject, intent, timeoutMs, scanned, (ticket, leftMs, ended) =>
         new Scan(this.#context, keyspace, intent, leftMs, overheadBytes, ticket, ended).advance(),
+      );
+    });
+  }
+
+  /** Counts a slice of a range in each of some shards. `rest` says what remains. */
+  count(intent: CountIntent, done: (outcome: CountOutcome) => void): void {
+    this.stats.scans++;
+    this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs) => {
+      if (this.#rejectsRead(intent, keyspace, intent.range, overheadBytes, done)) return;
+      const counted = intent.at === undefined ? done : this.#withWindow(intent, intent.at, done);
+      const subject = subjectOf("count", intent.keyspace, intent.range.end);
+      this.#queue(subject, intent, timeoutMs, counted, (ticket, leftMs, ended) =>
+        run(countRound(this.#context, keyspace, { ...intent, timeoutMs: leftMs }, ticket), (outcome) => {
+          this.#context.inFlight.leave(overheadBytes);
+          ended(outcome);
+        }),
       );
     });
   }

@@ -6,6 +6,7 @@ import {
   type ShardDescriptor,
 } from "#proto";
 import type { Family, Range, Rows, ScanOptions } from "#storage";
+import { readCountPage } from "../store/count-page.ts";
 import type { KeyOrder } from "../store/key-order.ts";
 import type { RowSource } from "../store/ranges.ts";
 import { earliestExpiryMs, readPage } from "../store/scan.ts";
@@ -17,7 +18,7 @@ const pageCostBytes = 12 * 1024;
 const seekCostBytes = 4 * 1024;
 const rowCostBytes = 512;
 
-/** Serves scans, one page per request. */
+/** Serves scans and counts, one page per request. */
 export class ScanHandler extends ReadHandler<ScanRequest> {
   /** The cache of key order, if the engine has one. */
   order: KeyOrder | undefined;
@@ -39,14 +40,10 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     const { rows, watermarkMs, clockMicros } = this.stateOf(read);
     const missesBefore = this.engine.caches.readMisses;
     const metered = new MeteredRows(rows);
-    const page = readPage(
-      metered,
-      request,
-      descriptor,
-      watermarkMs,
-      rows === this.engine ? this.order : undefined,
-    );
-    const bytes = page.rows.reduce((sum, { length }) => sum + length, 0);
+    const order = rows === this.engine ? this.order : undefined;
+    const page = request.countOnly
+      ? readCountPage(metered, request, descriptor, watermarkMs)
+      : readPage(metered, request, descriptor, watermarkMs, order);
     this.throttle.spend(pageCostBytes + metered.costBytes);
     if (shard.machine.transactions.locks.size > 0) {
       // A page waits for later parts too: it could show a write that followed such a transaction without it
@@ -58,7 +55,9 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     const [first] = page.rows;
     if (first !== undefined) shard.load.sample.add(first);
     shard.load.addRead(this.engine.caches.readMisses !== missesBefore);
-    responder.respond(number, { ...page, clockMicros, stalenessMs }, appendScanPage, bytes);
+    const sent = request.countOnly ? { ...page, rows: [], count: page.rows.length / 2 } : page;
+    const bytes = sent.rows.reduce((sum, { length }) => sum + length, 0);
+    responder.respond(number, { ...sent, clockMicros, stalenessMs }, appendScanPage, bytes);
   }
 }
 

@@ -1,5 +1,6 @@
 import { keyAfter } from "#proto";
-import type { OverlayBatch, Range } from "#storage";
+import type { Range } from "#storage";
+import type { RowSource } from "./ranges.ts";
 
 /** Counts the rows that a command visits, so that its end does not depend on the engine's pages (R38). */
 export class Budget {
@@ -22,7 +23,7 @@ export class Budget {
 
   /** Visits rows until the budget is spent. @returns the last one, or undefined if the range ended first */
   walk(
-    batch: OverlayBatch,
+    batch: RowSource,
     range: Range,
     visit: (row: Uint8Array, value: Uint8Array) => void,
     reverse = false,

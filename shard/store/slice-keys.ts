@@ -2,7 +2,8 @@ import { type DeleteSlice, encodedKeyOf, expiryOfRow, keyAfter } from "#proto";
 import type { OverlayBatch } from "#storage";
 import { Budget } from "./budget.ts";
 import { dataRange, type KeyRange } from "./owned-rows.ts";
-import { walkSelection } from "./slot-spans.ts";
+import type { RowSource } from "./ranges.ts";
+import { type Selection, walkSelection } from "./slot-spans.ts";
 
 /** A slice ends with the row that reaches this size. Part of the log's meaning (R11). */
 const sliceBytes = 1_048_576;
@@ -20,10 +21,26 @@ export function sliceKeys(
 ): { readonly keys: readonly Uint8Array[]; readonly rest: Uint8Array | undefined } {
   const budget = new Budget(slice.limit, sliceBytes);
   const keys: Uint8Array[] = [];
-  const rest = walkSelection(shard, slice, budget, {
+  const rest = walkLiveRows(batch, shard, slice, budget, watermarkMs, (key) => keys.push(key));
+  return { keys, rest };
+}
+
+/**
+ * Passes each selected row that has not expired to `take`, with its encoded key.
+ * @returns as `walkSelection`
+ */
+export function walkLiveRows(
+  batch: RowSource,
+  shard: KeyRange,
+  selection: Selection,
+  budget: Budget,
+  watermarkMs: number,
+  take: (key: Uint8Array, row: Uint8Array) => void,
+): Uint8Array | undefined {
+  return walkSelection(shard, selection, budget, {
     visit: (range) => {
       const last = budget.walk(batch, dataRange(range), (row, value) => {
-        if (expiryOfRow(value) > watermarkMs) keys.push(encodedKeyOf(row));
+        if (expiryOfRow(value) > watermarkMs) take(encodedKeyOf(row), value);
       });
       return last && keyAfter(encodedKeyOf(last));
     },
@@ -32,5 +49,4 @@ export function sliceKeys(
       return row && encodedKeyOf(row);
     },
   });
-  return { keys, rest };
 }

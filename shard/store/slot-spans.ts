@@ -1,5 +1,5 @@
 /** Where a range of user keys lies among the encoded keys of a hash keyspace. @module */
-import { compareBytes, concatBytes, type KeyBounds, noBytes, type Purge, slotAt, slotBoundary } from "#proto";
+import { compareBytes, concatBytes, type KeyBounds, noBytes, slotAt, slotBoundary } from "#proto";
 import type { Budget } from "./budget.ts";
 import type { KeyRange } from "./owned-rows.ts";
 
@@ -24,6 +24,12 @@ export function spanInSlot(from: Uint8Array, keys: KeyBounds): KeyBounds {
   return { start, end: nextSlotStart(slot) ?? noBytes };
 }
 
+/** Encoded keys and, in a hash keyspace, the user keys to select in each slot. */
+export interface Selection {
+  readonly span: KeyBounds;
+  readonly inSlots?: KeyBounds | undefined;
+}
+
 /** One kind of rows that are ordered by key. */
 export interface WalkedRows {
   /** Spends the budget on the rows of these keys. @returns the key at which to continue, if it ends first */
@@ -38,7 +44,7 @@ export interface WalkedRows {
  */
 export function walkSelection(
   shard: KeyRange,
-  { span, inSlots }: Purge,
+  { span, inSlots }: Selection,
   budget: Budget,
   rows: WalkedRows,
 ): Uint8Array | undefined {

@@ -64,6 +64,7 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
       router.execute({ ...intent, omitsResults: undefined }, recording(history.txn(intent), done)),
     scan: (intent, done) =>
       router.scan(intent, recording(intent.at === undefined ? history.scan(intent) : noRecord, done)),
+    count: (intent, done) => router.count(intent, recording(noRecord, done)),
     versions: (intent, done) => router.versions(intent, recording(noRecord, done)),
     dump: (intent, done) => router.dump(intent, recording(noRecord, done)),
     snapshots: {

@@ -124,6 +124,15 @@ export const dataCommands: readonly Command[] = [
     load: async () => (await import("./scan.ts")).scan,
   },
   {
+    name: "count",
+    summary: "Print the number of keys in a range",
+    args: [],
+    examples: ["kvorum count", "kvorum count --prefix users/", "kvorum count --prefix users/ --at 1h --json"],
+    passes: false,
+    settings: [...range, ...set.readSettings, ...set.dataSettings],
+    load: async () => (await import("./count.ts")).count,
+  },
+  {
     name: "history",
     summary: "List the changes of a key or a prefix, newest first; needs key history",
     args: ["[key]"],

@@ -75,7 +75,7 @@ async function* rowsOf(context: Context): AsyncIterable<readonly string[]> {
   }
 }
 
-function rangeOf({ values }: Context): Query {
+export function rangeOf({ values }: Context): Query {
   const range = { prefix: values.get(prefix), start: values.get(start), end: values.get(end) };
   const bounded = range.start !== undefined || range.end !== undefined;
   if (bounded && range.prefix !== undefined)

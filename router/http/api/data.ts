@@ -125,6 +125,25 @@ export const dataResources = {
       audit: "data",
     },
   },
+  count: {
+    path: "/v1/count",
+    GET: {
+      id: "count",
+      summary: "Count the keys of a range; returns a cursor if that takes more than about a second",
+      query: [
+        "prefix",
+        "start",
+        "end",
+        "cursor",
+        "consistency",
+        "max_staleness",
+        "min_revision",
+        "snapshot",
+        "at",
+      ],
+      responses: { 200: "KeyCount" },
+    },
+  },
   history: {
     path: "/v1/history",
     GET: {

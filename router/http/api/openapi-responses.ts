@@ -7,6 +7,7 @@ import type { ResponseHeader } from "./parameters.ts";
 /** Headers that accompany a response body, in addition to those of every response. */
 const headersOf: Readonly<Partial<Record<SchemaName, readonly ResponseHeader[]>>> = {
   Value: ["ETag", "Kvorum-Expires", "Kvorum-Lease", "Kvorum-Staleness-Ms"],
+  KeyCount: ["Kvorum-Staleness-Ms", "Kvorum-Shard-Count"],
   ScannedItem: ["Kvorum-Staleness-Ms", "Kvorum-Shard-Count"],
   Written: ["ETag", "Idempotent-Replay", "Kvorum-Sessions"],
   Deleted: ["Idempotent-Replay", "Kvorum-Sessions"],

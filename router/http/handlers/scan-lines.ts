@@ -119,7 +119,10 @@ export function bytesOfItems(items: readonly ScannedItem[]): number {
 }
 
 /** The headers of a scan response, except for `Content-Type`. */
-export function scannedHead(outcome: Scanned, nodeName: NodeName): string {
+export function scannedHead(
+  outcome: Pick<Scanned, "shards" | "nodes"> & { readonly stalenessMs?: number | undefined },
+  nodeName: NodeName,
+): string {
   const { stalenessMs } = outcome;
   const staleness = stalenessMs === undefined ? "" : `Kvorum-Staleness-Ms: ${Math.ceil(stalenessMs)}\r\n`;
   return `${headOfMany(outcome, nodeName)}${staleness}Cache-Control: no-cache\r\n`;

@@ -21,6 +21,7 @@ const exceptions: Readonly<Record<string, Metering>> = {
 
 const workOfRoute: Readonly<Record<string, Work>> = {
   batch: "operations",
+  count: "scan",
   txn: "operations",
   consulTxn: "operations",
   backup: "range",

@@ -29,6 +29,7 @@ export interface Backend {
     | "read"
     | "execute"
     | "scan"
+    | "count"
     | "versions"
     | "dump"
     | "deleteRange"

@@ -27,6 +27,8 @@ import {
 import { realClock, seededRandom, silentLogger, VirtualClock } from "#runtime";
 import { HttpServer, type HttpServerOptions } from "../server/server.ts";
 
+const noShards = { shards: [], nodes: [] };
+const noVersions = { kind: "versions", versions: [], rest: undefined, earliestMicros: 0 } as const;
 const nothingInFlight = { inFlight: 0, inFlightBytes: 0 };
 
 /** A transaction that the router proposes in the compact encoding. */
@@ -184,10 +186,8 @@ export class HttpFixture {
           const outcome = this.onScan(intent);
           later(() => done(outcome));
         },
-        versions: (_intent, done) => {
-          const page = { kind: "versions", versions: [], rest: undefined, earliestMicros: 0 } as const;
-          later(() => done({ ...page, isNearLimit: false, shards: [], nodes: [] }));
-        },
+        count: (_intent, done) => later(() => done({ ...noShards, kind: "counted", count: 0, rest: [] })),
+        versions: (_intent, done) => later(() => done({ ...noShards, ...noVersions, isNearLimit: false })),
         dump: (intent, done) => {
           this.views.push(intent);
           const outcome = this.onView(intent);

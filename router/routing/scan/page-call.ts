@@ -11,6 +11,7 @@ export interface ScanSpec extends ReadSpec {
   readonly keysOnly: boolean;
   /** The read has waited for its turn (R90). */
   readonly hasWaited?: boolean;
+  readonly countOnly?: boolean;
 }
 
 /**
@@ -43,8 +44,10 @@ export class PageCall extends ReplicaReadCall<PageOutcome> {
   }
 
   override append(attempt: Attempt, to: ByteWriter): void {
-    const { reverse, keysOnly } = this.#scan;
-    to.bytes(encodeScanRequest({ ...this.requestOf(attempt), ...this.#params, reverse, keysOnly }));
+    const { reverse, keysOnly, countOnly } = this.#scan;
+    to.bytes(
+      encodeScanRequest({ ...this.requestOf(attempt), ...this.#params, reverse, keysOnly, countOnly }),
+    );
   }
 
   protected override handleResponse(attempt: Attempt, message: Uint8Array, start: number, end: number): void {

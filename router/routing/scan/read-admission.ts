@@ -56,7 +56,11 @@ export interface QueuedRead extends Patience {
  * Names what a read reads, so that its size predicts that of the next one.
  * @param key - what the pages of a range have in common: the bound that they approach
  */
-export function subjectOf(kind: "scan" | "versions" | "batch", keyspace: string, key: Uint8Array): string {
+export function subjectOf(
+  kind: "scan" | "count" | "versions" | "batch",
+  keyspace: string,
+  key: Uint8Array,
+): string {
   return `${kind} ${keyspace} ${latin1Of(key.subarray(0, subjectKeyBytesMax))}`;
 }
 

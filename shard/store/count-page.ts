@@ -1,0 +1,27 @@
+import type { RawPage, ScanRequest, ShardDescriptor } from "#proto";
+import { Budget } from "./budget.ts";
+import type { RowSource } from "./ranges.ts";
+import { walkLiveRows } from "./slice-keys.ts";
+
+/** The limits keep a page to a few milliseconds (R13). Values count too, because they are read. */
+const rowsMax = 2_000;
+const bytesMax = 2 * 1024 * 1024;
+
+/**
+ * Reads the rows of a page that is only counted. They need no order, so it reads slot after slot, and `upTo`
+ * may lie inside one.
+ * @param watermarkMs - rows whose TTL ends at or before it are left out (R26)
+ */
+export function readCountPage(
+  source: RowSource,
+  { keyspace, start, end, keys, limit }: ScanRequest,
+  shard: ShardDescriptor,
+  watermarkMs: number,
+): Pick<RawPage, "rows" | "rest" | "upTo"> {
+  const budget = new Budget(Math.min(limit, rowsMax), bytesMax);
+  const rows: Uint8Array[] = [];
+  const selection = { span: { start, end }, inSlots: keys };
+  const owned = { keyspace, start: shard.start, end: shard.end };
+  const upTo = walkLiveRows(source, owned, selection, budget, watermarkMs, (key, row) => rows.push(key, row));
+  return { rows, rest: undefined, upTo };
+}
