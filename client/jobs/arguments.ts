@@ -1,6 +1,15 @@
 /** What the parameters of queues accept (R66). An unknown option is an error. @module */
 import * as a from "../arguments/arguments.ts";
-import { type Check, fields, is, optional, type Signature, type Table } from "../arguments/check.ts";
+import {
+  type Check,
+  fields,
+  is,
+  mismatch,
+  optional,
+  type Signature,
+  type Table,
+} from "../arguments/check.ts";
+import { parseDuration } from "../arguments/duration-grammar.ts";
 import type { Call } from "../base/types.ts";
 import { isWellFormed } from "../values/bytes.ts";
 import { partitionsMax } from "./layout.ts";
@@ -38,11 +47,16 @@ export const queueMethods: { readonly throwing: Record<string, Signature> } = {
   throwing: { queue: { name: shortText, codec: a.codec, options: options(queueOptions) } },
 };
 
+/** The time of a job must keep its 16 digits. */
+export const span: Check = (given, own, warn) =>
+  parseDuration(`${a.duration(given, own, warn)}`) <= 3_650 * 864e5
+    ? given
+    : mismatch(own, "at most 3650d", given);
+
 export const adding: Table<AddOptions> = {
   // A computed delay may be 0 or less.
-  delay: (given, own, warn) =>
-    typeof given === "number" && given <= 0 ? undefined : a.ttl(given, own, warn),
+  delay: (given, own, warn) => (typeof given === "number" && given <= 0 ? undefined : span(given, own, warn)),
   attempts: integerUpTo(1e6),
   id: shortText,
-  idTtl: a.ttl,
+  idTtl: span,
 };

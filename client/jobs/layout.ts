@@ -1,5 +1,5 @@
 /**
- * The keys of a queue, which are a stored format (docs/internals/formats.md). A job is one key, whose value is
+ * The keys of a queue, which are a stored format (docs/guides/queues.md). A job is one key, whose value is
  * the payload. The key holds all else, so each change of state renames it.
  * @module
  */
@@ -45,7 +45,9 @@ export function parseName(key: string): JobName {
   };
 }
 
-/** The name in a job's key. It follows the state, and the worker of an active job or the id of a failed one. */
+/**
+ * The name in a job's key. It follows the state, and the worker of an active job or the id of a failed one.
+ */
 export function nameIn(key: string): string {
   return key.replace(/^((active|failed)\/)?[^/]*\//, "");
 }

@@ -62,8 +62,8 @@ export class QueueStore<T> {
   }
 
   /**
-   * The time in `delayMs`, in the form of a job's name. It follows the servers' clock, and increases with each
-   * call, so that the jobs of one client keep their order. Only order and delays depend on it.
+   * The time in `delayMs`, in the form of a job's name. It follows the servers' clock, and increases with
+   * each call, so that the jobs of one client keep their order. Only order and delays depend on it.
    */
   time(delayMs = 0): string {
     const shared = this.#shared;

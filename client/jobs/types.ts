@@ -6,7 +6,9 @@ export interface QueueOptions {
    * another shard. Workers serve the highest number that any process has used. Default: 1.
    */
   readonly partitions?: number | undefined;
-  /** Precedes the queue's keys, for a token that is limited to a prefix. It is part of the queue's identity. */
+  /**
+   * Precedes the queue's keys, for a token that is limited to a prefix. It is part of the queue's identity.
+   */
   readonly prefix?: string | undefined;
 }
 

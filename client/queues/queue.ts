@@ -2,7 +2,7 @@ import * as a from "../arguments/arguments.ts";
 import { addChecks, nullable, type Table } from "../arguments/check.ts";
 import type { Call, Listing } from "../base/types.ts";
 import { Deadline } from "../callbacks/deadline.ts";
-import { adding, call, callOptions, integerUpTo, options, shortText } from "../jobs/arguments.ts";
+import { adding, call, callOptions, integerUpTo, options, shortText, span } from "../jobs/arguments.ts";
 import { errorKey, failedPrefix, formatName, idOf, parseName, partitionsIn } from "../jobs/layout.ts";
 import type { QueueStore } from "../jobs/store.ts";
 import type { AddOptions } from "../jobs/types.ts";
@@ -17,8 +17,8 @@ import { work } from "./worker.ts";
 const working: Table<WorkOptions<unknown>> = {
   concurrency: integerUpTo(1e6),
   signal: call.signal,
-  ttl: a.ttl,
-  backoff: a.duration,
+  ttl: span,
+  backoff: span,
   onError: nullable(a.callback),
 };
 

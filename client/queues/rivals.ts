@@ -35,8 +35,8 @@ export async function followWorkers<T>(
 }
 
 /**
- * Ends the attempts under `prefix` whose workers are gone. They count as failed, so that a job which kills its
- * worker is set aside in the end. Of several workers that try this at once, one succeeds.
+ * Ends the attempts under `prefix` whose workers are gone. They count as failed, so that a job which kills
+ * its worker is set aside in the end. Of several workers that try this at once, one succeeds.
  */
 async function recover<T>(
   worker: Worker<T>,

@@ -191,8 +191,8 @@ export class Session<T> {
 }
 
 /**
- * Whether a job may be claimed before a slot is free. If the worker dies, the job loses an attempt although it
- * may not have run, so it must be the first of several.
+ * Whether a job may be claimed before a slot is free. If the worker dies, the job loses an attempt although
+ * it may not have run, so it must be the first of several.
  */
 function mayWait({ key }: StoredJob): boolean {
   const { used, attempts } = parseName(key);

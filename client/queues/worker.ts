@@ -47,7 +47,10 @@ export async function work<T>(
     track(task) {
       tasks += 1;
       task
-        .catch((error: unknown) => control.abort(errors.push(error)))
+        .catch((error: unknown) => {
+          errors.push(error);
+          control.abort();
+        })
         .finally(() => {
           tasks -= 1;
           slots.notify();

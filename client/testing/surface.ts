@@ -212,6 +212,13 @@ function collectionSurfaces(kv: exported.Kvorum): Record<string, Surface> {
   };
 }
 
+function queueSurfaces(kv: exported.Kvorum): Record<string, Surface> {
+  return {
+    queue: { open: (use) => use(kv.queue("q")), methods: queueMethods },
+    txQueue: { open: (use) => kv.transaction((tx) => use(tx.queue("q"))), methods: txQueueMethods },
+  };
+}
+
 /** Once the handles are open, the servers reject every request, so that each call ends at its first one. */
 export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces: Record<string, Surface> }> {
   const fixture = new ClientFixture({ batching: false, leaderRouting: false });
@@ -259,8 +266,7 @@ export async function openSurfaces(): Promise<{ fixture: ClientFixture; surfaces
     }),
     view: of(kv.at("p/"), keys),
     ...collectionSurfaces(kv),
-    queue: of(kv.queue("q"), queueMethods),
-    txQueue: { open: (use) => kv.transaction((tx) => use(tx.queue("q"))), methods: txQueueMethods },
+    ...queueSurfaces(kv),
     admin: of(kv.admin, adminMethods(kv.admin)),
     op: of(op, {
       put: { key, value, options: { ...lifetime, ...condition, codec } },

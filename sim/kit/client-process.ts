@@ -79,8 +79,8 @@ export class ClientProcess {
   }
 
   /**
-   * Holds its timers, requests and responses. Its monotonic clock stops too, as in a suspended virtual machine,
-   * so it cannot tell afterwards that a TTL has ended.
+   * Holds its timers, requests and responses. Its monotonic clock stops too, as in a suspended virtual
+   * machine, so it cannot tell afterwards that a TTL has ended.
    */
   pause(): void {
     this.#pause ??= { sinceMs: this.#seams.nowMs(), waiters: [] };

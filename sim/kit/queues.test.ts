@@ -102,6 +102,7 @@ describe("adding", () => {
     expect(() => ended.add(2)).toThrow("has ended");
     expect([await kv.get("never"), await kv.queue("none").counts()]).toEqual([null, empty]);
     await expect(kv.queue("none").add("x".repeat(2 ** 20 + 1))).rejects.toThrow("larger than 1 MiB");
+    await expect(kv.queue("none").add(1, { delay: "100000d" })).rejects.toThrow("at most 3650d");
     await expect(kv.queue("none").add(1, { dealy: 5 } as never)).rejects.toThrow("options.dealy is unknown");
   });
 
@@ -387,7 +388,7 @@ describe("workers", () => {
   });
 });
 
-it("the stored keys and values are those of docs/internals/formats.md", async () => {
+it("the stored keys and values are those of docs/guides/queues.md", async () => {
   const worker = spawn();
   const queue = worker.kv.queue("a/b", undefined, { prefix: "golden/" });
   await queue.add("bad", { id: "x/y", attempts: 1 });
