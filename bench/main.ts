@@ -26,6 +26,7 @@ import {
 import { measureHistory } from "./scenarios/history/measure.ts";
 import { cleanupMsMax, leasesReport, measureLeases } from "./scenarios/leases.ts";
 import { measureMemory, memoryReport } from "./scenarios/memory.ts";
+import { measureQueues, queueReport } from "./scenarios/queue/measure.ts";
 import { measureRedis, type RedisTarget, redisReport } from "./scenarios/redis.ts";
 import { measureReshape } from "./scenarios/reshape/measure.ts";
 import { reshapeReport } from "./scenarios/reshape/report.ts";
@@ -52,6 +53,7 @@ import {
   isCompleteHistory,
   isCompleteLeases,
   isCompleteMemory,
+  isCompleteQueue,
   isCompleteRedis,
   isCompleteReshape,
   isCompleteScale,
@@ -98,6 +100,7 @@ async function run(requested: Settings): Promise<void> {
     if (settings.only.includes("service")) await runService(settings, directory, environment);
     if (settings.only.includes("client")) await runClient(settings, directory, environment);
     if (settings.only.includes("checkouts")) await runCheckouts(settings, directory, environment);
+    if (settings.only.includes("queue")) await runQueue(settings, directory, environment);
     if (settings.only.includes("scale")) await runScale(settings, directory, environment);
     if (hasThroughput(settings)) await runThroughput(settings, directory, environment);
     if (ycsbWorkloads.some((part) => settings.only.includes(part)))
@@ -157,6 +160,24 @@ async function runCheckouts(settings: Settings, directory: string, environment: 
   const turns = await measureCheckouts(kvorum.hosts.map(urlOf), { ...settings, log });
   await scope.end();
   publish("checkouts", checkoutsReport(environment, options, turns), settings.docs);
+}
+
+async function runQueue(settings: Settings, directory: string, environment: Environment): Promise<void> {
+  // No other part needs BullMQ.
+  const { bullQueues, kvorumQueues } = await import("./scenarios/queue/systems.ts");
+  const [{ shards }, version, rival] = [settings, versionOf(root), redisVersion()];
+  const options = { directory: join(directory, "queue"), version, shards, restart: false };
+  const systems = [kvorumQueues((await startKvorum(options, scope)).hosts.map(urlOf))];
+  const versions = [`kvorum ${version} with ${shards} shards on three nodes; one partition`];
+  if (rival !== undefined) {
+    systems.push(bullQueues((await startRedis(join(directory, "queue-redis"), scope, 2)).port));
+    const bullmq = versionOf(join(root, "node_modules/bullmq"));
+    versions.push(`BullMQ ${bullmq} on redis ${rival} with two replicas, and \`appendfsync always\` on all`);
+  }
+  const rates = await measureQueues(systems, { ...settings, log });
+  await scope.end();
+  const isComplete = rival !== undefined && isCompleteQueue(settings);
+  publish("queue", queueReport(environment, versions, settings, rates), settings.docs && isComplete);
 }
 
 async function runScale(settings: Settings, directory: string, environment: Environment): Promise<void> {

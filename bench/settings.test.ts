@@ -21,6 +21,7 @@ describe("the command line", () => {
         "service",
         "client",
         "checkouts",
+        "queue",
         "scale",
         "put",
         "put-keyed",

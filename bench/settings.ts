@@ -13,6 +13,7 @@ export type Part =
   | "service"
   | "client"
   | "checkouts"
+  | "queue"
   | "scale"
   | Workload
   | "beside"
@@ -51,6 +52,9 @@ export interface Settings {
   readonly clientSeconds: number;
   readonly clientWarmUpSeconds: number;
   readonly clientKeys: number;
+  readonly queueJobs: number;
+  readonly queueTurnJobs: number;
+  readonly queueRounds: number;
   readonly scaleNodes: readonly number[];
   readonly keys: number;
   readonly valueBytes: number;
@@ -110,6 +114,7 @@ const parts: readonly Part[] = [
   "service",
   "client",
   "checkouts",
+  "queue",
   "scale",
   ...throughputParts,
   ...ycsbWorkloads,
@@ -216,6 +221,9 @@ function withClientOptions(command: Command): Command {
       positive,
       20,
     )
+    .option("--queue-jobs <N>", "queue: length of the long queue", count, 1_000_000)
+    .option("--queue-turn-jobs <N>", "queue: jobs in each turn", count, 10_000)
+    .option("--queue-rounds <N>", "queue: turns of each case", count, 3)
     .option("--client-keys <N>", "service, client, scale: number of keys", atMost(keysMax), 10_000);
 }
 
@@ -379,6 +387,10 @@ export function isCompleteTenants(settings: Settings): boolean {
   const { tenantsRows: rows, tenantsRounds, tenantsSeconds, tenantsTurns, baseline } = settings;
   const isFullSize = tenantsRounds * tenantsSeconds >= 16 && tenantsTurns >= 40;
   return isFullSize && baseline === undefined && tenantsRows.every((row) => rows.includes(row));
+}
+
+export function isCompleteQueue({ queueJobs, queueTurnJobs }: Settings): boolean {
+  return queueJobs >= 1_000_000 && queueTurnJobs >= 10_000;
 }
 
 export function isCompleteTiers({ tiersMib }: Settings): boolean {

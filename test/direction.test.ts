@@ -49,7 +49,7 @@ const modules: Readonly<Record<string, Module>> = {
   web: { imports: ["client"], packages: ["preact", "uplot", "vite"] },
   bench: {
     imports: [...product, "client", "node", "sim", "test"],
-    packages: ["commander", "@msgpack/msgpack", "etcd3"],
+    packages: ["commander", "@msgpack/msgpack", "etcd3", "bullmq"],
   },
   test: {
     imports: [...product, "client", "node", "sim"],

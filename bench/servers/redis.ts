@@ -20,9 +20,9 @@ export interface Redis {
   assertAlive(): void;
 }
 
-/** Starts a primary and a replica. Both sync their log before they respond. */
-export async function startRedis(directory: string, scope: Scope): Promise<Redis> {
-  const port = await freePorts(2);
+/** Starts a primary and its replicas. All sync their log before they respond. */
+export async function startRedis(directory: string, scope: Scope, replicas = 1): Promise<Redis> {
+  const port = await freePorts(1 + replicas);
   const start = (name: string, own: number, flags: readonly string[]): ManagedProcess => {
     const data = join(directory, name);
     mkdirSync(data, { recursive: true });
@@ -39,9 +39,11 @@ export async function startRedis(directory: string, scope: Scope): Promise<Redis
   };
   const primary = start("primary", port, []);
   await primary.untilLogged(/Ready to accept connections/);
-  const replica = start("replica", port + 1, ["--replicaof", "127.0.0.1", String(port)]);
-  await replica.untilLogged(/MASTER <-> REPLICA sync: Finished with success/);
-  const children = [primary, replica];
+  const children = [primary];
+  for (let i = 1; i <= replicas; i++)
+    children.push(start(`replica-${i}`, port + i, ["--replicaof", "127.0.0.1", String(port)]));
+  for (const replica of children.slice(1))
+    await replica.untilLogged(/MASTER <-> REPLICA sync: Finished with success/);
   return {
     port,
     pids: () => children.map(({ pid }) => pid),
