@@ -7,9 +7,12 @@ it("counts a small queue at every poll, and a million jobs once in 500 s", async
     counted.push(name);
     return Promise.resolve({ waiting: name === "large" ? 1e6 : 100, delayed: 0, active: 0, failed: 0 });
   };
+  const earlier = new Map<string, CountedQueue>();
+  const failing = (name: string) => (name === "large" ? count(name) : Promise.reject(new Error("down")));
+  await expect(countQueues(["large", "small"], earlier, failing, () => 0)).rejects.toThrow("down");
   let queues: CountedQueue[] = [];
   for (let nowMs = 0; nowMs <= 600_000; nowMs += 5_000)
-    queues = await countQueues(["large", "small"], queues, count, () => nowMs);
+    queues = await countQueues(["large", "small"], earlier, count, () => nowMs);
   expect(["large", "small"].map((name) => counted.filter((one) => one === name).length)).toEqual([2, 121]);
   expect(queues.map(({ atMs }) => atMs)).toEqual([500_000, 600_000]);
 });

@@ -14,17 +14,23 @@ export interface CountedQueue extends QueueCounts {
   readonly atMs: number;
 }
 
-/** Counts the named queues one after another. A large one keeps its earlier counts until it is due. */
+/**
+ * Counts the named queues one after another. A large one keeps its earlier counts until it is due.
+ * @param earlier - receives each count at once, so that the failure of a later one does not repeat it
+ */
 export async function countQueues(
   names: readonly string[],
-  earlier: readonly CountedQueue[],
+  earlier: Map<string, CountedQueue>,
   count: (name: string) => Promise<QueueCounts>,
   nowMs: () => number,
 ): Promise<CountedQueue[]> {
   const counted: CountedQueue[] = [];
   for (const name of names) {
-    const fresh = earlier.find((queue) => queue.name === name && nowMs() < dueMs(queue));
-    counted.push(fresh ?? { name, ...(await count(name)), atMs: nowMs() });
+    let queue = earlier.get(name);
+    if (queue === undefined || nowMs() >= dueMs(queue))
+      queue = { name, ...(await count(name)), atMs: nowMs() };
+    earlier.set(name, queue);
+    counted.push(queue);
   }
   return counted;
 }

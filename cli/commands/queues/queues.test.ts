@@ -155,3 +155,22 @@ it("fails as other commands do", async () => {
   expect(await cli.kvorum(["queues", "--token", "secret"])).toEqual(says(1, "forbidden"));
   expect(cli.requests.splice(0)).toMatchObject([{ headers: { authorization: "Bearer secret" } }]);
 });
+
+it("says how many jobs were changed before a failure", async () => {
+  await fail("partial", ["a", "b"]);
+  const { router } = cluster.front;
+  const execute = router.execute.bind(router);
+  let writes = 0;
+  const rejection = {
+    kind: "failed",
+    code: "keyspace_full",
+    detail: "full",
+    outcome: "not_applied",
+  } as const;
+  router.execute = (intent, done) =>
+    ++writes === 2 ? done({ ...rejection, attempts: [] }) : execute(intent, done);
+  const { code, err } = await queues("retry partial a b");
+  router.execute = execute;
+  expect([code, err]).toEqual([6, expect.stringMatching(/keyspace_full.*retried 1 job before the failure/s)]);
+  expect(await countsOf("partial")).toMatchObject({ waiting: 1, failed: 1 });
+});

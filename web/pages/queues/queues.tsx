@@ -63,8 +63,8 @@ function Forbidden({ keyspace, prefix }: Place) {
     ));
   return (
     <Notice tone="warning" action={links}>
-      <strong>Your token may not read these queues.</strong> It needs to read the keys of {keyspace} that
-      start with <code>{visible(directoryPrefix(prefix))}</code>, and has only:{" "}
+      <strong>Your token may not read these queues.</strong> It needs to read the keys of the keyspace{" "}
+      {keyspace} that start with <code>{visible(directoryPrefix(prefix))}</code>, and has only:{" "}
       {grants.map(grantText).join("; ")}
     </Notice>
   );
@@ -92,13 +92,14 @@ function columnsOf(place: Place): readonly Column<CountedQueue>[] {
 function Queues({ place, selected }: { readonly place: Place; readonly selected: string | undefined }) {
   const { api } = useDashboard();
   const directory = useMemo(() => new QueueDirectory(api.kv.keyspace(place.keyspace), place.prefix), [api]);
+  const earlier = useMemo(() => new Map<string, CountedQueue>(), [api]);
   const { cursor, pager } = useCursors();
-  const page = usePoll<{ queues: readonly CountedQueue[]; next: string | null }>(
+  const page = usePoll(
     `page ${cursor}`,
-    async (earlier) => {
+    async () => {
       const { items, cursor: next } = await directory.names(pageQueues, cursor);
       const countOf = (name: string) => directory.open(name).counts();
-      return { queues: await countQueues(items, earlier?.queues ?? [], countOf, Date.now), next };
+      return { queues: await countQueues(items, earlier, countOf, Date.now), next };
     },
     () => pauseMs,
   );
