@@ -168,7 +168,7 @@ it("says how many jobs were changed before a failure", async () => {
     outcome: "not_applied",
   } as const;
   router.execute = (intent, done) =>
-    ++writes === 2 ? done({ ...rejection, attempts: [] }) : execute(intent, done);
+    ++writes === 2 ? done({ ...rejection, attempts: 1 }) : execute(intent, done);
   const { code, err } = await queues("retry partial a b");
   router.execute = execute;
   expect([code, err]).toEqual([6, expect.stringMatching(/keyspace_full.*retried 1 job before the failure/s)]);
