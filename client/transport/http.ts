@@ -58,7 +58,7 @@ export function checkHeader(name: string, value: string): void {
   if (/[^\t -~\x80-\xff]/.test(value)) throw new TypeError(`the header ${name} has an invalid character`);
 }
 
-/** The headers in the head of a response or a frame. Most are never read, so they are not parsed in advance. */
+/** The headers of a response or a frame. Most are never read, so they are not parsed in advance. */
 export class HeadFields {
   readonly #head: string;
   readonly #lowerCase: string;

@@ -2,7 +2,7 @@ import type { Agent, IncomingMessage, RequestOptions } from "node:http";
 import { joined } from "./frames.ts";
 import type { ChunkReader, HttpInit, HttpResponse } from "./http.ts";
 
-/** An idle connection is closed after this long, or earlier if the server's `Keep-Alive` header says so. */
+/** A connection is not reused after this idle time, or a shorter one from the server's `Keep-Alive`. */
 export const idleMs = 30_000;
 
 interface Globals {

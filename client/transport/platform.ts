@@ -10,7 +10,7 @@ import { closeIdleSockets, socketFetch } from "./socket-fetch.ts";
 
 export const soon: Seams["soon"] = builtin<{ setImmediate: Seams["soon"] }>("timers")?.setImmediate;
 
-/** Uses plain sockets or `node:http` whenever they would behave like `global`, the transport over the global `fetch`. */
+/** Uses sockets or `node:http` whenever they behave like `global`, the transport over the global `fetch`. */
 export function cheapest(global: HttpFetch): HttpFetch {
   const send: HttpFetch = async (url, init) => {
     if (canBypassFetch()) {

@@ -44,6 +44,7 @@ it("a body without a length ends with the connection", () => {
 
 it.each([
   ["it has no status line", "SSH-2.0\r\n\r\n"],
+  ["it has no status line", 'INFO {"server_id":"a"}\r\n'],
   ["its length is invalid", `${ok}Content-Length: -1\r\n\r\n`],
   ["its length is invalid", `${ok}Content-Length: 1\r\nContent-Length: 2\r\n\r\n`],
   ["its framing is ambiguous", `${ok}Content-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n`],

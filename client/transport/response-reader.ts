@@ -75,6 +75,8 @@ export class ResponseReader {
     // A delimiter may have begun in an earlier piece.
     const end = text.indexOf(delimiter, known - delimiter.length);
     if ((end < 0 ? text.length : end) > textBytesMax) throw malformed("its head or a line is too long");
+    // A server of another protocol, such as NATS, sends a greeting that no empty line follows.
+    if (isHead && !"HTTP/1.".startsWith(text.slice(0, 7))) throw malformed("it has no status line");
     this.#text = end < 0 ? text : "";
     if (end < 0) return bytes.length;
     if (isHead) this.#onHead(text.slice(0, end + 2));

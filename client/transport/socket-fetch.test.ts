@@ -109,6 +109,12 @@ it.each([
   await expect(put).rejects.toMatchObject({ code: "unavailable", outcome: "unknown" });
 });
 
+it("an error names a TLS handshake that the server has cut short", async () => {
+  const { origin } = await serve((socket) => socket.end());
+  const kv = new Kvorum({ url: origin.replace("http", "https"), retry: false });
+  await expect(kv.get("a")).rejects.toThrow("before secure TLS connection was established");
+});
+
 it("a token with a line break inside is never sent", async () => {
   const { origin, sockets } = await serve(echo);
   await expect(new Kvorum({ url: origin, token: "a\r\nb: c", retry: false }).get("a")).rejects.toThrow(

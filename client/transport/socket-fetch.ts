@@ -98,7 +98,8 @@ class Connection {
     this.#socket.on("end", () => {
       this.#response?.reader.end();
       this.#finish();
-      this.close(Object.assign(new Error("socket hang up"), { code: "ECONNRESET" }));
+      // During a handshake, TLS has already set an error that says so.
+      this.close(this.#socket.errored ?? Object.assign(new Error("socket hang up"), { code: "ECONNRESET" }));
     });
   }
 
