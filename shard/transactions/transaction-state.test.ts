@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { encodeCommitStep, extents, hexOf, noAttribution } from "#proto";
+import { encodeCommitStep, extents, hexOf, noAttribution, type ShardDescriptor } from "#proto";
 import { bytes, elsewhere, prepareStep, putOp } from "../testing/commit-steps.ts";
 import { ReplicaFixture, writeRows } from "../testing/replica-fixture.ts";
 import { TransactionState } from "./transaction-state.ts";
@@ -62,4 +62,30 @@ it("R38: a merge stores the source's commit records under their ids, so they rep
     ["own", 0],
     ["other", undefined],
   ]);
+});
+
+it("R38: rows with and without numbers survive a split and a restart, and all are deleted", () => {
+  const { engine } = new ReplicaFixture();
+  const [parent, child] = [new TransactionState(1), new TransactionState(2)];
+  const add = (state: TransactionState, txnId: string, commitMicros?: number): void =>
+    writeRows(engine, (tx) =>
+      state.addCommit({ txnId, key: bytes(txnId), verdict: "then", parts: [elsewhere], commitMicros }, tx),
+    );
+  const stored = (state: TransactionState): object => {
+    state.load(engine);
+    return Object.fromEntries([...state.commits].map(([txnId, { number }]) => [txnId, number]));
+  };
+  for (const txnId of ["a5", "x5"]) add(parent, txnId);
+  for (const txnId of ["a6", "x6"]) add(parent, txnId, 1);
+  const range = { start: bytes("x"), end: bytes("y") } as ShardDescriptor;
+  writeRows(engine, (tx) => parent.splitOff(range, tx)(2, tx));
+  child.load(engine);
+  for (const txnId of ["x7", "x8"]) add(child, txnId, 1);
+  add(parent, "a7", 1);
+  expect(stored(parent)).toStrictEqual({ a5: undefined, a6: 0, a7: 1 });
+  expect(stored(child)).toStrictEqual({ x5: undefined, x6: 1, x7: 0, x8: 2 });
+  for (const state of [parent, child]) {
+    for (const txnId of [...state.commits.keys()]) writeRows(engine, (tx) => state.forget(txnId, tx));
+    expect(stored(state)).toStrictEqual({});
+  }
 });
