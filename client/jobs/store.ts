@@ -27,10 +27,17 @@ interface Shared {
 }
 const sharedByCaller = new WeakMap<Caller, Shared>();
 
+interface Put {
+  readonly key: string;
+  readonly codec: Codec<Value>;
+  readonly ttl?: number;
+}
+
 /** The puts that add a job. They are applied together, and only if `idKey` is absent. */
 export interface Addition {
   readonly id: string;
-  readonly writes: { readonly key: string; readonly codec: Codec<Value>; readonly ttl?: number }[];
+  /** The job comes first. */
+  readonly writes: [Put, ...Put[]];
 }
 
 /** A codec that writes a value which is already encoded, whatever it is given. */

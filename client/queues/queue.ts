@@ -45,12 +45,16 @@ export class JobQueue<T> implements Queue<T> {
     this.#store = store;
   }
 
-  async add(value: T, given: AddOptions & Call = {}): Promise<Added> {
+  async add(value: T, all: AddOptions & Call = {}): Promise<Added> {
+    const { delay, attempts, id: ownId, idTtl, ...given } = all;
     const store = this.#store;
     const deadline = new Deadline(store.space.caller, given);
-    const { id, writes } = await store.addition(await store.encode(value), given, given);
-    const then = writes.map(({ key, ...put }) => op.put(key, "", put));
-    const transaction = { if: given.id ? [when.absent(store.idKey(id))] : [], then };
+    const { id, writes } = await store.addition(await store.encode(value), all, given);
+    const [{ key, codec }] = writes;
+    // A plain put costs the server much less than a transaction.
+    if (!ownId) return { id, added: (await this.#client.at("", codec).put(key, "", deadline.call())).ok };
+    const then = writes.map(({ key: own, ...put }) => op.put(own, "", put));
+    const transaction = { if: [when.absent(store.idKey(id))], then };
     return { id, added: (await sendTransaction(store.space, transaction, true, deadline.call())).succeeded };
   }
 

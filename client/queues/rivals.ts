@@ -45,15 +45,16 @@ async function recover<T>(
   prefix: string,
 ): Promise<void> {
   for (let start = prefix; ; ) {
-    const jobs = await partition.read({ prefix, start }, batchJobsMax, call);
-    const owner = jobs[0]?.key.split("/")[1];
-    if (owner === undefined) return;
+    const [first] = await partition.read({ prefix, start }, 1, call);
+    if (first === undefined) return;
+    const owner = first.key.split("/")[1];
+    const end = `active/${owner}0`;
     // A worker's key never returns, so one read proves that the jobs are free to take (R92).
-    if (await partition.keys.get(`workers/${owner}`, call)) start = `active/${owner}0`;
+    if (await partition.keys.get(`workers/${owner}`, call)) start = end;
     else {
-      const owned = jobs.filter(({ key }) => key.split("/")[1] === owner).filter(batchLimit());
-      const moves = owned.map((job) => failure(worker, job, "its worker died, or lost the cluster"));
-      await partition.move(moves, call);
+      const jobs = await partition.read({ start: first.key, end }, batchJobsMax, call);
+      const moves = jobs.map((job) => failure(worker, job, "its worker died, or lost the cluster"));
+      if (moves.length > 0) await partition.move(moves.filter(batchLimit()), call);
     }
   }
 }

@@ -34,7 +34,7 @@ export class ClientProcess {
   ) {
     const world = (cluster as Cluster).clientSeams();
     this.#seams = { ...world.seams, fetch: world.fetch } as Seams;
-    const fetch: Seams["fetch"] = async (url, init) => {
+    const send: Seams["fetch"] = async (url, init) => {
       const { pathname } = new URL(url);
       const isTxn = pathname.endsWith("/txn");
       const body = isTxn ? rewrite(`${init.body}`) : "";
@@ -64,7 +64,7 @@ export class ClientProcess {
       urls: cluster.nodes.map(({ url }) => url),
       batching: false,
       ...options,
-      fetch,
+      fetch: send,
       seams,
     });
   }
