@@ -9,8 +9,8 @@ const spreadMs = 8;
 
 /** Tells a session when its partition may have a due job, without polling. */
 export class Alarm<T> {
-  /** The session clears this before it reads the head of the queue. */
-  isDue = true;
+  /** First set once the rivals are known. The session clears it before it reads the head of the queue. */
+  isDue = false;
   /** The other workers of the partition. */
   rivals = 0;
   readonly #worker: Worker<T>;

@@ -1,5 +1,6 @@
 import type { Call } from "../base/types.ts";
 import { partitionsIn } from "../jobs/layout.ts";
+import type { Alarm } from "./alarm.ts";
 import { failure } from "./attempt.ts";
 import type { Worker } from "./context.ts";
 import type { Holder } from "./holder.ts";
@@ -15,7 +16,7 @@ export async function followWorkers<T>(
   worker: Worker<T>,
   { partition, id, lock }: Holder,
   call: Call,
-  alarm: { rivals: number },
+  alarm: Alarm<T>,
 ): Promise<void> {
   const workers = new Set<string>();
   const ranges = [{ prefix: "workers/" }, { prefix: "partitions/" }];
@@ -25,7 +26,10 @@ export async function followWorkers<T>(
       if (key.startsWith("workers/")) workers.add(key);
       worker.grow(partitionsIn(key));
     } else if (change.type === "reset") workers.clear();
-    else if (change.type === "ready") await recover(worker, partition, call, "active/");
+    else if (change.type === "ready") {
+      alarm.ringIn(0);
+      await recover(worker, partition, call, "active/");
+    }
     // Ends the session now, not at its next renewal.
     else if (change.key === `workers/${id}`) await lock.release();
     else if (workers.delete(change.key))

@@ -15,7 +15,7 @@ import { followWorkers } from "./rivals.ts";
 
 /** Beyond the free slots, a claim takes the jobs that would end within this time, at the pace of the last. */
 const aheadMs = 100;
-/** That is at most this many for each job that has shown the pace. */
+/** That is at most this many times the square of the number of jobs that have shown the pace. */
 const growthMax = 16;
 /** Claimed jobs that have found no slot after this time return to the queue. */
 const unstartedMs = 250;
@@ -93,7 +93,7 @@ export class Session<T> {
     try {
       if (alarm.rivals > 0)
         await turn.acquire([{ keyspace, key: holder.partition.prefix }], turnMs, 0, false);
-      const ahead = Math.floor(this.#quick * Math.min(growthMax, aheadMs / this.#quickMs));
+      const ahead = Math.floor(this.#quick * Math.min(growthMax * this.#quick, aheadMs / this.#quickMs));
       const wanted = this.#reserved + slots.free + ahead;
       this.#quick = 0;
       alarm.isDue = false;

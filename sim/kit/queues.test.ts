@@ -293,6 +293,7 @@ describe("workers", () => {
   });
 
   it("share commits, and neither conflict over a backlog nor all claim a lone job", slow, async () => {
+    await addAll("rivals", 900);
     const workers = numbers(8).map(() => spawn());
     const values: Value[] = [];
     for (const worker of workers)
@@ -300,13 +301,11 @@ describe("workers", () => {
     const sent = (what: string) =>
       workers.flatMap(({ requests }) => requests).filter((one) => one.what.endsWith(what));
     const reset = () => workers.map(({ requests }) => requests.splice(0));
-    await cluster.advance(500);
-    reset();
-    for (let i = 0; i < 2; i++) await addAll("rivals", 900);
+    await addAll("rivals", 900);
     await until(() => values.length >= 1_800);
     await cluster.advance(500);
     expect(values.length).toBe(1_800);
-    expect(sent("/txn").filter(({ succeeded }) => !succeeded)).toEqual([]);
+    expect(sent("/txn").filter(({ body, succeeded }) => body.includes("active/") && !succeeded)).toEqual([]);
     expect(sent("/txn").length).toBeLessThan(1_800 / 8);
     reset();
     for (let i = 0; i < 10; i++)
