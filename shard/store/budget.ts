@@ -6,8 +6,18 @@ import type { RowSource } from "./ranges.ts";
 export class Budget {
   #rows: number;
   #bytes: number;
+  readonly #endsWithPage: boolean;
 
-  constructor(rows: number, bytes: number) {
+  /**
+   * @param endsWithPage - for reads only: a walk also ends where its source cuts a page short. A source of
+   * earlier rows does that when it has read too many versions (R13).
+   */
+  constructor(
+    rows: number,
+    bytes: number,
+    { endsWithPage = false }: { readonly endsWithPage?: boolean } = {},
+  ) {
+    this.#endsWithPage = endsWithPage;
     this.#rows = rows;
     this.#bytes = bytes;
   }
@@ -39,6 +49,7 @@ export class Budget {
       }
       const last = rows.at(-2);
       if (finished || last === undefined) return undefined;
+      if (this.#endsWithPage) return last;
       rest = reverse ? { ...rest, end: last } : { ...rest, start: keyAfter(last) };
     }
   }

@@ -18,7 +18,7 @@ export function readCountPage(
   shard: ShardDescriptor,
   watermarkMs: number,
 ): Pick<RawPage, "rows" | "rest" | "upTo"> {
-  const budget = new Budget(Math.min(limit, rowsMax), bytesMax);
+  const budget = new Budget(Math.min(limit, rowsMax), bytesMax, { endsWithPage: true });
   const rows: Uint8Array[] = [];
   const selection = { span: { start, end }, inSlots: keys };
   const owned = { keyspace, start: shard.start, end: shard.end };

@@ -44,9 +44,9 @@ export function walkLiveRows(
       });
       return last && keyAfter(encodedKeyOf(last));
     },
-    firstKey: (range) => {
-      const [row] = batch.scan(dataRange(range), { limit: 1 }).rows;
-      return row && encodedKeyOf(row);
+    first: (range) => {
+      const [row, value] = batch.scan(dataRange(range), { limit: 1 }).rows;
+      return row && value && { key: encodedKeyOf(row), bytes: value.length };
     },
   });
 }

@@ -4,6 +4,11 @@ import type { Budget } from "./budget.ts";
 import type { KeyRange } from "./owned-rows.ts";
 
 const lastSlot = 0xffff;
+/**
+ * Skipping empty slots reads a row that may be large and not selected. After this many bytes of such rows, a
+ * walk visits every slot instead (R13). Part of the log's meaning (R11).
+ */
+const probeBytesMax = 1_048_576;
 
 /** @param end - empty if unbounded */
 export function isBefore(key: Uint8Array, end: Uint8Array): boolean {
@@ -34,8 +39,8 @@ export interface Selection {
 export interface WalkedRows {
   /** Spends the budget on the rows of these keys. @returns the key at which to continue, if it ends first */
   visit(keys: KeyRange): Uint8Array | undefined;
-  /** The first of these keys that has a row. */
-  firstKey(keys: KeyRange): Uint8Array | undefined;
+  /** The first of these keys that has a row, and the size of that row's value. */
+  first(keys: KeyRange): { readonly key: Uint8Array; readonly bytes: number } | undefined;
 }
 
 /**
@@ -52,6 +57,7 @@ export function walkSelection(
   const isCut = shard.end.length > 0 && isBefore(shard.end, span.end);
   const end = isCut ? shard.end : span.end;
   let at: Uint8Array | undefined = compareBytes(span.start, shard.start) < 0 ? shard.start : span.start;
+  let probedBytes = 0;
   while (at !== undefined && isBefore(at, end)) {
     if (budget.isSpent) return at;
     const part = inSlots === undefined ? { start: at, end } : spanInSlot(at, inSlots);
@@ -64,15 +70,12 @@ export function walkSelection(
     const rest = isBefore(keys.start, keys.end) ? rows.visit(keys) : undefined;
     if (rest !== undefined) return rest;
     budget.spendSeek();
-    at = inSlots && nextUsedSlot(rows, { keyspace, start: at, end });
+    at = inSlots && nextSlotStart(slotAt(at));
+    if (at === undefined || !isBefore(at, end) || probedBytes >= probeBytesMax) continue;
+    // There may be far more slots than keys.
+    const next = rows.first({ keyspace, start: at, end });
+    probedBytes += next?.bytes ?? 0;
+    at = next && slotBoundary(slotAt(next.key));
   }
   return isCut ? shard.end : undefined;
-}
-
-/** The first slot after that of `start` that has rows. There may be far more slots than keys. */
-function nextUsedSlot(rows: WalkedRows, keys: KeyRange): Uint8Array | undefined {
-  const start = nextSlotStart(slotAt(keys.start));
-  if (start === undefined || !isBefore(start, keys.end)) return undefined;
-  const key = rows.firstKey({ ...keys, start });
-  return key && slotBoundary(slotAt(key));
 }

@@ -28,9 +28,9 @@ export function purgeVersions(batch: OverlayBatch, shard: KeyRange, purge: Purge
   const budget = budgetOf(slices);
   return walkSelection(shard, purge, budget, {
     visit: (keys) => purgeKeys(batch, keys, budget),
-    firstKey: (keys) => {
-      const [row] = batch.scan(versionsRange(keys), { limit: 1 }).rows;
-      return row && keyOfSaved(row);
+    first: (keys) => {
+      const [row, value] = batch.scan(versionsRange(keys), { limit: 1 }).rows;
+      return row && value && { key: keyOfSaved(row), bytes: value.length };
     },
   });
 }
