@@ -116,7 +116,10 @@ export class Quiescing {
    */
   isTransient(group: Group): boolean {
     if (this.#failover.requests.isUnlimited || !group.quiescence.isOnlyWriting) return false;
-    return this.#liveness.anySuspected ? this.#liveness.isLive(group.leaderNode) : group.core.leader !== 0;
+    if (!this.#liveness.anySuspected) return group.core.leader !== 0;
+    // A partitioned leader's write cannot complete, and check-quorum needs its ticks.
+    if (group.core.role === "leader") return this.#failover.queue.hasLiveQuorum(group);
+    return this.#liveness.isLive(group.leaderNode);
   }
 
   /** Queues a linearizable read. It wakes only a group that needs an election. */

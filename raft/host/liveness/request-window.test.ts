@@ -145,6 +145,16 @@ it("starts no election in a written group whose leader's node stalls briefly (R2
   h.until("all groups are quiesced", () => awake() === 0, 5_000);
 });
 
+it("deposes a partitioned leader that a write has woken without the threefold timeout (R20)", () => {
+  const { h, write } = fixture();
+  const leader = h.leaderOf(1) ?? 0;
+  h.network.isolate(`n${leader}`);
+  write(1);
+  const startMs = h.clock.nowMs();
+  h.until("the leader steps down", () => h.host(leader).view(1)?.role !== "leader", 10_000);
+  expect(h.clock.nowMs() - startMs).toBeLessThan(3 * defaultTiming.electionMinMs);
+});
+
 it("tolerates a longer silence on a node with thousands of groups (R20)", () => {
   const h = new HostHarness({ nodes: 1 });
   const liveness = new Liveness(h.clock, h.transport(1), defaultTiming);
