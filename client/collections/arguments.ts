@@ -18,7 +18,12 @@ const index = fields({ by: a.callback, unique: a.flag }, isRisky, ({ by }, _, na
 /** Converts the indexes to a map. */
 const indexes: Check = (given, name, warn) =>
   isObject(given)
-    ? new Map(Object.keys(given).map((one) => [one, index(given[one], `${name}.${one}`, warn)]))
+    ? new Map(
+        Object.keys(given).map((one) => [
+          key(one, `a name in ${name}`, warn),
+          index(given[one], `${name}.${one}`, warn),
+        ]),
+      )
     : mismatch(name, "an object", given);
 
 /** The parameters of `Kvorum.collection`. `!` ends the name in every key, so collections cannot overlap. */

@@ -26,6 +26,7 @@ it.each([
   ["options.index is unknown", { index: {} }],
   ["options.indexes.n.uniq is unknown", { indexes: { n: { by: () => 1, uniq: true } } }],
   ["options.indexes.n must be an object", { indexes: { n: () => 1 } }],
+  ["a name in collection: options.indexes must be text", { indexes: { "": { by: () => 1 } } }],
 ])("R66: a misspelt declaration is rejected: %s", (message, options) => {
   expect(() => new ClientFixture().kv.collection("c", options as never)).toThrow(message);
 });
@@ -37,4 +38,36 @@ it("R66: an undeclared index, a TTL and a client in the place of a transaction a
   expect(() => collection.in(kv as never)).toThrow("tx must be");
   await expect(collection.put("k", 1, { ttl: "1s" } as never)).rejects.toThrow("options.ttl");
   expect(received).toEqual([]);
+});
+
+/** Starts deletes whose reads take `afterMs` and find nothing. */
+function deleteAll(count: number, afterMs: number, options?: (i: number) => Call) {
+  const fixture = new ClientFixture({ urls: "http://n1", retry: false, batching: false, timeout: "1s" });
+  fixture.answer = ({ what }) =>
+    what.includes("/txn")
+      ? { body: { succeeded: true, results: [] } }
+      : { afterMs, status: 404, headers: { "kvorum-code": "not_found" }, body: { code: "not_found" } };
+  const codes = Array.from({ length: count }, (_, i) =>
+    fixture.kv
+      .collection("c")
+      .delete(`k${i}`, options?.(i))
+      .then(
+        () => "ok",
+        (error) => error.code ?? error,
+      ),
+  );
+  return { fixture, codes: fixture.settle(Promise.all(codes)) };
+}
+
+it("a burst of writes runs 128 at a time, and may take longer than the timeout", async () => {
+  const signal = AbortSignal.abort("aborted");
+  const { fixture, codes } = deleteAll(2 * 128 + 1, 600, (i) => (i === 130 ? { signal } : {}));
+  expect(await codes).toEqual([...Array(130).fill("ok"), "aborted", ...Array(126).fill("ok")]);
+  expect(fixture.nowMs).toBe(2 * 600);
+});
+
+it("a burst of writes fails within twice the timeout if the cluster does not respond", async () => {
+  const { fixture, codes } = deleteAll(2 * 128 + 1, 60_000);
+  expect(await codes).toEqual(Array(2 * 128 + 1).fill("timeout"));
+  expect(fixture.nowMs).toBeLessThanOrEqual(2_000);
 });

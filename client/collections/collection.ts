@@ -4,17 +4,18 @@
  * @module
  */
 import type { Methods } from "../arguments/arguments.ts";
-import { addChecks, is } from "../arguments/check.ts";
+import { addChecks, ignore, is } from "../arguments/check.ts";
 import type { Call, Range, Read, ScanOptions } from "../base/types.ts";
 import { Deadline } from "../callbacks/deadline.ts";
 import type { Tx, TxOptions } from "../transactions/types.ts";
 import { TxRoot } from "../transactions/view.ts";
+import { admit } from "./admission.ts";
 import { clientChecks, maintenanceMethods, txChecks } from "./arguments.ts";
 import { getByValue, type Step, scanIndex, whileReady } from "./index-reads.ts";
-import { type Declared, definitionKey, prefixOf, txViewsOf, viewsOf } from "./layout.ts";
+import { type Declared, prefixOf, txViewsOf, viewsOf } from "./layout.ts";
 import { buildIndex, checkIndexes, dropIndex } from "./maintenance.ts";
 import type { Collection, Updater } from "./types.ts";
-import { define, deleteRecord, putRecord } from "./writes.ts";
+import { define, deleteRecord, preparePut, updateRecord } from "./writes.ts";
 
 /** The records of a page of an index are one batch, which may read 16 MiB. */
 const pageRecordsMax = 100;
@@ -26,10 +27,10 @@ export function openCollection<T>(own: Declared<T>): Collection<T> {
   const { kv } = own;
   const views = viewsOf(own);
   let defined: Promise<void> | undefined;
-  const write = <R>(options: TxOptions | undefined, work: (tx: Tx) => Promise<R>): Promise<R> => {
+  const write = <R>(work: (tx: Tx) => Promise<R>, options?: TxOptions): Promise<R> => {
     const first = defined ?? define(own);
     defined = first;
-    return kv.transaction((tx) => first.then(() => work(tx)), options);
+    return admit(own, (tx) => first.then(() => work(tx)), options);
   };
   const start = (options: Read = {}): Step => {
     const deadline = new Deadline(own.caller, options);
@@ -37,12 +38,11 @@ export function openCollection<T>(own: Declared<T>): Collection<T> {
   };
   const methods = {
     ...bound(views.records, "get", "getMany", "scan", "count", "watch"),
-    put: (key: string, record: T, options?: TxOptions) =>
-      write(options, (tx) => inTransaction(own, tx).put(key, record)),
+    put: async (key: string, record: T, options?: TxOptions) =>
+      write(await preparePut(own, key, record), options),
     update: (key: string, change: Updater<T>, options?: TxOptions) =>
-      write(options, (tx) => inTransaction(own, tx).update(key, change)),
-    delete: (key: string, options?: TxOptions) =>
-      kv.transaction((tx) => inTransaction(own, tx).delete(key), options),
+      write((tx) => updateRecord(own, tx, key, change), options),
+    delete: (key: string, options?: TxOptions) => admit(own, (tx) => deleteRecord(own, tx, key), options),
     in: (tx: Tx) => inTransaction(own, tx),
     index(name: string) {
       const source = { own, name, ...views };
@@ -70,9 +70,8 @@ export function openCollection<T>(own: Declared<T>): Collection<T> {
   return checked(own, { throwing: { index: { name } }, rejecting }, methods) as object as Collection<T>;
 }
 
-function inTransaction<T>(own: Declared<T>, given: Tx) {
-  const buffer = TxRoot.bufferOf(given);
-  const tx = given.keyspace(own.keyspace);
+function inTransaction<T>(own: Declared<T>, tx: Tx) {
+  const buffer = TxRoot.bufferOf(tx);
   const views = txViewsOf(own, tx);
   // `then` marks the write as awaited, so that the transaction fails if its callback returns before it.
   const write = <R>(key: string, work: () => Promise<R>): Promise<R> =>
@@ -81,15 +80,13 @@ function inTransaction<T>(own: Declared<T>, given: Tx) {
       .then((result) => result);
   const methods = {
     ...bound(views.records, "get", "getMany", "scan"),
-    put: (key: string, record: T) => write(key, () => putRecord(own, tx, key, record)),
-    update: (key: string, change: Updater<T>) =>
-      write(key, async () => {
-        const { records, lists, root } = views;
-        const [old] = await Promise.all([records.get(key), lists.get(key), root.get(definitionKey)]);
-        const record = await change(old?.value ?? null);
-        await (record === null ? deleteRecord(own, tx, key) : putRecord(own, tx, key, record));
-        return record;
-      }),
+    put(key: string, record: T) {
+      const prepared = preparePut(own, key, record);
+      // The write reports a failure in its turn.
+      prepared.catch(ignore);
+      return write(key, async () => (await prepared)(tx));
+    },
+    update: (key: string, change: Updater<T>) => write(key, () => updateRecord(own, tx, key, change)),
     delete: (key: string) => write(key, () => deleteRecord(own, tx, key)),
     index(name: string) {
       const source = { own, name, ...views };

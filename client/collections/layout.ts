@@ -6,7 +6,9 @@
 import { type Code, type ErrorFacts, KvorumError } from "../base/errors.ts";
 import type { Call, Keys, Value } from "../base/types.ts";
 import type { Caller } from "../calls/caller.ts";
+import { idOf } from "../transactions/reads.ts";
 import type { Tx, TxKeys, TxOptions } from "../transactions/types.ts";
+import { TxRoot } from "../transactions/view.ts";
 import { toBytes } from "../values/bytes.ts";
 import { anyValue, type Codec, text } from "../values/codec.ts";
 import { tuple, tupleOf } from "../values/tuple.ts";
@@ -74,8 +76,12 @@ export function viewsOf<T>(own: Declared<T>, source: object = own.kv): Views<T> 
   } as object as Views<T>;
 }
 
-/** A transaction has the same `at` as a client. */
-export const txViewsOf = viewsOf as object as <T>(own: Declared<T>, tx: Tx) => TxViews<T>;
+/** @param tx - may be in another keyspace. It has the same `at` as a client. */
+export function txViewsOf<T>(own: Declared<T>, tx: Tx): TxViews<T> {
+  const { keyspace, name } = own;
+  TxRoot.bufferOf(tx).shared.add(idOf({ keyspace, key: `${name}!${definitionKey}` }));
+  return viewsOf(own, tx.keyspace(keyspace)) as object as TxViews<T>;
+}
 
 /** The common prefix of the entries of an index. */
 export function prefixOf({ name, generation }: StoredIndex): string {

@@ -4,6 +4,7 @@ import { tuple } from "../values/tuple.ts";
 import {
   checkDeclared,
   type Declared,
+  type Definition,
   definitionKey,
   indexError,
   initialDefinition,
@@ -12,7 +13,7 @@ import {
   txViewsOf,
   viewsOf,
 } from "./layout.ts";
-import { setEntries, wantedEntries } from "./writes.ts";
+import { setEntries, setList, wantedEntries } from "./writes.ts";
 
 /** The records in flight. Each has its own transaction, so a busy record repeats only its own. */
 const sliceRecords = 64;
@@ -25,11 +26,12 @@ const reportedKeysMax = 1_000;
 export async function buildIndex<T>(own: Declared<T>, name: string, options?: Call): Promise<void> {
   const { records, entries } = viewsOf(own);
   const unique = own.indexes.get(name)?.unique ?? false;
-  const index = await changeIndex(own, name, options, (old) =>
-    old && old.state !== "dropped"
-      ? old
-      : { name, unique, generation: (old?.generation ?? 0) + 1, state: "building" },
-  );
+  const index = await changeIndex(own, name, options, (old, definition) => {
+    if (old && old.state !== "dropped") return old;
+    // A process that lacks another index could not finish, and would leave no writer that has both.
+    for (const other of definition) if (other.state !== "dropped") checkDeclared(own, other);
+    return { name, unique, generation: (old?.generation ?? 0) + 1, state: "building" };
+  });
   checkDeclared(own, index);
   if (index.state === "ready") return;
   // Holds a key up to which all records are indexed. A drop deletes it with the entries.
@@ -60,7 +62,7 @@ export async function checkIndexes<T>(
   own: Declared<T>,
   { repair = false, ...options }: Call & { readonly repair?: boolean | undefined } = {},
 ): Promise<string[]> {
-  const { records, entries } = viewsOf(own);
+  const { records, lists, entries } = viewsOf(own);
   const wrong = new Set<string>();
   const check = async (key: string, entry?: string): Promise<void> => {
     if ((await reindex(own, key, repair, options, entry)) && wrong.size < reportedKeysMax) wrong.add(key);
@@ -70,10 +72,11 @@ export async function checkIndexes<T>(
     // The progress of a build ends with its tuple.
     ({ key, value }) => key.includes("!/") && check(value, key),
   );
-  await inSlices(
-    (cursor) => records.scan({}, { ...options, cursor, limit: sliceRecords, keysOnly: true }),
-    ({ key }) => check(key),
-  );
+  for (const view of [records, lists])
+    await inSlices(
+      (cursor) => view.scan({}, { ...options, cursor, limit: sliceRecords, keysOnly: true }),
+      ({ key }) => check(key),
+    );
   return [...wrong];
 }
 
@@ -95,15 +98,18 @@ function reindex<T>(
     const wanted = record ? await wantedEntries(own, tx, key, record.value) : new Map<string, string>();
     if (only !== undefined) {
       const isLeftOver = !wanted.has(only) && (await entries.get(only))?.value === key;
-      if (isLeftOver && repair) entries.delete(only);
-      if (isLeftOver && repair && !record) lists.delete(key);
+      if (isLeftOver && repair) {
+        entries.delete(only);
+        // A write trusts the list, so it must not name an absent entry even if the repair stops here.
+        setList(lists, key, list?.value.filter((entry) => entry !== only) ?? []);
+      }
       return isLeftOver;
     }
     const all = [...wanted.keys()];
     const holders = await entries.getMany(all);
     const missing = all.filter((entry, i) => holders[i]?.value !== key || !list?.value.includes(entry));
     if (repair) await setEntries(own, tx, key, wanted, missing);
-    return missing.length > 0;
+    return record ? missing.length > 0 : list !== null;
   }, options);
 }
 
@@ -112,14 +118,14 @@ function changeIndex<T>(
   own: Declared<T>,
   name: string,
   options: Call | undefined,
-  change: (old: StoredIndex | undefined) => StoredIndex,
+  change: (old: StoredIndex | undefined, definition: Definition) => StoredIndex,
 ): Promise<StoredIndex> {
   return own.kv.transaction(async (tx) => {
     const { root } = txViewsOf(own, tx);
     const stored = (await root.get(definitionKey))?.value;
     const definition = stored ?? (await initialDefinition(own));
     const old = definition.find((one) => one.name === name);
-    const index = change(old);
+    const index = change(old, definition);
     if (index !== old || !stored)
       root.put(definitionKey, [...definition.filter((one) => one !== old), index]);
     return index;

@@ -115,7 +115,7 @@ export interface Collection<T, I = Indexes<T>>
 export type Updater<T> = (old: T | null) => T | null | Promise<T | null>;
 
 export interface TxIndex<T, V> {
-  /** The transaction commits only if the part of the range that has been fetched is unchanged. */
+  /** Fetches the whole range, up to `limit`, at once. The transaction commits only if that is unchanged. */
   scan(range: IndexRange<V>, options?: TxScanOptions): Listing<Entry<T>>;
 }
 
@@ -124,8 +124,9 @@ export interface TxUniqueIndex<T, V> extends TxIndex<T, V> {
 }
 
 /**
- * A collection inside a transaction. Writes take effect in the order of their calls, and each is checked at
- * once. One that throws has changed nothing, so the transaction may continue.
+ * A collection inside a transaction. The writes of one record take effect in the order of their calls, and
+ * concurrent ones of different records in any order. Each is checked at once. One that throws has changed
+ * nothing, so the transaction may continue.
  */
 export interface TxCollection<T, I = Indexes<T>> extends Pick<TxKeys<T>, "get" | "getMany" | "scan"> {
   put(key: string, value: T): Promise<void>;

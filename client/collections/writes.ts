@@ -1,8 +1,8 @@
 /** Changes a record and its index entries inside a transaction (R91). @module */
-import type { Tx } from "../transactions/types.ts";
+import type { Tx, TxKeys } from "../transactions/types.ts";
 import { TxRoot } from "../transactions/view.ts";
 import { toBytes } from "../values/bytes.ts";
-import { bytes, contentTypeOf, encodeValue } from "../values/codec.ts";
+import { anyValue, bytes, contentTypeOf, encodeValue } from "../values/codec.ts";
 import {
   checkDeclared,
   type Declared,
@@ -14,6 +14,7 @@ import {
   txViewsOf,
   viewsOf,
 } from "./layout.ts";
+import type { Updater } from "./types.ts";
 
 /** The index entries that a record must have, each with the name of its index. */
 export type Wanted = ReadonlyMap<string, string>;
@@ -91,27 +92,58 @@ export async function setEntries<T>(
       if (wanted.has(entry)) entries.put(entry, key);
       else if (holders[i]?.value === key) entries.delete(entry);
     }
-    if (list.length > 0) lists.put(key, list);
-    else lists.delete(key);
+    setList(lists, key, list);
   });
 }
 
-export async function putRecord<T>(own: Declared<T>, tx: Tx, key: string, value: T): Promise<void> {
+export function setList(lists: TxKeys<readonly string[]>, key: string, list: readonly string[]): void {
+  if (list.length > 0) lists.put(key, list);
+  else lists.delete(key);
+}
+
+/**
+ * Encodes a record at once, so that the caller's later changes of `value` do not count.
+ * @returns the write, for any number of runs
+ */
+export async function preparePut<T>(
+  own: Declared<T>,
+  key: string,
+  value: T,
+): Promise<(tx: Tx) => Promise<void>> {
   const { codec } = own;
   const contentType = contentTypeOf(codec, value);
-  const encoded = await encodeValue(codec, value, own.caller.seams.warn);
+  // Without a copy, reused bytes would change the record but not its entries.
+  const encoded = (await encodeValue(codec, value, own.caller.seams.warn)).slice();
   // A schema may transform the value, and `by` must see what every later read sees.
   const record = await codec.decode(toBytes(encoded), contentType);
-  // The list shares a round trip with the definition.
-  void txViewsOf(own, tx).lists.get(key);
-  await setEntries(own, tx, key, await wantedEntries(own, tx, key, record));
-  txViewsOf({ ...own, codec: { ...codec, contentType, encode: () => encoded } }, tx).records.put(key, value);
+  return async (tx) => {
+    const { lists, records } = txViewsOf(own, tx);
+    // The list shares a round trip with the definition.
+    void lists.get(key);
+    await setEntries(own, tx, key, await wantedEntries(own, tx, key, record));
+    records.at("", { ...anyValue, contentType }).put(key, encoded);
+  };
+}
+
+export async function updateRecord<T>(
+  own: Declared<T>,
+  tx: Tx,
+  key: string,
+  change: Updater<T>,
+): Promise<T | null> {
+  const { records, lists, root } = txViewsOf(own, tx);
+  const [old] = await Promise.all([records.get(key), lists.get(key), root.get(definitionKey)]);
+  const record = await change(old?.value ?? null);
+  await (record === null ? deleteRecord(own, tx, key) : (await preparePut(own, key, record))(tx));
+  return record;
 }
 
 /** The record's list names all its entries, so a delete needs no definition. */
 export async function deleteRecord<T>(own: Declared<T>, tx: Tx, key: string): Promise<{ deleted: boolean }> {
-  const records = txViewsOf(own, tx).records.at("", bytes);
-  const [old] = await Promise.all([records.get(key), setEntries(own, tx, key, new Map())]);
+  const { lists, records } = txViewsOf(own, tx);
+  // A read may fail, so none is pending once the entries change.
+  const [old] = await Promise.all([records.at("", bytes).get(key), lists.get(key)]);
+  await setEntries(own, tx, key, new Map());
   if (old) records.delete(key);
   return { deleted: old !== null };
 }

@@ -57,6 +57,11 @@ export class TxBuffer {
   readonly caller: Caller;
   /** By the lease's id, or the lock's key and fence. */
   readonly guards: Map<string, Guard> = new Map();
+  /**
+   * The ids of keys that unrelated transactions all read, and that hardly ever change. They are validated
+   * like any other, but a queue, reservation or claim on them would make those transactions take turns.
+   */
+  readonly shared: Set<string> = new Set();
   readonly #space: Space;
   /** Settles after the writes that the callback need not await, but that depend on a read. */
   declare deferred: Promise<unknown> | undefined;
@@ -242,7 +247,9 @@ export class TxBuffer {
   scope(): Scope {
     const [read, written] = [this.#states("read"), this.#states("written")];
     const used = read.length > 0 ? read : written;
-    const lowest = [...used].sort((a, b) => (idOf(a) < idOf(b) ? -1 : 1))[0];
+    const lowest = used
+      .filter((one) => !this.shared.has(idOf(one)))
+      .sort((a, b) => (idOf(a) < idOf(b) ? -1 : 1))[0];
     const keys = new Map<string, Located>();
     for (const one of [this.#firstRead ?? written[0], lowest])
       if (one) keys.set(idOf(one), { keyspace: one.keyspace, key: textOf(one.key) });

@@ -133,7 +133,14 @@ class TxCall<R> {
         if (verdict !== false) throw verdict;
       }
       this.#reservation.release();
-      const keys = updated.length > 0 && conflicts < conflictsBeforeReadQueues ? updated : read;
+      if (updated.some((key) => buffer.shared.has(key))) {
+        // The first commit creates the key for all, so the others can then run together.
+        this.#leave();
+        await this.#backOff(conflicts + 1);
+        continue;
+      }
+      const wanted = updated.length > 0 && conflicts < conflictsBeforeReadQueues ? updated : read;
+      const keys = wanted.filter((key) => !buffer.shared.has(key));
       if (isQueued) await this.#queueFor(keys);
       if (conflicts > 1) await this.#backOff(conflicts);
       // The local queue is enough while only this client updates the keys.

@@ -1,8 +1,9 @@
 /** `kv.collection` against a real cluster. */
 import { afterAll, beforeAll, beforeEach, describe, expect, expectTypeOf, it } from "vitest";
 import * as z from "zod";
-import { type Entry, json, type Kvorum, type Tx, tuple, type Value } from "#client";
+import { bytes, type Entry, json, Kvorum, type Tx, tuple, type Value } from "#client";
 import { startTestCluster, type TestCluster } from "./mod.ts";
+import type { Cluster } from "./test-cluster.ts";
 
 const User = z.object({ email: z.string().optional(), age: z.number(), city: z.string().optional() });
 type User = z.infer<typeof User>;
@@ -39,6 +40,16 @@ const keysOf = async (scan: { toArray(): Promise<{ key: string }[]> }): Promise<
   (await scan.toArray()).map(({ key }) => key).join();
 const stored = async (): Promise<[string, Value][]> =>
   (await kv.scan({}).toArray()).map(({ key, value }) => [key, value]);
+
+/** A client whose requests pass `see` first, which may throw. */
+function observed(see: (url: string, body: string) => void): Kvorum {
+  const fetch: TestCluster["fetch"] = (url, init) => {
+    see(decodeURIComponent(`${url}`), `${init?.body}`);
+    return cluster.fetch(url, init);
+  };
+  const urls = cluster.nodes.map(({ url }) => url);
+  return new Kvorum({ ...(cluster as Cluster).clientSeams(), urls, fetch, batching: false, retry: false });
+}
 
 async function fill(): Promise<void> {
   await kv.transaction(async (tx) => {
@@ -148,6 +159,17 @@ describe("reads", () => {
     expect(() => users.index("age").scan({ start: 18 }, { cursor: tuple(1) })).toThrow("cursor");
   });
 
+  it("sort text by code point, whatever its characters and length", async () => {
+    const longest = "z".repeat(4_096 - "users!index/semail!nbff!/s!!".length);
+    const sorted = ["\0", "!", "a", "a\0", longest, "{a}", "{a}b", "{b}", "}", "\uffff", "😀"];
+    await Promise.all(sorted.map((email, age) => users.put(`{${age}}`, { email, age })));
+    const emails = async (range: object, options?: object) =>
+      (await users.index("email").scan(range, options).toArray()).map(({ value }) => value.email);
+    expect(await emails({})).toEqual(sorted);
+    expect(await emails({ start: "{a}", end: "{b}" }, { reverse: true })).toEqual(["{a}b", "{a}"]);
+    expect(await emails({}, { cursor: `${tuple(longest)}!`, limit: 1 })).toEqual(["{a}"]);
+  });
+
   it("a scan of a snapshot shows the index as it was", async () => {
     await fill();
     await using snapshot = await kv.snapshot();
@@ -254,6 +276,51 @@ describe("R91: writes", () => {
     expect(runs).toBe(16);
   });
 
+  it("a delete whose read of the record fails has changed nothing", async () => {
+    await fill();
+    const before = await stored();
+    const client = observed((url) => {
+      if (url.includes("records/")) throw new TypeError("fetch failed");
+    });
+    await client.transaction(async (tx) => {
+      await expect(usersOf(client).in(tx).delete("ada")).rejects.toThrow("fetch failed");
+      await cluster.advance(100);
+    });
+    expect(await stored()).toEqual(before);
+  });
+
+  it("a change of the argument after the call reaches neither the record nor its entries", async () => {
+    const user = { age: 0 };
+    await Promise.all(["a", "b"].map((key) => users.put(key, Object.assign(user, { age: user.age + 1 }))));
+    expect((await users.getMany(["a", "b"])).map((entry) => entry?.value.age)).toEqual([1, 2]);
+    const blobs = kv.collection("blobs", { codec: bytes, indexes: { first: { by: (blob) => blob[0] } } });
+    await kv.transaction(async (tx) => {
+      const blob = Uint8Array.of(1);
+      await blobs.in(tx).put("a", blob);
+      blob.fill(2);
+    });
+    expect(await keysOf(blobs.index("first").scan({ key: 1 }))).toBe("a");
+  });
+
+  it("no writer queues for the definition, or claims its idempotency key there", async () => {
+    const requests: string[] = [];
+    const client = observed((url, body) => requests.push(`${url} ${body}`));
+    const own = usersOf(client);
+    // All of these find no definition, and all but one run again.
+    await Promise.all([1, 2, 3].map((age) => client.transaction((tx) => own.in(tx).put(`u${age}`, { age }))));
+    await own.put("u4", { age: 4 }, { idempotencyKey: "once" });
+    // A write that changes no entry has no key of its own to queue for.
+    let runs = 0;
+    await client.transaction(async (tx) => {
+      await own.in(tx).put("u4", { age: 4 });
+      if (++runs === 1) await usersOf(rival).dropIndex("place");
+    });
+    const turns = requests.filter((request) => /reservations|increment/.test(request));
+    expect(turns.length).toBeGreaterThan(0);
+    expect(turns.filter((request) => request.includes("!definition"))).toEqual([]);
+    expect(await own.index("age").count({})).toBe(4);
+  });
+
   it.each<[string, () => never | string | number]>([
     [
       "no age",
@@ -340,6 +407,30 @@ describe("R91: changing the indexes", () => {
     await expect(changed.put("b", { age: 1 })).rejects.toMatchObject(conflict("age"));
     await expect(changed.index("age").get(1)).rejects.toMatchObject(conflict("age"));
     await expect(changed.buildIndex("age")).rejects.toMatchObject(conflict("age"));
+  });
+
+  it("a build by a process that lacks a stored index locks no writer out", async () => {
+    await withEmail().put("a", { age: 1 });
+    const other = kv.collection("users", { codec, indexes: { age } });
+    await expect(other.buildIndex("age")).rejects.toMatchObject(conflict("email"));
+    await withEmail().put("b", { age: 2 });
+  });
+
+  it("a write after an interrupted repair has its entries", async () => {
+    await withEmail().put("a", { email: "x", age: 1 });
+    await withEmail().put("b", { email: "y", age: 1 });
+    await kv.put("users!records/a", { email: "y", age: 1 });
+    await expect(withEmail().checkIndexes({ repair: true })).rejects.toMatchObject({ code: "duplicate" });
+    await withEmail().put("a", { email: "x", age: 1 });
+    await expect(withEmail().put("c", { email: "x", age: 1 })).rejects.toMatchObject({ code: "duplicate" });
+  });
+
+  it("a check finds a list without a record, which would keep a later write from its entries", async () => {
+    await withEmail().put("a", { email: "x", age: 1 });
+    for (const prefix of ["users!index/", "users!records/"]) await kv.deleteRange({ prefix });
+    expect(await withEmail().checkIndexes({ repair: true })).toEqual(["a"]);
+    await withEmail().put("a", { email: "x", age: 1 });
+    expect((await withEmail().index("email").get("x"))?.key).toBe("a");
   });
 
   it("a unique build stops at a duplicate, stays unreadable, and continues where it stopped", async () => {

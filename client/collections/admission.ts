@@ -1,0 +1,61 @@
+/**
+ * Backpressure for the writes of collections. Each takes several requests, so thousands that start together
+ * would advance together, and all reach their timeout before their commit.
+ * @module
+ */
+import { KvorumError, timeoutError } from "../base/errors.ts";
+import { timedOut, within } from "../base/within.ts";
+import type { Caller } from "../calls/caller.ts";
+import type { Tx, TxOptions } from "../transactions/types.ts";
+import type { Declared } from "./layout.ts";
+
+/** The writes in flight for one client. */
+const writesMax = 128;
+
+interface Admission {
+  /** The writes that are in flight or wait. */
+  started: number;
+  /** The writes that have succeeded or were duplicates, which shows that the cluster responds. */
+  decided: number;
+  readonly waiting: (() => void)[];
+}
+
+const admissions = new WeakMap<Caller, Admission>();
+
+/**
+ * Runs a write as a transaction, first come, first served. Its timeout starts with its turn.
+ * @throws KvorumError `timeout` if it waits for that long and no other write is decided; the signal's reason
+ */
+export async function admit<T, R>(
+  { kv, caller, name }: Declared<T>,
+  write: (tx: Tx) => Promise<R>,
+  options: TxOptions = {},
+): Promise<R> {
+  const own = admissions.get(caller) ?? { started: 0, decided: 0, waiting: [] };
+  admissions.set(caller, own);
+  const turn = ++own.started > writesMax && new Promise<void>((resolve) => own.waiting.push(resolve));
+  try {
+    while (turn !== false) {
+      const { decided } = own;
+      try {
+        await within(caller.seams, caller.timeoutMs(options), options.signal, () => turn);
+        break;
+      } catch (error) {
+        if (error !== timedOut) throw error;
+        if (own.decided === decided) throw timeoutError(`${name}: earlier writes are stalled`, "not_applied");
+      }
+    }
+    const result = await kv.transaction(write, options);
+    own.decided += 1;
+    return result;
+  } catch (error) {
+    if (KvorumError.is(error, "duplicate")) own.decided += 1;
+    throw error;
+  } finally {
+    // A write that has given up keeps its place, and passes the turn on.
+    void Promise.resolve(turn).then(() => {
+      own.started -= 1;
+      own.waiting.shift()?.();
+    });
+  }
+}
