@@ -58,7 +58,10 @@ class Balanced {
     b.kv = new Kvorum({ url, seams });
     const plain = new Kvorum({ url, seams, batching: false });
     const keys = Array.from({ length: 8 }, (_, i) => `k${i}`);
-    await Promise.all(keys.flatMap((key) => [plain.put(key, 1), plain.increment(key)]));
+    // Each of the three calls has its own pool of connections.
+    await Promise.all(
+      keys.flatMap((key) => [plain.put(key, 1), plain.increment(key), plain.admin.getCluster()]),
+    );
     return b;
   }
 

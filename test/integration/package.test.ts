@@ -278,6 +278,8 @@ describe("the package as it is packed", () => {
       "tokens",
       "audit",
       "top",
+      "count --prefix a",
+      "queues",
       "nats-config --cluster prod a.example b.example c.example",
     ];
     await Promise.all([
