@@ -6,7 +6,7 @@
 import { badParameter } from "../base/errors.ts";
 
 /** Reports an argument that is accepted although it is probably a mistake. */
-export type Warn = (message: string) => void;
+export type Warn = (message: string, isEvent?: boolean) => void;
 
 /**
  * @param name - the method and the argument, for messages
@@ -31,11 +31,15 @@ export const warnings: unique symbol = Symbol.for("kvorum.warn");
 const warningsMax = 100;
 const reported = new WeakMap<Warn, Set<string>>();
 
-/** Passes each message to `warn` once, however many clients share that function. */
+/**
+ * Passes each message to `warn` once, however many clients share that function. An event, such as a failed
+ * job, is always passed on, and does not count towards the limit.
+ */
 export function once(warn: Warn): Warn {
   const seen = reported.get(warn) ?? new Set();
   reported.set(warn, seen);
-  return (message) => {
+  return (message, isEvent) => {
+    if (isEvent) return warn(message);
     if (seen.has(message) || seen.size >= warningsMax) return;
     seen.add(message);
     warn(message);

@@ -25,6 +25,9 @@ export interface Seams {
   readonly onCallback?: (() => Cancel) | undefined;
   /** Returns that many random bytes as hexadecimal digits. */
   readonly hex: (bytes: number) => string;
-  /** Receives each warning once. Default: `process.emitWarning`, or else `console.warn`. */
-  readonly warn?: ((message: string) => void) | undefined;
+  /**
+   * Receives each warning once, but an event each time. Default: `process.emitWarning`, or else
+   * `console.warn`.
+   */
+  readonly warn?: ((message: string, isEvent?: boolean) => void) | undefined;
 }

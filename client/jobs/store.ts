@@ -1,6 +1,9 @@
+import { ignore } from "../arguments/check.ts";
 import { msOf } from "../arguments/duration.ts";
 import { badParameter } from "../base/errors.ts";
 import type { Call, Value } from "../base/types.ts";
+import { atMost } from "../base/within.ts";
+import { Deadline } from "../callbacks/deadline.ts";
 import type { Caller } from "../calls/caller.ts";
 import type { Space } from "../calls/space.ts";
 import { op, when } from "../operations/operations.ts";
@@ -24,6 +27,8 @@ interface Shared {
   lastMicros: number;
   /** By keyspace and key: until when the record of a number of partitions counts as stored. */
   readonly announcedUntilMs: Map<string, number>;
+  /** By the same: the request that is storing that record. It never rejects. */
+  readonly announcing: Map<string, Promise<unknown>>;
 }
 const sharedByCaller = new WeakMap<Caller, Shared>();
 
@@ -48,6 +53,7 @@ export function encoded(value: string | Uint8Array, contentType: string): Codec<
 /** Where a queue is stored, and how jobs enter it. `kv.queue` and `tx.queue` share this. */
 export class QueueStore<T> {
   declare readonly space: Space;
+  declare readonly name: string;
   declare readonly codec: Codec<T>;
   declare readonly partitions: number;
   /** The start of all keys of a partition. */
@@ -61,10 +67,15 @@ export class QueueStore<T> {
     { partitions = 1, prefix = "" }: QueueOptions = {},
   ) {
     this.space = space;
+    this.name = name;
     this.codec = codec;
     this.partitions = partitions;
     this.prefixOf = (partition) => partitionPrefix(prefix, name, partition);
-    this.#shared = sharedByCaller.get(space.caller) ?? { lastMicros: 0, announcedUntilMs: new Map() };
+    this.#shared = sharedByCaller.get(space.caller) ?? {
+      lastMicros: 0,
+      announcedUntilMs: new Map(),
+      announcing: new Map(),
+    };
     sharedByCaller.set(space.caller, this.#shared);
   }
 
@@ -89,15 +100,27 @@ export class QueueStore<T> {
    * Records this process's number of partitions, so that every worker serves them. The response also tells a
    * new client the servers' time.
    */
-  async announce(call?: Call): Promise<void> {
+  async announce(call: Call = {}): Promise<void> {
     const { space } = this;
-    const { announcedUntilMs } = this.#shared;
+    const { seams } = space.caller;
+    const { announcedUntilMs, announcing } = this.#shared;
     const key = `${this.prefixOf(0)}partitions/${this.partitions}`;
-    const nowMs = space.caller.seams.nowMs();
-    if (nowMs < (announcedUntilMs.get(space.path + key) ?? nowMs)) return;
+    const id = space.path + key;
+    const nowMs = seams.nowMs();
+    const isStored = (): boolean => nowMs < (announcedUntilMs.get(id) ?? nowMs);
+    if (isStored()) return;
+    // Concurrent calls wait for the first. Its failure may be due to its own options, so each then tries.
+    const deadline = new Deadline(space.caller, call);
+    const first = announcing.get(id);
+    if (first !== undefined) await atMost(seams, deadline.leftMs, call.signal, () => first);
+    if (isStored()) return;
+    const transaction = { if: [when.absent(key)], then: [op.put(key, "")] };
     // It is safe to repeat, and an idempotency key would depend on the clock that it is to correct.
-    await sendTransaction(space, { if: [when.absent(key)], then: [op.put(key, "")] }, false, call);
-    announcedUntilMs.set(space.path + key, nowMs + announcedMs);
+    const sent = sendTransaction(space, transaction, false, deadline.call())
+      .then(() => announcedUntilMs.set(id, nowMs + announcedMs))
+      .finally(() => announcing.delete(id));
+    announcing.set(id, sent.catch(ignore));
+    await sent;
   }
 
   /** @throws KvorumError `invalid_value`, or `bad_parameter` if the payload is too large */
@@ -120,7 +143,10 @@ export class QueueStore<T> {
     const prefix = this.prefixOf(Number.parseInt(name.nonce.slice(0, 4), 16) % this.partitions);
     const key = `${prefix}${delay ? "delayed" : "waiting"}/${formatName(name)}`;
     const writes: Addition["writes"] = [{ key, codec: payload }];
-    if (id) writes.push({ key: this.idKey(id), codec: anyValue, ttl: Math.ceil(delayMs + msOf(idTtl)) });
+    if (id) {
+      const codec = encoded(name.nonce, contentTypeOf(anyValue, ""));
+      writes.push({ key: this.idKey(id), codec, ttl: Math.ceil(delayMs + msOf(idTtl)) });
+    }
     return { id: idOf(name), writes };
   }
 }

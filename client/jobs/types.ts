@@ -19,7 +19,7 @@ export interface AddOptions {
   readonly attempts?: number | undefined;
   /**
    * 1 to 128 characters. A later job with the same id is dropped until `idTtl` after this one is due, whether
-   * or not this one has run by then.
+   * or not this one has run by then. `remove` frees the id.
    */
   readonly id?: string | undefined;
   /** Default: 24 hours. */

@@ -6,6 +6,8 @@ import type { Partition } from "./partition.ts";
 
 /** About the time that a claim takes. Idle workers spread their reactions over this much for each of them. */
 const spreadMs = 8;
+/** A longer wait reads the head again after this time, because a timer of over 24 days fires early. */
+const waitMsMax = 86_400_000;
 
 /** Tells a session when its partition may have a due job, without polling. */
 export class Alarm<T> {
@@ -45,7 +47,8 @@ export class Alarm<T> {
     if (delayMs <= 0) {
       this.isDue = true;
       slots.notify();
-    } else if (nowMs() + delayMs < this.#atMs) {
+    } else if (delayMs > waitMsMax) this.ringIn(waitMsMax);
+    else if (nowMs() + delayMs < this.#atMs) {
       this.#cancel();
       this.#atMs = nowMs() + delayMs;
       this.#cancel = after(delayMs, () => {

@@ -1,5 +1,5 @@
 import * as a from "../arguments/arguments.ts";
-import { checker, ignore, optional } from "../arguments/check.ts";
+import { checker, ignore, kindOf, optional } from "../arguments/check.ts";
 import { onAbort } from "../base/abort.ts";
 import type { Call } from "../base/types.ts";
 import { callOptions } from "../jobs/arguments.ts";
@@ -33,7 +33,18 @@ export function failure<T>(
   );
   const next = formatName({ ...name, used, time: store.time(isRetried ? delayMs : 0) });
   const to = (isRetried ? "delayed/" : failedPrefix(idOf(name))) + next;
-  return { ...job, to, error: String(error).slice(0, errorCharsMax) };
+  return { ...job, to, error: errorText(error) };
+}
+
+/** A handler can throw anything, and a text that cannot be stored would fail the moves of other jobs too. */
+function errorText(error: unknown): string {
+  try {
+    return String(error)
+      .slice(0, errorCharsMax)
+      .replace(/\p{Surrogate}/gu, "\ufffd");
+  } catch {
+    return kindOf(error);
+  }
 }
 
 /**
@@ -71,6 +82,7 @@ export async function runAttempt<T>(
   }
 
   const errors: unknown[] = [];
+  const completionErrors: unknown[] = [];
   try {
     job = {
       id: idOf(name),
@@ -84,7 +96,7 @@ export async function runAttempt<T>(
       },
       complete(...args) {
         const completion = complete(...args);
-        completions.push(completion.catch((error: unknown) => errors.push(error)));
+        completions.push(completion.catch((error: unknown) => completionErrors.push(error)));
         return completion;
       },
     };
@@ -96,9 +108,11 @@ export async function runAttempt<T>(
   await Promise.all(completions);
   forget();
   onReturn();
+  // At most one call can succeed, and the others then do not matter.
+  if (completionErrors.length === completions.length) errors.unshift(...completionErrors);
   if (errors.length === 0) return completions.length > 0 || holder.enqueue(stored);
-  worker.report(errors[0], job);
   const move = failure(worker, stored, errors[0], !job);
+  worker.report(errors[0], job, `job ${JSON.stringify(idOf(name))} threw ${JSON.stringify(move.error)}`);
   // A completion may have removed the job, or still may. This move then fails, and must fail no other.
   return completions.length > 0 ? holder.move([move]) : holder.enqueue(move);
 }

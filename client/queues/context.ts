@@ -12,7 +12,8 @@ export interface Worker<T> {
   readonly backoffMs: number;
   /** Aborted when the worker is to start no more jobs. */
   readonly stop: AbortSignal;
-  readonly report: (error: unknown, job?: Job<T>) => void;
+  /** Never throws. @param failure - describes the attempt that the error has ended, if any */
+  readonly report: (error: unknown, job?: Job<T>, failure?: string) => void;
   /** Makes the worker serve at least this many partitions. */
   readonly grow: (partitions: number) => void;
   /** Makes `work` wait for a task. If the task fails, the worker stops with its error. */

@@ -5,10 +5,14 @@ import { Deadline } from "../callbacks/deadline.ts";
 import { adding, call, callOptions, integerUpTo, options, shortText, span } from "../jobs/arguments.ts";
 import { errorKey, failedPrefix, formatName, idOf, parseName, partitionsIn } from "../jobs/layout.ts";
 import type { QueueStore } from "../jobs/store.ts";
-import type { AddOptions } from "../jobs/types.ts";
+import type { AddOptions, TxQueue } from "../jobs/types.ts";
 import { op, when } from "../operations/operations.ts";
 import { sendTransaction } from "../operations/transaction.ts";
 import { arrayOf } from "../reads/scan.ts";
+import { txQueue } from "../transactions/jobs.ts";
+import type { Tx } from "../transactions/types.ts";
+import { TxRoot } from "../transactions/view.ts";
+import { bytes } from "../values/codec.ts";
 import { entryOf } from "../values/entry.ts";
 import { Partition, type StoredJob } from "./partition.ts";
 import type { Added, FailedJob, Job, Queue, QueueClient, QueueCounts, WorkOptions } from "./types.ts";
@@ -58,6 +62,10 @@ export class JobQueue<T> implements Queue<T> {
     return { id, added: (await sendTransaction(store.space, transaction, true, deadline.call())).succeeded };
   }
 
+  in(tx: Tx): TxQueue<T> {
+    return txQueue(TxRoot.bufferOf(tx), tx.keyspace(this.#store.space.keyspace), this.#store);
+  }
+
   work(handler: (job: Job<T>) => unknown, given: WorkOptions<T> = {}): Promise<void> {
     return work(this.#client, this.#store, handler, given);
   }
@@ -86,15 +94,26 @@ export class JobQueue<T> implements Queue<T> {
   }
 
   retry(id: string, given?: Call): Promise<boolean> {
-    return this.#moveFailed(
-      id,
-      given,
-      ({ key }) => `waiting/${formatName({ ...parseName(key), time: this.#store.time(), used: 0 })}`,
-    );
+    return this.#changeFailed(id, given, (partition, job) => {
+      const to = `waiting/${formatName({ ...parseName(job.key), time: this.#store.time(), used: 0 })}`;
+      return partition.move([{ ...job, to }], given);
+    });
   }
 
   remove(id: string, given?: Call): Promise<boolean> {
-    return this.#moveFailed(id, given);
+    const idKey = this.#store.idKey(id);
+    return this.#changeFailed(id, given, ({ prefix }, { key }) =>
+      this.#client.transaction(async (tx) => {
+        const keys = tx.at(prefix, bytes);
+        const [job, owner] = await Promise.all([keys.get(key), tx.get(idKey)]);
+        if (!job) return false;
+        keys.delete(key);
+        keys.delete(errorKey(key));
+        // After its TTL, a later job may have taken the id.
+        if (owner?.value === parseName(key).nonce) tx.delete(idKey);
+        return true;
+      }, given),
+    );
   }
 
   async *#failed(given?: Call): AsyncGenerator<FailedJob<T>> {
@@ -117,12 +136,16 @@ export class JobQueue<T> implements Queue<T> {
   }
 
   /** An id can fail again after its `idTtl`, so several jobs may have it. */
-  async #moveFailed(id: string, given?: Call, keyOf?: (job: StoredJob) => string): Promise<boolean> {
-    let hasMoved = false;
+  async #changeFailed(
+    id: string,
+    given: Call | undefined,
+    change: (partition: Partition, job: StoredJob) => Promise<boolean>,
+  ): Promise<boolean> {
+    let hasChanged = false;
     for (const partition of await this.#partitions(given))
       for (const job of await partition.keys.scan({ prefix: failedPrefix(id) }, given).toArray())
-        if (await partition.move([{ ...job, to: keyOf?.(job) }], given)) hasMoved = true;
-    return hasMoved;
+        if (await change(partition, job)) hasChanged = true;
+    return hasChanged;
   }
 
   /** All partitions that any process has announced. */

@@ -1,5 +1,5 @@
 import type { Call, Duration, Keys, Listing, Lock, LockOptions, Value, Writable } from "../base/types.ts";
-import type { AddOptions } from "../jobs/types.ts";
+import type { AddOptions, TxQueue } from "../jobs/types.ts";
 import type { Tx, TxOptions } from "../transactions/types.ts";
 
 export interface Added {
@@ -41,7 +41,7 @@ export interface WorkOptions<T> {
   readonly backoff?: Duration | undefined;
   /**
    * Receives what a handler throws, with its job. Without a job, it receives an invalid payload's error, or
-   * one from which the worker recovers by itself; by default, those are warnings.
+   * one from which the worker recovers by itself. If it throws, `work` stops and rejects. Default: warnings.
    */
   readonly onError?: ((error: unknown, job?: Job<T>) => void) | undefined;
 }
@@ -72,6 +72,8 @@ export interface FailedJob<T> {
 export interface Queue<T> {
   /** Adds a job of at most 1 MiB. */
   add<V>(value: Writable<T, V>, options?: AddOptions & Call): Promise<Added>;
+  /** Returns this queue inside a transaction, whose commit adds the jobs. */
+  in(tx: Tx): TxQueue<T>;
   /**
    * Runs `handler` for each job. A job is completed when the handler returns, and is retried if it throws.
    * The worker outlasts outages of the cluster. It resolves after `signal` has aborted and the running jobs
@@ -88,7 +90,7 @@ export interface Queue<T> {
   failed(options?: Call): Listing<FailedJob<T>>;
   /** Puts a failed job at the end of the queue, with all its attempts. @returns false if none has this id */
   retry(id: string, options?: Call): Promise<boolean>;
-  /** Deletes a failed job. @returns false if none has this id */
+  /** Deletes a failed job, and frees its id. @returns false if none has this id */
   remove(id: string, options?: Call): Promise<boolean>;
 }
 

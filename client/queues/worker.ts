@@ -40,7 +40,15 @@ export async function work<T>(
     stop,
     ttlMs: renewableMs(ttl, "worker"),
     backoffMs: msOf(backoff),
-    report: onError ?? ((error, job) => job ?? caller.seams.warn?.(`work: ${error}`)),
+    report(error, job, failure) {
+      try {
+        if (onError) return onError(error, job);
+        const message = failure ?? `a worker continues after this error: ${causeOf(error)}`;
+        caller.seams.warn?.(`queue ${JSON.stringify(store.name)}: ${message}`, !!failure);
+      } catch (thrown) {
+        worker.track(Promise.reject(thrown));
+      }
+    },
     grow(partitions) {
       while (served < partitions) worker.track(serve(worker, served++));
     },
@@ -64,6 +72,11 @@ export async function work<T>(
   await slots.until(() => tasks === 0);
   forget();
   if (errors.length > 0) throw errors[0];
+}
+
+/** The message of a failed request names random keys, so its warning would be new each time. */
+function causeOf(error: unknown): unknown {
+  return KvorumError.is(error) && error.status > 0 && error.code !== "conflict" ? error.code : error;
 }
 
 /** Runs sessions in one partition until the worker stops. */

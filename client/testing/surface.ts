@@ -128,6 +128,7 @@ const queueMethods = {
     handler: callback,
     options: { concurrency: integer, signal: call.signal, ttl, backoff: ttl, onError: call.trace },
   },
+  in: {},
   counts: { options: call },
   failed: { options: call },
   retry: { id: prefix, options: call },

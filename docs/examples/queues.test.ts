@@ -22,7 +22,7 @@ it("the examples of the guide to queues work", async () => {
 
   await kv.transaction((tx) => {
     tx.put("users/bob", { name: "Bob" });
-    tx.queue("mails", json(Mail)).add({ to: "bob@example.com" });
+    mails.in(tx).add({ to: "bob@example.com" });
   });
 
   await mails.add({ to: "nobody" }, { attempts: 1 });

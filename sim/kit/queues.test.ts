@@ -43,7 +43,7 @@ async function take<T>(
       if (values.push(job.value) === count) stop.abort();
       return handler(job);
     },
-    { backoff: 20, ...options, signal: stop.signal },
+    { backoff: 20, onError() {}, ...options, signal: stop.signal },
   );
   await Promise.all([working, until(() => stop.signal.aborted)]);
   return values;
@@ -157,7 +157,7 @@ describe("failures", () => {
     await kv.put("queues/{invalid/0}/waiting/x", 7);
     const worker = spawn();
     const queue = worker.kv.queue("invalid", json(z.number()));
-    expect(await take(queue, 1)).toEqual([7]);
+    expect(await take(queue, 1, undefined, { onError: undefined })).toEqual([7]);
     const error = expect.stringContaining("not valid JSON");
     expect(await queue.failed().toArray()).toMatchObject([{ value: undefined, attempts: 1, error }]);
     expect(worker.warnings).toEqual([error]);
@@ -325,7 +325,10 @@ describe("workers", () => {
       for (let i = 100; i < 400; i++)
         tx.queue(long, bytes, { prefix: long }).add(Uint8Array.of(1), { attempts: 1, id: i + long.slice(3) });
     });
-    await take(queue, 305, () => Promise.reject(new Error("\0".repeat(5_000))), { concurrency: 400 });
+    await take(queue, 305, () => Promise.reject(new Error("\0".repeat(5_000))), {
+      concurrency: 400,
+      onError() {},
+    });
     expect(await queue.counts()).toEqual({ ...empty, failed: 305 });
     expect(await queue.retry(100 + long.slice(3))).toBe(true);
     expect((await queue.failed().toArray()).length).toBe(304);
@@ -401,7 +404,7 @@ it("the stored keys and values are those of docs/guides/queues.md", async () => 
       [
         key.replace(/\/\d{16}\/[\da-f]{16}\//, "/TIME/NONCE/").replace(/[\da-f]{16}/, "WORKER"),
         contentType,
-        JSON.stringify(Buffer.from(value).toString()),
+        JSON.stringify(Buffer.from(value).toString()).replace(/[\da-f]{16}/, "NONCE"),
         ...(expires ? ["expires"] : []),
       ].join(" "),
   );
@@ -410,7 +413,7 @@ it("the stored keys and values are those of docs/guides/queues.md", async () => 
     'queues/{a%2Fb/0}/delayed/TIME/NONCE/0/3/ application/octet-stream "\\u0007"',
     'queues/{a%2Fb/0}/errors/x%2Fy/TIME/NONCE/1/1/x/y text/plain; charset=utf-8 "Error: no"',
     'queues/{a%2Fb/0}/failed/x%2Fy/TIME/NONCE/1/1/x/y text/plain; charset=utf-8 "bad"',
-    'queues/{a%2Fb/0}/ids/x/y text/plain; charset=utf-8 "" expires',
+    'queues/{a%2Fb/0}/ids/x/y text/plain; charset=utf-8 "NONCE" expires',
     'queues/{a%2Fb/0}/partitions/1 text/plain; charset=utf-8 ""',
     'queues/{a%2Fb/0}/waiting/TIME/NONCE/0/10/ text/plain; charset=utf-8 "next"',
     'queues/{a%2Fb/0}/workers/WORKER text/plain; charset=utf-8 "" expires',
