@@ -12,7 +12,6 @@ import { arrayOf } from "../reads/scan.ts";
 import { txQueue } from "../transactions/jobs.ts";
 import type { Tx } from "../transactions/types.ts";
 import { TxRoot } from "../transactions/view.ts";
-import { bytes } from "../values/codec.ts";
 import { entryOf } from "../values/entry.ts";
 import { Partition, type StoredJob } from "./partition.ts";
 import type { Added, FailedJob, Job, Queue, QueueClient, QueueCounts, WorkOptions } from "./types.ts";
@@ -102,18 +101,17 @@ export class JobQueue<T> implements Queue<T> {
 
   remove(id: string, given?: Call): Promise<boolean> {
     const idKey = this.#store.idKey(id);
-    return this.#changeFailed(id, given, ({ prefix }, { key }) =>
-      this.#client.transaction(async (tx) => {
-        const keys = tx.at(prefix, bytes);
-        const [job, owner] = await Promise.all([keys.get(key), tx.get(idKey)]);
-        if (!job) return false;
-        keys.delete(key);
-        keys.delete(errorKey(key));
-        // After its TTL, a later job may have taken the id.
-        if (owner?.value === parseName(key).nonce) tx.delete(idKey);
-        return true;
-      }, given),
-    );
+    return this.#changeFailed(id, given, async (partition, job) => {
+      const owner = await this.#client.get(idKey, given);
+      // After its TTL, a later job may have taken the id.
+      if (owner?.value === parseName(job.key).nonce) {
+        const [key, error] = [partition.prefix + job.key, partition.prefix + errorKey(job.key)];
+        const then = [key, error, idKey].map((one) => op.delete(one));
+        const transaction = { if: [when.exists(key), when.revision(idKey, owner.revision)], then };
+        if ((await sendTransaction(this.#store.space, transaction, true, given)).succeeded) return true;
+      }
+      return partition.move([job], given);
+    });
   }
 
   async *#failed(given?: Call): AsyncGenerator<FailedJob<T>> {
