@@ -8,6 +8,8 @@ import { type Request, RequestError } from "./request.ts";
 
 /** Only `Api` knows the addresses. The client needs one to build its URLs, and never connects to it. */
 const origin = "http://cluster.invalid";
+/** The headers from which the client takes the servers' time and the facts of an entry. */
+const clientHeaders = ["date", "etag", "content-type", "kvorum-expires", "kvorum-lease"];
 
 /**
  * Returns a client of `--keyspace` whose requests go through `openApi`, so that TLS, retries, `--timeout` and
@@ -21,13 +23,19 @@ export function openClient(context: Pick<Context, "values" | "io">): Kvorum {
     const request = { method, path, headers: rest, body: body ?? undefined, once: id !== undefined };
     try {
       const reply = await api.call(request as Request);
-      // The client follows the servers' clock by this header.
-      const date = reply.headers.get("date") ?? "";
-      return new Response(reply.body.slice(), { status: reply.status, headers: { date } });
+      const fields = clientHeaders.flatMap((name): [string, string][] => {
+        const value = reply.headers.get(name);
+        return value === null ? [] : [[name, value]];
+      });
+      return new Response(reply.body.slice(), { status: reply.status, headers: fields });
     } catch (error) {
-      // The client has fallbacks for the routes that an older server lacks.
-      if (!(error instanceof RequestError) || error.problem.code !== "no_such_route") throw error;
-      return Response.json(error.problem, { status: 404 });
+      const code = error instanceof RequestError ? error.problem.code : undefined;
+      // An absent key is a result for the client, which also has fallbacks for an older server's routes.
+      if (code !== "not_found" && code !== "no_such_route") throw error;
+      return Response.json((error as RequestError).problem, {
+        status: 404,
+        headers: { "kvorum-code": code },
+      });
     }
   };
   const options = { url: origin, fetch, retry: false, batching: false, timeout: "1d" } as const;

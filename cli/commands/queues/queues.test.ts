@@ -174,3 +174,10 @@ it("says how many jobs were changed before a failure", async () => {
   expect([code, err]).toEqual([6, expect.stringMatching(/keyspace_full.*retried 1 job before the failure/s)]);
   expect(await countsOf("partial")).toMatchObject({ waiting: 1, failed: 1 });
 });
+
+it("rm frees a job's id, and removes a job whose id is not stored", async () => {
+  await fail("freed", ["a", "b"]);
+  await cluster.settled(kv.delete("queues/{freed/0}/ids/b"));
+  expect((await queues("rm freed a b --json")).out).toBe('{"removed":2,"missing":[]}\n');
+  expect(await cluster.settled(kv.queue("freed").add(1, { id: "a" }))).toMatchObject({ added: true });
+});
