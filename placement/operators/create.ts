@@ -71,7 +71,7 @@ export const leave: Step = { kind: "conf", changes: [], joint: false, added: [] 
 
 /**
  * Returns the steps that make the nodes of `target` the only voters. New replicas catch up as learners, and
- * then one joint change swaps the voters, so the group never has an even size (R10).
+ * then a joint change swaps the voters, so the group never has an even size (R10).
  */
 export function stepsTo(group: GroupModel, target: ReadonlySet<NodeId>): Step[] {
   const { replicas } = group.descriptor;
@@ -85,23 +85,32 @@ export function stepsTo(group: GroupModel, target: ReadonlySet<NodeId>): Step[] 
     const added = { replicaId: -node, nodeId: node };
     return { kind: "conf", changes: [{ kind: "learner", id: -node }], joint: false, added: [added] };
   });
+  if (promoted.length + removed.length === 0) return [];
+  const wait: Step[] = promoted.length === 0 ? [] : [{ kind: "caughtUp", replicas: promoted.map(id) }];
+  const voters = replicas.filter(isVoter);
+  const incoming = promoted.map(id);
+  // A leader does not remove itself (R10). If no voter stays to succeed it, it leaves by a second change.
+  const isReplacedWhole = voters.length > 1 && voters.every((r) => removed.includes(r));
+  const last = isReplacedWhole
+    ? (voters.find((r) => r.nodeId === group.leader?.nodeId) ?? voters[0])
+    : undefined;
+  const others = removed.filter((r) => r !== last);
+  const swaps =
+    last === undefined
+      ? swapSteps(incoming, removed)
+      : [...swapSteps(incoming.slice(0, -1), others), ...swapSteps(incoming.slice(-1), [last])];
+  return [...learners, ...wait, ...swaps, ...goneSteps(removed)];
+}
+
+/** One joint change, after the leadership has left the replicas that it removes. */
+function swapSteps(promoted: readonly number[], removed: readonly ReplicaDescriptor[]): Step[] {
   const changes: MemberStep[] = [
-    ...promoted.map((node) => ({ kind: "voter" as const, id: id(node) })),
+    ...promoted.map((id) => ({ kind: "voter" as const, id })),
     ...removed.map((r) => ({ kind: "remove" as const, id: r.replicaId })),
   ];
-  if (changes.length === 0) return [];
-  const wait: Step[] = promoted.length === 0 ? [] : [{ kind: "caughtUp", replicas: promoted.map(id) }];
   const leaving = removed.filter(isVoter).map((r) => r.replicaId);
-  // A leader does not remove itself (R10).
   const handOver: Step[] = leaving.length === 0 ? [] : [{ kind: "handOver", from: leaving }];
-  return [
-    ...learners,
-    ...wait,
-    ...handOver,
-    { kind: "conf", changes, joint: true, added: [] },
-    leave,
-    ...goneSteps(removed),
-  ];
+  return [...handOver, { kind: "conf", changes, joint: true, added: [] }, leave];
 }
 
 export function goneSteps(removed: readonly ReplicaDescriptor[]): Step[] {
