@@ -58,6 +58,11 @@ interface Prefix {
 
 /** An optional step costs as much as this many operations of known outcome gain. */
 const optionalCost = 4;
+/**
+ * A state can be reached with exponentially many sets of doubtful operations, so the number of states alone
+ * does not bound the search. It also gives up after this many comparisons of such sets per allowed state.
+ */
+const comparisonsPerState = 500;
 const operationsShown = 8;
 
 class Search {
@@ -71,6 +76,7 @@ class Search {
   #lowestCost = 0;
   /** For each visited state, the sets of doubtful operations with which it was reached. */
   readonly #seen = new Map<string, bigint[]>();
+  #comparisons = 0;
   readonly #cellHashes = new Map<string, number>();
 
   constructor(operations: readonly StoreOperation[], clockErrorMs: number) {
@@ -96,7 +102,7 @@ class Search {
       cost: 0,
     };
     this.#push(longest);
-    while (this.#seen.size < statesMax) {
+    while (this.#seen.size < statesMax && this.#comparisons < comparisonsPerState * statesMax) {
       const prefix = this.#pop();
       if (prefix === undefined) return this.#failure(longest, false);
       if (prefix.done === this.#certain.length) return { ok: true };
@@ -177,6 +183,7 @@ class Search {
   #push(prefix: Prefix): void {
     const name = `${prefix.done} ${prefix.ahead.join()} ${prefix.hash}`;
     const visits = this.#seen.get(name) ?? [];
+    this.#comparisons += 1 + visits.length;
     // A visit that used a subset of these doubtful operations had every option that this one has.
     if (visits.some((doubts) => (doubts & prefix.doubts) === doubts)) return;
     visits.push(prefix.doubts);
