@@ -51,7 +51,7 @@ export async function report(kv: Kvorum, log: Log): Promise<void> {
   for await (const { id, error } of mails.failed()) log(`failed: ${id}: ${error}`);
 }
 
-/** Stands in for a mail server, which is busy at first for one address and rejects another. */
+/** Simulates a mail server, which is busy at first for one address and rejects another. */
 export async function pretendToSend({ value: { to }, attempt, signal }: Job<Mail>): Promise<void> {
   // The signal aborts if another worker may get the job.
   await sleep(100, undefined, { signal });

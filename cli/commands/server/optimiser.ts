@@ -7,7 +7,7 @@ const delayMs = 3_000;
 /**
  * Makes V8 optimise a function after a few hundred calls. By default it waits for thousands, so a server
  * with a hundred requests a second would run unoptimised code for many minutes (ADR 61). V8 reads the flags
- * whenever it counts anew.
+ * each time it resets the call counter of a function.
  */
 export function optimiseEarly(
   clock: Pick<Clock, "after">,
