@@ -145,7 +145,7 @@ export function mergeShards(context: AdminContext, parameters: Parameters, respo
   requireNoOperation(target);
   for (const shard of [source, target]) requireAllReplicas(shard);
   const reason = `operator request: merge shard ${source.id} into shard ${target.id}`;
-  const command = beginMerge(source, target, reason);
+  const command = beginMerge(model, source, target, reason);
   submit(context, { command, status: 202, body: {}, isOperation: true }, respond);
 }
 

@@ -1,6 +1,8 @@
 import { describe, expect, it } from "vitest";
 import type { Model } from "../model/model.ts";
+import { beginMerge } from "../operators/create.ts";
 import { balanceReplicas } from "../schedulers/balance-replicas.ts";
+import type { Command } from "../state/commands.ts";
 import { modelOf, type ShardSpec } from "../testing/model-fixture.ts";
 import { hostConflict } from "./jobs.ts";
 import { planKeyspace } from "./keyspaces.ts";
@@ -13,6 +15,17 @@ function onHosts(hosts: string, perCore: boolean, voters = [1], shards: readonly
     ...(perCore ? { "kvorum/core": `${id}` } : {}),
   });
   return modelOf(hosts.length, shards, { labels, voters });
+}
+
+/** The nodes of the voters after each joint change. The old replicas have the ids of `modelOf`. */
+function votersAfterSwaps(voters: readonly number[], command: Command | undefined): number[][] {
+  if (command?.name !== "operation.begin") throw new Error("no operation");
+  const nodes = new Set(voters);
+  return command.steps.flatMap((step) => {
+    if (step.kind !== "conf" || !step.joint) return [];
+    for (const { kind, id } of step.changes) nodes[kind === "voter" ? "add" : "delete"](Math.abs(id) % 10);
+    return [[...nodes].sort()];
+  });
 }
 
 const spec = { keyspace: "k", partition: "hash", shards: 8, slots: 64, replicas: 3 } as const;
@@ -49,6 +62,33 @@ describe("R60: one replica per host", () => {
     );
     expect(conflicts).toEqual([undefined, "n4 is on the same host as n1, which has a replica of shard 1"]);
     expect(balanceReplicas(model)).toEqual([]);
+  });
+});
+
+describe.each(["host", "zone"])("R60, R65: between two joint changes, no voters share a %s", (label) => {
+  const labels = (id: number) => ({ [label]: "abcabc"[id - 1] ?? "" });
+  const cases = [
+    { on: [1, 2, 3], between: [1, 5, 6] },
+    { on: [2, 1, 3], between: [2, 4, 6] },
+    { on: [3, 1, 2], between: [3, 4, 5] },
+  ];
+
+  it.each(cases)("in the merge of a shard on $on", ({ on, between }) => {
+    const shards = [
+      { id: 1, on },
+      { id: 2, on: [4, 5, 6] },
+    ];
+    const model = modelOf(6, shards, { labels });
+    const [source, target] = model.shards.values();
+    const command = source && target && beginMerge(model, source, target, "");
+    expect(votersAfterSwaps(on, command)).toEqual([between, [4, 5, 6]]);
+  });
+
+  it.each(cases)("in the move of placement's voters from the leaving nodes $on", ({ on, between }) => {
+    const model = modelOf(6, [], { labels, voters: on });
+    for (const id of on) Object.assign(model.state.nodes.get(id) ?? {}, { membership: "decommissioning" });
+    const [command] = checkPlacementVoters(model);
+    expect(votersAfterSwaps(on, command)).toEqual([between, [4, 5, 6]]);
   });
 });
 

@@ -10,7 +10,7 @@ import {
   type Model,
   nameOf,
 } from "../model/model.ts";
-import { goneSteps, leave, stepsTo } from "../operators/create.ts";
+import { goneSteps, leave, stepsToAnyNodes } from "../operators/create.ts";
 import {
   conflictsWith,
   type Located,
@@ -78,7 +78,7 @@ export const checkPlacementVoters: Checker = (model) => {
   const voters = placement.descriptor.replicas.filter(isVoter).map((r) => r.nodeId);
   const target = chooseVoters(model, placement, voters);
   if (target === undefined) return [];
-  const steps = stepsTo(placement, target);
+  const steps = stepsToAnyNodes(model, placement, target);
   if (steps.length === 0) return [];
   const names = [...target].map((node) => nameOf(model, node)).join(", ");
   const reason = `placement has ${plural(voters.length, "voter")} and should have ${target.size}: ${names}`;

@@ -41,7 +41,7 @@ export const checkMerges: Checker = (model) => {
       const [source, target] = bytesOf(first) < bytesOf(second) ? [first, second] : [second, first];
       const together = `${bytes} bytes and ${Math.round(rate)} requests/s combined`;
       const reason = `shards ${source.id} and ${target.id} of keyspace ${keyspace} are small: ${together}`;
-      return [beginMerge(source, target, reason)];
+      return [beginMerge(model, source, target, reason)];
     }
   }
   return [];

@@ -8,7 +8,9 @@ import {
   isVoter,
   type Model,
 } from "../model/model.ts";
+import { conflictsAmong, type Located, sharesHost } from "../planner/failure-domains.ts";
 import type { ReplicaMove } from "../planner/layout.ts";
+import { lowest } from "../planner/rank.ts";
 import type { Command } from "../state/commands.ts";
 import type { MemberStep, MoveInfo, OperationKind, Step } from "../state/records.ts";
 import { MoveLimiter } from "./move-limiter.ts";
@@ -69,11 +71,18 @@ export function beginTransfer(
 
 export const leave: Step = { kind: "conf", changes: [], joint: false, added: [] };
 
+/** A voter, and the node that replaces it by a second joint change. */
+interface LastSwap {
+  readonly voter: ReplicaDescriptor;
+  readonly successor: NodeId;
+}
+
 /**
  * Returns the steps that make the nodes of `target` the only voters. New replicas catch up as learners, and
- * then a joint change swaps the voters, so the group never has an even size (R10).
+ * then a joint change swaps the voters, so the group never has an even size (R10). For a `target` that may
+ * keep none of several voters, use `stepsToAnyNodes`.
  */
-export function stepsTo(group: GroupModel, target: ReadonlySet<NodeId>): Step[] {
+export function stepsTo(group: GroupModel, target: ReadonlySet<NodeId>, last?: LastSwap): Step[] {
   const { replicas } = group.descriptor;
   const held = new Map(replicas.map((r) => [r.nodeId, r]));
   const isNew = (node: NodeId): boolean => held.get(node) === undefined;
@@ -87,19 +96,31 @@ export function stepsTo(group: GroupModel, target: ReadonlySet<NodeId>): Step[] 
   });
   if (promoted.length + removed.length === 0) return [];
   const wait: Step[] = promoted.length === 0 ? [] : [{ kind: "caughtUp", replicas: promoted.map(id) }];
-  const voters = replicas.filter(isVoter);
-  const incoming = promoted.map(id);
-  // A leader does not remove itself (R10). If no voter stays to succeed it, it leaves by a second change.
-  const isReplacedWhole = voters.length > 1 && voters.every((r) => removed.includes(r));
-  const last = isReplacedWhole
-    ? (voters.find((r) => r.nodeId === group.leader?.nodeId) ?? voters[0])
-    : undefined;
-  const others = removed.filter((r) => r !== last);
-  const swaps =
-    last === undefined
-      ? swapSteps(incoming, removed)
-      : [...swapSteps(incoming.slice(0, -1), others), ...swapSteps(incoming.slice(-1), [last])];
-  return [...learners, ...wait, ...swaps, ...goneSteps(removed)];
+  const first = swapSteps(
+    promoted.filter((node) => node !== last?.successor).map(id),
+    removed.filter((r) => r !== last?.voter),
+  );
+  const second = last === undefined ? [] : swapSteps([id(last.successor)], [last.voter]);
+  return [...learners, ...wait, ...first, ...second, ...goneSteps(removed)];
+}
+
+/**
+ * Like `stepsTo`, but `target` may replace every voter. A leader does not remove itself (R10), so it then
+ * leaves by a second change. The operation can end between the two, so the leader's successor is the node
+ * that shares its host or zone (R60).
+ */
+export function stepsToAnyNodes(model: Model, group: GroupModel, target: ReadonlySet<NodeId>): Step[] {
+  const voters = group.descriptor.replicas.filter(isVoter);
+  const voter = voters.find((r) => r.nodeId === group.leader?.nodeId) ?? voters[0];
+  if (voter === undefined || voters.length === 1 || voters.some((r) => target.has(r.nodeId)))
+    return stepsTo(group, target);
+  const located = (id: NodeId): Located => model.nodes.get(id)?.row ?? { id, labels: {} };
+  const successor = lowest(target, (node) => {
+    const others = [...target].filter((other) => other !== node).map(located);
+    const leader = located(voter.nodeId);
+    return [Number(sharesHost(leader, others)), conflictsAmong([leader, ...others])];
+  });
+  return stepsTo(group, target, successor === undefined ? undefined : { voter, successor });
 }
 
 /** One joint change, after the leadership has left the replicas that it removes. */
@@ -126,10 +147,10 @@ function isVoterAt(replica: ReplicaDescriptor | undefined): boolean {
  * Builds the operation that merges `source` into `target`. It moves the source's replicas to the target's
  * nodes and then freezes the source.
  */
-export function beginMerge(source: GroupModel, target: GroupModel, reason: string): Command {
+export function beginMerge(model: Model, source: GroupModel, target: GroupModel, reason: string): Command {
   const nodes = new Set<NodeId>(target.descriptor.replicas.filter(isVoter).map((r) => r.nodeId));
   const held = new Map(source.descriptor.replicas.map((r) => [r.nodeId, r.replicaId]));
-  const moves = stepsTo(source, nodes);
+  const moves = stepsToAnyNodes(model, source, nodes);
   const arriving = [...nodes].find((node) => !held.has(node));
   const leaving = [...held.keys()].find((node) => !nodes.has(node));
   const move =

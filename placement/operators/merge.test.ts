@@ -239,7 +239,7 @@ describe("automatic merges", () => {
 
   it("first move the source's replicas to the target's nodes", () => {
     const model = row([{ on: [1, 2, 4] }, {}]);
-    const command = beginMerge(groupIn(model, 1), groupIn(model, 2), "t");
+    const command = beginMerge(model, groupIn(model, 1), groupIn(model, 2), "t");
     if (command.name !== "operation.begin") throw new Error("no operation");
     expect(command.steps.map(({ kind }) => kind)).toEqual([
       "turn",
