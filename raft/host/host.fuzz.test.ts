@@ -9,7 +9,7 @@ describe("hosts with many groups under random faults", () => {
   // A run depends only on its seed, so the cache saves time without making one test depend on another.
   const reports = new Map<number, FuzzReport>();
   function run(seed: number): FuzzReport {
-    const report = reports.get(seed) ?? new HostFuzz(seed).run(steps);
+    const report = reports.get(seed) ?? new HostFuzz(seed, seed % 3 === 0).run(steps);
     reports.set(seed, report);
     return report;
   }

@@ -7,6 +7,8 @@ import { HostHarness } from "./harness.ts";
 import { nodeOfReplica } from "./list-machine.ts";
 
 const nodeIds: readonly NodeId[] = [1, 2, 3, 4, 5];
+/** With these windows, a node with five groups behaves like one with thousands (R20). */
+const narrowWindows = { wakeWindow: 2, requestWindow: 1, readWindow: 1 };
 
 export interface FuzzReport {
   acked: number;
@@ -60,9 +62,11 @@ export class HostFuzz {
   readonly #groups: Tracked[] = [];
   #slow = true;
   #counter = 0;
-  #pendingReads = 0;
+  /** The node of each proposal or read whose callback has not run. */
+  readonly #pending = new Set<{ readonly node: NodeId }>();
 
-  constructor(seed: number) {
+  /** @param isCrowded - the nodes have more groups than their windows admit */
+  constructor(seed: number, isCrowded = false) {
     this.#random = seededRandom(`host/${seed}`);
     const slowest = [0, 3, 30][this.#random.below(3)] ?? 0;
     this.#harness = new HostHarness({
@@ -76,6 +80,7 @@ export class HostFuzz {
         sliceRows: 4,
         maxEntryBytes: 200,
         maxEntriesBytesPerMessage: 400,
+        ...(isCrowded ? narrowWindows : {}),
       },
       syncDelayMs: (random) => (this.#slow && slowest > 0 ? random.below(slowest * 1000) / 1000 : 0),
       tap: (_node, transport) => this.#durability.tap(transport),
@@ -83,7 +88,7 @@ export class HostFuzz {
         machine.onApplied = (index, chain) => this.#applied(group, index, chain);
       },
     });
-    const count = 2 + this.#random.below(4);
+    const count = (isCrowded ? 14 : 2) + this.#random.below(4);
     for (let group = 1; group <= count; group++) {
       this.#groups.push({
         group,
@@ -111,6 +116,7 @@ export class HostFuzz {
       this.#observe();
     }
     this.#heal();
+    this.#catchUpUnprompted();
     this.#converge();
     return this.report;
   }
@@ -143,14 +149,14 @@ export class HostFuzz {
     const leader = this.#harness.leaderOf(tracked.group);
     const node = this.#random.chance(0.9) ? leader : this.#anyHost();
     const host = node === undefined ? undefined : this.#harness.hosts.get(node);
-    if (host === undefined) return;
+    if (node === undefined || host === undefined) return;
     for (let left = this.#random.below(4); left >= 0; left--) {
       this.#counter += 1;
       const text = `c${this.#counter}-${"x".repeat(this.#random.below(90))}`;
-      let calls = 0;
+      const request = { node };
+      this.#pending.add(request);
       host.propose(tracked.group, Buffer.from(text), (outcome) => {
-        calls += 1;
-        invariant(calls === 1, "a proposal's callback ran twice");
+        invariant(this.#pending.delete(request), "a proposal's callback ran twice, or after a crash");
         if (outcome.kind === "applied") {
           tracked.acked.push({ text, index: outcome.index });
           this.report.acked += 1;
@@ -171,14 +177,12 @@ export class HostFuzz {
     const tracked = this.#group();
     const node = this.#anyHost();
     const host = node === undefined ? undefined : this.#harness.hosts.get(node);
-    if (host === undefined) return;
+    if (node === undefined || host === undefined) return;
     const floor = tracked.acked.reduce((max, { index }) => Math.max(max, index), 0);
-    let calls = 0;
-    this.#pendingReads += 1;
+    const request = { node };
+    this.#pending.add(request);
     host.read(tracked.group, { lease: this.#random.chance(0.5), timeoutMs: 1_000 }, (outcome) => {
-      calls += 1;
-      this.#pendingReads -= 1;
-      invariant(calls === 1, "a read's callback ran twice");
+      invariant(this.#pending.delete(request), "a read's callback ran twice, or after a crash");
       if (outcome.kind !== "ready") return;
       const applied = host.view(tracked.group)?.applied ?? 0;
       invariant(applied >= floor, `group ${tracked.group}: a read misses what was acknowledged (R18)`);
@@ -260,6 +264,7 @@ export class HostFuzz {
     if (this.#random.chance(0.2)) this.#harness.host(node).stop();
     this.report.snapshots += this.#harness.host(node).stats.snapshotsInstalled;
     this.#harness.crash(node, keep);
+    for (const request of this.#pending) if (request.node === node) this.#pending.delete(request);
     this.report.crashes += 1;
   }
 
@@ -337,6 +342,18 @@ export class HostFuzz {
     });
   }
 
+  /** A write would wake its group, and so hide a replica that stayed behind while it was quiesced (R20). */
+  #catchUpUnprompted(): void {
+    for (const { group, acked } of this.#groups) {
+      const hasAll = ({ applied }: GroupView): boolean => acked.every(({ index }) => index <= applied);
+      const isCaughtUp = (): boolean => {
+        const members = this.#members(group);
+        return members.length > 0 && members.every(hasAll);
+      };
+      this.#harness.until(`group ${group} caught up without a request (R20)`, isCaughtUp, 30_000);
+    }
+  }
+
   #converge(): void {
     const h = this.#harness;
     for (const { group } of this.#groups) {
@@ -364,7 +381,7 @@ export class HostFuzz {
       h.until(`group ${group} quiesced (R20)`, quiesced, 10_000);
     }
     for (const tracked of this.#groups) this.#checkGroup(tracked);
-    invariant(this.#pendingReads >= 0, "more read callbacks ran than reads");
+    invariant(this.#pending.size === 0, "a proposal or read has no outcome");
     for (const host of h.hosts.values()) this.report.snapshots += host.stats.snapshotsInstalled;
   }
 
