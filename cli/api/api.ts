@@ -56,28 +56,33 @@ export function openApi(
   /** A large batch can use up a rate for longer than the default timeout, so that wait is not part of it. */
   async function send<T>(request: Request, read: (response: NodeResponse) => Promise<T>): Promise<T> {
     const untilMs = Number.isFinite(endMs) ? endMs : io.nowMs() + rateWaitMsMax;
+    let attempts = 0;
+    const attempt = (): Request => (attempts++ === 0 ? request : { ...request, ...request.rebuild?.() });
     for (;;) {
       try {
-        return await sendWithinTimeout(request, read);
+        return await sendWithinTimeout(request, attempt, read);
       } catch (error) {
         if (!(error instanceof RequestError) || error.problem.code !== "rate_limited") throw error;
         const waitMs = error.problem.retry_after_ms ?? 1_000;
         if (io.nowMs() + waitMs >= untilMs) throw error;
-        if (!hasReportedRate) io.err(`waiting: ${error.problem.detail}\n`);
-        hasReportedRate = true;
+        if (!hasReportedRate && waitMs >= 1_000) io.err(`waiting: ${error.problem.detail}\n`);
+        hasReportedRate ||= waitMs >= 1_000;
         await io.sleep(waitMs);
       }
     }
   }
 
+  /** @param attempt - returns the request as the next attempt sends it */
   async function sendWithinTimeout<T>(
     request: Request,
+    attempt: () => Request,
     read: (response: NodeResponse) => Promise<T>,
   ): Promise<T> {
     const tls = await readTls();
     const policy = new RetryPolicy(request, bases);
     const timeoutMs = Number.isFinite(endMs) ? endMs - io.nowMs() : defaultTimeoutMs;
     if (timeoutMs < 1) throw policy.error;
+    const path = targetOf(request);
     const caller = new Caller({
       urls: bases,
       first: 0,
@@ -87,27 +92,19 @@ export function openApi(
       hedging: policy.isRepeatable,
       goesOn: (failure, base) => policy.goesOn(failure, base),
       seams: { ...defaultSeams, nowMs: io.nowMs, after },
-      fetch: (target, init) => nodeFetch(target, init, { ...tls, agent: false }, policy.onConnect),
+      fetch: (target, init) => {
+        const next = attempt();
+        const address = target.replace(path, () => targetOf(next));
+        const body = next.body ?? null;
+        return nodeFetch(address, { ...init, body }, { ...tls, agent: false }, policy.onConnect);
+      },
     });
     const { idempotencyKey, query: _, ...rest } = request;
-    return caller
-      .open({ ...rest, path: targetOf(request) }, { idempotencyKey }, read)
-      .catch((error: Error) => {
-        // A header that cannot be sent.
-        if (error instanceof TypeError) throw new CommandError(exitCodes.failed, error.message);
-        throw error.name === "KvorumError" ? policy.error : error;
-      });
-  }
-
-  async function* linesBefore(untilMs: number, { stream }: NodeResponse): AsyncIterable<readonly string[]> {
-    try {
-      for await (const lines of linesOf(chunksOf(stream, Math.min(silenceMsMax, untilMs - io.nowMs())))) {
-        yield lines;
-        if (io.nowMs() >= untilMs) throw new Error("--timeout expired");
-      }
-    } catch (error) {
-      throw new CommandError(exitCodes.unavailable, `the response was cut short: ${errorCode(error)}`);
-    }
+    return caller.open({ ...rest, path }, { idempotencyKey }, read).catch((error: Error) => {
+      // A header that cannot be sent.
+      if (error instanceof TypeError) throw new CommandError(exitCodes.failed, error.message);
+      throw error.name === "KvorumError" ? policy.error : error;
+    });
   }
 
   const call = (request: Request): Promise<Reply> => send(request, replyOf);
@@ -117,10 +114,25 @@ export function openApi(
     lines: (request, endless = false) => {
       const headers = { ...request.headers, accept: "application/x-ndjson" };
       return send({ ...request, headers }, (response) =>
-        Promise.resolve(linesBefore(endless ? Number.POSITIVE_INFINITY : endMs, response)),
+        Promise.resolve(linesBefore(io, endless ? Number.POSITIVE_INFINITY : endMs, response)),
       );
     },
   };
+}
+
+async function* linesBefore(
+  io: Context["io"],
+  untilMs: number,
+  { stream }: NodeResponse,
+): AsyncIterable<readonly string[]> {
+  try {
+    for await (const lines of linesOf(chunksOf(stream, Math.min(silenceMsMax, untilMs - io.nowMs())))) {
+      yield lines;
+      if (io.nowMs() >= untilMs) throw new Error("--timeout expired");
+    }
+  } catch (error) {
+    throw new CommandError(exitCodes.unavailable, `the response was cut short: ${errorCode(error)}`);
+  }
 }
 
 /** @throws Error if the server sends nothing for `silenceMs`; the consumer's time does not count */

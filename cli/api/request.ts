@@ -23,6 +23,8 @@ export interface Request extends Omit<ClientRequest, "query" | "accepts"> {
   readonly harmless?: boolean;
   /** Called for each attempt that may have been applied without a response, even if a later one succeeds. */
   readonly onUnknown?: () => void;
+  /** The query or body for a further attempt, if it depends on the time, as the rest of a TTL does. */
+  readonly rebuild?: () => Pick<Request, "query" | "body">;
 }
 
 /** The path with its query. Keys are bytes, so a parameter may be bytes too. */
@@ -89,6 +91,8 @@ export class RetryPolicy {
     // earlier attempts.
     const wasInDoubt = this.#error.exitCode === exitCodes.unknown;
     if (!wasInDoubt || status === 409 || status === 412) this.#error = error;
+    // `Api` waits for a rate outside the timeout, so that the next attempt has all of it.
+    if (!wasInDoubt && error.problem.code === "rate_limited") return false;
     if (error.exitCode === exitCodes.unavailable) {
       const at = this.#worthRetrying.indexOf(url);
       if (at >= 0) this.#worthRetrying.splice(at, 1);

@@ -45,6 +45,14 @@ it("R85: a command waits for its token's rate, unless --timeout is shorter", asy
   expect([code, err, fixture.requests.length]).toEqual([0, expect.stringContaining("waiting"), 3]);
 });
 
+it("R85: a wait for the token's rate does not shorten the timeout of the next attempt", async () => {
+  const facts = { retryable: true, retry_after_ms: 4_000, outcome: "not_applied" };
+  fixture.respond = () =>
+    fixture.requests.length === 1 ? problem(429, "rate_limited", facts) : { body: '{"revision":1}' };
+  expect((await fixture.kvorum(["put", "k", "v"])).code).toBe(0);
+  expect(fixture.requests[1]?.timeoutMs).toBeGreaterThan(1_000);
+});
+
 it("R85: a full keyspace is a failure that no retry helps", async () => {
   const facts = { retryable: false, outcome: "unknown", attempt_outcome: "not_applied" };
   fixture.respond = () => problem(507, "keyspace_full", facts);

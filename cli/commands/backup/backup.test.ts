@@ -1,5 +1,14 @@
 import { createHash } from "node:crypto";
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -250,6 +259,31 @@ describe("kvorum restore", () => {
     rmSync(join(folder, "backup.json"));
     expect(await fixture.kvorum(["restore", folder])).toMatchObject({ code: 1 });
     expect(fixture.requests).toEqual([]);
+  });
+
+  it("restores a resumed backup without the parts that its first run left of another keyspace", async () => {
+    fixture.respond = (request) =>
+      request.url.includes("users") ? problem(403, "forbidden") : serving(request);
+    expect((await fixture.kvorum(["backup", folder])).code).toBe(1);
+    fixture.respond = serving;
+    expect((await fixture.kvorum(["backup", folder, "--keyspace", "users"])).code).toBe(0);
+    expect(await fixture.kvorum(["backup", "verify", folder])).toMatchObject({
+      code: 0,
+      out: expect.stringContaining("intact: 0 keys of users,"),
+    });
+  });
+
+  it.each([
+    { how: "renamed", relink: false },
+    { how: "a link", relink: true },
+  ])("finds the parts of a keyspace whose directory is $how", async ({ relink }) => {
+    fixture.respond = serving;
+    await fixture.kvorum(["backup", folder]);
+    mkdirSync(join(folder, "disk"));
+    const moved = join(folder, relink ? "disk/parts" : "parts");
+    renameSync(join(folder, "default"), moved);
+    if (relink) symlinkSync(moved, join(folder, "default"));
+    expect((await fixture.kvorum(["backup", "verify", folder])).out).toContain("intact: 3 keys");
   });
 
   it("detects a keyspace that is missing from the directory", async () => {

@@ -114,6 +114,29 @@ describe("the counts of a restore are true (R81)", () => {
   });
 });
 
+describe("a key keeps the time at which it expires, although its write waits for the token's rate (R85)", () => {
+  afterEach(() => vi.useRealTimers());
+
+  it.each([
+    { write: "a batch", type: "text/plain" },
+    { write: "a single put", type: "text/plain; name=é" },
+  ])("in $write", async ({ type }) => {
+    vi.useFakeTimers({ toFake: ["Date"] });
+    const expires = new Date(Date.now() + 100_000).toJSON();
+    const facts = { retryable: true, retry_after_ms: 30_000, outcome: "not_applied" };
+    fixture.respond = (request) => {
+      if (!isWrite(request)) return store.respond(request);
+      if (writes().length === 3) return { body: '{"results":[{}]}' };
+      vi.setSystemTime(Date.now() + facts.retry_after_ms);
+      return problem(429, "rate_limited", facts);
+    };
+    const input = backupOf({ default: [{ key: "k", value: "v", content_type: type, expires }] });
+    expect((await restore(input)).out).toBe("restored 1 key\n");
+    const ttls = writes().map(({ url, body }) => /ttl\W+(\d+)ms/.exec(url + body)?.[1]);
+    expect(ttls).toEqual(["100000", "70000", "40000"]);
+  });
+});
+
 describe("without --overwrite", () => {
   const input = backupOf({ default: rowsOf({ missing: "1", older: "1", newer: "1", same: "1" }) });
   beforeEach(() => {

@@ -3,6 +3,7 @@ import { existsSync } from "node:fs";
 import { readdir, readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
 import { decodeLines, decodeText, type TextLine } from "#runtime";
+import { asDocument, documentsOf } from "../../api/documents.ts";
 import { stream } from "../../args/flags.ts";
 import type { Context } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
@@ -46,9 +47,10 @@ async function directorySection(context: Context, folder: string, survey: Survey
   const paths: string[] = [];
   let last: PartLine;
   try {
-    for (const entry of await readdir(folder, { withFileTypes: true }))
-      if (entry.isDirectory()) paths.push(...(await partsIn(join(folder, entry.name))));
-    last = new PartReader(complete).take({ number: 1, text: decodeText(complete, await readFile(complete)) });
+    const text = decodeText(complete, await readFile(complete));
+    last = new PartReader(complete).take({ number: 1, text });
+    for (const name of await foldersOf(folder, JSON.parse(text)))
+      paths.push(...(await partsIn(join(folder, name))));
   } catch (error) {
     if (!(error instanceof Error && "syscall" in error)) throw error;
     throw new CommandError(exitCodes.failed, `${folder} cannot be read: ${error.message}`);
@@ -66,6 +68,19 @@ async function directorySection(context: Context, folder: string, survey: Survey
   return survey.takeSection(async function* () {
     for (const path of needed) yield* read(path);
   });
+}
+
+/**
+ * The directories of the keyspaces that the last line lists. Any other may hold the parts that an unfinished
+ * run has left of a keyspace which the resumed one did not select. If one is missing, it may have been
+ * renamed, so all directories count.
+ */
+async function foldersOf(folder: string, lastLine: unknown): Promise<readonly string[]> {
+  const listed = documentsOf(asDocument(lastLine)["keyspaces"]).map(({ keyspace }) => keyspace);
+  const entries = await readdir(folder, { withFileTypes: true });
+  const found = entries.filter(({ name }) => listed.includes(name));
+  const isWhole = found.length > 0 && found.length === listed.length;
+  return (isWhole ? found : entries.filter((entry) => entry.isDirectory())).map(({ name }) => name);
 }
 
 async function* streamSections(

@@ -98,7 +98,7 @@ export class StoredRows {
   async #getOnce(keys: readonly JsonBytes[]): Promise<readonly Document[]> {
     const ops = keys.map((key) => ({ get: { key } }));
     try {
-      return await runBatch(this.#api, this.#base, ops);
+      return await runBatch(this.#api, this.#base, () => ops);
     } catch (error) {
       // The request is a POST, but it has no effect that could be in doubt.
       const isInDoubt = error instanceof CommandError && error.exitCode === exitCodes.unknown;

@@ -193,33 +193,37 @@ async function send(
   const [first] = rows;
   if (first?.value !== undefined && rows.length === 1 && weightOf(first) > batchBytesMax) {
     try {
-      await api.call({ ...singlePut(base, first), harmless: true, onUnknown });
+      const rebuild = (): Request => singlePut(base, first);
+      await api.call({ ...rebuild(), rebuild, harmless: true, onUnknown });
       return [undefined];
     } catch (error) {
       if (error instanceof RequestError && error.problem.code !== undefined) return [error.problem];
       throw error;
     }
   }
-  const results = await runBatch(api, base, rows.map(operationOf), onUnknown);
+  const results = await runBatch(api, base, () => rows.map(operationOf), onUnknown);
   return results.map(({ error }) => (error === undefined ? undefined : asDocument(error)));
 }
 
 /**
  * Sends operations that are harmless to repeat.
+ * @param opsOf - called for each attempt, so that a wait for the token's rate lengthens no key's life
  * @returns one result for each
  * @throws CommandError if the request failed
  */
 export async function runBatch(
   api: Api,
   base: string,
-  ops: readonly object[],
+  opsOf: () => readonly object[],
   onUnknown: () => void = () => {},
 ): Promise<readonly Document[]> {
+  const ops = opsOf();
   const { body } = await api.call({
     method: "POST",
     path: `${base}/batch`,
     headers: { "content-type": "application/json", "kvorum-bulk": "1" },
     body: Buffer.from(JSON.stringify({ ops })),
+    rebuild: () => ({ body: Buffer.from(JSON.stringify({ ops: opsOf() })) }),
     harmless: true,
     onUnknown,
   });
