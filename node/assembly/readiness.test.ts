@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { type AdminResult, TestCluster } from "../testing/cluster.ts";
 
 const spec = { shards: 4, replicas: 3, partition: "hash" } as const;
@@ -105,6 +105,29 @@ describe("R72: ready means joined and caught up", () => {
     expect(cluster.node("n1").notReadyReasons()).toEqual(["NATS is not connected"]);
     cluster.network.startServer();
     cluster.until("n1 is ready", () => cluster.node("n1").ready());
+  });
+
+  it("a node that was stalled or without NATS does not take the silence of its peers for their outage", () => {
+    const cluster = new TestCluster(["n1", "n2", "n3"], { ...spec, shards: 1 });
+    const { clock, network } = cluster;
+    cluster.stop("n3");
+    cluster.put("missed");
+    cluster.start("n3");
+    const node = cluster.node("n3");
+    const isBehind = (): boolean => node.notReadyReasons().join().includes("not caught up");
+    while (!isBehind() && !node.ready()) clock.advance(0.05);
+
+    network.stopServer();
+    clock.advance(3_000);
+    network.startServer();
+    while (!node.mesh.connected) clock.advance(1);
+    expect.soft(isBehind(), "after the reconnect").toBe(true);
+
+    // After a stall, timers run before the packets that have arrived meanwhile.
+    const stalled = vi.spyOn(clock, "nowMs").mockReturnValue(clock.nowMs() + 3_000);
+    expect.soft(isBehind(), "after the stall").toBe(true);
+    stalled.mockRestore();
+    cluster.until("n3 is ready", () => node.ready());
   });
 
   it("an established node is ready although a removed node's replicas cannot be rebuilt", () => {

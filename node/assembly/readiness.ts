@@ -24,6 +24,8 @@ const pollMs = 100;
 const readTimeoutMs = 2_000;
 /** A peer counts as out after this silence. Nodes that share a group exchange ten heartbeats per second. */
 const outAfterMs = 2_000;
+/** A longer interval between two checks means that the process has stalled. */
+const stallMs = 1_000;
 /** Exists from the start of a node without shards until it is ready, so its wait survives a restart. */
 const newNodeRow = Uint8Array.of(metaTags.nodeIsNew);
 
@@ -49,7 +51,9 @@ interface Members {
  */
 export class Readiness {
   readonly #parts: ReadinessParts;
-  readonly #startedMs: number;
+  /** Since then, the node has been connected and has not stalled, so a peer's silence is the peer's own. */
+  #listeningSinceMs = 0;
+  #checkedMs = Number.NEGATIVE_INFINITY;
   /** The groups whose local replica has been current at some time since the start. */
   readonly #caughtUp = new Set<GroupId>();
   readonly #reading = new Set<GroupId>();
@@ -59,9 +63,8 @@ export class Readiness {
 
   /** The host must have opened its replicas. */
   constructor(parts: ReadinessParts) {
-    const { engine, host, clock } = parts;
+    const { engine, host } = parts;
     this.#parts = parts;
-    this.#startedMs = clock.nowMs();
     this.#isNew = engine.get("meta", newNodeRow) !== undefined;
     if (!this.#isNew && host.groups().every((group) => group === placementGroup)) this.#setNew(true);
     this.#poll();
@@ -79,12 +82,15 @@ export class Readiness {
   }
 
   #poll(): void {
-    if (this.#isReady || this.#check().length === 0) return;
-    this.#cancel = this.#parts.clock.after(pollMs, () => this.#poll());
+    if (!this.#isReady) this.#check();
+    if (!this.#isReady) this.#cancel = this.#parts.clock.after(pollMs, () => this.#poll());
   }
 
   #check(): string[] {
-    const { routes, nodeId, mesh } = this.#parts;
+    const { routes, nodeId, mesh, clock } = this.#parts;
+    const nowMs = clock.nowMs();
+    if (!mesh.connected || nowMs - this.#checkedMs > stallMs) this.#listeningSinceMs = nowMs;
+    this.#checkedMs = nowMs;
     const reasons = routesNotReadyReasons(routes);
     if (reasons.length > 0) return reasons;
     // Routes that list this node also reflect the removal of its predecessor.
@@ -101,7 +107,6 @@ export class Readiness {
       reasons.push(
         `this node is new, and a removed node's replicas are not rebuilt for ${listOf(toRebuild)}`,
       );
-    // Without a connection, the silence of the peers is no evidence of their outage.
     this.#isReady = reasons.length === 0 && mesh.connected;
     if (this.#isReady && this.#isNew) this.#setNew(false);
     return reasons;
@@ -152,8 +157,10 @@ export class Readiness {
   /** Whether so many of the group's other voters are out that there is no leader to catch up with. */
   #isInOutage({ voters }: Members): boolean {
     const { nodeId, mesh, clock } = this.#parts;
+    const silentSinceMs = (node: NodeId): number =>
+      Math.max(mesh.lastSeenMs(addressOf(node)) ?? Number.NEGATIVE_INFINITY, this.#listeningSinceMs);
     const isUp = (node: NodeId): boolean =>
-      node === nodeId || clock.nowMs() - (mesh.lastSeenMs(addressOf(node)) ?? this.#startedMs) < outAfterMs;
+      node === nodeId || clock.nowMs() - silentSinceMs(node) < outAfterMs;
     return voters.filter(isUp).length * 2 <= voters.length;
   }
 
