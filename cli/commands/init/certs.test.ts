@@ -13,7 +13,7 @@ import {
   statSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
+import { hostname, tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { authorityExpiryMs, certificatesOf } from "#transport";
@@ -206,6 +206,29 @@ describe("a rotation", () => {
     rmSync(obstacle, { recursive: true });
     expect((await kvorum("certs")).out).toContain("next step is kvorum certs drop-authority");
     expect([isPair(), existsSync(join(dir, ".pending"))]).toEqual([true, false]);
+  });
+});
+
+describe("commands that run at once", () => {
+  it("never give two hosts one ID, or lose a host", async () => {
+    const outcomes = await Promise.all(["c", "d"].map((host) => kvorum("init", "--add", host)));
+    for (const { err } of outcomes) expect(err).toMatch(/^$|another command is changing/);
+    const ids = readdirSync(join(dir, "hosts")).map(
+      (host) => JSON.parse(read(`hosts/${host}/kvorum.json`)).node_id,
+    );
+    const hosts = 2 + outcomes.filter(({ code }) => code === 0).length;
+    expect([new Set(ids).size, JSON.parse(read("admin.json")).url.length]).toEqual([hosts, hosts]);
+    expect(readdirSync(dir).filter((name) => name.startsWith(".lock"))).toEqual([]);
+  });
+
+  it("ignore the lock of a killed command, but not that of another machine", async () => {
+    const { pid } = spawnSync("true");
+    writeFileSync(join(dir, `.lock.${pid}.0.${encodeURIComponent(hostname())}`), "");
+    await step("renew");
+    const foreign = join(dir, `.lock.${pid}.0.other.example`);
+    writeFileSync(foreign, "");
+    await expectRejected(["renew"], `if it has ended, delete ${foreign}`);
+    expect((await kvorum("certs")).code).toBe(0);
   });
 });
 

@@ -10,10 +10,10 @@ import { exitCodes } from "../../exit-codes.ts";
 import { shellWord } from "../../output/shell.ts";
 import { table } from "../../output/table.ts";
 import { authorityProblem, issueCertificate } from "./certificates.ts";
-import { commitChanges } from "./changes.ts";
+import { commitChanges, hasPendingChanges } from "./changes.ts";
 import { plain, secret } from "./files.ts";
 import { certsDeploy, certsInstalled } from "./flags.ts";
-import { changingFolder, folderOf, openCluster, scriptUpdates } from "./folder.ts";
+import { changingFolder, folderOf, holdingFolder, openCluster, scriptUpdates } from "./folder.ts";
 import { parseHost } from "./hosts.ts";
 import { type Folder, planStep, readHolders, readRotation, type Step } from "./rotation.ts";
 
@@ -26,7 +26,7 @@ const stepAction = (step: Step, flags: Action["flags"]): Action => ({
 export const certs: Run = withActions(
   "certs",
   [certsDeploy, certsInstalled, json],
-  { flags: [json], run: (context) => changingFolder(context, async () => list(context)) },
+  { flags: [json], run: (context) => show(context) },
   {
     renew: stepAction("renew", [certsDeploy]),
     "add-authority": stepAction("add-authority", [certsDeploy]),
@@ -35,10 +35,20 @@ export const certs: Run = withActions(
     issue: {
       names: "the host",
       flags: [],
-      run: (context, host) => changingFolder(context, () => issue(context, host)),
+      run: (context, host) => change(context, () => issue(context, host)),
     },
   },
 );
+
+function change(context: Context, work: () => Promise<string>): Promise<number> {
+  return changingFolder(context, () => holdingFolder(context.values, work));
+}
+
+/** Takes the lock only to finish a change, so that a read-only folder can be listed. */
+function show(context: Context): Promise<number> {
+  const run = hasPendingChanges(folderOf(context.values)) ? change : changingFolder;
+  return run(context, async () => list(context));
+}
 
 function openFolder({ values }: Context): Folder {
   const dir = folderOf(values);
@@ -74,7 +84,7 @@ async function takeStep(context: Context, step: Step): Promise<number> {
   const { values, environment, io } = context;
   const deploys = values.get(certsDeploy, false);
   const script = resolve(folderOf(values), "deploy.sh");
-  await changingFolder(context, async () => {
+  await change(context, async () => {
     const folder = openFolder(context);
     const { dir, cluster, holders } = folder;
     const installed = values.get(certsInstalled, []).map(parseHost);

@@ -23,10 +23,14 @@ export function commitChanges(dir: string, changes: Changes): void {
   finishChanges(dir);
 }
 
+export function hasPendingChanges(dir: string): boolean {
+  return existsSync(join(dir, pendingName));
+}
+
 /** Completes the changes of an interrupted command, if there are any. @throws CommandError */
 export function finishChanges(dir: string): void {
+  if (!hasPendingChanges(dir)) return;
   const pending = join(dir, pendingName);
-  if (!existsSync(pending)) return;
   try {
     const changes: [string, File | null][] = JSON.parse(readFileSync(pending, "utf8"));
     for (const [path, file] of changes) {

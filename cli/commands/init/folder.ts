@@ -26,6 +26,7 @@ import { type Cluster, type File, type Files, plain, script } from "./files.ts";
 import { initCluster, initDir } from "./flags.ts";
 import { type Host, parseHost } from "./hosts.ts";
 import { installScript } from "./install-script.ts";
+import { withLock } from "./lock.ts";
 
 /**
  * Only the first hosts may found a cluster. Added hosts that could would found a second one if they were cut
@@ -82,12 +83,27 @@ export function exists(path: string): boolean {
   return lstatSync(path, { throwIfNoEntry: false }) !== undefined;
 }
 
-/** Reads the cluster that the flags name, after it has finished an interrupted change. */
-export function openCluster(values: Values): Cluster {
+/**
+ * Runs `work` as the only command in the existing folder that the flags name, after it has finished an
+ * interrupted change. A change must read the folder here too, or it could undo another command's.
+ */
+export function holdingFolder(values: Values, work: () => Promise<string>): Promise<string> {
+  const dir = existingFolderOf(values);
+  return withLock(dir, () => {
+    finishChanges(dir);
+    return work();
+  });
+}
+
+function existingFolderOf(values: Values): string {
   const dir = folderOf(values);
-  if (!exists(join(dir, "hosts")))
-    throw new Error(`${dir} is not a folder of kvorum init: name one with --dir`);
-  finishChanges(dir);
+  if (exists(join(dir, "hosts"))) return dir;
+  throw new Error(`${dir} is not a folder of kvorum init: name one with --dir`);
+}
+
+/** Reads the cluster that the flags name. */
+export function openCluster(values: Values): Cluster {
+  const dir = existingFolderOf(values);
   const cluster = readCluster(dir);
   const wanted = values.get(initCluster, cluster.name);
   if (wanted !== cluster.name)

@@ -11,7 +11,15 @@ import { commitChanges } from "./changes.ts";
 import { addedName } from "./deploy-script.ts";
 import { httpUrlOf, newClusterFiles, newHostFiles, plain } from "./files.ts";
 import { initAdd, initCluster, initHistory, initLabels, initNodeId, initNodes } from "./flags.ts";
-import { changingFolder, createFolders, exists, folderOf, openCluster, scriptUpdates } from "./folder.ts";
+import {
+  changingFolder,
+  createFolders,
+  exists,
+  folderOf,
+  holdingFolder,
+  openCluster,
+  scriptUpdates,
+} from "./folder.ts";
 import { type Host, planHosts } from "./hosts.ts";
 
 const historyMsDefault = 24 * 3_600_000;
@@ -23,7 +31,11 @@ export const init: Run = (context) => {
   if (dir === "") throw new UsageError("--dir: expected a path");
   if (values.get(initLabels)?.["host"] !== undefined)
     throw new UsageError("--labels: the label host is set to each host's name");
-  return changingFolder(context, () => (values.get(initAdd, false) ? addHosts : createCluster)(context, dir));
+  return changingFolder(context, () =>
+    values.get(initAdd, false)
+      ? holdingFolder(values, () => addHosts(context, dir))
+      : createCluster(context, dir),
+  );
 };
 
 /** @returns the text for the operator */
