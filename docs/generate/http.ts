@@ -117,7 +117,7 @@ function operationsTable(tag: string): string {
     operationsOf(item, tag).map(([method, { summary, parameters, requestBody, responses }]) => [
       code(`${method.toUpperCase()} ${path}`),
       summary,
-      codeList(parameters.map(({ name, $ref = "" }) => name ?? nameOf($ref))),
+      codeList(parameters.map(parameterName)),
       bodyTypes(requestBody),
       Object.entries(responses)
         .filter(([status]) => Number(status) < 400)
@@ -126,6 +126,11 @@ function operationsTable(tag: string): string {
     ]),
   );
   return table(["request", "purpose", "parameters", "body", "success"], rows);
+}
+
+/** Parameters of one name can differ by route, so a component has a name of its own. */
+function parameterName({ name, $ref = "" }: Parameter): string {
+  return name ?? components.parameters[nameOf($ref)]?.name ?? "";
 }
 
 function bodyTypes(body: Body | undefined): string {

@@ -16,3 +16,11 @@ it.each([
 ])("docs/%s is current (otherwise run `npm run docs`)", async (file, generate) => {
   await expect(generate()).toMatchFileSnapshot(`../${file}`);
 });
+
+it("the HTTP reference names each parameter of an operation as a client sends it", () => {
+  const [operations = "", parameters = ""] = httpPage().split("## Parameters and request headers");
+  const cells = [...operations.matchAll(/^\| `[A-Z]+ .*? \| .*? \| (.*?) \|/gm)].map(([, cell]) => cell);
+  const names = cells.join().match(/`.*?`/g) ?? [];
+  expect(names).toContain("`order`");
+  expect(names.filter((name) => !parameters.includes(`| ${name} |`))).toEqual([]);
+});
