@@ -44,6 +44,10 @@ describe("R85: a token that is over its rate", () => {
     ["GET /v1/scan"],
     ["DELETE /v1/scan?prefix=s"],
     ["GET /v1/watch?prefix=s"],
+    ["GET /v1/count"],
+    ["GET /v1/history"],
+    ["POST /v1/undo?prefix=s&since=2023-01-01T00:00:00Z"],
+    ["POST /v1/reservations", { id: "0123456789abcdef", keys: [{ key: "a" }], ttl: "1s" }],
     ["GET /v1/backup"],
     ["POST /v1/snapshots", {}],
     ["POST /v1/leases", { ttl: "1h" }],
@@ -76,7 +80,7 @@ describe("R85: a token that is over its rate", () => {
     ])
       expect([request, (await cluster.send(request)).status]).toEqual([request, 200]);
     expect((await cluster.send("GET /metrics")).text).toContain(
-      'kvorum_router_rate_limited_total{token="tenant"} 15',
+      'kvorum_router_rate_limited_total{token="tenant"} 19',
     );
   });
 
@@ -114,6 +118,7 @@ it("R85: every protocol counts its operations, and completes its requests", asyn
   expect(await operationsOf(() => cluster.send("POST /v1/txn", txn))).toBe(3);
   expect(await operationsOf(() => cluster.send("PUT consul:/v1/txn", consul))).toBe(2);
   expect(await operationsOf(() => cluster.redis("MGET a b c", "MULTI", "GET a", "GET b", "EXEC"))).toBe(5);
+  expect(await operationsOf(() => cluster.send("POST /key", { t: "1", u: "1" }))).toBe(2);
   expect(await operationsOf(() => cluster.send("GET /v1/kv/a?bad=1"))).toBe(1);
   expect(account().inFlight).toBe(0);
 });

@@ -72,6 +72,7 @@ function putsIn(request: CompatRequest): readonly Put[] {
     throw new Problem("bad_request", `a request may have at most ${keysMax} keys, got ${entries.length}`);
   const ops = entries.map(([name, text]) => putOf(name, text));
   request.check(keyspace, ...ops);
+  request.exchange.countOperations(ops.length);
   return ops;
 }
 
