@@ -45,3 +45,20 @@ it("MGET needs no transaction for absent keys in idle shards, or for one absent 
   expect(await withWrites("MGET b c", () => [put("d")])).toEqual(["*2", "$1", "1", "$-1"]);
   expect(stats.writes).toBe(writes + 4);
 });
+
+it("a MULTI that only reads does not create the keyspace of its database", async () => {
+  const replies = await cluster.redis("SELECT 4", "MULTI", "GET a", "EXISTS a b", "EXEC", "SELECT 0");
+  expect(replies.slice(4, -1)).toEqual(["*2", "$-1", ":0"]);
+  expect(cluster.front.routes.keyspace("redis-4")).toBeUndefined();
+});
+
+it("R82: a standby serves an MGET that takes the log", async () => {
+  expect((await cluster.send("PUT /v1/admin/standby", {}, "admin")).status).toBe(200);
+  // A mark advances the shard's clock, and a standby accepts it.
+  const marks = (key: string): TxnOp[] => [{ kind: "mark", key: bytes(key) }];
+  const validation = vi.spyOn(router.transactions.reads, "isUnchanged").mockReturnValue(false);
+  const { crossShardTxns } = router.stats;
+  expect(await withWrites("MGET b c y", marks)).toEqual(["*3", "$1", "1", "$-1", "$-1"]);
+  expect(router.stats.crossShardTxns).toBe(crossShardTxns + 1);
+  validation.mockRestore();
+});

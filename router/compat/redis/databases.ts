@@ -64,6 +64,15 @@ export class Databases {
     const intent = { keyspace, timeoutMs, txn, attribution };
     this.#router.execute(intent, (outcome) => {
       if (!isMissing(outcome)) return done(outcome);
+      // A reader may lack the permission to create a keyspace, and a standby would reject that.
+      if (conditions.length === 0 && ops.every(({ kind }) => kind === "get"))
+        return done({
+          kind: "applied",
+          succeeded: true,
+          results: ops.map(() => absent),
+          replayed: false,
+          attempts: 0,
+        });
       this.#create(keyspace, (failure) => {
         if (failure === undefined) this.#router.execute(intent, done);
         else done(failure);
@@ -93,7 +102,7 @@ export class Databases {
   }
 }
 
-const absent: OpResult = { kind: "absent" };
+const absent = { kind: "absent" } as const;
 
 export function isMissing(outcome: { readonly kind: string; readonly code?: string }): boolean {
   return outcome.kind === "failed" && outcome.code === "no_such_keyspace";
