@@ -1,5 +1,5 @@
 import { type GroupId, inRange, type LeaseId, type ReplicaId, type ShardDescriptor } from "#proto";
-import type { GroupView, StateMachine, StateMachineFactory } from "#raft/host";
+import type { GroupHost, GroupView, StateMachine, StateMachineFactory } from "#raft/host";
 import type { Clock } from "#runtime";
 import type { Engine } from "#storage";
 import type { LogCommand } from "../apply/command.ts";
@@ -159,6 +159,11 @@ export class LocalShards implements StateMachineFactory {
 
   isOpen(machine: ShardStateMachine): boolean {
     return this.#shards.get(machine.group)?.machine === machine;
+  }
+
+  /** False once the replica is closed, and while it installs a snapshot. Both delete its rows (R4, R34). */
+  hasRows(machine: ShardStateMachine, host: Pick<GroupHost, "view">): boolean {
+    return this.isOpen(machine) && host.view(machine.group)?.installing === false;
   }
 
   /** The parts and commit records in the shards that this node leads. */

@@ -36,7 +36,7 @@ export class PastReads {
 
   /** Whether the replica has applied every entry up to the time. Prepared parts may still precede it. */
   hasReached(machine: ShardStateMachine, { micros }: PastTime): boolean {
-    return machine.clockMicros >= micros && this.#hasRows(machine);
+    return machine.clockMicros >= micros && this.#shards.hasRows(machine, this.#host);
   }
 
   /** The start of the shard's window: every later change has a version (R77). */
@@ -56,7 +56,7 @@ export class PastReads {
    */
   advance(machine: ShardStateMachine, past: PastTime, done: Waiter["done"]): void {
     const { isLeader, leaderNode } = machine.leadership;
-    if (!this.#hasRows(machine)) return done({ kind: "no_replica" });
+    if (!this.#shards.hasRows(machine, this.#host)) return done({ kind: "no_replica" });
     if (!isLeader) return done(notLeader(leaderNode));
     const aheadMicros = past.micros - this.#clock.wallMicros();
     if (aheadMicros > 0 && !past.isReached)
@@ -64,11 +64,6 @@ export class PastReads {
     const waiters = this.#waiting.get(machine);
     if (waiters === undefined) this.#serve(machine, [{ past, done }]);
     else waiters.push({ past, done });
-  }
-
-  /** The installation of a snapshot has already deleted some rows (R4). */
-  #hasRows(machine: ShardStateMachine): boolean {
-    return this.#shards.isOpen(machine) && this.#host.view(machine.group)?.installing === false;
   }
 
   #serve(machine: ShardStateMachine, waiters: readonly Waiter[]): void {

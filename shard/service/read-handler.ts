@@ -124,7 +124,7 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
     if (!this.#overdue.isOverdue(expiresMs)) return false;
     const { machine } = read.shard;
     this.#overdue.expire(machine.group, (mayRead) => {
-      if (mayRead) this.#read({ ...read, hasExpired: true }, undefined);
+      if (mayRead) this.#readAfterWait({ ...read, hasExpired: true }, undefined);
       else reject(read, notLeader(machine.leadership.leaderNode));
     });
     return true;
@@ -177,8 +177,14 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
   #resume(read: PendingRead<Request>, release: Cancel): void {
     if (this.throttle.isSpent)
       return this.throttle.enqueue(read.request.timeoutMs, () => this.#resume(read, release));
-    this.#read(read, undefined);
+    this.#readAfterWait(read, undefined);
     release();
+  }
+
+  /** The host does not know of this wait, so it may have started to delete the replica's rows meanwhile. */
+  #readAfterWait(read: PendingRead<Request>, stalenessMs: number | undefined): void {
+    if (this.#shards.hasRows(read.shard.machine, this.#host)) this.#read(read, stalenessMs);
+    else reject(read, { kind: "no_replica" });
   }
 
   /** The state that a request reads: that of its cut or time, if it names one, and otherwise the present. */
@@ -219,7 +225,7 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
       if (this.throttle.isBackedUp)
         return reject(read, { kind: "too_busy", detail: "too many large reads are waiting on the replica" });
       return this.throttle.enqueue(request.timeoutMs, (waitedMs) =>
-        this.#read(read, stalenessMs === undefined ? undefined : stalenessMs + waitedMs),
+        this.#readAfterWait(read, stalenessMs === undefined ? undefined : stalenessMs + waitedMs),
       );
     }
     const { descriptor } = shard.machine;

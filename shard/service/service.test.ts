@@ -7,6 +7,7 @@ import {
   type CutStep,
   commandTag,
   cutMethod,
+  dataKey,
   defaultSettings,
   dumpMethods,
   emptyTxn,
@@ -47,7 +48,7 @@ import { MemoryDisk, openMemory } from "#storage/testing";
 import { initialRows } from "../store/state-rows.ts";
 import { ServiceCaller } from "../testing/caller.ts";
 import { prepareStep, putOp, stepOperation } from "../testing/commit-steps.ts";
-import { testCommand, testDescriptor } from "../testing/replica-fixture.ts";
+import { testCommand, testDescriptor, writeRows } from "../testing/replica-fixture.ts";
 import { snapshotSettingsOf } from "./cut-handler.ts";
 import { ShardService } from "./service.ts";
 
@@ -61,6 +62,7 @@ class FakeHost {
   readRefusal: Extract<ReadOutcome, { kind: "refused" }> | undefined;
   staleness: number | undefined = 30;
   space: GroupSpaceStatus = "enough";
+  installing = false;
   readonly reads: boolean[] = [];
   #index = 1;
 
@@ -88,6 +90,10 @@ class FakeHost {
   read(_group: number, options: { lease: boolean }, done: (outcome: ReadOutcome) => void): void {
     this.reads.push(options.lease);
     this.#soon(() => done(this.readRefusal ?? { kind: "ready" }));
+  }
+
+  view(): Pick<GroupView, "installing"> {
+    return { installing: this.installing };
   }
 
   spaceStatus(): GroupSpaceStatus {
@@ -555,6 +561,25 @@ describe("scans", () => {
     clock.soon(() => counts.push(results.length));
     clock.advance(0);
     expect([...counts, results.length, ...new Set(results)]).toEqual([16, 20, "page"]);
+  });
+
+  it.each([
+    ["the throttle", "removed"],
+    ["the throttle", "installing a snapshot"],
+    ["a lock", "installing a snapshot"],
+  ])("that have waited for %s read no rows of a replica that is %s (R4, R34)", (wait, state) => {
+    const step = (step: CommitStep) => write(command({ operation: stepOperation(step) }));
+    write(command({ key: Buffer.from("c") }));
+    if (wait === "a lock") step(prepareStep("t", { then: [putOp("k", "1")] }));
+    else for (let i = 0; i < 16; i++) scan();
+    const results: ScanResponse["result"][] = [];
+    caller.scan(request({}), ({ result }) => results.push(result));
+    if (wait === "a lock") step({ kind: "finish", txnId: "t", verdict: "then" });
+    if (state === "removed") host.machine!.closed();
+    else host.installing = true;
+    writeRows(engine, (tx) => tx.delete("data", dataKey(1, Buffer.from("c"))));
+    clock.advance(0);
+    expect(results).toEqual([{ kind: "no_replica" }]);
   });
 
   it("follow the same rules as reads (R17, R18, R19)", () => {
