@@ -162,6 +162,27 @@ it("a page reads a bounded number of slots, and reports how far it got (R13)", (
   expect(scans).toBeLessThan(300);
 });
 
+it("R13: a page reads few of the large values that lie outside its range", () => {
+  const slots = 64;
+  const inSlots = (key: string, length: number): Uint8Array[] =>
+    Array.from({ length }, (_, i) => Buffer.concat([slotBoundary(slots - 1 - i), Buffer.from(key)]));
+  const [wanted, others] = [inSlots("user", 1), inSlots("blob", 32)];
+  const engine = engineWith([...wanted, ...others], (key) => (others.includes(key) ? 2 ** 18 : 1));
+  let bytes = 0;
+  const counting = Object.assign(Object.create(engine) as Engine, {
+    scan: (...scan: Parameters<Engine["scan"]>) => {
+      const found = engine.scan(...scan);
+      for (const { length } of found.rows) bytes += length;
+      return found;
+    },
+  });
+  const keys = { start: Buffer.from("u"), end: Buffer.from("v"), slots };
+  expect(pages(counting, { ...plain, keys }, whole).map((page) => page.map(plainly))).toEqual([
+    wanted.map(plainly),
+  ]);
+  expect(bytes).toBeLessThan(2 * 2 ** 20);
+});
+
 const plainly = (bytes: Uint8Array): string => Buffer.from(bytes).toString("hex");
 
 it.each([

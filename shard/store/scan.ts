@@ -20,6 +20,7 @@ import { type Interval, unbounded } from "./known-keys.ts";
 import { dataRange, type KeyRange } from "./owned-rows.ts";
 import type { RowSource } from "./ranges.ts";
 import { SlotRun, userKeyAt } from "./slot-run.ts";
+import { probeBytesMax } from "./slot-spans.ts";
 
 /**
  * Reads one page of a scan. A page is read without yielding, so it shows one state of the shard. The limits
@@ -192,20 +193,21 @@ function readSlots(
   const runs: Rows[] = [];
   let bytes = 0;
   let seeks = 0;
+  let probedBytes = 0;
   for (let slot = first; slot < end; ) {
     if (seeks >= seeksMax || bytes >= readBytesMax) return { runs, upTo: slotBoundary(slot) };
     const run = engine.scan(slotRange(slot, request), { limit, maxBytes, reverse });
     seeks += 1;
     for (const { length } of run.rows) bytes += length;
-    if (run.rows.length > 0) {
-      runs.push(run);
-      slot += 1;
-    } else if (slot + 1 < end) {
+    slot += 1;
+    if (run.rows.length > 0) runs.push(run);
+    else if (slot < end && probedBytes < probeBytesMax) {
       // Skip to the next key, because there may be far more slots than keys.
-      const { rows } = engine.scan(dataRange({ ...part, start: slotBoundary(slot + 1) }), { limit: 1 });
+      const [key, row] = engine.scan(dataRange({ ...part, start: slotBoundary(slot) }), { limit: 1 }).rows;
       seeks += 1;
-      slot = rows[0] === undefined ? end : slotAt(encodedKeyOf(rows[0]));
-    } else slot = end;
+      probedBytes += row?.length ?? 0;
+      slot = key === undefined ? end : slotAt(encodedKeyOf(key));
+    }
   }
   return { runs: extendRuns(engine, request, runs, readBytesMax - bytes) };
 }

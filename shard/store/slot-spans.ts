@@ -8,7 +8,7 @@ const lastSlot = 0xffff;
  * Skipping empty slots reads a row that may be large and not selected. After this many bytes of such rows, a
  * walk visits every slot instead (R13). Part of the log's meaning (R11).
  */
-const probeBytesMax = 1_048_576;
+export const probeBytesMax = 1_048_576;
 
 /** @param end - empty if unbounded */
 export function isBefore(key: Uint8Array, end: Uint8Array): boolean {
