@@ -45,6 +45,21 @@ it.each(["hash", "range"] as const)(
   },
 );
 
+it("R13: a count ends at the last slot, although large values have kept it from skipping empty ones", () => {
+  const cluster = new TxnCluster("hash", 1);
+  const value = Buffer.alloc(400_000);
+  for (const key of named("blob", 4))
+    cluster.execute(of({ kind: "put", key: Buffer.from(key), value, contentType: "" }));
+  cluster.execute(of(add("k")));
+  let [parts, total]: [CountIntent["parts"], number] = [undefined, 0];
+  do {
+    const outcome = round(cluster, "k", { parts, limit: 2_000 });
+    if (outcome.kind === "failed") throw new Error(outcome.detail);
+    [parts, total] = [outcome.rest, total + outcome.count];
+  } while (parts.length > 0);
+  expect(total).toBe(1);
+});
+
 it("R45: a count waits for a transaction that is decided but not finished", () => {
   const cluster = new TxnCluster();
   cluster.onStep("finish", (send) => void cluster.clock.after(300, () => send()));

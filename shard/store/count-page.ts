@@ -2,6 +2,7 @@ import type { RawPage, ScanRequest, ShardDescriptor } from "#proto";
 import { Budget } from "./budget.ts";
 import type { RowSource } from "./ranges.ts";
 import { walkLiveRows } from "./slice-keys.ts";
+import { nextSlotStart } from "./slot-spans.ts";
 
 /** The limits keep a page to a few milliseconds (R13). Values count too, because they are read. */
 const rowsMax = 2_000;
@@ -20,7 +21,9 @@ export function readCountPage(
 ): Pick<RawPage, "rows" | "rest" | "upTo"> {
   const budget = new Budget(Math.min(limit, rowsMax), bytesMax, { endsWithPage: true });
   const rows: Uint8Array[] = [];
-  const selection = { span: { start, end }, inSlots: keys };
+  // A walk that visits every slot would pass the last one, and a count cannot continue from there.
+  const afterSlots = end.length === 0 && keys !== undefined ? nextSlotStart(keys.slots - 1) : undefined;
+  const selection = { span: { start, end: afterSlots ?? end }, inSlots: keys };
   const owned = { keyspace, start: shard.start, end: shard.end };
   const upTo = walkLiveRows(source, owned, selection, budget, watermarkMs, (key, row) => rows.push(key, row));
   return { rows, rest: undefined, upTo };
