@@ -11,6 +11,7 @@ import {
   encodeSplit,
   encodeTrimVersions,
   encodeTxn,
+  encodeWatermark,
   expiryOfRow,
   type GroupId,
   hexOf,
@@ -413,6 +414,20 @@ describe("key history in a shard (R77)", () => {
     f.setLimits(hourMs);
     f.run("b", [putOp("b", "1"), deleteOp("b"), putOp("c", "1"), deleteOp("c")], "independent");
     expect(f.versions()).toMatchObject([{ key: "b", kind: "delete", previous: expect.anything() }]);
+  });
+
+  it("R77: a purge leaves no expired row, whose deletion would save its value again", () => {
+    const f = new Fixture();
+    const names = Array.from({ length: 300 }, (_, i) => `k${i}`);
+    const puts = names.map((key) => putOp(key, "secret", 1));
+    f.run("k0", puts);
+    f.setLimits(hourMs);
+    f.put("k-live");
+    f.apply(f.shardOf("k"), encodeWatermark({ kind: "raise", ms: Math.ceil(f.nowMicros / 1_000) }));
+    for (let at: Uint8Array | undefined = bytes("k"); at !== undefined; ) at = f.purgeSlice(at, bytes("l"));
+    expect(names.filter((key) => f.liveRow(key) !== undefined).length).toBe(0);
+    expect(f.versions()).toMatchObject([{ key: "k-live", previous: undefined }]);
+    f.expectSameReplicas();
   });
 
   it.each([true, false])("purges a long chain so that no read finds a later value; exists: %s", (exists) => {

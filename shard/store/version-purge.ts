@@ -5,11 +5,12 @@
  * row.
  * @module
  */
-import { keyAfter, type Purge } from "#proto";
+import { expiryOfRow, keyAfter, type Purge } from "#proto";
 import type { OverlayBatch } from "#storage";
 import type { Budget } from "./budget.ts";
 import { type KeyRange, versionsRange } from "./owned-rows.ts";
 import { isSameKey, keyOfSaved } from "./past-rows.ts";
+import { walkLiveRows } from "./slice-keys.ts";
 import { walkSelection } from "./slot-spans.ts";
 import { isStored } from "./user-rows.ts";
 import { budgetOf } from "./version-sweep.ts";
@@ -33,6 +34,23 @@ export function purgeVersions(batch: OverlayBatch, shard: KeyRange, purge: Purge
       return row && value && { key: keyOfSaved(row), bytes: value.length };
     },
   });
+}
+
+/**
+ * Finds the keys of a purge whose rows the expiry watermark hides, among a bounded number of rows (R13).
+ * @returns `rest`: the encoded key from which no row was read; undefined at the end of the span
+ */
+export function hiddenKeys(
+  batch: OverlayBatch,
+  shard: KeyRange,
+  purge: Purge,
+  watermarkMs: number,
+): { readonly keys: readonly Uint8Array[]; readonly rest: Uint8Array | undefined } {
+  const keys: Uint8Array[] = [];
+  const rest = walkLiveRows(batch, shard, purge, budgetOf(1), 0, (key, row) => {
+    if (expiryOfRow(row) <= watermarkMs) keys.push(key);
+  });
+  return { keys, rest };
 }
 
 /** @returns the key at which to continue, if the budget ends first */
