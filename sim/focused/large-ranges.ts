@@ -1,12 +1,20 @@
 /**
- * R90: bursts of scans take turns, and ranges are deleted in slices while transactions lock their keys, under
- * splits, merges and failovers.
+ * R90: bursts of scans take turns, and ranges are counted and deleted in slices while transactions lock their
+ * keys, under splits, merges and failovers.
  * @module
  */
 import { commandTag, emptyTxn, latin1Of, noBytes, operationTags, type TxnOp } from "#proto";
 import type { Entry } from "#raft/core";
 import type { TakeOver } from "#raft/host";
-import type { RangeDeleteOutcome, ScanIntent, ScanOutcome, TxnOutcome, TxnRequest } from "#router/routing";
+import type {
+  CountIntent,
+  CountOutcome,
+  RangeDeleteOutcome,
+  ScanIntent,
+  ScanOutcome,
+  TxnOutcome,
+  TxnRequest,
+} from "#router/routing";
 import type { Random } from "#runtime";
 import { decodeEntry, ShardStateMachine } from "#shard";
 import type { OverlayBatch } from "#storage";
@@ -53,6 +61,19 @@ export const largeRanges: Focus = {
       name: "slice-ignores-locks",
       about: "R44, R45: a slice of a range delete passes the keys that a transaction is about to write",
       machine: (machine) => (machine instanceof ShardStateMachine ? new SlicesSeeNoLocks(machine) : machine),
+    },
+    {
+      name: "count-repeats-a-slot",
+      about: "R90: a count that has stopped inside a slot continues at the slot's first key",
+      node: ({ router }) => {
+        const count = router.count.bind(router);
+        router.count = (intent, done) => {
+          const parts = intent.parts?.map((part) => ({ ...part, from: noBytes }));
+          // A short round would stop at the same key again, and the count would never end.
+          const isInSlot = intent.parts?.some(({ from }) => from.length > 0) === true;
+          count(isInSlot ? { ...intent, parts, limit: 100_000 } : intent, done);
+        };
+      },
     },
   ],
 };
@@ -123,7 +144,7 @@ function scanInBurst(run: FocusedRun, random: Random): Promise<true | undefined>
   );
 }
 
-/** Fills a range of its own, deletes it, and checks what remains. */
+/** Fills a range of its own, counts and deletes it, and checks what remains. */
 class Round {
   readonly #run: FocusedRun;
   readonly #random: Random;
@@ -144,7 +165,9 @@ class Round {
     const neighbours = [`${name}j`, `${name}l`];
     if ((await this.#execute({ ...emptyTxn, then: [...neighbours, ...keys].map(putOf) }))?.kind !== "applied")
       return undefined;
-    const [count] = await Promise.all([this.#delete(), this.#rewrite()]);
+    // A count waits for the locks of the keys' creation, which most deletes should meet.
+    const counted = this.#random.chance(0.3) ? this.#count() : Promise.resolve();
+    const [count] = await Promise.all([counted.then(() => this.#delete()), this.#rewrite()]);
     if (count === undefined) return undefined;
     if (count.isExact && count.deleted !== keys.length)
       throw new Violation("a range delete counts its keys", `${name}: ${count.deleted} of ${keys.length}`);
@@ -157,6 +180,27 @@ class Round {
       throw new Violation("a range delete removes exactly its range", `${name}: ${found} remain`);
     run.count(count.isExact ? "ranges deleted" : "ranges deleted after an unknown outcome");
     return true;
+  }
+
+  /** Counts in short rounds, through any routers. The keys may still be locked by their creation (R87). */
+  async #count(): Promise<void> {
+    const [run, name, { length }] = [this.#run, this.#name, this.#keys];
+    const limit = pickOne(this.#random, [3, 30, 1_000]);
+    let parts: CountIntent["parts"];
+    let count = 0;
+    while (parts?.length !== 0) {
+      const intent = { ...scanOf(`${name}k`, `${name}l`), parts, limit };
+      const round = await run.send<CountOutcome>(
+        this.#endpoint(),
+        `count ${name}`,
+        timeoutMs,
+        (router, done) => router.count(intent, done),
+      );
+      if (round?.kind !== "counted") return;
+      [parts, count] = [round.rest, count + round.count];
+    }
+    if (count !== length) throw new Violation("a count has each key once", `${name}: ${count} of ${length}`);
+    run.count("ranges counted");
   }
 
   /** Follows the cursor through short pages. With a position, even the first page begins with slices. */
