@@ -1,5 +1,21 @@
 import { expect, it } from "vitest";
-import { prettyLine } from "./logger.ts";
+import { prettyLine, stderrLogger } from "./logger.ts";
+
+it("a field of a message does not replace the name of the process that logs it", () => {
+  const lines: string[] = [];
+  const logger = stderrLogger({ level: "info", pretty: false, fields: { node: "n1" } }, (line) =>
+    lines.push(line),
+  );
+  logger.info({ node: 2, why: "silent" }, "peer node is suspected to be down");
+  expect(lines.map((line) => JSON.parse(line))).toMatchObject([{ node: "n1", peer_node: 2, why: "silent" }]);
+});
+
+it.each(["err", "error"])("an error in the field %s keeps its message", (field) => {
+  const lines: string[] = [];
+  const logger = stderrLogger({ level: "info", pretty: false, fields: {} }, (line) => lines.push(line));
+  logger.error({ [field]: new Error("No space left") }, "a write failed");
+  expect(lines.map((line) => JSON.parse(line))).toMatchObject([{ [field]: { message: "No space left" } }]);
+});
 
 it("a pretty line has the time, the level, the message and the fields", () => {
   const line = {

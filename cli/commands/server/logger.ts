@@ -13,9 +13,23 @@ export interface LogOptions {
 }
 
 /** Logs to stderr with pino. Writes are synchronous, so that the last lines before an exit are not lost. */
-export function stderrLogger({ level, pretty, fields }: LogOptions): Logger {
-  const options = { level, base: fields, formatters: { level: (label: string) => ({ level: label }) } };
-  return pino(options, { write: (line: string) => writeAll(pretty ? prettyLine(line) : line) });
+export function stderrLogger(
+  { level, pretty, fields }: LogOptions,
+  write: (line: string) => void = writeAll,
+): Logger {
+  // A reader of JSON keeps the last of two equal keys, so a peer's `node` would hide which node wrote the
+  // line.
+  const log = (own: object): Record<string, unknown> =>
+    Object.fromEntries(
+      Object.entries(own).map(([key, value]) => [key in fields ? `peer_${key}` : key, value]),
+    );
+  const options = { level, base: fields, formatters: { level: (label: string) => ({ level: label }), log } };
+  // By default pino serializes only `err`, and an Error under another key becomes `{}`.
+  const serializers = { error: pino.stdSerializers.err };
+  return pino(
+    { ...options, serializers },
+    { write: (line: string) => write(pretty ? prettyLine(line) : line) },
+  );
 }
 
 /** Drops the line if the reader is slow or gone, so that logging cannot stall or crash the node. */
