@@ -20,9 +20,11 @@ export async function run(invocation: Invocation): Promise<number> {
   try {
     return await parseAndRun(invocation);
   } catch (error) {
-    if (!(error instanceof UsageError || error instanceof CommandError)) throw error;
+    const isReported = error instanceof UsageError || error instanceof CommandError;
+    if (!(isReported || error instanceof (await import("#runtime")).TextError)) throw error;
     io.err(`kvorum: ${error.message}\n`);
-    return error instanceof CommandError ? error.exitCode : exitCodes.usage;
+    if (error instanceof CommandError) return error.exitCode;
+    return error instanceof UsageError ? exitCodes.usage : exitCodes.failed;
   }
 }
 

@@ -1,6 +1,7 @@
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ArchiveFixture, partLines } from "../../testing/archive-fixture.ts";
 import { CliFixture, problem } from "../../testing/fixture.ts";
@@ -61,6 +62,15 @@ bases: 2, segments: 2, transactions: 2, damaged objects: 0
     expect(intact).toMatchObject({ code: 0, out: "intact: 1 key of default, as of noon\n" });
     const altered = await cli.kvorum(["backup", "verify", "-"], { input: input.replace('"1"', '"2"') });
     expect(altered).toMatchObject({ code: 1, err: expect.stringContaining("checksum") });
+  });
+
+  it("reports a file that is not text, such as a compressed backup, without a stack", async () => {
+    const file = join(folder, "all.gz");
+    writeFileSync(file, gzipSync("{}"));
+    expect(await cli.kvorum(["backup", "verify", file])).toMatchObject({
+      code: 1,
+      err: `kvorum: ${file}: is compressed with gzip: decompress it first\n`,
+    });
   });
 
   it("is a backup into the directory verify if no other argument follows", async () => {
