@@ -56,12 +56,12 @@ export function exitCodeOf(problem: Problem, writes: boolean): ExitCode {
   }
 }
 
-/** Formats a problem as one line, plus one line for each blocker. */
+/** Formats a problem as one line, plus one line for each blocker that says more. */
 export function describeProblem(problem: Problem): string {
   const code = problem.code ?? `status ${problem.status}`;
   const detail = problem.detail ?? problem.title;
   const outcome = problem.outcome === undefined ? "" : ` (${problem.outcome.replaceAll("_", " ")})`;
-  const blockers = (problem.blockers ?? []).map(blockerText);
+  const blockers = (problem.blockers ?? []).map(blockerText).filter((text) => text !== detail);
   return [`${code}${detail === undefined || detail === "" ? "" : `: ${detail}`}${outcome}`, ...blockers].join(
     "\n  ",
   );

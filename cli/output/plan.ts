@@ -12,8 +12,11 @@ const stepColumns: readonly Column<Received<"Step">>[] = [
   { title: "REASON", cell: (step) => step.reason },
 ];
 
-/** Formats a plan: its steps with their reasons, its blockers, and its effect on the imbalance. */
-export function planText(plan: Received<"Plan">, dry: boolean): string {
+/**
+ * Formats a plan: its steps with their reasons, its blockers, and its effect on the imbalance.
+ * @param isOffered - adds how to apply the plan
+ */
+export function planText(plan: Received<"Plan">, isOffered: boolean): string {
   const { steps = [], blockers = [], imbalance: { before, after } = {} } = plan;
   const lines: string[] = [];
   if (steps.length > 0) {
@@ -29,7 +32,7 @@ export function planText(plan: Received<"Plan">, dry: boolean): string {
   if (steps.length > 0 && typeof plan.reason === "string" && plan.reason !== "") {
     lines.push(`${plan.reason}\n`);
   }
-  if (dry && steps.length > 0 && blockers.length === 0 && typeof plan.plan === "string") {
+  if (isOffered && steps.length > 0 && typeof plan.plan === "string") {
     lines.push(`nothing was changed; to apply this plan, repeat the command with --plan ${plan.plan}\n`);
   }
   return lines.join("");

@@ -200,6 +200,16 @@ describe("plans", () => {
     });
   });
 
+  it("a rebalance can be applied in spite of its blockers, so its dry run names the plan", async () => {
+    fixture.respond = () => ok({ ...plan, blockers: [{ reason: "n5 is down" }] });
+    expect((await fixture.kvorum(["rebalance", "--dry-run"])).out).toMatch(/n5 is down.*--plan p9\n$/s);
+  });
+
+  it("a blocker that only repeats the error is printed once", async () => {
+    fixture.respond = () => problem(409, "blocked", { blockers: [{ reason: "because" }] });
+    expect((await fixture.kvorum(["keyspaces", "create", "a"])).err).toBe("kvorum: blocked: because\n");
+  });
+
   it("a plan without steps gives the reason", async () => {
     fixture.respond = () => ok({ plan: "p1", steps: [], blockers: [], reason: "the cluster is balanced" });
     expect((await fixture.kvorum(["rebalance"])).out).toBe("nothing to do: the cluster is balanced\n");

@@ -1,5 +1,5 @@
 import { openApi } from "../../api/api.ts";
-import { asDocument, type Document, print } from "../../api/documents.ts";
+import { asDocument, type Document, documentsOf, print } from "../../api/documents.ts";
 import { dryRun, json, wait } from "../../args/flags.ts";
 import type { Context } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
@@ -41,15 +41,21 @@ export async function change(context: Context, what: Change, done: string): Prom
   return followOrPrint(context, operation, started, done);
 }
 
+interface PlannedChange extends Change {
+  /** The operation does what it can in spite of blockers. */
+  readonly runsIfBlocked?: true;
+}
+
 /** Like `change`, for a change that has a plan. `--dry-run` only shows the plan. */
-export async function changeByPlan(context: Context, what: Change, done: string): Promise<number> {
+export async function changeByPlan(context: Context, what: PlannedChange, done: string): Promise<number> {
   const dry = context.values.get(dryRun, false);
   const plan = await send(context, {
     ...what,
     query: { ...what.query, ...(dry ? { dry_run: "true" } : {}) },
   });
   const { operation } = plan;
-  if (dry || typeof operation !== "string") return print(context, plan, () => planText(plan, dry));
+  const canRun = what.runsIfBlocked ?? documentsOf(plan["blockers"]).length === 0;
+  if (dry || typeof operation !== "string") return print(context, plan, () => planText(plan, dry && canRun));
   if (!context.values.get(json, false)) context.io.err(planText(plan, false));
   return followOrPrint(context, operation, plan, done);
 }

@@ -81,7 +81,7 @@ export const rebalance: Run = (context) => {
   const body = { plan: context.values.get(set.plan) };
   return changeByPlan(
     context,
-    { method: "POST", path: "/v1/admin/rebalance", body },
+    { method: "POST", path: "/v1/admin/rebalance", body, runsIfBlocked: true },
     "rebalanced the cluster",
   );
 };
