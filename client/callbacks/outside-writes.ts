@@ -6,7 +6,7 @@
  */
 
 import { KvorumError } from "../base/errors.ts";
-import { Caller, type CallOptions, type Reply, type Request } from "../calls/caller.ts";
+import { Caller, type CallOptions, type Reader, type Reply, type Request } from "../calls/caller.ts";
 import { type HttpResponse, jsonOf } from "../transport/http.ts";
 import { asyncStorage } from "../transport/platform.ts";
 import { holds } from "../values/bounds.ts";
@@ -41,7 +41,12 @@ export class OutsideWrites {
   constructor(caller: Caller, reads: () => ReadSet) {
     this.#caller = caller;
     this.#reads = reads;
-    this.isNested = OutsideWrites.#runsOf(caller).length > 0;
+    this.isNested = OutsideWrites.isInCallback(caller);
+  }
+
+  /** Whether the current code is part of a callback that this client is running. */
+  static isInCallback(caller: Caller): boolean {
+    return OutsideWrites.#runsOf(caller).length > 0;
   }
 
   static #runsOf(caller: Caller): readonly OutsideWrites[] {
@@ -144,11 +149,7 @@ export class ObservedCaller extends Caller {
     return OutsideWrites.observe(this, request, super.call(request, options), itself);
   }
 
-  override open<T>(
-    request: Request,
-    options: CallOptions,
-    read: (response: HttpResponse, isInDoubt: () => boolean) => Promise<T>,
-  ): Promise<T> {
+  override open<T>(request: Request, options: CallOptions, read: Reader<HttpResponse, T>): Promise<T> {
     return OutsideWrites.observe(this, request, super.open(request, options, read));
   }
 }

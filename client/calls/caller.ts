@@ -89,6 +89,17 @@ export interface CallOptions extends Call {
 }
 
 /**
+ * Consumes a successful response.
+ * @param isInDoubt - tells whether another attempt may have been applied
+ * @param replacesId - tells whether an `Unfinished` with this code gets a retry under a new idempotency key
+ */
+export type Reader<R, T> = (
+  response: R,
+  isInDoubt: () => boolean,
+  replacesId: (code?: string) => boolean,
+) => Promise<T>;
+
+/**
  * Sends requests with failover: tries the addresses in turn, with backoff between rounds, until one succeeds
  * or the call times out. A call starts with the address of its key's leader, or else with the one that last
  * succeeded. A single address may be a load balancer, so it gets hedged attempts in place of a failover (ADR
@@ -147,20 +158,14 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     });
   }
 
-  /**
-   * @param read - consumes the response. It is part of the attempt, so it is timed and retried with it.
-   *   `isInDoubt` tells whether another attempt may have been applied.
-   */
-  open<T>(
-    request: Request,
-    options: CallOptions,
-    read: (response: R, isInDoubt: () => boolean) => Promise<T>,
-  ): Promise<T> {
+  /** @param read - consumes the response. It is part of the attempt, so it is timed and retried with it. */
+  open<T>(request: Request, options: CallOptions, read: Reader<R, T>): Promise<T> {
     const state = this.#begin(request, options, false);
+    const replacesId = (code?: string): boolean => !state.isInDoubt && this.#replacesId(state, options, code);
     return this.#retry(state, options, undefined, (at, outgoing, limit) =>
       this.#sendAlone(at, outgoing, limit, options.signal, async (response) => {
         if (isResult(request, options, response))
-          return { result: await read(response, () => state.isInDoubt) };
+          return { result: await read(response, () => state.isInDoubt, replacesId) };
         return failureOfResponse(response.status, (await replyOf(response)).body);
       }),
     );
@@ -232,10 +237,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         else if (tried.problem && tookMs > stepMs / 2) stepMs *= 2;
         // A node that is cut off from the cluster still responds, but only with errors.
         if (tried.status >= 500) this.#leaders?.onUnreachable(at);
-        const isReplaced =
-          options.idempotencyKey === undefined &&
-          state.rejectsId(tried) &&
-          (sequence > 0 || this.#ids.isSkewed(state.id));
+        const isReplaced = this.#replacesId(state, options, tried.code);
         state.note(tried, { url, code: tried.label, ms: Math.round(tookMs) });
         if (isReplaced) {
           if (sequence > 0) this.#session.onRejected();
@@ -256,6 +258,15 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     } finally {
       if (sequence > 0) this.#session.end(sequence);
     }
+  }
+
+  /** Whether a failure with this code makes the call continue under a new idempotency key. */
+  #replacesId(state: CallState, options: CallOptions, code?: string): boolean {
+    return (
+      options.idempotencyKey === undefined &&
+      state.rejectsId(code) &&
+      (state.sequence > 0 || this.#ids.isSkewed(state.id))
+    );
   }
 
   /**
@@ -394,14 +405,14 @@ class CallState {
     this.#attempts.push(attempt);
     if (failure.outcome === "unknown") this.#inDoubt = true;
     // An ID is replaced at most once.
-    if (this.#inDoubt || failure.isPartial || this.rejectsId(failure)) this.#isIdUnused = false;
+    if (this.#inDoubt || failure.isPartial || this.rejectsId(failure.code)) this.#isIdUnused = false;
   }
 
   /**
-   * Whether the failure may be a rejection of the idempotency key or sequence number, which no attempt has
+   * Whether the error code may be a rejection of the idempotency key or sequence number, which no attempt has
    * used yet.
    */
-  rejectsId({ code }: Failure): boolean {
+  rejectsId(code?: string): boolean {
     return this.#isIdUnused && (code === "bad_parameter" || code === "idempotency_expired");
   }
 

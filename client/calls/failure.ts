@@ -26,7 +26,7 @@ export interface Failure {
 
 export type Problem = Partial<ApiType<"Problem">>;
 
-/** Thrown when a response arrived, but some of its operations failed with a retryable error. */
+/** Thrown when a response arrived, but some of its operations need another attempt. */
 export class Unfinished extends Error {
   declare readonly problem: Problem;
 

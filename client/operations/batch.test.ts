@@ -22,3 +22,35 @@ it.each<[string, string[], Behaviour, object]>([
     expect(await f.settle(batch)).toMatchObject([{ code: "unavailable" }, second]);
   },
 );
+
+const ahead = { error: { code: "bad_parameter", status: 400, outcome: "not_applied" } };
+const expired = { error: { code: "idempotency_expired", status: 409, outcome: "unknown" } };
+
+/** Sends two puts from a client whose clock is off. The servers apply them after `script` has ended. */
+async function sendSkewed(offMs: number, script: Behaviour[], options = {}) {
+  const f = new ClientFixture({ urls: "http://lb" });
+  f.serverOffMs = offMs;
+  f.answer = () => script.shift() ?? results(written, written);
+  const result = await f.settle(f.kv.batch([op.put("a", 1), op.put("b", 1)], options));
+  return { result, ids: new Set(f.received.map(({ headers }) => headers.get("idempotency-key"))).size };
+}
+
+it.each([
+  ["ahead", -3_600_000, results(ahead, ahead)],
+  ["behind", 3_600_000, results(expired, expired)],
+  ["ahead, while a shard is unavailable", -3_600_000, results(refused, ahead)],
+])("a batch gets a new idempotency key if the client's clock is %s", async (_, offMs, first) => {
+  expect(await sendSkewed(offMs, [first])).toMatchObject({ result: [written, written], ids: 2 });
+});
+
+it.each<[string, number, Behaviour[], object?]>([
+  ["a write was applied", 3_600_000, [results(expired, written)]],
+  ["a write may have been applied", 3_600_000, [results(expired, unknown), results(expired, written)]],
+  ["an earlier attempt was applied", 3_600_000, [results(refused, written), results(expired, expired)]],
+  ["a response was lost", 3_600_000, [{ fails: "ECONNRESET" }, results(expired, expired)]],
+  ["the key is the caller's", 3_600_000, [results(expired, expired)], { idempotencyKey: "own" }],
+  ["the clock is right", 0, [results(expired, expired)]],
+])("R24: a batch keeps its idempotency key if %s", async (_, offMs, script, options) => {
+  const { result, ids } = await sendSkewed(offMs, script, options);
+  expect([result, ids]).toMatchObject([[{ code: "idempotency_expired" }, {}], 1]);
+});

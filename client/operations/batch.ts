@@ -77,8 +77,14 @@ async function send(
   };
   let last: readonly OperationResult[] | undefined;
   try {
-    return await caller.open(request, options, async (response, isInDoubt) => {
+    return await caller.open(request, options, async (response, isInDoubt, replacesId) => {
       const received = jsonOf<{ results: readonly OperationResult[] }>(await replyOf(response)).results;
+      // Shards reject the idempotency key of a client with a wrong clock once for each operation. Another key
+      // would apply a write twice, so all must have failed (R24).
+      const errors = received.filter((_, i) => operations[i]?.writes).map(({ error }) => error);
+      const skewed = errors.find((error) => replacesId(error?.code));
+      if (skewed && errors.every((error) => error?.code === skewed.code || error?.outcome === "not_applied"))
+        throw new Unfinished(skewed);
       const results = received.map((result, i) => merged(last?.[i], result));
       last = results;
       const failed = results.find(({ error }) => error?.retryable);
