@@ -12,6 +12,10 @@ export class OutsideWrites implements Omit<detection.OutsideWrites, never> {
   readonly hasWritten = false;
   readonly overwritten: undefined;
 
+  static isInCallback(): boolean {
+    return false;
+  }
+
   during<R>(work: () => Promise<R>): Promise<R> {
     return work();
   }

@@ -5,6 +5,7 @@
  */
 import { KvorumError, timeoutError } from "../base/errors.ts";
 import { timedOut, within } from "../base/within.ts";
+import { OutsideWrites } from "../callbacks/outside-writes.ts";
 import type { Caller } from "../calls/caller.ts";
 import type { Tx, TxOptions } from "../transactions/types.ts";
 import type { Declared } from "./layout.ts";
@@ -31,6 +32,8 @@ export async function admit<T, R>(
   write: (tx: Tx) => Promise<R>,
   options: TxOptions = {},
 ): Promise<R> {
+  // The write around a nested one may hold a turn, and would never release it.
+  if (OutsideWrites.isInCallback(caller)) return await kv.transaction(write, options);
   const own = admissions.get(caller) ?? { started: 0, decided: 0, waiting: [] };
   admissions.set(caller, own);
   const turn = ++own.started > writesMax && new Promise<void>((resolve) => own.waiting.push(resolve));

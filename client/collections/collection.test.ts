@@ -71,3 +71,17 @@ it("a burst of writes fails within twice the timeout if the cluster does not res
   expect(await codes).toEqual(Array(2 * 128 + 1).fill("timeout"));
   expect(fixture.nowMs).toBeLessThanOrEqual(2_000);
 });
+
+it("a write inside the function of another does not wait for a turn that the other holds", async () => {
+  const fixture = new ClientFixture({ urls: "http://n1", retry: false, batching: false });
+  fixture.answer = ({ what }) =>
+    what.includes("/txn")
+      ? { body: { succeeded: true, results: [] } }
+      : { status: 404, headers: { "kvorum-code": "not_found" }, body: { code: "not_found" } };
+  const [users, drafts] = [fixture.kv.collection("users"), fixture.kv.collection("drafts")];
+  const updates = Array.from({ length: 128 }, (_, i) =>
+    users.update(`k${i}`, () => drafts.delete(`k${i}`).then(() => null)),
+  );
+  expect(await fixture.settle(Promise.all(updates))).toEqual(Array(128).fill(null));
+  expect(fixture.nowMs).toBe(0);
+});
