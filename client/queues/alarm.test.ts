@@ -10,12 +10,17 @@ const dayMs = 86_400_000;
 
 afterEach(() => vi.useRealTimers());
 
-it("a delay beyond the range of a timer does not make its job due early", () => {
-  vi.useFakeTimers();
+const time = (delayMs = 0): string => formatTime(1_000 * (Date.now() + delayMs));
+
+function newAlarm(): Alarm<never> {
+  vi.useFakeTimers({ now: Date.UTC(2026, 0, 1) });
   const seams = { ...defaultSeams, nowMs: () => Date.now() };
-  const time = (delayMs = 0): string => formatTime(1_000 * (Date.now() + delayMs));
   const worker = { store: { time, space: { caller: { seams } } }, slots: new Slots(1) };
-  const alarm = new Alarm(worker as unknown as Worker<never>, {} as Partition, () => {});
+  return new Alarm(worker as unknown as Worker<never>, {} as Partition, () => {});
+}
+
+it("a delay beyond the range of a timer does not make its job due early", () => {
+  const alarm = newAlarm();
   const due = time(30 * dayMs);
   // As a session does, which reads the head of the queue whenever the alarm has rung.
   for (let rings = 0; alarm.now() < due; rings++) {
@@ -26,4 +31,24 @@ it("a delay beyond the range of a timer does not make its job due early", () => 
     expect(alarm.isDue).toBe(true);
   }
   expect(time()).toBe(due);
+});
+
+// The session would find no due job, and read the head again at once.
+it.each(["5", "2.5", "x"])(
+  "a key with the malformed time %s, which sorts after the present, is not due",
+  (at) => {
+    const alarm = newAlarm();
+    alarm.ringFor(`delayed/${at}/nonce/0/1/`);
+    vi.advanceTimersByTime(60_000);
+    expect([alarm.isDue, alarm.now()]).toEqual([false, time()]);
+  },
+);
+
+it("a time with too few digits is due when its key sorts before the present", () => {
+  const alarm = newAlarm();
+  alarm.ringFor(`delayed/${Date.now() + 5_000}/nonce/0/1/`);
+  vi.advanceTimersByTime(4_999);
+  expect(alarm.isDue).toBe(false);
+  vi.advanceTimersByTime(1);
+  expect(alarm.isDue).toBe(true);
 });

@@ -59,10 +59,16 @@ export class Alarm<T> {
     }
   }
 
-  /** Sets `isDue` when the job at this key is due. */
+  /**
+   * Sets `isDue` when the job at this key is due. A session decides that by the order of keys, so this does
+   * too. Otherwise a malformed time would make the session read the head of the queue without pause.
+   */
   ringFor(key: string): void {
-    const { time } = parseName(key);
-    this.ringIn(key.startsWith("delayed/") ? (Number(time) - Number(this.now())) / 1_000 : 0, time);
+    const time = parseName(key).time.padEnd(16, "0");
+    const now = this.now();
+    const leftMs = (Number(time) - Number(now)) / 1_000;
+    if (!key.startsWith("delayed/") || time <= now) this.ringIn(0);
+    else if (leftMs > 0) this.ringIn(leftMs, time);
   }
 
   /** Watches for new jobs. A session with a backlog does not, because each worker would receive every job. */
