@@ -90,6 +90,7 @@ it("R24: one failed operation fails the call, and the others of its batch are li
   expect(await fixture.settle(fixture.kv.putMany(entries(3)))).toMatchObject({
     code: "value_too_large",
     outcome: "unknown",
+    message: expect.stringContaining('"1" failed'),
     applied: ["0", "2"],
   });
 });

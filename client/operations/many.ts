@@ -39,7 +39,7 @@ export async function writeMany<R>(
     batches.at(-1)?.push({ ...write, own, body: () => body });
   }
   const applied = new Map<string, R>();
-  const errors: KvorumError[] = [];
+  const errors = new Map<string, KvorumError>();
   const unsent = batches.values();
   const send = async (): Promise<void> => {
     for (const batch of unsent) {
@@ -49,17 +49,19 @@ export async function writeMany<R>(
       });
       for (const [i, { own }] of batch.entries()) {
         const result = results[i];
-        if (KvorumError.is(result)) errors.push(result);
+        if (KvorumError.is(result)) errors.set(own, result);
         else applied.set(own, result as R);
       }
-      if (errors.length > 0) return;
+      if (errors.size > 0) return;
     }
   };
   await Promise.all(Array.from({ length: batchesAtOnce }, send));
-  const [cause] = errors;
-  if (cause === undefined) return [...applied.values()];
-  const isUnapplied = applied.size === 0 && errors.every(({ outcome }) => outcome === "not_applied");
-  const message = `${method}: ${applied.size} of ${writes.size} keys are known to be applied: ${cause.message}`;
+  const [first] = errors;
+  if (first === undefined) return [...applied.values()];
+  const [key, cause] = first;
+  const isUnapplied =
+    applied.size === 0 && [...errors.values()].every(({ outcome }) => outcome === "not_applied");
+  const message = `${method}: ${applied.size} of ${writes.size} keys are known to be applied; "${key}" failed: ${cause.message}`;
   const outcome = isUnapplied ? "not_applied" : "unknown";
   throw new KvorumError(cause.code, message, { ...cause, cause, outcome, applied: [...applied.keys()] });
 }
