@@ -1,6 +1,6 @@
 import type { Change, Code } from "#proto";
 import type { WatchEvent, WatchedChange, WatchListener } from "#router/routing";
-import type { Clock } from "#runtime";
+import type { Cancel, Clock } from "#runtime";
 import { Problem, problemFields } from "../api/problem.ts";
 import { jsonOfBytes } from "../request/byte-values.ts";
 import { clientEndedText, type ServerExchange } from "../server/server-exchange.ts";
@@ -12,6 +12,8 @@ import { headFields } from "./results.ts";
 const unreadBytesMax = 256 * 1024;
 /** How long a client has to read the rest of an ended stream before it is disconnected. */
 const lingerMs = 5_000;
+/** The interval between heartbeats while the watch waits for a byte rate. Clients expect data every 5 s. */
+const heartbeatMs = 4_000;
 
 export const watchTypes = { events: "text/event-stream", lines: "application/x-ndjson" } as const;
 
@@ -37,6 +39,12 @@ export class WatchStream implements WatchListener {
   #isEnded = false;
   #isFull = false;
   #token = "";
+  #cancelHeartbeat: Cancel | undefined;
+  /**
+   * The last event was a transaction, and one more passes before the watch waits for a byte rate. Only that
+   * event completes the transaction's time, so a client that resumes by time would otherwise read it again.
+   */
+  #owesEvent = false;
 
   constructor(exchange: ServerExchange, options: StreamOptions) {
     this.#exchange = exchange;
@@ -71,6 +79,7 @@ export class WatchStream implements WatchListener {
     const isLines = this.#options.type === watchTypes.lines;
     const [type, fields] = this.#describe(event);
     this.#exchange.write(isLines ? line(type, token, fields) : message(type, token, fields));
+    this.#owesEvent = event.kind === "transaction" && !this.#owesEvent;
     if (this.unreadBytes <= unreadBytesMax) return !this.#pauseForRate();
     this.#setFull(true);
     return false;
@@ -79,15 +88,31 @@ export class WatchStream implements WatchListener {
   /** @returns whether the token's byte rate is used up. The watch then resumes later, and loses nothing. */
   #pauseForRate(): boolean {
     const { account, response } = this.#exchange;
-    if (account?.limiter?.isOverByteRate !== true) return false;
+    if (this.#owesEvent || account?.limiter?.isOverByteRate !== true) return false;
     // The server causes this silence, so it must not count against the client.
     response.socket?.setTimeout?.(0);
+    this.#scheduleHeartbeat();
     account.limiter.pause(() => {
+      this.#cancelHeartbeat?.();
       if (this.#isEnded) return;
       response.socket?.setTimeout?.(stalledMs);
       this.#watch?.resume();
     });
     return true;
+  }
+
+  /**
+   * Keeps a client from reconnecting, and paying for the same events again (R85). A heartbeat is not a
+   * `progress` event, because one whose time stands still reports an unavailable shard. In NDJSON it is a
+   * space before the next object, because clients parse every line, even an empty one.
+   */
+  #scheduleHeartbeat(): void {
+    this.#cancelHeartbeat?.();
+    if (this.#isEnded) return;
+    this.#cancelHeartbeat = this.#options.clock.after(heartbeatMs, () => {
+      this.#exchange.response.write(this.#options.type === watchTypes.lines ? " " : ":\n\n");
+      this.#scheduleHeartbeat();
+    });
   }
 
   /** An error before the first event is an ordinary error response. A later one becomes the last event. */
@@ -146,6 +171,7 @@ export class WatchStream implements WatchListener {
   #release(): void {
     if (this.#isEnded) return;
     this.#isEnded = true;
+    this.#cancelHeartbeat?.();
     this.#watch?.close();
     this.#options.onEnd();
   }

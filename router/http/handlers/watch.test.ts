@@ -303,3 +303,63 @@ describe("clients", () => {
     expect(watch.close).not.toHaveBeenCalled();
   });
 });
+
+describe("R85: a watch that waits for its token's byte rate", () => {
+  /** Each of these events costs at least 30 s of the rate. */
+  const value = "x".repeat(30_000);
+  const put = change("put", "a", value);
+  const key = bytes("a");
+  const changes = [{ key, change: { kind: "put", key, revision: 7, value: bytes(value) } } as const];
+  const transaction: WatchEvent = { kind: "transaction", timeMicros: 7, id: "x", changes };
+
+  async function limited(accept = "application/x-ndjson") {
+    const tokens = parseTokenFile("secret tenant:read");
+    if (typeof tokens === "string") throw new Error(tokens);
+    const clock = new VirtualClock();
+    const after = (delayMs: number, run: () => void) => clock.after(delayMs, run);
+    const fixture = createFixture({ tokens, clock: { ...realClock(), after } });
+    fixture.rates.set([{ name: "tenant", bytesPerS: 1_000 }]);
+    const started = new Promise<WatchListener>((resolve) => (fixture.onWatch = resolve));
+    const headers = { ...host, accept, authorization: "Bearer secret" };
+    const response = fixture.server.inject({ url: "/v1/watch?prefix=", headers }).then(({ body }) => body);
+    const listener = await started;
+    const resume = vi.fn();
+    listener.started({ shards: [], resume, close: () => {} });
+    const advance = (ms: number): void => {
+      clock.advance(ms);
+      fixture.routerClock.advance(ms);
+    };
+    return { listener, resume, advance, response, rates: fixture.rates };
+  }
+
+  it.each([
+    { accept: "application/x-ndjson", heartbeats: /\}\n {7}\{"type":"problem".*\n$/ },
+    { accept: "text/event-stream", heartbeats: /\}\n\n(:\n\n){7}event: problem\n.*\n.*\n\n$/ },
+  ])("sends a heartbeat every 4 s, until it resumes: $accept", async ({ accept, heartbeats }) => {
+    const { listener, resume, advance, response, rates } = await limited(accept);
+    expect(listener.event(put, "t")).toBe(false);
+    advance(28_000);
+    expect(resume).not.toHaveBeenCalled();
+    rates.set([]);
+    advance(100);
+    expect(resume).toHaveBeenCalledOnce();
+    advance(20_000);
+    listener.ended("unavailable", "over");
+    expect((await response).slice(-500)).toMatch(heartbeats);
+  });
+
+  it("sends no heartbeat after its end", async () => {
+    const { listener, advance, response } = await limited();
+    listener.event(put, "t");
+    listener.ended("unavailable", "over");
+    advance(4_000);
+    expect((await response).slice(-500)).toMatch(/\}\n\{"type":"problem".*\n$/);
+  });
+
+  it.each([progress, transaction])("first sends the $kind that completes a transaction", async (next) => {
+    const { listener, response } = await limited();
+    expect([listener.event(transaction, "t0"), listener.event(next, "t1")]).toEqual([true, false]);
+    listener.ended("unavailable", "over");
+    await response;
+  });
+});

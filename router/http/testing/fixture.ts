@@ -130,6 +130,9 @@ export class HttpFixture {
   readonly server: HttpServer;
   readonly cache: RouteCache;
   readonly accounts: Router["accounts"];
+  readonly rates: Router["rates"];
+  /** The clock of the accounts and their rates. */
+  readonly routerClock: VirtualClock = new VirtualClock();
   readonly reservations: Router["reservations"];
   readonly #pendingAdmin: ((outcome: AdminOutcome) => void)[] = [];
   #pendingRead: (outcome: ReadOutcome) => void = () => {};
@@ -141,16 +144,14 @@ export class HttpFixture {
       else serverClock.after(this.delayMs, run);
     };
     const rpc = { call: () => {}, serve: () => {}, send: () => {}, forget: () => {} };
-    const common = { clock: new VirtualClock(), random: seededRandom(1), rpc, logger: silentLogger };
+    const common = { clock: this.routerClock, random: seededRandom(1), rpc, logger: silentLogger };
     const cache = new RouteCache({ ...common, seeds: () => [], self: "1" });
     cache.applyTable(routeTable);
     this.cache = cache;
-    const { accounts, audit, largeReads, leases, reservations, stats, snapshots, standby } = new Router({
-      ...common,
-      cache,
-      lastSeenMs: () => undefined,
-    });
+    const router = new Router({ ...common, cache, lastSeenMs: () => undefined });
+    const { accounts, audit, largeReads, leases, reservations, stats, snapshots, standby } = router;
     this.accounts = accounts;
+    this.rates = router.rates;
     this.reservations = reservations;
     this.server = new HttpServer({
       clock: serverClock,
