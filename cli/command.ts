@@ -1,4 +1,4 @@
-import type { Setting, Values } from "./args/setting.ts";
+import { fileKey, type Setting, type Values } from "./args/setting.ts";
 import type { ExitCode } from "./exit-codes.ts";
 
 /** A command's access to the terminal, pipes, files and the clock. */
@@ -63,4 +63,9 @@ export interface Command {
   readonly targets?: readonly Setting<unknown>[];
   /** Loads the command's code on demand, so that no command pays for loading the others. */
   readonly load: () => Promise<Run>;
+}
+
+/** The keys that a config file may have. Commands share one file, so each accepts the keys of the others. */
+export function allFileKeys(commands: readonly Command[]): readonly string[] {
+  return commands.flatMap((command) => command.settings.map(({ flag }) => fileKey(flag)));
 }

@@ -1,8 +1,8 @@
 import { checkAmbiguity } from "./args/ambiguity.ts";
 import { config } from "./args/flags.ts";
 import { parseArguments } from "./args/parse.ts";
-import { fileKey, resolve, type Sources, UsageError } from "./args/setting.ts";
-import type { Io } from "./command.ts";
+import { resolve, type Sources, UsageError } from "./args/setting.ts";
+import { allFileKeys, type Io } from "./command.ts";
 import { commands } from "./commands/catalog.ts";
 import { CommandError, exitCodes } from "./exit-codes.ts";
 
@@ -45,7 +45,7 @@ async function parseAndRun({ argv, environment, io }: Invocation): Promise<numbe
   }
   const { command, args, flags, passed } = parsed;
   const sources = await withFile({ flags, environment }, io);
-  const values = resolve(command.settings, sources, allFileKeys());
+  const values = resolve(command.settings, sources, allFileKeys(commands));
   for (const warning of checkAmbiguity(command, sources)) io.err(`kvorum: warning: ${warning}\n`);
   const execute = await command.load();
   return execute({ values, args, passed, environment, io, commands });
@@ -65,8 +65,4 @@ async function withFile(sources: Sources, io: Io): Promise<Sources> {
   }
   const { parseConfigFile } = await import("./args/config-file.ts");
   return { ...sources, file: parseConfigFile(path, bytes) };
-}
-
-function allFileKeys(): readonly string[] {
-  return commands.flatMap((command) => command.settings.map(({ flag }) => fileKey(flag)));
 }

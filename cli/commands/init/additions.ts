@@ -1,10 +1,23 @@
 /** The edits that introduce added hosts to the rest of a cluster's folder. @module */
 import { readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { parseTokenLines } from "#proto";
 import { decodeText } from "#runtime";
 import { parseConfigFile } from "../../args/config-file.ts";
+import * as set from "../../args/flags.ts";
+import { resolve } from "../../args/setting.ts";
+import { allFileKeys, type Command } from "../../command.ts";
 import { withNatsUsers } from "../server/nats-config.ts";
-import { type Cluster, type File, type Files, httpUrlOf, json, natsUrlOf, natsUserOf } from "./files.ts";
+import {
+  type Cluster,
+  type File,
+  type Files,
+  httpUrlOf,
+  installedTokenFile,
+  json,
+  natsUrlOf,
+  natsUserOf,
+} from "./files.ts";
 import { exists } from "./folder.ts";
 import type { Host } from "./hosts.ts";
 
@@ -12,6 +25,22 @@ export interface Additions {
   readonly files: Files;
   /** The configurations that have no list of users to extend. */
   readonly unchanged: readonly string[];
+}
+
+/**
+ * Checks the settings and the tokens that added hosts inherit from the first host. A mistake would otherwise
+ * be copied to each of them, and be found only when they are installed.
+ * @throws Error that names the invalid file, and quotes no token
+ */
+export function checkInherited(dir: string, cluster: Cluster, commands: readonly Command[]): void {
+  const [first] = cluster.hosts;
+  if (first === undefined) return;
+  const path = join(dir, first.path, "kvorum.json");
+  const sources = { flags: new Map(), environment: {}, file: parseConfigFile(path, readFileSync(path)) };
+  const settings = commands.find(({ name }) => name === "node")?.settings ?? [];
+  if (resolve(settings, sources, allFileKeys(commands)).get(set.tokenFile) !== installedTokenFile) return;
+  const lines = parseTokenLines(cluster.tokens);
+  if (typeof lines === "string") throw new Error(`${join(dir, first.path, "tokens")}: ${lines}`);
 }
 
 /**

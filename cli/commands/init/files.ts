@@ -51,6 +51,9 @@ export interface ClusterOptions extends HostOptions {
 const httpPort = 7401;
 const natsPort = 4222;
 
+/** Where `install.sh` puts a host's `tokens`. */
+export const installedTokenFile = "/etc/kvorum/tokens";
+
 export const plain = (text: string): File => ({ text, mode: 0o644 });
 export const secret = (text: string): File => ({ text, mode: 0o600 });
 export const script = (text: string): File => ({ text, mode: 0o755 });
@@ -87,7 +90,7 @@ export async function newClusterFiles(
       ...(hosts.length < 3 ? { replicas: 1 } : {}),
       ...(historyMs === 0 ? {} : { history: durationText(historyMs) }),
       data: "/var/lib/kvorum",
-      token_file: "/etc/kvorum/tokens",
+      token_file: installedTokenFile,
       tls_cert: "/etc/kvorum/cert.pem",
       tls_key: "/etc/kvorum/key.pem",
       nats_tls_ca: "/etc/kvorum/ca.pem",

@@ -356,6 +356,27 @@ describe("--add", () => {
     expect(contents()).toEqual(before);
   });
 
+  it.each([
+    ["tokens", /.+/g, "", "tokens: the file contains no tokens"],
+    ["tokens", "read:read", "read:reed", "tokens: line 3: the second word must be"],
+    ["kvorum.json", "{", '{ "memroy": "1GiB",', "kvorum.json, line 1: unknown key memroy"],
+    ["kvorum.json", "{", '{ "memory": "1GB",', "kvorum.json, line 1: expected a size"],
+  ])("does not copy a file %s in which %s became %j", async (name, from, to, message) => {
+    await init("a");
+    writeFileSync(join(dir, "hosts/a", name), read(`hosts/a/${name}`).replace(from, to));
+    const before = contents();
+    expect((await init("--add", "b")).err).toContain(`hosts/a/${message}`);
+    expect(contents()).toEqual(before);
+  });
+
+  it("copies an empty token file that no node reads", async () => {
+    await init("a");
+    const path = "hosts/a/kvorum.json";
+    writeFileSync(join(dir, path), read(path).replace(/"token_file".*/, '"tls_client_ca": "ca.pem",'));
+    writeFileSync(join(dir, "hosts/a/tokens"), "");
+    expect(await init("--add", "b")).toMatchObject({ code: 0 });
+  });
+
   it("names a missing folder, and a key that does not fit the authority", async () => {
     expect((await init("--add", "d.example")).err).toContain("is not a folder of kvorum init");
     await init(...three);

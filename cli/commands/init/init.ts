@@ -4,7 +4,7 @@ import { shards } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { shellWord } from "../../output/shell.ts";
-import { planAdditions } from "./additions.ts";
+import { checkInherited, planAdditions } from "./additions.ts";
 import { type Backup, planBackup } from "./backup.ts";
 import { authorityProblem } from "./certificates.ts";
 import { commitChanges } from "./changes.ts";
@@ -68,7 +68,7 @@ ${dir} holds the cluster's secrets: keep it private, and back it up. Next:
 `;
 }
 
-async function addHosts({ values, args }: Context, dir: string): Promise<string> {
+async function addHosts({ values, args, commands }: Context, dir: string): Promise<string> {
   if (values.source(shards) === "flag") throw new UsageError("--shards applies only to a new cluster");
   if (values.source(initHistory) === "flag")
     throw new UsageError(
@@ -77,6 +77,7 @@ async function addHosts({ values, args }: Context, dir: string): Promise<string>
   const cluster = openCluster(values);
   const problem = authorityProblem(cluster.authority);
   if (problem !== undefined) throw new Error(`the authority cannot issue certificates: ${problem}`);
+  checkInherited(dir, cluster, commands);
   const hosts = planHosts(args, cluster.hosts, {
     nodes: values.get(initNodes, 1),
     firstId: values.get(initNodeId),
