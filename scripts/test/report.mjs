@@ -1,4 +1,5 @@
 import { readFileSync } from "node:fs";
+import { basename } from "node:path";
 import { fileURLToPath } from "node:url";
 
 /** @typedef {{ passed: number, failed: number }} Counts */
@@ -43,7 +44,7 @@ export function reporterFlags(report) {
   ];
 }
 
-/** @typedef {Counts & { causes: string[] }} Outcome - `causes` explains failures outside of tests */
+/** @typedef {Counts & { causes: string[] }} Outcome - `causes` names the failed tests, and other failures */
 
 /**
  * @param {string | undefined} report - as given to `reporterFlags`; a stage without one counts as one test
@@ -56,13 +57,29 @@ export function readOutcome(report, badExits) {
   try {
     const tests = JSON.parse(readFileSync(`${report}.json`, "utf8"));
     /** @type {string[]} */
-    const causes = JSON.parse(readFileSync(`${report}.outside.json`, "utf8"));
+    const outside = JSON.parse(readFileSync(`${report}.outside.json`, "utf8"));
+    const causes = [...failedTests(tests.testResults), ...outside];
     const counts = countReport(tests, ok);
-    if (counts.failed === 0 || causes.length > 0 || tests.numFailedTests > 0) return { ...counts, causes };
+    if (counts.failed === 0 || causes.length > 0) return { ...counts, causes };
     return { ...counts, causes: [counts.passed === 0 ? "no test ran" : "no test failed", ...badExits] };
   } catch {
     return { ...nothingRan, causes: ["vitest left no report", ...badExits] };
   }
+}
+
+/**
+ * @param {ReadonlyArray<{ name: string, assertionResults: ReadonlyArray<{ status: string, fullName: string,
+ *   failureMessages: string[] }> }>} files
+ * @returns {string[]} each failed test, with the first line of its error
+ */
+function failedTests(files) {
+  return files.flatMap(({ name, assertionResults }) =>
+    assertionResults
+      .filter(({ status }) => status === "failed")
+      .map(({ fullName, failureMessages: [message = ""] }) => {
+        return `${basename(name)}: ${fullName}: ${message.split("\n", 1)[0]?.slice(0, 300)}`;
+      }),
+  );
 }
 
 /** The full list is in the stage's own output. */

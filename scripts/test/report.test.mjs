@@ -41,11 +41,12 @@ it("names the checks that failed", () => {
   expect(failuresOf("unit tests", { passed: 5, failed: 0 })).toEqual([]);
 });
 
-it("names the causes of a vitest run that fails although no test does", () => {
+it("names the failed tests of a vitest run, and the failures outside of tests", () => {
   const folder = mkdtempSync(join(tmpdir(), "kvorum-report-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const sources = {
     rejection: 'it("leaks", () => { Promise.reject(new Error("late")); return new Promise(setImmediate); });',
+    wrong: 'it("fails", () => { throw new Error("first\\nsecond"); });',
     hook: 'it("passes", () => {}); afterAll(() => { throw new Error("busy"); });',
     crash:
       'it("dies", async () => { await new Promise(setImmediate); process.kill(process.pid, "SIGKILL"); });',
@@ -65,6 +66,7 @@ it("names the causes of a vitest run that fails although no test does", () => {
     "Unhandled Rejection in rejection.test.mjs (last test: leaks): late",
     "crash.test.mjs did not run to its end",
     "import or hook failed in hook.test.mjs: busy",
+    "wrong.test.mjs: fails: Error: first",
   ]);
 });
 
