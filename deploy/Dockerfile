@@ -6,6 +6,7 @@ ARG NODE_VERSION=24
 FROM --platform=$BUILDPLATFORM node:${NODE_VERSION}-bookworm-slim AS build
 WORKDIR /src
 COPY . .
+ARG KVORUM_BUILD_COMMIT
 RUN --mount=type=cache,target=/root/.npm \
     npm ci \
     && npm pack \

@@ -11,4 +11,4 @@ export type {
   RunningServer,
   ServerOptions,
 } from "./options.ts";
-export { packageVersion } from "./version.ts";
+export { buildCommit, packageVersion } from "./version.ts";

@@ -21,7 +21,7 @@ import type {
   RunningServer,
   ServerOptions,
 } from "../config/options.ts";
-import { packageVersion } from "../config/version.ts";
+import { buildVersion } from "../config/version.ts";
 import { type AssembledNode, type AssembledRouter, assembleNode, assembleRouter } from "../mod.ts";
 import { readCredentials } from "./credentials.ts";
 import { type Listeners, startListeners } from "./listeners.ts";
@@ -255,7 +255,7 @@ function assemble(
       logger,
       ...limitsOf(options),
       pid: process.pid,
-      version: packageVersion(),
+      version: buildVersion(),
       onFatal: fatal.raise,
     },
     (result) => (result.ok ? resolve(result.node) : reject(new Error(result.rejection))),

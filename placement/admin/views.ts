@@ -75,7 +75,7 @@ export function nodeView(model: Model, node: NodeModel): ApiType<"Node"> {
     labels: row.labels,
     tier: tierOfNode(model.state, row.id),
     weight: row.weight,
-    version: reported?.info.version ?? row.version,
+    ...buildOf(reported?.info.version ?? row.version),
     supports: reported?.info.supports ?? row.supports,
     ...held(groups),
     ...(internal.replicas === 0 ? {} : { internal }),
@@ -89,6 +89,12 @@ export function nodeView(model: Model, node: NodeModel): ApiType<"Node"> {
     clock_off: node.clockBad,
     ailment: reported?.ailment ?? null,
   };
+}
+
+/** @param reported - `VERSION+COMMIT`, or only the version of a build that does not know its commit */
+function buildOf(reported: string): Pick<ApiType<"Node">, "version" | "commit"> {
+  const [version = "", commit] = reported.split("+");
+  return commit === undefined ? { version } : { version, commit };
 }
 
 export function shardView(model: Model, shard: GroupModel): ApiType<"Shard"> {

@@ -162,7 +162,8 @@ export const adminSchemas = {
         enum: ["warm", "cold"],
       },
       weight: { type: "number" },
-      version: { type: "string" },
+      version: { description: "The package version of the node's build", type: "string" },
+      commit: { description: "The commit of the node's build, if the build knows it", type: "string" },
       supports: {
         description: "The highest cluster version that the node's build supports",
         type: "integer",

@@ -1,6 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { commitFile, commitOf } from "./commit.mjs";
 import { clientPackage, dashboardFolder, distribute } from "./distribution.mjs";
 import { planBuild } from "./plan.mjs";
 
@@ -16,7 +17,12 @@ const projects = ["tsconfig.build.json", "tsconfig.cjs.json"];
  * @returns {boolean} false when the compiler or the bundler found errors, which it has printed
  */
 export function build(root) {
-  return compileSources(root) && bundleDashboard(root);
+  const commit = commitOf(root, process.env.KVORUM_BUILD_COMMIT);
+  if (!compileSources(root) || !bundleDashboard(root)) return false;
+  // The commit can change although no source does. An unchanged file is left for the nodes that read it.
+  const path = join(root, commitFile);
+  if (!existsSync(path) || readFileSync(path, "utf8") !== commit) writeFileSync(path, commit);
+  return true;
 }
 
 /** @param {string} root */

@@ -1,6 +1,7 @@
 // Turns the compiler's output into what the two packages ship (ADR 21).
 import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { commitFile } from "./commit.mjs";
 import { reachableFrom, withRelativeImports } from "./modules.mjs";
 
 /** The package `kvorum-client`. */
@@ -76,7 +77,7 @@ export function distribute(root) {
   write(`${clientPackage}/LICENSE`, read("LICENSE"));
 
   const entries = [...filesOf(Object.values(exports)), ...Object.values(bin), ...programs, ...forBrowsers];
-  const shipped = new Set([...reachableFrom(root, entries, imports), ...commonJs.keys()]);
+  const shipped = new Set([...reachableFrom(root, entries, imports), ...commonJs.keys(), commitFile]);
   ignoreOthers(root, "dist", shipped);
 }
 

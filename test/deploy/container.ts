@@ -55,7 +55,7 @@ export async function buildImage(scope: Scope): Promise<Image> {
         for (const [, name = "", value = ""] of rest.matchAll(/(\w+)=(\S+)/g)) environment[name] = value;
       else if (instruction === "USER") image.user = rest;
       else if (instruction === "ENTRYPOINT") image.entrypoint = JSON.parse(rest);
-      else if (!["LABEL", "EXPOSE", "CMD"].includes(instruction ?? ""))
+      else if (!["ARG", "LABEL", "EXPOSE", "CMD"].includes(instruction ?? ""))
         throw new Error(`not implemented: ${line}`);
     }
   }

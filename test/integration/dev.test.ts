@@ -13,6 +13,7 @@ import { Dev, type DevPorts, devPorts } from "../support/launcher/dev.ts";
 import { isFree } from "../support/launcher/ports.ts";
 import { isAlive, killAll, processesNaming } from "../support/launcher/processes.ts";
 import { fileScope } from "../support/launcher/test-scope.ts";
+import { root } from "../support/mod.ts";
 import { until } from "../support/wait.ts";
 import { Workload } from "../support/workload/workload.ts";
 
@@ -42,6 +43,16 @@ function start(
   scope.defer(() => started.close());
   return started;
 }
+
+it("kvorum nodes shows each node's package version and commit, as kvorum version does", async () => {
+  const { version, commit } = JSON.parse((await kvorum(["version", "--json"], folder)).out);
+  expect(version).toBe(JSON.parse(readFileSync(join(root, "package.json"), "utf8")).version);
+  expect(commit ?? "").toBe(readFileSync(join(root, "dist/commit.txt"), "utf8"));
+  const builds = (await nodesOf(n1)).map((node) => [node.version, node.commit ?? null]);
+  expect(builds).toEqual(Array(3).fill([version, commit]));
+  const { out } = await kvorum(["nodes", "--url", n1.url], folder);
+  expect(out).toMatch(new RegExp(`VERSION +COMMIT.*\\nn1 .* ${version} +${commit ?? "-"}`));
+});
 
 it("dev from nothing: 16 shards of three voters, every node reads every node's writes", async () => {
   expect(dev.lines.find((line) => line.startsWith("ready"))).toBe(

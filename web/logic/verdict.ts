@@ -207,7 +207,8 @@ function notesOf(members: readonly ClusterNode[]): string[] {
   const notes = members
     .filter(({ membership }) => membership !== "active")
     .map(({ name, membership }) => `${name} is ${membership}.`);
-  const isMixed = new Set(members.map(({ version, supports }) => `${version} ${supports}`)).size > 1;
+  const builds = members.map(({ version, commit, supports }) => `${version} ${commit} ${supports}`);
+  const isMixed = new Set(builds).size > 1;
   return isMixed ? [...notes, "The nodes run different builds: finish the upgrade."] : notes;
 }
 

@@ -109,6 +109,7 @@ function Facts({ node, atMs }: { readonly node: ClusterNode; readonly atMs: numb
             ["Sync p99", duration(node.fsync_p99_ms)],
             ["Uptime", duration(uptimeMs(node, atMs))],
             ["Version", node.version],
+            ["Commit", node.commit ?? "unknown"],
             ["Tier", node.tier ?? "warm"],
             ["Address", visible(node.http)],
             ["Labels", visible(labels.join(" ")) || "none"],

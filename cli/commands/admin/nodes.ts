@@ -21,6 +21,8 @@ const columns: readonly Column<Received<"Node">>[] = [
   { title: "REPLICAS", cell: (node) => node.replicas, right: true },
   { title: "LEADERS", cell: (node) => node.leaders, right: true },
   { title: "BYTES", cell: (node) => bytesText(node.bytes), right: true },
+  { title: "VERSION", cell: (node) => node.version },
+  { title: "COMMIT", cell: (node) => node.commit },
   { title: "LABELS", cell: (node) => labelText(node.labels) },
 ];
 

@@ -86,6 +86,7 @@ export function NodeTable({
     { title: "Sync p99", class: "number minor", cell: (node) => duration(node.fsync_p99_ms) },
     { title: "Tier", cell: ({ tier = "warm" }) => tier },
     { title: "Version", cell: ({ version }) => version },
+    { title: "Commit", class: "muted minor", cell: ({ commit }) => commit ?? "" },
     { title: "Uptime", class: "number minor", cell: (node) => duration(uptimeMs(node, atMs)) },
     {
       title: "Address and labels",
