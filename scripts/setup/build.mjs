@@ -17,7 +17,7 @@ const projects = ["tsconfig.build.json", "tsconfig.cjs.json"];
  * @returns {boolean} false when the compiler or the bundler found errors, which it has printed
  */
 export function build(root) {
-  const commit = commitOf(root, process.env.KVORUM_BUILD_COMMIT);
+  const commit = commitOf(root, process.env["KVORUM_BUILD_COMMIT"]);
   if (!compileSources(root) || !bundleDashboard(root)) return false;
   // The commit can change although no source does. An unchanged file is left for the nodes that read it.
   const path = join(root, commitFile);

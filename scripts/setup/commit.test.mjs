@@ -9,7 +9,7 @@ it("names a checkout's commit, marks changed sources, and knows none for a copy 
   const root = mkdtempSync(join(tmpdir(), "kvorum-commit-"));
   onTestFinished(() => rmSync(root, { recursive: true }));
   const settings = ["user.name=test", "user.email=test@example.com", "commit.gpgsign=false"];
-  const git = (...args) =>
+  const git = (/** @type {string[]} */ ...args) =>
     execFileSync("git", [...settings.flatMap((each) => ["-c", each]), ...args], { cwd: root }).toString();
   git("init", "--quiet");
   expect(commitOf(root, undefined)).toBe("");
