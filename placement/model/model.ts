@@ -336,6 +336,12 @@ export function canHaveLeader(model: Pick<Model, "nodes">, group: GroupModel): b
   return group.leader !== undefined || quorumsOf(model, group).every(({ margin }) => margin >= 0);
 }
 
+/** A transfer to any other node would wait until its drain or its disk condition has ended. */
+export function canTakeLeaders({ nodes }: Pick<Model, "nodes">, id: NodeId): boolean {
+  const node = nodes.get(id);
+  return node?.usable === true && node.reported?.ailment === undefined;
+}
+
 /** The number of entries that a replica may lag and still count as caught up. */
 const caughtUpLag = 256;
 

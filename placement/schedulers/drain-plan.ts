@@ -2,7 +2,7 @@
 import type { NodeId } from "#proto";
 import { plural, rounded } from "#runtime";
 import { taskBlocker } from "../checkers/jobs.ts";
-import { isVoter, type Model, nameOf } from "../model/model.ts";
+import { canTakeLeaders, isVoter, type Model, nameOf } from "../model/model.ts";
 import { MoveLimiter } from "../operators/move-limiter.ts";
 import type { JobRow } from "../state/records.ts";
 import { tierOfNode } from "../state/tiers.ts";
@@ -26,7 +26,7 @@ export function planDrain(model: Model, node: NodeId, blockers: readonly Blocker
     const [to] = shard.descriptor.replicas
       .filter((r) => r.nodeId !== node && isVoter(r) && shard.working.has(r.replicaId))
       .map((r) => r.nodeId)
-      .filter((id) => canLead(model, id))
+      .filter((id) => canTakeLeaders(model, id))
       .sort((a, b) => isCold(a) - isCold(b) || (counts.get(a) ?? 0) - (counts.get(b) ?? 0) || a - b);
     if (to === undefined) continue;
     const reason = `drain ${name}: ${nameOf(model, to)} is an eligible voter with the fewest leaders (${counts.get(to) ?? 0})`;
@@ -58,11 +58,6 @@ export function planDrain(model: Model, node: NodeId, blockers: readonly Blocker
         ? `${name} cannot be drained now`
         : `transfer ${plural(steps.length, "leader")} off ${name}, which keeps its replicas`,
   };
-}
-
-function canLead({ nodes }: Model, id: NodeId): boolean {
-  const node = nodes.get(id);
-  return node?.usable === true && node.reported?.ailment === undefined;
 }
 
 /**

@@ -3,7 +3,15 @@ import { plural, rounded } from "#runtime";
 import { hostConflict, newTask } from "../checkers/jobs.ts";
 import { canReplacePlacementVoter } from "../checkers/membership.ts";
 import { tooFewNodes } from "../checkers/replica-count.ts";
-import { canHaveLeader, type GroupModel, isStaying, isVoter, type Model, nameOf } from "../model/model.ts";
+import {
+  canHaveLeader,
+  canTakeLeaders,
+  type GroupModel,
+  isStaying,
+  isVoter,
+  type Model,
+  nameOf,
+} from "../model/model.ts";
 import { obstacleText, unusableNodes } from "../model/obstacles.ts";
 import { buildLayout } from "../planner/build-layout.ts";
 import { Layout, type ReplicaMove, spread } from "../planner/layout.ts";
@@ -311,9 +319,9 @@ export function planScatter(model: Model, shard: GroupModel): PlannedStep[] {
   const counts = (node: NodeId): number =>
     [...leadersNow(model).values()].filter((leader) => leader === node).length;
   const from = shard.leader?.nodeId;
-  const [to] = [...layout.on(shard.id)].sort(
-    (a, b) => coldLast(layout, a, b) || counts(a) - counts(b) || a - b,
-  );
+  const [to] = [...layout.on(shard.id)]
+    .filter((node) => canTakeLeaders(model, node))
+    .sort((a, b) => coldLast(layout, a, b) || counts(a) - counts(b) || a - b);
   if (to !== undefined && from !== undefined && to !== from && counts(to) < counts(from)) {
     const reason = `scatter shard ${shard.id}: transfer its leader to ${nameOf(model, to)}, which has the fewest leaders`;
     steps.push({
