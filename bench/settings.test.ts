@@ -1,101 +1,20 @@
 import { describe, expect, it, vi } from "vitest";
-import {
-  isCompleteDataGrowth,
-  isCompleteHistory,
-  isCompleteRedis,
-  isCompleteReshape,
-  isCompleteService,
-  isCompleteShardGrowth,
-  isCompleteShards,
-  isCompleteThroughput,
-  isCompleteWatchers,
-  isCompleteYcsb,
-  parseSettings,
-} from "./settings.ts";
+import { parseSettings, partNames } from "./settings.ts";
 
 describe("the command line", () => {
-  it("defaults to the documented settings", () => {
-    const settings = parseSettings([]);
-    expect(settings).toMatchObject({
-      only: [
-        "service",
-        "client",
-        "checkouts",
-        "queue",
-        "scale",
-        "put",
-        "put-keyed",
-        "get",
-        "stale",
-        "beside",
-        "ycsb-a",
-        "ycsb-b",
-        "ycsb-c",
-        "ycsb-d",
-        "ycsb-e",
-        "ycsb-f",
-        ...[
-          "data-growth",
-          "shard-growth",
-          "shards",
-          "reshape",
-          "watchers",
-          "snapshots",
-          "leases",
-          "tiers",
-          "scans",
-          "space",
-          "redis",
-        ],
-        "memory",
-        "dashboard",
-        "history",
-        "tenants",
-      ],
-      systems: ["kvorum", "etcd"],
-      repetitions: 5,
-      connections: [64, 256],
-      valueBytes: 128,
-      docs: true,
-    });
-    const complete = [
-      isCompleteThroughput(settings),
-      isCompleteService(settings),
-      isCompleteYcsb(settings),
-      isCompleteDataGrowth(settings),
-      isCompleteShards(settings),
-      isCompleteReshape(settings),
-      isCompleteWatchers(settings),
-      isCompleteRedis(settings),
-      isCompleteHistory(settings),
-    ];
-    expect(complete).toEqual(complete.map(() => true));
+  it("runs and publishes every part by default", () => {
+    expect(parseSettings([])).toMatchObject({ only: partNames, systems: ["kvorum", "etcd"], docs: true });
   });
 
   it("parses lists and numbers, and orders the parts itself", () => {
-    const args = ["--only", "get,put", "--connections", "8,16", "--seconds", "0.5", "--no-docs"];
-    expect(parseSettings(args)).toMatchObject({
-      only: ["put", "get"],
-      connections: [8, 16],
-      seconds: 0.5,
-      docs: false,
-    });
+    const settings = parseSettings(["--only", "scale,client", "--in-flight", "8,16", "--seconds", "0.5"]);
+    expect(settings).toMatchObject({ only: ["client", "scale"], inFlight: [8, 16], seconds: 0.5 });
   });
 
-  it("a partial run does not count as a complete section", () => {
-    expect(isCompleteThroughput(parseSettings(["--only", "put"]))).toBe(false);
-    expect(isCompleteThroughput(parseSettings(["--connections", "64"]))).toBe(false);
-    expect(isCompleteHistory(parseSettings(["--history-rows", "loss"]))).toBe(false);
-    expect(isCompleteHistory(parseSettings(["--history-versions", "1000"]))).toBe(false);
-    expect(isCompleteService(parseSettings(["--service-rates", "100"]))).toBe(false);
-    expect(isCompleteService(parseSettings(["--baseline", "."]))).toBe(false);
-    expect(isCompleteYcsb(parseSettings(["--only", "ycsb-a,ycsb-e"]))).toBe(false);
-    expect(isCompleteDataGrowth(parseSettings(["--growth-mib", "100"]))).toBe(false);
-    expect(isCompleteShardGrowth(parseSettings(["--growth-shards", "3,16"]))).toBe(false);
-    expect(isCompleteReshape(parseSettings(["--reshape-mib", "64"]))).toBe(false);
-    expect(isCompleteWatchers(parseSettings(["--watchers", "100"]))).toBe(false);
-    expect(isCompleteRedis(parseSettings(["--redis-requests", "100"]))).toBe(false);
-    expect(isCompleteShards(parseSettings(["--shard-counts", "16"]))).toBe(false);
+  it("publishes only what was measured with the defaults", () => {
+    expect(parseSettings(["--only", "space", "--data", "elsewhere"]).docs).toBe(true);
+    for (const args of [["--no-docs"], ["--watchers", "100"], ["--baseline", "."], ["--load-max", "9"]])
+      expect(parseSettings(args).docs, args.join(" ")).toBe(false);
   });
 
   it.each([
@@ -104,7 +23,7 @@ describe("the command line", () => {
     ["--repetitions", "0"],
     ["--repetitions", "1.5"],
     ["--keys", "10000001"],
-    ["--connections", "64,x"],
+    ["--in-flight", "64,x"],
     ["--nothing"],
   ])("rejects %s %s", (...args) => {
     const silenced = vi.spyOn(process.stderr, "write").mockReturnValue(true);

@@ -119,9 +119,9 @@ describe("load", () => {
     expect(latencies.quantileUs(0.5)).toBeGreaterThan(0);
   });
 
-  it("requests stale reads, and counts a missing value as a failure", async () => {
+  it("counts a missing value as a failure", async () => {
     const { spec } = await startStub();
-    const generator = new Generator({ ...spec, workload: "stale", keys: 5 });
+    const generator = new Generator({ ...spec, workload: "get", keys: 5 });
     generator.start();
     await until(() => generator.count().failures > 20);
     generator.stop();

@@ -256,7 +256,7 @@ class Worker {
 
   #onResponse(status: number, body: Uint8Array): void {
     const { corpus, spec } = this.#generator;
-    if (!isSuccess(spec.system, this.#kind, status, body.length, corpus.valueLength)) {
+    if (!isSuccess(this.#kind, status, body.length, corpus.valueLength)) {
       this.#generator.onFailure(`status ${status}: ${Buffer.from(body).toString("utf8", 0, 300)}`);
       if (spec.workload === "fill") this.#send();
       else this.schedule();

@@ -4,7 +4,7 @@ import type { RequestKind } from "./requests.ts";
 /** The core workloads of YCSB (Cooper et al., SoCC 2010). */
 export const ycsbWorkloads = ["ycsb-a", "ycsb-b", "ycsb-c", "ycsb-d", "ycsb-e", "ycsb-f"] as const;
 export type YcsbWorkload = (typeof ycsbWorkloads)[number];
-export type Workload = "put" | "put-keyed" | "get" | "stale" | YcsbWorkload;
+export type Workload = "put" | "get" | YcsbWorkload;
 
 /** A sequence of requests for one key, timed as a whole. */
 export interface Operation {
@@ -28,9 +28,7 @@ const insert: Operation = { requests: ["put"], inserts: true };
 
 export const mixes: Readonly<Record<Workload | "long-scan", Mix>> = {
   put: { keys: "uniform", common: update },
-  "put-keyed": { keys: "uniform", common: { requests: ["put-keyed"] } },
   get: { keys: "uniform", common: read },
-  stale: { keys: "uniform", common: { requests: ["stale"] } },
   "long-scan": { keys: "uniform", common: { requests: ["long-scan"] } },
   "ycsb-a": { keys: "zipfian", common: read, other: update, otherPercent: 50 },
   "ycsb-b": { keys: "zipfian", common: read, other: update, otherPercent: 5 },

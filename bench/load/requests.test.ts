@@ -34,7 +34,6 @@ describe("kvorum's requests", () => {
 
   it.each([
     ["get", "GET /v1/kv/bench/0000012 HTTP/1.1"],
-    ["stale", "GET /v1/kv/bench/0000012?consistency=stale HTTP/1.1"],
     ["scan", "GET /v1/scan?start=bench/0000012&limit=004 HTTP/1.1"],
   ] as const)("%s is %s", (workload, line) => {
     expect(request("kvorum", workload, 12)).toEqual({
@@ -45,17 +44,12 @@ describe("kvorum's requests", () => {
 });
 
 describe("etcd's requests", () => {
-  it.each([
-    ["put", "/v3/kv/put", { value: expect.any(String) }],
-    ["get", "/v3/kv/range", {}],
-    ["stale", "/v3/kv/range", { serializable: true }],
-    ["scan", "/v3/kv/range", { range_end: "AA==", limit: 4 }],
-  ] as const)("%s goes to %s", (workload, path, rest) => {
-    const { head, body } = request("etcd", workload, 7);
-    expect(head[0]).toBe(`POST ${path} HTTP/1.1`);
+  it("PUT goes to its JSON gateway", () => {
+    const { head, body } = request("etcd", "put", 7);
+    expect(head[0]).toBe("POST /v3/kv/put HTTP/1.1");
     expect(head).toContain(`Content-Length: ${body.length}`);
     const key = Buffer.from("bench/0000007").toString("base64");
-    expect(JSON.parse(body.toString())).toEqual({ key, ...rest });
+    expect(JSON.parse(body.toString())).toEqual({ key, value: expect.any(String) });
   });
 
   it("both systems are sent the same values for a seed", () => {
@@ -73,12 +67,10 @@ it("a template is patched for the next request", () => {
 });
 
 it.each([
-  { name: "an error", is: isSuccess("kvorum", "put", 503, 90, 128), want: false },
-  { name: "a put's answer", is: isSuccess("kvorum", "put", 200, 14, 128), want: true },
-  { name: "a value", is: isSuccess("kvorum", "get", 200, 128, 128), want: true },
-  { name: "a value cut short", is: isSuccess("kvorum", "get", 200, 12, 128), want: false },
-  { name: "etcd's answer without a value", is: isSuccess("etcd", "get", 200, 100, 172), want: false },
-  { name: "etcd's answer with one", is: isSuccess("etcd", "get", 200, 350, 172), want: true },
+  { name: "an error", is: isSuccess("put", 503, 90, 128), want: false },
+  { name: "a put's answer", is: isSuccess("put", 200, 14, 128), want: true },
+  { name: "a value", is: isSuccess("get", 200, 128, 128), want: true },
+  { name: "a value cut short", is: isSuccess("get", 200, 12, 128), want: false },
 ])("$name counts as success: $want", ({ is, want }) => {
   expect(is).toBe(want);
 });

@@ -1,10 +1,9 @@
 /** Requests as byte templates that are built once and then patched in place. @module */
-import { randomUUID } from "node:crypto";
 import type { Random } from "#runtime";
 
 export type System = "kvorum" | "etcd";
-/** `put-keyed` is a PUT with a new `Idempotency-Key`. Only Kvorum has `long-scan`. */
-export type RequestKind = "put" | "put-keyed" | "get" | "stale" | "scan" | "long-scan";
+/** etcd receives only PUTs, which write the keys that its client then uses. */
+export type RequestKind = "put" | "get" | "scan" | "long-scan";
 
 export interface HostPort {
   readonly host: string;
@@ -71,9 +70,6 @@ export class RequestTemplate {
   /** Negative if the request has no value. */
   readonly #valueAt: number;
   readonly #rowsAt: number;
-  readonly #idAt: number;
-  /** Pads a number to three digits. JSON allows no leading zeros, and a URL allows no spaces. */
-  readonly #filler: string;
 
   constructor(
     system: System,
@@ -86,23 +82,19 @@ export class RequestTemplate {
     // Placeholders, made of characters that occur nowhere else in a request.
     const [key, value] = ["\x01".repeat(corpus.keyLength), "\x02".repeat(corpus.valueLength)];
     const at = `Host: ${host}:${port}\r\n`;
-    const text =
-      system === "etcd" ? etcdRequest(kind, at, key, value) : kvorumRequest(kind, at, key, value, access);
+    const text = system === "etcd" ? etcdPut(at, key, value) : kvorumRequest(kind, at, key, value, access);
     this.#bytes = Buffer.from(text, "latin1");
     this.#keyAt = text.indexOf(key);
     this.#valueAt = text.indexOf(value);
     this.#rowsAt = text.indexOf(rowsPlaceholder);
-    this.#idAt = text.indexOf(idPlaceholder);
-    this.#filler = system === "etcd" ? " " : "0";
   }
 
   /** @param number - selects the value, or the scan's limit */
   fill(key: number, number: number): Buffer {
     this.#corpus.copyKey(key, this.#bytes, this.#keyAt);
     if (this.#valueAt >= 0) this.#corpus.copyValue(number, this.#bytes, this.#valueAt);
-    if (this.#idAt >= 0) this.#bytes.write(randomUUID(), this.#idAt, "latin1");
     if (this.#rowsAt >= 0) {
-      const rows = String(1 + (number % scanRowsMax)).padStart(rowsPlaceholder.length, this.#filler);
+      const rows = String(1 + (number % scanRowsMax)).padStart(rowsPlaceholder.length, "0");
       this.#bytes.write(rows, this.#rowsAt, "latin1");
     }
     return this.#bytes;
@@ -111,8 +103,6 @@ export class RequestTemplate {
 
 /** The placeholder for a three-digit limit. */
 const rowsPlaceholder = "\x03\x03\x03";
-/** The placeholder for a UUID. */
-const idPlaceholder = "\x04".repeat(36);
 
 function kvorumRequest(
   kind: RequestKind,
@@ -127,40 +117,23 @@ function kvorumRequest(
     return `GET ${path}/scan?start=${key}&limit=${rowsPlaceholder} HTTP/1.1\r\n${head}\r\n`;
   if (kind === "long-scan")
     return `GET ${path}/scan?start=${key}&limit=${longScanRows} HTTP/1.1\r\n${head}\r\n`;
-  if (kind === "put" || kind === "put-keyed") {
-    const id = kind === "put" ? "" : `Idempotency-Key: ${idPlaceholder}\r\n`;
-    return `PUT ${path}/kv/${key} HTTP/1.1\r\n${head}${id}Content-Length: ${value.length}\r\n\r\n${value}`;
-  }
-  const query = kind === "stale" ? "?consistency=stale" : "";
-  return `GET ${path}/kv/${key}${query} HTTP/1.1\r\n${head}\r\n`;
+  if (kind === "put")
+    return `PUT ${path}/kv/${key} HTTP/1.1\r\n${head}Content-Length: ${value.length}\r\n\r\n${value}`;
+  return `GET ${path}/kv/${key} HTTP/1.1\r\n${head}\r\n`;
 }
 
-function etcdRequest(kind: RequestKind, host: string, key: string, value: string): string {
-  const body = `{"key":"${key}"${etcdFields(kind, value)}}`;
-  const path = kind === "put" ? "/v3/kv/put" : "/v3/kv/range";
+function etcdPut(host: string, key: string, value: string): string {
+  const body = `{"key":"${key}","value":"${value}"}`;
   const headers = `${host}Content-Type: application/json\r\nContent-Length: ${body.length}\r\n`;
-  return `POST ${path} HTTP/1.1\r\n${headers}\r\n${body}`;
-}
-
-function etcdFields(kind: RequestKind, value: string): string {
-  if (kind === "put") return `,"value":"${value}"`;
-  if (kind === "stale") return ',"serializable":true';
-  // A zero byte, here in base64, means the end of the key space.
-  return kind === "scan" ? `,"range_end":"AA==","limit":${rowsPlaceholder}` : "";
+  return `POST /v3/kv/put HTTP/1.1\r\n${headers}\r\n${body}`;
 }
 
 /**
  * Whether the response is a success and contains any requested value. A fast error must not count as a
  * result.
  */
-export function isSuccess(
-  system: System,
-  kind: RequestKind,
-  status: number,
-  bytes: number,
-  value: number,
-): boolean {
+export function isSuccess(kind: RequestKind, status: number, bytes: number, value: number): boolean {
   if (status !== 200) return false;
-  if (kind === "put" || kind === "put-keyed") return bytes > 0;
-  return system === "etcd" || kind === "scan" || kind === "long-scan" ? bytes > value : bytes === value;
+  if (kind === "put") return bytes > 0;
+  return kind === "get" ? bytes === value : bytes > value;
 }

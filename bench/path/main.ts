@@ -2,15 +2,11 @@
  * `npm run bench:path`: deterministic counts of what a request costs between the router and the engine.
  * @module
  */
-import { readFileSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Command, CommanderError, InvalidArgumentError } from "commander";
 import { root } from "#test/support";
 import { count, counts, positive, someOf } from "../arguments.ts";
-import { describeEnvironment, isReproducible } from "../report/machine.ts";
-import { describeEnvironment as environmentLines } from "../report/report.ts";
-import { replaceSection } from "../report/table.ts";
 import { budgetsFor, measureBudgeted } from "./budgets.ts";
 import { type Operation, operations, type Routing, routings } from "./clients.ts";
 import { measureLone } from "./lone.ts";
@@ -26,7 +22,6 @@ interface Settings {
   readonly nodes?: readonly number[];
   readonly routing: readonly Routing[];
   readonly rounds: number;
-  readonly docs: boolean;
   readonly requests: number;
   readonly keys: number;
   readonly syncMs: number;
@@ -54,7 +49,6 @@ function parseSettings(argv: readonly string[]): Settings {
     .option("--nodes <N,…>", "compare cluster sizes instead, such as 3,6,12,48", nodeCounts)
     .option("--routing <KINDS>", `with --nodes: any of ${routings.join(", ")}`, someOf(routings), routings)
     .option("--rounds <N>", "with --nodes: least number of measurements of each cell", count, 5)
-    .option("--docs", "with --nodes: update docs/benchmarks.md, from a clean commit", false)
     .option("--requests <N>", "requests per measurement, and per warm-up", count, 20_000)
     .option("--keys <N>", "keys, written beforehand and drawn uniformly", count, 10_000)
     .option("--sync-ms <N>", "duration of a disk sync, in virtual time", positive, 0.3)
@@ -78,23 +72,11 @@ function writeBudgets(): void {
 }
 
 function runScale(settings: Settings, nodes: readonly number[]): void {
-  const environment = describeEnvironment(root, tmpdir(), 1);
   const log = (line: string): void => void process.stderr.write(`${line}\n`);
   const { only = ["put", "get"], routing, rounds, syncMs } = settings;
   const result = measureScale({ nodes, operations: only, routings: routing, rounds, syncMs, log });
-  const report = [
-    `- \`npm run bench:path -- ${process.argv.slice(2).join(" ")}\``,
-    ...environmentLines(environment),
-    `- ${clientsPerNode} requests in flight per node, 16 shards per three nodes, median of at least ${rounds} rounds`,
-    "",
-    scaleReport(result),
-  ].join("\n");
-  process.stdout.write(`\n${report}\n`);
-  if (!settings.docs) return;
-  if (!isReproducible(environment))
-    return log("the working tree is not a clean commit, so docs/benchmarks.md is not updated");
-  const path = join(root, "docs/benchmarks.md");
-  writeFileSync(path, replaceSection(readFileSync(path, "utf8"), "path-scale", report));
+  const load = `${clientsPerNode} requests in flight per node, 16 shards per three nodes`;
+  process.stdout.write(`\n${load}, median of at least ${rounds} rounds\n\n${scaleReport(result)}\n`);
 }
 
 function runLone({ syncMs }: Settings): void {

@@ -1,24 +1,30 @@
-import { execFileSync } from "node:child_process";
 import { closeSync, fdatasyncSync, openSync, readFileSync, rmSync, writeSync } from "node:fs";
 import { arch, cpus, loadavg, release, totalmem, type } from "node:os";
 import { join } from "node:path";
+import { buildCommit, packageVersion } from "#node/config";
+import { root } from "#test/support";
+import { etcdVersion } from "../servers/etcd.ts";
+import { redisVersion } from "../servers/redis.ts";
 import { Histogram } from "./histogram.ts";
+import { formatNumber } from "./table.ts";
 
-/** What a result depends on besides the code. */
+/** What a result depends on. */
 export interface Environment {
   readonly date: string;
   readonly machine: string;
   readonly node: string;
-  readonly commit: string;
-  readonly seed: number;
+  readonly version: string;
+  readonly commit: string | null;
+  /** The versions of the systems that Kvorum is compared with; undefined for one that is not installed. */
+  readonly peers: Readonly<Record<string, string | undefined>>;
   /** Median time to write and sync 4 KiB on the servers' disk: a lower bound for every durable write. */
   readonly syncUs: number;
-  /** Over the minute before the start. A high value means that other processes disturbed the measurement. */
+  /** Over the minute before the start. */
   readonly loadAverage: number;
 }
 
 /** @param dataDirectory - where the servers will store their data */
-export function describeEnvironment(root: string, dataDirectory: string, seed: number): Environment {
+export function describeEnvironment(dataDirectory: string): Environment {
   const processors = cpus();
   const gibibytes = Math.round(totalmem() / 2 ** 30);
   const model = (processors[0]?.model ?? arch()).trim();
@@ -26,33 +32,34 @@ export function describeEnvironment(root: string, dataDirectory: string, seed: n
     date: new Date().toISOString(),
     machine: `${processors.length} × ${model}, ${gibibytes} GiB, ${type()} ${release()} ${arch()}`,
     node: process.version,
-    commit: commitOf(root),
-    seed,
+    version: packageVersion(),
+    commit: buildCommit(),
+    peers: {
+      etcd: etcdVersion(),
+      etcd3: versionOf("etcd3"),
+      Redis: redisVersion(),
+      BullMQ: versionOf("bullmq"),
+    },
     loadAverage: loadavg()[0] ?? Number.NaN,
     syncUs: measureSyncUs(dataDirectory),
   };
 }
 
-/** Whether the result names a commit that a reader can check out. */
-export function isReproducible({ commit }: Pick<Environment, "commit">): boolean {
-  return /^[0-9a-f]+$/.test(commit);
+/** The lines that must be equal for two runs to share a page. */
+export function buildOf({ version, commit, node, machine, peers }: Environment): string {
+  const others = Object.entries(peers).map(([name, found]) => `${name} ${found ?? "not installed"}`);
+  return `- Kvorum ${version}, commit ${commit ?? "unknown"}, Node ${node}\n- ${others.join(", ")}\n- ${machine}`;
 }
 
-export function versionOf(root: string): string {
-  const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")) as { version: string };
-  return version;
+export function conditionsOf(environment: Environment): string {
+  const { date, syncUs, loadAverage } = environment;
+  const start = `${date.slice(0, 16).replace("T", " ")} UTC, load average ${formatNumber(loadAverage, 1)}`;
+  return `${buildOf(environment)}\n- started ${start}; a 4 KiB write with fdatasync takes ${formatNumber(syncUs / 1000, 2)} ms`;
 }
 
-/** The commit, with `+changes` if the working tree differs from it, or "unknown" outside a repository. */
-function commitOf(root: string): string {
-  const git = (...args: string[]): string =>
-    execFileSync("git", args, { cwd: root, encoding: "utf8", stdio: ["ignore", "pipe", "ignore"] }).trim();
-  try {
-    const changed = git("status", "--porcelain", "--untracked-files=no", "--", ":!docs/benchmarks.md") !== "";
-    return git("rev-parse", "--short=12", "HEAD") + (changed ? "+changes" : "");
-  } catch {
-    return "unknown";
-  }
+function versionOf(name: string): string {
+  const path = join(root, "node_modules", name, "package.json");
+  return (JSON.parse(readFileSync(path, "utf8")) as { version: string }).version;
 }
 
 function measureSyncUs(directory: string): number {

@@ -1,4 +1,4 @@
-/** Markdown tables, number formatting, and the generated sections of a document. @module */
+/** Markdown tables and number formatting. @module */
 
 export interface Column {
   readonly title: string;
@@ -28,19 +28,4 @@ export function markdownTable(columns: readonly Column[], rows: readonly (readon
 export function formatNumber(value: number, decimals = 0): string {
   if (!Number.isFinite(value)) return "-";
   return value.toLocaleString("en-US", { minimumFractionDigits: decimals, maximumFractionDigits: decimals });
-}
-
-/**
- * Replaces the text between `<!-- bench:NAME -->` and `<!-- /bench:NAME -->`.
- * @throws Error unless the document contains each marker once, in this order
- */
-export function replaceSection(document: string, section: string, text: string): string {
-  const [begin, end] = [`<!-- bench:${section} -->`, `<!-- /bench:${section} -->`];
-  const parts = document.split(begin);
-  const [before = "", after = ""] = parts;
-  const rest = after.split(end);
-  if (parts.length !== 2 || rest.length !== 2 || before.includes(end)) {
-    throw new Error(`the document needs ${begin} and ${end}, once each`);
-  }
-  return `${before}${begin}\n\n${text.trim()}\n\n${end}${rest[1] ?? ""}`;
 }

@@ -1,19 +1,12 @@
-/**
- * How the cost of a write scales with the amount of data and the number of shards, and differs between
- * builds.
- * @module
- */
-import { resolve } from "node:path";
+/** How the cost of a write scales with the amount of data and the number of shards. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import { writeAll } from "../load/bulk.ts";
-import type { Environment } from "../report/machine.ts";
-import { describeEnvironment } from "../report/report.ts";
 import { median } from "../report/statistics.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
 import { disableReshaping } from "../servers/admin.ts";
 import type { Kvorum } from "../servers/kvorum.ts";
 import { cpuUs } from "../servers/proc.ts";
-import { isCompleteDataGrowth, isCompleteShardGrowth, type Part, type Settings } from "../settings.ts";
+import type { Settings } from "../settings.ts";
 import { measure, type Sample, type ThroughputOptions } from "./throughput.ts";
 
 /** One of the clusters that are compared. */
@@ -22,24 +15,15 @@ export interface Size {
   readonly amount: number;
   readonly shards: number;
   readonly keys: number;
-  /** Shown in place of `amount`. */
-  readonly name?: string;
-  /** The `kvorum` command of another build. */
-  readonly main?: string;
 }
 
 export interface Growth {
-  readonly part: Part;
   /** The name of the variable. */
   readonly title: string;
-  /** Describes what is held constant. */
-  readonly constant: string;
   readonly nodes: number;
   readonly sizes: readonly Size[];
   readonly valueBytes: number;
-  readonly connections: readonly number[];
-  /** Whether the run covers everything that its section of docs/benchmarks.md describes. */
-  readonly isComplete: boolean;
+  readonly connections: number;
 }
 
 export interface GrowthSample extends Sample {
@@ -51,52 +35,19 @@ const jitWarmUpMs = 20_000;
 /** A cluster is idle when it uses less than `coreShare` of a core for `forMs`. */
 const rest = { coreShare: 0.25, forMs: 250, looksMax: 240 };
 
-export function dataGrowth(settings: Settings): Growth {
-  const { growthMib, shards } = settings;
+export function dataGrowth({ growthMib, shards }: Settings): Growth {
   const valueBytes = 4096;
-  return {
-    part: "data-growth",
-    title: "data, MiB",
-    constant: `${shards} shards`,
-    nodes: settings.growthNodes,
-    sizes: growthMib.map((amount) => ({ amount, shards, keys: Math.ceil((amount * 2 ** 20) / valueBytes) })),
-    valueBytes,
-    connections: [64],
-    isComplete: isCompleteDataGrowth(settings),
-  };
+  const sizes = growthMib.map((amount) => ({
+    amount,
+    shards,
+    keys: Math.ceil((amount * 2 ** 20) / valueBytes),
+  }));
+  return { title: "data, MiB", nodes: 1, sizes, valueBytes, connections: 64 };
 }
 
-export function shardGrowth(settings: Settings): Growth {
-  const { growthShards, keys, valueBytes, connections } = settings;
-  return {
-    part: "shard-growth",
-    title: "shards",
-    constant: `${formatNumber(keys)} keys`,
-    nodes: settings.growthNodes,
-    sizes: growthShards.map((shards) => ({ amount: shards, shards, keys })),
-    valueBytes,
-    connections,
-    isComplete: isCompleteShardGrowth(settings),
-  };
-}
-
-/** Compares this build with the one in `--baseline`, or with itself, which shows the noise. */
-export function buildComparison(settings: Settings): Growth {
-  const { baseline, shards, keys, valueBytes, growthNodes } = settings;
-  const other = baseline === undefined ? {} : { main: resolve(baseline, "dist/node/main.js") };
-  return {
-    part: "builds",
-    title: "build",
-    constant: `${shards} shards and ${formatNumber(keys)} keys`,
-    nodes: growthNodes,
-    sizes: [
-      { amount: 1, name: "baseline", shards, keys, ...other },
-      { amount: 2, name: "this one", shards, keys },
-    ],
-    valueBytes,
-    connections: [64],
-    isComplete: false,
-  };
+export function shardGrowth({ growthShards, keys, valueBytes }: Settings): Growth {
+  const sizes = growthShards.map((shards) => ({ amount: shards, shards, keys }));
+  return { title: "shards", nodes: 3, sizes, valueBytes, connections: 256 };
 }
 
 /**
@@ -121,12 +72,10 @@ export async function measureGrowth(
   }
   const samples: GrowthSample[] = [];
   for (let repetition = 1; repetition <= options.repetitions; repetition++) {
-    for (const count of connections) {
-      for (const { amount, kvorum, load } of repetition % 2 === 1 ? clusters : clusters.toReversed()) {
-        const sample = await measureWrites(kvorum, count, repetition, load);
-        options.log(`${title} ${amount}, ${count} connections: ${Math.round(sample.serverCpuUs)} µs/op`);
-        samples.push({ ...sample, amount });
-      }
+    for (const { amount, kvorum, load } of repetition % 2 === 1 ? clusters : clusters.toReversed()) {
+      const sample = await measureWrites(kvorum, connections, repetition, load);
+      options.log(`${title} ${amount}: ${Math.round(sample.serverCpuUs)} µs/op`);
+      samples.push({ ...sample, amount });
     }
   }
   return samples;
@@ -154,60 +103,18 @@ async function cpuUsUntilIdle(pids: readonly number[]): Promise<number> {
   return cpuUs(pids) - startUs;
 }
 
-export interface GrowthRun {
-  readonly environment: Environment;
-  readonly version: string;
-  readonly growth: Growth;
-  readonly repetitions: number;
-  readonly seconds: number;
-  readonly samples: readonly GrowthSample[];
-}
-
-export function growthReport({
-  environment,
-  version,
-  growth,
-  repetitions,
-  seconds,
-  samples,
-}: GrowthRun): string {
-  const about = [
-    ...describeEnvironment(environment),
-    `- kvorum ${version} with ${growth.constant} on ${growth.nodes === 1 ? "one node" : "three nodes, each of which holds all the data"}`,
-    `- values of ${growth.valueBytes} bytes overwritten, ${repetitions} × ${seconds} s in each cluster, in turns`,
-  ];
-  const rows = growth.connections.flatMap((count) => {
-    const of = (size: Size | undefined): readonly Sample[] =>
-      samples.filter(({ connections, amount }) => connections === count && amount === size?.amount);
-    return growth.sizes.map((size) => [
-      String(count),
-      size.name ?? formatNumber(size.amount),
-      ...figures(of(size), of(growth.sizes[0])),
-    ]);
+export function growthReport({ title, sizes }: Growth, samples: readonly GrowthSample[]): string {
+  const rows = sizes.map(({ amount }) => {
+    const own = samples.filter((sample) => sample.amount === amount);
+    return [
+      formatNumber(amount),
+      formatNumber(median(own.map(({ perSecond }) => perSecond))),
+      formatNumber(median(own.map(({ p99Us }) => p99Us / 1000)), 1),
+      formatNumber(meanCpuUs(own)),
+    ];
   });
-  const titles = [
-    "connections",
-    growth.title,
-    "PUT/s",
-    "p50 ms",
-    "p99 ms",
-    "server CPU µs/op",
-    "CPU ÷ first row",
-  ];
-  const columns = titles.map((title) => ({ title }));
-  return `${about.join("\n")}\n\n${markdownTable(columns, rows)}`;
-}
-
-function figures(samples: readonly Sample[], first: readonly Sample[]): readonly string[] {
-  const middle = (field: "perSecond" | "p50Us" | "p99Us"): number =>
-    median(samples.map((sample) => sample[field]));
-  return [
-    formatNumber(middle("perSecond")),
-    formatNumber(middle("p50Us") / 1000, 1),
-    formatNumber(middle("p99Us") / 1000, 1),
-    formatNumber(meanCpuUs(samples)),
-    formatNumber(meanCpuUs(samples) / meanCpuUs(first), 2),
-  ];
+  const columns = [title, "PUT/s", "p99 ms", "server CPU µs/call"].map((each) => ({ title: each }));
+  return markdownTable(columns, rows);
 }
 
 /** The mean over all writes. A median would omit compactions, which are rare and large. */

@@ -1,10 +1,7 @@
 /** Runs `redis-benchmark` against Kvorum, and against a Redis that is configured for durability. @module */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
-import type { Environment } from "../report/machine.ts";
-import { describeEnvironment } from "../report/report.ts";
-import { median, medianRatio } from "../report/statistics.ts";
-import { type Column, formatNumber, markdownTable } from "../report/table.ts";
+import { comparisonTables } from "../report/comparison.ts";
 import { cpuUs } from "../servers/proc.ts";
 
 const commands = ["SET", "GET", "INCR"] as const;
@@ -104,58 +101,10 @@ export function figuresIn(csv: string, command: string): Pick<RedisSample, "perS
   return { perSecond, p50Ms, p99Ms };
 }
 
-export interface RedisRun extends Omit<RedisOptions, "log"> {
-  readonly environment: Environment;
-  /** Such as "kvorum 1.0.0 with 16 shards". */
-  readonly versions: readonly string[];
-  readonly samples: readonly RedisSample[];
-}
-
-const columns: readonly Column[] = [
-  { title: "command", align: "left" },
-  { title: "pipeline" },
-  { title: "system", align: "left" },
-  { title: "req/s" },
-  { title: "min … max" },
-  { title: "p50 ms" },
-  { title: "p99 ms" },
-  { title: "server CPU µs/op" },
-  { title: "req/s ÷ redis'" },
-];
-
-export function redisReport({ environment, versions, samples, ...run }: RedisRun): string {
-  const about = [
-    ...describeEnvironment(environment),
-    `- ${versions.join("; ")}; all on one machine`,
-    `- redis-benchmark with ${clients} clients, ${run.valueBytes}-byte values, ${formatNumber(run.keys)} keys; each measurement ${run.repetitions} × ${formatNumber(run.requests)} requests`,
-  ];
-  const of = (system: RedisSample["system"], cell: Cell): readonly RedisSample[] =>
-    samples.filter(
-      (one) => one.system === system && one.command === cell.command && one.pipeline === cell.pipeline,
-    );
-  const rows = commands.flatMap((command) =>
-    pipelines.flatMap((pipeline) => {
-      const baseline = of("redis", { command, pipeline });
-      const ours = of("kvorum", { command, pipeline });
-      return [rowOf(ours, baseline), ...(baseline.length === 0 ? [] : [rowOf(baseline, [])])];
-    }),
-  );
-  return `${about.join("\n")}\n\n${markdownTable(columns, rows)}`;
-}
-
-function rowOf(group: readonly RedisSample[], baseline: readonly RedisSample[]): readonly string[] {
-  const all = (pick: (sample: RedisSample) => number): readonly number[] => group.map(pick);
-  const rates = all(({ perSecond }) => perSecond);
-  const theirs = baseline.map(({ perSecond }) => perSecond);
-  return [
-    group[0]?.command ?? "",
-    String(group[0]?.pipeline),
-    group[0]?.system ?? "",
-    formatNumber(median(rates)),
-    `${formatNumber(Math.min(...rates))} … ${formatNumber(Math.max(...rates))}`,
-    formatNumber(median(all(({ p50Ms }) => p50Ms)), 1),
-    formatNumber(median(all(({ p99Ms }) => p99Ms)), 1),
-    formatNumber(median(all(({ serverCpuUs }) => serverCpuUs))),
-    theirs.length === 0 ? "" : formatNumber(medianRatio(rates, theirs), 2),
-  ];
+export function redisReport(samples: readonly RedisSample[]): string {
+  return comparisonTables(samples, {
+    title: "command, pipeline",
+    nameOf: ({ command, pipeline }) => `${command}, ${pipeline}`,
+    figures: [{ title: "server CPU µs/call", of: ({ serverCpuUs }) => serverCpuUs }],
+  });
 }

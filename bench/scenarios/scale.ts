@@ -1,9 +1,8 @@
 /** The CPU cost of a call by cluster size, on real processes and through the client. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import type { Scope } from "#test/support";
-import type { Environment } from "../report/machine.ts";
-import { describeEnvironment } from "../report/report.ts";
-import { busiestOf, median, medianRatio } from "../report/statistics.ts";
+import { ratioText } from "../report/comparison.ts";
+import { busiestOf, median } from "../report/statistics.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
 import { Admin } from "../servers/admin.ts";
 import type { Kvorum } from "../servers/kvorum.ts";
@@ -99,46 +98,23 @@ export async function measureScale(
   return samples;
 }
 
-export function scaleReport(
-  environment: Environment,
-  options: ScaleOptions,
-  samples: readonly ScaleSample[],
-): string {
-  const { scaleNodes, repetitions, measureMs, valueBytes, keys } = options;
+export function scaleReport(options: ScaleOptions, samples: readonly ScaleSample[]): string {
+  const { scaleNodes } = options;
   const rows = callsOf(options).flatMap((call) => {
     const samplesOf = (nodes: number | undefined): readonly ScaleSample[] =>
       samples.filter((sample) => sample.call === call && sample.nodes === nodes);
     const busiest = (nodes: number | undefined): readonly number[] =>
       busiestOf(samplesOf(nodes).map(({ nodeCpuUs }) => nodeCpuUs));
-    return scaleNodes.map((nodes) => {
-      const own = samplesOf(nodes);
-      const ratios = busiest(nodes).map((us, at) => (busiest(scaleNodes[0])[at] ?? Number.NaN) / us);
-      return [
-        call.toUpperCase(),
-        String(nodes),
-        formatNumber(median(own.map(({ perSecond }) => perSecond))),
-        formatNumber(median(own.map(({ nodeCpuUs }) => nodeCpuUs.reduce((sum, us) => sum + us, 0))), 1),
-        formatNumber(median(busiest(nodes)), 1),
-        formatNumber(median(own.map(({ natsCpuUs }) => natsCpuUs)), 1),
-        formatNumber(medianRatio(busiest(scaleNodes[0]), busiest(nodes)), 2),
-        `${formatNumber(Math.min(...ratios), 2)} … ${formatNumber(Math.max(...ratios), 2)}`,
-      ];
-    });
+    return scaleNodes.map((nodes) => [
+      `${call.toUpperCase()}, ${nodes}`,
+      formatNumber(median(busiest(nodes)), 1),
+      formatNumber(median(samplesOf(nodes).map(({ natsCpuUs }) => natsCpuUs)), 1),
+      nodes === scaleNodes[0] ? "" : ratioText(busiest(scaleNodes[0]), busiest(nodes)),
+    ]);
   });
-  const titles = [
-    "nodes",
-    "calls/s",
-    "CPU µs/call, all nodes",
-    "busiest node",
-    "NATS",
-    "projected capacity",
-    "min … max",
-  ];
-  return [
-    ...describeEnvironment(environment),
-    `- one application with ${inFlightPerNode} calls in flight per node; 16 shards per three nodes`,
-    `- ${valueBytes}-byte values, ${formatNumber(keys)} keys drawn uniformly, each measurement ${repetitions} × ${measureMs / 1000} s`,
-    "",
-    markdownTable([{ title: "call", align: "left" }, ...titles.map((title) => ({ title }))], rows),
-  ].join("\n");
+  const titles = ["busiest node, µs/call", "NATS, µs/call", "projected capacity (range)"];
+  return markdownTable(
+    [{ title: "call, nodes", align: "left" }, ...titles.map((title) => ({ title }))],
+    rows,
+  );
 }

@@ -1,8 +1,6 @@
 /** The cost of snapshots: the pause when one opens, and PUT throughput while one is open. @module */
 import { setTimeout as delay } from "node:timers/promises";
 import { runLoad } from "../load/run.ts";
-import type { Environment } from "../report/machine.ts";
-import { describeEnvironment } from "../report/report.ts";
 import { median } from "../report/statistics.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
 import { type RunningSystem, urlOf } from "../servers/served.ts";
@@ -156,46 +154,18 @@ export function pauseOf(metrics: string): Openings["pause"] {
   return { meanMs: ((totals.get("sum") ?? 0) / count) * 1000, p99Ms };
 }
 
-export interface SnapshotsRun extends SnapshotsResult, Pick<ThroughputOptions, "keys" | "valueBytes"> {
-  readonly environment: Environment;
-  readonly version: string;
-}
-
-export function snapshotsReport({
-  environment,
-  version,
-  keys,
-  valueBytes,
-  puts,
-  openings,
-}: SnapshotsRun): string {
-  const about = [
-    ...describeEnvironment(environment),
-    `- kvorum ${version} on three nodes; ${writers} writers, ${formatNumber(keys)} keys of ${valueBytes} bytes; the median of ${rounds} × ${measureMs / 1000} s`,
-  ];
-  const middle = (name: Case, of: (sample: PutSample) => number): number =>
-    median(puts.filter((sample) => sample.name === name).map(of));
-  const rate = (name: Case): number => middle(name, ({ perSecond }) => perSecond);
-  const throughput = markdownTable(
-    [{ title: "PUT", align: "left" }, { title: "PUT/s" }, { title: "% of no snapshot" }, { title: "p99 ms" }],
-    cases.map((name) => [
-      name,
-      formatNumber(rate(name)),
-      formatNumber((100 * rate(name)) / rate(cases[0])),
-      formatNumber(
-        middle(name, ({ p99Ms }) => p99Ms),
-        1,
-      ),
-    ]),
-  );
-  const titles = ["snapshots", "open p50 ms", "open max ms", "pause mean ms", "pause p99 ms, at most"];
+export function snapshotsReport({ puts, openings }: SnapshotsResult): string {
+  const rates = cases.map((name) => {
+    const own = puts.filter((sample) => sample.name === name);
+    return `- ${name}: ${formatNumber(median(own.map(({ perSecond }) => perSecond)))} PUT/s`;
+  });
+  const titles = ["open p50", "pause mean", "pause p99, at most"];
   const opening = markdownTable(
-    [{ title: "opening", align: "left" }, ...titles.map((title) => ({ title }))],
+    [{ title: "ms", align: "left" }, ...titles.map((title) => ({ title }))],
     openings.map(({ name, openMs, pause }) => [
       name,
-      ...[openMs.length, median(openMs), Math.max(...openMs)].map((value) => formatNumber(value)),
-      ...[pause.meanMs, pause.p99Ms].map((ms) => formatNumber(ms, 1)),
+      ...[median(openMs), pause.meanMs, pause.p99Ms].map((ms) => formatNumber(ms)),
     ]),
   );
-  return `${about.join("\n")}\n\n${throughput}\n\n${opening}`;
+  return `${opening}\n\n${rates.join("\n")}`;
 }

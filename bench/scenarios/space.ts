@@ -8,8 +8,6 @@ import { seededRandom } from "#runtime";
 import { Caller } from "../load/caller.ts";
 import { jsonDocument } from "../load/json-document.ts";
 import { Histogram } from "../report/histogram.ts";
-import type { Environment } from "../report/machine.ts";
-import { describeEnvironment } from "../report/report.ts";
 import { formatNumber, markdownTable } from "../report/table.ts";
 import { Admin } from "../servers/admin.ts";
 import { type RunningSystem, urlOf } from "../servers/served.ts";
@@ -206,34 +204,16 @@ async function probing(kvorum: RunningSystem, work: () => Promise<unknown>): Pro
   return latencies;
 }
 
-export function spaceReport(environment: Environment, version: string, result: SpaceResult): string {
-  const mib = (bytes: number): string => formatNumber(bytes / mebibyte);
-  const seconds = (ms: number): string => `${formatNumber(ms / 1000)} s`;
-  const [before = 0, during = 0] = result.latencies.map(([, { get }]) => get.quantileUs(0.99));
-  const about = [
-    ...describeEnvironment(environment),
-    `- kvorum ${version} on three nodes, each of which stores all of ${mib(result.bytes)} MiB of JSON in values of 1 KiB`,
-    `- ${seconds(result.quietAfterMs)} after the load, a node takes ${formatNumber(result.quietBytes / result.bytes, 2)} bytes of disk per byte of JSON`,
-    `- deleting everything takes ${seconds(result.deleteMs)}; tables and blobs are at most a quarter of their size ${seconds(result.quarterAfterMs)} later`,
-    `- p99 of other reads during the deletion, over that before: **${formatNumber(during / before, 1)}**`,
-  ];
-  const kinds = ["total", "tables", "blobs", "wal", "journal", "ballast"] as const;
-  const disks = markdownTable(
-    [{ title: "MiB on the fullest node", align: "left" }, ...kinds.map((title) => ({ title }))],
-    result.disks.map(([name, disk]) => [name, ...kinds.map((kind) => mib(disk[`${kind}_bytes`]))]),
+export function spaceReport(result: SpaceResult): string {
+  const disks = result.disks.map(([name, disk]) => [name, formatNumber(disk.total_bytes / mebibyte)]);
+  const [before, during] = result.latencies.map(([, { get }]) =>
+    formatNumber(get.quantileUs(0.99) / 1000, 1),
   );
-  const ms = (histogram: Histogram): string[] =>
-    [0.5, 0.99].map((share) => formatNumber(histogram.quantileUs(share) / 1000, 1));
-  const titles = ["requests", "failed", "GET p50 ms", "GET p99 ms", "PUT p50 ms", "PUT p99 ms"];
-  const latencies = markdownTable(
-    [{ title: "other keys", align: "left" }, ...titles.map((title) => ({ title }))],
-    result.latencies.map(([name, { get, put, failures }]) => [
-      name,
-      formatNumber(get.total + put.total),
-      formatNumber(failures),
-      ...ms(get),
-      ...ms(put),
-    ]),
-  );
-  return [about.join("\n"), disks, latencies].join("\n\n");
+  const failures = result.latencies.reduce((sum, [, each]) => sum + each.failures, 0);
+  return [
+    markdownTable([{ title: "fullest node", align: "left" }, { title: "MiB" }], disks),
+    "",
+    `The deletion takes ${formatNumber(result.deleteMs / 1000)} s, and raises the p99 of other reads from ${before} to ${during} ms.`,
+    `Failed requests: ${failures}.`,
+  ].join("\n");
 }

@@ -3,8 +3,6 @@ import { Agent, get, type IncomingMessage, request } from "node:http";
 import { setTimeout as delay } from "node:timers/promises";
 import type { HostPort } from "../load/requests.ts";
 import { Histogram } from "../report/histogram.ts";
-import type { Environment } from "../report/machine.ts";
-import { describeEnvironment } from "../report/report.ts";
 import { type Column, formatNumber, markdownTable } from "../report/table.ts";
 import { Admin } from "../servers/admin.ts";
 import type { Kvorum } from "../servers/kvorum.ts";
@@ -169,40 +167,19 @@ class Watchers {
   }
 }
 
-export interface WatchersRun {
-  readonly environment: Environment;
-  readonly version: string;
-  readonly shards: number;
-  readonly seconds: number;
-  readonly result: WatchersResult;
-}
-
 const columns: readonly Column[] = [
   { title: "load", align: "left" },
-  { title: "writes/s" },
-  { title: "write p50 ms" },
   { title: "events/s" },
-  { title: "delivery p50 ms" },
-  { title: "delivery p99 ms" },
-  { title: "CPU of the node, % of a core" },
+  { title: "delivery p50 / p99 ms" },
+  { title: "% of a core" },
 ];
 
-export function watchersReport({ environment, version, shards, seconds, result }: WatchersRun): string {
-  const about = [
-    ...describeEnvironment(environment),
-    `- kvorum ${version} with ${shards} shards on three nodes; ${formatNumber(result.watchers)} clients watch through one of them`,
-    `- ${formatNumber(result.bytesPerWatcher / 1024)} KiB of node memory per watcher; ${seconds} s per load`,
-  ];
-  const ms = (histogram: Histogram, share: number): string =>
-    formatNumber(histogram.quantileUs(share) / 1000, 1);
-  const rows = result.samples.map((sample) => [
-    sample.name,
-    formatNumber(sample.writesPerSecond),
-    ms(sample.writes, 0.5),
-    formatNumber(sample.eventsPerSecond),
-    ms(sample.latency, 0.5),
-    ms(sample.latency, 0.99),
-    formatNumber(sample.nodePercent, 1),
+export function watchersReport({ samples, bytesPerWatcher }: WatchersResult): string {
+  const rows = samples.map(({ name, eventsPerSecond, latency, nodePercent }) => [
+    name,
+    formatNumber(eventsPerSecond),
+    [0.5, 0.99].map((share) => formatNumber(latency.quantileUs(share) / 1000)).join(" / "),
+    formatNumber(nodePercent),
   ]);
-  return `${about.join("\n")}\n\n${markdownTable(columns, rows)}`;
+  return `${markdownTable(columns, rows)}\n\nA watcher takes ${formatNumber(bytesPerWatcher / 1024)} KiB of the node's memory.`;
 }

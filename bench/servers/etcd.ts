@@ -20,14 +20,13 @@ export function etcdVersion(): string | undefined {
 
 export interface EtcdOptions {
   readonly directory: string;
-  readonly version: string;
   /** Added to every disk sync. */
   readonly syncDelayMs: number;
 }
 
 /** Starts three nodes with etcd's defaults, which sync every commit. Only the log level is changed. */
 export async function startEtcd(options: EtcdOptions, scope: Scope): Promise<RunningSystem> {
-  const { directory, version, syncDelayMs } = options;
+  const { directory, syncDelayMs } = options;
   const first = await freePorts(6);
   const host = "127.0.0.1";
   const members = [1, 2, 3].map((number) => ({
@@ -73,7 +72,6 @@ export async function startEtcd(options: EtcdOptions, scope: Scope): Promise<Run
   }
   return {
     system: "etcd",
-    version,
     hosts,
     pids: () => children.map(({ pid }) => pid),
     assertAlive,

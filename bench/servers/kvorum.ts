@@ -17,7 +17,6 @@ const readyLimitMs = 300_000;
 export interface KvorumOptions {
   /** For its data and logs. */
   readonly directory: string;
-  readonly version: string;
   /** Defaults to 3. */
   readonly nodes?: number;
   readonly shards: number;
@@ -49,7 +48,7 @@ export interface Kvorum extends RunningSystem {
  * Starts `kvorum dev` as a user would: the nodes, a nats-server and a supervisor. It stops when `scope` ends.
  */
 export async function startKvorum(options: KvorumOptions, scope: Scope): Promise<Kvorum> {
-  const { nodes: nodeCount = 3, directory, version, shards, restart, syncDelayMs = 0, redisPort } = options;
+  const { nodes: nodeCount = 3, directory, shards, restart, syncDelayMs = 0, redisPort } = options;
   mkdirSync(directory, { recursive: true });
   const ports = await devPorts(nodeCount);
   const flags = [
@@ -79,7 +78,6 @@ export async function startKvorum(options: KvorumOptions, scope: Scope): Promise
   const supervisor = dev.process.pid;
   return {
     system: "kvorum",
-    version,
     clients: dev.clients,
     hosts: dev.clients.map(({ host, port }) => ({ host, port })),
     readyMs,

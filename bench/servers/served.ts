@@ -3,7 +3,6 @@ import type { HostPort, System } from "../load/requests.ts";
 /** A running three-node cluster. */
 export interface RunningSystem {
   readonly system: System;
-  readonly version: string;
   readonly hosts: readonly HostPort[];
   /** The ids of its current processes. */
   pids(): readonly number[];

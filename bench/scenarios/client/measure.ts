@@ -31,8 +31,6 @@ export interface ClientSample {
   readonly clientCpuUs: number;
   /** Per call, summed over the system's processes. */
   readonly serverCpuUs: number;
-  /** The calls of the caller that completed the fewest, divided by the mean. */
-  readonly slowestShare: number;
   readonly failures: number;
 }
 
@@ -93,7 +91,6 @@ export async function measureClients(
           p99Us,
           clientCpuUs: result.clientCpuUs / calls,
           serverCpuUs: result.serverCpuUs / calls,
-          slowestShare: result.slowestShare,
           failures,
         };
         log(

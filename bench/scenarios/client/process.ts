@@ -22,8 +22,6 @@ export interface ApplicationSpec extends StoreSpec {
 export interface Round {
   /** An `insert` puts a new key, at a random place in the key order. */
   readonly call: ClientCall | "insert";
-  /** The only key of a `put` or `get`. By default keys are drawn uniformly. */
-  readonly key?: string;
   readonly inFlight: number;
   readonly warmUpMs: number;
   readonly measureMs: number;
@@ -33,8 +31,6 @@ export interface Round {
 
 export interface RoundResult {
   readonly calls: number;
-  /** The calls of the caller that completed the fewest, divided by the mean. */
-  readonly slowestShare: number;
   /** The sum of all accounts after a round of transfers. Anything but 0 means that one was not atomic. */
   readonly sum: number;
   readonly failures: number;
@@ -62,17 +58,13 @@ async function run(round: Round): Promise<RoundResult> {
   let failures = 0;
   let lastFailure = "";
   let running = true;
-  const callsEach = new Uint32Array(inFlight);
   const transfer = (accounts: number): Promise<unknown> => {
     const from = random.below(accounts);
     return store.transfer(`account-${from}`, `account-${(from + 1 + random.below(accounts - 1)) % accounts}`);
   };
-  const caller = async (_: unknown, at: number): Promise<void> => {
+  const caller = async (): Promise<void> => {
     while (running) {
-      const key =
-        call === "insert"
-          ? `new/${random.hex(8)}`
-          : (round.key ?? (keys[random.below(keys.length)] as string));
+      const key = call === "insert" ? `new/${random.hex(8)}` : (keys[random.below(keys.length)] as string);
       const startMs = performance.now();
       try {
         if (call === "put" || call === "insert")
@@ -80,7 +72,6 @@ async function run(round: Round): Promise<RoundResult> {
         else if (call !== "get") await transfer(call === "transfer" ? Math.max(2, keys.length) : hotAccounts);
         else if ((await store.get(key)) !== spec.valueBytes) throw new Error(`${key} has a wrong value`);
         latencies.record((performance.now() - startMs) * 1000);
-        callsEach[at] = (callsEach[at] ?? 0) + 1;
       } catch (error) {
         failures++;
         lastFailure = String(error);
@@ -95,14 +86,12 @@ async function run(round: Round): Promise<RoundResult> {
   const before = process.cpuUsage();
   const startMs = performance.now();
   latencies = new Histogram();
-  callsEach.fill(0);
   failures = 0;
   await pause(measureMs);
   running = false;
   const { user, system } = process.cpuUsage(before);
   const result = {
     calls: latencies.total,
-    slowestShare: (Math.min(...callsEach) * inFlight) / latencies.total,
     failures,
     lastFailure,
     seconds: (performance.now() - startMs) / 1000,

@@ -1,7 +1,6 @@
 /** What the rows of the history benchmark share. @module */
 import { join } from "node:path";
-import { root, type Scope } from "#test/support";
-import { versionOf } from "../../report/machine.ts";
+import type { Scope } from "#test/support";
 import { disableReshaping } from "../../servers/admin.ts";
 import { type Kvorum, type KvorumOptions, startKvorum } from "../../servers/kvorum.ts";
 import { urlOf } from "../../servers/served.ts";
@@ -9,29 +8,24 @@ import { Application } from "../client/application.ts";
 import type { Round } from "../client/process.ts";
 import { assertSuccess, type ThroughputOptions } from "../throughput.ts";
 
-export const historyRows = ["plain", "put", "versions", "loss", "restore", "memory"] as const;
+export const historyRows = ["put", "loss", "restore"] as const;
 export type HistoryRow = (typeof historyRows)[number];
 
 export interface HistoryOptions extends ThroughputOptions {
   readonly historyRows: readonly HistoryRow[];
   readonly historyTurns: number;
   readonly historyWarmUpSeconds: number;
-  readonly historyVersions: number;
   readonly historyKeys: number;
-  readonly clientKeys: number;
   readonly kills: number;
   readonly shards: number;
-  /** A built checkout, in place of the release. */
-  readonly baseline?: string;
   readonly directory: string;
   readonly scope: Scope;
 }
 
 /** The calls of one turn. */
-export type Calls = Pick<Round, "call" | "inFlight" | "key">;
+export type Calls = Pick<Round, "call" | "inFlight">;
 
 export interface Turn {
-  readonly calls: number;
   readonly perSecond: number;
   /** Per call, summed over the cluster's processes. */
   readonly serverCpuUs: number;
@@ -57,20 +51,19 @@ export class Subject {
     shape: Partial<KvorumOptions> = {},
   ): Promise<Subject> {
     const { shards, directory, scope } = options;
-    const own = { directory: join(directory, `history-${name}`), version: versionOf(root) };
+    const own = { directory: join(directory, `history-${name}`) };
     const kvorum = await startKvorum({ ...own, shards, restart: false, ...shape }, scope);
     await disableReshaping(kvorum);
     return new Subject(kvorum, options);
   }
 
-  /** @throws Error if calls fail, or if a transfer was not atomic */
-  async turn(calls: Calls, measureMs: number, warmUpMs = 150): Promise<Turn> {
+  /** @throws Error if calls fail */
+  async turn(calls: Calls, measureMs: number): Promise<Turn> {
     const seed = `turn ${this.#turns++}`;
     const serverPids = this.kvorum.pids();
-    const result = await this.#application.run({ ...calls, warmUpMs, measureMs, seed, serverPids });
+    const result = await this.#application.run({ ...calls, warmUpMs: 150, measureMs, seed, serverPids });
     assertSuccess(this.kvorum, calls.call, { ...result, operations: result.calls });
-    if (result.sum !== 0) throw new Error(`the accounts sum to ${result.sum}, not to 0`);
     const { calls: count, seconds, serverCpuUs } = result;
-    return { calls: count, perSecond: count / seconds, serverCpuUs: serverCpuUs / count };
+    return { perSecond: count / seconds, serverCpuUs: serverCpuUs / count };
   }
 }

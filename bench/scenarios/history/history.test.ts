@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { lossOf } from "./loss.ts";
-import { comparisonTable } from "./report.ts";
+import { comparisonLines } from "./report.ts";
 
 it("takes the age of the oldest lost write, even if later ones were restored", () => {
   const acknowledged = new Map(Object.entries({ a: 1_000, b: 8_500, c: 9_000, d: 9_900, late: 10_001 }));
@@ -13,10 +13,9 @@ it("takes the age of the oldest lost write, even if later ones were restored", (
 });
 
 it("divides our figures by theirs, pair by pair", () => {
-  const turn = (perSecond: number, serverCpuUs: number) => ({ calls: perSecond, perSecond, serverCpuUs });
+  const turn = (perSecond: number, serverCpuUs: number) => ({ perSecond, serverCpuUs });
   const ours = [turn(90, 220), turn(180, 110)];
-  const table = comparisonTable([{ name: "PUT", ours, theirs: [turn(100, 200), turn(200, 100)] }]);
-  expect(table.split("\n")[2]?.replaceAll(/ +/g, " ")).toBe(
-    "| PUT | 2 | 135 ÷ 150 | 0.900 | 0.900 … 0.900 | 165 ÷ 150 | 1.100 | 1.100 … 1.100 |",
+  expect(comparisonLines([{ name: "PUT", ours, theirs: [turn(100, 200), turn(200, 100)] }])).toBe(
+    "- PUT: rate 0.90 (0.90–0.90), server CPU 1.10 (1.10–1.10).",
   );
 });

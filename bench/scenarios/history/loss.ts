@@ -8,7 +8,7 @@ import { Cluster, Commands } from "#test/support";
 import { formatNumber } from "../../report/table.ts";
 import type { HistoryOptions } from "./fixture.ts";
 
-export const writesPerSecond = 1_000;
+const writesPerSecond = 1_000;
 /** The kill comes up to a second later, so that it meets the follower's interval at a random point. */
 const loadMs = 5_000;
 /** The rate is taken over this time before the kill, when the restarted nodes are warm. */

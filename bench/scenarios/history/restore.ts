@@ -3,14 +3,13 @@ import { join } from "node:path";
 import { Commands } from "#test/support";
 import { writeAll } from "../../load/bulk.ts";
 import { formatNumber } from "../../report/table.ts";
-import { measure } from "../throughput.ts";
 import { type HistoryOptions, Subject } from "./fixture.ts";
 
-export const restoreInFlight = 256;
+const restoreInFlight = 256;
 const putMs = 2_000;
 
 /** Keys or PUTs per second, measured back to back. */
-export type RestoreRound = Readonly<Record<"backup" | "archive" | "client" | "http", number>>;
+export type RestoreRound = Readonly<Record<"backup" | "archive" | "client", number>>;
 
 export async function measureRestores(given: HistoryOptions): Promise<readonly RestoreRound[]> {
   const options = { ...given, keys: given.historyKeys };
@@ -28,7 +27,6 @@ export async function measureRestores(given: HistoryOptions): Promise<readonly R
   await follower.stop();
   await commands.json("backup", sources.backup);
   const calls = { call: "put", inFlight: restoreInFlight } as const;
-  const load = { ...options, warmUpMs: 500, measureMs: putMs, repetition: 1, newKeysFrom: keys };
   let copies = 0;
   const restore = async (source: string): Promise<number> => {
     const startMs = performance.now();
@@ -45,14 +43,12 @@ export async function measureRestores(given: HistoryOptions): Promise<readonly R
     ["client", async () => (await subject.turn(calls, putMs)).perSecond],
     ["backup", () => restore(sources.backup)],
     ["archive", () => restore(sources.archive)],
-    ["http", async () => (await measure(subject.kvorum, "put", restoreInFlight, load)).perSecond],
   ] as const;
   const warmUpMs = (options.historyWarmUpSeconds * 1_000) / 3;
   await subject.turn(calls, warmUpMs);
-  await measure(subject.kvorum, "put", restoreInFlight, { ...load, measureMs: warmUpMs });
   const rounds: RestoreRound[] = [];
   while (rounds.length < options.historyTurns / 8) {
-    const round = { client: 0, backup: 0, archive: 0, http: 0 };
+    const round = { client: 0, backup: 0, archive: 0 };
     for (const [name, run] of rounds.length % 2 === 0 ? steps : steps.toReversed()) round[name] = await run();
     log(`restore: ${steps.map(([name]) => `${name} ${formatNumber(round[name])}/s`).join(", ")}`);
     rounds.push(round);

@@ -3,8 +3,6 @@
  * @module
  */
 import { setMaxListeners } from "node:events";
-import type { Environment } from "../../report/machine.ts";
-import { describeEnvironment } from "../../report/report.ts";
 import { median, medianRatio } from "../../report/statistics.ts";
 import { formatNumber, markdownTable } from "../../report/table.ts";
 import type { BenchQueue, QueueSystem } from "./systems.ts";
@@ -101,17 +99,7 @@ async function runTurn(
   return { jobs, perSecond: (1_000 * jobs) / (performance.now() - startMs) };
 }
 
-export function queueReport(
-  environment: Environment,
-  versions: readonly string[],
-  { queueJobs, queueTurnJobs, queueRounds }: Omit<QueueOptions, "log">,
-  rates: QueueRates,
-): string {
-  const about = [
-    ...describeEnvironment(environment),
-    ...versions.map((version) => `- ${version}`),
-    `- ${concurrency} jobs at a time; medians of ${queueRounds} turns of ${formatNumber(queueTurnJobs)} jobs, or half as many with adds`,
-  ];
+export function queueReport(queueJobs: number, rates: QueueRates): string {
   const rate = (name: string): string => {
     const own = rates.get(name);
     return own ? formatNumber(median(own)) : "";
@@ -126,22 +114,15 @@ export function queueReport(
     rate(`bullmq ${name}`),
     ratio(`kvorum ${name}`, `bullmq ${name}`),
   ];
-  const over = (title: string, name: string, baseline: string): string[] => [
-    title,
-    ...["kvorum", "bullmq"].map((system) => ratio(`${system} ${name}`, `${system} ${baseline}`)),
-    "",
-  ];
   const [short, long] = [formatNumber(shortQueue), formatNumber(queueJobs)];
   const rows = [
-    both(`jobs/s added and completed, ${short} waiting`, "short"),
-    both(`jobs/s added and completed, ${long} waiting`, "long"),
-    over(`${long} waiting over ${short}`, "long", "short"),
-    ...workerCounts.map((count) => both(`jobs/s completed, workers: ${count}`, `${count}`)),
-    over("16 workers over 2", "16", "2"),
+    both(`added and completed, ${short} waiting`, "short"),
+    both(`added and completed, ${long} waiting`, "long"),
+    ...workerCounts.map((count) => both(`completed, workers: ${count}`, `${count}`)),
   ];
   const columns = [
-    { title: "", align: "left" as const },
-    ...["Kvorum", "BullMQ", "Kvorum ÷ BullMQ"].map((title) => ({ title })),
+    { title: "jobs/s", align: "left" as const },
+    ...["Kvorum", "BullMQ", "ratio"].map((title) => ({ title })),
   ];
-  return `${about.join("\n")}\n\n${markdownTable(columns, rows)}`;
+  return markdownTable(columns, rows);
 }

@@ -19,13 +19,11 @@ export interface ServiceOptions {
   readonly log: (line: string) => void;
 }
 
-/** One turn. CPU time and wake-ups are per call, and the servers' are summed over all their processes. */
+/** One turn. The CPU time is per call, and summed over all of the store's processes. */
 export interface ServiceSample extends Latencies {
   readonly perSecond: number;
   readonly system: ContenderName;
   readonly serverCpuUs: number;
-  readonly wakeUps: number;
-  readonly clientCpuUs: number;
   readonly failures: number;
 }
 
@@ -66,8 +64,6 @@ export async function measureService(
         perSecond,
         system: contender.name,
         serverCpuUs: sum(cpuUs),
-        wakeUps: sum(wakeUps),
-        clientCpuUs: result.clientCpuUs / calls,
       });
       const ms = (us: number): string => (us / 1000).toFixed(2);
       const figures = [
@@ -75,6 +71,8 @@ export async function measureService(
         `PUT ${ms(result.putP50Us)} / ${ms(result.putP99Us)} ms`,
         `CPU µs by process ${cpuUs.map(Math.round).join(" ")}`,
         `wake-ups ${wakeUps.map((count) => count.toFixed(1)).join(" ")}`,
+        `client CPU ${Math.round(result.clientCpuUs / calls)} µs`,
+        `late start p99 ${ms(result.lateP99Us)} ms`,
       ];
       log(`${turn}/${serviceTurns} ${perSecond}/s ${contender.name}: ${figures.join(", ")}`);
     }

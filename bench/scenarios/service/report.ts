@@ -1,18 +1,7 @@
-import type { Environment } from "../../report/machine.ts";
-import { describeEnvironment } from "../../report/report.ts";
+import { failureNote } from "../../report/comparison.ts";
 import { median, medianRatio } from "../../report/statistics.ts";
 import { formatNumber, markdownTable } from "../../report/table.ts";
-import type { Contender } from "../client/application.ts";
-import { describeContenders, describeFailures } from "../client/report.ts";
-import { type ServiceOptions, type ServiceSample, serviceClients } from "./measure.ts";
-
-export interface ServiceRun extends ServiceOptions {
-  readonly environment: Environment;
-  readonly contenders: readonly Contender[];
-  readonly shards: number;
-  /** In the order of their turns. */
-  readonly samples: readonly ServiceSample[];
-}
+import type { ServiceSample } from "./measure.ts";
 
 const figures = [
   { title: "GET p50 ms", name: "getP50Us", unit: 1000, decimals: 2 },
@@ -20,26 +9,10 @@ const figures = [
   { title: "GET p99 ms", name: "getP99Us", unit: 1000, decimals: 1 },
   { title: "PUT p99 ms", name: "putP99Us", unit: 1000, decimals: 1 },
   { title: "server CPU µs/call", name: "serverCpuUs", unit: 1, decimals: 0 },
-  { title: "wake-ups/call", name: "wakeUps", unit: 1, decimals: 1 },
-  { title: "client CPU µs/call", name: "clientCpuUs", unit: 1, decimals: 0 },
-  { title: "late start p99 ms", name: "lateP99Us", unit: 1000, decimals: 1 },
 ] as const;
 
-export function serviceReport(run: ServiceRun): string {
-  const { samples, keys, valueBytes, serviceWarmUpSeconds, serviceTurns, serviceSeconds } = run;
-  return [
-    ...describeEnvironment(run.environment),
-    describeContenders(run.contenders, run.shards),
-    `- ${serviceClients} clients, 80 % GET and 20 % PUT, ${valueBytes}-byte values, ${formatNumber(keys)} keys drawn uniformly`,
-    `- new clusters for each rate; ${serviceWarmUpSeconds} s of warm-up at that rate, then ${serviceTurns} × ${serviceSeconds} s`,
-    ...describeFailures(samples),
-    "",
-    serviceTable(samples),
-  ].join("\n");
-}
-
 /** For each rate, a row of medians for each system, and a row of ratios for each other system. */
-export function serviceTable(samples: readonly ServiceSample[]): string {
+export function serviceReport(samples: readonly ServiceSample[]): string {
   const rows = [...new Set(samples.map(({ perSecond }) => perSecond))].flatMap((rate) => {
     const own = samples.filter(({ perSecond }) => perSecond === rate);
     const systems = [...new Set(own.map(({ system }) => system))];
@@ -56,5 +29,6 @@ export function serviceTable(samples: readonly ServiceSample[]): string {
     ]);
     return [...medians, ...ratios].map((row) => [formatNumber(rate), ...row]);
   });
-  return markdownTable([{ title: "calls/s" }, { title: "system", align: "left" }, ...figures], rows);
+  const columns = [{ title: "calls/s" }, { title: "system", align: "left" } as const, ...figures];
+  return markdownTable(columns, rows) + failureNote(samples);
 }

@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { seededRandom } from "#runtime";
 import { drawArrivals } from "./arrivals.ts";
 import type { ServiceSample } from "./measure.ts";
-import { serviceTable } from "./report.ts";
+import { serviceReport } from "./report.ts";
 
 it("calls arrive at the mean rate with exponential gaps, a fifth of them PUTs, at every client", () => {
   const traffic = { perSecond: 1_000, durationMs: 10_000, clients: 32, keys: 100 };
@@ -18,14 +18,14 @@ it("calls arrive at the mean rate with exponential gaps, a fifth of them PUTs, a
 it("a ratio is the median of the ratios within turns", () => {
   const sample = (system: ServiceSample["system"], getP50Us: number): ServiceSample => ({
     ...{ system, perSecond: 100, getP50Us, putP50Us: 2_000, getP99Us: 3_000, putP99Us: 4_000 },
-    ...{ serverCpuUs: 500, wakeUps: 6, clientCpuUs: 70, lateP99Us: 800, failures: 0 },
+    ...{ serverCpuUs: 500, lateP99Us: 800, failures: 0 },
   });
   const ours = [2_000, 9_000, 4_000].map((us) => sample("kvorum", us));
   const theirs = [1_000, 3_000, 500].map((us) => sample("etcd", us));
-  const rows = serviceTable([...ours, ...theirs]).split("\n");
+  const rows = serviceReport([...ours, ...theirs]).split("\n");
   expect(rows.slice(2).map((row) => row.replaceAll(" ", ""))).toEqual([
-    "|100|kvorum|4.00|2.00|3.0|4.0|500|6.0|70|0.8|",
-    "|100|etcd|1.00|2.00|3.0|4.0|500|6.0|70|0.8|",
-    "|100|kvorum÷etcd|3.00|1.00|1.00|1.00|1.00|1.00|1.00|1.00|",
+    "|100|kvorum|4.00|2.00|3.0|4.0|500|",
+    "|100|etcd|1.00|2.00|3.0|4.0|500|",
+    "|100|kvorum÷etcd|3.00|1.00|1.00|1.00|1.00|",
   ]);
 });

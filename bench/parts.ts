@@ -1,0 +1,182 @@
+/** The parts of `npm run bench`. Each starts its servers, measures them and returns its report. @module */
+import { join, resolve } from "node:path";
+import { freePorts, root, type Scope } from "#test/support";
+import type { Contender } from "./scenarios/client/application.ts";
+import { measureClients } from "./scenarios/client/measure.ts";
+import { clientReport } from "./scenarios/client/report.ts";
+import { dataGrowth, type Growth, growthReport, measureGrowth, shardGrowth } from "./scenarios/growth.ts";
+import { measureHistory } from "./scenarios/history/measure.ts";
+import { measureMemory, memoryReport, memoryValueBytes } from "./scenarios/memory.ts";
+import { measureQueues, queueReport } from "./scenarios/queue/measure.ts";
+import { measureRedis, type RedisTarget, redisReport } from "./scenarios/redis.ts";
+import { measureReshape } from "./scenarios/reshape/measure.ts";
+import { reshapeReport } from "./scenarios/reshape/report.ts";
+import { measureScale, scaleReport, shardsFor } from "./scenarios/scale.ts";
+import { measureService, type ServiceSample } from "./scenarios/service/measure.ts";
+import { serviceReport } from "./scenarios/service/report.ts";
+import { measureShards, type ShardsResult } from "./scenarios/shards.ts";
+import { shardsReport } from "./scenarios/shards-report.ts";
+import { measureIdleOpenings, measureSnapshotsUnderLoad, snapshotsReport } from "./scenarios/snapshots.ts";
+import { measureSpace, spaceReport } from "./scenarios/space.ts";
+import { measureTenants } from "./scenarios/tenants.ts";
+import type { ThroughputOptions } from "./scenarios/throughput.ts";
+import { measureWatchers, watchersReport } from "./scenarios/watchers.ts";
+import { etcdVersion, startEtcd } from "./servers/etcd.ts";
+import { type Kvorum, type KvorumOptions, startKvorum } from "./servers/kvorum.ts";
+import { redisVersion, startRedis, waitEnvironment } from "./servers/redis.ts";
+import { urlOf } from "./servers/served.ts";
+import type { PartName, Settings } from "./settings.ts";
+
+export interface Run extends Settings {
+  /** The part's own. */
+  readonly directory: string;
+  /** It ends after the part. */
+  readonly scope: Scope;
+  readonly log: (line: string) => void;
+}
+
+/** The shard count of the idle cluster on which snapshots are opened. */
+const snapshotShards = 1_000;
+
+export const parts: Readonly<Record<PartName, (run: Run) => Promise<string>>> = {
+  async service(run) {
+    const samples: ServiceSample[] = [];
+    // Each rate has new clusters, which no other rate has warmed.
+    for (const rate of new Set(run.serviceRates)) {
+      const contenders = await startContenders({ ...run, directory: join(run.directory, `${rate}`) });
+      samples.push(...(await measureService(contenders, rate, { ...run, keys: run.clientKeys }, run.scope)));
+      await run.scope.end();
+    }
+    return serviceReport(samples);
+  },
+
+  async client(run) {
+    const options = throughClient({ ...run, seconds: run.clientSeconds });
+    return clientReport(await measureClients(await startContenders(run), options, run.scope));
+  },
+
+  async redis(run) {
+    if (redisVersion() === undefined) return "redis-server and redis-benchmark are not installed.";
+    const redisPort = await freePorts(1);
+    const kvorum = await start(run, "kvorum", { redisPort });
+    const redis = await startRedis(join(run.directory, "redis"), run.scope);
+    const targets: readonly RedisTarget[] = [
+      { ...kvorum, system: "kvorum", port: redisPort, environment: {} },
+      { ...redis, system: "redis", environment: waitEnvironment(root, run.directory) },
+    ];
+    return redisReport(await measureRedis(targets, { ...run, requests: run.redisRequests }));
+  },
+
+  async queue(run) {
+    // No other part needs BullMQ.
+    const { bullQueues, kvorumQueues } = await import("./scenarios/queue/systems.ts");
+    const systems = [kvorumQueues((await start(run, "kvorum")).hosts.map(urlOf))];
+    if (redisVersion() !== undefined)
+      systems.push(bullQueues((await startRedis(join(run.directory, "redis"), run.scope, 2)).port));
+    return queueReport(run.queueJobs, await measureQueues(systems, run));
+  },
+
+  async shards(run) {
+    const results: ShardsResult[] = [];
+    for (const shards of run.shardCounts) {
+      run.log(`${shards} shards`);
+      const kvorum = await start(run, `${shards}`, { shards, restart: true });
+      results.push(await measureShards(kvorum, { ...run, shards, idleMs: run.idleSeconds * 1000 }));
+      await run.scope.end();
+    }
+    return shardsReport(results);
+  },
+
+  "shard-growth": (run) => compareSizes(run, shardGrowth(run)),
+
+  "data-growth": (run) => compareSizes(run, dataGrowth(run)),
+
+  async scale(run) {
+    const options = throughClient(run);
+    const ofSize = (nodes: number): Promise<Kvorum> =>
+      start(run, `${nodes}`, { nodes, shards: shardsFor(nodes) });
+    return scaleReport(options, await measureScale(ofSize, options, run.scope));
+  },
+
+  space: async (run) =>
+    spaceReport(await measureSpace(await start(run, "kvorum"), { ...run, bytes: run.spaceMib * 2 ** 20 })),
+
+  async memory(run) {
+    const kvorum = await start(run, "kvorum", { nodes: 1, memoryMib: run.memoryMib });
+    const keys = Math.ceil((run.memoryDataMib * 2 ** 20) / memoryValueBytes);
+    return memoryReport(
+      run,
+      await measureMemory(kvorum, { ...timed(run), keys, valueBytes: memoryValueBytes }),
+    );
+  },
+
+  watchers: async (run) => watchersReport(await measureWatchers(await start(run, "kvorum"), timed(run))),
+
+  async snapshots(run) {
+    const { puts, openings } = await measureSnapshotsUnderLoad(
+      await start(run, "load"),
+      run.shards,
+      timed(run),
+    );
+    await run.scope.end();
+    const idle = await measureIdleOpenings(
+      await start(run, "idle", { shards: snapshotShards }),
+      snapshotShards,
+    );
+    return snapshotsReport({ puts, openings: [...openings, idle] });
+  },
+
+  history: (run) => measureHistory(timed(run)),
+
+  tenants: (run) => measureTenants(run, run.scope),
+
+  reshape: async (run) =>
+    reshapeReport(
+      await measureReshape({
+        ...run,
+        bytes: run.reshapeMib * 2 ** 20,
+        quietMs: run.reshapeQuietSeconds * 1000,
+      }),
+    ),
+};
+
+function timed(run: Run): Run & ThroughputOptions {
+  return { ...run, warmUpMs: run.warmUpSeconds * 1000, measureMs: run.seconds * 1000 };
+}
+
+/** An application and its connections outlive each measurement, so half of the usual warm-up is enough. */
+function throughClient(run: Run): Run & ThroughputOptions {
+  return timed({ ...run, keys: run.clientKeys, warmUpSeconds: run.warmUpSeconds / 2 });
+}
+
+function start(
+  { directory, shards, scope }: Run,
+  name: string,
+  shape: Partial<KvorumOptions> = {},
+): Promise<Kvorum> {
+  return startKvorum({ directory: join(directory, name), shards, restart: false, ...shape }, scope);
+}
+
+/** Starts the selected systems, and the build of `--baseline`, which is called through its own client. */
+async function startContenders(run: Run): Promise<readonly Contender[]> {
+  const { systems, baseline, syncDelayMs } = run;
+  const contenders: Contender[] = [];
+  if (systems.includes("kvorum"))
+    contenders.push({ ...(await start(run, "kvorum", { syncDelayMs })), name: "kvorum" });
+  if (systems.includes("etcd") && etcdVersion() !== undefined) {
+    const etcd = await startEtcd({ directory: join(run.directory, "etcd"), syncDelayMs }, run.scope);
+    contenders.push({ ...etcd, name: "etcd" });
+  }
+  if (baseline === undefined) return contenders;
+  const other = await start(run, "baseline", { syncDelayMs, main: resolve(baseline, "dist/node/main.js") });
+  return [...contenders, { ...other, name: "baseline", client: resolve(baseline, "dist/client/mod.js") }];
+}
+
+async function compareSizes(run: Run, growth: Growth): Promise<string> {
+  const samples = await measureGrowth(
+    growth,
+    ({ amount, shards }) => start(run, `${amount}`, { shards, nodes: growth.nodes }),
+    timed({ ...run, seconds: run.growthSeconds }),
+  );
+  return growthReport(growth, samples);
+}

@@ -1,0 +1,61 @@
+/** The table that sets Kvorum's figures beside another system's. @module */
+import { median, medianRatio } from "./statistics.ts";
+import { formatNumber, markdownTable } from "./table.ts";
+
+export interface Measured {
+  readonly system: string;
+  readonly perSecond: number;
+}
+
+export interface Figure<Sample> {
+  readonly title: string;
+  readonly of: (sample: Sample) => number;
+  readonly decimals?: number;
+}
+
+export interface Layout<Sample> {
+  /** The heading of the first column. */
+  readonly title: string;
+  /** Samples with the same name share a row. */
+  readonly nameOf: (sample: Sample) => string;
+  readonly figures: readonly Figure<Sample>[];
+}
+
+/**
+ * One table for each other system, whose cells are the medians as "Kvorum / other". The ratio of the rates
+ * is taken within each repetition.
+ * @param samples - in the order of their repetitions
+ */
+export function comparisonTables<Sample extends Measured>(
+  samples: readonly Sample[],
+  { title, nameOf, figures }: Layout<Sample>,
+): string {
+  const rivals = new Set(samples.map(({ system }) => system).filter((system) => system !== "kvorum"));
+  const tables = (rivals.size === 0 ? ["none"] : [...rivals]).map((rival) => {
+    const rows = [...new Set(samples.map(nameOf))].map((name) => {
+      const [ours = [], theirs = []] = ["kvorum", rival].map((system) =>
+        samples.filter((sample) => sample.system === system && nameOf(sample) === name),
+      );
+      const pair = ({ of, decimals }: Omit<Figure<Sample>, "title">): string =>
+        [ours, theirs].map((side) => formatNumber(median(side.map(of)), decimals)).join(" / ");
+      const rate = ({ perSecond }: Sample): number => perSecond;
+      return [name, pair({ of: rate }), ratioText(ours.map(rate), theirs.map(rate)), ...figures.map(pair)];
+    });
+    const rest = [{ title: "calls/s" }, { title: "ratio (range)" }, ...figures];
+    return markdownTable([{ title: `${title}: kvorum / ${rival}`, align: "left" }, ...rest], rows);
+  });
+  return tables.join("\n\n");
+}
+
+/** The median of the pairs' ratios, followed by the least and the greatest. */
+export function ratioText(ours: readonly number[], theirs: readonly number[]): string {
+  const ratios = ours.map((value, at) => value / (theirs[at] ?? Number.NaN));
+  const range = [Math.min(...ratios), Math.max(...ratios)].map((ratio) => formatNumber(ratio, 2));
+  return `${formatNumber(medianRatio(ours, theirs), 2)} (${range.join("–")})`;
+}
+
+/** A paragraph to append to a table, or nothing if no call failed. */
+export function failureNote(samples: readonly { readonly failures: number }[]): string {
+  const failures = samples.reduce((sum, sample) => sum + sample.failures, 0);
+  return failures === 0 ? "" : `\n\n${formatNumber(failures)} calls failed; the figures exclude them.`;
+}

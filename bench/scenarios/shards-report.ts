@@ -1,0 +1,35 @@
+import { median } from "../report/statistics.ts";
+import { formatNumber, markdownTable } from "../report/table.ts";
+import type { FailoverResult } from "./failover.ts";
+import type { ShardsResult } from "./shards.ts";
+
+const gaps = ({ kills }: FailoverResult): readonly number[] => kills.map(({ gapMs }) => gapMs);
+
+/** A column for each cluster. */
+export function shardsReport(results: readonly ShardsResult[]): string {
+  const row = (title: string, of: (result: ShardsResult) => number, decimals = 0): string[] => [
+    title,
+    ...results.map((result) => formatNumber(of(result), decimals)),
+  ];
+  const killed = (title: string, of: (failover: FailoverResult) => number): string[] =>
+    row(title, ({ failover }) => (failover === undefined ? Number.NaN : of(failover)));
+  return markdownTable(
+    [{ title: "shards", align: "left" }, ...results.map(({ shards }) => ({ title: formatNumber(shards) }))],
+    [
+      row("time to ready, s", ({ readyMs }) => readyMs / 1000, 1),
+      row("idle node, MiB", ({ nodeResidentBytes }) => nodeResidentBytes / 2 ** 20),
+      row("idle node, % of a core", ({ nodeIdlePercent }) => nodeIdlePercent, 1),
+      row("a write to each shard, s", ({ bursts }) => bursts.write.ms / 1000, 2),
+      row("a read of each, s", ({ bursts }) => bursts.read.ms / 1000, 2),
+      row("a scan over all, s", ({ bursts }) => bursts.scan.ms / 1000, 2),
+      row(
+        "failed calls of these",
+        ({ bursts: { write, read, scan } }) => write.failed + read.failed + scan.failed,
+      ),
+      killed("gap without a kill, ms", ({ probeMs }) => probeMs),
+      killed("gap, median, ms", (failover) => median(gaps(failover))),
+      killed("gap, largest, ms", (failover) => Math.max(...gaps(failover))),
+      killed("lost writes and stale reads", ({ lost, staleReads }) => lost + staleReads),
+    ],
+  );
+}
