@@ -25,7 +25,9 @@ const mebibyte = 1024 * 1024;
  * @param wallMs - the approximate initial time of all wall clocks
  */
 export function formCluster(seed: number, nodes: number, shards: number, wallMs: number): Simulation {
-  const clock = new VirtualClock(Math.floor(wallMs) * 1_000);
+  // Clients read the time from the `Date` header, in whole seconds. A start within a second would therefore
+  // make a run depend on more than its seed.
+  const clock = new VirtualClock(Math.floor(wallMs / 1_000) * 1_000_000);
   const random = seededRandom(`test/${seed}`);
   const trace = new Trace(false);
   const monitor = new Monitor((group, term, _, disk) =>

@@ -146,6 +146,15 @@ describe("a test cluster", () => {
     await cluster[Symbol.asyncDispose]();
   });
 
+  it("starts at the same point of a second, whenever the test runs", async () => {
+    onTestFinished(() => void vi.useRealTimers());
+    const revisionAt = async (now: number): Promise<number> => {
+      vi.useFakeTimers({ toFake: ["Date"], now });
+      return (await (await start({ nodes: 1, shards: 1 })).client().put("a", 1)).revision;
+    };
+    expect(await revisionAt(1_800_000_000_400)).toBe(await revisionAt(1_800_000_000_000));
+  });
+
   it("behaves identically with the same seed", async () => {
     const run = async (): Promise<unknown> => {
       const cluster = await start({ seed: 42 });
