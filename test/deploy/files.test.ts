@@ -13,7 +13,9 @@ it.each([
   "helm/kvorum/templates/nodes.yaml",
   "helm/kvorum/templates/backup.yaml",
 ])("each KVORUM_ variable in %s stands for a flag", (file) => {
-  const flags = [...read(`deploy/${file}`).matchAll(/KVORUM_(\w+)/g)].map(([, name = ""]) =>
+  // A build argument does not reach a node.
+  const text = read(`deploy/${file}`).replace(/^ARG .*$/gm, "");
+  const flags = [...text.matchAll(/KVORUM_(\w+)/g)].map(([, name = ""]) =>
     name.toLowerCase().replaceAll("_", "-"),
   );
   expect(flags.length).toBeGreaterThan(0);
