@@ -38,6 +38,7 @@ describe("R66: an argument that could do harm is rejected by name, and nothing i
     ["range.end", { prefix: "log/", end: undefined }],
     ["range.end", { prefix: "log/", end: "" }],
     ["range.all", { all: false }],
+    ["range.all", { all: undefined }],
     ["range", "logs/"],
     ["range", []],
     ["range", undefined],

@@ -162,9 +162,11 @@ const unused: Check = (_, own, warn) => void warn(`${own} has no effect here`);
 
 const selectors = { prefix: key, key, start: key, end: key, all: is("true", (given) => given === true) };
 
-/** An undefined `prefix` or `key` would select every key. */
-function requireDefined(names: readonly string[], given: Fields, own: string, warn: Warn): void {
-  for (const field of names) if (field in given) key(given[field], `${own}.${field}`, warn);
+type Selector = keyof typeof selectors;
+
+/** An undefined selector would select every key. */
+function requireDefined(names: readonly Selector[], given: Fields, own: string, warn: Warn): void {
+  for (const field of names) if (field in given) selectors[field](given[field], `${own}.${field}`, warn);
 }
 
 /** A range to read. An unknown field is harmless only beside a known one: `{ prefx }` selects every key. */
@@ -179,7 +181,7 @@ const exactRange = fields(
   selectors,
   () => true,
   ({ end }, given, own, warn) => {
-    requireDefined(["prefix", "key", "start", "end"], given, own, warn);
+    requireDefined(["prefix", "key", "start", "end", "all"], given, own, warn);
     if (fieldOf(end, "length") === 0)
       throw badParameter(`${own}.end is empty; leave it out to delete up to the last key`);
   },
