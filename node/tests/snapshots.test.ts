@@ -236,6 +236,20 @@ describe("a snapshot over all shards", () => {
     expect(listed.every(({ shards, keptBytes }) => shards === 2 && keptBytes > 0)).toBe(true);
   });
 
+  it("R71: can be deleted as it is listed, after a split has copied it to a shard outside its range", () => {
+    const c = new Cluster(1, "range");
+    const id = c.open({ range: { start: Buffer.from("k0"), end: Buffer.from("k1") } });
+    expect(c.operate("shards.split", { id: 1, at: "k20" })).toBe("done");
+    expect(c.list()).toMatchObject([{ id, shards: 2 }]);
+    expect(c.remove(id)).toMatchObject({ existed: true });
+    // The id does not reach the copy.
+    expect(c.remove(id)).toMatchObject({ existed: false });
+    const listed = c.list();
+    expect(listed).toMatchObject([{ id: undefined, shards: 1 }]);
+    c.wait("a close", (done) => c.any.router.snapshots.closeNamed(listed[0]?.name ?? "", timeoutMs, done));
+    expect(c.list()).toEqual([]);
+  });
+
   it("R86: keeps a reserve for other principals when one holds all places, also after a restart", () => {
     const c = new Cluster(1);
     c.configure({ max_open_snapshots: 2 });
