@@ -250,6 +250,14 @@ describe("a snapshot over all shards", () => {
     expect(c.list()).toEqual([]);
   });
 
+  it("R55: is named by the failure of a merge that it prevents", () => {
+    const c = new Cluster(2);
+    c.open();
+    expect(c.operate("shards.merge", { id: 1, with: 2 })).toBe("failed");
+    const merge = [...(c.model?.state.operations.values() ?? [])].find(({ kind }) => kind === "merge");
+    expect(merge?.detail).toMatch(/^step \d+ did not finish within 5 s: shard 2 .*kvorum snapshots$/);
+  });
+
   it("R86: keeps a reserve for other principals when one holds all places, also after a restart", () => {
     const c = new Cluster(1);
     c.configure({ max_open_snapshots: 2 });

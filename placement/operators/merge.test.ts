@@ -302,6 +302,20 @@ describe("merge steps", () => {
     expect(checkOperations(model)).toMatchObject([{ name: "operation.end", state: "failed" }]);
   });
 
+  it("R55: a slow freeze names a snapshot only if the source could have frozen and has not", () => {
+    const detailAfter = (change: (model: Model) => void): unknown => {
+      const { model, operation } = fixture([{ kind: "freeze" }]);
+      Object.assign(model.ages, { operations: new Map([[operation.id, 6_000]]) });
+      change(model);
+      return checkOperations(model).find((command) => command.name === "operation.end")?.detail;
+    };
+    const plain = "step 1 did not finish within 5 s";
+    expect(detailAfter(() => {})).toContain("an open snapshot");
+    expect(detailAfter((m) => Object.assign(groupIn(m, 2), { present: new Set([21, 22]) }))).toBe(plain);
+    const partly = { frozen: { ...frozen, everywhere: false } };
+    expect(detailAfter((m) => Object.assign(groupIn(m, 1).lead ?? {}, partly))).toBe(plain);
+  });
+
   it("a merge completes when the target reports both ranges, even during a rollback, and is not mistaken for a split", () => {
     const { start } = row([{}, {}]).shards.get(1)?.descriptor ?? {};
     const { model } = fixture([

@@ -95,6 +95,21 @@ function mayFreeze(source: GroupModel, target: GroupModel): boolean {
   return ready && areOnSameNodes(source.descriptor, target.descriptor);
 }
 
+/**
+ * Explains the timeout of a freeze that was ordered and did not take effect. Reports do not have the reason,
+ * but a shard rejects a valid freeze only under a snapshot (R55) or locks (R53), and locks drain quickly.
+ */
+export function freezeObstacle(
+  model: Model,
+  operation: OperationRow,
+  source: GroupModel,
+): string | undefined {
+  const target = targetOf(model, operation);
+  const isOrdered = target !== undefined && mayFreeze(source, target);
+  if (!isOrdered || !isAsReported(source) || source.lead?.frozen !== undefined) return undefined;
+  return `shard ${source.id} did not freeze, which an open snapshot or a pending transaction prevents; list the snapshots with kvorum snapshots`;
+}
+
 /** Records a merge after the target's leader reports a range that includes the source's. */
 export const recordMerges: Checker = (model) => {
   const commands: Command[] = [];

@@ -14,7 +14,7 @@ import { lowest } from "../planner/rank.ts";
 import type { Command } from "../state/commands.ts";
 import type { OperationRow, Step } from "../state/records.ts";
 import { tierOfNode } from "../state/tiers.ts";
-import { isSealed, isThawed, mergeOf, mergeOrder } from "./merge.ts";
+import { freezeObstacle, isSealed, isThawed, mergeOf, mergeOrder } from "./merge.ts";
 import { MoveLimiter } from "./move-limiter.ts";
 
 /** How long a step may take before its operation fails. The wait for the move limiter has no timeout. */
@@ -148,8 +148,10 @@ function failureReason(
   if (lost !== undefined) return lost;
   const limitMs =
     stepTimeoutMs[step.kind] + (step.kind === "caughtUp" ? copyAllowanceMs(model, operation) : 0);
-  const limit = `${Math.round(limitMs / 1000)} s`;
-  return ageMs > limitMs ? `step ${operation.at + 1} did not finish within ${limit}` : undefined;
+  if (ageMs <= limitMs) return undefined;
+  const late = `step ${operation.at + 1} did not finish within ${Math.round(limitMs / 1000)} s`;
+  const obstacle = step.kind === "freeze" ? freezeObstacle(model, operation, group) : undefined;
+  return obstacle === undefined ? late : `${late}: ${obstacle}`;
 }
 
 /**
