@@ -1,11 +1,12 @@
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { gzipSync } from "node:zlib";
+import { gunzipSync, gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ArchiveFixture, partLines } from "../../testing/archive-fixture.ts";
 import { CliFixture, problem } from "../../testing/fixture.ts";
 import { DirectoryStore } from "./archive/directory-store.ts";
+import { segmentName } from "./archive/objects.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "kvorum-verify-"));
 const archive = join(folder, "archive");
@@ -53,6 +54,19 @@ bases: 2, segments: 2, transactions: 2, damaged objects: 0
         expect([code, out + err]).toEqual([1, expect.stringContaining(name)]);
       }
       writeFileSync(join(archive, name), bytes);
+    }
+  });
+
+  it("reports a newest segment that was decompressed in place (R81)", async () => {
+    const copy = join(folder, "decompressed");
+    cpSync(archive, copy, { recursive: true });
+    const path = join(copy, segmentName(2));
+    writeFileSync(path.slice(0, -".gz".length), gunzipSync(readFileSync(path)));
+    expect((await cli.kvorum(["backup", "verify", copy])).code).toBe(0);
+    rmSync(path);
+    for (const command of [["backup", "verify"], ["restore"]]) {
+      const { code, out, err } = await cli.kvorum([...command, copy]);
+      expect([code, out + err]).toEqual([1, expect.stringContaining(`${segmentName(2)} is missing`)]);
     }
   });
 

@@ -70,10 +70,14 @@ export function segmentName(number: number): string {
   return `segments/${digits.slice(0, 6)}/${digits.slice(6, 9)}/${digits}.ndjson.gz`;
 }
 
-/** @returns the number of the segment that a name of an object has, or undefined for a foreign name */
+/**
+ * The name that gunzip leaves counts too. It proves that the segment existed, so that a restore reports it as
+ * missing, instead of taking an earlier time for the latest (R81).
+ * @returns the number of the segment that a name of an object has, or undefined for a foreign name
+ */
 export function segmentNumberOf(name: string): number | undefined {
-  const number = Number(/(\d{12})\.ndjson\.gz$/.exec(name)?.[1]);
-  return number > 0 && segmentName(number) === name ? number : undefined;
+  const number = Number(/(\d{12})\.ndjson(?:\.gz)?$/.exec(name)?.[1]);
+  return number > 0 && [name, `${name}.gz`].includes(segmentName(number)) ? number : undefined;
 }
 
 /** A base is named after the first segment that it needs, which tells a finished one from a later one. */
