@@ -70,6 +70,17 @@ bases: 2, segments: 2, transactions: 2, damaged objects: 0
     }
   });
 
+  it("does not take an archive without its marker for an unfinished backup (R80)", async () => {
+    const copy = join(folder, "unmarked");
+    cpSync(archive, copy, { recursive: true });
+    rmSync(join(copy, "archive.json"));
+    for (const command of [["backup", "verify"], ["restore"]]) {
+      const { code, err } = await cli.kvorum([...command, copy]);
+      expect([code, err]).toEqual([1, expect.stringContaining("archive.json is missing")]);
+    }
+    expect((await cli.kvorum(["backup", copy])).err).toContain("holds an archive");
+  });
+
   it("checks an ordinary backup", async () => {
     const input = `${partLines({ at: "noon" }, [{ key: "a", value: "1" }]).join("\n")}\n{"complete":true,"parts":1}\n`;
     const intact = await cli.kvorum(["backup", "verify", "-"], { input });

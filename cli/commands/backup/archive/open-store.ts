@@ -1,4 +1,4 @@
-import { existsSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { UsageError } from "../../../args/setting.ts";
 import type { Context } from "../../../command.ts";
@@ -14,7 +14,20 @@ export function isUrl(location: string): boolean {
 
 /** Whether `source` names an archive, as opposed to an ordinary backup. Only an archive can have a URL. */
 export function isArchive(source: string): boolean {
-  return isUrl(source) || (source !== "" && source !== "-" && existsSync(join(source, markerName)));
+  if (source === "" || source === "-") return false;
+  return isUrl(source) || existsSync(join(source, markerName)) || hasSegments(source);
+}
+
+/**
+ * Recognises an archive that has lost its marker, so that no ordinary backup is written into it. The backup
+ * of a keyspace named `segments` has only names with an extension there.
+ */
+function hasSegments(folder: string): boolean {
+  try {
+    return readdirSync(join(folder, "segments")).some((name) => /^\d{6}$/.test(name));
+  } catch {
+    return false;
+  }
 }
 
 /**
