@@ -254,11 +254,24 @@ describe("kvorum restore", () => {
     rmSync(path);
     expect(await fixture.kvorum(["restore", folder])).toMatchObject({
       code: 1,
-      err: "kvorum: the backup is damaged: the part of default from 62 is missing\n  no key was restored\n",
+      err: expect.stringMatching(/default from 62 is missing before .*users.*\n {2}no key was restored\n$/),
     });
     rmSync(join(folder, "backup.json"));
     expect(await fixture.kvorum(["restore", folder])).toMatchObject({ code: 1 });
     expect(fixture.requests).toEqual([]);
+  });
+
+  it.each([
+    ["default/000002.ndjson", "", "is empty"],
+    ["default/000002.ndjson", first, "is missing before"],
+    ["backup.json", '{"complete":true,"parts":null}', "number of parts"],
+  ])("names the altered file %s of a directory (R81)", async (name, text, why) => {
+    fixture.respond = serving;
+    await fixture.kvorum(["backup", folder]);
+    writeFileSync(join(folder, name), text);
+    const { code, err } = await fixture.kvorum(["restore", folder]);
+    expect([code, err]).toEqual([1, expect.stringContaining(join(folder, name))]);
+    expect(err).toContain(why);
   });
 
   it("restores a resumed backup without the parts that its first run left of another keyspace", async () => {

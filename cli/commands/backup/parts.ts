@@ -67,8 +67,11 @@ export class PartReader {
     const fields = documentIn(text);
     if (fields === undefined) throw this.#damaged("the line is not JSON, or is cut short");
     if (this.#head === undefined) {
-      if (typeof fields["complete"] === "boolean")
-        return { kind: "complete", parts: Number(fields["parts"]) };
+      const { complete, parts } = fields;
+      if (typeof complete === "boolean") {
+        if (typeof parts !== "number") throw this.#damaged("the number of parts is invalid");
+        return { kind: "complete", parts };
+      }
       if (fields["key"] !== undefined)
         throw this.#damaged("a key precedes the header; for an export, use kvorum import");
       if (fields["backup"] !== 1) throw this.#damaged("this is not a backup, or one of a newer version");
@@ -132,10 +135,10 @@ export class PartOrder {
   #last: PartHead | undefined;
   #parts = 0;
 
-  /** @throws CommandError if a part is missing before this one */
-  add(head: PartHead): void {
+  /** @param file - the part's own file, if it has one @throws CommandError if a part is missing before it */
+  add(head: PartHead, file?: string): void {
     const { keyspace, end } = this.#last ?? { keyspace: head.keyspace, end: "" };
-    if (head.start !== end || (end !== "" && head.keyspace !== keyspace)) throw missing(keyspace, end);
+    if (head.start !== end || (end !== "" && head.keyspace !== keyspace)) throw missing(keyspace, end, file);
     this.#last = head;
     this.#parts += 1;
   }
@@ -152,9 +155,10 @@ export class PartOrder {
   }
 }
 
-function missing(keyspace: string, start: string): CommandError {
+function missing(keyspace: string, start: string, nextFile?: string): CommandError {
   const what = `the part of ${keyspace} from ${start || "its beginning"} is missing`;
-  return new CommandError(exitCodes.failed, `the backup is damaged: ${what}`);
+  const place = nextFile === undefined ? "" : ` before ${nextFile}`;
+  return new CommandError(exitCodes.failed, `the backup is damaged: ${what}${place}`);
 }
 
 /** Validates the file of one part. @returns its header and key count @throws CommandError */

@@ -60,7 +60,13 @@ async function directorySection(context: Context, folder: string, survey: Survey
   const needed: string[] = [];
   for (const path of paths) {
     const before = survey.selectedKeys;
-    for await (const lines of read(path)) for (const line of lines) survey.add(line);
+    let isEmpty = true;
+    for await (const lines of read(path)) {
+      isEmpty &&= lines.length === 0;
+      for (const line of lines) survey.add(line, path);
+    }
+    if (isEmpty)
+      throw new CommandError(exitCodes.failed, `${path}: the backup is damaged: the file is empty`);
     if (survey.selectedKeys > before) needed.push(path);
   }
   survey.add(last);
@@ -157,7 +163,7 @@ class Survey {
     this.#onKeys = onKeys;
   }
 
-  add(line: PartLine): void {
+  add(line: PartLine, file?: string): void {
     this.#isComplete = line.kind === "complete";
     const last = this.#keyspaces.at(-1);
     if (line.kind === "complete") this.#order.end(line.parts);
@@ -169,7 +175,7 @@ class Survey {
       this.#onKeys(1);
     } else if (line.kind === "head") {
       const { head } = line;
-      this.#order.add(head);
+      this.#order.add(head, file);
       if (head.start === "" || last === undefined) this.#keyspaces.push(new SavedKeyspace(head));
       else last.addPart(head);
       if (!selectsKeyspace(this.#selection, head.keyspace)) return;
