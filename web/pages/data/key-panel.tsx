@@ -3,13 +3,14 @@ import { bytes as asBytes, type Entry, type Kvorum } from "#client";
 import { bytes, modifiedText, time } from "../../logic/format.ts";
 import { visible } from "../../logic/keys.ts";
 import { hrefOf } from "../../logic/route.ts";
-import { type Format, formatsOf, shownBytesMax, viewOf } from "../../logic/values.ts";
+import { type Format, formatsOf, shownBytesMax } from "../../logic/values.ts";
 import { download } from "../../state/browser.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { useAction } from "../../state/use-action.ts";
 import { usePoll, useRefresh } from "../../state/use-poll.ts";
 import { Card, Empty, Failure, Loaded, Segments, Stats } from "../../ui/basics.tsx";
 import { ConfirmButton } from "../../ui/confirm.tsx";
+import { ValueView } from "../../ui/value-view.tsx";
 import { Editor, formatNames } from "./editor.tsx";
 
 type Stored = Entry<Uint8Array>;
@@ -128,14 +129,7 @@ function Value({ kv, entry, onEdit, reload, onWritten }: ValueProps) {
           ["Expires", ending],
         ]}
       />
-      <textarea
-        class="value"
-        aria-label="Stored value"
-        readOnly
-        wrap={format === "hex" ? "off" : "soft"}
-        placeholder="The value is empty."
-        value={viewOf(value, format)}
-      />
+      <ValueView label="Stored value" value={value} format={format} />
       <Failure error={removal.error} />
       <footer>
         <Segments

@@ -4,11 +4,12 @@ import type { Content, Version } from "../../api/types.ts";
 import { diffOf, editsMax, type Row } from "../../logic/diff.ts";
 import { bytes, count, plural, time } from "../../logic/format.ts";
 import { visible } from "../../logic/keys.ts";
-import { formatsOf, shownBytesMax, viewOf } from "../../logic/values.ts";
+import { formatsOf, shownBytesMax } from "../../logic/values.ts";
 import { download } from "../../state/browser.ts";
 import { useDashboard } from "../../state/dashboard.ts";
 import { usePoll } from "../../state/use-poll.ts";
 import { Card, Empty, Loaded, Notice, Segments, Stats } from "../../ui/basics.tsx";
+import { ValueView } from "../../ui/value-view.tsx";
 import { CommitTime } from "./parts.tsx";
 
 /** Null for an absent key, and `unknown` for a time before the window. */
@@ -124,14 +125,7 @@ function Whole({ side }: { readonly side: Side }) {
   const [format] = formatsOf(side.value, side.contentType);
   return (
     <>
-      <textarea
-        class="value"
-        aria-label="Value of the version"
-        readOnly
-        wrap={format === "hex" ? "off" : "soft"}
-        placeholder="The value is empty."
-        value={viewOf(side.value, format)}
-      />
+      <ValueView label="Value of the version" value={side.value} format={format} />
       {side.value.length > shownBytesMax && (
         <Notice tone="neutral">Only the first {bytes(shownBytesMax)} are shown.</Notice>
       )}
