@@ -81,6 +81,17 @@ it("R84: without placement only the first operation waits, the queue is bounded,
   expect(waitsMs.at(-1)).toBe(2);
 });
 
+it("R84: the gap is recorded in full, also if its queue is still full when placement returns", () => {
+  const { clock, placement, log, stored } = fixture();
+  placement.isUp = false;
+  for (let i = 0; i < auditQueueMax + 10; i++) log.record(event, { outcome: "ok" });
+  for (let i = 0; i < auditQueueMax; i++) log.record({ ...event, type: "admin" }, { outcome: "ok" });
+  placement.isUp = true;
+  clock.advance(5_000);
+  const gaps = stored().filter(({ operation }) => operation === "dropRecords");
+  expect([gaps, log.stats.dropped]).toMatchObject([[{ type: "data", count: 10 }], 10]);
+});
+
 it("R84: a flood of rejections costs a bounded number of records and log lines, and is counted exactly", () => {
   const { clock, log, lines, stored } = fixture();
   for (let i = 0; i < 4_000; i++) {

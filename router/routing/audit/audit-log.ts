@@ -209,11 +209,11 @@ export class AuditLog {
     this.#unreported.set(entry.type, (this.#unreported.get(entry.type) ?? 0) + 1);
   }
 
-  /** A reader of the audit log must be able to see that it has a gap. */
+  /** A reader of the audit log must be able to see that it has a gap, so the report waits for room. */
   #reportDrops(): void {
     for (const type of auditTypes) {
       const count = this.#unreported.get(type);
-      if (!this.#unreported.delete(type)) continue;
+      if (!this.#outbox.hasRoom(type) || !this.#unreported.delete(type)) continue;
       const event = { ...serverActor, type, operation: "dropRecords", target: "" };
       this.record(event, { outcome: "failed", code: "unavailable", count });
     }

@@ -51,12 +51,16 @@ export class AuditOutbox {
     return auditTypes.reduce((sum, type) => sum + this.#queues[type].size, 0);
   }
 
+  hasRoom(type: AuditType): boolean {
+    return this.#queues[type].size < auditQueueMax;
+  }
+
   /** Queues an entry, in place of an earlier version. @returns false if the queue of its type is full */
   add(entry: AuditEntry): boolean {
     const queue = this.#queues[entry.type];
     const queued = queue.get(entry.key);
     if (queued !== undefined) queued.entry = entry;
-    else if (queue.size < auditQueueMax) queue.set(entry.key, { entry, waiters: [] });
+    else if (this.hasRoom(entry.type)) queue.set(entry.key, { entry, waiters: [] });
     else return false;
     if (this.#state === "idle") this.#linger();
     return true;
