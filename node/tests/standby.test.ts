@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { connect } from "node:net";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { type ApiType, standbyPositionKey, systemKeyspace } from "#proto";
+import { type ApiType, noBytes, standbyPositionKey, systemKeyspace } from "#proto";
 import { ConsulService, RedisServer } from "#router/compat";
 import { HttpServer, parseTokenFile, type TokenRule } from "#router/http";
 import type { Failure, StandbyApi } from "#router/routing";
@@ -157,6 +157,39 @@ it("the shards' leaders reject the writes of a router with outdated routes (R82)
   expect(cluster.execute(of(get("a"), get("z")))).toMatchObject({ kind: "applied" });
   cluster.settle();
   expect(cluster.values("a", "z")).toEqual([undefined, undefined]);
+});
+
+it("a purge erases no version on a standby, also if it continues or has waited for a lock (R82)", () => {
+  const cluster = new TxnCluster("range");
+  const { router } = cluster.front;
+  const range = { start: noBytes, end: noBytes };
+  const intent = { keyspace: "default", timeoutMs: 9_000 };
+  const versions = (): unknown =>
+    cluster.wait("the versions", (done) =>
+      router.versions({ ...intent, range, order: "key", rows: "none", limit: 9 }, (page) =>
+        done(page.kind === "versions" ? page.versions.length : page),
+      ),
+    );
+  const purge = (): unknown =>
+    cluster.wait("the purge", (done) => router.purge({ ...intent, keys: range, from: bytes("a") }, done));
+  cluster.setHistory(600_000);
+  for (const value of ["1", "2", "3"]) cluster.put("a", value);
+  const held: (() => void)[] = [];
+  cluster.onStep("finish", (send) => held.push(send));
+  cluster.begin(of(add("z"), add("a")), {}, () => {});
+  cluster.until("the key is locked", () => held.length > 0);
+  const outcomes: unknown[] = [];
+  router.purge({ ...intent, keys: range }, (outcome) => outcomes.push(outcome));
+  cluster.clock.advance(20);
+  expect(outcomes).toEqual([]);
+  cluster.any.router.standby.enter({}, 20_000, () => {});
+  cluster.until("a standby", () => [...cluster.nodes.values()].every(({ routes }) => routes.isStandby));
+  for (const send of held) send();
+  cluster.until("the purge has ended", () => outcomes.length > 0);
+  const failed = { kind: "failed", detail: expect.stringContaining("is a standby") };
+  expect([...outcomes, purge(), versions()]).toMatchObject([failed, failed, 5]);
+  call(cluster, "promote");
+  expect([purge(), versions()]).toMatchObject([{ kind: "purged" }, 2]);
 });
 
 it("a position is advanced once, and not after a promotion (R82)", () => {

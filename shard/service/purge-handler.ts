@@ -6,6 +6,7 @@ import {
   type GroupId,
   type PurgeRequest,
   type ReadRejection,
+  standbyText,
 } from "#proto";
 import type { GroupHost } from "#raft/host";
 import type { Responder } from "#transport";
@@ -32,9 +33,17 @@ export class PurgeHandler {
   readonly #shards: LocalShards;
   readonly #host: GroupHost;
   readonly #locks: ReadWaits;
+  readonly #isStandby: () => boolean;
   readonly #propose: Propose;
 
-  constructor(shards: LocalShards, host: GroupHost, locks: ReadWaits, propose: Propose) {
+  constructor(
+    shards: LocalShards,
+    host: GroupHost,
+    locks: ReadWaits,
+    isStandby: () => boolean,
+    propose: Propose,
+  ) {
+    this.#isStandby = isStandby;
     this.#host = host;
     this.#locks = locks;
     this.#shards = shards;
@@ -65,10 +74,15 @@ export class PurgeHandler {
       if (purged === undefined) reject({ kind: "epoch_mismatch", current: [machine.currentDescriptor] });
       else responder.respond(number, { clockMicros, ...purged }, appendPurgeResponse);
     };
+    // Checked after every wait (R82). Reads have no rejection for a standby, and this one ends the purge.
+    const propose = (): void => {
+      if (this.#isStandby()) reject({ kind: "too_busy", detail: standbyText });
+      else this.#propose(group, proposal, onApplied);
+    };
     // A new leader may have yet to apply the prepare of an acknowledged transaction.
     this.#host.read(group, { lease: false, timeoutMs: waitMsMax }, ({ kind }) => {
       if (kind === "refused") return redirect();
-      this.#afterParts(machine, request, reject, () => this.#propose(group, proposal, onApplied));
+      this.#afterParts(machine, request, reject, propose);
     });
   }
 

@@ -192,7 +192,8 @@ export class ShardService implements StateMachineFactory {
       origin: this.#options.origin,
       beforeHold: gate.beforeWrite,
     });
-    const purges = new PurgeHandler(this.#shards, host, this.locking.reads, (...proposal) =>
+    const isStandby = (): boolean => this.#settings.standby?.() !== undefined;
+    const purges = new PurgeHandler(this.#shards, host, this.locking.reads, isStandby, (...proposal) =>
       this.#proposeMaintenance(...proposal),
     );
     rpc.receive(purgeMethod, (...request) => purges.handle(...request));
