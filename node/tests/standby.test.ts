@@ -54,6 +54,7 @@ describe("a standby accepts no other write (R82)", () => {
     ["POST", "/v1/txn", { then: [put("a"), put("z")] }],
     ["POST", "/v1/txn", { then: [{ get: { key: "a" } }], else: [put("a")] }],
     ["DELETE", "/v1/scan?prefix=a"],
+    ["DELETE", "/v1/scan?prefix=a&purge=true&cursor=~ypeBEmE"],
     ["POST", "/v1/undo?prefix=a&since=2023-01-01T00:00:00Z"],
     ["POST", "/v1/leases", { ttl: "1h" }],
     ["POST", "/v1/leases/LEASE/renew"],

@@ -403,6 +403,7 @@ export class Router {
 
   /** Deletes the versions that key history has of some keys. The caller checks for `commitTimesSince`. */
   purge(intent: PurgeIntent, done: (outcome: PurgeOutcome) => void): void {
+    if (this.#context.cache.isStandby) return done(standbyFailure);
     this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs) => {
       this.#context.inFlight.leave(overheadBytes);
       run(

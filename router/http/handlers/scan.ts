@@ -119,7 +119,8 @@ export class ScanHandler {
 
   #continuePurge(exchange: Exchange, purge: PurgeRequest): void {
     purge.run((purged) => {
-      if (purged.kind === "failed") return exchange.fail(unfinishedPurge(purged));
+      if (purged.kind === "failed")
+        return exchange.fail(purged.code === "standby" ? problemOf(purged, "") : unfinishedPurge(purged));
       exchange.audit?.note({ isPartial: purged.rest !== undefined });
       exchange.json(200, "", { deleted: 0, cursor: purgeCursorOf(purged.rest) });
     });
