@@ -17,6 +17,11 @@ const environment = {
 };
 
 describe("the page", () => {
+  it("has the figures of every part, in at most 2,500 words", () => {
+    expect(page).not.toContain(pending);
+    expect(page.match(/\S*\w\S*/g)?.length).toBeLessThanOrEqual(2_500);
+  });
+
   it("loses all older figures when a whole run starts, and names that run's conditions", () => {
     const started = startPage(page, partNames, environment);
     expect(started.split(pending)).toHaveLength(partNames.length + 1);
