@@ -1,5 +1,6 @@
 import { expect, it } from "vitest";
-import { type Mutant, type Plan, productAssembly, runSeed } from "./mod.ts";
+import { type Mutant, noCalls, type Plan, productAssembly, runSeed } from "./mod.ts";
+import { withLargeResults } from "./mutants/store-plans.ts";
 
 /** No faults and little load, so that only the mutant's behaviour shows. */
 const quiet = (plan: Plan): Plan => ({ ...plan, nodes: 3, statelessRouters: 0, faults: [], faultMs: 100 });
@@ -24,4 +25,14 @@ it("fails a run in which time stops advancing", () => {
 it("fails a run that advances forever in tiny steps", () => {
   const { violation } = runSeed(1, { assembly: productAssembly, adjust: quiet, mutant: spinning(0.0001) });
   expect(violation?.message).toMatch(/^the run terminates/);
+});
+
+it("R69: evicts idempotency records only after the last copy of a write", () => {
+  const lateCopies = { clients: 8, idShare: 1, sessionShare: 0, callTimeoutMs: 5000 };
+  const adjust = (plan: Plan): Plan => ({
+    ...withLargeResults(plan),
+    ...lateCopies,
+    mix: { ...noCalls, put: 1 },
+  });
+  expect(runSeed(1, { assembly: productAssembly, adjust }).violation).toBeUndefined();
 });

@@ -242,7 +242,7 @@ class Run {
     this.#checkKeysExpire();
     this.#checkShardsServe();
     this.#checkWatchDelivery();
-    this.#store?.settle();
+    this.#settleStore();
     this.#until("replicas catch up", 8000 + 20 * electionMaxMs, () => cluster.isCaughtUp);
     cluster.compareStates();
     cluster.checkTiling();
@@ -278,6 +278,14 @@ class Run {
       this.#cluster.endpoints.slice(0, 1).map((endpoint) => ({ endpoint, key, kind: "get" as const })),
     );
     this.#runFinalCalls("expired keys disappear", calls, (response) => !isExpired(response));
+  }
+
+  #settleStore(): void {
+    const { store, callTimeoutMs } = this.#plan;
+    // The check of large results evicts idempotency records, after which a late copy is applied again.
+    if (store?.hasLargeResults === true)
+      this.#until("late copies finish", 3 * callTimeoutMs + 2000, () => this.#workload.openCopies === 0);
+    this.#store?.settle();
   }
 
   #checkWatchDelivery(): void {

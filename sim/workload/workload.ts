@@ -47,6 +47,7 @@ export class Workload {
   readonly #revisions = new Map<string, number>();
   readonly #clientSession: SharedClientSession = new SharedClientSession();
   #stopped = false;
+  #openCopies = 0;
   readonly #requests: Requests;
 
   constructor(options: WorkloadOptions) {
@@ -58,6 +59,11 @@ export class Workload {
   /** The number of calls in flight. */
   get running(): number {
     return this.#requests.running;
+  }
+
+  /** The number of copies of idempotent writes that are in flight or have yet to be sent. */
+  get openCopies(): number {
+    return this.#openCopies;
   }
 
   start(): void {
@@ -160,8 +166,10 @@ export class Workload {
       onResponse?.(operation);
     };
     const copies = 1 + random.below(3);
+    this.#openCopies += copies;
     const onlyReads = call.kind === "transaction" && call.parts.every((part) => part.call.kind === "get");
     const onCopyResponse = (response: CallResponse): void => {
+      this.#openCopies -= 1;
       const first = responses.find(isCertain);
       responses.push(response);
       if (first === undefined && isCertain(response)) end(response);
