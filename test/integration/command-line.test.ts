@@ -152,9 +152,11 @@ it("get loads no server code and no npm package", async () => {
 });
 
 it("bench measures in a keyspace of its own, which is gone afterwards", { tags: ["slow"] }, async () => {
-  const { code, out } = await shell("kvorum bench --clients 4 --seconds 1 --json && kvorum keyspaces --json");
+  const script = "kvorum bench --clients 4 --seconds 1 --json && kvorum keyspaces --json";
+  const { code, out, err } = await shell(script);
+  expect(code, err).toBe(0);
   const [result = "", ...keyspaces] = out.trimEnd().split("\n");
-  expect({ code, ...JSON.parse(result) }).toMatchObject({ code: 0, workload: "a", failures: 0 });
+  expect(JSON.parse(result)).toMatchObject({ workload: "a", failures: 0 });
   expect(JSON.parse(result).operations).toBeGreaterThan(0);
   expect(keyspaces.filter((line) => line.includes("bench-"))).toEqual([]);
 });
