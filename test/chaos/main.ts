@@ -157,5 +157,6 @@ try {
   const errors: readonly unknown[] = error instanceof AggregateError ? error.errors : [error];
   for (const one of errors) process.stderr.write(`${one instanceof Error ? one.message : String(one)}\n`);
   process.stderr.write(`${usage}\n`);
-  process.exitCode = 2;
+  // A workload that the error has abandoned would keep the process alive.
+  process.exit(2);
 }

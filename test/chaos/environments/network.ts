@@ -4,6 +4,7 @@ import type { Random } from "#runtime";
 import { findNatsServer } from "#transport";
 import { ManagedProcess } from "../../support/launcher/processes.ts";
 import { type Fault, membersOf, one, pause, pick, type Target } from "../faults.ts";
+import { Cuts } from "./cuts.ts";
 import type { CreateEnvironment } from "./environment.ts";
 import { Namespaces } from "./namespaces.ts";
 
@@ -44,15 +45,16 @@ export const network: CreateEnvironment = async ({ folder, names, defer }) => {
     defer(() => server.kill());
   }
 
+  const cuts = new Cuts((from, to, isCut) => namespaces.cut(from, to, isCut));
   /** Drops packets in each of the given directions for a random time. */
   const cut = async (
     random: Random,
     ways: readonly (readonly [number, number])[],
     maxMs: number,
   ): Promise<void> => {
-    for (const [from, to] of ways) await namespaces.cut(from, to, true);
+    for (const [from, to] of ways) await cuts.change(from, to, true);
     await pause(random, 200, maxMs);
-    for (const [from, to] of ways) await namespaces.cut(from, to, false);
+    for (const [from, to] of ways) await cuts.change(from, to, false);
   };
   const numbers = (targets: readonly Target[]): number[] =>
     membersOf(targets).map(({ name }) => numberOf(name));
