@@ -84,12 +84,12 @@ it("the placement API, over HTTP through any node and a router: responses, waiti
     return json["state"] === "done";
   });
   // The timeout also covers the start of the operation, so a slow placement gives 504.
-  await until("the move back is accepted", async () => {
+  const accepted = await until("the move back is accepted", async () => {
     const path = `shards/${shard}/move?wait=true&timeout=100ms`;
     const { status } = await ask(n1, "POST", path, { from: to, to: from }, { "Idempotency-Key": "back" });
-    expect([200, 202, 504]).toContain(status);
-    return status !== 504;
+    return status !== 504 && status;
   });
+  expect([200, 202]).toContain(accepted);
   await until("moved back", async () => (await isIdle()) && (await isHealthy(n1)));
 
   // A repeat with an idempotency key replays the first response and says so. Without a key nothing is
