@@ -70,7 +70,9 @@ beforeAll(async () => {
       ...(at === 0 ? ["--bootstrap", "--shards", "4"] : ["--node-id", `${at + 1}`]),
       ...(at === 2 ? ["--consul-http", `127.0.0.1:${consulPort}`] : []),
     ];
-    return new Member(name, httpPort + at, join(folder, `${name}.log`), command, ca);
+    // n1 presents another certificate after its reload, and the client may open a connection at any time.
+    const trusted = at === 0 ? Buffer.concat([ca, readFileSync(pem("renewed"))]) : ca;
+    return new Member(name, httpPort + at, join(folder, `${name}.log`), command, trusted);
   });
   for (const member of members) member.start();
   scope.defer(async () => {
