@@ -114,8 +114,17 @@ describe("the package as it is packed", () => {
   });
 
   it("has the program that installs RocksDB, which its postinstall hook names", async () => {
-    const [, program = ""] = String(manifestOf("kvorum")["scripts"]?.["postinstall"]).split(" ");
+    const [, program = ""] =
+      /node (\S+)/.exec(String(manifestOf("kvorum")["scripts"]?.["postinstall"])) ?? [];
     expect(await run(process.execPath, [join(installed, program)])).toBe("");
+  });
+
+  it("has a postinstall hook that prints nothing in a checkout that is not built yet", async () => {
+    const hook = String(manifestOf("kvorum")["scripts"]?.["postinstall"]);
+    const checkout = join(folder, "unbuilt");
+    mkdirSync(checkout);
+    const result = await runCommand("sh", ["-c", hook], { folder: checkout });
+    expect(result).toMatchObject({ code: 0, out: "", err: "" });
   });
 
   it("holds the built dashboard with the licences of its libraries, and no screenshot", () => {
