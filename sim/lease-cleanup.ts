@@ -60,12 +60,13 @@ export class LeaseCleanupCheck {
     return blocked.length;
   }
 
-  /** Whether every group keeps a quorum without any one node. */
+  /** Whether every group keeps a quorum without any one node. An uninitialised replica does not vote (R5). */
   #toleratesLoss(): boolean {
     const cluster = this.#cluster;
     return cluster.groups.every((group) => {
       const voters = cluster.leaderOf(group)?.process?.host.view(group)?.conf.voters ?? [];
-      const held = cluster.nodes.map(({ process }) => process?.host.view(group)?.replica);
+      const views = cluster.nodes.flatMap(({ process }) => process?.host.view(group) ?? []);
+      const held = views.filter(({ conf }) => conf.voters.length > 0).map(({ replica }) => replica);
       return voters.length >= 3 && voters.every((replica) => held.includes(replica));
     });
   }
