@@ -15,6 +15,7 @@ export {
 } from "./agent/join.ts";
 export type { PlacementDependencies } from "./dependencies.ts";
 export { Placement } from "./placement.ts";
+export { encodeCommand as encodePlacementCommand } from "./state/commands.ts";
 export { bootstrapReplica, founderReplica } from "./state/first-replica.ts";
 export type { Counters } from "./state/records.ts";
 export {
@@ -23,4 +24,5 @@ export {
   type StoredNode,
   type StoredPlacement,
   storedPlacement,
+  withoutShardRecords,
 } from "./state/recovery.ts";

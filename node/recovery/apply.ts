@@ -1,4 +1,4 @@
-import { recoverPlacement } from "#placement";
+import { recoverPlacement, withoutShardRecords } from "#placement";
 import { encodeNoop, firstLogIndex, firstLogTerm, placementGroup, supportedClusterVersion } from "#proto";
 import { forceSoleVoter, soleVoterConf, writeInitialReplica } from "#raft/host";
 import { plural } from "#runtime";
@@ -38,7 +38,8 @@ export function applyRecovery(
       manifest: manifestOf(recovery),
     };
     const entries = recoverPlacement(engine, batch, state, wallMicros);
-    forceSoleVoter(engine, batch, { group: placementGroup, replica: placement.replica }, entries);
+    const own = { group: placementGroup, replica: placement.replica };
+    forceSoleVoter(engine, batch, own, entries, withoutShardRecords);
   }
   engine.write(batch, { sync: true }, done);
 }

@@ -6,6 +6,7 @@ import {
   encode,
   type GroupId,
   isNewerEpoch,
+  isSameRange,
   type KeyspaceDescriptor,
   type NodeId,
   type ReplicaId,
@@ -236,8 +237,9 @@ function planKeyspace(
     const { replica, hasQuorum, ...descriptor } = shard;
     const known = state.shards.find((record) => record.id === shard.id);
     const wasCut = replica.descriptor.end !== shard.end;
-    const isIntact = hasQuorum && !wasCut;
     const isOutdated = known !== undefined && isNewerEpoch(known.epoch, shard.epoch);
+    // A split or merge that placement has and no survivor has applied would leave a gap or an overlap.
+    const isIntact = hasQuorum && !wasCut && (!isOutdated || isSameRange(known, shard));
     return {
       id: shard.id,
       keyspace: name,

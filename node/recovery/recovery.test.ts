@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { encodeConfContext } from "#proto";
+import { encodePlacementCommand } from "#placement";
+import { encodeConfContext, placementGroup, tiles } from "#proto";
 import type { OpOutcome } from "#router/routing";
 import { type Random, seededRandom } from "#runtime";
 import { Cluster } from "../testing/recovery.ts";
@@ -122,6 +123,58 @@ describe("two of three nodes permanently lost", () => {
     c.until(`${left} serves`, () => c.node(left).ready());
     for (let i = 0; i < 40; i++) expect(c.put(`key-${i}`)).toMatchObject({ kind: "put" });
     expect(c.node(left).host.view(group)?.conf.voters).toEqual([waiting?.replica]);
+  });
+
+  it("R43: a newer epoch that is pending in placement's log does not replace the plan's", () => {
+    const c = new Cluster(three, spec);
+    const leader = three.find((name) => c.node(name).host.view(placementGroup)?.role === "leader") ?? "n1";
+    const others = three.filter((name) => name !== leader);
+    const [left = "n1"] = others;
+    const epoch = { version: 2, confVersion: 9 };
+    const descriptors = [...(c.model?.shards.values() ?? [])].map(({ descriptor }) => ({
+      ...descriptor,
+      epoch,
+    }));
+    // The entries reach the followers, but their responses are lost.
+    c.network.partition(others, [leader], false);
+    for (const command of [
+      { name: "shards.report", descriptors },
+      { name: "config.set", changes: { down_after_ms: 77_000 } },
+    ] as const)
+      c.node(leader).host.propose(placementGroup, encodePlacementCommand(command), () => {});
+    c.clock.advance(50);
+    for (const name of three) c.crash(name);
+    c.network.heal();
+    const { placement } = c.survey(left);
+    expect(placement?.last.index).toBeGreaterThan(placement?.applied ?? 0);
+    const plan = c.plan(left);
+    c.recover(plan, left);
+    c.start(left);
+    c.until(`${left} serves`, () => c.node(left).ready());
+    for (const { id, descriptor } of plan.shards)
+      expect(c.model?.shards.get(id)?.descriptor).toEqual(descriptor);
+    for (let i = 0; i < 40; i++) expect(c.put(`key-${i}`)).toMatchObject({ kind: "put" });
+    // The other commands of the log are applied.
+    expect(c.model?.state.settings.down_after_ms).toBe(77_000);
+  });
+
+  it("R43: the plan covers the keyspace if placement has a split that no surviving replica has applied", () => {
+    const c = new Cluster(three, spec);
+    const survivors = ["n1", "n2"];
+    c.put("k");
+    c.until("all replicas are caught up", () => c.isCaughtUp);
+    for (const name of survivors) c.stop(name);
+    const earlier = survivors.map((name) => c.survey(name));
+    for (const name of survivors) c.start(name);
+    c.until("the cluster is back", () => c.nodes.size === 3 && c.isHealthy);
+    expect(c.admin("shards.split", { id: 1 })).toMatchObject({ kind: "ok" });
+    c.until("placement records the split", () => c.model?.shards.size === spec.shards + 1);
+    c.until("all replicas are caught up", () => c.isCaughtUp);
+    for (const name of three) c.stop(name);
+    const surveys = survivors.map((name, i) => ({ ...c.survey(name), shards: earlier[i]?.shards ?? [] }));
+    const { shards } = planRecovery(surveys);
+    expect(shards.map(({ fate }) => fate)).toEqual(["alone", "whole", "whole", "whole"]);
+    expect(tiles(shards.map(({ descriptor }) => descriptor))).toBe(true);
   });
 
   it("the more up-to-date of two replicas is used", () => {

@@ -118,7 +118,7 @@ export function encodeEntry(stampMicros: number, commands: readonly Uint8Array[]
 }
 
 /** @throws ProtocolError */
-function decodeEntry(data: Uint8Array): {
+export function decodeEntry(data: Uint8Array): {
   readonly leaderMicros: number;
   readonly commands: readonly Command[];
 } {

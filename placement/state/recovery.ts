@@ -9,7 +9,7 @@ import {
 import type { Batch, Engine } from "#storage";
 import { clusterAt, tierFieldsOf } from "./apply/tiers.ts";
 import { type Command, encodeCommand } from "./commands.ts";
-import { encodeEntry } from "./machine.ts";
+import { decodeEntry, encodeEntry } from "./machine.ts";
 import type { Counters } from "./records.ts";
 import { loadState, Tables } from "./tables.ts";
 
@@ -109,6 +109,21 @@ export function recoverPlacement(
   for (let at = 0; at < commands.length; at += commandsMax)
     entries.push(encodeEntry(wallMicros, commands.slice(at, at + commandsMax)));
   return entries;
+}
+
+/** The commands that record what a shard's leader has reported. */
+const shardRecords: ReadonlySet<Command["name"]> = new Set(["shards.report", "shards.split", "shards.merge"]);
+
+/**
+ * Rewrites an unapplied entry of placement's log, which is applied after the recovered state is written. Its
+ * records of shards describe the lost cluster, and would replace the plan's descriptors with epochs that no
+ * replica has (R43). A change that a surviving leader does have is reported and recorded again.
+ * @throws ProtocolError if the entry is malformed
+ */
+export function withoutShardRecords(data: Uint8Array): Uint8Array {
+  const { leaderMicros, commands } = decodeEntry(data);
+  const kept = commands.filter(({ name }) => !shardRecords.has(name));
+  return kept.length === commands.length ? data : encodeEntry(leaderMicros, kept.map(encodeCommand));
 }
 
 /** Adds a survivor that joined too late for this replica to know it. It reports its details at its start. */

@@ -1,5 +1,6 @@
 import { type GroupId, groupOfRow, type ReplicaId } from "#proto";
-import type { ConfState } from "#raft/core";
+import type { ConfState, Entry } from "#raft/core";
+import { invariant } from "#runtime";
 import { type Batch, type Engine, OverlayBatch } from "#storage";
 import { LogStore, writeInitialState } from "../log/log-store.ts";
 import { appliedRow, appliedValue, readReplica, replicaRow, replicaValue } from "../log/rows.ts";
@@ -75,22 +76,33 @@ export function lastUnapplied(
  * Makes the replica the only voter of its group. When the node starts, it elects itself and commits its whole
  * log.
  * @param more - data of normal entries to append to the log
+ * @param rewrite - replaces the data of each unapplied, non-empty normal entry. That is safe because no other
+ *   replica with the original entry remains a member.
  */
 export function forceSoleVoter(
   engine: Engine,
   batch: Batch,
   { group, replica }: Pick<StoredReplica, "group" | "replica">,
   more: readonly Uint8Array[] = [],
+  rewrite?: (data: Uint8Array) => Uint8Array,
 ): void {
   const log = new LogStore(engine, group);
   const { term } = log.initialState().hardState;
   const next = log.lastIndex() + 1;
-  log.append(
-    batch,
-    more.map((data, i) => ({ index: next + i, term, kind: "normal", data })),
-  );
+  const rewritten = rewrite === undefined ? [] : unappliedEntries(log, rewrite);
+  const appended = more.map((data, i): Entry => ({ index: next + i, term, kind: "normal", data }));
+  log.append(batch, [...rewritten, ...appended]);
   log.setApplied({ ...log.applied, conf: soleVoterConf(replica) });
   log.putApplied(batch);
+}
+
+function unappliedEntries(log: LogStore, rewrite: (data: Uint8Array) => Uint8Array): readonly Entry[] {
+  const [low, high] = [log.applied.index + 1, log.lastIndex() + 1];
+  const entries = low === high ? [] : log.entries(low, high, Number.MAX_SAFE_INTEGER - 1);
+  invariant(entries?.length === high - low, "the log has every unapplied entry");
+  return entries.map((entry) =>
+    entry.kind === "normal" && entry.data.length > 0 ? { ...entry, data: rewrite(entry.data) } : entry,
+  );
 }
 
 export function soleVoterConf(replica: ReplicaId): ConfState {
