@@ -1,5 +1,12 @@
 import type { Recovery, ShardPlan, Survey } from "#node/recovery";
-import { encodeKey, type GroupId, inRange, type KeyspaceDescriptor, type ShardDescriptor } from "#proto";
+import {
+  encodeKey,
+  equalBytes,
+  type GroupId,
+  inRange,
+  type KeyspaceDescriptor,
+  type ShardDescriptor,
+} from "#proto";
 import type { Entry } from "#raft/core";
 import type { StateMachine, TakeOver } from "#raft/host";
 import type { Clock } from "#runtime";
@@ -73,8 +80,8 @@ export class AppliedEntries {
 }
 
 /** The index up to which the recovered shard has the entries that were applied before the disaster. */
-function keptIndexOf(
-  { id, fate, node }: ShardPlan,
+export function keptIndexOf(
+  { id, fate, node, descriptor }: ShardPlan,
   surveys: readonly Survey[],
   entries: ReadonlyMap<number, AppliedEntry>,
 ): number {
@@ -82,6 +89,8 @@ function keptIndexOf(
   const replica = surveys.find((survey) => survey.node.id === node)?.shards.find(({ group }) => group === id);
   if (replica === undefined) return 0;
   const { last, applied } = replica;
+  // A shard shrinks before it applies the rest of its log, and then rejects the commands for its former keys.
+  if (!equalBytes(replica.descriptor.end, descriptor.end)) return applied;
   // By log matching, a log that ends in an entry's term, and no earlier than that entry, contains it.
   const index = Math.min(last.index, Math.max(...entries.keys()));
   return entries.get(index)?.term === last.term ? index : applied;
