@@ -166,6 +166,24 @@ describe("a part", () => {
     expect(shard.step(prepareStep("x", swap, { hasElse: true }))).toMatchObject(locked);
   });
 
+  it("R38: blocks a transaction regardless of the rows that another shard has on this node", () => {
+    // The shards of a node share an engine, and each node may have another revision of a neighbour's key.
+    const responses = ["current", "outdated"].map((state) => {
+      const shard = new Shard();
+      shard.put("p", "1");
+      const revision = shard.stored("p")?.revision ?? 0;
+      if (state === "outdated") shard.put("p", "2");
+      writeRows(shard.replica.engine, (tx) => putDescriptor(tx, { ...testDescriptor, end: bytes("m") }));
+      shard.replica.reload();
+      shard.step(prepareStep("t", { then: [putOp("k", "1")] }));
+      return shard.run({
+        if: [exists("k", false), { kind: "revision", key: bytes("p"), revision }],
+        then: [putOp("k", "2")],
+      });
+    });
+    expect(responses).toMatchObject([locked, locked]);
+  });
+
   it("R46: is rejected whole if a key or a range reaches beyond the shard", () => {
     const shard = new Shard();
     for (const spec of [

@@ -18,7 +18,7 @@ export function lockStatus(shard: ShardState, command: Uint8Array, tx: OverlayBa
   if (access === undefined) return "free";
   const holder = locks.conflict(access.footprint, shard.watermarkMs, ({ txnId }) => txnId !== access.txnId);
   if (holder === undefined) return "free";
-  return isOutdated(access, tx, shard.clockMicros) ? "outdated" : "locked";
+  return isOutdated(access, tx, shard) ? "outdated" : "locked";
 }
 
 /** Recorded for the sequence number and never under an idempotency key, so that a retry can run (R51). */

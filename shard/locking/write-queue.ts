@@ -63,7 +63,7 @@ export class WriteQueue<Waiter extends Contender> {
     const isOlder = (holder: Holder): boolean => isOther(holder) && compareAge(holder, contender) < 0;
     const isLocked = this.#isLocked(contender, isOther);
     if (!isLocked && !isPrepare) return "run";
-    if (isOutdated(contender, this.#rows, this.machine.clockMicros)) return "fail";
+    if (isOutdated(contender, this.#rows, this.machine)) return "fail";
     if (isLocked) return holdsLocks && this.#isLocked(contender, isOlder) ? "die" : "wait";
     const isNext =
       this.drains.size === 0 &&

@@ -46,18 +46,20 @@ export function accessOf(command: Uint8Array): Access | undefined {
 /**
  * Whether a decisive condition names a revision that its key can never have again. The command then fails
  * whatever the holders of locks decide, so it need not wait for them. On a hot key, this fails all outdated
- * attempts in one entry.
+ * attempts in one entry. A key of another shard does not count: the engine is shared, so its row differs
+ * between replicas (R38).
  */
 export function isOutdated(
   { keyspace, decisive }: Access,
   rows: Pick<Engine, "get">,
-  clockMicros: number,
+  shard: { readonly clockMicros: number; holds(keyspace: number, key: Uint8Array): boolean },
 ): boolean {
   return decisive.some(
     (condition) =>
       condition.kind === "revision" &&
       condition.revision > 0 &&
-      condition.revision <= clockMicros &&
+      condition.revision <= shard.clockMicros &&
+      shard.holds(keyspace, condition.key) &&
       condition.revision !== storedRevision(rows, keyspace, condition.key),
   );
 }
