@@ -149,6 +149,8 @@ describe("two of three nodes permanently lost", () => {
     expect(placement?.last.index).toBeGreaterThan(placement?.applied ?? 0);
     const plan = c.plan(left);
     c.recover(plan, left);
+    // Another survivor may have the original entries.
+    expect(c.survey(left).placement?.last.term).toBeGreaterThan(placement?.last.term ?? 0);
     c.start(left);
     c.until(`${left} serves`, () => c.node(left).ready());
     for (const { id, descriptor } of plan.shards)

@@ -76,8 +76,8 @@ export function lastUnapplied(
  * Makes the replica the only voter of its group. When the node starts, it elects itself and commits its whole
  * log.
  * @param more - data of normal entries to append to the log
- * @param rewrite - replaces the data of each unapplied, non-empty normal entry. That is safe because no other
- *   replica with the original entry remains a member.
+ * @param rewrite - replaces the data of each unapplied, non-empty normal entry. All unapplied entries then
+ *   get a new term, so that an index and a term still identify one entry among the surviving replicas.
  */
 export function forceSoleVoter(
   engine: Engine,
@@ -87,11 +87,13 @@ export function forceSoleVoter(
   rewrite?: (data: Uint8Array) => Uint8Array,
 ): void {
   const log = new LogStore(engine, group);
-  const { term } = log.initialState().hardState;
+  const { hardState } = log.initialState();
+  const term = rewrite === undefined ? hardState.term : hardState.term + 1;
+  if (term > hardState.term) log.setHardState(batch, { ...hardState, term, vote: replica });
   const next = log.lastIndex() + 1;
   const rewritten = rewrite === undefined ? [] : unappliedEntries(log, rewrite);
   const appended = more.map((data, i): Entry => ({ index: next + i, term, kind: "normal", data }));
-  log.append(batch, [...rewritten, ...appended]);
+  log.append(batch, [...rewritten.map((entry) => ({ ...entry, term })), ...appended]);
   log.setApplied({ ...log.applied, conf: soleVoterConf(replica) });
   log.putApplied(batch);
 }
