@@ -1,6 +1,6 @@
 import { recoverPlacement, withoutShardRecords } from "#placement";
 import { encodeNoop, firstLogIndex, firstLogTerm, placementGroup, supportedClusterVersion } from "#proto";
-import { forceSoleVoter, soleVoterConf, writeInitialReplica } from "#raft/host";
+import { forceLearner, forceSoleVoter, soleVoterConf, storedReplicas, writeInitialReplica } from "#raft/host";
 import { plural } from "#runtime";
 import { encodeEntry, initialRows, putDescriptor } from "#shard";
 import type { Batch, Engine } from "#storage";
@@ -41,7 +41,23 @@ export function applyRecovery(
     const own = { group: placementGroup, replica: placement.replica };
     forceSoleVoter(engine, batch, own, entries, withoutShardRecords);
   }
+  demoteUnused(engine, batch, recovery);
   engine.write(batch, { sync: true }, done);
+}
+
+/** Takes the vote from this node's replicas of the groups that continue from another node's replica. */
+function demoteUnused(engine: Engine, batch: Batch, { placement, shards }: Recovery): void {
+  const alone = shards.filter(({ fate }) => fate === "alone");
+  const voters = new Map(alone.map(({ id, replica }) => [id, replica])).set(
+    placementGroup,
+    placement.replica,
+  );
+  for (const stored of storedReplicas(engine)) {
+    const voter = voters.get(stored.group);
+    // An uninitialised replica does not vote (R5).
+    if (voter !== undefined && voter !== stored.replica && stored.conf.voters.length > 0)
+      forceLearner(engine, batch, stored, voter);
+  }
 }
 
 /**

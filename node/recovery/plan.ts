@@ -272,7 +272,8 @@ function newestShards(surveys: readonly Survey[]): readonly Found[] {
     if (replica === undefined) return [];
     const { voters, outgoing } = replica.conf;
     const hasQuorum = isQuorum(voters, outgoing, (voter) => replicas.some((one) => one.replica === voter));
-    return [{ ...replica.descriptor, replica, hasQuorum }];
+    // A pending change may replace a surviving voter by a lost one.
+    return [{ ...replica.descriptor, replica, hasQuorum: hasQuorum && replica.hasPendingConf !== true }];
   });
 }
 

@@ -4,7 +4,7 @@ import { encodeConfContext, placementGroup, tiles } from "#proto";
 import type { OpOutcome } from "#router/routing";
 import { type Random, seededRandom } from "#runtime";
 import { Cluster } from "../testing/recovery.ts";
-import { planRecovery, type Recovery, RecoveryError } from "./plan.ts";
+import { nameOf, planRecovery, type Recovery, RecoveryError } from "./plan.ts";
 
 const spec = { shards: 4, replicas: 3, partition: "hash" } as const;
 
@@ -89,7 +89,7 @@ describe("two of three nodes permanently lost", () => {
     expect(c.get("after")).toMatchObject({ kind: "found" });
   });
 
-  it("a membership change that is pending in its log has no effect (R6)", () => {
+  it.each([1, 2])("a membership change that is pending on %i survivors has no effect (R6)", (count) => {
     const c = new Cluster(three, spec);
     const group = 1;
     const leader = three.find((name) => c.node(name).host.view(group)?.role === "leader") ?? "n1";
@@ -118,8 +118,10 @@ describe("two of three nodes permanently lost", () => {
     c.network.heal();
     const waiting = c.survey(left).shards.find((shard) => shard.group === group);
     expect(waiting?.last.index).toBeGreaterThan(waiting?.applied ?? 0);
-    c.recover(c.plan(left), left);
-    c.start(left);
+    // Two survivors are a quorum, but only until they apply the change.
+    const survivors = three.filter((name) => name !== leader).slice(0, count);
+    c.recover(c.plan(...survivors), ...survivors);
+    for (const name of survivors) c.start(name);
     c.until(`${left} serves`, () => c.node(left).ready());
     for (let i = 0; i < 40; i++) expect(c.put(`key-${i}`)).toMatchObject({ kind: "put" });
     expect(c.node(left).host.view(group)?.conf.voters).toEqual([waiting?.replica]);
@@ -243,6 +245,30 @@ describe("two of three nodes permanently lost", () => {
     expect(() => c.plan(...three)).toThrow(/no node of the cluster is missing/);
     expect(() => c.plan("n3", "n3")).toThrow(/given twice/);
   });
+});
+
+it("R43: the replicas that the plan does not use elect no leader, although they were a quorum", () => {
+  const five = ["n1", "n2", "n3", "n4", "n5"];
+  const c = new Cluster(five, { ...spec, shards: 10 });
+  const placementOn = (name: string) => c.node(name).host.view(placementGroup);
+  const holders = () => five.filter((name) => placementOn(name)?.conf.voters.length === 3);
+  c.until("placement has three replicas", () => holders().length === 3);
+  const left = holders();
+  for (let i = 0; i < 40; i++) c.put(`key-${i}`);
+  c.until("all replicas are caught up", () => c.isCaughtUp);
+  for (const name of five) c.crash(name);
+  const plan = c.plan(...left);
+  c.recover(plan, ...left);
+  const chosen = nameOf(plan.left, plan.placement.node);
+  const others = left.filter((name) => name !== chosen);
+  for (const name of others) c.start(name);
+  c.clock.advance(10_000);
+  expect(others.map((name) => placementOn(name)?.role)).toEqual(["follower", "follower"]);
+
+  c.start(chosen);
+  c.until("the cluster is whole again", () => c.nodes.size === 3 && c.isHealthy && isFull(c), 300_000);
+  for (let i = 0; i < 40; i++) expect(c.get(`key-${i}`)).toMatchObject({ kind: "found" });
+  for (let i = 0; i < 40; i++) expect(c.put(`key-${i}`)).toMatchObject({ kind: "put" });
 });
 
 /** n3 was recovered alone, and its value of `k` is "new". */

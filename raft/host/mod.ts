@@ -13,6 +13,7 @@ export {
 } from "./io/wire.ts";
 export { appliedRow, appliedValue, hardStateRow, hardStateValue } from "./log/rows.ts";
 export {
+  forceLearner,
   forceSoleVoter,
   lastUnapplied,
   type StoredReplica,

@@ -27,6 +27,8 @@ export interface StoredReplica {
   readonly last: { readonly index: number; readonly term: number };
   /** A snapshot install was interrupted. The rows are incomplete until the node runs again (R4). */
   readonly installing: boolean;
+  /** The log has an unapplied configuration change. Absent in the surveys of cluster versions below 6. */
+  readonly hasPendingConf?: true;
 }
 
 /** Lists the replicas that have not been removed, ordered by group. */
@@ -54,6 +56,7 @@ export function storedReplicas(engine: Engine): readonly StoredReplica[] {
       applied: log.applied.index,
       last: { index, term: log.term(index) ?? 0 },
       installing: false,
+      ...(unappliedEntries(log).some(({ kind }) => kind === "conf") ? { hasPendingConf: true } : {}),
     });
   }
   return found;
@@ -91,20 +94,41 @@ export function forceSoleVoter(
   const term = rewrite === undefined ? hardState.term : hardState.term + 1;
   if (term > hardState.term) log.setHardState(batch, { ...hardState, term, vote: replica });
   const next = log.lastIndex() + 1;
-  const rewritten = rewrite === undefined ? [] : unappliedEntries(log, rewrite);
+  const rewritten =
+    rewrite === undefined ? [] : unappliedEntries(log).map((one) => rewriteEntry(one, rewrite));
   const appended = more.map((data, i): Entry => ({ index: next + i, term, kind: "normal", data }));
   log.append(batch, [...rewritten.map((entry) => ({ ...entry, term })), ...appended]);
   log.setApplied({ ...log.applied, conf: soleVoterConf(replica) });
   log.putApplied(batch);
 }
 
-function unappliedEntries(log: LogStore, rewrite: (data: Uint8Array) => Uint8Array): readonly Entry[] {
+/**
+ * Makes the replica a learner beside `voter`, which another node has made the only voter. Otherwise the other
+ * survivors of the group could elect a leader, which would overwrite the voter's log. The replica keeps its
+ * rows and its log, and applies no more of it, because a configuration change could make it a voter again.
+ */
+export function forceLearner(
+  engine: Engine,
+  batch: Batch,
+  { group, replica }: Pick<StoredReplica, "group" | "replica">,
+  voter: ReplicaId,
+): void {
+  const log = new LogStore(engine, group);
+  const { term } = log.initialState().hardState;
+  log.setHardState(batch, { term: term + 1, vote: voter, commit: log.applied.index });
+  log.setApplied({ ...log.applied, conf: { ...soleVoterConf(voter), learners: [replica] } });
+  log.putApplied(batch);
+}
+
+function unappliedEntries(log: LogStore): readonly Entry[] {
   const [low, high] = [log.applied.index + 1, log.lastIndex() + 1];
   const entries = low === high ? [] : log.entries(low, high, Number.MAX_SAFE_INTEGER - 1);
   invariant(entries?.length === high - low, "the log has every unapplied entry");
-  return entries.map((entry) =>
-    entry.kind === "normal" && entry.data.length > 0 ? { ...entry, data: rewrite(entry.data) } : entry,
-  );
+  return entries;
+}
+
+function rewriteEntry(entry: Entry, rewrite: (data: Uint8Array) => Uint8Array): Entry {
+  return entry.kind === "normal" && entry.data.length > 0 ? { ...entry, data: rewrite(entry.data) } : entry;
 }
 
 export function soleVoterConf(replica: ReplicaId): ConfState {
