@@ -11,7 +11,7 @@ import {
   type Survey,
   surveyOf,
 } from "#node/recovery";
-import { emptyTxn, equalBytes, type TxnOp } from "#proto";
+import { emptyTxn, equalBytes, type GroupId, type ReplicaId, type TxnOp } from "#proto";
 import type { TxnOutcome } from "#router/routing";
 import { invariant, type Random, seededRandom } from "#runtime";
 import type { Engine } from "#storage";
@@ -82,7 +82,7 @@ async function phases(run: FocusedRun): Promise<void> {
   applied.stop();
   if (recovered === undefined) return run.count("disasters without a recovery plan");
 
-  world.monitor = new RecoveredMonitor((group, term) =>
+  world.monitor = new RecoveredMonitor(world.monitor, (group, term) =>
     run.note(`group ${group} has a leader in term ${term}`),
   );
   world.mutant = mutant;
@@ -112,7 +112,19 @@ async function phases(run: FocusedRun): Promise<void> {
  * The recovered cluster continues another history, so the checks of Raft start afresh. The checks of commit
  * steps are off, because a part may lack its prepare or its keys (R57).
  */
-class RecoveredMonitor extends Monitor {
+export class RecoveredMonitor extends Monitor {
+  readonly #former: Monitor;
+
+  constructor(former: Monitor, onElected: ConstructorParameters<typeof Monitor>[0]) {
+    super(onElected);
+    this.#former = former;
+  }
+
+  /** A move may continue with a learner that had caught up before its node was lost. */
+  override hasState(group: GroupId, replica: ReplicaId): boolean {
+    return super.hasState(group, replica) || this.#former.hasState(group, replica);
+  }
+
   override isFirstApply(): boolean {
     return false;
   }

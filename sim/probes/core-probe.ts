@@ -124,8 +124,8 @@ class CoreProbe {
   onConfChange(before: ConfState, after: ConfState): void {
     if (this.#core.role !== "leader") return;
     const group = this.#group;
-    const { durability } = this.#monitor;
-    this.#monitor.check(() => checkConfChange(group, before, after, (id) => durability.hasState(group, id)));
+    const monitor = this.#monitor;
+    monitor.check(() => checkConfChange(group, before, after, (id) => monitor.hasState(group, id)));
   }
 
   #elected(term: number): void {

@@ -60,6 +60,11 @@ export class Monitor {
     return true;
   }
 
+  /** Whether the replica has ever stored state of its group. */
+  hasState(group: GroupId, replica: ReplicaId): boolean {
+    return this.durability.hasState(group, replica);
+  }
+
   report(violation: Violation): void {
     this.#violation ??= violation;
   }
