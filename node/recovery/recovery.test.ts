@@ -368,11 +368,16 @@ describe("too many nodes lost at any moment", () => {
     const { written } = load(c);
     for (let round = random.below(5); round > 0; round--) disturb(c, names, random);
     for (const name of [...c.nodes.keys()]) c.crash(name);
-    const left = names.filter((_, i) => i >= names.length - 1 - random.below(names.length >> 1));
+    // Up to two of three or three of five, so that some groups keep a quorum.
+    const first = random.below(names.length);
+    const left = [...names, ...names].slice(first, first + 1 + random.below((names.length >> 1) + 1));
     const plan = planOf(c, left);
     if (plan === undefined) return;
     c.recover(plan, ...left);
-    for (const name of left) c.start(name);
+    for (const name of left) {
+      c.start(name);
+      c.clock.advance(random.below(3_000));
+    }
     c.until("all that is left serves", () => left.every((name) => c.nodes.get(name)?.ready() === true));
     expectKept(c, plan, written);
     for (let i = 0; i < 100; i++) expect(c.put(`key-${i}`)).toMatchObject({ kind: "put" });
@@ -398,6 +403,10 @@ function disturb(c: Cluster, names: readonly string[], random: Random): void {
   if (kind === 0) c.admin("shards.split", { id });
   else if (kind === 1) c.admin("shards.scatter", { id });
   else if (c.nodes.size === names.length) c.crash(name);
-  else for (const one of names) if (!c.nodes.has(one)) c.start(one);
+  else {
+    for (const one of names) if (!c.nodes.has(one)) c.start(one);
+    // A node that is still starting cannot be crashed.
+    c.until("all nodes run", () => c.nodes.size === names.length);
+  }
   c.clock.advance(random.below(1_500));
 }
