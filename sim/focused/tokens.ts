@@ -172,6 +172,10 @@ class Tokens {
 
   probe(): void {
     const run = this.#run;
+    for (const { process, paused } of [...run.cluster.nodes, ...run.cluster.routers]) {
+      const holder = process && this.#holders.get(process);
+      if (paused && holder !== undefined) holder.timersDueMs = run.nowMs + timerLagMs;
+    }
     try {
       for (const [holder, table] of this.#running()) {
         if (table.version === undefined) run.count("probes of a process without a table");

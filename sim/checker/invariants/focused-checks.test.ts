@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { type Acquisition, checkLockDelays } from "./lock-delay.ts";
 import { type Append, checkRecoveredAppends } from "./recovered-appends.ts";
+import { checkVerdict, type Secret } from "./stored-tokens.ts";
 import { checkWatchedKeys, type WatchedExec } from "./watched-keys.ts";
 
 describe("R57: transactions after a recovery", () => {
@@ -40,6 +41,18 @@ it("R62: a lock delay binds unless the holder released the key, and less the err
   expect(() => checkLockDelays([at("a", 0), at("b", 590)], 10)).not.toThrow();
   expect(() => checkLockDelays([{ ...at("a", 0), releasedMs: 50 }, at("b", 60)], 0)).not.toThrow();
   expect(() => checkLockDelays([{ ...at("a", 0), releasedMs: 50 }, at("b", 40)], 0)).toThrow(/lock delay/);
+});
+
+it("R83: a process that has just resumed may be late with an expiry, but not with a revocation", () => {
+  const accepts = (byMs: number, nowMs: number) => () => {
+    const sets = { accepted: new Set<Secret>(), dropped: new Set<Secret>() };
+    const holder = { name: "n1", isStateless: false, startedMs: 0, timersDueMs: 500, ...sets };
+    const ends = [{ atMs: 100, unconfirmed: [], byMs }];
+    checkVerdict(holder, { token: "t", digest: new Uint8Array(), endsFromMs: 0, ends }, "accepted", nowMs);
+  };
+  expect(accepts(300, 499)).not.toThrow();
+  expect(accepts(300, 500)).toThrow(/had ended/);
+  expect(accepts(100, 499)).toThrow(/had ended/);
 });
 
 describe("R74: watched keys", () => {

@@ -23,6 +23,8 @@ export interface TokenHolder {
   readonly name: string;
   readonly isStateless: boolean;
   readonly startedMs: number;
+  /** After a pause, the time by which it has run its overdue timers, and so evaluated expiries. */
+  timersDueMs?: number;
   /** The secrets that it has accepted, and those that were missing from its table after that. */
   readonly accepted: Set<Secret>;
   readonly dropped: Set<Secret>;
@@ -52,7 +54,10 @@ export function checkVerdict(
     return;
   }
   if (holder.dropped.has(secret)) fail("accepts a secret that had left its table");
-  const end = secret.ends.find((one) => knows(one) && nowMs >= one.byMs);
+  const isTimerLate = nowMs < (holder.timersDueMs ?? 0);
+  const end = secret.ends.find(
+    (one) => knows(one) && nowMs >= one.byMs && !(isTimerLate && one.byMs > one.atMs),
+  );
   if (end !== undefined) fail(`accepts a secret that had ended by ${end.byMs.toFixed(1)} ms`);
   holder.accepted.add(secret);
 }
