@@ -71,6 +71,17 @@ class Fixture {
 }
 
 describe("R40: no packet from a peer crashes a node or corrupts its disk", () => {
+  it("R20: a quiesce request in a term that has no leader", () => {
+    const fixture = new Fixture();
+    const { cluster, tap, leader, follower } = fixture;
+    cluster.until("the shard is quiesced", () => names.every((name) => fixture.view(name).quiesced));
+    const { term, commit } = fixture.view(leader);
+    const request = fixture.message({ kind: "heartbeat", term: term + 100, commit });
+    tap.sendRaft(leader, follower, [{ ...request, quiesce: "ask" }]);
+    cluster.until("all replicas have that term", () => names.every((name) => fixture.view(name).term > term));
+    fixture.expectHealthy();
+  });
+
   it("a heartbeat that commits entries that do not exist", () => {
     const fixture = new Fixture();
     fixture.send({ kind: "heartbeat", commit: fixture.view(fixture.follower).lastIndex + 1 });

@@ -230,7 +230,9 @@ export class Quiescing {
       core.term === message.term &&
       core.leader === message.from &&
       core.lastIndex === message.commit &&
-      core.commit === message.commit;
+      core.commit === message.commit &&
+      // A leader's log ends in its own term. This exposes a damaged term to the leader (R40).
+      group.log.term(core.lastIndex) === message.term;
     // A node's failure is signalled only once, so a follower that quiesced under a suspected leader would
     // never wake.
     if (isCaughtUp && this.#liveness.isLive(group.leaderNode)) {
