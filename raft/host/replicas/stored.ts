@@ -79,8 +79,7 @@ export function lastUnapplied(
  * Makes the replica the only voter of its group. When the node starts, it elects itself and commits its whole
  * log.
  * @param more - data of normal entries to append to the log
- * @param rewrite - replaces the data of each unapplied, non-empty normal entry. All unapplied entries then
- *   get a new term, so that an index and a term still identify one entry among the surviving replicas.
+ * @param rewrite - replaces the data of each unapplied, non-empty normal entry
  */
 export function forceSoleVoter(
   engine: Engine,
@@ -90,14 +89,13 @@ export function forceSoleVoter(
   rewrite?: (data: Uint8Array) => Uint8Array,
 ): void {
   const log = new LogStore(engine, group);
-  const { hardState } = log.initialState();
-  const term = rewrite === undefined ? hardState.term : hardState.term + 1;
-  if (term > hardState.term) log.setHardState(batch, { ...hardState, term, vote: replica });
+  if (rewrite !== undefined) rewriteUnapplied(log, batch, replica, rewrite);
+  const { term } = log.initialState().hardState;
   const next = log.lastIndex() + 1;
-  const rewritten =
-    rewrite === undefined ? [] : unappliedEntries(log).map((one) => rewriteEntry(one, rewrite));
-  const appended = more.map((data, i): Entry => ({ index: next + i, term, kind: "normal", data }));
-  log.append(batch, [...rewritten.map((entry) => ({ ...entry, term })), ...appended]);
+  log.append(
+    batch,
+    more.map((data, i) => ({ index: next + i, term, kind: "normal", data })),
+  );
   log.setApplied({ ...log.applied, conf: soleVoterConf(replica) });
   log.putApplied(batch);
 }
@@ -127,8 +125,21 @@ function unappliedEntries(log: LogStore): readonly Entry[] {
   return entries;
 }
 
-function rewriteEntry(entry: Entry, rewrite: (data: Uint8Array) => Uint8Array): Entry {
-  return entry.kind === "normal" && entry.data.length > 0 ? { ...entry, data: rewrite(entry.data) } : entry;
+/** The entries get a new term, so that an index and a term still identify one entry among the survivors. */
+function rewriteUnapplied(
+  log: LogStore,
+  batch: Batch,
+  replica: ReplicaId,
+  rewrite: (data: Uint8Array) => Uint8Array,
+): void {
+  const { hardState } = log.initialState();
+  const term = hardState.term + 1;
+  log.setHardState(batch, { ...hardState, term, vote: replica });
+  const entries = unappliedEntries(log).map((entry) => {
+    const hasCommands = entry.kind === "normal" && entry.data.length > 0;
+    return { ...entry, term, data: hasCommands ? rewrite(entry.data) : entry.data };
+  });
+  log.append(batch, entries);
 }
 
 export function soleVoterConf(replica: ReplicaId): ConfState {
