@@ -1,6 +1,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { Kvorum } from "#client";
 import { seededRandom } from "#runtime";
+import { underLoad } from "../support/client/admin.ts";
 import type { Cluster } from "../support/launcher/cluster.ts";
 import { until } from "../support/wait.ts";
 import { Bank } from "../support/workload/bank.ts";
@@ -39,7 +40,7 @@ export async function runBank({ cluster, faults, minutes, seed, say }: BankOptio
   for (let round = 1; goesOn(); round++) {
     const names: string[] = [];
     await injectFaults(random.fork(`round ${round}`), cluster, faults, names);
-    await cluster.untilHealthy();
+    await cluster.untilHealthy(underLoad);
     const { committed, snapshots } = bank.counts;
     const isRecovered = (): boolean =>
       bank.counts.committed > committed + 100 && bank.counts.snapshots > snapshots;

@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 import type { Random } from "#runtime";
+import { underLoad } from "../support/client/admin.ts";
 import type { Cluster, Member } from "../support/launcher/cluster.ts";
 import { until } from "../support/wait.ts";
 import { Recorder } from "../support/workload/recorder.ts";
@@ -59,7 +60,7 @@ export async function runRound({
     await until("the load runs", () => load.succeeded() > 100);
     late.start();
     await injectFaults(random, cluster, faults, injected);
-    await cluster.untilHealthy();
+    await cluster.untilHealthy(underLoad);
     await router.untilReady();
     const healedMs = performance.now();
     await until("the workload has recovered", () => load.succeeded(healedMs) > 200);

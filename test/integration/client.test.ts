@@ -1,6 +1,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { Kvorum } from "#client";
+import { underLoad } from "../support/client/admin.ts";
 import { printFigure } from "../support/figures.ts";
 import { runPage } from "../support/launcher/browser.ts";
 import { browserPath } from "../support/launcher/chromium.ts";
@@ -118,7 +119,7 @@ async function killInTurn(calls: () => number): Promise<void> {
   const endMs = performance.now() + killMs;
   for (let turn = 0; turn < 2 || performance.now() < endMs; turn++) {
     // The cluster cannot lose two nodes at once.
-    if (turn > 0) await cluster.untilHealthy();
+    if (turn > 0) await cluster.untilHealthy(underLoad);
     const victim = cluster.members[turn % cluster.members.length];
     await victim?.kill();
     const before = calls();

@@ -8,6 +8,7 @@ import {
   nodesOf,
   type ShardView,
   shardsOf,
+  underLoad,
 } from "../support/client/admin.ts";
 import { problemOf, textOf } from "../support/client/http.ts";
 import { type OperationRequest, Operator, type PlanView } from "../support/client/operator.ts";
@@ -153,7 +154,7 @@ it("one of four nodes lost permanently under load: a dry run says where its repl
     async () => {
       const shards = await shardsOf(survivors[0]!);
       const left = shards.filter(
-        (shard) => !isCaughtUp([shard]) || shard.replicas.some(({ node }) => node === victim.name),
+        (shard) => !isCaughtUp([shard], underLoad) || shard.replicas.some(({ node }) => node === victim.name),
       );
       if (left.length === 0) return true;
       throw new Error(`${left.length} shards are not, such as ${JSON.stringify(left[0])}`);

@@ -1,7 +1,13 @@
 // test project: timing
 import { setTimeout as delay } from "node:timers/promises";
 import { beforeAll, expect, it } from "vitest";
-import { busiestLeader, leadersPerNode, nodesOf, type ShardView } from "../support/client/admin.ts";
+import {
+  busiestLeader,
+  leadersPerNode,
+  nodesOf,
+  type ShardView,
+  underLoad,
+} from "../support/client/admin.ts";
 import { header, textOf } from "../support/client/http.ts";
 import { printFigure, spread } from "../support/figures.ts";
 import { Cluster } from "../support/launcher/cluster.ts";
@@ -134,7 +140,7 @@ it("a stateless router serves the same API, and a node that gets SIGTERM transfe
   expect([...leadersPerNode(await cluster.shards()).keys()].sort()).toEqual(["n1", "n3"]);
 
   leaving.start();
-  await cluster.untilHealthy();
+  await cluster.untilHealthy(underLoad);
   await load.stop();
   expect(load.failures()).toEqual({});
   await load.recorder.readAll([...cluster.clients, router.client]);

@@ -5,6 +5,7 @@
  */
 import { Kvorum } from "#client";
 import { type Random, seededRandom } from "#runtime";
+import { underLoad } from "../../support/client/admin.ts";
 import { Cluster } from "../../support/launcher/cluster.ts";
 import type { Scope } from "../../support/launcher/scope.ts";
 import { until } from "../../support/wait.ts";
@@ -88,7 +89,7 @@ function killNodes(
     await fault.run(random, targets, cluster);
     run.count(nodesKilled, targets.filter((target) => target !== "nats").length);
     run.count(fault.name);
-    await cluster.untilHealthy();
+    await cluster.untilHealthy(underLoad);
     const { committed } = bank.counts;
     await until("transfers have recovered", () => bank.counts.committed > committed + 20 || bank.hasFailed);
     if (bank.hasFailed) throw new Error("the bank has failed");

@@ -27,13 +27,26 @@ export async function assertHistory(client: HttpClient, isExpected: boolean): Pr
   if (isOn !== isExpected) throw new Error(`key history is ${isOn ? "on" : "off"}, which was not requested`);
 }
 
-/** Whether every shard has a leader and all its replicas, and every follower has the leader's whole log. */
-export function isCaughtUp(shards: readonly ShardView[]): boolean {
+/** The entries by which a follower may lag and still count as caught up. */
+export interface Tolerance {
+  readonly lagMax: number;
+}
+
+/**
+ * While writes continue, the lags are zero together only by chance: entries are in flight, and a leader
+ * defers them for one follower (ADR 62). Nodes always report a lag that crosses this bound.
+ */
+export const underLoad: Tolerance = { lagMax: 64 };
+
+/** Whether every shard has a leader and all its replicas, and every follower has the leader's log. */
+export function isCaughtUp(shards: readonly ShardView[], { lagMax }: Tolerance = { lagMax: 0 }): boolean {
+  const isCurrent = ({ match_lag: lag, state }: ApiType<"Replica">): boolean =>
+    lag === 0 || (lag !== null && lag <= lagMax && state === "follower");
   return shards.every(
     (shard) =>
       shard.health === "healthy" &&
       shard.leader !== null &&
-      shard.replicas.every((replica) => replica.match_lag === 0 && replica.role === "voter"),
+      shard.replicas.every((replica) => isCurrent(replica) && replica.role === "voter"),
   );
 }
 

@@ -1,7 +1,7 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { type NatsServer, startNatsServer } from "#transport";
-import { isCaughtUp, type ShardView, shardsOf } from "../client/admin.ts";
+import { isCaughtUp, type ShardView, shardsOf, type Tolerance } from "../client/admin.ts";
 import { HttpClient } from "../client/http.ts";
 import { until } from "../wait.ts";
 import { freePorts } from "./ports.ts";
@@ -255,17 +255,17 @@ export class Cluster {
   }
 
   /** Waits until all nodes are ready, every shard has a leader, and all followers have caught up. */
-  async untilHealthy(): Promise<readonly ShardView[]> {
+  async untilHealthy(tolerance?: Tolerance): Promise<readonly ShardView[]> {
     await Promise.all(this.members.map((member) => member.untilReady()));
-    return await this.untilCaughtUp();
+    return await this.untilCaughtUp(tolerance);
   }
 
   /** Waits until every shard has a leader and all followers have caught up. */
-  async untilCaughtUp(): Promise<readonly ShardView[]> {
+  async untilCaughtUp(tolerance?: Tolerance): Promise<readonly ShardView[]> {
     return await until("all shards have caught up", async () => {
       const shards = await this.shards();
-      if (shards.length >= this.initialShards && isCaughtUp(shards)) return shards;
-      throw new Error(describeLack(shards, this.initialShards));
+      if (shards.length >= this.initialShards && isCaughtUp(shards, tolerance)) return shards;
+      throw new Error(describeLack(shards, this.initialShards, tolerance));
     });
   }
 
@@ -287,8 +287,8 @@ export class Cluster {
   }
 }
 
-function describeLack(shards: readonly ShardView[], wanted: number): string {
-  const lacking = shards.filter((shard) => !isCaughtUp([shard]));
+function describeLack(shards: readonly ShardView[], wanted: number, tolerance?: Tolerance): string {
+  const lacking = shards.filter((shard) => !isCaughtUp([shard], tolerance));
   const [first] = lacking;
   const example = first === undefined ? "" : `, such as ${JSON.stringify(first)}`;
   return `${shards.length} of ${wanted} shards, ${lacking.length} not caught up${example}`;
