@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { ShardDescriptor } from "#proto";
+import { decodeSplit, type ShardDescriptor, splitTag } from "#proto";
 import { TestCluster } from "../testing/cluster.ts";
 
 interface Operation {
@@ -167,4 +167,28 @@ describe("moving while clients write", () => {
     c.until("replicas again", () => c.node("n2").host.groups().length > 0 && c.isHealthy, 120_000);
     expectAll(c, 40 + more);
   });
+});
+
+it.each([
+  ["failed attempt", 2],
+  ["repetition", 3],
+])("R32: a split that is repeated at the same key is recorded as the %s that applied", (_, child) => {
+  const c = new Cluster(["n1", "n2", "n3"], { shards: 1, replicas: 3, partition: "range" });
+  c.put("z");
+  const delayed = new Map<number | undefined, () => void>();
+  for (const { host } of c.nodes.values()) {
+    const propose = host.propose.bind(host);
+    host.propose = (group, command, done) => {
+      if (group !== 1 || command[1] !== splitTag) return propose(group, command, done);
+      delayed.set(decodeSplit(command).children[0]?.id, () => propose(group, command, () => {}));
+      done({ kind: "dropped" });
+    };
+  }
+  expect(c.end(c.begin("shards.split", { id: 1, at: "m" })).state).toBe("failed");
+  const repetition = c.begin("shards.split", { id: 1, at: "m" });
+  c.until("both are ordered", () => delayed.size === 2);
+  delayed.get(child)?.();
+  expect(c.end(repetition).state).toBe("done");
+  expect(c.shards().map(({ id }) => id)).toEqual([1, child]);
+  expect(c.get("z")).toMatchObject({ kind: "found", shard: child });
 });

@@ -1,4 +1,4 @@
-import { consulKeyspace, equalBytes, type ShardDescriptor, slotsOf } from "#proto";
+import { consulKeyspace, equalBytes, isSameEpoch, type ShardDescriptor, slotsOf } from "#proto";
 import { loadOf } from "../model/load.ts";
 import { ageOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
 import { beginSplit } from "../operators/create.ts";
@@ -16,9 +16,11 @@ export const recordSplits: Checker = (model) => {
   for (const { id, descriptor, lead } of model.shards.values()) {
     if (lead === undefined || lead.descriptor.epoch.version <= descriptor.epoch.version) continue;
     // A failed or cancelled operation counts too, because its split may already have been in the shard's log.
-    const operation = [...model.state.operations.values()].find(
+    const candidates = [...model.state.operations.values()].filter(
       (row) => row.group === id && isDoneBy(splitStep(row), descriptor, lead.descriptor),
     );
+    // Attempts at the same boundary leave the same parent, so only the children show which one applied (R32).
+    const operation = candidates.find((row) => candidates.length === 1 || hasReportedChild(model, row));
     if (operation !== undefined) commands.push({ name: "shards.split", id: operation.id });
   }
   return commands;
@@ -35,11 +37,17 @@ function isDoneBy(
 ): boolean {
   const [end] = step?.boundaries ?? [];
   return (
-    step?.expected.version === before.epoch.version &&
+    step !== undefined &&
+    isSameEpoch(step.expected, before.epoch) &&
     end !== undefined &&
     equalBytes(after.end, end) &&
     equalBytes(after.start, before.start)
   );
+}
+
+function hasReportedChild({ nodes }: Model, operation: OperationRow): boolean {
+  const children = splitStep(operation)?.children ?? [];
+  return [...nodes.values()].some(({ reported }) => children.some(({ id }) => reported?.replicas.has(id)));
 }
 
 function splitStep({ steps }: OperationRow): Extract<Step, { kind: "split" }> | undefined {
