@@ -1,5 +1,14 @@
 import { beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
-import { emptyTxn, keyAfter, noBytes, type PutOp, prefixEnd, type TxnOp } from "#proto";
+import {
+  emptyTxn,
+  encodeKey,
+  keyAfter,
+  noBytes,
+  type PutOp,
+  prefixEnd,
+  type TxnOp,
+  txnShardsMax,
+} from "#proto";
 import { HttpServer, parseTokenFile, type TokenRule } from "#router/http";
 import type {
   Failure,
@@ -345,6 +354,19 @@ describe("R78: an undo in a hash keyspace", () => {
     expect(f.values("w/a")).toEqual(["old"]);
     expect(f.undo("w/", { sinceMicros: failure.earliestMicros })).toEqual({ "w/a": "deleted" });
   });
+});
+
+it("R78: reverts connected transactions that together span more shards than one transaction may", () => {
+  const f = new Fixture("hash", txnShardsMax + 1, 1);
+  const cache = f.front.routes;
+  const routes = cache.keyspace("default") ?? expect.unreachable();
+  const shardOf = (key: string) =>
+    cache.lookup(routes, encodeKey(bytes(key), "hash", routes.descriptor.slots))?.shard.id;
+  const keys = [...new Map(numbered("k/", 5_000).map((key) => [shardOf(key), key])).values()];
+  expect(keys).toHaveLength(txnShardsMax + 1);
+  for (const part of [keys.slice(0, 130), keys.slice(129)]) f.as("bad", ...part.map((key) => put(key)));
+  expect(countOf(f.undo("k/"), "deleted")).toBe(keys.length);
+  expect(f.contents("k/")).toEqual({});
 });
 
 it("R78: undoes the deletion of 10,000 keys under load and across a split, and loses no later write", () => {

@@ -45,11 +45,10 @@ export function* writeByShard(
     const half = Math.ceil(part.length / 2);
     return (yield* all([write(part.slice(0, half)), write(part.slice(half))])).flat();
   }
-  const routes = cache.keyspace(keyspace);
   const commands: TxnOp[][] = [];
   const open = new Map<GroupId | undefined, { ops: TxnOp[]; bytes: number }>();
   for (const op of ops) {
-    const shard = routes && cache.lookup(routes, encodedIn(routes, op.key))?.shard.id;
+    const shard = shardOf(cache, keyspace, op.key);
     const bytes = op.key.length + (op.kind === "put" ? op.value.length : 0);
     let last = open.get(shard);
     if (last === undefined || last.ops.length === opsMax || last.bytes + bytes > commandBytesMax) {
@@ -61,6 +60,16 @@ export function* writeByShard(
     last.bytes += bytes;
   }
   return (yield* all(commands.map(write))).flat();
+}
+
+/** The shard that holds a user's key, according to the route cache. */
+export function shardOf(
+  cache: Pick<RouteCache, "keyspace" | "lookup">,
+  keyspace: string,
+  key: Uint8Array,
+): GroupId | undefined {
+  const routes = cache.keyspace(keyspace);
+  return routes && cache.lookup(routes, encodedIn(routes, key))?.shard.id;
 }
 
 export function timesWith(times: WrittenTimes | undefined, micros: number): WrittenTimes {

@@ -1,5 +1,5 @@
-import { emptyTxn, type TxnOp, txnOpsMax } from "#proto";
-import { type BulkOutcome, writeByShard } from "../bulk-writes.ts";
+import { emptyTxn, type TxnOp, txnOpsMax, txnShardsMax } from "#proto";
+import { type BulkOutcome, shardOf, writeByShard } from "../bulk-writes.ts";
 import type { Failure, TxnOutcome } from "../outcome.ts";
 import { all, type Procedure } from "../procedure.ts";
 import type { RouteCache } from "../routes/route-cache.ts";
@@ -33,7 +33,9 @@ export function* writeGroups(access: WriteAccess, groups: readonly (readonly Txn
   const apart: TxnOp[] = [];
   for (const ops of groups) {
     const fits = (): boolean =>
-      ops.length <= groupOpsMax && txnBytes({ ...emptyTxn, then: ops }) <= groupBytesMax;
+      ops.length <= groupOpsMax &&
+      txnBytes({ ...emptyTxn, then: ops }) <= groupBytesMax &&
+      new Set(ops.map(({ key }) => shardOf(access.cache, access.keyspace, key))).size <= txnShardsMax;
     if (ops.length > 1 && fits()) together.push(ops);
     else
       for (const op of ops) {
