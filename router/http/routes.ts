@@ -69,7 +69,7 @@ export class ApiService implements Service {
     this.#compat = compat;
     const batch = new BatchHandler({ router, cache, nodeName, clock, limits });
     const transaction = new TransactionHandler({ router, nodeName, limits });
-    const backup = new BackupHandler({ router, cache, nodeName });
+    const backup = new BackupHandler({ router, cache, clock, nodeName });
     const snapshots = new SnapshotHandlers({ router, nodeName });
     const standby = new StandbyHandlers({ router, nodeName, limits });
     const leases = new LeaseHandlers(router);

@@ -2,6 +2,7 @@ import { createHash } from "node:crypto";
 import { expect, it, onTestFinished } from "vitest";
 import type { ScannedRow } from "#proto";
 import type { DumpPage } from "#router/routing";
+import { realClock } from "#runtime";
 import { parseTokenFile, type TokenRule } from "../auth/access.ts";
 import { type HttpFixture, httpFixtures } from "../testing/fixture.ts";
 
@@ -43,7 +44,9 @@ function respondWith(fixture: HttpFixture, pages: DumpPage[]): { closed: number 
 }
 
 it("streams a shard as a header, its keys with their metadata, and a checksum", async () => {
-  const fixture = createFixture();
+  const clock = realClock();
+  clock.wallMicros = () => 1_800_000_000_000_000;
+  const fixture = createFixture({ clock });
   const seen = respondWith(fixture, [
     { kind: "page", rows: [row("a", "1", 1_900_000_000_000)], isLast: false },
     { kind: "page", rows: [row("b", Uint8Array.of(0xff))], isLast: true },
@@ -62,7 +65,7 @@ it("streams a shard as a header, its keys with their metadata, and a checksum", 
       end: "0080",
       origin: 77,
       revision: 1_795_251_623_667_083,
-      at: expect.stringMatching(/^\d{4}-.*Z$/),
+      at: "2027-01-15T08:00:00.000Z",
     },
     {
       key: "a",

@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import { decodeKey, noBytes } from "#proto";
 import type { DumpOutcome, DumpPage, RouteCache, Router } from "#router/routing";
+import type { Clock } from "#runtime";
 import { Problem, problemFields } from "../api/problem.ts";
 import { authoriseRange } from "../auth/access.ts";
 import { requireType } from "../request/accept.ts";
@@ -17,6 +18,7 @@ const linesType = "application/x-ndjson";
 export interface BackupOptions {
   readonly router: Pick<Router, "dump">;
   readonly cache: Pick<RouteCache, "keyspace">;
+  readonly clock: Clock;
   readonly nodeName: NodeName;
 }
 
@@ -49,7 +51,7 @@ export class BackupHandler {
         new BackupLines(exchange, outcome, part).begin(
           head,
           this.#options.cache.keyspace(keyspace)?.sorted.length,
-          at,
+          at ?? this.#options.clock.wallMicros(),
         );
     });
   }
@@ -71,9 +73,9 @@ class BackupLines {
 
   /**
    * @param shards - the number of shards of the keyspace, according to the route cache
-   * @param pastMicros - the time of a backup of the past
+   * @param atMicros - the time of the state that the part holds
    */
-  begin(head: string, shards: number | undefined, pastMicros: number | undefined): void {
+  begin(head: string, shards: number | undefined, atMicros: number): void {
     const { method, response } = this.#exchange;
     const { dump, revision, keyspace, origin, end } = this.#opened;
     const isOpen = this.#exchange.open(
@@ -95,7 +97,7 @@ class BackupLines {
       tier: keyspace.tier,
       history_ms: keyspace.history?.keepMs || undefined,
     };
-    const at = new Date(pastMicros === undefined ? Date.now() : pastMicros / 1_000).toISOString();
+    const at = new Date(atMicros / 1_000).toISOString();
     const bounds = { start: this.#start, end: Buffer.from(end).toString("hex") };
     this.#write(
       `${JSON.stringify({ backup: 1, keyspace: name, partition, ...shape, ...bounds, origin, revision, at })}\n`,
