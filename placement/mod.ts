@@ -24,5 +24,5 @@ export {
   type StoredNode,
   type StoredPlacement,
   storedPlacement,
-  withoutShardRecords,
+  withoutOutdatedCommands,
 } from "./state/recovery.ts";

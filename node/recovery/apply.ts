@@ -1,5 +1,12 @@
-import { recoverPlacement, withoutShardRecords } from "#placement";
-import { encodeNoop, firstLogIndex, firstLogTerm, placementGroup, supportedClusterVersion } from "#proto";
+import { recoverPlacement, withoutOutdatedCommands } from "#placement";
+import {
+  encodeMergeStep,
+  encodeNoop,
+  firstLogIndex,
+  firstLogTerm,
+  placementGroup,
+  supportedClusterVersion,
+} from "#proto";
 import { forceLearner, forceSoleVoter, soleVoterConf, storedReplicas, writeInitialReplica } from "#raft/host";
 import { plural } from "#runtime";
 import { encodeEntry, initialRows, putDescriptor } from "#shard";
@@ -39,7 +46,7 @@ export function applyRecovery(
     };
     const entries = recoverPlacement(engine, batch, state, wallMicros);
     const own = { group: placementGroup, replica: placement.replica };
-    forceSoleVoter(engine, batch, own, entries, withoutShardRecords);
+    forceSoleVoter(engine, batch, own, entries, withoutOutdatedCommands);
   }
   demoteUnused(engine, batch, recovery);
   engine.write(batch, { sync: true }, done);
@@ -66,10 +73,15 @@ function demoteUnused(engine: Engine, batch: Batch, { placement, shards }: Recov
  * that were acknowledged.
  */
 function writeShard(engine: Engine, batch: Batch, shard: ShardPlan, recoveredMicros: number): void {
-  const { id: group, replica, fate, descriptor } = shard;
+  const { id: group, replica, fate, descriptor, frozenBy } = shard;
   if (fate === "alone") {
-    const entry = encodeEntry({ stampMicros: recoveredMicros, commands: [encodeNoop()] });
-    forceSoleVoter(engine, batch, { group, replica }, [entry]);
+    // The thaw comes first, because the clock of a frozen shard stands still.
+    const thaw =
+      frozenBy === undefined ? [] : [encodeMergeStep({ kind: "thaw", operation: frozenBy, version: 0 })];
+    const entries = [...thaw, encodeNoop()].map((command) =>
+      encodeEntry({ stampMicros: recoveredMicros, commands: [command] }),
+    );
+    forceSoleVoter(engine, batch, { group, replica }, entries);
     putDescriptor(batch, descriptor);
   } else if (fate === "empty") {
     const first = { index: firstLogIndex, term: firstLogTerm, conf: soleVoterConf(replica) };

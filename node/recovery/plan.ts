@@ -44,6 +44,8 @@ export interface ShardPlan {
   readonly keptMicros: number;
   /** Entries in the replica's log up to this revision are applied too, acknowledged or not. */
   readonly logMicros: number;
+  /** The operation that has frozen the replica. The recovery abandons that merge. */
+  readonly frozenBy?: number | undefined;
 }
 
 export interface Recovery {
@@ -178,14 +180,14 @@ function newestPlacement(surveys: readonly Survey[]): OwnReplica {
 
 /**
  * The replica with the most up-to-date log, as in a Raft election. It has every entry that another of them
- * knows to be committed.
+ * knows to be committed. Of equal logs, the one that is applied furthest has the fewest entries to void.
  */
 function newest<Replica extends StoredReplica>(replicas: readonly Replica[]): Replica | undefined {
   return replicas.reduce<Replica | undefined>((best, replica) => {
     if (best === undefined) return replica;
     const { index, term } = best.last;
-    const isNewer = replica.last.term > term || (replica.last.term === term && replica.last.index > index);
-    return isNewer ? replica : best;
+    const lead = replica.last.term - term || replica.last.index - index || replica.applied - best.applied;
+    return lead > 0 ? replica : best;
   }, undefined);
 }
 
@@ -199,8 +201,8 @@ function checkNotInstalling({ node, isInstalling, shards, placement }: Survey): 
 }
 
 /**
- * Makes the replica the only voter. The new epoch is so high that no membership change in its log can match
- * it (R6).
+ * Makes the replica the only voter. The new epoch is so high that no membership change, split, freeze or merge
+ * in its log can match it (R6).
  */
 function asSoleVoter(
   descriptor: ShardDescriptor,
@@ -219,7 +221,8 @@ function asSoleVoter(
 
 interface Found extends ShardDescriptor {
   readonly replica: SurveyedShard & { readonly node: NodeId };
-  readonly hasQuorum: boolean;
+  /** A quorum survives, and can continue as it is. */
+  readonly isStable: boolean;
 }
 
 function planKeyspace(
@@ -228,18 +231,19 @@ function planKeyspace(
   state: StoredPlacement,
   counters: { -readonly [K in keyof Counters]: Counters[K] },
 ): readonly ShardPlan[] {
-  // A snapshot of a merge's target removes the source's replicas, so a source must not be revived.
-  const merged = surveys.flatMap(({ shards }) => shards.flatMap(({ takenOver = [] }) => takenOver));
-  const retired = new Set([...state.retired, ...merged]);
-  const found = newestShards(surveys).filter((shard) => shard.keyspace === id && !retired.has(shard.id));
+  const shards = newestShards(surveys).filter((shard) => shard.keyspace === id);
+  // A merge holds if the target's newest replica has applied it. A snapshot of that replica removes the
+  // source's replicas, so the source must not be revived. Otherwise only the source has its keys.
+  const retired = new Set([...state.retired, ...shards.flatMap(({ replica }) => replica.takenOver ?? [])]);
+  const found = shards.filter((shard) => !retired.has(shard.id));
   const { kept, gaps } = tile(found);
   const plans = kept.map((shard): ShardPlan => {
-    const { replica, hasQuorum, ...descriptor } = shard;
+    const { replica, isStable, ...descriptor } = shard;
     const known = state.shards.find((record) => record.id === shard.id);
     const wasCut = replica.descriptor.end !== shard.end;
     const isOutdated = known !== undefined && isNewerEpoch(known.epoch, shard.epoch);
     // A split or merge that placement has and no survivor has applied would leave a gap or an overlap.
-    const isIntact = hasQuorum && !wasCut && (!isOutdated || isSameRange(known, shard));
+    const isIntact = isStable && !wasCut && (!isOutdated || isSameRange(known, shard));
     return {
       id: shard.id,
       keyspace: name,
@@ -253,6 +257,7 @@ function planKeyspace(
         : asSoleVoter(descriptor, replica, replica.node, known),
       keptMicros: replica.keptMicros,
       logMicros: replica.logMicros,
+      frozenBy: replica.frozenBy,
     };
   });
   return [...plans, ...gaps.map((gap, i) => emptyShard(gap, { id, name }, nodeFor(surveys, i), counters))];
@@ -273,8 +278,24 @@ function newestShards(surveys: readonly Survey[]): readonly Found[] {
     const { voters, outgoing } = replica.conf;
     const hasQuorum = isQuorum(voters, outgoing, (voter) => replicas.some((one) => one.replica === voter));
     // A pending change may replace a surviving voter by a lost one.
-    return [{ ...replica.descriptor, replica, hasQuorum: hasQuorum && replica.hasPendingConf !== true }];
+    const isStable = hasQuorum && replica.hasPendingConf !== true && !isBeingReshaped(replica, replicas);
+    return [{ ...replica.descriptor, replica, isStable }];
   });
+}
+
+/**
+ * Whether a surviving member has not finished a split or merge. It would need other shards, and an operation
+ * in placement, as they were before the recovery (R43).
+ */
+function isBeingReshaped({ descriptor }: SurveyedShard, replicas: readonly SurveyedShard[]): boolean {
+  return replicas
+    .filter((one) => descriptor.replicas.some(({ replicaId }) => replicaId === one.replica))
+    .some(
+      (one) =>
+        one.hasPendingReshape === true ||
+        one.frozenBy !== undefined ||
+        one.descriptor.epoch.version !== descriptor.epoch.version,
+    );
 }
 
 function emptyShard(

@@ -162,6 +162,30 @@ describe("two of three nodes permanently lost", () => {
     expect(c.model?.state.settings.down_after_ms).toBe(77_000);
   });
 
+  it("R43: a keyspace whose creation is pending in placement's log is not placed on the lost nodes", () => {
+    const c = new Cluster(three, spec);
+    const leader = three.find((name) => c.node(name).placement.leads) ?? "n1";
+    const others = three.filter((name) => name !== leader);
+    const [left = "n1"] = others;
+    const { host, router } = c.node(leader);
+    const propose = host.propose.bind(host);
+    // The entry reaches the followers, but their responses are lost.
+    host.propose = (...proposal) => {
+      c.network.partition(others, [leader], false);
+      propose(...proposal);
+    };
+    router.admin({ operation: "keyspaces.create", parameters: { name: "logs", shards: 1 } }, 5_000, () => {});
+    c.clock.advance(100);
+    for (const name of three) c.crash(name);
+    c.network.heal();
+    const { placement } = c.survey(left);
+    expect(placement?.last.index).toBeGreaterThan(placement?.applied ?? 0);
+    c.recover(c.plan(left), left);
+    c.start(left);
+    c.until(`${left} serves`, () => c.node(left).ready());
+    expect([...(c.model?.state.keyspaces.values() ?? [])].map(({ name }) => name)).toEqual(["default"]);
+  });
+
   it("R43: the plan covers the keyspace if placement has a split that no surviving replica has applied", () => {
     const c = new Cluster(three, spec);
     const survivors = ["n1", "n2"];

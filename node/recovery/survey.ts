@@ -1,6 +1,6 @@
 import { type StoredPlacement, storedPlacement } from "#placement";
-import { type NodeId, placementGroup, type ShardDescriptor } from "#proto";
-import { lastUnapplied, type StoredReplica, storedReplicas } from "#raft/host";
+import { commandTag, mergeTags, type NodeId, placementGroup, type ShardDescriptor, splitTag } from "#proto";
+import { type StoredReplica, storedReplicas, unappliedData } from "#raft/host";
 import { decodeEntry, ShardState } from "#shard";
 import type { Engine } from "#storage";
 import { readIdentity } from "../identity/identity.ts";
@@ -29,6 +29,10 @@ export interface SurveyedShard extends StoredReplica {
   readonly keptMicros: number;
   /** The log's last timestamp. Other replicas may have overwritten the entries after `keptMicros`. */
   readonly logMicros: number;
+  /** The log has an unapplied split or merge step. Absent in the surveys of cluster versions below 6. */
+  readonly hasPendingReshape?: true;
+  /** The operation that has frozen the shard for a merge. Absent in the same surveys. */
+  readonly frozenBy?: number;
 }
 
 /** Only reads. @returns undefined if the directory does not belong to a cluster member */
@@ -55,15 +59,22 @@ function shardOf(engine: Engine, replica: StoredReplica): SurveyedShard | undefi
   if (replica.group === placementGroup) return undefined;
   const state = new ShardState(replica.group, engine);
   state.load();
-  const { descriptor, clockMicros: keptMicros } = state;
+  const { descriptor, frozen, clockMicros: keptMicros } = state;
   if (descriptor === undefined) return undefined;
-  const last = lastUnapplied(engine, replica);
-  const stampMicros = last === undefined ? 0 : decodeEntry(last).stampMicros;
+  const pending = unappliedData(engine, replica.group).map(decodeEntry);
   return {
     ...replica,
     descriptor,
     takenOver: state.takenOver(),
     keptMicros,
-    logMicros: Math.max(keptMicros, stampMicros),
+    logMicros: Math.max(keptMicros, pending.at(-1)?.stampMicros ?? 0),
+    ...(pending.some(({ commands }) => commands.some(isReshaping)) ? { hasPendingReshape: true } : {}),
+    ...(frozen === undefined ? {} : { frozenBy: frozen.operation }),
   };
+}
+
+const reshapingTags: ReadonlySet<number> = new Set([splitTag, ...Object.values(mergeTags)]);
+
+function isReshaping(command: Uint8Array): boolean {
+  return reshapingTags.has(commandTag(command));
 }

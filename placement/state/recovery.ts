@@ -7,6 +7,7 @@ import {
   supportedClusterVersion,
 } from "#proto";
 import type { Batch, Engine } from "#storage";
+import { finish } from "./apply/operations.ts";
 import { clusterAt, tierFieldsOf } from "./apply/tiers.ts";
 import { type Command, encodeCommand } from "./commands.ts";
 import { decodeEntry, encodeEntry } from "./machine.ts";
@@ -31,6 +32,7 @@ export interface StoredPlacement {
   readonly keyspaces: readonly KeyspaceDescriptor[];
   readonly own: ShardDescriptor;
   readonly shards: readonly ShardDescriptor[];
+  /** Without the sources of merges, because the surviving replicas may not have applied those. */
   readonly retired: readonly GroupId[];
   readonly counters: Counters;
   /** The timestamp of the last applied entry. */
@@ -43,14 +45,14 @@ export interface StoredPlacement {
 
 /** @throws ProtocolError if a row is malformed */
 export function storedPlacement(engine: Engine): StoredPlacement {
-  const { nodes, keyspaces, own, shards, retired, counters, clockMicros, cluster, settings } =
+  const { nodes, keyspaces, own, shards, retired, merged, counters, clockMicros, cluster, settings } =
     loadState(engine);
   return {
     nodes: [...nodes.values()].map(({ id, name, http }) => ({ id, name, http })),
     keyspaces: [...keyspaces.values()],
     own,
     shards: [...shards.values()].map(({ descriptor }) => descriptor),
-    retired: [...retired],
+    retired: [...retired].filter((id) => !merged.has(id)),
     counters,
     clockMicros,
     secret: cluster?.secret ?? "",
@@ -98,6 +100,11 @@ export function recoverPlacement(
   for (const keyspace of [...state.keyspaces.values()]) tables.putKeyspace({ ...keyspace, recoveredMicros });
   const shards = new Set(recovery.shards.map(({ id }) => id));
   for (const id of [...state.shards.keys()]) if (!shards.has(id)) tables.retireShard(id);
+  for (const id of shards) if (state.retired.has(id)) tables.reviveShard(id);
+  // The plan has settled each merge, and thaws the sources that it keeps.
+  for (const row of [...state.operations.values()])
+    if (row.kind === "merge" && row.state === "running")
+      finish(tables, row, "cancelled", "the cluster was recovered", state.clockMicros);
   // This drops `creation`, because initial replicas that do not exist yet will never be created.
   for (const descriptor of recovery.shards)
     tables.putShard({ descriptor, ...tierFieldsOf(state.shards.get(descriptor.id) ?? { descriptor }) });
@@ -111,18 +118,31 @@ export function recoverPlacement(
   return entries;
 }
 
-/** The commands that record what a shard's leader has reported. */
-const shardRecords: ReadonlySet<Command["name"]> = new Set(["shards.report", "shards.split", "shards.merge"]);
+const outdatedCommands: ReadonlySet<Command["name"]> = new Set([
+  // These would replace the plan's descriptors with epochs that no replica has.
+  "shards.report",
+  "shards.split",
+  "shards.merge",
+  // These would assign other ids than in the lost cluster, and may name its nodes.
+  "operation.begin",
+  "operation.split",
+  "keyspace.create",
+  "node.join",
+]);
+
+function isOutdated(command: Command): boolean {
+  if (command.name !== "once" && command.name !== "audit") return outdatedCommands.has(command.name);
+  return command.command !== undefined && isOutdated(command.command);
+}
 
 /**
- * Rewrites an unapplied entry of placement's log, which is applied after the recovered state is written. Its
- * records of shards describe the lost cluster, and would replace the plan's descriptors with epochs that no
- * replica has (R43). A change that a surviving leader does have is reported and recorded again.
+ * Rewrites an unapplied entry of placement's log, which is applied after the recovered state is written,
+ * without the commands that hold only in the lost cluster (R43).
  * @throws ProtocolError if the entry is malformed
  */
-export function withoutShardRecords(data: Uint8Array): Uint8Array {
+export function withoutOutdatedCommands(data: Uint8Array): Uint8Array {
   const { leaderMicros, commands } = decodeEntry(data);
-  const kept = commands.filter(({ name }) => !shardRecords.has(name));
+  const kept = commands.filter((command) => !isOutdated(command));
   return kept.length === commands.length ? data : encodeEntry(leaderMicros, kept.map(encodeCommand));
 }
 

@@ -180,6 +180,13 @@ export class Tables {
     if (this.state.decisions.delete(id)) this.#delete(tables.decisions, id);
   }
 
+  /** Reverts `retireShard`. Only a recovery may do that, for a merge that it has lost (R43). */
+  reviveShard(id: number): void {
+    this.state.retired.delete(id);
+    this.state.merged.delete(id);
+    this.#delete(tables.retired, id);
+  }
+
   putOperation(row: OperationRow): void {
     this.state.operations.set(row.id, row);
     this.#put(tables.operation, row.id, row);

@@ -15,10 +15,10 @@ export { appliedRow, appliedValue, hardStateRow, hardStateValue } from "./log/ro
 export {
   forceLearner,
   forceSoleVoter,
-  lastUnapplied,
   type StoredReplica,
   soleVoterConf,
   storedReplicas,
+  unappliedData,
   writeInitialReplica,
 } from "./replicas/stored.ts";
 export { minShare as slowestStreamShare } from "./snapshots/rate-limiter.ts";

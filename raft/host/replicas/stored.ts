@@ -62,17 +62,15 @@ export function storedReplicas(engine: Engine): readonly StoredReplica[] {
   return found;
 }
 
-/** Returns the data of the last unapplied, non-empty normal entry, if there is one. */
-export function lastUnapplied(
-  engine: Engine,
-  { group, applied, last }: StoredReplica,
-): Uint8Array | undefined {
-  const log = new LogStore(engine, group);
-  for (let index = last.index; index > applied; index--) {
-    const entry = log.entries(index, index + 1, Number.MAX_SAFE_INTEGER)?.[0];
-    if (entry?.kind === "normal" && entry.data.length > 0) return entry.data;
-  }
-  return undefined;
+/** Returns the data of the unapplied, non-empty normal entries, in log order. */
+export function unappliedData(engine: Engine, group: GroupId): readonly Uint8Array[] {
+  return unappliedEntries(new LogStore(engine, group))
+    .filter(hasCommands)
+    .map(({ data }) => data);
+}
+
+function hasCommands({ kind, data }: Entry): boolean {
+  return kind === "normal" && data.length > 0;
 }
 
 /**
@@ -135,10 +133,11 @@ function rewriteUnapplied(
   const { hardState } = log.initialState();
   const term = hardState.term + 1;
   log.setHardState(batch, { ...hardState, term, vote: replica });
-  const entries = unappliedEntries(log).map((entry) => {
-    const hasCommands = entry.kind === "normal" && entry.data.length > 0;
-    return { ...entry, term, data: hasCommands ? rewrite(entry.data) : entry.data };
-  });
+  const entries = unappliedEntries(log).map((entry) => ({
+    ...entry,
+    term,
+    data: hasCommands(entry) ? rewrite(entry.data) : entry.data,
+  }));
   log.append(batch, entries);
 }
 
