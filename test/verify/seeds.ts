@@ -12,8 +12,11 @@ import {
   verdictOf,
 } from "./part.ts";
 
-/** Bounds the memory of a process, and the work that an interruption loses. */
-const batchSeedsMax = 25;
+/**
+ * Bounds the memory of a process, and the work that an interruption loses. Smaller batches spend much of
+ * their time compiling.
+ */
+const batchSeedsMax = 100;
 const batchLimitMs = minutesMs(20);
 
 /** The program of each npm script that takes `--seeds` and `--from`. */

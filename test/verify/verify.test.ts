@@ -225,41 +225,41 @@ describe("earlier results", () => {
 });
 
 describe("seeds", () => {
-  const sixty = ["--only", "sim-transactions", "--seeds", "60"];
+  const threeBatches = ["--only", "sim-transactions", "--seeds", "210"];
   const batchesOf = (host: FakeHost): string[] => host.argumentsOf("sim/main.js --transactions --seeds");
 
   it("run once each, in bounded batches, on all cores, from a printed seed", async () => {
     const host = new FakeHost();
-    await host.verify(...sixty);
-    expect(batchesOf(host)).toEqual(["25 --from 1000", "25 --from 1025", "10 --from 1050"]);
+    await host.verify(...threeBatches);
+    expect(batchesOf(host)).toEqual(["100 --from 1000", "100 --from 1100", "10 --from 1200"]);
     expect([host.runningMax, host.row("sim-transactions")]).toEqual([
       2,
       expect.stringContaining("seed 1000"),
     ]);
-    await host.verify(...sixty);
-    expect(batchesOf(host)[0]).toBe("25 --from 2000");
+    await host.verify(...threeBatches);
+    expect(batchesOf(host)[0]).toBe("100 --from 2000");
     await host.verify("--only", "sim-transactions", "--seeds", "3", "--from", "7");
     expect(batchesOf(host)).toEqual(["2 --from 7", "1 --from 9"]);
   });
 
   it("resume with the unfinished batches, also on another number of cores", async () => {
-    const host = hostWhere("--from 1025", { end: "interrupted" });
+    const host = hostWhere("--from 1100", { end: "interrupted" });
     host.cores = 1;
-    expect(await host.verify(...sixty)).toBe(130);
+    expect(await host.verify(...threeBatches)).toBe(130);
     expect(host.row("sim-transactions")).toContain("1 of 3 batches have passed");
     host.respond = () => undefined;
     host.cores = 8;
-    expect(await host.verify(...sixty, "--resume")).toBe(0);
-    expect(batchesOf(host)).toEqual(["25 --from 1025", "10 --from 1050"]);
+    expect(await host.verify(...threeBatches, "--resume")).toBe(0);
+    expect(batchesOf(host)).toEqual(["100 --from 1100", "10 --from 1200"]);
     expect(host.row("sim-transactions")).toContain("| 0:04 |");
   });
 
   it("that failed are run again by --resume, and not replaced by fresh ones", async () => {
-    const host = hostWhere("--from 1025", exited(1));
-    expect(await host.verify(...sixty)).toBe(1);
-    expect(host.row("sim-transactions")).toContain("npm run sim -- --transactions --seeds 25 --from 1025");
-    expect(await host.verify(...sixty, "--resume")).toBe(1);
-    expect(batchesOf(host)).toEqual(["25 --from 1025"]);
+    const host = hostWhere("--from 1100", exited(1));
+    expect(await host.verify(...threeBatches)).toBe(1);
+    expect(host.row("sim-transactions")).toContain("npm run sim -- --transactions --seeds 100 --from 1100");
+    expect(await host.verify(...threeBatches, "--resume")).toBe(1);
+    expect(batchesOf(host)).toEqual(["100 --from 1100"]);
   });
 });
 
