@@ -170,9 +170,10 @@ describe("moving while clients write", () => {
 });
 
 it.each([
-  ["failed attempt", 2],
-  ["repetition", 3],
-])("R32: a split that is repeated at the same key is recorded as the %s that applied", (_, child) => {
+  { at: "m", child: 2, state: "done" },
+  { at: "m", child: 3, state: "done" },
+  { at: "t", child: 2, state: "failed" },
+])("R32: after a failed split at m and another at $at, shard $child is recorded", ({ at, child, state }) => {
   const c = new Cluster(["n1", "n2", "n3"], { shards: 1, replicas: 3, partition: "range" });
   c.put("z");
   const delayed = new Map<number | undefined, () => void>();
@@ -185,10 +186,10 @@ it.each([
     };
   }
   expect(c.end(c.begin("shards.split", { id: 1, at: "m" })).state).toBe("failed");
-  const repetition = c.begin("shards.split", { id: 1, at: "m" });
+  const repetition = c.begin("shards.split", { id: 1, at });
   c.until("both are ordered", () => delayed.size === 2);
   delayed.get(child)?.();
-  expect(c.end(repetition).state).toBe("done");
+  expect(c.end(repetition).state).toBe(state);
   expect(c.shards().map(({ id }) => id)).toEqual([1, child]);
   expect(c.get("z")).toMatchObject({ kind: "found", shard: child });
 });

@@ -1,4 +1,4 @@
-import type { NodeId, Order, ReplicaId } from "#proto";
+import { equalBytes, type NodeId, type Order, type ReplicaId } from "#proto";
 import { slowestStreamShare } from "#raft/host";
 import { busiestReplica } from "../model/load.ts";
 import {
@@ -114,7 +114,9 @@ function isDone(model: Model, group: GroupModel, step: Step): boolean {
         return node.reported !== undefined && node.reported.replicas.get(group.id)?.replicaId !== replicaId;
       });
     case "split":
-      return group.descriptor.epoch.version > step.expected.version;
+      return (
+        group.descriptor.epoch.version > step.expected.version && hasBoundaries(model, group, step.boundaries)
+      );
     case "seal":
       return isSealed(model, group, step);
     case "thaw":
@@ -122,6 +124,13 @@ function isDone(model: Model, group: GroupModel, step: Step): boolean {
     default:
       return false;
   }
+}
+
+function hasBoundaries(model: Model, group: GroupModel, boundaries: readonly Uint8Array[]): boolean {
+  const ends = [...model.shards.values()]
+    .filter(({ descriptor }) => descriptor.keyspace === group.descriptor.keyspace)
+    .map(({ descriptor }) => descriptor.end);
+  return boundaries.every((boundary) => ends.some((end) => equalBytes(end, boundary)));
 }
 
 function isConfDone(group: GroupModel, step: Extract<Step, { kind: "conf" }>): boolean {
@@ -192,6 +201,7 @@ function impossibleReason(model: Model, group: GroupModel, step: Step, ageMs: nu
   if (step.kind === "split") {
     const { epoch } = group.descriptor;
     const { version, confVersion } = step.expected;
+    if (epoch.version > version) return "an earlier operation changed the shard before it was split";
     // Epochs only increase, so after a membership change the split can never apply (R6).
     if (epoch.version === version && epoch.confVersion !== confVersion) {
       return "the shard's membership changed before it was split";
