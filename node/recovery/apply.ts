@@ -102,7 +102,7 @@ function manifestOf({
 }: Recovery): readonly { shard?: number; reason: string }[] {
   const changed = shards.filter(({ fate }) => fate !== "whole");
   const names = lost.map(({ name }) => name).join(", ") || "any lost node";
-  const summary = `recovered without ${names}: placement from its replica on ${nameOf(left, placement.node)}, ${changed.length} of ${plural(shards.length, "shard")} without a quorum`;
+  const summary = `recovered without ${names}: placement from its replica on ${nameOf(left, placement.node)}, ${changed.length} of ${plural(shards.length, "shard")} without a usable quorum`;
   const each = changed.map(({ id, fate, node, keptMicros }) => {
     const upTo =
       keptMicros === 0

@@ -44,6 +44,8 @@ export interface ShardPlan {
   readonly keptMicros: number;
   /** Entries in the replica's log up to this revision are applied too, acknowledged or not. */
   readonly logMicros: number;
+  /** Those entries include a split or merge, which is void, as are the writes that depend on it. */
+  readonly hasPendingReshape?: true | undefined;
   /** The operation that has frozen the replica. The recovery abandons that merge. */
   readonly frozenBy?: number | undefined;
 }
@@ -257,6 +259,7 @@ function planKeyspace(
         : asSoleVoter(descriptor, replica, replica.node, known),
       keptMicros: replica.keptMicros,
       logMicros: replica.logMicros,
+      hasPendingReshape: replica.hasPendingReshape,
       frozenBy: replica.frozenBy,
     };
   });

@@ -194,12 +194,21 @@ function planText(recovery: Recovery, args: readonly string[]): string {
   return `surviving: ${namesOf(left)}; permanently lost: ${namesOf(lost)}
 
 ${table(columns, shards)}
-Writes after a shard's revision may be missing. Restore a backup afterwards to get back those that it contains.
+${reshapeAdvice(shards)}Writes after a shard's revision may be missing. Restore a backup afterwards to get back those that it contains.
 A transaction over several shards may be kept in part, if some of its writes are among them.
 Placement continues from its replica on ${nameOf(left, placement.node)}: nodes, keyspaces and settings as of ${timeOf(placement.keptMicros)}.
 A lost node that returns with its old data refuses to run, and keeps that data.
 Nothing was changed. To apply this plan, run:
   kvorum recover ${args.join(" ")} --plan ${id}
+`;
+}
+
+/** A surviving quorum can still apply what the plan would void. */
+export function reshapeAdvice(shards: readonly Pick<ShardPlan, "id" | "hasPendingReshape">[]): string {
+  const ids = shards.filter(({ hasPendingReshape }) => hasPendingReshape).map(({ id }) => `shard ${id}`);
+  if (ids.length === 0) return "";
+  return `This plan discards an unapplied split or merge of ${ids.join(", ")}, and the writes after it.
+To keep what is committed, first run the surviving nodes for a minute, stop them, and plan again.
 `;
 }
 
