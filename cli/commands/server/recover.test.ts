@@ -7,6 +7,7 @@ import { supportedClusterVersion } from "#proto";
 import { silentLogger, VirtualClock } from "#runtime";
 import { openDataDirectory } from "#storage";
 import { CliFixture } from "../../testing/fixture.ts";
+import { reshapeAdvice } from "./recover.ts";
 
 it("R11: rejects the directory of a newer cluster version, which a recovery would lower", async () => {
   const dir = mkdtempSync(join(tmpdir(), "kvorum-recover-"));
@@ -22,4 +23,11 @@ it("R11: rejects the directory of a newer cluster version, which a recovery woul
   const { code, err } = await cli.kvorum(["recover", dir]);
   expect(code).toBe(1);
   expect(err).toContain(`the cluster is at ${clusterVersion}: start a newer build`);
+});
+
+it("R43: the plan names the shards whose unapplied split or merge it discards", () => {
+  expect(reshapeAdvice([{ id: 1 }])).toBe("");
+  expect(reshapeAdvice([{ id: 1 }, { id: 2, hasPendingReshape: true }])).toMatch(
+    /split or merge of shard 2, and .*\n.*run the surviving nodes/,
+  );
 });
