@@ -203,8 +203,8 @@ function checkNotInstalling({ node, isInstalling, shards, placement }: Survey): 
 }
 
 /**
- * Makes the replica the only voter. The new epoch is so high that no membership change, split, freeze or merge
- * in its log can match it (R6).
+ * Makes the replica the only voter. The new epoch is so high that no membership change, split, freeze or
+ * merge in its log can match it (R6).
  */
 function asSoleVoter(
   descriptor: ShardDescriptor,
