@@ -263,6 +263,30 @@ describe("two of three nodes permanently lost", () => {
     expect(c.get("k")).toMatchObject({ kind: "found" });
   });
 
+  it("R43: a move does not continue, so its learner cannot rejoin with the lost history", () => {
+    const c = new Cluster(three, { ...spec, shards: 1 });
+    c.put("k");
+    c.start("n4");
+    c.until("n4 has joined", () => c.nodes.size === 4 && c.isHealthy);
+    c.network.partition(three, ["n4"], false);
+    expect(c.admin("shards.move", { id: 1, from: "n1", to: "n4" })).toMatchObject({ kind: "ok" });
+    const members = () => c.node("n3").shards.machineOf(1)?.descriptor?.replicas ?? [];
+    c.until("the learner is a member", () => members().length === 4);
+    const move = [...(c.model?.state.operations.values() ?? [])].find(({ state }) => state === "running");
+    c.clock.advance(200);
+    for (const name of ["n1", "n2"]) c.crash(name);
+    for (const name of ["n3", "n4"]) c.stop(name);
+    c.network.heal();
+    c.recover(c.plan("n3", "n4"), "n3", "n4");
+    for (const name of ["n3", "n4"]) c.start(name);
+    c.until("n3 serves", () => c.node("n3").ready());
+    expect(c.model?.state.operations.get(move?.id ?? 0)).toMatchObject({
+      state: "cancelled",
+      detail: "the cluster was recovered",
+    });
+    expect(c.get("k")).toMatchObject({ kind: "found" });
+  });
+
   it("a recovery is rejected if no node is lost", () => {
     const c = new Cluster(three, spec);
     for (const name of three) c.crash(name);

@@ -101,9 +101,10 @@ export function recoverPlacement(
   const shards = new Set(recovery.shards.map(({ id }) => id));
   for (const id of [...state.shards.keys()]) if (!shards.has(id)) tables.retireShard(id);
   for (const id of shards) if (state.retired.has(id)) tables.reviveShard(id);
-  // The plan has settled each merge, and thaws the sources that it keeps.
+  // No operation may continue: the plan has settled each merge, and a move would admit its learner again,
+  // with the history of the lost cluster (R43).
   for (const row of [...state.operations.values()])
-    if (row.kind === "merge" && row.state === "running")
+    if (row.state === "running")
       finish(tables, row, "cancelled", "the cluster was recovered", state.clockMicros);
   // This drops `creation`, because initial replicas that do not exist yet will never be created.
   for (const descriptor of recovery.shards)

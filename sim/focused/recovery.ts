@@ -120,7 +120,7 @@ export class RecoveredMonitor extends Monitor {
     this.#former = former;
   }
 
-  /** A move may continue with a learner that had caught up before its node was lost. */
+  /** A whole shard may keep a learner that had caught up before its node was lost. */
   override hasState(group: GroupId, replica: ReplicaId): boolean {
     return super.hasState(group, replica) || this.#former.hasState(group, replica);
   }
