@@ -356,7 +356,9 @@ describe("R78: an undo in a hash keyspace", () => {
   });
 });
 
-it("R78: reverts connected transactions that together span more shards than one transaction may", () => {
+it("R78: reverts connected transactions that together span more shards than one transaction may", {
+  tags: ["slow"],
+}, () => {
   const f = new Fixture("hash", txnShardsMax + 1, 1);
   const cache = f.front.routes;
   const routes = cache.keyspace("default") ?? expect.unreachable();
