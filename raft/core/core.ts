@@ -395,7 +395,9 @@ export class Core {
     const later = afterWrite.length > 0 ? afterWrite : noMessages;
     const own = toSelf.length > 0 ? toSelf : noMessages;
     if (sameTermAndVote(raft, this.#durable)) return { sendNow: now, sendAfterSync: later, toSelf: own };
-    return { sendNow: noMessages, sendAfterSync: now.concat(later), toSelf: own };
+    // The leader of a later term may have replaced the acknowledged entries before they were ever written.
+    const valid = later.filter(({ kind, term }) => kind !== "appendResponse" || term === raft.term);
+    return { sendNow: noMessages, sendAfterSync: now.concat(valid), toSelf: own };
   }
 
   #makeAck(snapshot: SnapshotMeta | undefined, toSelf: readonly Message[]): AppendAck {

@@ -81,6 +81,16 @@ describe("R2: messages sent before and after the write", () => {
     expect(following.sendAfterSync.map(({ kind }) => kind)).toEqual(["appendResponse"]);
   });
 
+  it("entries that a later leader replaces before their write are not acknowledged", () => {
+    const { core } = coreOf([1, 2, 3]);
+    append(core, 1, 0, 0, [entry(1, 1), entry(2, 1)]);
+    append(core, 2, 0, 0, [entry(1, 2)], 0, 3);
+    expect(core.takeReady()).toMatchObject({
+      append: [{ index: 1, term: 2 }],
+      sendAfterSync: [{ kind: "appendResponse", to: 3, term: 2, index: 1 }],
+    });
+  });
+
   it("heartbeats and their responses wait for the write only if the term is not durable", () => {
     const { core, log } = coreOf([1, 2, 3]);
     const heartbeat = { kind: "heartbeat", from: 2, term: 1, commit: 0 } as const;
