@@ -10,6 +10,11 @@ import type { Source } from "./source.ts";
 
 /** A feed whose time stands still for this long is opened again, on another node. */
 const stalledMs = 10_000;
+/**
+ * An idle feed has an event this often. A longer wait is a pause for the token's byte rate (R85), and the
+ * event that ends it may repeat the time from before the pause, so the excess does not count as a stall.
+ */
+const eventGapMsMax = 5_000;
 /** How long a feed stays hurried. Each change of pace costs a new connection. */
 const hurryMs = 10_000;
 /** A feed with transactions hurries the others at most this often. */
@@ -126,11 +131,12 @@ export class FeedBuffer {
     const { source, clock } = this.#owner;
     // The new connection delivers these again, with any others of the same time.
     this.size -= sizeOf(this.#buffered.splice(this.#countUpTo(this.resolvedMicros)));
-    let movedMs = clock.nowMs();
+    let stillMs = 0;
     const isHurried = this.#isHurried;
     const stream = (await source.feed(this.keyspace, this.#afterMicros, isHurried))[Symbol.asyncIterator]();
     try {
       do {
+        const waitedFromMs = clock.nowMs();
         const next = await new Promise<IteratorResult<readonly string[]> | undefined>((resolve, reject) => {
           this.#interrupt = () => isHurried || resolve(undefined);
           stream.next().then(resolve, reject);
@@ -140,8 +146,9 @@ export class FeedBuffer {
         if (this.#receive(next.value)) {
           while (!this.#isClosed && !this.#owner.hasRoom(this))
             await new Promise<void>((resolve) => (this.#resume = resolve));
-          movedMs = clock.nowMs();
-        } else if (clock.nowMs() - movedMs >= stalledMs)
+          stillMs = 0;
+        } else stillMs += Math.min(clock.nowMs() - waitedFromMs, eventGapMsMax);
+        if (stillMs >= stalledMs)
           throw new CommandError(exitCodes.unavailable, "its time stands still: is a shard unavailable?");
       } while (isHurried === this.#isHurried);
     } finally {

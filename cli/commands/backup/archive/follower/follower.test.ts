@@ -212,6 +212,30 @@ describe("a follower (R80)", () => {
     expect([archive.gaps(), fixture.ageMs(archive) < 1_000]).toEqual([[], true]);
   });
 
+  it("reports no stall when a feed repeats its time after a pause for the byte rate (R85)", async () => {
+    const fixture = new Fixture();
+    const { cluster, clock } = fixture;
+    const feed = cluster.feed.bind(cluster);
+    let pauseMs = 0;
+    async function* pausing(events: AsyncIterable<readonly string[]>): AsyncIterable<readonly string[]> {
+      for await (const lines of events) {
+        if (pauseMs > 0) {
+          await sleep(clock, pauseMs);
+          pauseMs = 0;
+          yield ['{"type":"progress","time":1}'];
+        }
+        yield lines;
+      }
+    }
+    cluster.feed = async (...args) => pausing(await feed(...args));
+    fixture.start();
+    await fixture.run(12_000);
+    pauseMs = 12_000;
+    await fixture.load(16_000);
+    expect(fixture.logged.filter((line) => line.includes("retrying"))).toEqual([]);
+    expect([pauseMs, fixture.ageMs(await fixture.check()) < 1_000]).toEqual([0, true]);
+  });
+
   it.each<Fault>(["fail before", "fail after", "kill after"])("survives a %s at any write", async (fault) => {
     const options = { baseEveryMs: 1_000, keepMs: 500 };
     for (let at = 1; at <= 24; at++) {
