@@ -134,6 +134,7 @@ it("a mistake in an edited file is rejected with the reason, and changes no file
   for (const [file, edit, reason] of [
     ["tokens", "s/read:read/read:raed/", "line 3: the second word must be"],
     ["kvorum.json", "s/advertise/advertize/", "advertize"],
+    ["kvorum.json", String.raw`-z 's/./&\x00/g'`, "save it as UTF-8"],
     ["nats-server.conf", "s/max_pending/max_pendign/", "max_pendign"],
   ]) {
     const deploy = `cp -a kvorum-prod edited; sed -i ${edit} edited/hosts/a.example/${file}; edited/deploy.sh a.example`;
