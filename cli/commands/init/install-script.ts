@@ -29,7 +29,7 @@ if systemctl is-active --quiet nats-server; then
   fail "nats-server.service is running, and Kvorum's own server needs its port: systemctl disable --now nats-server"
 fi
 # A node also reads UTF-16, but this script and deploy.sh do not.
-tr -d '\\000' <"$here/kvorum.json" | cmp -s - "$here/kvorum.json" || fail "kvorum.json is not UTF-8: save it as UTF-8"
+[ "$(tr -cd '\\000' <"$here/kvorum.json" | wc -c)" = 0 ] || fail "kvorum.json is not UTF-8: save it as UTF-8"
 check_certificates() {
   node - "$here" <<'END'
 ${checkCertificates}
