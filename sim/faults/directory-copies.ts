@@ -20,13 +20,15 @@ export interface DirectoryCopiesParts {
  *
  * A copy starts only after every other node has durably recorded a later sync point of the original. Without
  * that, no node could distinguish the copy from the original, and a correct cluster could lose writes (ADR
- * 17).
+ * 17). For the same reason it waits while a copy of another node runs: that copy has forgotten the record.
  */
 export class DirectoryCopies {
   /** The copies whose process has not exited yet. */
   readonly running: SimNode[] = [];
   readonly #parts: DirectoryCopiesParts;
   #started = 0;
+  /** The node that the running copies were made from. */
+  #original: SimNode | undefined;
 
   constructor(parts: DirectoryCopiesParts) {
     this.#parts = parts;
@@ -49,7 +51,10 @@ export class DirectoryCopies {
     const poll = (): void => {
       if (isCancelled()) return;
       const others = nodes().filter((node) => node !== original);
-      if (others.every(({ diskName }) => world.monitor.witnessed.get(diskName, nodeId) > image.sequence))
+      const isOutdated = others.every(
+        ({ diskName }) => world.monitor.witnessed.get(diskName, nodeId) > image.sequence,
+      );
+      if (isOutdated && (this.running.length === 0 || this.#original === original))
         this.#start(original, image.disk, fault);
       else world.clock.after(pollMs, poll);
     };
@@ -59,6 +64,7 @@ export class DirectoryCopies {
   #start(original: SimNode, disk: MemoryDisk, fault: CopyFault): void {
     const { world, links, count } = this.#parts;
     this.#started += 1;
+    this.#original = original;
     const host = `${original.name}-copy${this.#started}`;
     const copy: SimNode = new SimNode({
       world,

@@ -171,3 +171,12 @@ describe.each(scenarios)("$name", ({ plan, seeds }) => {
     expect(result.certain).toBeGreaterThan(20);
   });
 });
+
+it("R1: copies of two nodes never run together, because neither could reject the other", () => {
+  const copy = { kind: "diskRolledBack", atMs: 100, forMs: 300, restarts: false, isolatedMs: 0 } as const;
+  const plan = calmPlan({ faultMs: 3000, faults: [0, 1].map((node) => ({ ...copy, target: { node } })) });
+  const { violation, timeline } = runSeed(1, { assembly: productAssembly, adjust: () => plan });
+  expect(violation).toBeUndefined();
+  const steps = timeline.flatMap((line) => /\d n\d-(copy\d (?:starts|exits))/.exec(line)?.[1] ?? []);
+  expect(steps).toEqual(["copy1 starts", "copy1 exits", "copy2 starts", "copy2 exits"]);
+});
