@@ -60,7 +60,7 @@ export class LeaseCleanupCheck {
     return blocked.length;
   }
 
-  /** Whether every group keeps a quorum without any one node. An uninitialised replica does not vote (R5). */
+  /** Whether every group can commit without any one node. An uninitialised replica stores no entry (R5). */
   #toleratesLoss(): boolean {
     const cluster = this.#cluster;
     return cluster.groups.every((group) => {

@@ -1,4 +1,5 @@
 import { type GroupId, placementGroup, type ReplicaId, type ShardDescriptor } from "#proto";
+import type { Creator } from "#raft/host";
 import type { RouteCache } from "#router/routing";
 
 /** Replica IDs are global. Placement may have allocated this many since the node's last route update. */
@@ -14,8 +15,10 @@ export function isExpectedReplica(
   routes: Pick<RouteCache, "shard" | "keyspaces">,
   group: GroupId,
   replica: ReplicaId,
+  sender: Creator,
 ): boolean {
   const known = routes.shard(group)?.shard;
+  if (sender === "candidate") return known !== undefined && mayHaveMissedSplit(known, replica);
   if (group !== placementGroup && known === undefined) return false;
   if (known !== undefined && awaitsCreation(routes, known, replica)) return false;
   // The common case needs no pass over all shards.
@@ -26,6 +29,15 @@ export function isExpectedReplica(
       for (const { replicaId } of shard.replicas) highest = Math.max(highest, replicaId);
   }
   return replica <= highest + unseenIdsMax;
+}
+
+/**
+ * Whether this is a member of a shard that may be a split's child. A node that has passed the split by a
+ * snapshot never creates the child, which may need its vote (R5). A shard of version 1 is no child: placement
+ * orders the creation of its replicas, which saves their snapshots.
+ */
+function mayHaveMissedSplit({ epoch, replicas }: ShardDescriptor, replica: ReplicaId): boolean {
+  return epoch.version > 1 && replicas.some(({ replicaId }) => replicaId === replica);
 }
 
 /**

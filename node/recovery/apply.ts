@@ -61,7 +61,7 @@ function demoteUnused(engine: Engine, batch: Batch, { placement, shards }: Recov
   );
   for (const stored of storedReplicas(engine)) {
     const voter = voters.get(stored.group);
-    // An uninitialised replica does not vote (R5).
+    // An uninitialised replica cannot campaign anyway (R5).
     if (voter !== undefined && voter !== stored.replica && stored.conf.voters.length > 0)
       forceLearner(engine, batch, stored, voter);
   }

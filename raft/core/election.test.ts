@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { Cluster, led } from "./testing/cluster.ts";
+import { Cluster, confOf, led } from "./testing/cluster.ts";
 
 const L = 200;
 /** R17 switched on: leases of 200 ms, ticks of 50 ms. */
@@ -206,6 +206,17 @@ describe("R17: no vote within a lease", () => {
     expect(cluster.campaign(2)).toBe("ignored");
     cluster.receive(2, { ...request, term: 1 });
     expect(cluster.core(2).status()).toMatchObject({ term: 1, vote: 1 });
+    cluster.nowMs = 1600;
+    cluster.receive(2, request);
+    expect(cluster.core(2).status()).toMatchObject({ term: 2, vote: 3 });
+  });
+
+  it("a replica without a configuration votes, but not within an election timeout of the start (R5)", () => {
+    const cluster = new Cluster({ voters: [1, 3], config: { ...leased, noVoteBeforeMs: 1600 } });
+    cluster.add(2, confOf([]));
+    cluster.nowMs = 1599;
+    cluster.receive(2, request);
+    expect(cluster.core(2).status()).toMatchObject({ term: 0, vote: 0 });
     cluster.nowMs = 1600;
     cluster.receive(2, request);
     expect(cluster.core(2).status()).toMatchObject({ term: 2, vote: 3 });

@@ -94,7 +94,8 @@ export class Raft {
     this.log = new RaftLog(config.storage, config.maxCommittedBytesPerReady);
     this.term = hardState.term;
     this.vote = hardState.vote;
-    this.neverHadLeader = hardState.term === 0;
+    // A replica without a configuration may be the successor of one whose creation a power loss undid.
+    this.neverHadLeader = hardState.term === 0 && conf.voters.length > 0;
     this.conf = conf;
     this.#adoptConf(conf, new Set());
     invariant(hardState.commit <= this.log.last, "stored commit index is past the end of the log");

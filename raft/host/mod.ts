@@ -24,6 +24,7 @@ export {
 export { minShare as slowestStreamShare } from "./snapshots/rate-limiter.ts";
 export type {
   ChildInit,
+  Creator,
   GroupHost,
   GroupSpaceStatus,
   GroupView,

@@ -60,12 +60,15 @@ export interface StateMachine {
   closed(): void;
 }
 
+/** The role of the sender of a message that can create a replica. */
+export type Creator = "leader" | "candidate";
+
 /** Creates the state machine of a replica that is opened, created, or first addressed by a message. */
 export interface StateMachineFactory {
   /** Returns undefined if this node must not host the group. */
   make(group: GroupId, replica: ReplicaId): StateMachine | undefined;
-  /** Whether a leader's message may create this replica. Without this method, any is allowed (R40). */
-  expects?(group: GroupId, replica: ReplicaId): boolean;
+  /** Whether a message may create this replica (R40). Without this method, only a leader's message may. */
+  expects?(group: GroupId, replica: ReplicaId, sender: Creator): boolean;
 }
 
 export interface GroupView {

@@ -17,7 +17,7 @@ import {
   type WriteResponse,
 } from "#proto";
 import type { ConfChange, MemberChange } from "#raft/core";
-import type { Host, StateMachine } from "#raft/host";
+import type { Host, StateMachine, StateMachineFactory } from "#raft/host";
 import { HostCluster, type HostClusterOptions } from "#raft/host/testing";
 import { type Logger, silentLogger } from "#runtime";
 import type { Engine } from "#storage";
@@ -52,6 +52,8 @@ export interface ClusterOptions extends HostClusterOptions {
   /** Defaults to this build's version. */
   readonly clusterVersion?: () => number;
   readonly requestLimits?: IdempotencyLimits;
+  /** Stands in for the routes, which tell a node what replicas it may create. */
+  readonly expects?: NonNullable<StateMachineFactory["expects"]>;
 }
 
 export const testKeyspace = 1;
@@ -95,7 +97,7 @@ export class ShardCluster extends HostCluster<ClusterOptions> {
       ...(commands === undefined ? {} : { commands: commands(id) }),
       clusterVersion,
     });
-    const { wrap = (machine) => machine } = this.options;
+    const { wrap = (machine) => machine, expects } = this.options;
     const host = this.createHost(id, {
       engine,
       logger: this.#logger,
@@ -104,6 +106,7 @@ export class ShardCluster extends HostCluster<ClusterOptions> {
           const machine = service.make(group, replica);
           return machine && wrap(machine);
         },
+        ...(expects === undefined ? {} : { expects }),
       },
     });
     this.nodes.set(id, { id, host, engine, service, caller });

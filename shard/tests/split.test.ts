@@ -12,8 +12,8 @@ const child: GroupId = 2;
 
 /** Three nodes with one shard that holds "a" and "n", and a spare fourth node. */
 class SplitFixture extends ClusterFixture {
-  constructor(seed = 1, compactLogBytes = 1_000_000) {
-    super(seed, compactLogBytes);
+  constructor(seed = 1, compactLogBytes = 1_000_000, options = {}) {
+    super(seed, compactLogBytes, options);
     this.cluster.create(parent, [1, 2, 3], none, none);
     this.cluster.until("a leader", () => this.cluster.leaderOf(parent) !== undefined);
     this.lead(parent, 1);
@@ -267,6 +267,65 @@ describe("a split on three nodes", () => {
     const { engine } = fixture.cluster.node(3);
     for (const range of ownedRanges(child, fixture.shard(child)))
       expect(engine.scan(range, { limit: 9 }).rows).toEqual([]);
+  });
+});
+
+describe("a child's replica that a vote request has created (R5)", () => {
+  const routes = { expects: (group, _replica, sender) => group === child || sender === "leader" };
+
+  /** Node 3 misses the split. Node 1 crashes before the child has a leader. */
+  function withoutNode1(compactLogBytes) {
+    const fixture = new SplitFixture(1, compactLogBytes, routes);
+    const { cluster } = fixture;
+    cluster.network.partition(["n3"], ["n1", "n2"]);
+    for (let i = 0; i < 40; i++) expect(fixture.put(parent, "a", "x".repeat(200)).kind).toBe("put");
+    fixture.split();
+    cluster.until("node 2 applies it", () => cluster.machine(2, child)?.descriptor !== undefined);
+    cluster.run(100);
+    cluster.crash(1, "all");
+    return fixture;
+  }
+
+  it("elects the only other survivor, after its node has passed the split by a snapshot", () => {
+    const fixture = withoutNode1(1_000);
+    fixture.heal();
+    expect(fixture.cluster.leaderOf(child)).toBe(2);
+    expect(fixture.put(child, "z", "1").kind).toBe("put");
+    expect(fixture.cluster.node(3).host.stats.snapshotsInstalled).toBe(2);
+    expect(fixture.rows(3, "a", "n", "o", "z")).toEqual([true, true, true, true]);
+  });
+
+  it.each([false, true])("keeps its vote when the split is applied; restart before that: %s", (restarts) => {
+    const fixture = new SplitFixture(1, 1_000_000, routes);
+    const { cluster } = fixture;
+    const status = (node) => cluster.node(node).host.view(child)?.core.status();
+    cluster.network.partition(["n1"], ["n3"]);
+    fixture.split();
+    cluster.until("the child's leader", () => cluster.leaderOf(child) !== undefined);
+    fixture.lead(child, 2);
+    cluster.until("node 3 follows", () => cluster.node(3).host.view(child)?.leaderNode === 2);
+    const voted = { term: status(2).term, vote: cluster.node(2).host.view(child).replica };
+    expect(status(3)).toMatchObject(voted);
+    if (restarts) {
+      cluster.crash(3, "none");
+      cluster.boot(3);
+    }
+    expect(cluster.machine(3, child)?.descriptor).toBeUndefined();
+    cluster.network.heal();
+    cluster.until("node 3 applies it", () => cluster.machine(3, child)?.descriptor !== undefined);
+    expect(cluster.node(3).host.stats.snapshotsInstalled).toBe(0);
+    expect(status(3)).toMatchObject(voted);
+  });
+
+  it("is not created again after its destruction", () => {
+    const fixture = withoutNode1(1_000);
+    const { cluster } = fixture;
+    cluster.network.heal();
+    cluster.until("a vote request", () => cluster.node(3).host.view(child) !== undefined);
+    cluster.node(3).host.destroy(child, () => {});
+    cluster.run(5_000);
+    expect(cluster.node(3).host.view(child)).toBeUndefined();
+    expect(cluster.leaderOf(child)).toBeUndefined();
   });
 });
 

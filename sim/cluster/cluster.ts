@@ -103,9 +103,8 @@ export class SimCluster {
   }
 
   /**
-   * Whether every group keeps a quorum without the disk of `lost`. A replica that lags behind a split gets
-   * the child shard only when the child's leader sends it (R5). Until then it counts as lost, and one more
-   * lost disk may break the quorum.
+   * Whether every group keeps a quorum without the disk of `lost`. A voter without data votes too, but cannot
+   * lead (R5).
    */
   #canLose(lost: SimNode): boolean {
     const shards = this.nodes
@@ -116,10 +115,8 @@ export class SimCluster {
     if (!this.#placementKeepsQuorum(others)) return false;
     return shards.every(({ id, replicas }) => {
       const voters = replicas.filter(({ role }) => role === "voter" || role === "incoming");
-      const held = voters.filter(({ nodeId }) =>
-        others.some((node) => node.nodeId === nodeId && node.holds(id)),
-      );
-      return held.length * 2 > voters.length;
+      const left = others.filter((node) => voters.some(({ nodeId }) => nodeId === node.nodeId));
+      return left.length * 2 > voters.length && left.some((node) => node.holds(id));
     });
   }
 

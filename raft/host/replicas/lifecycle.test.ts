@@ -166,20 +166,45 @@ describe("creation", () => {
 });
 
 describe("an uninitialised replica", () => {
-  it("never votes or campaigns (R5)", () => {
+  function uninitialised() {
     const h = new HostHarness();
     h.createOne(1, 2, 2, [2]);
     h.until("leads", () => h.host(2).view(1)?.role === "leader");
     inject(h, 2, 1, { kind: "heartbeat", from: 2, to: 1, term: 6, commit: 0 });
-    h.run(100);
-    expect(h.host(1).view(1)).toMatchObject({ lastIndex: 0, conf: { voters: [] } });
-    const { term } = h.host(1).view(1) ?? {};
     h.run(1_000);
-    for (const kind of ["preVote", "vote", "timeoutNow"] as const) {
-      inject(h, 2, 1, { kind, from: 2, to: 1, term: 50, index: 100, logTerm: 49 });
-      h.run(2_000);
-    }
-    expect(h.host(1).view(1)).toMatchObject({ term, role: "follower" });
+    expect(h.host(1).view(1)).toMatchObject({ lastIndex: 0, conf: { voters: [] } });
+    return h;
+  }
+
+  it("never campaigns (R5)", () => {
+    const h = uninitialised();
+    inject(h, 2, 1, { kind: "timeoutNow", from: 2, to: 1, term: 6 });
+    h.host(1).campaign(1);
+    h.run(5_000);
+    expect(h.host(1).view(1)).toMatchObject({ term: 6, role: "follower" });
+  });
+
+  it("votes once per term, also across a power loss (R5)", () => {
+    const h = uninitialised();
+    const request = { kind: "vote", to: 1, term: 50, index: 100, logTerm: 49 };
+    inject(h, 2, 1, { ...request, from: 2 });
+    h.run(100);
+    h.crash(1, "none");
+    h.boot(1);
+    h.run(2_000);
+    inject(h, 3, 1, { ...request, from: 3 });
+    h.run(100);
+    expect(h.host(1).view(1).core.status()).toMatchObject({ term: 50, vote: 2 });
+  });
+
+  it("is not created by a vote request that the factory does not expect (R40)", () => {
+    const h = new HostHarness();
+    h.run(1_000);
+    for (const kind of ["preVote", "vote"])
+      inject(h, 2, 1, { kind, from: 2, to: 1, term: 6, index: 10, logTerm: 5 });
+    h.run(100);
+    expect(h.host(1).view(1)).toBeUndefined();
+    expect(h.host(1).stats.messagesToUnknown).toBe(0);
   });
 });
 

@@ -7,7 +7,7 @@ import { anyOverlap } from "../io/ranges.ts";
 import type { Writer } from "../io/writer.ts";
 import { readReplica, replicaRow, replicaValue } from "../log/rows.ts";
 import type { HostStats } from "../options.ts";
-import type { StateMachineFactory } from "../types.ts";
+import type { Creator, StateMachineFactory } from "../types.ts";
 import type { Creations } from "./creation.ts";
 import type { Opener } from "./opener.ts";
 import type { OrphanedRanges } from "./orphaned-ranges.ts";
@@ -28,7 +28,16 @@ interface ReplicasParts {
   readonly release: (group: Group) => void;
 }
 
-/** Manages the local replicas: opens stored ones, creates them for leaders' messages, and removes them. */
+/** The messages that can create a replica, with the role of their sender. */
+const creators: Readonly<Partial<Record<Message["kind"], Creator>>> = {
+  append: "leader",
+  heartbeat: "leader",
+  snapshot: "leader",
+  preVote: "candidate",
+  vote: "candidate",
+};
+
+/** Manages the local replicas: opens stored ones, creates them for messages, and removes them. */
 export class Replicas {
   readonly #parts: ReplicasParts;
 
@@ -49,9 +58,9 @@ export class Replicas {
   }
 
   /**
-   * Returns the replica that a message addresses, creating it if necessary. Only a leader's message creates a
-   * replica, and never if one with the same or a higher id existed here. It cannot vote until it has a
-   * configuration (R5).
+   * Returns the replica that a message addresses. A leader's message or a vote request may create it, but
+   * never if one with the same or a higher id existed here. The new replica has therefore acknowledged no
+   * entry and cast no vote, and may vote with its empty log (R5).
    */
   forMessage(
     id: GroupId,
@@ -61,19 +70,17 @@ export class Replicas {
     kind: Message["kind"],
   ): Group | undefined {
     const known = this.#parts.registry.get(id);
-    if (known !== undefined) {
-      if (known.replica !== to || !known.members.acceptsFrom(from, node)) return undefined;
-      const isElection = kind === "vote" || kind === "preVote" || kind === "timeoutNow";
-      return isElection && !known.initialised ? undefined : known;
-    }
-    const fromLeader = kind === "append" || kind === "heartbeat" || kind === "snapshot";
-    if (!fromLeader || this.#parts.creations.isPending(id) || this.#parts.removals.isPending(id))
+    if (known !== undefined)
+      return known.replica === to && known.members.acceptsFrom(from, node) ? known : undefined;
+    const sender = creators[kind];
+    if (sender === undefined || this.#parts.creations.isPending(id) || this.#parts.removals.isPending(id))
       return undefined;
     if (blockingRecord(this.#parts.engine, id, to) !== undefined) return undefined;
-    const isExpected = this.#parts.factory.expects?.(id, to) ?? true;
+    const isExpected = this.#parts.factory.expects?.(id, to, sender) ?? sender === "leader";
     const group = isExpected ? this.#parts.opener.open(id, to) : undefined;
     if (group === undefined) {
-      this.#parts.stats.messagesToUnknown += 1;
+      // Vote requests routinely arrive before the order or the split that creates their replica.
+      if (sender === "leader") this.#parts.stats.messagesToUnknown += 1;
       return undefined;
     }
     const batch = this.#parts.engine.batch();

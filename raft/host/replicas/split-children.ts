@@ -79,7 +79,7 @@ export class SplitChildren {
     }
     tx.put("meta", replicaRow(group), replicaValue({ replica, state: "live" }));
     writeTruncated(tx, group, { index, term });
-    // Keep an existing hard state: a leader's message may already have raised the term (R5).
+    // Keep an existing hard state: the uninitialised replica may have raised its term or voted (R5).
     if (tx.get("raft", hardStateRow(group)) === undefined)
       tx.put("raft", hardStateRow(group), hardStateValue({ term, vote: 0, commit: index }));
     tx.put("meta", appliedRow(group), appliedValue({ index, term, conf }));
@@ -110,7 +110,7 @@ export class SplitChildren {
   }
 
   #open({ group: id, replica, campaign }: Unopened): void {
-    // Replace an uninitialised replica that a leader's message created. Its term is on disk.
+    // Replace an uninitialised replica that a message created. Its term and vote are in the engine.
     const uninitialised = this.#parts.registry.get(id);
     if (uninitialised !== undefined) this.#parts.opener.close(uninitialised);
     const group = this.#parts.opener.open(id, replica, uninitialised);

@@ -1,0 +1,35 @@
+import { expect, it } from "vitest";
+import { placementGroup } from "#proto";
+import { isExpectedReplica } from "./expected-replica.ts";
+
+const shardOf = (id, version, replicaIds) => ({
+  shard: {
+    id,
+    keyspace: 1,
+    epoch: { version, confVersion: 1 },
+    replicas: replicaIds.map((replicaId, i) => ({ replicaId, nodeId: i + 1, role: "voter" })),
+  },
+});
+const sorted = [shardOf(1, 1, [4, 5, 6]), shardOf(2, 2, [7, 8, 9])];
+const routes = {
+  shard: (id) => sorted.find(({ shard }) => shard.id === id),
+  keyspaces: () => [{ descriptor: { id: 1 }, sorted }],
+};
+
+it.each([
+  { what: "a member of a split's child", group: 2, replica: 8, leader: true, candidate: true },
+  {
+    what: "a replica that the routes do not list yet",
+    group: 2,
+    replica: 10,
+    leader: true,
+    candidate: false,
+  },
+  { what: "a replica that placement creates", group: 1, replica: 5, leader: true, candidate: false },
+  { what: "a replica of placement", group: placementGroup, replica: 2, leader: true, candidate: false },
+  { what: "a replica of an unknown shard", group: 3, replica: 8, leader: false, candidate: false },
+  { what: "a replica with an implausible id", group: 2, replica: 10_000, leader: false, candidate: false },
+])("R5, R40: $what is created by a leader: $leader, by a candidate: $candidate", (row) => {
+  for (const sender of ["leader", "candidate"])
+    expect(isExpectedReplica(routes, row.group, row.replica, sender), sender).toBe(row[sender]);
+});
