@@ -115,6 +115,37 @@ describe("replica reports (R33)", () => {
     expect(reporter.collect(false).removed).toEqual([1]);
   });
 
+  it.each([
+    { name: "a suspicion", change: (host, isOn) => Object.assign(host, { suspects: isOn }) },
+    { name: "a lag", change: (host, isOn) => host.views.set(1, { ...leading, lastIndex: isOn ? 999 : 100 }) },
+    { name: "a role", change: (host, isOn) => host.views.set(1, isOn ? leaderless : leading) },
+    {
+      name: "a replica",
+      change: (host, isOn) => (isOn ? host.views.set(2, follower) : host.views.delete(2)),
+    },
+  ])("corrects $name that placement may have accepted from a report without a reply", ({ change }) => {
+    const { host, reporter } = setUp();
+    host.views.set(1, leading);
+    const first = reporter.collect(true);
+    reporter.acknowledged(first.replicas, first.removed, true);
+    const atPlacement = new Map(first.replicas.map((report) => [report.group, report]));
+    const reportWithoutReply = () => {
+      const collected = reporter.collect(false);
+      for (const group of collected.removed) atPlacement.delete(group);
+      for (const report of collected.replicas) atPlacement.set(report.group, report);
+      return collected;
+    };
+    change(host, true);
+    reportWithoutReply();
+    expect([...atPlacement.values()]).not.toEqual(first.replicas);
+    change(host, false);
+    const correction = reportWithoutReply();
+    expect([...atPlacement.values()]).toEqual(first.replicas);
+    expect(reporter.collect(false)).toEqual(correction);
+    reporter.acknowledged(correction.replicas, correction.removed, false);
+    expect(reporter.collect(false)).toEqual({ replicas: [], removed: [] });
+  });
+
   it("inspects few of thousands of idle groups, yet reports a changed or removed group and a lost node at once", () => {
     const { host, reporter } = setUp();
     for (let group = 1; group <= 3_000; group++) host.views.set(group, group % 3 === 0 ? leading : follower);

@@ -35,6 +35,11 @@ export class ReplicaReporter {
   readonly #descriptorOf: (group: GroupId) => ShardDescriptor | undefined;
   /** The last report of each replica that placement acknowledged. */
   readonly #acknowledged = new Map<GroupId, ReplicaReport>();
+  /**
+   * The groups of reports without a reply. Placement may have accepted those, so each group is reported again
+   * even if it has returned to its acknowledged state (R33).
+   */
+  readonly #unconfirmed = new Set<GroupId>();
   /** The groups that the next report inspects. A group stays until a change of its state is acknowledged. */
   readonly #touched = new Set<GroupId>();
   /** The groups that were active or have load. They take turns, oldest first. */
@@ -86,13 +91,14 @@ export class ReplicaReporter {
     this.#touchUsed();
     for (const group of full ? host.groups() : this.#takeSweep()) this.#touched.add(group);
     this.#touchForSuspicions();
+    if (full) this.#unconfirmed.clear();
     const replicas: ReplicaReport[] = [];
     const removed: GroupId[] = [];
     for (const group of this.#touched) {
       const previous = full ? undefined : this.#acknowledged.get(group);
       const view = host.view(group);
       if (view === undefined) {
-        if (previous === undefined) this.#touched.delete(group);
+        if (previous === undefined && !this.#unconfirmed.has(group)) this.#touched.delete(group);
         else removed.push(group);
         continue;
       }
@@ -102,6 +108,7 @@ export class ReplicaReporter {
       const size = this.#limitedSizeState(previous?.lead, measured, report.lead);
       const hasChanged =
         previous === undefined ||
+        this.#unconfirmed.has(group) ||
         differs(previous, report) ||
         size === "due" ||
         (this.reportsTemperatures && temperatureDiffers(previous, report));
@@ -110,6 +117,7 @@ export class ReplicaReporter {
       this.#touched.delete(group);
       if (hasChanged || report.load !== undefined) this.#used.add(group);
     }
+    for (const group of [...replicas.map((report) => report.group), ...removed]) this.#unconfirmed.add(group);
     return { replicas, removed };
   }
 
@@ -167,11 +175,15 @@ export class ReplicaReporter {
     if (full) this.#acknowledged.clear();
     for (const group of removed) {
       this.#acknowledged.delete(group);
+      this.#unconfirmed.delete(group);
       this.#stats.delete(group);
       this.#hints.delete(group);
       this.#stalls.forget(group);
     }
-    for (const report of replicas) this.#acknowledged.set(report.group, report);
+    for (const report of replicas) {
+      this.#acknowledged.set(report.group, report);
+      this.#unconfirmed.delete(report.group);
+    }
   }
 
   #describe(view: GroupView, previous: ReplicaReport | undefined, nowMs: number): ReplicaReport | undefined {
