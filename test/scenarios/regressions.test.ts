@@ -162,6 +162,20 @@ const scenarios: readonly Scenario[] = [
     }),
     seeds: 3,
   },
+  {
+    name: "a split's child elects a leader with the vote of a node that passed the split by a snapshot (R5)",
+    plan: calmPlan({
+      shards: 1,
+      limits: { ...calmPlan().limits, compactLogBytes: 2000, compactCapBytes: 2500 },
+      thinkMsMax: 2,
+      faults: [
+        { kind: "split", atMs: 100, forMs: 1, shard: 0, ways: 2 },
+        { kind: "isolate", atMs: 120, forMs: 1580, target: { node: 1 } },
+        { kind: "wipe", atMs: 1600, forMs: 500, node: 0, damaged: false },
+      ],
+    }),
+    seeds: 3,
+  },
 ];
 
 describe.each(scenarios)("$name", ({ plan, seeds }) => {
