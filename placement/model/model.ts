@@ -56,7 +56,7 @@ export interface GroupModel {
   readonly present: ReadonlySet<ReplicaId>;
   /**
    * The members of `present` that the leader does not report as unreachable or stalled. Only they count for
-   * health.
+   * health. Empty if no live replica is initialised.
    */
   readonly working: ReadonlySet<ReplicaId>;
   readonly health: Health;
@@ -216,6 +216,8 @@ interface Seen {
   readonly on: Map<NodeId, ReplicaId>;
   /** The highest term of any live replica. */
   term: number;
+  /** Whether any live replica is initialised. */
+  hasData?: true;
   leader?: LeaderModel;
   lead?: LeadReport;
 }
@@ -234,6 +236,7 @@ function collectGroupReports(nodes: ReadonlyMap<NodeId, NodeModel>, only?: Group
       groups.set(report.group, seen);
       seen.on.set(nodeId, report.replicaId);
       seen.term = Math.max(seen.term, report.term);
+      if (report.confVersion > 0) seen.hasData = true;
       if (report.state !== "leader" || report.lead === undefined) continue;
       if (seen.leader !== undefined && seen.leader.term >= report.term) continue;
       seen.leader = { nodeId, replicaId: report.replicaId, term: report.term };
@@ -259,11 +262,7 @@ function buildGroup(
   );
   // If a live replica is in a higher term, the reported leader is stale.
   const leader = seen?.leader !== undefined && seen.leader.term >= seen.term ? seen.leader : undefined;
-  const inactive = leader === undefined ? [] : (seen?.lead?.peers.filter((peer) => !peer.active) ?? []);
-  const working =
-    inactive.length === 0
-      ? present
-      : new Set([...present].filter((id) => !inactive.some((peer) => peer.replicaId === id)));
+  const working = workingOf(present, seen, leader !== undefined);
   const wanted = keyspace?.replicas ?? 0;
   const voters = descriptor.replicas.filter(isVoter);
   const liveVoters = voters.filter((r) => working.has(r.replicaId) && nodes.get(r.nodeId)?.liveness === "up");
@@ -281,6 +280,18 @@ function buildGroup(
     ...(leader === undefined || seen?.lead === undefined ? {} : { lead: seen.lead }),
     ...(operation === undefined ? {} : { operation }),
   };
+}
+
+function workingOf(
+  present: ReadonlySet<ReplicaId>,
+  seen: Seen | undefined,
+  hasLeader: boolean,
+): ReadonlySet<ReplicaId> {
+  // Uninitialised replicas vote, but none of them can lead (R5).
+  if (!hasLeader) return seen?.hasData === true ? present : new Set();
+  const inactive = seen?.lead?.peers.filter((peer) => !peer.active) ?? [];
+  if (inactive.length === 0) return present;
+  return new Set([...present].filter((id) => !inactive.some((peer) => peer.replicaId === id)));
 }
 
 /** Time since an operation started its current step or finished, in ms. */
