@@ -14,6 +14,7 @@ const sorted = [shardOf(1, 1, [4, 5, 6]), shardOf(2, 2, [7, 8, 9])];
 const routes = {
   shard: (id) => sorted.find(({ shard }) => shard.id === id),
   keyspaces: () => [{ descriptor: { id: 1 }, sorted }],
+  placementMembers: [1, 2],
 };
 
 it.each([
@@ -25,11 +26,23 @@ it.each([
     leader: true,
     candidate: false,
   },
+  { what: "another node's member", group: 2, replica: 9, leader: true, candidate: false },
   { what: "a replica that placement creates", group: 1, replica: 5, leader: true, candidate: false },
   { what: "a replica of placement", group: placementGroup, replica: 2, leader: true, candidate: false },
+  { what: "placement's member with a high id", group: 0, replica: 10_000, leader: true, candidate: false },
+  {
+    what: "a non-member with a high id",
+    group: 0,
+    replica: 10_000,
+    node: 3,
+    leader: false,
+    candidate: false,
+  },
   { what: "a replica of an unknown shard", group: 3, replica: 8, leader: false, candidate: false },
   { what: "a replica with an implausible id", group: 2, replica: 10_000, leader: false, candidate: false },
 ])("R5, R40: $what is created by a leader: $leader, by a candidate: $candidate", (row) => {
   for (const sender of ["leader", "candidate"])
-    expect(isExpectedReplica(routes, row.group, row.replica, sender), sender).toBe(row[sender]);
+    expect(isExpectedReplica({ routes, nodeId: row.node ?? 2 }, row.group, row.replica, sender), sender).toBe(
+      row[sender],
+    );
 });

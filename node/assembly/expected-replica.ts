@@ -1,4 +1,4 @@
-import { type GroupId, placementGroup, type ReplicaId, type ShardDescriptor } from "#proto";
+import { type GroupId, type NodeId, placementGroup, type ReplicaId, type ShardDescriptor } from "#proto";
 import type { Creator } from "#raft/host";
 import type { RouteCache } from "#router/routing";
 
@@ -7,18 +7,26 @@ const unseenIdsMax = 4096;
 /** A keyspace with more shards is created in several steps, and one node may lag by hundreds of shards. */
 const manyShards = 500;
 
+interface LocalNode {
+  readonly nodeId: NodeId;
+  readonly routes: Pick<RouteCache, "shard" | "keyspaces" | "placementMembers">;
+}
+
 /**
  * Whether placement can have assigned this replica to the node (R40). A replica of an unknown group, or with
  * an implausibly high ID, would stay on disk and block the real replica that may come later (R34).
  */
 export function isExpectedReplica(
-  routes: Pick<RouteCache, "shard" | "keyspaces">,
+  { routes, nodeId }: LocalNode,
   group: GroupId,
   replica: ReplicaId,
   sender: Creator,
 ): boolean {
   const known = routes.shard(group)?.shard;
-  if (sender === "candidate") return known !== undefined && mayHaveMissedSplit(known, replica);
+  if (sender === "candidate") return known !== undefined && mayHaveMissedSplit(known, nodeId, replica);
+  // The routes omit placement's replica IDs, which are far above the shards' after a recovery or after the
+  // deletion of a large keyspace.
+  if (group === placementGroup && routes.placementMembers.includes(nodeId)) return true;
   if (group !== placementGroup && known === undefined) return false;
   if (known !== undefined && awaitsCreation(routes, known, replica)) return false;
   // The common case needs no pass over all shards.
@@ -36,8 +44,10 @@ export function isExpectedReplica(
  * snapshot never creates the child, which may need its vote (R5). A shard of version 1 is no child: placement
  * orders the creation of its replicas, which saves their snapshots.
  */
-function mayHaveMissedSplit({ epoch, replicas }: ShardDescriptor, replica: ReplicaId): boolean {
-  return epoch.version > 1 && replicas.some(({ replicaId }) => replicaId === replica);
+function mayHaveMissedSplit({ epoch, replicas }: ShardDescriptor, node: NodeId, replica: ReplicaId): boolean {
+  return (
+    epoch.version > 1 && replicas.some(({ nodeId, replicaId }) => nodeId === node && replicaId === replica)
+  );
 }
 
 /**

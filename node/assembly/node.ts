@@ -226,7 +226,7 @@ export class AssembledNode {
             group === placementGroup ? this.placement.createStateMachine() : this.shards.make(group, replica);
           return machine === undefined ? undefined : (overrides?.wrapMachine?.(machine, group) ?? machine);
         },
-        expects: (group, replica, sender) => isExpectedReplica(this.routes, group, replica, sender),
+        expects: (group, replica, sender) => isExpectedReplica(this, group, replica, sender),
       },
       onFatal: (error) => this.#fatal(error),
       onLeadershipChange: (view) => this.#leadershipChanged(view),
