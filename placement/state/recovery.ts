@@ -1,6 +1,7 @@
 import {
   type ClusterId,
   type GroupId,
+  isSameEpoch,
   type KeyspaceDescriptor,
   type NodeId,
   type ShardDescriptor,
@@ -106,9 +107,12 @@ export function recoverPlacement(
   for (const row of [...state.operations.values()])
     if (row.state === "running")
       finish(tables, row, "cancelled", "the cluster was recovered", state.clockMicros);
-  // This drops `creation`, because initial replicas that do not exist yet will never be created.
-  for (const descriptor of recovery.shards)
-    tables.putShard({ descriptor, ...tierFieldsOf(state.shards.get(descriptor.id) ?? { descriptor }) });
+  for (const descriptor of recovery.shards) {
+    const row = state.shards.get(descriptor.id) ?? { descriptor };
+    // A shard that continues unchanged keeps `creation`, because a survivor may still lack its initial replica.
+    const isUnchanged = isSameEpoch(row.descriptor.epoch, descriptor.epoch);
+    tables.putShard({ ...(isUnchanged ? row : tierFieldsOf(row)), descriptor });
+  }
   for (const node of recovery.left) if (!state.nodes.has(node.id)) putNode(tables, node, wallMicros);
   const commands = [...recovery.lost.flatMap(deletionOf), ...recovery.manifest.map(manifestCommand)].map(
     encodeCommand,
