@@ -109,7 +109,7 @@ export function recoverPlacement(
       finish(tables, row, "cancelled", "the cluster was recovered", state.clockMicros);
   for (const descriptor of recovery.shards) {
     const row = state.shards.get(descriptor.id) ?? { descriptor };
-    // A shard that continues unchanged keeps `creation`, because a survivor may still lack its initial replica.
+    // An unchanged shard keeps `creation`, because a survivor may still lack its initial replica.
     const isUnchanged = isSameEpoch(row.descriptor.epoch, descriptor.epoch);
     tables.putShard({ ...(isUnchanged ? row : tierFieldsOf(row)), descriptor });
   }

@@ -114,7 +114,7 @@ export class Group implements GroupView {
     return this.core.role === "leader" ? this.core.status().progress : noProgress;
   }
 
-  /** False until the replica has a configuration. An uninitialised replica votes, but cannot campaign (R5). */
+  /** False while the replica has no configuration. It then votes, but cannot campaign (R5). */
   get initialised(): boolean {
     return this.core.conf.voters.length > 0;
   }
