@@ -1,0 +1,52 @@
+import { randomBytes } from "node:crypto";
+import { expect, it } from "vitest";
+import { shardsOf } from "../support/client/admin.ts";
+import { Cluster } from "../support/launcher/cluster.ts";
+import { testScope } from "../support/launcher/test-scope.ts";
+import { until } from "../support/wait.ts";
+
+const scope = testScope();
+
+it("a node that passed a split by a snapshot completes the child's quorum (R5)", {
+  tags: ["slow"],
+}, async () => {
+  const cluster = await Cluster.startHealthy({
+    folder: scope.folder(),
+    shards: 1,
+    defer: (end) => scope.defer(end),
+  });
+  const [n1, n2, n3] = [cluster.member("n1"), cluster.member("n2"), cluster.member("n3")];
+  const put = async (key: string, body: string | Buffer) => {
+    const reply = await n2.client.call("PUT", `/v1/kv/${key}?timeout=30s`, { body, timeoutMs: 40_000 });
+    expect(reply.status, reply.body.toString()).toBe(200);
+  };
+  const keys = Array.from({ length: 20 }, (_, i) => `key-${i}`);
+  for (const key of keys) await put(key, key);
+  const { id } = (await cluster.shards())[0]!;
+
+  await n3.kill();
+  // The log is compacted past the end of n3's.
+  for (let i = 0; i < 24; i++) await put("large", randomBytes(2 ** 20));
+  await until("the shard has split", async () => {
+    if ((await shardsOf(n2.client)).length > 1) return true;
+    await n2.client.call("POST", `/v1/admin/shards/${id}/split`, {
+      body: JSON.stringify({ ways: 2 }),
+      headers: { "Content-Type": "application/json" },
+    });
+    return false;
+  });
+  for (const key of keys) await put(key, `${key} again`);
+  await n1.kill();
+  n3.start();
+
+  for (const key of keys) {
+    const reply = await until(`${key} is readable`, async () => {
+      const response = await n2.client.call("GET", `/v1/kv/${key}`);
+      return response.status === 200 && response;
+    });
+    expect(reply.body.toString()).toBe(`${key} again`);
+    await put(key, "written without n1");
+  }
+  const metrics = (await n3.client.call("GET", "/metrics")).body.toString();
+  expect(Number(/^kvorum_raft_snapshots_installed_total\S* (\d+)/m.exec(metrics)?.[1])).toBeGreaterThan(1);
+});
