@@ -4,7 +4,7 @@ import { Cluster } from "../testing/recovery.ts";
 it("R5, R43: a survivor gets its missing initial replicas of a large keyspace", { tags: ["slow"] }, () => {
   const left = ["n1", "n2", "n3"];
   const c = new Cluster(left, { shards: 1, replicas: 3, partition: "hash" });
-  const held = (name) => c.node(name).host.groups().length;
+  const held = (name: string) => c.node(name).host.groups().length;
   const all = held("n1") + 512;
   const parameters = { name: "large", shards: 512, slots: 512, replicas: 3 };
   c.node("n1").router.admin({ operation: "keyspaces.create", parameters }, 5_000, () => {});

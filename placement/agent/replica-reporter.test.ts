@@ -115,7 +115,7 @@ describe("replica reports (R33)", () => {
     expect(reporter.collect(false).removed).toEqual([1]);
   });
 
-  it.each([
+  it.each<{ name: string; change: (host: FakeHost, isOn: boolean) => unknown }>([
     { name: "a suspicion", change: (host, isOn) => Object.assign(host, { suspects: isOn }) },
     { name: "a lag", change: (host, isOn) => host.views.set(1, { ...leading, lastIndex: isOn ? 999 : 100 }) },
     { name: "a role", change: (host, isOn) => host.views.set(1, isOn ? leaderless : leading) },

@@ -145,18 +145,18 @@ it.each([
   { confVersions: [0, 0], canElect: false },
 ])("R5: two of three voters at $confVersions can elect a leader: $canElect", ({ confVersions, canElect }) => {
   const { state, ages, placement, shards } = modelOf(3, [{ id: 2, on: [1, 2, 3] }], { voters: [2] });
-  const { descriptor } = shards.get(2);
+  const { descriptor } = shards.get(2)!;
   state.own = placement.descriptor;
   state.shards.set(2, { descriptor });
   const reports = new ReportStore(term);
   for (const [i, { nodeId, replicaId }] of descriptor.replicas.slice(1).entries()) {
-    const own = { ...replica(0), replicaId: state.own.replicas[0].replicaId };
-    const shard = { ...replica(2, "leaderless"), replicaId, confVersion: confVersions[i] };
+    const own = { ...replica(0), replicaId: state.own.replicas[0]!.replicaId };
+    const shard = { ...replica(2, "leaderless"), replicaId, confVersion: confVersions[i]! };
     reports.take(nodeId, "b", report({ info, replicas: [own, shard] }), 1e6, gapMs);
   }
   const input = { nowMs: 1e6, wallMicros: 1e12, self: 2, termStartMs: 0, linkLost: () => false };
   const model = buildModel({ ...input, state, reports, ages });
-  expect(canHaveLeader(model, model.shards.get(2))).toBe(canElect);
+  expect(canHaveLeader(model, model.shards.get(2)!)).toBe(canElect);
   expect(/shard 2 .* has lost its quorum/.test(canLose(model).reason)).toBe(!canElect);
 });
 

@@ -3,7 +3,7 @@ import { dataKey, type GroupId, type NodeId, type ShardDescriptor, type SplitCom
 import type { Core, MemberChange } from "#raft/core";
 import type { SplitOutcome } from "../service/proposer.ts";
 import { ownedRanges } from "../store/owned-rows.ts";
-import { confChange, testKeyspace } from "../testing/cluster.ts";
+import { type ClusterOptions, confChange, testKeyspace } from "../testing/cluster.ts";
 import { ClusterFixture } from "../testing/cluster-fixture.ts";
 
 const none = new Uint8Array(0);
@@ -12,7 +12,7 @@ const child: GroupId = 2;
 
 /** Three nodes with one shard that holds "a" and "n", and a spare fourth node. */
 class SplitFixture extends ClusterFixture {
-  constructor(seed = 1, compactLogBytes = 1_000_000, options = {}) {
+  constructor(seed = 1, compactLogBytes = 1_000_000, options: Partial<ClusterOptions> = {}) {
     super(seed, compactLogBytes, options);
     this.cluster.create(parent, [1, 2, 3], none, none);
     this.cluster.until("a leader", () => this.cluster.leaderOf(parent) !== undefined);
@@ -271,11 +271,13 @@ describe("a split on three nodes", () => {
 });
 
 describe("a child's replica that a vote request has created (R5)", () => {
-  const routes = { expects: (group, _replica, sender) => group === child || sender === "leader" };
+  const routes: Partial<ClusterOptions> = {
+    expects: (group, _replica, sender) => group === child || sender === "leader",
+  };
 
-  /** Node 3 misses the split. Node 1 crashes before the child has a leader. */
-  function withoutNode1(compactLogBytes) {
-    const fixture = new SplitFixture(1, compactLogBytes, routes);
+  /** Node 3 misses the split. Node 1 crashes before it has sent node 3 anything of the child. */
+  function withoutNode1(): SplitFixture {
+    const fixture = new SplitFixture(1, 1_000, routes);
     const { cluster } = fixture;
     cluster.network.partition(["n3"], ["n1", "n2"]);
     for (let i = 0; i < 40; i++) expect(fixture.put(parent, "a", "x".repeat(200)).kind).toBe("put");
@@ -287,7 +289,7 @@ describe("a child's replica that a vote request has created (R5)", () => {
   }
 
   it("elects the only other survivor, after its node has passed the split by a snapshot", () => {
-    const fixture = withoutNode1(1_000);
+    const fixture = withoutNode1();
     fixture.heal();
     expect(fixture.cluster.leaderOf(child)).toBe(2);
     expect(fixture.put(child, "z", "1").kind).toBe("put");
@@ -298,13 +300,14 @@ describe("a child's replica that a vote request has created (R5)", () => {
   it.each([false, true])("keeps its vote when the split is applied; restart before that: %s", (restarts) => {
     const fixture = new SplitFixture(1, 1_000_000, routes);
     const { cluster } = fixture;
-    const status = (node) => cluster.node(node).host.view(child)?.core.status();
+    const status = (node: NodeId) =>
+      (cluster.node(node).host.view(child) as unknown as { core: Core }).core.status();
     cluster.network.partition(["n1"], ["n3"]);
     fixture.split();
     cluster.until("the child's leader", () => cluster.leaderOf(child) !== undefined);
     fixture.lead(child, 2);
     cluster.until("node 3 follows", () => cluster.node(3).host.view(child)?.leaderNode === 2);
-    const voted = { term: status(2).term, vote: cluster.node(2).host.view(child).replica };
+    const voted = { term: status(2).term, vote: cluster.node(2).host.view(child)?.replica };
     expect(status(3)).toMatchObject(voted);
     if (restarts) {
       cluster.crash(3, "none");
@@ -318,7 +321,7 @@ describe("a child's replica that a vote request has created (R5)", () => {
   });
 
   it("is not created again after its destruction", () => {
-    const fixture = withoutNode1(1_000);
+    const fixture = withoutNode1();
     const { cluster } = fixture;
     cluster.network.heal();
     cluster.until("a vote request", () => cluster.node(3).host.view(child) !== undefined);

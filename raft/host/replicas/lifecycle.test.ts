@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { ByteWriter } from "#proto";
-import type { Message } from "#raft/core";
+import type { Core, Message } from "#raft/core";
 import { writeMessage } from "../io/wire.ts";
 import { readReplica, replicaRow } from "../log/rows.ts";
 import { type HarnessOptions, HostHarness, withLeaders } from "../testing/harness.ts";
@@ -186,7 +186,7 @@ describe("an uninitialised replica", () => {
 
   it("votes once per term, also across a power loss (R5)", () => {
     const h = uninitialised();
-    const request = { kind: "vote", to: 1, term: 50, index: 100, logTerm: 49 };
+    const request = { kind: "vote", to: 1, term: 50, index: 100, logTerm: 49 } as const;
     inject(h, 2, 1, { ...request, from: 2 });
     h.run(100);
     h.crash(1, "none");
@@ -194,13 +194,14 @@ describe("an uninitialised replica", () => {
     h.run(2_000);
     inject(h, 3, 1, { ...request, from: 3 });
     h.run(100);
-    expect(h.host(1).view(1).core.status()).toMatchObject({ term: 50, vote: 2 });
+    const { core } = h.host(1).view(1) as unknown as { core: Core };
+    expect(core.status()).toMatchObject({ term: 50, vote: 2 });
   });
 
   it("is not created by a vote request that the factory does not expect (R40)", () => {
     const h = new HostHarness();
     h.run(1_000);
-    for (const kind of ["preVote", "vote"])
+    for (const kind of ["preVote", "vote"] as const)
       inject(h, 2, 1, { kind, from: 2, to: 1, term: 6, index: 10, logTerm: 5 });
     h.run(100);
     expect(h.host(1).view(1)).toBeUndefined();
