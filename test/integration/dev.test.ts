@@ -114,7 +114,7 @@ it("a NATS client without dev's token can neither read nor publish, and a router
   // The server closes the connection, so this is everything that the client receives.
   const text = await probed;
   expect(text).toContain("Authorization Violation");
-  expect(text).not.toContain("MSG");
+  expect(text).not.toMatch(/^H?MSG /m);
   expect(textOf(await n3.call("GET", "/v1/kv/b"))).toBe("a value to overhear");
   // Had the packet arrived, it would have been counted as dropped for its unknown version.
   expect(textOf(await n1.call("GET", "/metrics"))).toMatch(

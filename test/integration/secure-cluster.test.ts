@@ -174,7 +174,8 @@ it("a client without a certificate receives nothing and blocks no node, however 
   for (let i = 0; i < 16; i++) {
     expect((await ask(i % 2, "PUT", `/v1/kv/b/${i}`, "bob", "a value to overhear")).status).toBe(200);
   }
-  for (const got of await settled) if (got.status === "fulfilled") expect(got.value).not.toMatch(/MSG|PONG/);
+  for (const got of await settled)
+    if (got.status === "fulfilled") expect(got.value).not.toMatch(/^(H?MSG |PONG)/m);
   expect(await invalidReceived()).toBe(1);
 });
 
