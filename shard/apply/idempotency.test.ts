@@ -403,6 +403,13 @@ class Users {
   }
 }
 
+/** The last request is 1 µs too far ahead of the shard's clock, and its duplicate is not. */
+const atTheLimitOfAhead = [
+  { kind: "ask" as const, id: 0, key: 0, by: 1, isTimed: true, offsetMs: 61_000 },
+  { kind: "wait" as const, micros: 999_995 },
+  ...Array.from({ length: 3 }, () => ({ kind: "repeat" as const, pick: 0, by: 1 })),
+];
+
 it("each id is applied once across retries, duplicates, reloads and expiry, on every replica (R22, R38)", () => {
   fc.assert(
     fc.property(fc.array(act, { maxLength: 90, size: "max" }), (acts) => {
@@ -412,11 +419,12 @@ it("each id is applied once across retries, duplicates, reloads and expiry, on e
       const send = (state: KeyState, amount: number): void => {
         const command = request(state.id, increment(state.key, amount));
         const reply = ask(replica, wall, command);
+        // The duplicate below advances the clock.
+        const { clockMicros } = replica.machine;
         const result = replica.one(wall, command);
         other.one(wall, command);
         expect(other.one(wall, command)).toEqual(result);
         users.sent.push({ command, result });
-        const { clockMicros } = replica.machine;
         const runs = state.runs;
         users.receive(state, amount, reply, clockMicros);
         if (state.runs > runs) users.counts[state.key === k ? 0 : 1]! += amount;
@@ -451,6 +459,6 @@ it("each id is applied once across retries, duplicates, reloads and expiry, on e
       expect([countAt(replica, k), countAt(replica, l)]).toEqual(users.counts);
       expect(other.machine.stateHash()).toBe(replica.machine.stateHash());
     }),
-    { numRuns: 200 },
+    { numRuns: 200, examples: [[atTheLimitOfAhead]] },
   );
 });
