@@ -52,7 +52,7 @@ export interface ClusterOptions extends HostClusterOptions {
   /** Defaults to this build's version. */
   readonly clusterVersion?: () => number;
   readonly requestLimits?: IdempotencyLimits;
-  /** Stands in for the routes, which tell a node what replicas it may create. */
+  /** Decides which replicas a message may create. A real node decides by its routes. */
   readonly expects?: NonNullable<StateMachineFactory["expects"]>;
 }
 
