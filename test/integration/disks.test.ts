@@ -24,12 +24,6 @@ beforeAll(async () => {
   cluster = await Cluster.startHealthy({ folder, shards: 2, defer: (end) => scope.defer(end) });
 });
 
-/** The value of a metric's first series. */
-async function metric(member: Member, name: string): Promise<number> {
-  const page = (await member.client.call("GET", "/metrics")).body.toString();
-  return Number(new RegExp(`^${name}(?:\\{[^}]*\\})? ([0-9.e+]+)`, "m").exec(page)?.[1] ?? 0);
-}
-
 const writes = 60;
 
 it("each acknowledged write was synced on a quorum before its response (R2), and the engine's count of syncs is correct", async (context) => {
@@ -42,7 +36,7 @@ it("each acknowledged write was synced on a quorum before its response (R2), and
     cluster.members.map((member) => traceSyncs(scope, member, join(folder, `${member.name}.strace`))),
   );
   const before = await Promise.all(
-    cluster.members.map((member) => metric(member, "kvorum_storage_syncs_total")),
+    cluster.members.map((member) => member.metric("kvorum_storage_syncs_total")),
   );
 
   const spans: { readonly startMs: number; readonly endMs: number }[] = [];
@@ -56,7 +50,7 @@ it("each acknowledged write was synced on a quorum before its response (R2), and
     spans.push({ startMs, endMs });
   }
   const after = await Promise.all(
-    cluster.members.map((member) => metric(member, "kvorum_storage_syncs_total")),
+    cluster.members.map((member) => member.metric("kvorum_storage_syncs_total")),
   );
   const seen = await Promise.all(stops.map((stop) => stop()));
 
@@ -154,7 +148,7 @@ it("values of 1 MiB are replicated, and a follower that was down while the log w
   await n3.untilReady();
   const readyMs = performance.now();
   await cluster.untilCaughtUp();
-  const installed = await metric(n3, "kvorum_raft_snapshots_installed_total");
+  const installed = await n3.metric("kvorum_raft_snapshots_installed_total");
   printFigure(
     `n3 level ${Math.round(performance.now() - readyMs)} ms after it was ready, ${installed} snapshots installed`,
   );

@@ -47,6 +47,5 @@ it("a node that passed a split by a snapshot completes the child's quorum (R5)",
     expect(reply.body.toString()).toBe(`${key} again`);
     await put(key, "written without n1");
   }
-  const metrics = (await n3.client.call("GET", "/metrics")).body.toString();
-  expect(Number(/^kvorum_raft_snapshots_installed_total\S* (\d+)/m.exec(metrics)?.[1])).toBeGreaterThan(1);
+  expect(await n3.metric("kvorum_raft_snapshots_installed_total")).toBeGreaterThan(1);
 });

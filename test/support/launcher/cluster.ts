@@ -110,6 +110,12 @@ export class Member {
     return `${this.name} exited unexpectedly (${signal ?? code}): ${this.process.logTail}`;
   }
 
+  /** The value of a metric's first series, or 0 if it has none. */
+  async metric(name: string): Promise<number> {
+    const page = (await this.client.call("GET", "/metrics")).body.toString();
+    return Number(new RegExp(`^${name}(?:\\{[^}]*\\})? ([0-9.e+]+)`, "m").exec(page)?.[1] ?? 0);
+  }
+
   /** Waits until the node has joined, has loaded its routes, and its groups have leaders. */
   async untilReady(): Promise<void> {
     await until(`${this.name} is ready`, async () => {
