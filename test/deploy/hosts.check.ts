@@ -357,17 +357,25 @@ describe("another cluster, with a backup", () => {
     await expect(operate("kvorum-saved/deploy.sh kvorum-*.tgz f.example")).rejects.toThrow(
       "has no value for AWS_ACCESS_KEY_ID",
     );
+    const path = "/root/kvorum-saved/hosts/f.example/backup.env";
+    const credentials =
+      "AWS_ACCESS_KEY_ID=first\nAWS_SECRET_ACCESS_KEY=secret\nAWS_REGION=\nAWS_ENDPOINT_URL=http://127.0.0.1:9000\n";
+    for (const [text, reason] of [
+      [credentials.replace("secret", "secret # of prod"), "line 2: systemd would read the comment"],
+      [credentials.replace("first", '"first" # of prod'), "line 1: systemd would read the comment"],
+      [credentials.replace("secret", '""'), "has no value for AWS_SECRET_ACCESS_KEY"],
+      [credentials.replace(/./gs, "$&\0"), "backup.env is not UTF-8"],
+    ] as const) {
+      machine("operator").write(path, text, 0o600);
+      await expect(operate("kvorum-saved/deploy.sh kvorum-*.tgz f.example")).rejects.toThrow(reason);
+    }
     // The store only records who calls it. test/s3 has a real one.
     const store = `require("http").createServer((request, response) => {
       console.log(request.url, request.headers.authorization);
       response.writeHead(503).end();
     }).listen(9000, "127.0.0.1")`;
     const requests = host.spawn(["node", "-e", store]);
-    machine("operator").write(
-      "/root/kvorum-saved/hosts/f.example/backup.env",
-      "AWS_ACCESS_KEY_ID=first\nAWS_SECRET_ACCESS_KEY=secret\nAWS_REGION=\nAWS_ENDPOINT_URL=http://127.0.0.1:9000\n",
-      0o600,
-    );
+    machine("operator").write(path, credentials, 0o600);
     await operate("kvorum-saved/deploy.sh kvorum-*.tgz f.example");
     await verifyUnit("f.example");
     await requests.untilLogged(/^\/backups.*Credential=first\//m);

@@ -28,8 +28,9 @@ has nats-server || has apt-get || fail "install nats-server 2.9 or newer"
 if systemctl is-active --quiet nats-server; then
   fail "nats-server.service is running, and Kvorum's own server needs its port: systemctl disable --now nats-server"
 fi
-# A node also reads UTF-16, but this script and deploy.sh do not.
-[ "$(tr -cd '\\000' <"$here/kvorum.json" | wc -c)" = 0 ] || fail "kvorum.json is not UTF-8: save it as UTF-8"
+# A node also reads UTF-16, but this script, deploy.sh and systemd do not.
+require_utf8() { [ "$(tr -cd '\\000' <"$here/$1" | wc -c)" = 0 ] || fail "$1 is not UTF-8: save it as UTF-8"; }
+require_utf8 kvorum.json
 check_certificates() {
   node - "$here" <<'END'
 ${checkCertificates}
@@ -44,8 +45,13 @@ if [ -f "$here/kvorum-backup.service" ]; then
 fi
 [ -z "$archive" ] || [ -d "$(dirname "$archive")" ] || fail "$(dirname "$archive") does not exist: mount the backup's storage"
 if [ -f "$here/backup.env" ] && [ ! -e /etc/kvorum/backup.env ]; then
+  require_utf8 backup.env
+  # The message has only the line's number, because the line may hold a secret.
+  line=$(sed -En "/^AWS_[A-Z0-9_]+=([[:space:]]*(\\"[^\\"]*\\"|'[^']*')|[^\\"']*)[[:space:]]+#/{=;q;}" "$here/backup.env")
+  [ -z "$line" ] || fail "backup.env, line $line: systemd would read the comment as part of the value: move it to its own line"
   for name in AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY "AWS_REGION|AWS_DEFAULT_REGION|AWS_ENDPOINT_URL|AWS_ENDPOINT_URL_S3"; do
-    grep -Eq "^($name)=[[:space:]]*[^[:space:]]" "$here/backup.env" || fail "backup.env in this host's folder has no value for $name"
+    grep -Eq "^($name)=.*[^[:space:]\\"']" "$here/backup.env" ||
+      fail "backup.env in this host's folder has no value for $name: expected a line that starts with NAME=VALUE"
   done
 fi
 
