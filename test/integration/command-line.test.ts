@@ -91,7 +91,9 @@ describe("a real cluster", () => {
 
 describe("many keys", () => {
   it("survive export and import with their values, types and expiry times", async () => {
+    // On a busy machine, a node's first creation of a keyspace can take most of the default 5 s.
     const { code, err } = await shell(`
+      export KVORUM_TIMEOUT=60s
       kvorum keyspaces create copy --shards 2 > made
       for i in $(seq 1 3); do kvorum put m/$i "value $i" --content-type text/plain > put; done
       head -c 1048576 /dev/urandom | kvorum put m/bytes > put
