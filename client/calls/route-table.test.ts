@@ -11,7 +11,7 @@ it("the client computes the same slot as the server, for hash tags too", () => {
       const key = Uint8Array.from(bytes);
       expect(slotOf(unescape(escapeKey(key)), slots)).toBe(serverSlotOf(key, slots));
     }),
-    { seed: 1, numRuns: 1_000 },
+    { numRuns: 1_000 },
   );
 });
 

@@ -33,7 +33,7 @@ function compare([a, ...restA]: TuplePart[], [b, ...restB]: TuplePart[]): number
 }
 
 describe("for any parts", () => {
-  const run = { seed: 1, numRuns: 3_000 };
+  const run = { numRuns: 3_000 };
 
   it("keys sort as their values do, and a key is a prefix exactly if its parts are", () => {
     const property = fc.property(fc.array(part, { maxLength: 1 }), parts, parts, (common, restA, restB) => {

@@ -27,7 +27,7 @@ it("saving an unchanged draft stores the same bytes", () => {
       for (const format of formatsOf(value, "application/json"))
         expect(encodeDraft(draftOf(value, format), format)).toEqual(value);
     }),
-    { seed: 1, numRuns: 40, examples: [[utf8("\ufeffa")]] },
+    { numRuns: 40, examples: [[utf8("\ufeffa")]] },
   );
 });
 
