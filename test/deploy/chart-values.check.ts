@@ -21,8 +21,8 @@ afterEach(async () => {
 
 const install = (values: string, chart = charts.current, ...flags: string[]): Promise<string> =>
   plane.helm("install", "db", chart, "--set", `image.repository=kvorum,${values}`, ...flags);
-const upgrade = (values: string): Promise<string> =>
-  plane.helm("upgrade", "db", charts.current, "--reuse-values", "--set", values);
+const upgrade = (values: string, ...flags: string[]): Promise<string> =>
+  plane.helm("upgrade", "db", charts.current, "--reuse-values", "--set", values, ...flags);
 const secret = async (name: string): Promise<Record<string, string>> =>
   dataOf(await plane.files(), "Secret", `db-kvorum-${name}`);
 const templates = async (): Promise<unknown> =>
@@ -57,6 +57,33 @@ it.each(["true", "false"])(
     expect(await secret("auth")).toEqual(before[0]);
   },
 );
+
+it.each(["true", "false"])(
+  "an upgrade that has timed out can be repeated before the controller runs (server-side apply: %s)",
+  async (isServerSide) => {
+    await install("shards=4", charts.released, `--server-side=${isServerSide}`);
+    await expect(upgrade("image.tag=wrong", "--wait", "--timeout=1s")).rejects.toThrow("deadline exceeded");
+    await upgrade("image.tag=next");
+    const updateStrategy =
+      isServerSide === "true" ? { type: "OnDelete" } : { rollingUpdate: { partition: 3 } };
+    expect(await plane.list("statefulsets")).toMatchObject(Array(2).fill({ spec: { updateStrategy } }));
+  },
+);
+
+it("an upgrade does not conflict with the controller, which changes the strategy after Helm's lookup", async () => {
+  await install("shards=4", charts.released);
+  await upgrade("image.tag=next");
+  const { manifest } = JSON.parse(await upgrade("image.tag=last", "--dry-run=server", "--output=json"));
+  for (const name of ["db-kvorum", "db-kvorum-nats"]) {
+    const path = `statefulsets/${name}?fieldManager=`;
+    const updateStrategy = { type: "OnDelete", rollingUpdate: null };
+    await plane.call("PATCH", `${path}kvorum-strategy`, { spec: { updateStrategy } });
+    const rendered = find(parseManifests(manifest), "StatefulSet", name);
+    expect(await plane.call("PATCH", `${path}helm&dryRun=All`, rendered, "apply-patch+yaml")).toMatchObject({
+      spec: { updateStrategy: { type: "OnDelete" } },
+    });
+  }
+});
 
 it("all options are accepted under the restricted Pod Security Standard, and scaling up changes no pod", async () => {
   const options = [

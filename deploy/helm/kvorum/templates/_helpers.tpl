@@ -63,10 +63,17 @@ empty list.
 {{/*
 Takes (list ROOT NAME). Only the controller restarts pods. A server-side apply cannot remove the `rollingUpdate` of an
 earlier chart's StatefulSet, so a partition holds its pods until the controller has changed the strategy.
+
+An apply that owns the partition can remove it, and must: the controller runs by then, and may change the strategy after
+this lookup. Any other strategy would conflict with the controller's. A client-side apply has no conflicts.
 */}}
 {{- define "kvorum.updateStrategy" -}}
 {{- $live := lookup "apps/v1" "StatefulSet" (first .).Release.Namespace (last .) -}}
-{{- if dig "spec" "updateStrategy" "type" "" $live | eq "RollingUpdate" -}}
+{{- $ownedBy := list -}}
+{{- range dig "metadata" "managedFields" list $live -}}
+{{- if dig "fieldsV1" "f:spec" "f:updateStrategy" "f:rollingUpdate" "" . }}{{ $ownedBy = append $ownedBy .operation }}{{ end -}}
+{{- end -}}
+{{- if and (dig "spec" "updateStrategy" "type" "" $live | eq "RollingUpdate") (join "," $ownedBy | ne "Apply") -}}
 updateStrategy: { type: RollingUpdate, rollingUpdate: { partition: {{ $live.spec.replicas }} } }
 {{- else -}}
 updateStrategy: { type: OnDelete{{ if not (include "kvorum.isOnline" (first .)) }}, rollingUpdate: null{{ end }} }
