@@ -186,11 +186,32 @@ describe("a permanently lost node", () => {
     );
     for (const shard of left?.keys() ?? []) expect(h.on(shard)).not.toContain(gone);
     const { items } = h.adminOk<{ items: { kind: string; reason: string }[] }>("operations.list");
-    expect(items.find((o) => o.kind === "repair")?.reason).toMatch(new RegExp(`${gone} has been down`));
+    expect(items.find((o) => o.kind === "repair")?.reason).toMatch(new RegExp(`${gone} is down`));
     h.until("placement too", () => !h.on(0).includes(gone) && h.on(0).length === 3, 60_000);
     // After it returns, its replaced replicas are destroyed (R34).
     h.start(gone);
     settle(h);
+  });
+
+  it("R32: stays down after down_after_ms is raised, and has the longer time once it has returned", () => {
+    const h = stableCluster();
+    h.adminOk("config.set", { changes: { down_after_ms: 3_000, max_concurrent_moves: 1 } });
+    const gone = four.find((name) => name !== h.leader()?.name) ?? "";
+    const node = () => h.leader()?.placement.model?.nodes.get(h.ids.get(gone) ?? 0);
+    const held = () => h.adminOk<{ replicas: number }>("nodes.get", { name: gone }).replicas;
+    h.crash(gone);
+    h.until("recorded as down", () => node()?.row.downSinceMicros !== undefined);
+    h.adminOk("config.set", { changes: { down_after_ms: 300_000 } });
+    expect(node()?.liveness).toBe("down");
+    expect(held()).toBeGreaterThan(1);
+    h.poll("repaired", () => held() === 0, 60_000);
+
+    h.start(gone);
+    settle(h);
+    expect(node()?.liveness).toBe("up");
+    h.crash(gone);
+    h.run(10_000);
+    expect(node()?.liveness).toBe("suspect");
   });
 
   it("is not repaired until the duration of its drain has passed", () => {

@@ -17,11 +17,7 @@ export const checkRepair: Checker = (model) => {
       ? healthy
       : evacuate(buildLayout(model, { ...options, allowSlowDisks: true }), dead);
   return beginMoves(model, moves, "repair", ({ shard, from, to }) => {
-    const node = model.nodes.get(from);
-    const why =
-      node === undefined
-        ? `${nameOf(model, from)} was deleted`
-        : `${node.row.name} has been down for longer than ${model.settings.down_after_ms} ms`;
+    const why = `${nameOf(model, from)} ${model.nodes.has(from) ? "is down" : "was deleted"}`;
     return `${why}: rebuild its replica of shard ${shard} on ${nameOf(model, to)}`;
   });
 };

@@ -169,18 +169,21 @@ export function buildNodes(input: ModelInput): Map<NodeId, NodeModel> {
   for (const row of state.nodes.values()) {
     const reported = reports.get(row.id);
     const ageMs = ages.get(row.id) ?? 0;
-    const silent = ageMs >= settings.down_after_ms;
+    const isRecordedDown = row.downSinceMicros !== undefined;
+    // Such a node's wait is over. A raised `down_after_ms` must not suspend its repair (R32).
+    const downAfterMs = isRecordedDown ? settings.suspect_after_ms : settings.down_after_ms;
+    const silent = ageMs >= downAfterMs;
     // Finding witnesses visits every shard, so it is done only after a long silence.
     if (silent) sharing ??= neighbours(state);
     const witnesses = live.filter((id) => id !== row.id && sharing?.get(row.id)?.has(id) === true);
     const liveness = livenessOf({
       ageMs,
       linkLost: row.id !== input.self && input.linkLost(row.id),
-      loggedDown: row.downSinceMicros !== undefined && reported === undefined,
+      loggedDown: isRecordedDown && reported === undefined,
       witnesses: witnesses.length,
       missedBy: witnesses.filter((id) => id === input.self || reports.get(id)?.absent.has(row.id)).length,
       suspectAfterMs: settings.suspect_after_ms,
-      downAfterMs: settings.down_after_ms,
+      downAfterMs,
     });
     const clockBad = off.has(row.id);
     const usable =
