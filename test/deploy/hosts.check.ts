@@ -280,11 +280,12 @@ it("a host rejoins after a restart of its services, and the cluster then survive
 
 it("the guide's commands replace the lost host under its old name", async () => {
   await asOperator("kvorum config set down_after_ms=3s --timeout 1m");
-  await until(
-    "n2 is down",
-    async () => JSON.parse(await asOperator("kvorum nodes show n2 --json")).state === "down",
+  // A repair shows that the log records n2 as down, so it stays down under the longer setting (R32).
+  await until("n2 is being repaired", async () =>
+    (await asOperator("kvorum operations --json")).includes("n2 is down: rebuild"),
   );
-  await asOperator("kvorum config set down_after_ms=5m");
+  // The lost host is among the addresses, and takes its share of the timeout.
+  await asOperator("kvorum config set down_after_ms=5m --timeout 1m");
   await boot("b.example");
   await asOperator(commandsOf("deployment.md", "Replace a host").join("\n"));
   await untilHealthy(4);
