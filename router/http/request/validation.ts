@@ -32,7 +32,15 @@ export function compileValidator({
 }
 
 function compile(): Ajv {
-  const ajv = new Ajv({ allowUnionTypes: true, verbose: true, keywords: ["components"] });
+  // The meta-schema checks nothing below `components`, and its compilation would block the event loop for
+  // several times as long as that of a route's schema.
+  const ajv = new Ajv({
+    allowUnionTypes: true,
+    verbose: true,
+    keywords: ["components"],
+    meta: false,
+    validateSchema: false,
+  });
   ajv.addFormat("name", isName);
   ajv.addFormat("time-span", (text) => {
     const ms = parseDurationMs(text);
