@@ -33,7 +33,7 @@ const adapters = ["express-rate-limit", "express-session", "keyv", "unstorage"];
  */
 async function run(program: string, args: readonly string[], options = {}): Promise<string> {
   const { code, out, err } = await runCommand(program, args, { folder: app, ...options });
-  if (code !== 0) throw new Error(`${program} ${args.join(" ")}: ${code}\n${out}${err}`);
+  if (code !== 0) throw new Error(`${program} ${args.join(" ")} exited with ${code}: ${err}${out}`);
   return out;
 }
 
@@ -261,20 +261,18 @@ describe("the package as it is packed", () => {
       ),
     ]);
     const lines = [
-      ...[
-        "get a",
-        "incr n",
-        "touch a --ttl 1h",
-        "del visits",
-        "scan",
-        "status",
-        "compact",
-        "nodes",
-        "shards",
-        "keyspaces",
-        "leases grant --ttl 1m",
-        "snapshots create",
-      ],
+      "get a",
+      "incr n",
+      "touch a --ttl 1h",
+      "del visits",
+      "scan",
+      "status",
+      "compact",
+      "nodes",
+      "shards",
+      "keyspaces",
+      "leases grant --ttl 1m",
+      "snapshots create",
       "operations",
       "rebalance --dry-run",
       "config",
@@ -290,14 +288,14 @@ describe("the package as it is packed", () => {
       "count --prefix a",
       "queues",
       "nats-config --cluster prod a.example b.example c.example",
+      "init a.example b.example c.example",
+      "certs",
     ];
-    await Promise.all([
-      ...lines.map((line) => kvorum(line)),
-      kvorum("init a.example b.example c.example").then(() => kvorum("certs")),
-      kvorum("batch", '{"ops":[{"get":{"key":"a"}}]}'),
-      kvorum("txn", '{"then":[{"get":{"key":"a"}}]}'),
-      kvorum("export").then((rows) => kvorum("import", rows)),
-    ]);
+    // One at a time: this many processes at once would starve the test file that runs beside this one.
+    for (const line of lines) await kvorum(line);
+    await kvorum("batch", '{"ops":[{"get":{"key":"a"}}]}');
+    await kvorum("txn", '{"then":[{"get":{"key":"a"}}]}');
+    await kvorum("import", await kvorum("export"));
     await kvorum("backup backup");
     await kvorum("restore backup");
     // Its exit code depends on the machine.
