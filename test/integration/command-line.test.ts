@@ -1,5 +1,8 @@
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Cluster } from "../support/launcher/cluster.ts";
@@ -29,6 +32,14 @@ const shell = (script: string): Promise<CommandResult> =>
     folder,
     environment: { KVORUM_URL: url, PATH: `${folder}:${process.env["PATH"]}` },
   });
+
+it("a test's command gives a slow server more than the default 5 s", async () => {
+  const echo = createServer((request, response) => response.end(request.url)).listen(0, "127.0.0.1");
+  scope.defer(() => void echo.close());
+  await once(echo, "listening");
+  const { out } = await shell(`kvorum get a --url http://127.0.0.1:${(echo.address() as AddressInfo).port}`);
+  expect(Number(/timeout=(\d+)ms/.exec(out)?.[1])).toBeGreaterThan(5_000);
+});
 
 describe("pipes", () => {
   it("receive the whole value, however slowly they read", async () => {
@@ -91,9 +102,7 @@ describe("a real cluster", () => {
 
 describe("many keys", () => {
   it("survive export and import with their values, types and expiry times", async () => {
-    // On a busy machine, a node's first creation of a keyspace can take most of the default 5 s.
     const { code, err } = await shell(`
-      export KVORUM_TIMEOUT=60s
       kvorum keyspaces create copy --shards 2 > made
       for i in $(seq 1 3); do kvorum put m/$i "value $i" --content-type text/plain > put; done
       head -c 1048576 /dev/urandom | kvorum put m/bytes > put

@@ -28,7 +28,8 @@ beforeAll(async () => {
   scope.defer(() => closed.kill());
   closed.start();
   // The document's examples use this keyspace.
-  expect((await send(json("/v1/admin/keyspaces", { name: "users", shards: 1 }))).status).toBe(201);
+  const created = await send(json("/v1/admin/keyspaces?timeout=60s", { name: "users", shards: 1 }));
+  expect(created.status, created.text).toBe(201);
   await closed.untilReady();
 });
 

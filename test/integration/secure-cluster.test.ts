@@ -193,7 +193,8 @@ it("a node that joins under a different id than its certificate's reports the mi
 });
 
 it("a token grants access to its prefix in its keyspace, and to nothing else", async () => {
-  expect((await command("keyspaces", "create", "users", "--shards", "1")).code).toBe(0);
+  const { code, err } = await command("keyspaces", "create", "users", "--shards", "1");
+  expect(code, err).toBe(0);
   const put = async (path: string, token?: string): Promise<number> =>
     (await ask(1, "PUT", path, token, "x")).status;
   expect([await put("/v1/ks/users/kv/a/1", "alice"), await put("/v1/kv/b/1", "bob")]).toEqual([200, 200]);
@@ -238,7 +239,7 @@ it("the command connects over HTTPS, and SIGHUP reloads a node's tokens and cert
   await until("n1 knows carol", async () => (await ask(0, "GET", "/v1/kv/b/1", "carol")).status === 200);
   expect((await ask(0, "GET", "/v1/kv/b/1", "bob")).status).toBe(401);
   expect((await ask(1, "GET", "/v1/kv/b/1", "bob")).status).toBe(200);
-  const get = ["get", "greeting", "--url", member(0).client.url, "--token", "root", "--timeout", "5s"];
+  const get = ["get", "greeting", "--url", member(0).client.url, "--token", "root"];
   expect(await kvorum([...get, "--tls-ca", pem("renewed")], folder)).toMatchObject({ code: 0, out: "hello" });
   expect((await kvorum([...get, "--tls-ca", caFile], folder)).err).toContain("--tls-ca");
 

@@ -11,8 +11,15 @@ export interface CommandResult {
 export interface RunOptions {
   readonly folder: string;
   readonly input?: string;
-  readonly environment?: Readonly<Record<string, string>>;
+  /** An undefined value unsets the variable. */
+  readonly environment?: Readonly<Record<string, string | undefined>>;
 }
+
+/**
+ * The `--timeout` of the `kvorum` commands that tests run. With the default of 5 s, each command would assert
+ * the speed of the machine.
+ */
+const commandTimeout = "1m";
 
 /** Runs the `kvorum` command in `folder` and waits for it to exit. */
 export function kvorum(args: readonly string[], folder: string, input = ""): Promise<CommandResult> {
@@ -27,7 +34,8 @@ export function runCommand(
 ): Promise<CommandResult> {
   assertBuilt();
   return new Promise((resolve, reject) => {
-    const child = spawn(program, args, { cwd: folder, env: { ...cleanEnvironment(), ...environment } });
+    const env = { ...cleanEnvironment(), KVORUM_TIMEOUT: commandTimeout, ...environment };
+    const child = spawn(program, args, { cwd: folder, env });
     let out = "";
     let err = "";
     child.stdout.setEncoding("utf8").on("data", (text: string) => {

@@ -38,7 +38,9 @@ export class Commands {
 
   /** @returns the command's result under `--json` @throws Error unless it exits with 0 */
   async json<T>(...args: readonly string[]): Promise<T> {
-    const options = { folder: this.#folder, environment: this.#environment };
+    // A timeout would bound a whole transfer, which may be long in a benchmark or under faults.
+    const environment = { ...this.#environment, KVORUM_TIMEOUT: undefined };
+    const options = { folder: this.#folder, environment };
     const { code, out, err } = await runCommand(process.execPath, [kvorumMain, ...args, "--json"], options);
     if (code !== 0) throw new Error(`kvorum ${args.join(" ")} exited with ${code}: ${out}${err}`);
     return JSON.parse(out) as T;
