@@ -12,6 +12,11 @@ it("takes the age of the oldest lost write, even if later ones were restored", (
   expect(lossOf(acknowledged, new Set(acknowledged.keys()), 10_000)).toMatchObject({ lost: 0, ageMs: 0 });
 });
 
+it("reports no loss that only the duration of the load limits", () => {
+  const acknowledged = new Map(Object.entries({ a: 5_000, b: 9_000 }));
+  expect(() => lossOf(acknowledged, new Set(["first"]), 10_000)).toThrow("holds no write of the load");
+});
+
 it("divides our figures by theirs, pair by pair", () => {
   const turn = (perSecond: number, serverCpuUs: number) => ({ perSecond, serverCpuUs });
   const ours = [turn(90, 220), turn(180, 110)];

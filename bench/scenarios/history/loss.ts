@@ -9,8 +9,11 @@ import { formatNumber } from "../../report/table.ts";
 import type { HistoryOptions } from "./fixture.ts";
 
 const writesPerSecond = 1_000;
-/** The kill comes up to a second later, so that it meets the follower's interval at a random point. */
-const loadMs = 5_000;
+/**
+ * Nodes that have just started fall behind this rate, and need about 10 s to catch up. The kill comes up to a
+ * second later, so that it meets the follower's interval at a random point.
+ */
+const loadMs = 25_000;
 /** The rate is taken over this time before the kill, when the restarted nodes are warm. */
 const rateMs = 2_000;
 
@@ -64,9 +67,11 @@ export async function measureLoss(options: HistoryOptions): Promise<readonly Los
   return losses;
 }
 
+/** @throws Error if every write is lost, because the age would then only be the duration of the load */
 export function lossOf(acknowledged: Acknowledged, restored: ReadonlySet<string>, killedMs: number): Loss {
   const recent = [...acknowledged.values()].filter((ms) => ms > killedMs - rateMs && ms <= killedMs);
   const lostMs = [...acknowledged].filter(([key]) => !restored.has(key)).map(([, ms]) => ms);
+  if (lostMs.length === acknowledged.size) throw new Error("the archive holds no write of the load");
   const oldestMs = lostMs.reduce((oldest, ms) => Math.min(oldest, ms), killedMs);
   return { perSecond: (recent.length * 1_000) / rateMs, lost: lostMs.length, ageMs: killedMs - oldestMs };
 }
