@@ -1,6 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { faultKinds } from "./faults/schedule.ts";
+import { focuses } from "./focused/mod.ts";
+import { foundingPartition } from "./founding/run.ts";
 import { planRun } from "./plan.ts";
+import { planMixedRun, planStoreRun } from "./store-plan.ts";
 
 const plans = Array.from({ length: 400 }, (_, i) => planRun(i + 1));
 
@@ -15,6 +18,16 @@ describe("plans", () => {
     const shards = plans.map((plan) => plan.shards);
     expect(Math.min(...shards)).toBe(1);
     expect(Math.max(...shards)).toBe(32);
+  });
+
+  it.each([
+    { name: "mixed", plan: planMixedRun },
+    { name: "transactions", plan: planStoreRun },
+    { name: "founding", plan: (seed: number) => ({ partition: foundingPartition(seed) }) },
+    ...focuses,
+  ])("of the $name runs have a range keyspace as often as a hash keyspace", ({ plan }) => {
+    const ranges = plans.filter(({ seed }) => plan(seed).partition === "range");
+    expect(ranges.length / plans.length).toBeCloseTo(0.5, 1);
   });
 
   it("enable each kind of fault in some runs but not in others, and include runs without faults", () => {

@@ -1,4 +1,4 @@
-import type { KeyspaceTier } from "#proto";
+import type { KeyspaceTier, Partition } from "#proto";
 import { type Random, seededRandom } from "#runtime";
 import { type Fault, type FaultKind, faultKinds, planFaults } from "./faults/schedule.ts";
 import type { StorePlan } from "./workload/store/plan.ts";
@@ -92,7 +92,7 @@ export interface MachinesPlan {
   readonly nodes: number;
   readonly replicas: number;
   readonly shards: number;
-  readonly partition: "hash" | "range";
+  readonly partition: Partition;
   readonly statelessRouters: number;
   readonly timing: TimingPlan;
   readonly limits: LimitsPlan;
@@ -185,7 +185,7 @@ export function planRun(seed: number, faultMs = 7000): Plan {
     nodes,
     replicas,
     shards,
-    partition: random.chance(0.7) ? "hash" : "range",
+    partition: pickPartition(random),
     statelessRouters: random.below(3),
     clients: 2 + random.below(5),
     keys: pick(random, [1, 2, 3, 6, 12, 24]),
@@ -225,6 +225,11 @@ export function planRun(seed: number, faultMs = 7000): Plan {
 
 export function pick<T>(random: Random, from: readonly [T, ...T[]]): T {
   return from[random.below(from.length)] ?? from[0];
+}
+
+/** Clusters of both kinds are in use, so every kind of run has each equally often. */
+export function pickPartition(random: Random): Partition {
+  return random.chance(0.5) ? "hash" : "range";
 }
 
 /** The production timings, multiplied by `scale`. */

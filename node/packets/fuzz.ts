@@ -1,4 +1,4 @@
-import { ProtocolError } from "#proto";
+import { type Partition, ProtocolError } from "#proto";
 import type { OpOutcome } from "#router/routing";
 import { type Logger, type Random, seededRandom, silentLogger } from "#runtime";
 import type { AssembledNode } from "../mod.ts";
@@ -11,6 +11,8 @@ const writesPerRound = 4;
 const packetsPerRound = 60;
 
 export interface FuzzResult {
+  /** Of the default keyspace. */
+  readonly partition: Partition;
   readonly packets: number;
   /** Acknowledged writes, each read back from every node at the end. */
   readonly kept: number;
@@ -26,7 +28,8 @@ export function fuzzPackets(seed: number, rounds: number): FuzzResult {
   const random = seededRandom(`packets ${seed}`);
   const errors: unknown[] = [];
   const options = { logger: errorCollector(errors) };
-  const cluster = new TestCluster(names, { shards: 4, replicas: 3, partition: "hash" }, options);
+  const partition = seed % 2 === 0 ? "range" : "hash";
+  const cluster = new TestCluster(names, { shards: 4, replicas: 3, partition }, options);
   const tap = new Wiretap(cluster);
   const writes = new Writes(cluster);
   let packets = 0;
@@ -49,7 +52,7 @@ export function fuzzPackets(seed: number, rounds: number): FuzzResult {
   for (const name of names) cluster.start(name, options);
   expectHealthy(cluster, writes.acknowledged);
   if (errors.length > 0) throw errors[0];
-  return { packets, kept: writes.acknowledged.length };
+  return { partition, packets, kept: writes.acknowledged.length };
 }
 
 /** Collects the errors of handlers, which the node only logs. Any error but a ProtocolError is a bug. */

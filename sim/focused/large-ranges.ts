@@ -35,8 +35,7 @@ const startedMax = 3;
 export const largeRanges: Focus = {
   name: "large-ranges",
   plan: (seed) => {
-    const partition = seed % 4 === 0 ? "range" : "hash";
-    const base = basePlan(seed, { shards, partition, statelessRouters: 1, faultMs: 1500 });
+    const base = basePlan(seed, { shards, statelessRouters: 1, faultMs: 1500 });
     return withFailovers(base, shards, ["reshape", "routerCrash"]);
   },
   phases,

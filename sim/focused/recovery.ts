@@ -26,7 +26,8 @@ import { AppliedEntries } from "./applied-entries.ts";
 import { basePlan, withFailovers } from "./plan.ts";
 import type { Focus, FocusedRun } from "./run.ts";
 
-const keys = Array.from({ length: 24 }, (_, i) => `list/${i}`);
+/** Their first bytes fall into different range shards. */
+const keys = Array.from({ length: 24 }, (_, i) => `${"!aé"[i % 3]}list/${i}`);
 const timeoutMs = 1000;
 const resolvedMsMax = 15_000;
 
@@ -58,7 +59,7 @@ function plan(seed: number): Plan {
   const random = seededRandom(`recovery/${seed}`);
   const nodes = pick(random, [3, 3, 4, 4, 5]);
   const shards = 3 + random.below(2);
-  const base = basePlan(seed, { nodes, shards, partition: "hash", statelessRouters: 1, faultMs: 400 });
+  const base = basePlan(seed, { nodes, shards, statelessRouters: 1, faultMs: 400 });
   return random.chance(0.4) ? withFailovers({ ...base, faultMs: 1200 }, shards, ["reshape"]) : base;
 }
 

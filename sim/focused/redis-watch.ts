@@ -19,8 +19,11 @@ import { RedisClient } from "./redis-client.ts";
 import type { Focus, FocusedRun } from "./run.ts";
 
 const logKey = "{log}";
-/** The keys with the tag share the log's shard, so that some transactions are a single entry. */
-const keys = ["a", "b", "c", "d", "e", "f", "{log}g", "{log}h"];
+/**
+ * The keys with the tag share the log's shard, so that some transactions are a single entry. In a range
+ * keyspace, the digits are in another shard.
+ */
+const keys = ["1", "2", "3", "4", "e", "f", "{log}g", "{log}h"];
 const shards = 3;
 
 export const redisWatch: Focus = {
@@ -47,7 +50,7 @@ export const redisWatch: Focus = {
 function plan(seed: number): Plan {
   const faultMs = 2500;
   const faults = planClockJumps(seededRandom(`redis watch/${seed}`), shards, faultMs);
-  const base = basePlan(seed, { shards, partition: "hash", statelessRouters: 1, faultMs, faults });
+  const base = basePlan(seed, { shards, statelessRouters: 1, faultMs, faults });
   return withFailovers(base, shards, ["reshape", "routerCrash"]);
 }
 

@@ -3,9 +3,11 @@
  * (R64). @module
  */
 import type { AssembleOptions } from "#node";
+import type { Partition } from "#proto";
 import { type Random, seededRandom, VirtualClock } from "#runtime";
 import { calmLink, SimNetwork } from "#transport/testing";
 import { unexpectedException, Violation } from "../checker/violation.ts";
+import { pickPartition } from "../plan.ts";
 import { OneCluster } from "./checker.ts";
 import { Machine } from "./machine.ts";
 
@@ -36,6 +38,11 @@ export interface FoundingOptions {
 }
 
 export const noCluster = "R64: no cluster formed";
+
+/** The kind of the default keyspace that the nodes of a seed agree on. */
+export function foundingPartition(seed: number): Partition {
+  return pickPartition(seededRandom(`founding partition ${seed}`));
+}
 
 export function runFounding(seed: number, options: FoundingOptions = {}): FoundingResult {
   const run = new FoundingRun(seed, options);
@@ -88,7 +95,7 @@ class FoundingRun {
       expect,
       shards: 1,
       replicas: expect + additional >= 3 ? 3 : 1,
-      partition: "hash",
+      partition: foundingPartition(seed),
     } as const;
     this.#machines = Array.from(
       { length: expect + additional },
