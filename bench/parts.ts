@@ -1,12 +1,14 @@
 /** The parts of `npm run bench`. Each starts its servers, measures them and returns its report. @module */
 import { join, resolve } from "node:path";
 import { freePorts, root, type Scope } from "#test/support";
-import type { Contender } from "./scenarios/client/application.ts";
+import type { Contender, ContenderName } from "./scenarios/client/application.ts";
 import { measureClients } from "./scenarios/client/measure.ts";
 import { clientReport } from "./scenarios/client/report.ts";
 import { dataGrowth, type Growth, growthReport, measureGrowth, shardGrowth } from "./scenarios/growth.ts";
 import { measureHistory } from "./scenarios/history/measure.ts";
 import { measureMemory, memoryReport, memoryValueBytes } from "./scenarios/memory.ts";
+import { measureOperations } from "./scenarios/operations/measure.ts";
+import { operationsReport } from "./scenarios/operations/report.ts";
 import { measureQueues, queueReport } from "./scenarios/queue/measure.ts";
 import { measureRedis, type RedisTarget, redisReport } from "./scenarios/redis.ts";
 import { measureReshape } from "./scenarios/reshape/measure.ts";
@@ -35,6 +37,8 @@ export interface Run extends Settings {
   readonly log: (line: string) => void;
 }
 
+type Entrant = Pick<Contender, "name" | "layout">;
+
 /** The shard count of the idle cluster on which snapshots are opened. */
 const snapshotShards = 1_000;
 
@@ -54,6 +58,9 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<string>>> = 
     const options = throughClient({ ...run, seconds: run.clientSeconds });
     return clientReport(await measureClients(await startContenders(run), options, run.scope));
   },
+
+  operations: async (run) =>
+    operationsReport(await measureOperations(await startContenders(run), run, run.scope)),
 
   async redis(run) {
     if (redisVersion() === undefined) return "redis-server and redis-benchmark are not installed.";
@@ -154,22 +161,37 @@ function start(
   name: string,
   shape: Partial<KvorumOptions> = {},
 ): Promise<Kvorum> {
-  return startKvorum({ directory: join(directory, name), shards, restart: false, ...shape }, scope);
+  return startKvorum(
+    { directory: join(directory, name), layout: "hash", shards, restart: false, ...shape },
+    scope,
+  );
 }
 
-/** Starts the selected systems, and the build of `--baseline`, which is called through its own client. */
+/** The selected systems on each layout, and the build of `--baseline`, which has its own client. */
+function entrantsOf({ systems, layouts, baseline }: Run): readonly Entrant[] {
+  const onEachLayout = (name: ContenderName): Entrant[] => layouts.map((layout) => ({ name, layout }));
+  return [
+    ...(systems.includes("kvorum") ? onEachLayout("kvorum") : []),
+    ...(systems.includes("etcd") && etcdVersion() !== undefined ? [{ name: "etcd" } as const] : []),
+    ...(baseline === undefined ? [] : onEachLayout("baseline")),
+  ];
+}
+
 async function startContenders(run: Run): Promise<readonly Contender[]> {
-  const { systems, baseline, syncDelayMs } = run;
   const contenders: Contender[] = [];
-  if (systems.includes("kvorum"))
-    contenders.push({ ...(await start(run, "kvorum", { syncDelayMs })), name: "kvorum" });
-  if (systems.includes("etcd") && etcdVersion() !== undefined) {
-    const etcd = await startEtcd({ directory: join(run.directory, "etcd"), syncDelayMs }, run.scope);
-    contenders.push({ ...etcd, name: "etcd" });
-  }
-  if (baseline === undefined) return contenders;
-  const other = await start(run, "baseline", { syncDelayMs, main: resolve(baseline, "dist/node/main.js") });
-  return [...contenders, { ...other, name: "baseline", client: resolve(baseline, "dist/client/mod.js") }];
+  for (const entrant of entrantsOf(run)) contenders.push(await startContender(run, entrant));
+  return contenders;
+}
+
+async function startContender(run: Run, { name, layout }: Entrant): Promise<Contender> {
+  const { syncDelayMs, baseline = "" } = run;
+  if (layout === undefined)
+    return { ...(await startEtcd({ directory: join(run.directory, name), syncDelayMs }, run.scope)), name };
+  const shape = { layout, shards: layout === "range" ? 1 : run.shards, syncDelayMs };
+  const folder = `${name}-${layout}`;
+  if (name === "kvorum") return { ...(await start(run, folder, shape)), name, layout };
+  const other = await start(run, folder, { ...shape, main: resolve(baseline, "dist/node/main.js") });
+  return { ...other, name, layout, client: resolve(baseline, "dist/client/mod.js") };
 }
 
 async function compareSizes(run: Run, growth: Growth): Promise<string> {

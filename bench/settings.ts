@@ -5,11 +5,14 @@ import { keysMax, type System } from "./load/requests.ts";
 import { clientCalls } from "./scenarios/client/measure.ts";
 import type { ClientCall } from "./scenarios/client/process.ts";
 import { type HistoryRow, historyRows } from "./scenarios/history/fixture.ts";
+import { type RowName, rowNames } from "./scenarios/operations/rows.ts";
+import { type Layout, layouts } from "./servers/kvorum.ts";
 
 /** In the order in which they run. Each has a section of docs/benchmarks.md. */
 export const partNames = [
   "service",
   "client",
+  "operations",
   "redis",
   "queue",
   "shards",
@@ -29,6 +32,7 @@ export type PartName = (typeof partNames)[number];
 export interface Settings {
   readonly only: readonly PartName[];
   readonly systems: readonly System[];
+  readonly layouts: readonly Layout[];
   /** A built checkout. */
   readonly baseline?: string;
   readonly repetitions: number;
@@ -51,6 +55,10 @@ export interface Settings {
   readonly clientSeconds: number;
   readonly clientWarmUpSeconds: number;
   readonly clientKeys: number;
+  readonly operations: readonly RowName[];
+  readonly operationsWarmUpSeconds: number;
+  readonly operationsSeconds: number;
+  readonly operationsTurns: number;
   readonly redisRequests: number;
   readonly queueJobs: number;
   readonly queueTurnJobs: number;
@@ -99,7 +107,7 @@ export function parseSettings(argv: readonly string[]): Settings {
     .option("--warm-up-seconds <N>", "warm-up before each measurement", positive, 1)
     .option("--keys <N>", `number of keys, at most ${keysMax}`, atMost(keysMax), 100_000)
     .option("--value-bytes <N>", "value size", count, 128)
-    .option("--shards <N>", "shard count", count, 16)
+    .option("--shards <N>", "shard count of a hash keyspace", count, 16)
     .option("--kills <N>", "shards, history: kills per cluster", count, 5)
     .option("--load-processes <N>", "load generator processes", count, 1)
     .option("--seed <N>", "seed for keys and values", count, 1)
@@ -112,10 +120,12 @@ export function parseSettings(argv: readonly string[]): Settings {
 /** For the parts that compare Kvorum with another system. */
 function withPeerOptions(command: Command): Command {
   const calls = `client, scale: any of ${clientCalls.join(", ")}`;
+  const compared = "service, client, operations";
   return command
-    .option("--systems <NAMES>", `service, client: any of ${systems.join(", ")}`, someOf(systems), systems)
-    .option("--baseline <DIR>", "service, client: a built checkout to compare with")
-    .option("--sync-delay-ms <N>", "service, client: delay added to every disk sync", positive, 0)
+    .option("--systems <NAMES>", `${compared}: any of ${systems.join(", ")}`, someOf(systems), systems)
+    .option("--layouts <NAMES>", `${compared}: any of ${layouts.join(", ")}`, someOf(layouts), layouts)
+    .option("--baseline <DIR>", `${compared}: a built checkout to compare with`)
+    .option("--sync-delay-ms <N>", `${compared}: delay added to every disk sync`, positive, 0)
     .option("--service-rates <N,…>", "service: mean calls per second", counts, [100, 1_000])
     .option("--service-warm-up-seconds <N>", "service: warm-up of each system at each rate", positive, 20)
     .option("--service-seconds <N>", "service: length of each turn", positive, 6)
@@ -126,6 +136,10 @@ function withPeerOptions(command: Command): Command {
     .option("--client-seconds <N>", "client: length of each measurement", positive, 2)
     .option("--client-warm-up-seconds <N>", "client, scale: warm-up of each system", positive, 20)
     .option("--client-keys <N>", "service, client, scale: number of keys", atMost(keysMax), 10_000)
+    .option("--operations <NAMES>", `operations: any of ${rowNames.join(", ")}`, someOf(rowNames), rowNames)
+    .option("--operations-warm-up-seconds <N>", "operations: warm-up of each row", positive, 6)
+    .option("--operations-seconds <N>", "operations: length of each turn", positive, 3)
+    .option("--operations-turns <N>", "operations: turns of each system", count, 3)
     .option("--redis-requests <N>", "redis: requests per measurement", count, 40_000)
     .option("--queue-jobs <N>", "queue: length of the long queue", count, 1_000_000)
     .option("--queue-turn-jobs <N>", "queue: jobs in each turn", count, 10_000)

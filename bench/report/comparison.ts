@@ -47,6 +47,15 @@ export function comparisonTables<Sample extends Measured>(
   return tables.join("\n\n");
 }
 
+/** The samples of each layout, with those of the systems that have none. */
+export function byLayout<Sample extends { readonly layout?: string | undefined }>(
+  samples: readonly Sample[],
+): readonly (readonly [layout: string, samples: readonly Sample[]])[] {
+  const layouts = new Set(samples.flatMap(({ layout }) => layout ?? []));
+  if (layouts.size === 0) return [["", samples]];
+  return [...layouts].map((own) => [own, samples.filter(({ layout = own }) => layout === own)]);
+}
+
 /** The median of the pairs' ratios, followed by the least and the greatest. */
 export function ratioText(ours: readonly number[], theirs: readonly number[]): string {
   const ratios = ours.map((value, at) => value / (theirs[at] ?? Number.NaN));

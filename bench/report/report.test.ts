@@ -25,6 +25,7 @@ describe("a comparison", () => {
       call: "put",
       inFlight: 64,
       system,
+      layout: system === "etcd" ? undefined : "range",
       perSecond,
       p50Us: system === "etcd" ? 4_000 : 1_000,
     }) as const;
@@ -37,9 +38,11 @@ describe("a comparison", () => {
       sample("kvorum", 9_000),
       sample("kvorum", 4_000),
       sample("etcd", 500),
+      ...[500, 1_500, 500].map((rate) => ({ ...sample("kvorum", rate), layout: "hash" as const })),
     ];
     expect(rowsOf(clientReport(samples))).toEqual([
-      "|PUT,64|4,000/1,000|3.00(2.00–8.00)|1.0/4.0|90/90|30/30|",
+      "|rangePUT,64|4,000/1,000|3.00(2.00–8.00)|1.0/4.0|90/90|30/30|",
+      "|hashPUT,64|500/1,000|0.50(0.50–1.00)|1.0/4.0|90/90|30/30|",
     ]);
   });
 

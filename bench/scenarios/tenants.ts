@@ -45,7 +45,7 @@ async function startFixture(options: TenantsOptions, scope: Scope): Promise<Fixt
   mkdirSync(directory, { recursive: true });
   const lines = `${tokens.admin} admin:admin\n${tokens.victim} victim:write\n${tokens.flood} flood:write\n`;
   writeFileSync(tokenFile, lines, { mode: 0o600 });
-  const kvorum = await startKvorum({ directory, shards, restart: false, tokenFile }, scope);
+  const kvorum = await startKvorum({ directory, layout: "hash", shards, restart: false, tokenFile }, scope);
   const fixture = { options, kvorum, tokens };
   await load(fixture, tokens.victim, { workload: "fill", connections: flood.writers }, [0, 0]);
   return fixture;

@@ -91,9 +91,18 @@ export class Admin {
   }
 }
 
+const noSplits = { split_bytes: 2 ** 40, split_qps: 10_000_000 };
+
+export function disableSplits(kvorum: AdminTarget): Promise<void> {
+  return changeSettings(kvorum, noSplits);
+}
+
 /** Disables splits and rebalancing, which would distort the results at some sizes only. */
-export async function disableReshaping(kvorum: AdminTarget): Promise<void> {
-  const settings = { split_bytes: 2 ** 40, split_qps: 10_000_000, rebalance_enabled: false };
+export function disableReshaping(kvorum: AdminTarget): Promise<void> {
+  return changeSettings(kvorum, { ...noSplits, rebalance_enabled: false });
+}
+
+async function changeSettings(kvorum: AdminTarget, settings: object): Promise<void> {
   const { status, body } = await new Admin(kvorum).send("PATCH", "/v1/admin/config", settings);
   if (status !== 200) throw new Error(`the settings were rejected: ${status} ${body}`);
 }

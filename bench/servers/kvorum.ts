@@ -14,11 +14,16 @@ import { slowSyncEnvironment } from "./slow-sync.ts";
 
 const readyLimitMs = 300_000;
 
+/** The partitioning of the default keyspace. */
+export const layouts = ["range", "hash"] as const;
+export type Layout = (typeof layouts)[number];
+
 export interface KvorumOptions {
   /** For its data and logs. */
   readonly directory: string;
   /** Defaults to 3. */
   readonly nodes?: number;
+  readonly layout: Layout;
   readonly shards: number;
   /** Whether the supervisor restarts a node that dies. */
   readonly restart: boolean;
@@ -54,6 +59,8 @@ export async function startKvorum(options: KvorumOptions, scope: Scope): Promise
   const flags = [
     "--nodes",
     `${nodeCount}`,
+    "--partition",
+    options.layout,
     "--shards",
     `${shards}`,
     restart ? "--restart" : "--no-restart",

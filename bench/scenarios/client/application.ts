@@ -2,6 +2,7 @@ import { type ChildProcess, fork } from "node:child_process";
 import { extname } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { System } from "../../load/requests.ts";
+import type { Layout } from "../../servers/kvorum.ts";
 import { type RunningSystem, urlOf } from "../../servers/served.ts";
 import type { ApplicationSpec, Round, RoundResult } from "./process.ts";
 
@@ -10,8 +11,24 @@ export type ContenderName = System | "baseline";
 
 export interface Contender extends RunningSystem {
   readonly name: ContenderName;
+  /** etcd has none. */
+  readonly layout?: Layout | undefined;
   /** The path of the baseline's client. */
   readonly client?: string;
+}
+
+/** The contender that a sample was taken from. */
+export interface Origin {
+  readonly system: ContenderName;
+  readonly layout?: Layout | undefined;
+}
+
+export function originOf({ name, layout }: Pick<Contender, "name" | "layout">): Origin {
+  return { system: name, layout };
+}
+
+export function labelOf({ name, layout }: Pick<Contender, "name" | "layout">): string {
+  return layout === undefined ? name : `${name} ${layout}`;
 }
 
 export function specOf(

@@ -2,7 +2,7 @@
 import { setTimeout as delay } from "node:timers/promises";
 import type { Scope } from "#test/support";
 import { assertSuccess, describeFigures, fill, settleMs, type ThroughputOptions } from "../throughput.ts";
-import { Application, type Contender, type ContenderName, specOf } from "./application.ts";
+import { Application, type Contender, labelOf, type Origin, originOf, specOf } from "./application.ts";
 import type { ClientCall } from "./process.ts";
 
 export const clientCalls: readonly ClientCall[] = ["put", "get", "transfer", "hot-transfer"];
@@ -20,10 +20,9 @@ export interface ClientOptions extends ThroughputOptions {
   readonly clientWarmUpSeconds: number;
 }
 
-export interface ClientSample {
+export interface ClientSample extends Origin {
   readonly call: ClientCall;
   readonly inFlight: number;
-  readonly system: ContenderName;
   readonly perSecond: number;
   readonly p50Us: number;
   readonly p99Us: number;
@@ -58,7 +57,7 @@ export async function measureClients(
   // Lone and concurrent calls run different code. Both kinds of transfer run the same.
   const warmed = cells.filter(({ call }) => call !== "hot-transfer");
   for (const { running, application } of targets) {
-    log(`${running.name}: writing ${keys} keys, and warming up`);
+    log(`${labelOf(running)}: writing ${keys} keys, and warming up`);
     await fill(running, options);
     const callMs = (options.clientWarmUpSeconds * 1000) / new Set(warmed.map(({ call }) => call)).size;
     for (const cell of warmed.toReversed()) {
@@ -82,10 +81,11 @@ export async function measureClients(
         });
         const { calls, seconds, p50Us, p99Us, failures, lastFailure } = result;
         assertSuccess(running, cell.call, { operations: calls, failures, lastFailure });
-        if (result.sum !== 0) throw new Error(`${running.name}: the accounts sum to ${result.sum}, not to 0`);
+        if (result.sum !== 0)
+          throw new Error(`${labelOf(running)}: the accounts sum to ${result.sum}, not to 0`);
         const sample = {
           ...cell,
-          system: running.name,
+          ...originOf(running),
           perSecond: calls / seconds,
           p50Us,
           p99Us,
@@ -94,7 +94,7 @@ export async function measureClients(
           failures,
         };
         log(
-          `${repetition}/${repetitions} ${cell.call} ${cell.inFlight} ${running.name}: ${describeFigures(sample)}`,
+          `${repetition}/${repetitions} ${cell.call} ${cell.inFlight} ${labelOf(running)}: ${describeFigures(sample)}`,
         );
         samples.push(sample);
       }

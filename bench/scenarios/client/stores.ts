@@ -24,13 +24,17 @@ export interface StoreSpec {
 }
 
 /** Both clients get the addresses of all nodes, and otherwise their defaults. */
-export async function connect({ system, urls, client }: StoreSpec): Promise<Store> {
-  if (system === "etcd") return etcdStore(urls);
-  return kvorumStore(client === undefined ? ownClient : await import(pathToFileURL(client).href), urls);
+export async function connect(spec: StoreSpec): Promise<Store> {
+  if (spec.system === "etcd") return etcdStore(new Etcd3({ hosts: [...spec.urls] }));
+  const client = await clientOf(spec);
+  return kvorumStore(client, new client.Kvorum(spec.urls));
 }
 
-function kvorumStore({ Kvorum, bytes, counter, op }: typeof ownClient, urls: readonly string[]): Store {
-  const kv = new Kvorum(urls);
+export async function clientOf({ client }: StoreSpec): Promise<typeof ownClient> {
+  return client === undefined ? ownClient : await import(pathToFileURL(client).href);
+}
+
+export function kvorumStore({ bytes, counter, op }: typeof ownClient, kv: ownClient.Kvorum): Store {
   const values = kv.at("", bytes);
   return {
     put: (key, value) => values.put(key, value),
@@ -61,8 +65,7 @@ function kvorumStore({ Kvorum, bytes, counter, op }: typeof ownClient, urls: rea
  */
 const repeatableReads = 2;
 
-function etcdStore(urls: readonly string[]): Store {
-  const etcd = new Etcd3({ hosts: [...urls] });
+export function etcdStore(etcd: Etcd3): Store {
   return {
     put: (key, value) => etcd.put(key).value(value).exec(),
     putAll: (entries) =>

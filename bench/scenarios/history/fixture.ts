@@ -52,7 +52,7 @@ export class Subject {
   ): Promise<Subject> {
     const { shards, directory, scope } = options;
     const own = { directory: join(directory, `history-${name}`) };
-    const kvorum = await startKvorum({ ...own, shards, restart: false, ...shape }, scope);
+    const kvorum = await startKvorum({ ...own, layout: "hash", shards, restart: false, ...shape }, scope);
     await disableReshaping(kvorum);
     return new Subject(kvorum, options);
   }

@@ -1,3 +1,4 @@
+import { setTimeout as pause } from "node:timers/promises";
 import type { Random } from "#runtime";
 
 export interface Arrival {
@@ -27,4 +28,31 @@ export function drawArrivals(traffic: Traffic, random: Random): readonly Arrival
     arrivals.push({ dueMs, call, client: random.below(clients), key: random.below(keys) });
   }
   return arrivals;
+}
+
+export interface Failures {
+  readonly failures: number;
+  readonly lastFailure: string;
+}
+
+/** Starts each call when it is due, whether or not earlier ones have ended, and then waits for all. */
+export async function sendWhenDue<Due extends Pick<Arrival, "dueMs">>(
+  arrivals: readonly Due[],
+  send: (arrival: Due, at: number) => Promise<void>,
+): Promise<Failures> {
+  let failures = 0;
+  let lastFailure = "";
+  const onFailure = (error: unknown): void => {
+    failures++;
+    lastFailure = String(error);
+  };
+  const beginMs = performance.now();
+  const calls: Promise<void>[] = [];
+  for (const arrival of arrivals) {
+    const waitMs = beginMs + arrival.dueMs - performance.now();
+    if (waitMs > 0) await pause(waitMs);
+    calls.push(send(arrival, calls.length).catch(onFailure));
+  }
+  await Promise.all(calls);
+  return { failures, lastFailure };
 }

@@ -1,7 +1,14 @@
 /** Measures each store under the load of an ordinary service: many clients, few calls in flight. @module */
 import type { Scope } from "#test/support";
 import { type Usage, usageOf } from "../../servers/proc.ts";
-import { Application, type Contender, type ContenderName, specOf } from "../client/application.ts";
+import {
+  Application,
+  type Contender,
+  labelOf,
+  type Origin,
+  originOf,
+  specOf,
+} from "../client/application.ts";
 import { assertSuccess } from "../throughput.ts";
 import type { Latencies, ServiceResult, ServiceRound, ServiceSpec } from "./process.ts";
 
@@ -20,9 +27,8 @@ export interface ServiceOptions {
 }
 
 /** One turn. The CPU time is per call, and summed over all of the store's processes. */
-export interface ServiceSample extends Latencies {
+export interface ServiceSample extends Latencies, Origin {
   readonly perSecond: number;
-  readonly system: ContenderName;
   readonly serverCpuUs: number;
   readonly failures: number;
 }
@@ -44,7 +50,7 @@ export async function measureService(
     return { contender, run };
   });
   for (const { contender, run } of targets) {
-    log(`${perSecond}/s ${contender.name}: writing ${options.keys} keys, and warming up`);
+    log(`${perSecond}/s ${labelOf(contender)}: writing ${options.keys} keys, and warming up`);
     await run(serviceWarmUpSeconds * 1000, "warm-up");
   }
   const samples: ServiceSample[] = [];
@@ -62,7 +68,7 @@ export async function measureService(
       samples.push({
         ...result,
         perSecond,
-        system: contender.name,
+        ...originOf(contender),
         serverCpuUs: sum(cpuUs),
       });
       const ms = (us: number): string => (us / 1000).toFixed(2);
@@ -74,7 +80,7 @@ export async function measureService(
         `client CPU ${Math.round(result.clientCpuUs / calls)} µs`,
         `late start p99 ${ms(result.lateP99Us)} ms`,
       ];
-      log(`${turn}/${serviceTurns} ${perSecond}/s ${contender.name}: ${figures.join(", ")}`);
+      log(`${turn}/${serviceTurns} ${perSecond}/s ${labelOf(contender)}: ${figures.join(", ")}`);
     }
   }
   return samples;

@@ -1,11 +1,10 @@
 /** The application of the service benchmark: separate clients of one store, in an open loop. @module */
-import { setTimeout as pause } from "node:timers/promises";
 import { seededRandom } from "#runtime";
 import { keyName } from "../../load/requests.ts";
 import { Histogram } from "../../report/histogram.ts";
 import type { ApplicationSpec } from "../client/process.ts";
 import { connect, type Store } from "../client/stores.ts";
-import { type Arrival, drawArrivals } from "./arrivals.ts";
+import { type Arrival, drawArrivals, sendWhenDue } from "./arrivals.ts";
 
 export interface ServiceRound {
   readonly perSecond: number;
@@ -53,37 +52,23 @@ async function connectAndPreload(): Promise<readonly Store[]> {
   return stores;
 }
 
-/** Starts each call when it is due, whether or not earlier ones have ended, and then waits for all. */
 async function run(stores: readonly Store[], round: ServiceRound): Promise<ServiceResult> {
   const arrivals = drawArrivals({ ...spec, ...round }, seededRandom(round.seed));
   const latencies = { get: new Histogram(), put: new Histogram(), late: new Histogram() };
-  let failures = 0;
-  let lastFailure = "";
   const before = process.cpuUsage();
   const beginMs = performance.now();
   const send = async (arrival: Arrival, at: number): Promise<void> => {
     const [store, key] = [stores[arrival.client] as Store, keys[arrival.key] as string];
     const startMs = performance.now();
     latencies.late.record((startMs - beginMs - arrival.dueMs) * 1000);
-    try {
-      if (arrival.call === "put") await store.put(key, valueAt(at));
-      else if ((await store.get(key)) !== spec.valueBytes) throw new Error(`${key} has a wrong value`);
-      latencies[arrival.call].record((performance.now() - startMs) * 1000);
-    } catch (error) {
-      failures++;
-      lastFailure = String(error);
-    }
+    if (arrival.call === "put") await store.put(key, valueAt(at));
+    else if ((await store.get(key)) !== spec.valueBytes) throw new Error(`${key} has a wrong value`);
+    latencies[arrival.call].record((performance.now() - startMs) * 1000);
   };
-  const calls: Promise<void>[] = [];
-  for (const arrival of arrivals) {
-    const waitMs = beginMs + arrival.dueMs - performance.now();
-    if (waitMs > 0) await pause(waitMs);
-    calls.push(send(arrival, calls.length));
-  }
-  await Promise.all(calls);
+  const { failures, lastFailure } = await sendWhenDue(arrivals, send);
   const { user, system } = process.cpuUsage(before);
   return {
-    calls: calls.length - failures,
+    calls: arrivals.length - failures,
     failures,
     lastFailure,
     getP50Us: latencies.get.quantileUs(0.5),
