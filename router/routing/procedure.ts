@@ -58,6 +58,22 @@ export function* wait<Outcome = void>(start: (done: (outcome: Outcome) => void) 
   return first as Outcome;
 }
 
+/** Returns a procedure's failure, instead of ending its caller with it. */
+export function attempt<Result>(procedure: Procedure<Result>): Procedure<Result | Failure> {
+  return wait((done) => run<Result>(procedure, done));
+}
+
+/** Starts a procedure beside its caller. @returns a way to wait for its outcome, any number of times */
+export function start<Result>(procedure: Procedure<Result>): () => Procedure<Result | Failure> {
+  let ended: { readonly outcome: Result | Failure } | undefined;
+  const waiters: ((outcome: Result | Failure) => void)[] = [];
+  run<Result>(procedure, (outcome) => {
+    ended = { outcome };
+    for (const resume of waiters) resume(outcome);
+  });
+  return () => wait((done) => (ended === undefined ? waiters.push(done) : done(ended.outcome)));
+}
+
 export function sleep(clock: Clock, ms: number): Procedure {
   return wait((done) => clock.after(ms, done));
 }

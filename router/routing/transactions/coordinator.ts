@@ -19,7 +19,7 @@ import type { WriteIdentity } from "../write-identity.ts";
 import { Completion } from "./completion.ts";
 import { fingerprintOfRequest, homeOf, type Plan, planOf, type Resolved, type Target } from "./plan.ts";
 import type { StepResult, StepSender } from "./step-sender.ts";
-import { Try, type TryEnd } from "./try.ts";
+import { type MayDecide, Try, type TryEnd } from "./try.ts";
 
 /** The pause between two tries doubles within these bounds. Locks last a few milliseconds. */
 const pauseMsMin = 2;
@@ -50,6 +50,7 @@ export interface CoordinatorSpec {
   readonly hasOptions: boolean;
   /** Undefined if the cluster version allows no commit times. */
   readonly provenance: Provenance | undefined;
+  readonly mayDecide?: MayDecide | undefined;
 }
 
 /**
@@ -126,7 +127,7 @@ export class Coordinator {
       const failure = yield* this.#probeHome(plan);
       if (failure !== undefined) return failure;
     }
-    const { txn, identity, hasOptions, provenance } = this.#spec;
+    const { txn, identity, hasOptions, provenance, mayDecide } = this.#spec;
     const txnId = this.#context.random.hex(12);
     const ticket = Math.max(plan.home.route.clockMicros, this.#abortedThrough + 1, probeTicket + 1);
     const current = new Try(this.#sender, {
@@ -140,12 +141,15 @@ export class Coordinator {
       hasOptions,
       provenance,
       leftMs: this.#leftMs,
+      mayDecide,
     });
     return yield* this.#conclude(current, txnId, yield* current.run());
   }
 
-  *#conclude(ended: Try, txnId: string, { kind, result }: TryEnd): Procedure<TxnOutcome | undefined> {
+  *#conclude(ended: Try, txnId: string, end: TryEnd): Procedure<TxnOutcome | undefined> {
     this.#attempts += ended.attempts;
+    if (end.kind === "withdrawn") return this.#withdrawn();
+    const { kind, result } = end;
     const served = this.#served(result);
     if (kind === "condition_failed") return { ...served, kind: "applied", succeeded: false, results: [] };
     if (result.kind === "failed" && kind !== "decide") return { ...undecided(result), ...served };
@@ -215,6 +219,12 @@ export class Coordinator {
 
   #served({ shard, servedBy, replayed = false }: StepResult): Served & { readonly replayed: boolean } {
     return { shard, servedBy, replayed, attempts: this.#attempts };
+  }
+
+  /** The caller has withdrawn the try and continues in another way, so no failure is counted. */
+  #withdrawn(): Failure {
+    const detail = "the transaction was withdrawn before its decision";
+    return { kind: "failed", code: "unavailable", detail, outcome: "not_applied", attempts: this.#attempts };
   }
 
   #failed(code: Code, detail: string): Failure {

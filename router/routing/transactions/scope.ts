@@ -9,13 +9,13 @@ import {
 } from "#proto";
 import type { Context } from "../calls/call.ts";
 import type { Failure, TxnOutcome } from "../outcome.ts";
-import type { Procedure } from "../procedure.ts";
+import { type Procedure, start } from "../procedure.ts";
 import { derivedIdempotencyKey, derivedKeysSince } from "../write-identity.ts";
 import { Coordinator, type CoordinatorSpec, undecided } from "./coordinator.ts";
 import { fingerprintOfRequest, homeOf, scopeOf, type Target } from "./plan.ts";
 import type { StepResult, StepSender } from "./step-sender.ts";
 import { failedVote } from "./tally.ts";
-import { emptyPart } from "./try.ts";
+import { emptyPart, type MayDecide } from "./try.ts";
 
 /** A decide with these votes and no part changes no key, and is recorded under its idempotency key. */
 const claimVote = failedVote;
@@ -50,7 +50,7 @@ function isSame(a: Target, b: Target): boolean {
 
 /**
  * A transaction whose home is not its first data key, which is the scope of its idempotency key (ADR 41). It
- * first claims the idempotency key at the data key, which rejects every different request. The home then
+ * claims the idempotency key at the data key, which rejects every different request. The home then
  * records the decision, which a retry replays: under the same idempotency key, where routers of cluster
  * version 5 look too, or under a derived one if a request with another data key has used that.
  */
@@ -77,9 +77,9 @@ class ClaimedTransaction {
    */
   *run(): Procedure<TxnOutcome> {
     const own = timeOfId(Buffer.from(this.#id)) === undefined ? yield* this.#lookUp(this.#id) : undefined;
-    if (own?.kind !== "failed") return yield* this.#claim(ownKeyClaim);
+    if (own?.kind !== "failed") return yield* this.#claimAndRun();
     if (!isConflict(own)) return this.#failed(own);
-    if (this.#mayDerive) return yield* this.#claim(derivedKeyClaim);
+    if (this.#mayDerive) return yield* this.#continueAfter(yield* this.#claim(derivedKeyClaim));
     // Another router may already know of the version.
     return (yield* this.#replayDerived()) ?? this.#failed(own);
   }
@@ -88,8 +88,26 @@ class ClaimedTransaction {
     return this.#through.clusterVersion() >= derivedKeysSince;
   }
 
-  *#claim(txnId: string): Procedure<TxnOutcome> {
-    const claim = yield* this.#decideNothing(this.#scope, this.#id, { txnId, votes: claimVote });
+  /**
+   * Prepares the parts beside the claim, with which the data key's part then shares an entry. A prepare has
+   * no effect until its decide, and that is sent only after the claim has turned out to be the first.
+   */
+  *#claimAndRun(): Procedure<TxnOutcome> {
+    const awaitClaim = start(this.#claim(ownKeyClaim));
+    function* isFirstClaim(): Procedure<boolean> {
+      const claim = yield* awaitClaim();
+      return claim.kind !== "failed" && claim.replayed !== true;
+    }
+    const outcome = yield* this.#runAs(this.#id, isFirstClaim);
+    if (yield* isFirstClaim()) return yield* this.#deriveAfterConflict(outcome);
+    return yield* this.#continueAfter(yield* awaitClaim());
+  }
+
+  #claim(txnId: string): Procedure<StepResult> {
+    return this.#decideNothing(this.#scope, this.#id, { txnId, votes: claimVote });
+  }
+
+  *#continueAfter(claim: StepResult): Procedure<TxnOutcome> {
     if (claim.kind === "failed") return this.#failed(claim);
     if (
       claim.kind === "responded" &&
@@ -100,7 +118,10 @@ class ClaimedTransaction {
     // A record that made an earlier attempt use the derived key after its claim may have been dropped since.
     const replay = claim.replayed === true ? yield* this.#replayDerived() : undefined;
     if (replay !== undefined) return replay;
-    const outcome = yield* this.#runAs(this.#id);
+    return yield* this.#deriveAfterConflict(yield* this.#runAs(this.#id));
+  }
+
+  *#deriveAfterConflict(outcome: TxnOutcome): Procedure<TxnOutcome> {
     return isConflict(outcome) && this.#mayDerive ? yield* this.#runAs(this.#derivedKey()) : outcome;
   }
 
@@ -117,9 +138,10 @@ class ClaimedTransaction {
     return derivedIdempotencyKey(this.#id, encodeMember({ keyspace: keyspace.descriptor.name, key }));
   }
 
-  *#runAs(id: string): Procedure<TxnOutcome> {
+  *#runAs(id: string, mayDecide?: MayDecide): Procedure<TxnOutcome> {
     const { context, sender } = this.#through;
-    const outcome = yield* new Coordinator(context, sender, { ...this.#spec, identity: { id } }).run();
+    const spec = { ...this.#spec, identity: { id }, mayDecide };
+    const outcome = yield* new Coordinator(context, sender, spec).run();
     this.#attempts += outcome.attempts;
     return { ...outcome, attempts: this.#attempts };
   }

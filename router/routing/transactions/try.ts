@@ -21,6 +21,9 @@ import { failedVote, Tally } from "./tally.ts";
 
 export const emptyPart: TxnPart = { txn: emptyTxn, ranges: [], positions: { then: [], else: [] } };
 
+/** Waits for a step that runs beside the prepares. No decide is sent unless it returns true (R70). */
+export type MayDecide = () => Procedure<boolean>;
+
 export interface TrySpec extends Pick<TxnTry, "txnId" | "ticket" | "priority"> {
   readonly request: TxnRequest;
   readonly plan: Plan;
@@ -30,10 +33,13 @@ export interface TrySpec extends Pick<TxnTry, "txnId" | "ticket" | "priority"> {
   readonly hasOptions: boolean;
   readonly provenance: Provenance | undefined;
   readonly leftMs: () => number;
+  readonly mayDecide: MayDecide | undefined;
 }
 
 /** How a try has ended. */
 export type TryEnd =
+  /** `mayDecide` has returned false, so no decide was sent. The parts are being aborted. */
+  | { readonly kind: "withdrawn" }
   /** A prepare did not vote, so no decide was sent. The parts are being aborted. */
   | { readonly kind: "unprepared"; readonly result: StepResult }
   /** The result of the decide. The parts still hold their locks. */
@@ -65,8 +71,12 @@ export class Try {
   }
 
   *run(): Procedure<TryEnd> {
-    const { plan, identity } = this.#spec;
+    const { plan, identity, mayDecide } = this.#spec;
     const result = plan.others.length === 0 ? undefined : yield* this.#prepare();
+    if (mayDecide !== undefined && !(yield* mayDecide())) {
+      this.abort();
+      return { kind: "withdrawn" };
+    }
     if (result !== undefined) {
       if (votedIn(result) === undefined) return { kind: "unprepared", result };
       if (identity === undefined) return { kind: "condition_failed", result };
