@@ -99,6 +99,7 @@ export {
   valueRowOf,
 } from "./keys/value-row.ts";
 export {
+  derivedLeaseIdsSince,
   isLeaseId,
   type LeaseId,
   leaseIdOfHex,

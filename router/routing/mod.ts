@@ -16,7 +16,8 @@ export { type AuditFields, auditTarget } from "./audit/text.ts";
 export type { AdminOutcome } from "./calls/admin-call.ts";
 export type { ReadSpec } from "./calls/replica-read-call.ts";
 export type { CallTiming } from "./calls/timing.ts";
-export type { GrantIntent, LeaseApi } from "./leases/leases.ts";
+export type { GrantIntent } from "./leases/grant.ts";
+export type { LeaseApi } from "./leases/leases.ts";
 export type { LeaseOwner } from "./leases/limit.ts";
 export { type Lease, leaseCondition, leaseRange, lockDelayKey } from "./leases/rows.ts";
 export {

@@ -64,10 +64,14 @@ export class Attacher {
   *execute(calls: Calls, intent: TxnIntent): Procedure<TxnOutcome> {
     const first = yield* this.#try(calls, intent, "first");
     const isFull = first.kind === "failed" && first.code === "conflict";
-    if (!isFull || this.#clusterVersion() < derivedKeysSince) return first;
+    if (!isFull || !this.#maySecondTry) return first;
     const id = identityOf(intent)?.id;
     const identity = { client: undefined, id: id && derivedIdempotencyKey(id, secondTry) };
     return yield* this.#try(calls, { ...intent, ...identity }, "second");
+  }
+
+  get #maySecondTry(): boolean {
+    return this.#clusterVersion() >= derivedKeysSince;
   }
 
   /**
@@ -86,11 +90,10 @@ export class Attacher {
       const detail = `a transaction may have ${txnOpsMax} conditions and operations; each lease of a branch counts as ${opsPerLease}`;
       throw rejection("bad_request", detail);
     }
-    yield* all(
-      [...attached.then, ...attached.else].map(([lease, added]) =>
-        turn === "first" ? this.#makeSpace(calls, lease, added) : this.#prune(calls, lease),
-      ),
-    );
+    const additions = [...attached.then, ...attached.else];
+    if (turn === "second") yield* all(additions.map(([lease]) => this.#prune(calls, lease)));
+    else if (!this.#maySecondTry)
+      yield* all(additions.map(([lease, added]) => this.#makeSpace(calls, lease, added)));
     const expanded = { ...intent, txn: whole, timeoutMs: calls.timeoutMs() };
     const outcome = yield* wait<TxnOutcome>((done) => calls.backend.execute(expanded, done));
     if (outcome.kind === "failed") return outcome;
@@ -105,7 +108,7 @@ export class Attacher {
     return { ...failure, shard, servedBy, attempts, replayed };
   }
 
-  /** Prunes whenever half of the space that the last pruning left is used, so a second try is rare. */
+  /** For a cluster without second tries: prunes once half of the space left by the last pruning is used. */
   *#makeSpace(calls: Calls, lease: LeaseId, added: readonly Uint8Array[]): Procedure {
     const list = yield* readMembers(calls, lease);
     if (list === undefined) return;

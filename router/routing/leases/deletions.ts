@@ -111,7 +111,12 @@ function opsOf(deletion: Deletion): TxnRequest["then"] {
   const delay = { kind: "put", value: noBytes, contentType: "", lifetime } as const;
   return [
     ...(withList ? [{ kind: "delete", key: leaseRowKey("members", lease) } as const] : []),
-    ...keys.map(({ keyspace, key }) => ({ kind: "evict", keyspace, key, lease }) as const),
+    ...evictionsOf(lease, keys),
     ...(startsDelay(deletion) ? keys : []).map((member) => ({ ...delay, key: lockDelayKey(member) })),
   ];
+}
+
+/** The operations that delete those of the keys that still name the lease (R63). */
+export function evictionsOf(lease: LeaseId, keys: readonly LeaseMember[]): TxnRequest["then"] {
+  return keys.map(({ keyspace, key }) => ({ kind: "evict", keyspace, key, lease }));
 }

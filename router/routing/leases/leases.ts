@@ -1,42 +1,27 @@
-import { createHash } from "node:crypto";
 import {
   decodeLeaseMembers,
-  decodeMember,
-  encodeLeaseMembers,
   keyAfter,
   type LeaseId,
   type LeaseMember,
-  leaseIdOfHex,
-  leaseOwnersSince,
   leaseRowKey,
   leasesSince,
-  lifetimeOf,
-  type StoredValue,
 } from "#proto";
 import type { Random } from "#runtime";
 import type { Failure, TxnOutcome } from "../outcome.ts";
-import { isFailure, type Procedure, rejection, run, wait } from "../procedure.ts";
+import { type Procedure, rejection, run } from "../procedure.ts";
 import { standbyFailure } from "../standby/gate.ts";
 import type { TxnIntent } from "../txn.ts";
 import { Attacher, noSuchLeaseText } from "./attach.ts";
 import { Calls, type LeaseBackend } from "./calls.ts";
-import { LeaseLimit, type LeaseOwner } from "./limit.ts";
+import { Granter, type GrantIntent } from "./grant.ts";
+import { LeaseLimit } from "./limit.ts";
 import { checkMembers, readMembers } from "./members.ts";
 import { Pruner } from "./pruner.ts";
 import { Reaper } from "./reaper.ts";
-import { decodeLease, encodeLease, type Lease, leaseRange } from "./rows.ts";
+import { deleteKeys, endLease } from "./revoke.ts";
+import { decodeLease, findLease, type Lease, leaseRange } from "./rows.ts";
 import { scanRows } from "./scan-rows.ts";
 import { SharedReads } from "./shared-reads.ts";
-
-export interface GrantIntent extends Pick<Lease, "ttlMs" | "session"> {
-  /** How long the lease's keys stay in lock delay after it has ended. Default: 0. */
-  readonly lockDelayMs?: number;
-  /** Without it, no limit applies to the lease. */
-  readonly owner?: LeaseOwner;
-  /** Idempotency key: a retry returns the same lease. */
-  readonly id?: string | undefined;
-  readonly timeoutMs: number;
-}
 
 export interface LeaseIntent {
   readonly lease: LeaseId;
@@ -96,6 +81,7 @@ export class Leases {
   readonly pruner: Pruner;
   readonly limit: LeaseLimit;
   readonly #options: LeasesOptions;
+  readonly #granter: Granter;
   readonly #attacher: Attacher;
 
   constructor(options: LeasesOptions) {
@@ -104,6 +90,7 @@ export class Leases {
     this.reaper = new Reaper(options, reads);
     this.pruner = new Pruner(options, reads);
     this.limit = new LeaseLimit(options);
+    this.#granter = new Granter(this.limit, options.random, options.clusterVersion);
     this.#attacher = new Attacher(this.pruner, options.clusterVersion);
   }
 
@@ -167,27 +154,6 @@ export class Leases {
     done(rejection("unavailable", detail).failure);
   }
 
-  *#grant(calls: Calls, intent: GrantIntent): Procedure<GrantOutcome> {
-    const { id } = intent;
-    const lease =
-      id === undefined ? leaseIdOfHex(this.#options.random.hex(16)) : yield* leaseIdFor(calls, id);
-    // An older router would not recognise its retry of a grant that names an owner.
-    const owner = this.#options.clusterVersion() >= leaseOwnersSince ? intent.owner : undefined;
-    const excess = owner && (yield* this.limit.take(owner, lease, calls.leftMs));
-    // The lease that has reached the limit may be this one, from an attempt whose response was lost.
-    if (excess !== undefined && (id === undefined || (yield* findLease(calls, lease)) === undefined))
-      return excess;
-    let outcome = yield* attempt(createLease(calls, lease, intent, owner?.name));
-    if (isFailure(outcome) && outcome.code === "idempotency_conflict") {
-      // The first attempt may have had another token of the same scope, or have named no owner.
-      outcome = yield* attempt(repeatGrant(calls, lease, intent));
-    }
-    this.limit.settle(lease, !isFailure(outcome) || outcome.outcome !== "not_applied");
-    if (isFailure(outcome)) return outcome;
-    this.stats.granted++;
-    return { kind: "granted", ...decodeLease(lease, outcome) };
-  }
-
   *#renew(calls: Calls, lease: LeaseId): Procedure<RenewOutcome> {
     const found = yield* readLease(calls, lease);
     if (found.ttlMs === undefined) return { kind: "renewed", ...found };
@@ -200,66 +166,18 @@ export class Leases {
     return { kind: "renewed", ...found, expiresMs: touched.expiresMs };
   }
 
-  *#revoke(calls: Calls, intent: RevokeIntent): Procedure<RevokeOutcome> {
-    const existed = yield* endLease(calls, intent);
-    if (existed) this.stats.revoked++;
-    const failure = yield* wait<Failure | undefined>((done) =>
-      this.reaper.clean(intent.lease, calls.leftMs, done),
-    );
-    if (failure === undefined) return { kind: "revoked", existed };
-    const detail = `the lease has ended, but its keys may not be deleted yet: ${failure.detail}`;
-    return { ...failure, code: "timeout", detail, outcome: "unknown" };
+  *#grant(calls: Calls, intent: GrantIntent): Procedure<GrantOutcome> {
+    const lease = yield* this.#granter.grant(calls, intent);
+    this.stats.granted++;
+    return { kind: "granted", ...lease };
   }
-}
 
-/**
- * Derives the id of an idempotent grant from a revision that is itself drawn under the idempotency key. A
- * retry gets the same id. A reuse of the key after its record has aged out gets another, so an ended lease
- * cannot come back (R61). Both records have one hash tag, so the first ages out first.
- */
-function* leaseIdFor(calls: Calls, id: string): Procedure<LeaseId> {
-  const digest = (text: string): string => createHash("sha256").update(text).digest("hex");
-  const tag = digest(id).slice(0, 8);
-  const result = yield* calls.execute({ then: [{ kind: "delete", key: Buffer.from(`grant/{${tag}}`) }] }, id);
-  const drawn = result.kind === "applied" ? result.results[0] : undefined;
-  if (drawn?.kind !== "deleted") throw rejection("internal", "the shard did not draw a revision");
-  return leaseIdOfHex(tag + digest(`${drawn.revision} ${id}`).slice(0, 24));
-}
-
-/** Writes both rows. @returns the lease's row */
-function* createLease(
-  calls: Calls,
-  lease: LeaseId,
-  { ttlMs, session, lockDelayMs = 0, id }: GrantIntent,
-  owner: string | undefined,
-): Procedure<StoredValue> {
-  const key = leaseRowKey("lease", lease);
-  const members = encodeLeaseMembers({ lockDelayMs, prunedTo: 0, members: [] });
-  const put = { kind: "put", contentType: "" } as const;
-  const ops = [
-    { ...put, key, value: encodeLease({ ttlMs, session, owner }), lifetime: lifetimeOf(ttlMs) },
-    { ...put, key: leaseRowKey("members", lease), value: members },
-    { kind: "get", key } as const,
-  ];
-  const result = yield* calls.execute({ then: ops }, id);
-  const row = result.kind === "applied" ? result.results.at(-1) : undefined;
-  if (row?.kind !== "found") throw rejection("internal", "the shard did not create the lease");
-  return row.stored;
-}
-
-/** Sends a grant with the owner of its lease, so that it matches the record of the first attempt. */
-function* repeatGrant(calls: Calls, lease: LeaseId, intent: GrantIntent): Procedure<StoredValue> {
-  return yield* createLease(calls, lease, intent, (yield* findLease(calls, lease))?.owner);
-}
-
-/** Returns a procedure's failure, instead of ending its caller with it. */
-function attempt<Result>(procedure: Procedure<Result>): Procedure<Result | Failure> {
-  return wait((done) => run<Result>(procedure, done));
-}
-
-function* findLease(calls: Calls, lease: LeaseId): Procedure<Lease | undefined> {
-  const row = yield* calls.read(leaseRowKey("lease", lease));
-  return row && decodeLease(lease, row);
+  *#revoke(calls: Calls, { lease, mayDelete }: RevokeIntent): Procedure<RevokeOutcome> {
+    const { existed, list } = yield* endLease(calls, lease, mayDelete);
+    if (existed) this.stats.revoked++;
+    if (list !== undefined) yield* deleteKeys(calls, this.reaper, lease, list);
+    return { kind: "revoked", existed };
+  }
 }
 
 function* find(calls: Calls, lease: LeaseId): Procedure<FindOutcome> {
@@ -270,25 +188,6 @@ function* readLease(calls: Calls, lease: LeaseId): Procedure<Lease> {
   const found = yield* findLease(calls, lease);
   if (found === undefined) throw rejection("no_such_lease", noSuchLeaseText(lease));
   return found;
-}
-
-/** Deletes the lease's row; with `mayDelete`, only if the checked list is unchanged. True if it existed. */
-function* endLease(calls: Calls, { lease, mayDelete }: RevokeIntent): Procedure<boolean> {
-  const ops = [{ kind: "delete", key: leaseRowKey("lease", lease) } as const];
-  for (;;) {
-    const list = mayDelete && (yield* readMembers(calls, lease));
-    if (list !== undefined && mayDelete !== undefined && !list.members.map(decodeMember).every(mayDelete)) {
-      const checked = yield* checkMembers(calls, lease, list);
-      if (checked.some((member) => member.state === "attached" && !mayDelete(member)))
-        throw rejection("forbidden", "revoking a lease needs write access to every attached key");
-    }
-    const key = leaseRowKey("members", lease);
-    const conditions =
-      list === undefined ? [] : [{ kind: "revision", key, revision: list.revision } as const];
-    const result = yield* calls.execute({ if: conditions, then: ops });
-    if (result.kind === "applied" && result.succeeded)
-      return result.results.some((one) => one.kind === "deleted" && one.deleted);
-  }
 }
 
 function* show(calls: Calls, lease: LeaseId): Procedure<ShowOutcome> {

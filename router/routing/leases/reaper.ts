@@ -13,7 +13,7 @@ const startDelayMs = 50;
 const retryMs = 500;
 /** No user waits for the deletion of a list, so it follows the keys of a whole burst. */
 const listDelayMs = 3_000;
-/** While more leases are being read, a shard's next transaction waits this long for them. */
+/** While more leases of a burst are being read, a shard's next transaction waits this long for them. */
 const gatherMs = 100;
 /** The timeout of each call. The first is short, because other leases may share its queue or transaction. */
 const firstTimeoutMs = 1_000;
@@ -32,8 +32,11 @@ interface Cleanup {
   readonly lease: LeaseId;
   /** The revocations that wait for it. */
   readonly waiters: Set<(failure?: Failure) => void>;
-  /** `repeated`: requested again during the attempt, which may have found the lease alive. */
-  phase: "waiting" | "attempting" | "repeated";
+  /**
+   * `new`: not queued yet. `repeated`: requested again during the attempt, which may have found the lease
+   * alive.
+   */
+  phase: "new" | "waiting" | "attempting" | "repeated";
   /** What shards have reported. A reported lease is retried without a waiter too. `ended` is final (R61). */
   report: "none" | "suspected" | "ended";
   leasesPerTxn: number;
@@ -66,7 +69,7 @@ export class Reaper {
     this.#backend = backend;
     this.#reads = reads;
     this.#deletions = new Deletions(backend, (resume) =>
-      this.#opening > 0 ? this.#after(gatherMs, resume) : resume(),
+      this.#isBurst && this.#opening > 0 ? this.#after(gatherMs, resume) : resume(),
     );
     this.#due = new Lanes(backend.clock, {
       perLaneMax: openingMax,
@@ -85,20 +88,27 @@ export class Reaper {
     return this.#cleanups.size;
   }
 
+  /** More leases have ended than one transaction can take. */
+  get #isBurst(): boolean {
+    return this.backlog > leasesPerTxnMax;
+  }
+
   /**
    * Reports a lease that may have ended. Only sets a timer, so it may be called while an entry is applied.
    * @param isCertain - a committed entry has removed the lease's row
    */
   add(lease: LeaseId, isCertain = false): void {
     if (this.#isClosed) return;
-    const cleanup = this.#cleanupOf(lease, (one) => this.#after(startDelayMs, () => this.#due.add("", one)));
+    const cleanup = this.#cleanupOf(lease);
+    if (cleanup.phase === "new") this.#after(startDelayMs, () => this.#queueIfNew(cleanup));
     if (cleanup.report !== "ended") cleanup.report = isCertain ? "ended" : "suspected";
   }
 
   /** Deletes the keys of an ended lease. `done` receives a failure if they may remain after the timeout. */
   clean(lease: LeaseId, timeoutMs: number, done: (failure?: Failure) => void): void {
     if (this.#isClosed) return done(shuttingDown());
-    const cleanup = this.#cleanupOf(lease, (created) => this.#due.add("", created));
+    const cleanup = this.#cleanupOf(lease);
+    this.#queueIfNew(cleanup);
     const end = (failure?: Failure): void => {
       cancel();
       cleanup.waiters.delete(end);
@@ -116,15 +126,21 @@ export class Reaper {
     for (const cleanup of this.#cleanups.values()) this.#end(cleanup, shuttingDown());
   }
 
-  #cleanupOf(lease: LeaseId, start: (created: Cleanup) => void): Cleanup {
+  #cleanupOf(lease: LeaseId): Cleanup {
     const known = this.#cleanups.get(lease);
     if (known?.phase === "attempting") known.phase = "repeated";
     if (known !== undefined) return known;
     const leasesPerTxn = leasesPerTxnMax;
-    const cleanup: Cleanup = { lease, waiters: new Set(), phase: "waiting", report: "none", leasesPerTxn };
+    const cleanup: Cleanup = { lease, waiters: new Set(), phase: "new", report: "none", leasesPerTxn };
     this.#cleanups.set(lease, cleanup);
-    start(cleanup);
     return cleanup;
+  }
+
+  /** A revocation does not wait for the delay that follows its own shard's report. */
+  #queueIfNew(cleanup: Cleanup): void {
+    if (cleanup.phase !== "new") return;
+    cleanup.phase = "waiting";
+    this.#due.add("", cleanup);
   }
 
   #start(cleanup: Cleanup, release: () => void): void {
@@ -171,9 +187,8 @@ export class Reaper {
       // A key that has left an ended lease cannot join it again, so the transaction need not lock it. A
       // lease's only key holds up no other, and `evict` spares it if it has left (R63), so a burst saves that
       // read.
-      const isBurst = this.backlog > leasesPerTxnMax && lastFailure === undefined;
       const keys =
-        isBurst && members.length === 1 && lockDelayMs === 0
+        this.#isBurst && lastFailure === undefined && members.length === 1 && lockDelayMs === 0
           ? members.map(decodeMember)
           : (yield* checkMembers(reads, lease, list)).filter(({ state }) => state === "attached");
       // A lock delay must start with the release, and only once. Other keys go first and without the list,

@@ -12,8 +12,10 @@ import {
   systemKeyspace,
   type TxnCompare,
 } from "#proto";
+import type { Procedure } from "../procedure.ts";
 import type { KeyRange } from "../routes/route-map.ts";
 import type { InKeyspace } from "../transactions/request.ts";
+import type { LeaseReads } from "./calls.ts";
 
 /** A live lease. */
 export interface Lease {
@@ -50,6 +52,12 @@ export function decodeLease(lease: LeaseId, { value, revision, expiresMs }: Stor
     session: f.optional((r) => r.text()),
     owner: f.optional((r) => r.text()),
   };
+}
+
+/** @returns undefined if the lease has ended, or never existed */
+export function* findLease(reads: LeaseReads, lease: LeaseId): Procedure<Lease | undefined> {
+  const row = yield* reads.read(leaseRowKey("lease", lease));
+  return row && decodeLease(lease, row);
 }
 
 /** The keys of the internal keyspace that hold one lease's row, or those of all leases. */

@@ -1,5 +1,7 @@
-import type { Procedure, Router } from "#router/routing";
+import { idempotencyKeyOf } from "#proto";
+import { all, type Procedure, type Router } from "#router/routing";
 import { type StoreTxnOp, unconditional } from "../../checker/store/history.ts";
+import { Violation } from "../../checker/violation.ts";
 import { pickOne, pickSome, weighted } from "../choices.ts";
 import { leaseName, scratchKeyspace, spreadNames } from "./names.ts";
 import { Scenario } from "./scenario.ts";
@@ -69,11 +71,16 @@ export class Leases extends Scenario {
 
   *#grant(client: StoreClient): Procedure {
     const called = client.now();
-    const intent = { ttlMs, timeoutMs: client.context.plan.timeoutMs };
-    const outcome = yield* client.send<OutcomeOf<"grant">>("grant", (router, done) =>
-      router.leases.grant(intent, done),
-    );
-    if (outcome?.kind !== "granted") return;
+    const id = grantKeyOf(client, called.order);
+    const intent = { ttlMs, id, timeoutMs: client.context.plan.timeoutMs };
+    const send = () =>
+      client.send<OutcomeOf<"grant">>("grant", (router, done) => router.leases.grant(intent, done));
+    // A key is sent through two routers, which may know different cluster versions during an upgrade.
+    const outcomes = id === undefined ? [yield* send()] : (yield* all([boxed(send()), boxed(send())])).flat();
+    const [outcome, ...repeats] = outcomes.filter((one) => one?.kind === "granted");
+    if (outcome === undefined) return;
+    if (repeats.some(({ lease }) => lease !== outcome.lease))
+      throw new Violation("one response per idempotency key", `the grant ${id} has created two leases`);
     client.record(
       this,
       called,
@@ -151,4 +158,17 @@ export class Leases extends Scenario {
     this.#renewedMs.set(lease, 0);
     client.context.count("leases revoked");
   }
+}
+
+/** Alternates the forms of a grant: without an idempotency key, with a UUIDv7, and with another key. */
+function grantKeyOf(client: StoreClient, order: number): string | undefined {
+  if (order % 3 === 0) return undefined;
+  if (order % 3 === 1) return client.unique();
+  const startedMs = Math.floor(client.context.clock.wallMicros() / 1_000);
+  return idempotencyKeyOf({ session: "0".repeat(16), sequence: order, lowestUnanswered: 1, startedMs });
+}
+
+/** Keeps `all` from ending at a failed grant. */
+function* boxed<Outcome>(procedure: Procedure<Outcome>): Procedure<Outcome[]> {
+  return [yield* procedure];
 }
