@@ -8,6 +8,7 @@ import process from "node:process";
 import { root } from "../support/launcher/root.ts";
 import { Scope } from "../support/launcher/scope.ts";
 import { type Contents, readKeys, readKeyspaces, readShards } from "./contents.ts";
+import { recordFeatures } from "./features-workload.ts";
 import { type SingleNode, startSingleNode } from "./single-node.ts";
 import { surfaceOf } from "./surface.ts";
 import { Workload } from "./workload.ts";
@@ -30,12 +31,22 @@ async function record(scope: Scope, name: string, checkout: string): Promise<voi
     parts.push("backup");
   }
   await node.cluster.member("n1").kill();
+  const featuresFolder = scope.folder();
+  const hasFeatures = surface.includes("route /v1/history:");
+  const features = hasFeatures ? await recordFeatures(scope, checkout, featuresFolder) : undefined;
   mkdirSync(target);
-  const archive = join(target, "stored.tar.gz");
-  execFileSync("tar", ["-czf", archive, "--numeric-owner", "--exclude=ballast", "-C", folder, ...parts]);
+  pack(join(target, "stored.tar.gz"), folder, parts);
+  if (features !== undefined) {
+    pack(join(target, "features.tar.gz"), featuresFolder, ["primary/n1", "archive", "standby/n1"]);
+    writeFileSync(join(target, "features.json"), `${JSON.stringify(features)}\n`);
+  }
   writeFileSync(join(target, "surface.txt"), surface);
   writeFileSync(join(target, "contents.json"), `${JSON.stringify(contents)}\n`);
   execFileSync(join(root, "node_modules/.bin/biome"), ["format", "--write", target], { cwd: root });
+}
+
+function pack(archive: string, folder: string, parts: readonly string[]): void {
+  execFileSync("tar", ["-czf", archive, "--numeric-owner", "--exclude=ballast", "-C", folder, ...parts]);
 }
 
 /**
@@ -82,3 +93,5 @@ try {
 } finally {
   await scope.end();
 }
+// The worker that holds a job would keep the process alive.
+process.exit();

@@ -11,23 +11,31 @@ export interface RestorableRange {
   readonly to: number;
 }
 
+export interface CommandsOptions {
+  /** The built command of another checkout. */
+  readonly main?: string;
+  readonly environment?: Readonly<Record<string, string>>;
+}
+
 /** Runs `kvorum` commands against one cluster. */
 export class Commands {
   readonly #scope: Scope;
   readonly #folder: string;
+  readonly #main: string;
   readonly #environment: Readonly<Record<string, string>>;
 
   /** @param folder - the working directory, which also receives the logs */
-  constructor(scope: Scope, folder: string, urls: readonly string[]) {
+  constructor(scope: Scope, folder: string, urls: readonly string[], options: CommandsOptions = {}) {
     this.#scope = scope;
     this.#folder = folder;
-    this.#environment = { KVORUM_URL: urls.join(",") };
+    this.#main = options.main ?? kvorumMain;
+    this.#environment = { ...options.environment, KVORUM_URL: urls.join(",") };
   }
 
   /** Starts a command, which is killed when the scope ends. Its output is appended to `NAME.log`. */
   start(name: string, args: readonly string[], onLine?: (line: string) => void): ManagedProcess {
     const started = new ManagedProcess({
-      command: [process.execPath, kvorumMain, ...args],
+      command: [process.execPath, this.#main, ...args],
       environment: this.#environment,
       logPath: join(this.#folder, `${name}.log`),
       ...(onLine !== undefined && { onLine }),
@@ -41,7 +49,7 @@ export class Commands {
     // A timeout would bound a whole transfer, which may be long in a benchmark or under faults.
     const environment = { ...this.#environment, KVORUM_TIMEOUT: undefined };
     const options = { folder: this.#folder, environment };
-    const { code, out, err } = await runCommand(process.execPath, [kvorumMain, ...args, "--json"], options);
+    const { code, out, err } = await runCommand(process.execPath, [this.#main, ...args, "--json"], options);
     if (code !== 0) throw new Error(`kvorum ${args.join(" ")} exited with ${code}: ${out}${err}`);
     return JSON.parse(out) as T;
   }
