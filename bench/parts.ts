@@ -1,7 +1,7 @@
 /** The parts of `npm run bench`. Each starts its servers, measures them and returns its report. @module */
-import { join, resolve } from "node:path";
-import { freePorts, root, type Scope } from "#test/support";
-import type { Contender, ContenderName } from "./scenarios/client/application.ts";
+import { join } from "node:path";
+import { freePorts, root } from "#test/support";
+import { type Run, start, startContenders } from "./run.ts";
 import { measureClients } from "./scenarios/client/measure.ts";
 import { clientReport } from "./scenarios/client/report.ts";
 import { dataGrowth, type Growth, growthReport, measureGrowth, shardGrowth } from "./scenarios/growth.ts";
@@ -20,24 +20,15 @@ import { measureShards, type ShardsResult } from "./scenarios/shards.ts";
 import { shardsReport } from "./scenarios/shards-report.ts";
 import { measureIdleOpenings, measureSnapshotsUnderLoad, snapshotsReport } from "./scenarios/snapshots.ts";
 import { measureSpace, spaceReport } from "./scenarios/space.ts";
+import { measureStart } from "./scenarios/start/measure.ts";
 import { measureTenants } from "./scenarios/tenants.ts";
 import type { ThroughputOptions } from "./scenarios/throughput.ts";
 import { measureWatchers, watchersReport } from "./scenarios/watchers.ts";
-import { etcdVersion, startEtcd } from "./servers/etcd.ts";
-import { type Kvorum, type KvorumOptions, startKvorum } from "./servers/kvorum.ts";
+import { describeSplits } from "./servers/admin.ts";
+import type { Kvorum } from "./servers/kvorum.ts";
 import { redisVersion, startRedis, waitEnvironment } from "./servers/redis.ts";
 import { urlOf } from "./servers/served.ts";
-import type { PartName, Settings } from "./settings.ts";
-
-export interface Run extends Settings {
-  /** The part's own. */
-  readonly directory: string;
-  /** It ends after the part. */
-  readonly scope: Scope;
-  readonly log: (line: string) => void;
-}
-
-type Entrant = Pick<Contender, "name" | "layout">;
+import type { PartName } from "./settings.ts";
 
 /** The shard count of the idle cluster on which snapshots are opened. */
 const snapshotShards = 1_000;
@@ -56,11 +47,16 @@ export const parts: Readonly<Record<PartName, (run: Run) => Promise<string>>> = 
 
   async client(run) {
     const options = throughClient({ ...run, seconds: run.clientSeconds });
-    return clientReport(await measureClients(await startContenders(run), options, run.scope));
+    const contenders = await startContenders(run);
+    const report = clientReport(await measureClients(contenders, options, run.scope));
+    const range = contenders.find(({ name, layout }) => name === "kvorum" && layout === "range");
+    return range === undefined ? report : `${report}\n\n${await describeSplits(range)}`;
   },
 
   operations: async (run) =>
     operationsReport(await measureOperations(await startContenders(run), run, run.scope)),
+
+  start: (run) => measureStart(throughClient({ ...run, seconds: run.clientSeconds })),
 
   async redis(run) {
     if (redisVersion() === undefined) return "redis-server and redis-benchmark are not installed.";
@@ -154,44 +150,6 @@ function timed(run: Run): Run & ThroughputOptions {
 /** An application and its connections outlive each measurement, so half of the usual warm-up is enough. */
 function throughClient(run: Run): Run & ThroughputOptions {
   return timed({ ...run, keys: run.clientKeys, warmUpSeconds: run.warmUpSeconds / 2 });
-}
-
-function start(
-  { directory, shards, scope }: Run,
-  name: string,
-  shape: Partial<KvorumOptions> = {},
-): Promise<Kvorum> {
-  return startKvorum(
-    { directory: join(directory, name), layout: "hash", shards, restart: false, ...shape },
-    scope,
-  );
-}
-
-/** The selected systems on each layout, and the build of `--baseline`, which has its own client. */
-function entrantsOf({ systems, layouts, baseline }: Run): readonly Entrant[] {
-  const onEachLayout = (name: ContenderName): Entrant[] => layouts.map((layout) => ({ name, layout }));
-  return [
-    ...(systems.includes("kvorum") ? onEachLayout("kvorum") : []),
-    ...(systems.includes("etcd") && etcdVersion() !== undefined ? [{ name: "etcd" } as const] : []),
-    ...(baseline === undefined ? [] : onEachLayout("baseline")),
-  ];
-}
-
-async function startContenders(run: Run): Promise<readonly Contender[]> {
-  const contenders: Contender[] = [];
-  for (const entrant of entrantsOf(run)) contenders.push(await startContender(run, entrant));
-  return contenders;
-}
-
-async function startContender(run: Run, { name, layout }: Entrant): Promise<Contender> {
-  const { syncDelayMs, baseline = "" } = run;
-  if (layout === undefined)
-    return { ...(await startEtcd({ directory: join(run.directory, name), syncDelayMs }, run.scope)), name };
-  const shape = { layout, shards: layout === "range" ? 1 : run.shards, syncDelayMs };
-  const folder = `${name}-${layout}`;
-  if (name === "kvorum") return { ...(await start(run, folder, shape)), name, layout };
-  const other = await start(run, folder, { ...shape, main: resolve(baseline, "dist/node/main.js") });
-  return { ...other, name, layout, client: resolve(baseline, "dist/client/mod.js") };
 }
 
 async function compareSizes(run: Run, growth: Growth): Promise<string> {

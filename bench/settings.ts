@@ -6,6 +6,7 @@ import { clientCalls } from "./scenarios/client/measure.ts";
 import type { ClientCall } from "./scenarios/client/process.ts";
 import { type HistoryRow, historyRows } from "./scenarios/history/fixture.ts";
 import { type RowName, rowNames } from "./scenarios/operations/rows.ts";
+import { type StartRow, startRows } from "./scenarios/start/rows.ts";
 import { type Layout, layouts } from "./servers/kvorum.ts";
 
 /** In the order in which they run. Each has a section of docs/benchmarks.md. */
@@ -13,6 +14,7 @@ export const partNames = [
   "service",
   "client",
   "operations",
+  "start",
   "redis",
   "queue",
   "shards",
@@ -59,6 +61,10 @@ export interface Settings {
   readonly operationsWarmUpSeconds: number;
   readonly operationsSeconds: number;
   readonly operationsTurns: number;
+  readonly startRows: readonly StartRow[];
+  readonly starts: number;
+  readonly startWarmUpSeconds: number;
+  readonly restartSeconds: number;
   readonly redisRequests: number;
   readonly queueJobs: number;
   readonly queueTurnJobs: number;
@@ -120,7 +126,7 @@ export function parseSettings(argv: readonly string[]): Settings {
 /** For the parts that compare Kvorum with another system. */
 function withPeerOptions(command: Command): Command {
   const calls = `client, scale: any of ${clientCalls.join(", ")}`;
-  const compared = "service, client, operations";
+  const compared = "service, client, operations, start";
   return command
     .option("--systems <NAMES>", `${compared}: any of ${systems.join(", ")}`, someOf(systems), systems)
     .option("--layouts <NAMES>", `${compared}: any of ${layouts.join(", ")}`, someOf(layouts), layouts)
@@ -135,11 +141,15 @@ function withPeerOptions(command: Command): Command {
     .option("--transfers-in-flight <N,…>", "client: by default 16 and the highest of --in-flight", counts)
     .option("--client-seconds <N>", "client: length of each measurement", positive, 2)
     .option("--client-warm-up-seconds <N>", "client, scale: warm-up of each system", positive, 20)
-    .option("--client-keys <N>", "service, client, scale: number of keys", atMost(keysMax), 10_000)
+    .option("--client-keys <N>", "service, client, start, scale: number of keys", atMost(keysMax), 10_000)
     .option("--operations <NAMES>", `operations: any of ${rowNames.join(", ")}`, someOf(rowNames), rowNames)
     .option("--operations-warm-up-seconds <N>", "operations: warm-up of each row", positive, 6)
     .option("--operations-seconds <N>", "operations: length of each turn", positive, 3)
     .option("--operations-turns <N>", "operations: turns of each system", count, 3)
+    .option("--start-rows <NAMES>", `start: any of ${startRows.join(", ")}`, someOf(startRows), startRows)
+    .option("--starts <N>", "start: new clusters of each system", count, 3)
+    .option("--start-warm-up-seconds <N>", "start: load before a restart, and for the splits", positive, 25)
+    .option("--restart-seconds <N>", "start: least time for each node's restart", positive, 10)
     .option("--redis-requests <N>", "redis: requests per measurement", count, 40_000)
     .option("--queue-jobs <N>", "queue: length of the long queue", count, 1_000_000)
     .option("--queue-turn-jobs <N>", "queue: jobs in each turn", count, 10_000)

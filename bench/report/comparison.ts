@@ -1,4 +1,5 @@
 /** The table that sets Kvorum's figures beside another system's. @module */
+import { labelOf, type Origin } from "../scenarios/client/application.ts";
 import { median, medianRatio } from "./statistics.ts";
 import { formatNumber, markdownTable } from "./table.ts";
 
@@ -56,6 +57,38 @@ export function byLayout<Sample extends { readonly layout?: string | undefined }
   return [...layouts].map((own) => [own, samples.filter(({ layout = own }) => layout === own)]);
 }
 
+/** A numeric field of the samples, which is shown divided by `unit`. */
+export interface Field<Name extends string> {
+  readonly name: Name;
+  readonly unit: number;
+  readonly decimals: number;
+}
+
+/** A row of medians for each system, and for each layout a row of Kvorum's ratios to each other system. */
+export function systemRows<Name extends string>(
+  samples: readonly (Origin & Readonly<Record<NoInfer<Name>, number>>)[],
+  fields: readonly Field<Name>[],
+): readonly string[][] {
+  const label = ({ system, layout }: Origin): string => labelOf({ name: system, layout });
+  const medians = [...new Set(samples.map(label))].map((system) => {
+    const turns = samples.filter((sample) => label(sample) === system);
+    const cellOf = ({ name, unit, decimals }: Field<Name>): string =>
+      formatNumber(median(turns.map((turn) => turn[name])) / unit, decimals);
+    return [system, ...fields.map(cellOf)];
+  });
+  const ratios = byLayout(samples).flatMap(([layout, own]) => {
+    const systems = [...new Set(own.map(({ system }) => system))];
+    const turns = (of: string, name: Name): number[] =>
+      own.filter(({ system }) => system === of).map((sample) => sample[name]);
+    const rivals = systems.includes("kvorum") ? systems.filter((system) => system !== "kvorum") : [];
+    return rivals.map((rival) => [
+      `${layout} ÷ ${rival}`,
+      ...fields.map(({ name }) => formatNumber(medianRatio(turns("kvorum", name), turns(rival, name)), 2)),
+    ]);
+  });
+  return [...medians, ...ratios];
+}
+
 /** The median of the pairs' ratios, followed by the least and the greatest. */
 export function ratioText(ours: readonly number[], theirs: readonly number[]): string {
   const ratios = ours.map((value, at) => value / (theirs[at] ?? Number.NaN));
@@ -64,7 +97,10 @@ export function ratioText(ours: readonly number[], theirs: readonly number[]): s
 }
 
 /** A paragraph to append to a table, or nothing if no call failed. */
-export function failureNote(samples: readonly { readonly failures: number }[]): string {
+export function failureNote(
+  samples: readonly { readonly failures: number }[],
+  treatment = "the figures exclude them",
+): string {
   const failures = samples.reduce((sum, sample) => sum + sample.failures, 0);
-  return failures === 0 ? "" : `\n\n${formatNumber(failures)} calls failed; the figures exclude them.`;
+  return failures === 0 ? "" : `\n\n${formatNumber(failures)} calls failed; ${treatment}.`;
 }

@@ -2,6 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { setTimeout as delay } from "node:timers/promises";
 import { type ApiType, slotAt, slotOf } from "#proto";
+import { plural } from "#runtime";
 import { type RunningSystem, urlOf } from "./served.ts";
 
 const attemptsMax = 10;
@@ -105,6 +106,13 @@ export function disableReshaping(kvorum: AdminTarget): Promise<void> {
 async function changeSettings(kvorum: AdminTarget, settings: object): Promise<void> {
   const { status, body } = await new Admin(kvorum).send("PATCH", "/v1/admin/config", settings);
   if (status !== 200) throw new Error(`the settings were rejected: ${status} ${body}`);
+}
+
+/** A sentence on what automatic splits have made of the default keyspace's one shard. */
+export async function describeSplits(kvorum: AdminTarget): Promise<string> {
+  const shards = (await new Admin(kvorum).shards()).filter(({ keyspace }) => keyspace === "default");
+  const leaders = new Set(shards.map(({ leader }) => leader)).size;
+  return `The range keyspace ends with ${plural(shards.length, "shard")}, led by ${plural(leaders, "node")}.`;
 }
 
 /** Returns the node that leads the most shards. @throws Error if there are no nodes */

@@ -8,6 +8,7 @@ import {
   root,
   type Scope,
 } from "#test/support";
+import type { HostPort } from "../load/requests.ts";
 import { processTree } from "./proc.ts";
 import type { RunningSystem } from "./served.ts";
 import { slowSyncEnvironment } from "./slow-sync.ts";
@@ -39,6 +40,8 @@ export interface KvorumOptions {
   readonly tokenFile?: string;
   /** The `kvorum` command of another build. */
   readonly main?: string;
+  /** Called when the command has been started, before any node listens. */
+  readonly onLaunch?: ((hosts: readonly HostPort[]) => void) | undefined;
 }
 
 export interface Kvorum extends RunningSystem {
@@ -77,6 +80,8 @@ export async function startKvorum(options: KvorumOptions, scope: Scope): Promise
     dev.close();
     return dev.process.stop();
   });
+  const hosts = dev.clients.map(({ host, port }) => ({ host, port }));
+  options.onLaunch?.(hosts);
   await dev.untilReady(readyLimitMs);
   const readyMs = performance.now() - startedMs;
   // These clients send no token.
@@ -86,7 +91,7 @@ export async function startKvorum(options: KvorumOptions, scope: Scope): Promise
   return {
     system: "kvorum",
     clients: dev.clients,
-    hosts: dev.clients.map(({ host, port }) => ({ host, port })),
+    hosts,
     readyMs,
     supervisor,
     assertAlive: () => dev.process.assertAlive(),

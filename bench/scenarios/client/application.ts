@@ -9,7 +9,8 @@ import type { ApplicationSpec, Round, RoundResult } from "./process.ts";
 /** `baseline` is another build of Kvorum. */
 export type ContenderName = System | "baseline";
 
-export interface Contender extends RunningSystem {
+/** A system to compare, before it is started. */
+export interface Entrant {
   readonly name: ContenderName;
   /** etcd has none. */
   readonly layout?: Layout | undefined;
@@ -17,17 +18,19 @@ export interface Contender extends RunningSystem {
   readonly client?: string;
 }
 
+export interface Contender extends Entrant, RunningSystem {}
+
 /** The contender that a sample was taken from. */
 export interface Origin {
   readonly system: ContenderName;
   readonly layout?: Layout | undefined;
 }
 
-export function originOf({ name, layout }: Pick<Contender, "name" | "layout">): Origin {
+export function originOf({ name, layout }: Entrant): Origin {
   return { system: name, layout };
 }
 
-export function labelOf({ name, layout }: Pick<Contender, "name" | "layout">): string {
+export function labelOf({ name, layout }: Entrant): string {
   return layout === undefined ? name : `${name} ${layout}`;
 }
 
@@ -61,6 +64,11 @@ export class Application<Request extends object = Round, Result = RoundResult> {
       // A failure to send means that the process has exited, which is reported above.
       this.#child.send(round, () => {});
     });
+  }
+
+  /** Makes a service's application start no more calls in its round. */
+  endRound(): void {
+    this.#child.send("end", () => {});
   }
 
   async stop(): Promise<void> {

@@ -39,6 +39,7 @@ export interface Failures {
 export async function sendWhenDue<Due extends Pick<Arrival, "dueMs">>(
   arrivals: readonly Due[],
   send: (arrival: Due, at: number) => Promise<void>,
+  isEnded: () => boolean = () => false,
 ): Promise<Failures> {
   let failures = 0;
   let lastFailure = "";
@@ -49,6 +50,7 @@ export async function sendWhenDue<Due extends Pick<Arrival, "dueMs">>(
   const beginMs = performance.now();
   const calls: Promise<void>[] = [];
   for (const arrival of arrivals) {
+    if (isEnded()) break;
     const waitMs = beginMs + arrival.dueMs - performance.now();
     if (waitMs > 0) await pause(waitMs);
     calls.push(send(arrival, calls.length).catch(onFailure));

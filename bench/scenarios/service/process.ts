@@ -10,6 +10,8 @@ export interface ServiceRound {
   readonly perSecond: number;
   readonly durationMs: number;
   readonly seed: string;
+  /** The addresses of an empty cluster, which new clients call in place of the spec's. */
+  readonly newCluster?: readonly string[];
 }
 
 export interface Latencies {
@@ -22,6 +24,9 @@ export interface Latencies {
 }
 
 export interface ServiceResult extends Latencies {
+  /** Of all calls. A failed one counts with the client's timeout. */
+  readonly p50Us: number;
+  readonly p99Us: number;
   readonly calls: number;
   readonly failures: number;
   readonly lastFailure: string;
@@ -35,6 +40,7 @@ export interface ServiceSpec extends ApplicationSpec {
 
 /** etcd accepts 128 operations in a transaction. */
 const preloadBatch = 100;
+const timeoutUs = 10_000_000;
 
 const spec = JSON.parse(process.argv[2] ?? "") as ServiceSpec;
 const keys = Array.from({ length: spec.keys }, (_, at) => keyName(at));
@@ -42,9 +48,15 @@ const valueSource = seededRandom("values");
 const values = Array.from({ length: 1024 }, () => Buffer.from(valueSource.hex(spec.valueBytes), "hex"));
 const valueAt = (at: number): Buffer => values[at % values.length] as Buffer;
 
+let isEnded = false;
+
+function connectAll(urls: readonly string[]): Promise<readonly Store[]> {
+  return Promise.all(Array.from({ length: spec.clients }, () => connect({ ...spec, urls })));
+}
+
 /** Writes in batches, because a request per key would warm a store more than the warm-up does. */
 async function connectAndPreload(): Promise<readonly Store[]> {
-  const stores = await Promise.all(Array.from({ length: spec.clients }, () => connect(spec)));
+  const stores = await connectAll(spec.urls);
   for (let from = 0; from < keys.length; from += preloadBatch) {
     const batch = keys.slice(from, from + preloadBatch).map((key, at) => [key, valueAt(from + at)] as const);
     await stores[0]?.putAll(batch);
@@ -55,6 +67,7 @@ async function connectAndPreload(): Promise<readonly Store[]> {
 async function run(stores: readonly Store[], round: ServiceRound): Promise<ServiceResult> {
   const arrivals = drawArrivals({ ...spec, ...round }, seededRandom(round.seed));
   const latencies = { get: new Histogram(), put: new Histogram(), late: new Histogram() };
+  const rightLengths = round.newCluster === undefined ? [spec.valueBytes] : [spec.valueBytes, 0];
   const before = process.cpuUsage();
   const beginMs = performance.now();
   const send = async (arrival: Arrival, at: number): Promise<void> => {
@@ -62,13 +75,18 @@ async function run(stores: readonly Store[], round: ServiceRound): Promise<Servi
     const startMs = performance.now();
     latencies.late.record((startMs - beginMs - arrival.dueMs) * 1000);
     if (arrival.call === "put") await store.put(key, valueAt(at));
-    else if ((await store.get(key)) !== spec.valueBytes) throw new Error(`${key} has a wrong value`);
+    else if (!rightLengths.includes(await store.get(key))) throw new Error(`${key} has a wrong value`);
     latencies[arrival.call].record((performance.now() - startMs) * 1000);
   };
-  const { failures, lastFailure } = await sendWhenDue(arrivals, send);
+  const { failures, lastFailure } = await sendWhenDue(arrivals, send, () => isEnded);
+  const all = new Histogram(latencies.get.counts);
+  all.add(latencies.put);
+  for (let failed = 0; failed < failures; failed++) all.record(timeoutUs);
   const { user, system } = process.cpuUsage(before);
   return {
-    calls: arrivals.length - failures,
+    p50Us: all.quantileUs(0.5),
+    p99Us: all.quantileUs(0.99),
+    calls: all.total - failures,
     failures,
     lastFailure,
     getP50Us: latencies.get.quantileUs(0.5),
@@ -80,10 +98,13 @@ async function run(stores: readonly Store[], round: ServiceRound): Promise<Servi
   };
 }
 
-let preloaded: Promise<readonly Store[]> | undefined;
-process.on("message", async (round: ServiceRound) => {
-  preloaded ??= connectAndPreload();
-  process.send?.(await run(await preloaded, round));
+let connected: Promise<readonly Store[]> | undefined;
+process.on("message", async (round: ServiceRound | "end") => {
+  isEnded = round === "end";
+  if (round === "end") return;
+  if (round.newCluster === undefined) connected ??= connectAndPreload();
+  else connected = connectAll(round.newCluster);
+  process.send?.(await run(await connected, round));
 });
 // Exit with the parent.
 process.on("disconnect", () => process.exit());
