@@ -201,6 +201,17 @@ describe("outcomes (R24)", () => {
     expect([status, JSON.parse(text).outcome]).toEqual([500, "unknown"]);
   });
 
+  it("a deleted keyspace is created again, by one request at a time", async () => {
+    const { fixture, send } = await serve();
+    fixture.onScan = () => ({ ...failed, code: "no_such_keyspace", outcome: "not_applied" });
+    fixture.onAdmin = () => undefined;
+    fixture.adminRequests.length = 0;
+    for (const key of ["a", "b"]) await send("GET", `kv/${key}`);
+    expect(fixture.adminRequests).toMatchObject([
+      { operation: "keyspaces.create", parameters: { name: "consul" } },
+    ]);
+  });
+
   it("no key is reported absent while the keyspace is being created", async () => {
     const { fixture, send } = await serve();
     fixture.onScan = () => ({ ...failed, code: "no_such_keyspace", outcome: "not_applied" });

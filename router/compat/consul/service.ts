@@ -31,6 +31,7 @@ export class ConsulService extends CompatService {
   readonly #backend: Backend;
   readonly #blocking: BlockingQueries;
   #isClosed = false;
+  #isCreating = false;
   /** Requests in flight, including blocked queries. */
   readonly #requests: Places;
 
@@ -51,7 +52,7 @@ export class ConsulService extends CompatService {
     this.#blocking = blocking;
     this.#requests = new Places(requestsMax);
     this.#backend = backend;
-    void this.#createKeyspace();
+    this.#startCreation();
   }
 
   /** @throws Problem */
@@ -75,6 +76,8 @@ export class ConsulService extends CompatService {
     } catch (error) {
       // A missing keyspace must not yield 404, which a Consul client reads as "key absent".
       if (!isMissingKeyspace(error)) throw error;
+      // An operator or a standby's follower may have deleted it.
+      this.#startCreation();
       throw new Problem("unavailable", `the keyspace ${keyspace} is being created`, { retryAfterMs: 1_000 });
     } finally {
       free();
@@ -98,6 +101,14 @@ export class ConsulService extends CompatService {
   close(): void {
     this.#isClosed = true;
     this.#blocking.close();
+  }
+
+  #startCreation(): void {
+    if (this.#isCreating) return;
+    this.#isCreating = true;
+    void this.#createKeyspace().then(() => {
+      this.#isCreating = false;
+    });
   }
 
   /** Creates the keyspace, retrying until it succeeds, because the cluster may still be starting. */
