@@ -7,11 +7,9 @@ import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
 import process from "node:process";
 import { setTimeout as delay } from "node:timers/promises";
-import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { Kvorum, KvorumError, op } from "#client";
-import { supportedClusterVersion } from "#proto";
-import { seededRandom } from "#runtime";
+import { type Partition, supportedClusterVersion } from "#proto";
 import { releases } from "../releases/list.ts";
 import type { HttpClient } from "../support/client/http.ts";
 import { Cluster, type Member } from "../support/launcher/cluster.ts";
@@ -19,15 +17,18 @@ import { kvorum } from "../support/launcher/command.ts";
 import { kvorumMain } from "../support/launcher/root.ts";
 import { Scope } from "../support/launcher/scope.ts";
 import { until } from "../support/wait.ts";
-import { Bank } from "../support/workload/bank.ts";
 import { Increments } from "../support/workload/increments.ts";
 import { Recorder } from "../support/workload/recorder.ts";
 import { Workload } from "../support/workload/workload.ts";
-import { Orders } from "./orders.ts";
+import { FeatureLoads } from "./feature-loads.ts";
 import { buildRelease } from "./release-build.ts";
 
 const usage = `usage: npm run upgrade -- --release ${releases.join("|")}
-       npm run upgrade -- --from FOLDER (a checkout of the older version, built there)`;
+       npm run upgrade -- --from FOLDER (a checkout of the older version, built there)
+  --partition hash|range upgrades only a cluster with keyspaces of that kind, instead of one of each`;
+
+const partitions = ["hash", "range"] as const;
+const violationsShown = 20;
 
 /** An older cluster is stopped as a whole for its upgrade. */
 const rollingSince = 4;
@@ -36,7 +37,10 @@ const rollingSince = 4;
 const sideBySideMs = 3_000;
 
 async function main(): Promise<number> {
-  const { values } = parseArgs({ options: { from: { type: "string" }, release: { type: "string" } } });
+  const text = { type: "string" } as const;
+  const { values } = parseArgs({ options: { from: text, release: text, partition: text } });
+  const chosen = partitions.filter((partition) => partition === (values.partition ?? partition));
+  if (chosen.length === 0) throw new Error(`unknown partition ${values.partition}`);
   const { from, release } = values;
   if ((from === undefined) === (release === undefined))
     throw new Error("expected either --release or --from");
@@ -47,20 +51,25 @@ async function main(): Promise<number> {
   const scope = new Scope();
   for (const signal of ["SIGINT", "SIGTERM"] as const)
     process.once(signal, () => void scope.end("upgrade").finally(() => process.exit(130)));
-  let violations: readonly string[] = ["the upgrade did not finish"];
-  try {
-    const folder = scope.folder();
-    const cluster = await Cluster.startHealthy({ folder, main: older, defer: (end) => scope.defer(end) });
-    violations = await upgrade(cluster, checkout);
-  } finally {
-    await scope.end(violations.length > 0 ? "upgrade" : undefined);
+  for (const partition of chosen) {
+    say(`a cluster with ${partition} keyspaces`);
+    let violations: readonly string[] = ["the upgrade did not finish"];
+    try {
+      const layout = { partition, shards: partition === "hash" ? 16 : 1 };
+      const options = { ...layout, folder: scope.folder(), main: older };
+      const cluster = await Cluster.startHealthy({ ...options, defer: (end) => scope.defer(end) });
+      violations = await upgrade(cluster, checkout, partition);
+    } finally {
+      await scope.end(violations.length > 0 ? "upgrade" : undefined);
+    }
+    for (const line of violations.slice(0, violationsShown)) say(`VIOLATION: ${line}`);
+    if (violations.length > 0) return 1;
   }
-  for (const line of violations) say(`VIOLATION: ${line}`);
-  return violations.length > 0 ? 1 : 0;
+  return 0;
 }
 
 /** @returns the violations; empty if the upgrade passed */
-async function upgrade(cluster: Cluster, checkout: string): Promise<readonly string[]> {
+async function upgrade(cluster: Cluster, checkout: string, partition: Partition): Promise<readonly string[]> {
   const recorder = new Recorder();
   // Like a load balancer, send no requests to a node that is being replaced.
   const away = new Set<Member>();
@@ -69,7 +78,8 @@ async function upgrade(cluster: Cluster, checkout: string): Promise<readonly str
   const load = new Workload({ servers, recorder, limits: { serverMs: 3000, clientMs: 8000 } });
   const before = await versionOf(cluster);
   const urls = cluster.clients.map(({ url }) => url);
-  const checks = before >= featuresSince ? await startFeatureLoads(urls, checkout) : [];
+  const loads = new FeatureLoads(say);
+  if (before >= featuresSince) await loads.start({ urls, checkout, partition, clusterVersion: before });
   const isRolling = before >= rollingSince;
   const startIncrements = (): Increments => new Increments(new Kvorum({ urls, timeout: "30s" }), 16);
   // Cluster version 1 has no idempotency keys, without which a retried increment may count twice.
@@ -85,7 +95,7 @@ async function upgrade(cluster: Cluster, checkout: string): Promise<readonly str
         away.add(member);
         await replace(cluster, member);
         away.delete(member);
-        await delay(sideBySideMs);
+        await Promise.all([delay(sideBySideMs), loads.untilAdvanced()]);
       }
     } else {
       await until("the older build has acknowledged writes", () => recorder.acknowledged > 1_000);
@@ -95,15 +105,14 @@ async function upgrade(cluster: Cluster, checkout: string): Promise<readonly str
       "the cluster is at this build's version",
       async () => (await versionOf(cluster)) === supportedClusterVersion,
     );
-    const expected = urls.length * Object.keys(features).length;
-    await until(
-      "the new features work on every node",
-      async () => (await workingFeatures(urls)).length === expected,
-    );
+    for (const url of urls)
+      for (const [name, use] of Object.entries(features))
+        await until(`${name} work on ${url}`, () => use(new Kvorum({ url, retry: false })).then(() => true));
     say(`${Object.keys(features).join(", ")} work`);
     increments ??= startIncrements();
     const upgradedMs = performance.now();
     await until("the upgraded cluster serves the load", () => load.succeeded(upgradedMs) > 500);
+    await loads.untilAdvanced();
   } finally {
     await Promise.all([load.stop(), increments?.stop()]);
   }
@@ -113,42 +122,11 @@ async function upgrade(cluster: Cluster, checkout: string): Promise<readonly str
     `cluster version ${before} → ${await versionOf(cluster)}; calls that failed: ${failed.join("; ") || "none"}`,
   );
   const violations = [...gating, ...recorder.verdict(), ...(await increments.violations())];
-  for (const check of checks) violations.push(...(await check()));
+  violations.push(...(await loads.finish()));
   say(`${increments.calls} increments through this build's client`);
   if (violations.length === 0)
     say(`${load.results.length} calls, ${recorder.acknowledged} writes acknowledged, 0 lost, linearizable`);
   return violations;
-}
-
-/**
- * Starts transactions, snapshots, watches and leases, through this build's client and through the older one.
- * @returns for each load, a function that stops it and returns its violations
- */
-async function startFeatureLoads(
-  urls: readonly string[],
-  checkout: string,
-): Promise<readonly (() => Promise<readonly string[]>)[]> {
-  const older: { Kvorum: typeof Kvorum } = await import(
-    pathToFileURL(join(checkout, "dist/client/mod.js")).href
-  );
-  await new Kvorum({ urls }).admin.createKeyspace({ name: "other", shards: 4 });
-  const checks: (() => Promise<readonly string[]>)[] = [];
-  for (const [keyspace, Client, whose] of [
-    ["default", Kvorum, "this build's"],
-    ["other", older.Kvorum, "the older"],
-  ] as const) {
-    const bank = new Bank(new Client({ urls, keyspace, timeout: "30s" }), seededRandom(keyspace));
-    const orders = new Orders(urls, keyspace);
-    await Promise.all([bank.start(), orders.start()]);
-    checks.push(async () => {
-      const violations = await Promise.all([bank.finish(), orders.finish()]);
-      const { committed, notApplied, unknown, snapshots } = bank.counts;
-      say(`${whose} client: ${committed} transfers, ${notApplied + unknown} failed, ${snapshots} snapshots`);
-      say(`keyspace ${keyspace}: ${orders.count} orders with a lease, each sent through every node`);
-      return violations.flat();
-    });
-  }
-  return checks;
 }
 
 const featuresSince = 5;
@@ -223,7 +201,8 @@ function say(line: string): void {
 }
 
 try {
-  process.exitCode = await main();
+  // After a violation, a lease or a watch may keep the process alive.
+  process.exit(await main());
 } catch (error) {
   process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n${usage}\n`);
   // The loads and their leases would keep the process alive.

@@ -26,6 +26,8 @@ export interface ClusterOptions {
   readonly folder: string;
   readonly nodes?: number;
   readonly shards?: number;
+  /** Of the keyspace `default`; `hash` by default. */
+  readonly partition?: "hash" | "range";
   /** Of each shard; three by default. */
   readonly replicas?: number;
   /** The built command of another version. Defaults to this build. */
@@ -148,7 +150,8 @@ export class Cluster {
     this.#environmentOf = options.environmentOf ?? (() => ({}));
     const count = options.nodes ?? 3;
     const replicas = options.replicas === undefined ? [] : ["--replicas", `${options.replicas}`];
-    const bootstrap = ["--bootstrap", "--shards", `${this.initialShards}`, ...replicas];
+    const partition = options.partition === undefined ? [] : ["--partition", options.partition];
+    const bootstrap = ["--bootstrap", "--shards", `${this.initialShards}`, ...replicas, ...partition];
     this.members = Array.from({ length: count }, (_, i) =>
       this.node(`n${i + 1}`, options.commonFlags ?? (i === 0 ? bootstrap : [])),
     );

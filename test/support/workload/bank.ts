@@ -133,7 +133,10 @@ export class Bank {
       else if (change.type !== "put") this.#violations.push(`the watcher saw a ${change.type}`);
       else {
         const { key, value } = change.entry;
-        const name = `${key} ${key.startsWith(ledger) ? key.slice(ledger.length) : (value as Account).by}`;
+        const by = key.startsWith(ledger) ? key.slice(ledger.length) : (value as Account).by;
+        // A shard may finish the opening transaction after its response, and so after the watch has started.
+        if (by === "") continue;
+        const name = `${key} ${by}`;
         this.#seen.set(name, (this.#seen.get(name) ?? 0) + 1);
         this.counts.changes += 1;
       }
