@@ -61,6 +61,11 @@ export interface Request {
    * one.
    */
   readonly once?: boolean;
+  /**
+   * A slow attempt stays in flight while the next address is tried. Each attempt at a stream takes a new
+   * connection, so under a burst of them, abandoning one would only move it to the end of another queue.
+   */
+  readonly hedging?: boolean;
   /** Error codes that are returned as responses instead of thrown. */
   readonly accepts?: readonly Code[];
 }
@@ -193,40 +198,45 @@ export class Caller<R extends HttpResponse = HttpResponse> {
     const { nowMs } = seams;
     const timeoutMs = this.timeoutMs(options);
     const endMs = nowMs() + timeoutMs;
-    let stepMs = hedging && urls.length === 1 ? stepMsOf(state.request, timeoutMs) : Infinity;
+    const isHedged = hedging && (urls.length === 1 || state.request.hedging);
+    let stepMs = isHedged ? stepMsOf(state.request, timeoutMs) : Infinity;
     const first = leader ?? this.#first;
     const retryAtMs: number[] = [];
     const { sequence } = state;
     try {
       for (let turn = 0, pauseMs = pauseMsMin; ; turn++) {
-        const at = (first + turn) % urls.length;
-        const url = urls[at] ?? "";
+        /** The address of this turn's attempt with this index. */
+        const addressOf = (index: number): number => (first + turn + index) % urls.length;
         const startMs = nowMs();
         // Leave time for the remaining addresses of this round.
-        const shareMs =
-          (endMs - startMs) / (retry ? Math.min(sharesMax, urls.length - (turn % urls.length)) : 1);
-        const attempt = (limit: Limit): Promise<Tried<T>> => {
+        const shares = retry && !isHedged ? Math.min(sharesMax, urls.length - (turn % urls.length)) : 1;
+        const shareMs = (endMs - startMs) / shares;
+        const attempt = (limit: Limit, index: number): Promise<Tried<T>> => {
+          if (index > 0) this.#closeIdle(addressOf(0), stepMs);
           const serverMs = isExclusive(state.request) ? Math.min(limit.ms, stepMs) : limit.ms;
           const outgoing = this.#outgoing(state, options, serverMs);
           state.started += 1;
-          return send(at, outgoing, limit).catch((error: unknown) => {
+          return send(addressOf(index), outgoing, limit).catch((error: unknown) => {
             options.signal?.throwIfAborted();
             return doubting(outgoing, failureOfError(error));
           });
         };
         const tried = await (stepMs >= shareMs
-          ? attempt({ ms: shareMs })
+          ? attempt({ ms: shareMs }, 0)
           : hedge({
               seams,
               stepMs,
               endMs,
               attempt,
-              onOverdue: () => this.#closeIdle(at, stepMs),
-              onFailure: (failure, ms) => {
-                state.note(failure, { url, code: failure.label, ms: Math.round(ms) });
+              onFailure: (failure, index, ms) => {
+                const url = urls[addressOf(index)] ?? "";
+                state.note(failure, url, ms);
                 goesOn?.(failure, url);
               },
             }));
+        turn += (tried.attempt ?? 0) % urls.length;
+        const at = addressOf(0);
+        const url = urls[at] ?? "";
         if ("result" in tried) {
           if (at !== leader) this.#first = at;
           return tried.result;
@@ -238,7 +248,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
         // A node that is cut off from the cluster still responds, but only with errors.
         if (tried.status >= 500) this.#leaders?.onUnreachable(at);
         const isReplaced = this.#replacesId(state, options, tried.code);
-        state.note(tried, { url, code: tried.label, ms: Math.round(tookMs) });
+        state.note(tried, url, tookMs);
         if (isReplaced) {
           if (sequence > 0) this.#session.onRejected();
           state.id = this.#ids.next();
@@ -401,8 +411,8 @@ class CallState {
     return this.#inDoubt || this.started > this.#attempts.length + 1;
   }
 
-  note(failure: Failure, attempt: Attempt): void {
-    this.#attempts.push(attempt);
+  note(failure: Failure, url: string, ms: number): void {
+    this.#attempts.push({ url, code: failure.label, ms: Math.round(ms) });
     if (failure.outcome === "unknown") this.#inDoubt = true;
     // An ID is replaced at most once.
     if (this.#inDoubt || failure.isPartial || this.rejectsId(failure.code)) this.#isIdUnused = false;

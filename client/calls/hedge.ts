@@ -2,8 +2,8 @@ import type { Seams } from "../base/seams.ts";
 import { type Limit, timedOut } from "../base/within.ts";
 import { type Failure, failureOfError } from "./failure.ts";
 
-/** The outcome of one attempt. */
-export type Tried<T> = { readonly result: T } | Failure;
+/** The outcome of one attempt. `attempt` is its index, if it was one of several hedged ones. */
+export type Tried<T> = ({ readonly result: T } | Failure) & { readonly attempt?: number };
 
 export interface HedgeOptions<T> {
   readonly seams: Pick<Seams, "after" | "nowMs">;
@@ -11,12 +11,10 @@ export interface HedgeOptions<T> {
   readonly stepMs: number;
   /** When the call times out, in monotonic time. */
   readonly endMs: number;
-  /** Makes an attempt. It rejects only if the whole call must end. */
-  readonly attempt: (limit: Limit) => Promise<Tried<T>>;
-  /** Called before each attempt but the first. */
-  readonly onOverdue: () => void;
-  /** Receives the failure of every attempt but the one that is returned, and how long it took. */
-  readonly onFailure: (failure: Failure, ms: number) => void;
+  /** Makes the attempt with this index. It rejects only if the whole call must end. */
+  readonly attempt: (limit: Limit, index: number) => Promise<Tried<T>>;
+  /** Receives the failure of every attempt but the one that is returned, its index, and how long it took. */
+  readonly onFailure: (failure: Failure, index: number, ms: number) => void;
 }
 
 interface Hedge extends Limit {
@@ -26,13 +24,13 @@ interface Hedge extends Limit {
 }
 
 /**
- * Hedged requests to one address, which may be a load balancer with a hung node behind it. While no attempt
- * has a result, another starts after each step. Earlier ones stay in flight, because the client cannot tell a
- * hung node from a slow call. The first result ends all others. A failure is returned only after all have
- * ended, since any may still be applied (R24).
+ * Hedged requests, for example to a load balancer with a hung node behind it. While no attempt has a result,
+ * another starts after each step. Earlier ones stay in flight, because the client cannot tell a hung node
+ * from a slow call. The first result ends all others. A failure is returned only after all have ended, since
+ * any may still be applied (R24).
  */
 export function hedge<T>(options: HedgeOptions<T>): Promise<Tried<T>> {
-  const { seams, stepMs, endMs, attempt, onOverdue, onFailure } = options;
+  const { seams, stepMs, endMs, attempt, onFailure } = options;
   return new Promise((resolve, reject) => {
     const hedges: Hedge[] = [];
     let cancelStep: (() => void) | undefined;
@@ -41,34 +39,31 @@ export function hedge<T>(options: HedgeOptions<T>): Promise<Tried<T>> {
     const expireAll = (): void => {
       for (const one of hedges) one.expire?.();
     };
-    const finish = (winner: Hedge): void => {
+    const finish = (winner: Hedge, tried: Tried<T>): void => {
       isOver = true;
       cancelStep?.();
-      for (const one of hedges) {
+      for (const [index, one] of hedges.entries()) {
         if (one === winner) continue;
         one.expire?.();
-        onFailure(one.failure ?? failureOfError(timedOut), one.tookMs ?? seams.nowMs() - one.startMs);
+        onFailure(one.failure ?? failureOfError(timedOut), index, one.tookMs ?? seams.nowMs() - one.startMs);
       }
+      resolve({ ...tried, attempt: hedges.indexOf(winner) });
     };
     const onTried = (own: Hedge, tried: Tried<T>): void => {
       if (isOver) return;
-      if ("result" in tried) {
-        finish(own);
-        return resolve(tried);
-      }
+      if ("result" in tried) return finish(own, tried);
       own.failure = tried;
       own.tookMs = seams.nowMs() - own.startMs;
       if (!hedges.every(({ failure }) => failure)) return;
       // A response says more than its absence.
       const chosen = hedges.find(isFinal) ?? hedges.findLast(({ failure }) => failure?.problem) ?? own;
-      finish(chosen);
-      resolve(chosen.failure ?? tried);
+      finish(chosen, chosen.failure ?? tried);
     };
     const start = (): void => {
       const startMs = seams.nowMs();
       const own: Hedge = { startMs, ms: endMs - startMs };
       hedges.push(own);
-      attempt(own).then(
+      attempt(own, hedges.length - 1).then(
         (tried) => onTried(own, tried),
         (error: unknown) => {
           isOver = true;
@@ -82,9 +77,7 @@ export function hedge<T>(options: HedgeOptions<T>): Promise<Tried<T>> {
     const step = (): void => {
       if (hedges.some(isFinal)) return expireAll();
       // An attempt with so little time would only put the outcome in doubt.
-      if (endMs - seams.nowMs() < stepMs / 2) return;
-      onOverdue();
-      start();
+      if (endMs - seams.nowMs() >= stepMs / 2) start();
     };
     start();
   });

@@ -51,6 +51,26 @@ describe("a watch", () => {
     expect([watch.token, fixture.open]).toEqual(["t2", 0]);
   });
 
+  it("opens although every server needs longer than its share of the timeout", async () => {
+    const fixture = new ClientFixture();
+    fixture.answer = () => ({ afterMs: 8_000, pieces: [begun], stays: true });
+    expect(await next(fixture, fixture.kv.watch({ prefix: "a" }), 1)).toEqual(["ready"]);
+    expect([fixture.nowMs, ...fixture.received.map(({ server }) => server)]).toEqual([
+      8_000,
+      "n1",
+      "n2",
+      "n3",
+    ]);
+  });
+
+  it("opens at the next address if one is silent, and the next call starts there", async () => {
+    const fixture = new ClientFixture();
+    fixture.answer = ({ server }) => (server === "n1" ? "silence" : { pieces: [begun], stays: true });
+    for (let i = 0; i < 2; i++)
+      expect(await next(fixture, fixture.kv.watch({ prefix: "a" }), 1)).toEqual(["ready"]);
+    expect(fixture.received.map(({ server }) => server)).toEqual(["n1", "n2", "n2"]);
+  });
+
   it("resumes after the last event if a connection breaks or a server stops", async () => {
     const fixture = new ClientFixture();
     answering(

@@ -12,7 +12,7 @@ import type {
   Watch,
   WatchOptions,
 } from "../base/types.ts";
-import { pause, within } from "../base/within.ts";
+import { pause } from "../base/within.ts";
 import { errorOfProblem, type Problem } from "../calls/failure.ts";
 import type { Space } from "../calls/space.ts";
 import type { HttpResponse } from "../transport/http.ts";
@@ -135,15 +135,17 @@ export class KeyWatch<T> implements Watch<T, AnyChange<T>> {
   async *#lines(signal: AbortSignal): AsyncGenerator<Line> {
     const { caller, path } = this.#space;
     const { onCompacted, order } = this.#options;
-    const headers = { accept: "application/x-ndjson" };
     let { initial } = this.#options;
     for (let hasConnected = false; ; ) {
-      const query = { from: this.token, initial, order };
-      const request = { method: "GET", path: `${path}/watch?${this.#selector}`, query, headers } as const;
+      const request = {
+        method: "GET",
+        path: `${path}/watch?${this.#selector}`,
+        query: { from: this.token, initial, order },
+        headers: { accept: "application/x-ndjson" },
+        hedging: true,
+      } as const;
       try {
-        const stream = await caller.open(request, { ...this.#options, signal }, (response) =>
-          Promise.resolve(response),
-        );
+        const stream = await caller.open(request, { ...this.#options, signal }, async (response) => response);
         hasConnected = true;
         for await (const line of linesOf(stream, caller.seams, signal)) {
           if (line.type === "problem") throw errorOfProblem(line);
@@ -182,7 +184,11 @@ async function* linesOf(
   const forget = onAbort(signal, close);
   try {
     for (;;) {
-      const part = await within(seams, idleTimeoutMs, signal, () => reader.read()).catch(() => undefined);
+      signal.throwIfAborted();
+      // Closing the reader ends its pending read.
+      const cancel = seams.after(idleTimeoutMs, close);
+      const part = await reader.read().catch(() => undefined);
+      cancel();
       signal.throwIfAborted();
       if (part?.value === undefined) return;
       const text = decoder.decode(part.value, { stream: true });

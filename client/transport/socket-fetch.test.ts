@@ -133,3 +133,21 @@ it("a program that intercepts or traces node:http sees the key requests", async 
   await kv.get("a");
   expect([traced.mock.calls.length, intercepted.mock.calls.length]).toEqual([1, 1]);
 });
+
+it("R41: a watch's socket is paused while its events are unread, and resumed when they are read", async () => {
+  const bytes = 2 ** 25;
+  const { origin, sockets } = await serve((socket) => {
+    socket.write("HTTP/1.1 200 OK\r\n\r\n");
+    socket.end(Buffer.alloc(bytes));
+  });
+  const { signal } = new AbortController();
+  const init = { method: "GET", headers: {}, body: null, signal };
+  const stream = await socketFetch(`${origin}/v1/watch?prefix=a`, init)!;
+  // An unpaused socket is read in every iteration of the event loop.
+  for (let iteration = 0; iteration < 1_000; iteration++) await new Promise(setImmediate);
+  expect(sockets[0]!.writableLength).toBeGreaterThan(0);
+  const reader = stream.body!.getReader();
+  let received = 0;
+  for (let part = await reader.read(); part.value; part = await reader.read()) received += part.value.length;
+  expect(received).toBe(bytes);
+});

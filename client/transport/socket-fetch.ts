@@ -1,6 +1,6 @@
 /**
- * A `fetch` on plain sockets, for key requests and transactions. A service makes few calls at a time, with
- * cold CPU caches, and the objects and events of `node:http` would be most of their cost (ADR 61).
+ * A `fetch` on plain sockets, for key requests, transactions and watches. A service makes few calls at a
+ * time, with cold CPU caches, and the objects and events of `node:http` would be most of their cost (ADR 61).
  * @module
  */
 import type { Socket } from "node:net";
@@ -10,12 +10,14 @@ import { builtin, idleMs, isObserved, poolOf } from "./node-fetch.ts";
 import { type ResponseHandler, ResponseReader } from "./response-reader.ts";
 
 /**
- * Captures the origin and the target of a request whose response is bounded, and so needs no backpressure.
- * An address with credentials, or a target that needs escaping, does not match.
+ * Captures the origin and the target, and whether that is a watch. The other responses are bounded, and so
+ * need no backpressure. An address with credentials, or a target that needs escaping, does not match.
  */
 const dataUrl =
-  /^(https?:\/\/[^/@]+)((?:\/[^/?]+)*?\/v1(?:\/ks\/[^/?]+)?\/(?:kv[/?]|txn\?|multiplex$)[!-~]*)$/;
+  /^(https?:\/\/[^/@]+)((?:\/[^/?]+)*?\/v1(?:\/ks\/[^/?]+)?\/(?:kv[/?]|txn\?|multiplex$|(watch)\?)[!-~]*)$/;
 const idleConnectionsMax = 256;
+/** A watch's socket is not read while this much of its body is unread. */
+const unreadBytesMax = 64 * 1024;
 /** A connection is not used in the last part of the server's idle time, when it could be closed meanwhile. */
 const idleMarginMs = 1_000;
 
@@ -30,7 +32,7 @@ let readBuffer: Buffer | undefined;
  * @throws TypeError with the socket's error as its `cause`, like the global `fetch`
  */
 export function socketFetch(url: string, init: HttpInit): Promise<HttpResponse> | undefined {
-  const [, origin, target] = dataUrl.exec(url) ?? [];
+  const [, origin, target, watch] = dataUrl.exec(url) ?? [];
   if (origin === undefined || init.signal.aborted || isObserved(url)) return undefined;
   const { method, headers, body } = init;
   let head = `${method} ${target} HTTP/1.1\r\nhost: ${origin.slice(origin.indexOf("/") + 2)}\r\n`;
@@ -44,7 +46,7 @@ export function socketFetch(url: string, init: HttpInit): Promise<HttpResponse> 
   const request = bytes === null ? head : Buffer.concat([Buffer.from(head, "latin1"), bytes]);
   return new Promise((resolve, reject) => {
     const connection = connectionTo(origin, poolOf(url, method));
-    const response = new SocketResponse(resolve, reject, () => connection.abort(response));
+    const response = new SocketResponse(resolve, reject, connection, watch !== undefined);
     init.signal.addEventListener("abort", response.abort);
     connection.send(request, response);
   });
@@ -113,6 +115,10 @@ class Connection {
     if (this.#response === response) this.close(new Error("aborted"));
   }
 
+  resume(): void {
+    this.#socket.resume();
+  }
+
   close(cause?: unknown): void {
     const at = this.#pool.indexOf(this);
     if (at >= 0) this.#pool.splice(at, 1);
@@ -121,6 +127,7 @@ class Connection {
     this.#response = undefined;
   }
 
+  /** @returns false to pause the socket */
   #onData(bytes: Buffer): boolean {
     try {
       if (this.#response === undefined) this.close();
@@ -129,7 +136,7 @@ class Connection {
     } catch (error) {
       this.close(error);
     }
-    return true;
+    return this.#response?.isFull !== true;
   }
 
   /** Releases the connection if its response is complete. */
@@ -154,19 +161,33 @@ class SocketResponse implements HttpResponse, ChunkReader, ResponseHandler {
   /** Set before the response is returned. */
   declare headers: HeadFields;
   readonly reader: ResponseReader = new ResponseReader(this);
-  readonly abort: () => void;
+  readonly abort = (): void => this.#connection.abort(this);
   /** Resumes the pending `read`. */
   wake: (() => void) | undefined;
   readonly #resolve: (response: HttpResponse) => void;
   readonly #reject: (error: Error) => void;
   /** The unread parts of the body. Each has a buffer of its own. */
   readonly #chunks: Uint8Array<ArrayBuffer>[] = [];
+  readonly #connection: Connection;
+  readonly #isEndless: boolean;
+  #unreadBytes = 0;
   #error: Error | undefined;
 
-  constructor(resolve: (response: HttpResponse) => void, reject: (error: Error) => void, abort: () => void) {
+  constructor(
+    resolve: (response: HttpResponse) => void,
+    reject: (error: Error) => void,
+    connection: Connection,
+    isEndless: boolean,
+  ) {
     this.#resolve = resolve;
     this.#reject = reject;
-    this.abort = abort;
+    this.#connection = connection;
+    this.#isEndless = isEndless;
+  }
+
+  /** An error response is read whole, so it must not be paused. */
+  get isFull(): boolean {
+    return this.#isEndless && this.status === 200 && this.#unreadBytes >= unreadBytesMax;
   }
 
   onHead(status: number, headers: HeadFields): void {
@@ -177,6 +198,7 @@ class SocketResponse implements HttpResponse, ChunkReader, ResponseHandler {
 
   onBody(bytes: Uint8Array): void {
     this.#chunks.push(new Uint8Array(bytes));
+    this.#unreadBytes += bytes.length;
     this.wake?.();
   }
 
@@ -196,7 +218,11 @@ class SocketResponse implements HttpResponse, ChunkReader, ResponseHandler {
 
   async read(): Promise<{ readonly value?: Uint8Array | undefined }> {
     while (this.#chunks.length === 0 && !this.reader.isComplete) await this.#more();
-    return { value: this.#chunks.shift() };
+    const wasFull = this.isFull;
+    const value = this.#chunks.shift();
+    this.#unreadBytes -= value?.length ?? 0;
+    if (wasFull && !this.isFull) this.#connection.resume();
+    return { value };
   }
 
   async arrayBuffer(): Promise<ArrayBuffer> {

@@ -69,20 +69,31 @@ export class WatchStream implements WatchListener {
   }
 
   event(event: WatchEvent, token: string): boolean {
-    const { method, response } = this.#exchange;
     this.#token = token;
-    if (!this.#isOpen && !this.#open()) return false;
-    if (method === "HEAD") {
-      response.end();
-      return false;
-    }
-    const isLines = this.#options.type === watchTypes.lines;
-    const [type, fields] = this.#describe(event);
-    this.#exchange.write(isLines ? line(type, token, fields) : message(type, token, fields));
+    if (this.#isOpen) this.#write(event);
+    else if (!this.#begin(event)) return false;
     this.#owesEvent = event.kind === "transaction" && !this.#owesEvent;
     if (this.unreadBytes <= unreadBytesMax) return !this.#pauseForRate();
     this.#setFull(true);
     return false;
+  }
+
+  /** Sends the head and the first event in one packet. @returns false if the response has ended */
+  #begin(event: WatchEvent): boolean {
+    const { method, response } = this.#exchange;
+    const { socket } = response;
+    socket?.cork();
+    const isOpen = this.#open();
+    if (isOpen && method !== "HEAD") this.#write(event);
+    socket?.uncork();
+    if (isOpen && method === "HEAD") response.end();
+    return isOpen && method !== "HEAD";
+  }
+
+  #write(event: WatchEvent): void {
+    const format = this.#options.type === watchTypes.lines ? line : message;
+    const [type, fields] = this.#describe(event);
+    this.#exchange.write(format(type, this.#token, fields));
   }
 
   /** @returns whether the token's byte rate is used up. The watch then resumes later, and loses nothing. */
