@@ -492,6 +492,7 @@ export {
   storageRequestCodec,
   storageStatusCodec,
 } from "./rpc/node-storage.ts";
+export { matchesFilter, type PrefixFilter, prefixFilterOf } from "./rpc/prefix-filter.ts";
 export {
   appendPurgeResponse,
   decodePurgeRequest,

@@ -29,6 +29,7 @@ it.each<ChangesRequest>([
   { ...whole, after: { revision: 5, of: 3 }, floor: true },
   { ...whole, log: 7, resolvedMicros: 0 },
   { ...whole, floorMicros: 9 },
+  { ...whole, filter: { offset: 2, lengths: [0, 5], bits: Uint8Array.of(1, 2) } },
 ])("a changes request round-trips", (request) => {
   expect(decodeChangesRequest(encodeChangesRequest(request))).toEqual(request);
 });

@@ -3,6 +3,7 @@ import { decode, encode, FieldReader, ProtocolError } from "../codec/msgpack.ts"
 import type { GroupId, NodeId } from "../ids.ts";
 import { descriptorFields, readDescriptor, type ShardDescriptor } from "../keys/shards.ts";
 import { readTimeMicros } from "../log/provenance.ts";
+import { type PrefixFilter, prefixFilterFields, readPrefixFilter } from "./prefix-filter.ts";
 
 /**
  * The RPC method for watches. A router long-polls a replica for the changes after a position. The request is
@@ -62,6 +63,8 @@ export interface ChangesRequest {
    * must have seen that time on some shard's clock (R25). Needs `commitTimesSince`.
    */
   readonly floorMicros?: number | undefined;
+  /** The shard may omit the changes of keys that do not match. Builds of cluster version 6 ignore this. */
+  readonly filter?: PrefixFilter | undefined;
 }
 
 /** The transaction of a change. Transactions are ordered by time, then by id (R79). */
@@ -136,7 +139,7 @@ export type ChangesResult =
   | { readonly kind: "no_replica" };
 
 export function encodeChangesRequest(r: ChangesRequest): Uint8Array {
-  const trailing = [r.log, r.resolvedMicros, r.floorMicros];
+  const trailing = [r.log, r.resolvedMicros, r.floorMicros, r.filter && prefixFilterFields(r.filter)];
   return encode([
     r.shard,
     r.version,
@@ -173,6 +176,7 @@ export function decodeChangesRequest(bytes: Uint8Array): ChangesRequest {
     log: f.optional((r) => r.integer(1)),
     resolvedMicros: f.optional((r) => r.integer()),
     floorMicros: f.optional(readTimeMicros),
+    filter: f.optional((r) => readPrefixFilter(r.any())),
   };
 }
 

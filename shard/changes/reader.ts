@@ -5,6 +5,7 @@ import {
   containsRange,
   type GroupId,
   inRange,
+  matchesFilter,
   type Position,
   type ShardDescriptor,
 } from "#proto";
@@ -159,7 +160,7 @@ export function readChanges(
       resolved = change.commit?.resolvedMicros ?? resolved;
       if (upTo === place && revision < oldest) return { kind: "compacted", since: oldest };
       if (revision > end) return batch(end, false);
-      const returned = inRange(key, request.start, request.end) ? asRequested(change, request) : undefined;
+      const returned = isRequested(key, request) ? asRequested(change, request) : undefined;
       if (returned !== undefined) {
         bytesReturned += sizeOf(returned);
         if (changes.length > 0 && bytesReturned > maxBytes) return batch(upTo, true);
@@ -173,6 +174,10 @@ export function readChanges(
   // Between `end` and the clock, changes may be unread.
   if (place < end || end === clockMicros) resolved = resolvedMicros;
   return batch(Math.max(place, end), false);
+}
+
+function isRequested(key: Uint8Array, { start, end, filter }: ChangesRequest): boolean {
+  return inRange(key, start, end) && (filter === undefined || matchesFilter(filter, key));
 }
 
 /** A plain watch gets neither touches nor commits. */

@@ -4,7 +4,6 @@ import {
   type ChangesResult,
   decodeChangesRequest,
   encodeChangesResult,
-  encodeNoop,
   type GroupId,
   type KeepHistory,
   type NodeId,
@@ -18,13 +17,15 @@ import { LongPolls, type Waiter } from "../changes/long-polls.ts";
 import { lagging, readAdopted, readChanges, resolvePosition } from "../changes/reader.ts";
 import { ChangeLogCleaner } from "./change-log-cleaner.ts";
 import type { LocalShards, ReadyShard } from "./local-shards.ts";
-import { noopProposal, type Proposer, retentionProposal } from "./proposer.ts";
+import { floorProposal, noopProposal, type Proposer, retentionProposal, type Undecided } from "./proposer.ts";
 
 /** The timeout of ReadIndex. The caller has its own deadline. */
 const readTimeoutMs = 2_000;
-/** Limits the memory of all long polls on this node. Each counts `waiterBytes` plus its keys. */
+/** Limits the memory of all long polls on this node. Each counts `waiterBytes` plus its keys and filter. */
 const waitingBytesMax = 32 * 2 ** 20;
 const waiterBytes = 500;
+/** Limits the polls of one shard that wait for the entry that starts or extends its retention. */
+const extensionWaitersMax = 16_384;
 
 /** The node state that the handler depends on. */
 export interface ChangesGate {
@@ -56,6 +57,8 @@ export class ChangesHandler {
   readonly #cleaner: ChangeLogCleaner;
   /** The shards whose polls are checked after this turn. */
   readonly #due: Set<GroupId> = new Set();
+  /** The shards with a retention entry in flight, each with the later polls that need it too. */
+  readonly #extending: Map<GroupId, Poll[]> = new Map();
   #closed = false;
 
   constructor(host: GroupHost, shards: LocalShards, proposer: Proposer, gate: ChangesGate) {
@@ -86,7 +89,7 @@ export class ChangesHandler {
       after: request.after,
       group: request.shard,
       deadlineMs: this.#gate.clock.nowMs() + waitMs,
-      bytes: waiterBytes + request.start.length + request.end.length,
+      bytes: waiterBytes + request.start.length + request.end.length + (request.filter?.bits.length ?? 0),
     };
     const { log = request.shard } = request;
     const serve = (): void => (log === request.shard ? this.#prepare(poll) : this.#serveAdopted(poll, log));
@@ -157,10 +160,33 @@ export class ChangesHandler {
     const needsNoop = request.floor || machine.clockMicros < (floorMicros ?? 0);
     if (!isDue && !needsNoop) return this.#check(poll);
     if (!machine.leadership.isLeader) return respond(poll, redirectToLeader(shard));
-    const noop = { ...noopProposal, encode: () => encodeNoop(floorMicros) };
-    this.#proposer.propose(group, isDue ? retentionProposal(wanted) : noop, (outcome) => {
+    if (isDue) return this.#extend(poll, wanted);
+    this.#proposer.propose(group, floorProposal(floorMicros), (outcome) => {
       if (typeof outcome === "number") this.#check(poll);
-      else respond(poll, notNow(outcome.kind === "refused" ? outcome.reason : "leadership was lost"));
+      else respond(poll, notApplied(outcome));
+    });
+  }
+
+  /** Polls that arrive together share one entry, so that a burst of watches cannot fill the log. */
+  #extend(poll: Poll, wanted: KeepHistory): void {
+    const { group } = poll;
+    const earlier = this.#extending.get(group);
+    if (earlier !== undefined) {
+      if (earlier.length < extensionWaitersMax) earlier.push(poll);
+      else respond(poll, tooMany);
+      return;
+    }
+    const waiters: Poll[] = [];
+    this.#extending.set(group, waiters);
+    this.#proposer.propose(group, retentionProposal(wanted), (outcome) => {
+      this.#extending.delete(group);
+      if (typeof outcome !== "number") {
+        for (const failed of [poll, ...waiters]) respond(failed, notApplied(outcome));
+        return;
+      }
+      this.#check(poll);
+      // A waiter may need more than this entry gave: commit times, or a higher clock.
+      for (const waiter of waiters) this.#prepare(waiter);
     });
   }
 
@@ -202,7 +228,7 @@ export class ChangesHandler {
 
   #wait(poll: Poll): void {
     if (this.#polls.bytes + poll.bytes <= waitingBytesMax) this.#polls.add(poll);
-    else respond(poll, notNow("too many watchers on this node"));
+    else respond(poll, tooMany);
   }
 
   #redirect({ request }: Poll): ChangesResult {
@@ -217,9 +243,14 @@ export class ChangesHandler {
 
 const installing = notNow("this replica is installing a snapshot");
 const skewed = notNow("this node's clock is skewed");
+const tooMany = notNow("too many watchers on this node");
 
 function notNow(detail: string, leader?: NodeId): ChangesResult {
   return leader === undefined ? { kind: "not_now", detail } : { kind: "not_now", detail, leader };
+}
+
+function notApplied(outcome: Undecided): ChangesResult {
+  return notNow(outcome.kind === "refused" ? outcome.reason : "leadership was lost");
 }
 
 function redirectToLeader({ machine }: ReadyShard): ChangesResult {

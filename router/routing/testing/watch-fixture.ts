@@ -20,6 +20,7 @@ import {
   inRange,
   type KeyspaceDescriptor,
   kvMethods,
+  matchesFilter,
   noBytes,
   type Position,
   type RouteTable,
@@ -79,7 +80,7 @@ export class WatchFixture extends Fixture {
   readonly changes: Change[] = [];
   /** The number of no-op entries requested. */
   floors = 0;
-  /** The shards behave as in cluster version 4: they ignore a request's `log`, and adopt none. */
+  /** The shards behave as in cluster version 4: they ignore `log` and `filter`, and adopt no log. */
   isLegacy = false;
   #lastId: GroupId;
   readonly #options: Partial<RouterOptions>;
@@ -369,7 +370,10 @@ export class WatchFixture extends Fixture {
     const until = Math.min(request.until ?? clock, given ?? clock, clock);
     const found = shard.changes.filter(
       ({ key, revision }) =>
-        revision > after && revision <= until && inRange(key, request.start, request.end),
+        revision > after &&
+        revision <= until &&
+        inRange(key, request.start, request.end) &&
+        (this.isLegacy || request.filter === undefined || matchesFilter(request.filter, key)),
     );
     const count = 1 + this.#random.below(3);
     const changes = found.slice(0, count);

@@ -14,7 +14,7 @@ import { WheelTimer } from "../calls/timer-wheel.ts";
 import { isWhole } from "../routes/route-cache.ts";
 import type { KeyspaceRoutes } from "../routes/route-map.ts";
 import { divided, isTiling, joined } from "./cursor-layout.ts";
-import type { Feeds } from "./feed.ts";
+import type { Feeds } from "./feeds.ts";
 import { sharesShard } from "./position-tracker.ts";
 import { hullOf, type Selection } from "./selection.ts";
 import type { CursorOwner, CursorStart, ShardCursor } from "./shard-cursor.ts";
@@ -81,20 +81,21 @@ export abstract class BaseWatch extends WheelTimer implements CursorOwner {
   readonly routes: KeyspaceRoutes;
   readonly selection: Selection;
   readonly values: boolean;
+  readonly mayStartEarly: boolean;
   isFull = false;
-  isBlocked = false;
   cursors: readonly ShardCursor[] = [];
   protected isClosed = false;
   protected readonly listener: WatchListener;
   readonly #closed: () => void;
 
-  constructor(scope: WatchScope, { selection, values }: WatchSpec<unknown>, listener: WatchListener) {
+  constructor(scope: WatchScope, spec: WatchSpec<unknown>, listener: WatchListener) {
     super();
     this.context = scope.context;
     this.feeds = scope.feeds;
     this.routes = scope.routes;
-    this.selection = selection;
-    this.values = values;
+    this.selection = spec.selection;
+    this.values = spec.values;
+    this.mayStartEarly = spec.initial && spec.from === undefined;
     this.listener = listener;
     this.#closed = scope.closed;
   }
@@ -148,6 +149,7 @@ export abstract class BaseWatch extends WheelTimer implements CursorOwner {
 
   /** Ends the watch without notifying the listener. */
   close(): void {
+    if (this.isClosed) return;
     this.isClosed = true;
     this.context.wheel.clear(this);
     for (const cursor of this.cursors) cursor.stop();
@@ -186,9 +188,10 @@ export abstract class BaseWatch extends WheelTimer implements CursorOwner {
     const mayRead = (cursor: ShardCursor): boolean =>
       cursor.isIdle && !this.#isOutdated(cursor) && isWanted(cursor);
     for (const cursor of this.cursors) if (mayRead(cursor)) cursor.follow();
+    const idle = this.cursors.filter(mayRead);
+    if (idle.length === 0) return;
     let busy = this.cursors.filter((cursor) => cursor.isReading).length;
     let polling = this.cursors.filter((cursor) => cursor.isPolling).length;
-    const idle = this.cursors.filter(mayRead);
     for (const cursor of idle.sort((a, b) => a.upTo - b.upTo)) {
       // Always allow one poll: buffered cursors may be waiting for this one, and would otherwise deadlock.
       if (cursor.state !== "starting" && busy >= readsMax && polling > 0) continue;

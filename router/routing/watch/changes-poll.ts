@@ -17,7 +17,7 @@ import type { Context } from "../calls/call.ts";
 import { chooseReplica } from "../calls/replica-choice.ts";
 import { WheelTimer } from "../calls/timer-wheel.ts";
 import { isWhole } from "../routes/route-cache.ts";
-import type { KeyspaceRoutes } from "../routes/route-map.ts";
+import type { KeyspaceRoutes, RouteEntry } from "../routes/route-map.ts";
 
 /** How long past the poll's wait time a response may arrive. */
 const graceMs = 1_000;
@@ -31,6 +31,9 @@ export interface PollScope {
   readonly context: Context;
   readonly routes: KeyspaceRoutes;
 }
+
+/** The replica that a poll tries first. Any voter has the history, but the leader has it earliest. */
+export type PreferredReplica = "leader" | "nearest";
 
 /** A poll in flight. Its `done` is called once, unless it is cancelled. */
 export type Poll = Pick<ChangesPoll, "cancel">;
@@ -52,11 +55,12 @@ type PollState =
   /** Every replica has failed the poll, or the shard has no route. */
   | { readonly kind: "pausing" | "ended" };
 
-/** One long poll for a shard's changes. Tries one replica after another, starting with the local one. */
+/** One long poll for a shard's changes. Tries one replica after another. */
 export class ChangesPoll extends WheelTimer {
   readonly #context: Context;
   readonly #routes: KeyspaceRoutes;
   readonly #shard: GroupId;
+  readonly #preferred: PreferredReplica;
   readonly #params: PollParams;
   readonly #done: (result: PollResult) => void;
   readonly #sinceMs: number;
@@ -64,14 +68,26 @@ export class ChangesPoll extends WheelTimer {
   #state: PollState = { kind: "pausing" };
   /** Replicas that failed the poll. Reset when none is left to try. */
   #rejectedBy: NodeId[] = [];
+  /**
+   * Requests that have timed out. Their changes are still accepted; otherwise no poll could succeed while
+   * responses take longer than `graceMs` (R39). `unavailableAfterMs` limits their number.
+   */
+  readonly #overdue: Request[] = [];
   #pauses = 0;
   #lastError = "";
 
-  constructor(scope: PollScope, shard: GroupId, params: PollParams, done: (result: PollResult) => void) {
+  constructor(
+    scope: PollScope,
+    shard: GroupId,
+    preferred: PreferredReplica,
+    params: PollParams,
+    done: (result: PollResult) => void,
+  ) {
     super();
     this.#context = scope.context;
     this.#routes = scope.routes;
     this.#shard = shard;
+    this.#preferred = preferred;
     this.#params = params;
     this.#done = done;
     this.#sinceMs = scope.context.clock.nowMs();
@@ -81,14 +97,15 @@ export class ChangesPoll extends WheelTimer {
   cancel(): void {
     this.#context.wheel.clear(this);
     if (this.#state.kind === "waiting") this.#context.rpc.forget(this.#state.request);
+    for (const request of this.#overdue) this.#context.rpc.forget(request);
     this.#state = { kind: "ended" };
   }
 
   override run(): void {
-    const { cache, peers, rpc } = this.#context;
+    const { cache, peers } = this.#context;
     const state = this.#state;
     if (state.kind === "waiting") {
-      rpc.forget(state.request);
+      this.#overdue.push(state.request);
       peers.recordTimeout(state.node, state.sentAtMs);
       this.#tryAnother(state.node, "the shard's replicas are not responding");
     } else if (cache.shard(this.#shard) === undefined && isWhole(this.#routes))
@@ -101,25 +118,31 @@ export class ChangesPoll extends WheelTimer {
     const { cache, clock, peers, rpc, stats, wheel } = this.#context;
     const nowMs = clock.nowMs();
     const route = cache.shard(this.#shard);
-    // Any voter has the history, but only the leader can append a no-op entry.
-    const consistency =
-      this.#params.floor || this.#params.floorMicros !== undefined ? "leader" : "linearizable";
-    const node =
-      route && chooseReplica(this.#context, route, consistency, (node) => this.#rejectedBy.includes(node));
+    const node = route && this.#chooseReplica(route);
     if (route === undefined || node === undefined) return this.#pause(nowMs);
     const { range, ...rest } = this.#params;
     const { version } = route.shard.epoch;
     const of = { shard: this.#shard, version, keyspace: this.#routes.descriptor.id };
     const body = encodeChangesRequest({ ...of, ...range, ...rest });
     const request = new PollRequest(body, (outcome) => {
-      if (typeof outcome !== "string") return this.#onResponse(node, version, outcome);
+      const isOverdue = this.#overdue.includes(request);
+      if (typeof outcome !== "string") return this.#onResponse(node, version, outcome, isOverdue);
       if (outcome === "unreachable") peers.recordUnreachable(node);
-      this.#tryAnother(node, `the request to a replica failed: ${outcome}`);
+      if (!isOverdue) this.#tryAnother(node, `the request to a replica failed: ${outcome}`);
     });
     this.#state = { kind: "waiting", request, node, sentAtMs: nowMs };
     stats.attempts++;
     wheel.set(this, nowMs + this.#params.waitMs + graceMs);
     rpc.send(addressOf(node), changesMethod, request, body.length);
+  }
+
+  /** Without a usable leader, the nearest replica is the first to learn of the next one. */
+  #chooseReplica(route: RouteEntry): NodeId | undefined {
+    const { leader } = route;
+    const isRejected = (node: NodeId): boolean => this.#rejectedBy.includes(node);
+    const hasLeader = leader !== undefined && !isRejected(leader) && !this.#context.peers.isSuspect(leader);
+    const consistency = this.#preferred === "leader" && hasLeader ? "leader" : "linearizable";
+    return chooseReplica(this.#context, route, consistency, isRejected);
   }
 
   #pause(nowMs: number): void {
@@ -141,7 +164,7 @@ export class ChangesPoll extends WheelTimer {
   }
 
   /** @param version - the epoch version that the request carried */
-  #onResponse(node: NodeId, version: number, body: Uint8Array): void {
+  #onResponse(node: NodeId, version: number, body: Uint8Array, isOverdue: boolean): void {
     const { cache, logger, peers, stats } = this.#context;
     peers.recordResponse(node);
     let result: ChangesResult;
@@ -151,8 +174,11 @@ export class ChangesPoll extends WheelTimer {
       if (!(error instanceof ProtocolError)) throw error;
       stats.malformed++;
       logger.warn({ node, err: error }, "malformed response from a shard");
-      return this.#tryAnother(node, "a replica sent a malformed response");
+      if (!isOverdue) this.#tryAnother(node, "a replica sent a malformed response");
+      return;
     }
+    // Anything else is left to the request that has replaced the overdue one.
+    if (isOverdue && (result.kind !== "changes" || result.shard !== undefined)) return;
     switch (result.kind) {
       case "epoch_mismatch":
         return this.#moved(node, version, result.current);

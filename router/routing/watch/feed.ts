@@ -1,174 +1,281 @@
-import { type Change, containsRange, type GroupId, type KeyRange } from "#proto";
+import {
+  type Change,
+  containsRange,
+  type GroupId,
+  type KeyRange,
+  type PrefixFilter,
+  type ShardDescriptor,
+} from "#proto";
 import { invariant } from "#runtime";
-import type { Context } from "../calls/call.ts";
 import { WheelTimer } from "../calls/timer-wheel.ts";
-import type { KeyspaceRoutes } from "../routes/route-map.ts";
-import { ChangesPoll, type Poll, type PollParams, type PollResult, type PollScope } from "./changes-poll.ts";
-import { hullOf } from "./selection.ts";
+import { ChangesPoll, type Poll, type PollResult, type PollScope } from "./changes-poll.ts";
+import type { PollFilter } from "./poll-filter.ts";
+import { coveringRange } from "./range-index.ts";
+import { commonRange, hullOf } from "./selection.ts";
 
 /** How long a replica may hold a poll. Short, so that a replica that receives no changes is noticed soon. */
 const waitMs = 3_000;
 const responseBytesMax = 1024 * 1024;
-/** Minimum interval between polls. */
-const pollIntervalMs = 10;
 /** Minimum interval between clock bumps. Each one appends a no-op entry to the shard's log. */
 const bumpEveryMs = 250;
+/** Minimum interval between the passes over all subscribers that narrow the poll after some have left. */
+const narrowEveryMs = 1_000;
 
-/** A watch's cursor that has caught up with the shard's history. */
+/** A watch's cursor that has caught up with the shard's history. It reads its position from the feed. */
 export interface Subscriber {
   readonly range: KeyRange;
   readonly values: boolean;
-  /** Receives all changes in the feed's range after its previous revision. `upTo` is the new one. */
+  /**
+   * Buffers the changes that its watch selects, while the feed still has its previous revision. `upTo` is the
+   * new one. It delivers nothing.
+   */
   take(changes: readonly Change[], upTo: number, resolvedMicros: number): void;
+  /** The feed has passed it changes, or has the response that it waited for. */
+  advance(): void;
   /** The feed has ended. The subscriber must continue by polling on its own. */
   dropped(): void;
+}
+
+/** What a feed needs from the feeds of its keyspace. */
+export interface FeedOwner extends PollScope {
+  readonly isOrdered: boolean;
+  readonly filter: Pick<PollFilter, "current">;
+  /** The subscribers of `feed` whose watches select any of `changes`, each with those changes. */
+  recipientsOf(feed: Feed, changes: readonly Change[]): ReadonlyMap<Subscriber, readonly Change[]>;
+  /** When a feed may poll again, if its last poll started at `lastMs`. */
+  nextPollMs(lastMs: number): number;
+  ended(feed: Feed): void;
+}
+
+/** What a feed polls. It covers what every subscriber needs. */
+interface Coverage {
+  readonly range: KeyRange;
+  readonly values: boolean;
 }
 
 /** A feed alternates between `polling` and `pausing` from its first subscriber until it has none. */
 type FeedState =
   | { readonly kind: "new" | "ended" }
-  | { readonly kind: "polling"; readonly params: PollParams; readonly poll: Poll }
-  | { readonly kind: "pausing"; readonly params: PollParams };
+  | {
+      readonly kind: "polling";
+      readonly coverage: Coverage;
+      readonly filter: PrefixFilter | undefined;
+      readonly poll: Poll;
+    }
+  | { readonly kind: "pausing"; readonly coverage: Coverage };
 
-/** Tails a shard's history for all caught-up watches in this process, with one poll at a time. */
+/**
+ * Tails a shard's history for all caught-up watches in this process, with one poll at a time. It polls the
+ * leader, because a follower learns of a commit up to a tick later (ADR 68). A response costs nothing for a
+ * subscriber that neither wants one of its changes nor waits for it.
+ */
 export class Feed extends WheelTimer {
-  readonly #scope: PollScope;
-  readonly #shard: GroupId;
-  readonly #ended: () => void;
+  readonly shard: GroupId;
+  readonly #owner: FeedOwner;
   readonly #subscribers = new Set<Subscriber>();
+  /** The subscribers that are notified of the next response, even if it has no change for them. */
+  readonly #waiting = new Set<Subscriber>();
   #state: FeedState = { kind: "new" };
   #upTo: number;
-  /** Undefined unless the feed serves ordered watches. */
-  #resolvedMicros: number | undefined;
+  #resolvedMicros = 0;
+  /** The shard's epoch version when the coverage was last computed from all subscribers. */
+  #version: number | undefined;
+  /** The epoch version at which the shard is known to have reached `upTo`. A token may name any revision. */
+  #reachedVersion: number | undefined;
+  /** When the coverage is computed again. Undefined if no subscriber has left since the last time. */
+  #narrowAtMs: number | undefined;
   /** When to request a no-op entry. Undefined if none is needed. */
   #bumpAtMs: number | undefined;
   #lastBumpMs = Number.NEGATIVE_INFINITY;
 
-  constructor(scope: PollScope, shard: GroupId, upTo: number, isOrdered: boolean, ended: () => void) {
+  constructor(owner: FeedOwner, shard: GroupId, upTo: number) {
     super();
-    this.#resolvedMicros = isOrdered ? 0 : undefined;
-    this.#scope = scope;
-    this.#shard = shard;
+    this.shard = shard;
+    this.#owner = owner;
     this.#upTo = upTo;
-    this.#ended = ended;
   }
 
-  /** Every change up to this revision has been passed to the subscribers. */
+  /** Every change up to this revision has been passed to the subscribers that want it. */
   get upTo(): number {
     return this.#upTo;
   }
 
   /** The shard's resolved time as of `upTo` (R79); 0 if it is unknown. */
   get resolvedMicros(): number {
-    return this.#resolvedMicros ?? 0;
+    return this.#resolvedMicros;
+  }
+
+  /** The epoch version that the shard had at `upTo`. Undefined unless it has reported that revision. */
+  get reachedVersion(): number | undefined {
+    return this.#reachedVersion;
+  }
+
+  /** Notes that the shard has reported `revision` as its present one, at epoch `version`. */
+  noteReached(revision: number, version: number): void {
+    if (revision === this.#upTo) this.#reachedVersion = version;
+  }
+
+  has(subscriber: Subscriber): boolean {
+    return this.#subscribers.has(subscriber);
   }
 
   /** @param subscriber - must already have every change up to `upTo` */
   join(subscriber: Subscriber): void {
     this.#subscribers.add(subscriber);
-    const last = "params" in this.#state ? this.#state.params : undefined;
-    const isCovered = last !== undefined && containsRange(last.range, subscriber.range);
-    if (!isCovered || (subscriber.values && !last.values)) this.run();
+    const state = this.#state;
+    if (!("coverage" in state)) return this.#poll(this.#exactCoverage());
+    const { range, values } = state.coverage;
+    // Only the current filter is certain to match the new subscriber's keys.
+    const filter = state.kind === "polling" ? state.filter : undefined;
+    const isMatched = filter === undefined || filter === this.#owner.filter.current();
+    const isInRange = containsRange(range, subscriber.range);
+    if (isMatched && isInRange && (values || !subscriber.values)) return;
+    this.#poll({
+      range: isInRange ? range : this.#widened(hullOf(range, subscriber.range)),
+      values: values || subscriber.values,
+    });
   }
 
   leave(subscriber: Subscriber): void {
     this.#subscribers.delete(subscriber);
+    this.#waiting.delete(subscriber);
+    this.#narrowAtMs ??= this.#owner.context.clock.nowMs() + narrowEveryMs;
     if (this.#subscribers.size === 0) this.#end();
+  }
+
+  /** Notifies a subscriber of the next response. */
+  awaitResponse(subscriber: Subscriber): void {
+    this.#waiting.add(subscriber);
   }
 
   /** Advances an idle shard's clock to the present, by requesting a no-op entry. */
   bumpClock(): void {
     if (this.#bumpAtMs !== undefined) return;
-    const { clock, wheel } = this.#scope.context;
+    const { clock, wheel } = this.#owner.context;
     this.#bumpAtMs = Math.max(clock.nowMs(), this.#lastBumpMs + bumpEveryMs);
     // If no poll is in flight, the next one is due soon and will make the request.
     if (this.#state.kind === "polling") wheel.set(this, this.#bumpAtMs);
   }
 
-  /** Starts a new poll. Cancelling the current one is safe, because polls do not change any key. */
+  /** Polls again after a split or merge, because the shard may no longer serve the polled range. */
+  followRoutes(): void {
+    if (this.#state.kind === "polling" && this.#isOutdated(this.#state.coverage)) this.run();
+  }
+
+  /** Polls again, because the previous leader may never respond. */
+  followLeader(): void {
+    if (this.#state.kind === "polling") this.run();
+  }
+
   override run(): void {
+    const state = this.#state;
+    invariant("coverage" in state, "a feed polls only while it has subscribers");
+    const mayNarrow = this.#owner.context.clock.nowMs() >= (this.#narrowAtMs ?? Number.POSITIVE_INFINITY);
+    this.#poll(mayNarrow ? this.#exactCoverage() : state.coverage);
+  }
+
+  get #descriptor(): ShardDescriptor | undefined {
+    return this.#owner.context.cache.shard(this.shard)?.shard;
+  }
+
+  /** The version alone does not tell: a poll can start while some watches have yet to follow a split. */
+  #isOutdated({ range }: Coverage): boolean {
+    const shard = this.#descriptor;
+    return shard !== undefined && (shard.epoch.version !== this.#version || !containsRange(shard, range));
+  }
+
+  #exactCoverage(): Coverage {
+    this.#version = this.#descriptor?.epoch.version;
+    this.#narrowAtMs = undefined;
+    const subscribers = [...this.#subscribers];
+    return {
+      range: subscribers.map(({ range }) => range).reduce(hullOf),
+      values: subscribers.some(({ values }) => values),
+    };
+  }
+
+  /** Widens a range to a whole prefix. Otherwise each watch of ascending keys would replace the poll. */
+  #widened(range: KeyRange): KeyRange {
+    const shard = this.#descriptor;
+    const prefixed = shard && commonRange(coveringRange(range), shard);
+    return prefixed === undefined ? range : hullOf(range, prefixed);
+  }
+
+  /** Starts a new poll. Cancelling the current one is safe, because polls do not change any key. */
+  #poll(wanted: Coverage): void {
     invariant(this.#state.kind !== "ended", "a feed that has ended polls no more");
     if (this.#state.kind === "polling") this.#state.poll.cancel();
-    const { clock, wheel } = this.#scope.context;
-    const nowMs = clock.nowMs();
+    const { context, isOrdered } = this.#owner;
+    const coverage = this.#isOutdated(wanted) ? this.#exactCoverage() : wanted;
+    const version = this.#version;
+    const nowMs = context.clock.nowMs();
     const floor = this.#bumpAtMs !== undefined && this.#bumpAtMs <= nowMs;
     if (floor) this.#lastBumpMs = nowMs;
-    else if (this.#bumpAtMs !== undefined) wheel.set(this, this.#bumpAtMs);
-    const subscribers = [...this.#subscribers];
+    if (floor || this.#bumpAtMs === undefined) context.wheel.clear(this);
+    else context.wheel.set(this, this.#bumpAtMs);
+    const filter = this.#owner.filter.current();
     const params = {
-      range: subscribers.map((subscriber) => subscriber.range).reduce(hullOf),
-      log: this.#shard,
-      after: { revision: this.#upTo, of: this.#shard },
-      values: subscribers.some((subscriber) => subscriber.values),
+      range: coverage.range,
+      log: this.shard,
+      after: { revision: this.#upTo, of: this.shard },
+      values: coverage.values,
+      filter,
       floor,
       waitMs: floor ? 0 : waitMs,
       maxBytes: responseBytesMax,
-      resolvedMicros: this.#resolvedMicros,
+      resolvedMicros: isOrdered ? this.#resolvedMicros : undefined,
     };
-    const poll = new ChangesPoll(this.#scope, this.#shard, params, (result) => {
+    const poll = new ChangesPoll(this.#owner, this.shard, "leader", params, (result) => {
       if (floor) this.#bumpAtMs = undefined;
-      this.#state = { kind: "pausing", params };
-      this.#take(result, nowMs + pollIntervalMs);
+      this.#state = { kind: "pausing", coverage };
+      if (result.kind !== "changes") return this.drop();
+      // Only the head of the log is certain to follow the split or merge that began this version.
+      if (result.upTo > this.#upTo) this.#reachedVersion = result.more ? undefined : version;
+      this.#dispatch(result);
+      this.#pollAgain(nowMs);
     });
-    this.#state = { kind: "polling", params, poll };
+    this.#state = { kind: "polling", coverage, filter, poll };
   }
 
-  /** @param nextAtMs - the earliest time of the next poll, so that a busy shard returns larger responses */
-  #take(result: PollResult, nextAtMs: number): void {
-    if (result.kind !== "changes") {
-      const subscribers = [...this.#subscribers];
-      this.#subscribers.clear();
-      this.#end();
-      for (const subscriber of subscribers) subscriber.dropped();
-      return;
+  /**
+   * The feed's revision is also that of its idle subscribers, so all changes are buffered before it moves and
+   * before any is delivered. Otherwise a token could pass a change that its watch has yet to receive (R27).
+   */
+  #dispatch(result: Extract<PollResult, { kind: "changes" }>): void {
+    const upTo = Math.max(this.#upTo, result.upTo);
+    const resolvedMicros = Math.max(this.#resolvedMicros, result.resolvedMicros ?? 0);
+    const notified = new Set(this.#waiting);
+    this.#waiting.clear();
+    for (const [subscriber, changes] of this.#owner.recipientsOf(this, result.changes)) {
+      subscriber.take(changes, upTo, resolvedMicros);
+      notified.add(subscriber);
     }
-    this.#upTo = Math.max(this.#upTo, result.upTo);
-    if (this.#resolvedMicros !== undefined)
-      this.#resolvedMicros = Math.max(this.#resolvedMicros, result.resolvedMicros ?? 0);
-    for (const subscriber of [...this.#subscribers])
-      if (this.#subscribers.has(subscriber)) subscriber.take(result.changes, this.#upTo, this.resolvedMicros);
+    this.#upTo = upTo;
+    this.#resolvedMicros = resolvedMicros;
+    for (const subscriber of notified) subscriber.advance();
+  }
+
+  #pollAgain(lastMs: number): void {
     if (this.#state.kind !== "pausing") return;
-    const { clock, wheel } = this.#scope.context;
-    if (clock.nowMs() < nextAtMs) wheel.set(this, nextAtMs);
+    const { clock, wheel } = this.#owner.context;
+    const nextMs = this.#owner.nextPollMs(lastMs);
+    if (clock.nowMs() < nextMs) wheel.set(this, nextMs);
     else this.run();
   }
 
+  /** Ends the feed. Its subscribers continue by polling on their own. */
+  drop(): void {
+    const subscribers = [...this.#subscribers];
+    this.#subscribers.clear();
+    this.#end();
+    for (const subscriber of subscribers) subscriber.dropped();
+  }
+
   #end(): void {
+    if (this.#state.kind === "ended") return;
     if (this.#state.kind === "polling") this.#state.poll.cancel();
     this.#state = { kind: "ended" };
-    this.#scope.context.wheel.clear(this);
-    this.#ended();
-  }
-}
-
-/** A cursor that has caught up with any replica is never this far behind a feed, in µs. */
-const aheadMax = 10_000_000;
-
-/** This process's feeds for one kind of watch: one for each watched shard. */
-export class Feeds {
-  /** The feeds serve ordered watches, and so have touches, commits and resolved times. */
-  readonly isOrdered: boolean;
-  readonly #context: Context;
-  readonly #feeds = new Map<GroupId, Feed>();
-
-  constructor(context: Context, isOrdered: boolean) {
-    this.isOrdered = isOrdered;
-    this.#context = context;
-  }
-
-  /** Subscribes to all changes after `upTo`. Returns undefined if the shard's feed is past that revision. */
-  join(routes: KeyspaceRoutes, shard: GroupId, upTo: number, subscriber: Subscriber): Feed | undefined {
-    let feed = this.#feeds.get(shard);
-    // A token can name any revision. A feed that started in the future must not block other watches.
-    if (feed === undefined || feed.upTo > upTo + aheadMax) {
-      const created = new Feed({ context: this.#context, routes }, shard, upTo, this.isOrdered, () => {
-        if (this.#feeds.get(shard) === created) this.#feeds.delete(shard);
-      });
-      this.#feeds.set(shard, created);
-      feed = created;
-    }
-    if (feed.upTo > upTo) return undefined;
-    feed.join(subscriber);
-    return feed;
+    this.#owner.context.wheel.clear(this);
+    this.#owner.ended(this);
   }
 }

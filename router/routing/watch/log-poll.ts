@@ -22,7 +22,7 @@ export function pollEarlierLog(
   return { cancel: () => poll.cancel() };
 
   function send(shard: GroupId): Poll {
-    return new ChangesPoll(scope, shard, params, (result) => {
+    return new ChangesPoll(scope, shard, "nearest", params, (result) => {
       if (result.kind === "no_log") without.set(shard, result.version);
       // A build of cluster version 4 responds from its own log, and may refer back to where the search began.
       else if (result.kind === "before" && result.at >= until)

@@ -1,7 +1,8 @@
 import { type Change, type Code, containsRange, type GroupId, inRange, type KeyRange } from "#proto";
 import { invariant } from "#runtime";
 import { ChangesPoll, type Poll, type PollResult, type PollScope } from "./changes-poll.ts";
-import type { Feed, Feeds, Subscriber } from "./feed.ts";
+import type { Feed, Subscriber } from "./feed.ts";
+import type { Feeds } from "./feeds.ts";
 import { pollEarlierLog } from "./log-poll.ts";
 import type { CursorPosition, WatchPosition } from "./position-tracker.ts";
 import type { Selection } from "./selection.ts";
@@ -18,8 +19,11 @@ export interface CursorOwner extends PollScope {
   readonly values: boolean;
   /** Backpressure: the client accepts no events at present. */
   readonly isFull: boolean;
-  /** An event is waiting for other shards' revisions to advance. */
-  readonly isBlocked: boolean;
+  /**
+   * The watch may start before writes that are already acknowledged, because it reads its initial state
+   * afterwards. It then needs no request for a shard that has a feed.
+   */
+  readonly mayStartEarly: boolean;
   /** Whether a change from the log of shard `log` is to be delivered. */
   wants(change: Change, log: GroupId): boolean;
   /** Called before a cursor's `mayReadMerged` becomes true. */
@@ -69,7 +73,7 @@ type CursorState =
   | ({ readonly kind: "inheriting" } & LogSearch)
   /** Has read its own shard's log since `ownFrom`. It is caught up if the last poll reached the head. */
   | { readonly kind: "catching-up" | "caught-up"; readonly ownFrom: number }
-  /** Receives changes from the shard's feed. This is the only state that does not poll. */
+  /** Receives its changes from the shard's feed. Without a buffered change, it has the feed's position. */
   | { readonly kind: "following"; readonly ownFrom: number; readonly feed: Feed };
 
 /** Changes from one log. Those from index `at` on are undelivered; after them, the cursor is at `end`. */
@@ -95,11 +99,14 @@ export class ShardCursor implements CursorPosition, Subscriber {
   lastDelivered = 0;
   readonly #owner: CursorOwner;
   #state: CursorState = { kind: "starting" };
+  /** This and `#resolvedMicros` may be behind the feed's, while the cursor is level with it. */
   #upTo = 0;
   #resolvedMicros = 0;
   #received: Received;
   #poll: Poll | undefined;
   #waitMs = 0;
+  /** Set if the cursor started at the present: the shard's revision and epoch version then. */
+  #started: { readonly revision: number; readonly version: number } | undefined;
   /** Only changes after `#skipped` are delivered, and only those up to `#limit` are requested. */
   #skipped = 0;
   #limit = Number.POSITIVE_INFINITY;
@@ -112,8 +119,10 @@ export class ShardCursor implements CursorPosition, Subscriber {
     this.values = owner.values;
     this.#owner = owner;
     this.#received = { changes: [], log: shard, at: 0, end: 0, resolvedMicros: 0 };
-    if (start === undefined) return;
-    if ("token" in start) this.#locate(start.token, { mayReadMerged: false });
+    if (start === undefined) {
+      const reached = owner.mayStartEarly ? owner.feeds.reachedRevision(shard, version) : undefined;
+      if (reached !== undefined) this.#startAt(reached);
+    } else if ("token" in start) this.#locate(start.token, { mayReadMerged: false });
     else {
       this.#upTo = start.revision;
       this.#state = { kind: "resuming", of: start.of, mayReadMerged: start.mayReadMerged };
@@ -130,14 +139,19 @@ export class ShardCursor implements CursorPosition, Subscriber {
   }
 
   get upTo(): number {
-    return this.#upTo;
+    return Math.max(this.#upTo, this.#levelFeed?.upTo ?? 0);
   }
 
   /**
    * For an ordered watch: every change of the range with a commit time up to this has been delivered (R79).
    */
   get resolvedMicros(): number {
-    return this.#resolvedMicros;
+    return Math.max(this.#resolvedMicros, this.#levelFeed?.resolvedMicros ?? 0);
+  }
+
+  /** The feed that the cursor follows, if the cursor has delivered every change that it got from it. */
+  get #levelFeed(): Feed | undefined {
+    return this.#state.kind === "following" && this.next === undefined ? this.#state.feed : undefined;
   }
 
   get mayReadParent(): boolean {
@@ -177,7 +191,7 @@ export class ShardCursor implements CursorPosition, Subscriber {
     // A build of cluster version 4 needs the id of a merged shard to continue.
     const { context, feeds } = this.#owner;
     const of = this.#of ?? (feeds.isOrdered || context.cache.shard(this.shard) ? undefined : this.shard);
-    return { revision: this.#upTo, of, mayReadMerged: this.mayReadMerged || shard !== this.shard };
+    return { revision: this.upTo, of, mayReadMerged: this.mayReadMerged || shard !== this.shard };
   }
 
   /** Whether reading the shard's own log again from `revision` would deliver nothing twice. */
@@ -215,18 +229,28 @@ export class ShardCursor implements CursorPosition, Subscriber {
   discard(): void {
     this.#cancelPoll();
     if (this.next === undefined) return;
-    this.#buffer([], this.shard, this.#upTo, 0);
+    // In this order, because an empty buffer would give the cursor its feed's position.
     this.#leaveFeed("catching-up");
+    this.#buffer([], this.shard, this.#upTo, 0);
   }
 
   take(changes: readonly Change[], upTo: number, resolvedMicros: number): void {
     invariant(this.state === "following", "a feed serves only the cursors that follow it");
-    const { next } = this;
     const undelivered = this.#undelivered(changes, this.shard);
-    if (undelivered.length > 0 && (next !== undefined || this.#owner.isFull)) this.#leaveFeed("catching-up");
-    else if (next === undefined) this.#buffer(undelivered, this.shard, upTo, resolvedMicros);
-    else this.#received = { ...this.#received, end: upTo, resolvedMicros };
-    if (undelivered.length > 0 || this.#owner.isBlocked) this.#owner.advance();
+    if (undelivered.length === 0) return;
+    if (this.next !== undefined || this.#owner.isFull) return this.#leaveFeed("catching-up");
+    this.#keepPosition();
+    this.#buffer(undelivered, this.shard, upTo, resolvedMicros);
+  }
+
+  advance(): void {
+    this.#owner.advance();
+  }
+
+  /** Copies the feed's position, before the cursor ceases to be level with it. */
+  #keepPosition(): void {
+    this.#upTo = this.upTo;
+    this.#resolvedMicros = this.resolvedMicros;
   }
 
   #undelivered(changes: readonly Change[], log: GroupId): readonly Change[] {
@@ -258,12 +282,17 @@ export class ShardCursor implements CursorPosition, Subscriber {
   /** Starts a poll of its own. */
   read(): void {
     invariant(this.isIdle, "a cursor has one source of changes at a time");
+    const done = (result: PollResult): void => this.#onResponse(result);
+    if (this.state === "starting") {
+      this.#poll = this.#owner.feeds.requestStart(this.shard, this.range, done);
+      return;
+    }
     const earlier = this.#earlier;
     const until = earlier?.at ?? this.#limit;
     const params = {
       range: this.range,
       log: earlier?.group ?? this.shard,
-      after: this.state === "starting" ? undefined : { revision: this.#upTo, of: this.#of },
+      after: { revision: this.#upTo, of: this.#of },
       until: Number.isFinite(until) ? until : undefined,
       values: this.values,
       floor: false,
@@ -271,10 +300,11 @@ export class ShardCursor implements CursorPosition, Subscriber {
       maxBytes: responseBytesMax,
       resolvedMicros: this.#owner.feeds.isOrdered ? this.#resolvedMicros : undefined,
     };
-    const done = (result: PollResult): void => this.#onResponse(result);
+    // The feed polls the leader, so a cursor that polled a follower might never catch up with it.
+    const replica = this.state === "catching-up" ? "leader" : "nearest";
     this.#poll =
       earlier === undefined
-        ? new ChangesPoll(this.#owner, this.shard, params, done)
+        ? new ChangesPoll(this.#owner, this.shard, replica, params, done)
         : pollEarlierLog(this.#owner, params, done);
   }
 
@@ -288,16 +318,26 @@ export class ShardCursor implements CursorPosition, Subscriber {
     if (this.#state.kind === "following") this.#state.feed.bumpClock();
   }
 
+  /** Advances the watch after the feed's next response, even if that has no change for it. */
+  awaitFeed(): void {
+    if (this.#state.kind === "following") this.#state.feed.awaitResponse(this);
+  }
+
   // Transitions
+
+  #startAt(revision: number): void {
+    this.#state = { kind: "caught-up", ownFrom: revision };
+    this.#upTo = revision;
+    this.#started = { revision, version: this.version };
+  }
 
   /** Subscribes to the feed if the cursor has caught up with it. */
   follow(): void {
     if (this.#state.kind !== "caught-up" || Number.isFinite(this.#limit)) return;
     const { ownFrom } = this.#state;
-    const feed = this.#owner.feeds.join(this.#owner.routes, this.shard, this.#upTo, this);
+    const feed = this.#owner.feeds.join(this.shard, this.#upTo, this);
     this.#state = feed ? { kind: "following", ownFrom, feed } : { kind: "catching-up", ownFrom };
-    // The cursor may have polled a replica that lags behind the feed's.
-    this.#resolve(feed?.resolvedMicros ?? 0);
+    if (this.#started !== undefined) feed?.noteReached(this.#started.revision, this.#started.version);
   }
 
   /** Requests nothing after `revision`, which must not be below `upTo`. */
@@ -321,6 +361,7 @@ export class ShardCursor implements CursorPosition, Subscriber {
 
   #leaveFeed(kind: "catching-up" | "caught-up"): void {
     const state = this.#state;
+    this.#keepPosition();
     if (state.kind === "following") state.feed.leave(this);
     if (state.kind === "following" || state.kind === "caught-up")
       this.#state = { kind, ownFrom: state.ownFrom };
@@ -341,8 +382,8 @@ export class ShardCursor implements CursorPosition, Subscriber {
   #onChanges({ changes, upTo, more, resolvedMicros = 0 }: Extract<PollResult, { kind: "changes" }>): void {
     const [state, earlier] = [this.#state, this.#earlier];
     if (state.kind === "starting") {
-      this.#state = { kind: "caught-up", ownFrom: upTo };
-      this.#upTo = upTo;
+      // The feed may have moved on since the response was sent. Any revision up to the present is a start.
+      this.#startAt(Math.max(upTo, this.#owner.feeds.reachedRevision(this.shard, this.version) ?? 0));
       this.#resolve(resolvedMicros);
       return;
     }

@@ -40,6 +40,8 @@ export class Watch extends BaseWatch {
   #state: WatchState;
   /** Undefined if the initial state was not requested or has been delivered. */
   #initial: InitialState | undefined;
+  /** An event is waiting for other shards' revisions to advance. */
+  #isBlocked = false;
 
   constructor(scope: WatchScope, spec: WatchSpec<TokenContent>, listener: WatchListener) {
     super(scope, spec, listener);
@@ -97,8 +99,8 @@ export class Watch extends BaseWatch {
       this.#setTimer(progressEveryMs);
     }
     if (this.#state.kind === "open") {
-      this.isBlocked = !this.#deliver(this.#state);
-      if (this.isBlocked) this.#bumpClocks();
+      this.#isBlocked = !this.#deliver(this.#state);
+      if (this.#isBlocked) this.#bumpClocks();
       this.joinCursors();
     }
     this.#readNext();
@@ -119,9 +121,9 @@ export class Watch extends BaseWatch {
     const start = opening.start ?? newest(this.cursors);
     if (opening.start === undefined) for (const cursor of this.cursors) cursor.skip(start);
     opening.start = start;
-    this.isBlocked = this.cursors.some((cursor) => cursor.upTo < start);
-    if (this.isBlocked) this.#bumpClocks();
-    return !this.isBlocked;
+    this.#isBlocked = this.cursors.some((cursor) => cursor.upTo < start);
+    if (this.#isBlocked) this.#bumpClocks();
+    return !this.#isBlocked;
   }
 
   /** Bumps the clocks of the shards that are more than `lagMicros` behind the newest one. */
@@ -189,6 +191,7 @@ export class Watch extends BaseWatch {
     // Called first, because it may unpause a cursor.
     if (this.#state.kind === "open") this.#initial?.readNext();
     this.readCursors();
+    if (this.#isBlocked) for (const cursor of this.cursors) cursor.awaitFeed();
   }
 
   override run(): void {

@@ -3,13 +3,13 @@ import type { Context } from "../calls/call.ts";
 import { originOf } from "../routes/origin.ts";
 import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
 import { type BaseWatch, progressEveryMs, type WatchListener } from "./base-watch.ts";
-import { Feeds } from "./feed.ts";
 import { ClockBumps } from "./ordered/clock-bumps.ts";
 import { OrderedWatch } from "./ordered/ordered-watch.ts";
 import { decodeOrderedToken, endOfTime, type OrderedPosition } from "./ordered/position.ts";
 import { Selection } from "./selection.ts";
 import { type DecodedToken, decodeToken, type TokenContent } from "./token.ts";
 import { Watch } from "./watch.ts";
+import { WatchedKeyspace } from "./watched-keyspace.ts";
 
 /**
  * Ordered watches share `max_inflight_bytes` for the changes that they hold back (R41), in at least this many
@@ -23,7 +23,10 @@ export interface WatchIntent {
   readonly ranges: readonly KeyRange[];
   /** Whether put events carry their values. */
   readonly values: boolean;
-  /** A token to resume after. Without one, the watch sees every write acknowledged after its first event. */
+  /**
+   * A token to resume after. Without one, the watch delivers every write that starts after its first event,
+   * and none that was acknowledged before this request.
+   */
   readonly from?: string;
   /** An alternative to `from`: resumes after this revision, on every shard, or after this commit time. */
   readonly after?: number;
@@ -53,39 +56,42 @@ const otherHistory: Rejection = {
 export class Watches {
   readonly #context: Context;
   readonly #clusterVersion: () => number;
-  readonly #feeds: Feeds;
-  readonly #orderedFeeds: Feeds;
   readonly #bumps = new ClockBumps();
-  readonly #watches = new Set<BaseWatch>();
+  readonly #keyspaces = new Map<KeyspaceRoutes, WatchedKeyspace>();
   readonly #ordered = new Set<BaseWatch>();
 
   constructor(context: Context, clusterVersion: () => number) {
     this.#context = context;
     this.#clusterVersion = clusterVersion;
-    this.#feeds = new Feeds(context, false);
-    this.#orderedFeeds = new Feeds(context, true);
     context.cache.onChange(() => {
-      for (const watch of [...this.#watches]) watch.followRoutes();
+      for (const keyspace of [...this.#keyspaces.values()]) keyspace.followRoutes();
+    });
+    context.cache.onLeaderChange((shard) => {
+      for (const keyspace of this.#keyspaces.values()) keyspace.followLeader(shard);
     });
   }
 
   start(routes: KeyspaceRoutes, intent: WatchIntent, listener: WatchListener): void {
-    const watch = this.#create(routes, intent, listener);
+    const keyspace = this.#keyspaces.get(routes) ?? new WatchedKeyspace({ context: this.#context, routes });
+    const watch = this.#create(keyspace, intent, listener);
     if ("code" in watch) return listener.ended(watch.code, watch.detail);
-    this.#watches.add(watch);
+    this.#keyspaces.set(routes, keyspace);
+    keyspace.add(watch);
     if (intent.ordered !== undefined) this.#ordered.add(watch);
     listener.started(watch);
     watch.followRoutes();
   }
 
-  #create(routes: KeyspaceRoutes, intent: WatchIntent, listener: WatchListener): BaseWatch | Rejection {
+  #create(keyspace: WatchedKeyspace, intent: WatchIntent, listener: WatchListener): BaseWatch | Rejection {
+    const { routes } = keyspace.feeds;
     const { descriptor } = routes;
     const { values, initial, timeoutMs, ordered, from: token, after } = intent;
     const selection = new Selection(descriptor, intent.ranges);
     const origin = originOf(this.#context.cache.clusterId, descriptor);
     const spec = { selection, origin, values, initial, timeoutMs };
     const closed = (): void => {
-      this.#watches.delete(watch);
+      keyspace.delete(watch);
+      if (keyspace.watches.size === 0) this.#keyspaces.delete(routes);
       this.#ordered.delete(watch);
     };
     const scope = { context: this.#context, routes, closed };
@@ -94,7 +100,7 @@ export class Watches {
       const from =
         token === undefined ? positionAfter(after) : this.#check(decodeToken(token), descriptor, selection);
       if (from !== undefined && "code" in from) return from;
-      watch = new Watch({ ...scope, feeds: this.#feeds }, { ...spec, from }, listener);
+      watch = new Watch({ ...scope, feeds: keyspace.feeds }, { ...spec, from }, listener);
       return watch;
     }
     const from = this.#orderedStart(intent, descriptor, selection);
@@ -102,7 +108,7 @@ export class Watches {
     const share = (): number => this.#context.inFlight.limits.bytes / Math.max(sharesMin, this.#ordered.size);
     const progressMs = Math.min(ordered.progressMs ?? progressEveryMs, progressEveryMs);
     watch = new OrderedWatch(
-      { ...scope, feeds: this.#orderedFeeds, bumps: this.#bumps, heldBytesMax: share },
+      { ...scope, feeds: keyspace.orderedFeeds, bumps: this.#bumps, heldBytesMax: share },
       { ...spec, from, isToken: token !== undefined, progressMs },
       listener,
     );
@@ -148,7 +154,8 @@ export class Watches {
   }
 
   close(detail: string): void {
-    for (const watch of [...this.#watches]) watch.fail("unavailable", detail);
+    const all = [...this.#keyspaces.values()].flatMap(({ watches }) => [...watches]);
+    for (const watch of all) watch.fail("unavailable", detail);
     this.#bumps.close();
   }
 }

@@ -71,7 +71,9 @@ class Bump extends WheelTimer {
     // The poll reads nothing, so it returns at once. After a failure, the watches ask again.
     const nothing = { after: { revision: 0 }, until: 0, values: false, waitMs: 0, maxBytes: 1 };
     const params = { range, log: shard, resolvedMicros: 0, ...nothing, ...wanted };
-    this.#poll = new ChangesPoll(this.#scope, shard, params, () => context.wheel.set(this, nextAtMs));
+    this.#poll = new ChangesPoll(this.#scope, shard, "leader", params, () =>
+      context.wheel.set(this, nextAtMs),
+    );
   }
 
   cancel(): void {

@@ -304,8 +304,9 @@ export class OrderedWatch extends BaseWatch {
         ? Math.max(this.#held.latest?.timeMicros ?? this.#uncoveredMicros, this.#readyMicros)
         : 0;
     const micros = this.#phase === "opening" ? this.#last.timeMicros : ahead;
-    this.isBlocked = !this.isFull && micros > this.#resolvedMicros;
-    if (!this.isBlocked || this.#overdue !== undefined) return;
+    if (this.isFull || micros <= this.#resolvedMicros) return;
+    for (const cursor of this.cursors) if (cursor.resolvedMicros < micros) cursor.awaitFeed();
+    if (this.#overdue !== undefined) return;
     this.#overdue = { micros, atMs: this.context.clock.nowMs() + this.#bumpAfterMs };
     this.#bumpAfterMs = Math.min(2 * this.#bumpAfterMs, bumpAfterMsMax);
     this.#setTimer();
