@@ -16,6 +16,7 @@ import type { OperationRow, Step } from "../state/records.ts";
 import { tierOfNode } from "../state/tiers.ts";
 import { freezeObstacle, isSealed, isThawed, mergeOf, mergeOrder } from "./merge.ts";
 import { MoveLimiter } from "./move-limiter.ts";
+import { whyVotersMustStay } from "./split-children.ts";
 
 /** How long a step may take before its operation fails. The wait for the move limiter has no timeout. */
 const stepTimeoutMs: Readonly<Record<Step["kind"], number>> = {
@@ -159,8 +160,16 @@ function failureReason(
     stepTimeoutMs[step.kind] + (step.kind === "caughtUp" ? copyAllowanceMs(model, operation) : 0);
   if (ageMs <= limitMs) return undefined;
   const late = `step ${operation.at + 1} did not finish within ${Math.round(limitMs / 1000)} s`;
-  const obstacle = step.kind === "freeze" ? freezeObstacle(model, operation, group) : undefined;
+  const obstacle =
+    splitObstacle(model, group, step) ??
+    (step.kind === "freeze" ? freezeObstacle(model, operation, group) : undefined);
   return obstacle === undefined ? late : `${late}: ${obstacle}`;
+}
+
+/** A change of voters and a merge both end in the destruction of replicas (R93). */
+function splitObstacle(model: Model, group: GroupModel, step: Step): string | undefined {
+  const destroysReplicas = step.kind === "freeze" || (step.kind === "conf" && step.joint);
+  return destroysReplicas ? whyVotersMustStay(model, group) : undefined;
 }
 
 /**
@@ -218,6 +227,7 @@ export function orderOf(
   const group = groupOf(model, operation);
   const step = operation.steps[operation.at];
   if (group?.leader === undefined || step === undefined || isDone(model, group, step)) return undefined;
+  if (splitObstacle(model, group, step) !== undefined) return undefined;
   const node = group.leader.nodeId;
   switch (step.kind) {
     case "transfer":

@@ -15,6 +15,7 @@ export const metaTags = {
   nodeLineage: 0x07,
   storageGarbage: 0x08,
   nodeIsNew: 0x09,
+  hostSplits: 0x0a,
   shardState: 0x10,
   shardDedup: 0x11,
   shardIdempotency: 0x12,

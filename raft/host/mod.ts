@@ -22,6 +22,7 @@ export {
   writeInitialReplica,
 } from "./replicas/stored.ts";
 export { minShare as slowestStreamShare } from "./snapshots/rate-limiter.ts";
+export { type BulkMessage, decodeBulk, encodeBulk } from "./snapshots/wire.ts";
 export type {
   ChildInit,
   Creator,

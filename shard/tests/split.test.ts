@@ -1,10 +1,23 @@
 import { describe, expect, it } from "vitest";
-import { dataKey, type GroupId, type NodeId, type ShardDescriptor, type SplitCommand } from "#proto";
+import {
+  dataKey,
+  type GroupId,
+  groupRow,
+  metaTags,
+  type NodeId,
+  type ShardDescriptor,
+  type SplitCommand,
+} from "#proto";
 import type { Core, MemberChange } from "#raft/core";
+import { type BulkMessage, decodeBulk, encodeBulk } from "#raft/host";
+import type { Batch } from "#storage";
+import { calmLink } from "#transport/testing";
 import type { SplitOutcome } from "../service/proposer.ts";
 import { ownedRanges } from "../store/owned-rows.ts";
 import { type ClusterOptions, confChange, testKeyspace } from "../testing/cluster.ts";
 import { ClusterFixture } from "../testing/cluster-fixture.ts";
+
+type Chunk = Extract<BulkMessage, { kind: "chunk" }>;
 
 const none = new Uint8Array(0);
 const parent: GroupId = 1;
@@ -12,23 +25,28 @@ const child: GroupId = 2;
 
 /** Three nodes with one shard that holds "a" and "n", and a spare fourth node. */
 class SplitFixture extends ClusterFixture {
-  constructor(seed = 1, compactLogBytes = 1_000_000, options: Partial<ClusterOptions> = {}) {
+  constructor(
+    seed = 1,
+    compactLogBytes = 1_000_000,
+    options: Partial<ClusterOptions> = {},
+    nodes = [1, 2, 3],
+  ) {
     super(seed, compactLogBytes, options);
-    this.cluster.create(parent, [1, 2, 3], none, none);
+    this.cluster.create(parent, nodes, none, none);
     this.cluster.until("a leader", () => this.cluster.leaderOf(parent) !== undefined);
     this.lead(parent, 1);
     for (const key of ["a", "b", "n", "o"]) expect(this.put(parent, key, key).kind).toBe("put");
     this.cluster.run(300);
   }
 
-  order(): SplitCommand {
+  order(id = child, boundary = "m"): SplitCommand {
     const { epoch, replicas } = this.shard(parent);
     const made = replicas.map((r) => ({ parent: r.replicaId, child: this.cluster.newReplica() }));
     return {
       expected: epoch,
       partition: "range",
-      boundaries: [Buffer.from("m")],
-      children: [{ id: child, replicas: made }],
+      boundaries: [Buffer.from(boundary)],
+      children: [{ id, replicas: made }],
     };
   }
 
@@ -330,6 +348,160 @@ describe("a child's replica that a vote request has created (R5)", () => {
     expect(cluster.node(3).host.view(child)).toBeUndefined();
     expect(cluster.leaderOf(child)).toBeUndefined();
   });
+});
+
+describe("a follower that has acknowledged a split without learning of its commit (R93)", () => {
+  const routes: Partial<ClusterOptions> = {
+    expects: (group, _replica, sender) => group !== parent || sender === "leader",
+  };
+  const fill = (fixture: SplitFixture): void => {
+    for (let i = 0; i < 40; i++) expect(fixture.put(parent, "a", "x".repeat(200)).kind).toBe("put");
+  };
+
+  /** Drops the snapshot chunks that `change` returns undefined for, and replaces the others. */
+  function rewriteChunks(fixture: SplitFixture, node: NodeId, change: (chunk: Chunk) => Chunk | undefined) {
+    const transport = fixture.cluster.transport(node);
+    const send = transport.send.bind(transport);
+    transport.send = (to, channel, body, ...rest) => {
+      const message = channel === "bulk" ? decodeBulk(body) : undefined;
+      if (message?.kind !== "chunk") return send(to, channel, body, ...rest);
+      const changed = change(message);
+      return changed === undefined ? "queued" : send(to, channel, encodeBulk(changed), ...rest);
+    };
+  }
+
+  /** Node 1 commits a write of "z" and the split with `holders` alone, which then go out of reach. */
+  function splitWith(fixture: SplitFixture, holders: readonly NodeId[], others: readonly NodeId[]): void {
+    const { cluster } = fixture;
+    const names = (nodes: readonly NodeId[]): string[] => nodes.map((node) => `n${node}`);
+    rewriteChunks(fixture, 1, (chunk) => (chunk.group === parent ? chunk : undefined));
+    cluster.network.partition(names(others), names([1, ...holders]));
+    fill(fixture);
+    expect(fixture.put(parent, "z", "acknowledged").kind).toBe("put");
+    const index = (cluster.node(1).host.view(parent)?.lastIndex ?? 0) + 1;
+    cluster.node(1).service.split(parent, fixture.order(), () => {});
+    cluster.until("the holders have the split", () =>
+      holders.every((node) => cluster.node(node).host.view(parent)?.lastIndex === index),
+    );
+    for (const node of holders) cluster.network.setLink("n1", `n${node}`, { ...calmLink, loss: 1 });
+    cluster.until("node 1 applies it", () => cluster.machine(1, child)?.descriptor !== undefined);
+    for (const node of holders) {
+      expect(cluster.node(node).host.view(parent)?.commit).toBeLessThan(index);
+      cluster.crash(node, "all");
+      cluster.network.setLink("n1", `n${node}`, calmLink);
+    }
+    cluster.network.heal();
+    cluster.until("the others pass the split", () =>
+      others.every((node) => cluster.machine(node, parent)?.descriptor?.end.length === 1),
+    );
+    fill(fixture);
+    for (const node of others) expect(fixture.rows(node, "z")).toEqual([false]);
+  }
+
+  function expectChildRestored(fixture: SplitFixture, nodes: readonly NodeId[]): void {
+    fixture.cluster.run(5_000);
+    for (const node of nodes) expect(fixture.rows(node, "n", "z"), `node ${node}`).toEqual([true, true]);
+    expect(fixture.put(child, "y", "1").kind).toBe("put");
+    expect(fixture.put(parent, "b", "1").kind).toBe("put");
+  }
+
+  it("restores the child after the loss of the only node that had applied the split", () => {
+    const fixture = new SplitFixture(1, 1_000, routes);
+    splitWith(fixture, [2], [3]);
+    fixture.cluster.crash(1, "all");
+    fixture.cluster.boot(2);
+    expectChildRestored(fixture, [2, 3]);
+  });
+
+  it("does so after a restart of the node that passed the split by a snapshot", () => {
+    const fixture = new SplitFixture(1, 1_000, routes);
+    splitWith(fixture, [2], [3]);
+    for (const node of [1, 3]) fixture.cluster.crash(node, "none");
+    for (const node of [2, 3]) fixture.cluster.boot(node);
+    expectChildRestored(fixture, [2, 3]);
+  });
+
+  it("does so with five replicas, after the loss of two nodes", () => {
+    const fixture = new SplitFixture(1, 1_000, { ...routes, nodes: 5 }, [1, 2, 3, 4, 5]);
+    splitWith(fixture, [2, 3], [4, 5]);
+    fixture.cluster.crash(1, "all");
+    fixture.cluster.boot(2);
+    expectChildRestored(fixture, [2, 4, 5]);
+  });
+
+  it("does so after the parent has split again, in another term", () => {
+    const fixture = new SplitFixture(1, 1_000, routes);
+    const { cluster } = fixture;
+    splitWith(fixture, [2], [3]);
+    fixture.lead(parent, 3);
+    const second = fixture.order(3, "b");
+    const outcome = cluster.wait<SplitOutcome>("the split", (done) =>
+      cluster.node(3).service.split(parent, second, done),
+    );
+    expect(outcome.kind).toBe("split");
+    fill(fixture);
+    cluster.crash(1, "all");
+    cluster.boot(2);
+    cluster.run(5_000);
+    for (const node of [2, 3]) expect(fixture.rows(node, "a", "b", "z")).toEqual([true, true, true]);
+  });
+
+  it("rejects the parent's snapshot if the leader's notice of the commit is lost", () => {
+    const fixture = new SplitFixture(1, 1_000, routes);
+    const { cluster } = fixture;
+    splitWith(fixture, [2], [3]);
+    cluster.crash(1, "all");
+    cluster.boot(2);
+    ignoreNotices(fixture, 2, 1);
+    expectChildRestored(fixture, [2, 3]);
+  });
+
+  it("applies the split before the snapshot of a leader of cluster version 6, which lists no splits", () => {
+    const fixture = new SplitFixture(1, 1_000, routes);
+    const { cluster } = fixture;
+    splitWith(fixture, [2], [3]);
+    cluster.node(1).engine.write(withoutSplitEntries(fixture, 1), { sync: false }, () => {});
+    cluster.boot(2);
+    cluster.until("node 2's snapshot", () => cluster.node(2).host.stats.snapshotsInstalled > 0);
+    cluster.crash(1, "all");
+    expectChildRestored(fixture, [2, 3]);
+  });
+
+  it("applies the split even if it ignores the snapshot's list, as a node of cluster version 6 does", () => {
+    const fixture = new SplitFixture(1, 1_000, routes);
+    const { cluster } = fixture;
+    splitWith(fixture, [2], [3]);
+    rewriteChunks(fixture, 3, ({ end, ...chunk }) => {
+      if (end === undefined) return chunk;
+      const { splits: _, ...known } = end;
+      return { ...chunk, end: known };
+    });
+    fixture.lead(parent, 3);
+    fill(fixture);
+    cluster.crash(1, "all");
+    cluster.boot(2);
+    expectChildRestored(fixture, [2, 3]);
+  });
+
+  /** Makes the parent's replica on `node` ignore the next `count` appends that only commit its last entry. */
+  function ignoreNotices(fixture: SplitFixture, node: NodeId, count: number): void {
+    const { core } = fixture.cluster.node(node).host.view(parent) as unknown as { core: Core };
+    const step = core.step.bind(core);
+    let left = count;
+    core.step = (input) => {
+      const message = input.kind === "message" ? input.message : undefined;
+      const isNotice = message?.kind === "append" && message.index === core.lastIndex;
+      if (!isNotice || left === 0) return step(input);
+      left -= 1;
+      return "ignored";
+    };
+  }
+
+  function withoutSplitEntries(fixture: SplitFixture, node: NodeId): Batch {
+    const batch = fixture.cluster.node(node).engine.batch();
+    batch.delete("meta", groupRow(metaTags.hostSplits, parent));
+    return batch;
+  }
 });
 
 describe("when all nodes lose power around a split", () => {

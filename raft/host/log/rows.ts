@@ -215,6 +215,30 @@ export function readLeftover(value: Uint8Array): Range[] {
   return FieldReader.of(value, "leftover").list(readRange);
 }
 
+/** An index and a term identify an entry, and with it the whole log before it. */
+export type EntryId = Pick<Entry, "index" | "term">;
+
+/** The row that lists the entries of a group's latest splits (R93). */
+export const splitsRow = (group: GroupId): Uint8Array => groupRow(metaTags.hostSplits, group);
+
+export function splitsValue(splits: readonly EntryId[]): Uint8Array {
+  return encode([splits.map(entryIdFields)]);
+}
+
+export function readSplits(value: Uint8Array): EntryId[] {
+  return FieldReader.of(value, "splits").list(readEntryId);
+}
+
+export function entryIdFields({ index, term }: EntryId): unknown[] {
+  return [index, term];
+}
+
+/** @throws ProtocolError */
+export function readEntryId(value: unknown): EntryId {
+  const f = new FieldReader(value, "entry id");
+  return { index: f.integer(1), term: f.integer(1) };
+}
+
 export function rangeFields(range: Range): unknown[] {
   return [families.indexOf(range.family), range.start, range.end ?? null];
 }

@@ -4,7 +4,14 @@ import type { Group } from "../group/group.ts";
 import type { Scheduler } from "../group/scheduler.ts";
 import type { CallbackQueue } from "../io/callbacks.ts";
 import { rowRange, subtract } from "../io/ranges.ts";
-import { appliedRow, type ReplicaRecord, raftBounds, replicaRow, replicaValue } from "../log/rows.ts";
+import {
+  appliedRow,
+  type ReplicaRecord,
+  raftBounds,
+  replicaRow,
+  replicaValue,
+  splitsRow,
+} from "../log/rows.ts";
 import { installedRanges, installMarkerRow, stagingRange } from "../snapshots/rows.ts";
 import type { RangeCleaner } from "./range-cleaner.ts";
 
@@ -16,6 +23,7 @@ function ownRanges(group: GroupId): Range[] {
     rowRange("meta", installMarkerRow(group)),
     stagingRange(group),
     rowRange("meta", appliedRow(group)),
+    rowRange("meta", splitsRow(group)),
   ];
 }
 

@@ -9,6 +9,7 @@ import { writeTruncated } from "../log/log-store.ts";
 import {
   appliedRow,
   appliedValue,
+  type EntryId,
   hardStateRow,
   hardStateValue,
   readReplica,
@@ -16,6 +17,7 @@ import {
   replicaValue,
 } from "../log/rows.ts";
 import { installMarkerRow } from "../snapshots/rows.ts";
+import { recordSplit } from "../snapshots/split-entries.ts";
 import type { ChildInit } from "../types.ts";
 import type { Opener } from "./opener.ts";
 import type { OrphanedRanges } from "./orphaned-ranges.ts";
@@ -58,8 +60,10 @@ export class SplitChildren {
   }
 
   /** Writes the children of the parent's entry that was just applied to `tx`. */
-  write(parent: Group, tx: OverlayBatch): void {
-    for (const child of parent.machine.takeChildren?.() ?? []) this.#write(parent, child, tx);
+  write(parent: Group, entry: EntryId, tx: OverlayBatch): void {
+    const children = parent.machine.takeChildren?.() ?? [];
+    if (children.length > 0) recordSplit(tx, parent.group, entry);
+    for (const child of children) this.#write(parent, child, tx);
   }
 
   #write(parent: Group, child: ChildInit, tx: OverlayBatch): void {

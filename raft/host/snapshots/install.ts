@@ -7,7 +7,7 @@ import type { FailStop } from "../io/fail-stop.ts";
 import { disjoint, tagRange } from "../io/ranges.ts";
 import { deleteSlice, inSlices } from "../io/slices.ts";
 import type { Writer } from "../io/writer.ts";
-import { appliedRow, appliedValue } from "../log/rows.ts";
+import { appliedRow, appliedValue, splitsRow, splitsValue } from "../log/rows.ts";
 import { installMarkerRow, stagingRow } from "./rows.ts";
 import { decodeBlock, decodeEnd } from "./wire.ts";
 
@@ -115,6 +115,7 @@ function installer(
       return true;
     }
     batch.put("meta", appliedRow(group), appliedValue(end.meta));
+    if (end.splits !== undefined) batch.put("meta", splitsRow(group), splitsValue(end.splits));
     batch.delete("meta", installMarkerRow(group));
     for (let i = 0; i < end.chunks; i++) batch.delete("meta", stagingRow(group, i));
     write(batch);

@@ -8,6 +8,7 @@ import { anyOverlap, containsRow, hostRows } from "../io/ranges.ts";
 import type { Writer } from "../io/writer.ts";
 import type { HostStats } from "../options.ts";
 import { installMarkerRow, stagingRow } from "./rows.ts";
+import { commitNotice, entryToApplyFirst } from "./split-entries.ts";
 import {
   addChecksum,
   type BulkMessage,
@@ -143,8 +144,14 @@ export class SnapshotReceiver {
       this.#reject(staging.node, chunk.id, overlapsOther);
       return undefined;
     }
-    staging.end = end;
     const { from, to } = chunk;
+    const unapplied = entryToApplyFirst(group, end);
+    if (unapplied !== undefined) {
+      this.discard(group.group);
+      this.#reject(staging.node, chunk.id, "the replica must first apply a split in its log");
+      return commitNotice(from, to, end.term, unapplied);
+    }
+    staging.end = end;
     return { kind: "snapshot", from, to, term: end.term, snapshot: end.meta };
   }
 

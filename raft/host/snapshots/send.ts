@@ -5,8 +5,11 @@ import type { Engine, Range, RangeCursor } from "#storage";
 import type { Transport } from "#transport";
 import type { HostLimits } from "../config.ts";
 import type { Group } from "../group/group.ts";
+import type { Outbox } from "../io/outbox.ts";
+import type { EntryId } from "../log/rows.ts";
 import type { HostStats } from "../options.ts";
 import { RateLimiter } from "./rate-limiter.ts";
+import { commitNotice, splitsOf } from "./split-entries.ts";
 import { addChecksum, type BulkMessage, encodeBlock, encodeBulk, type SnapshotEnd } from "./wire.ts";
 
 /** An encoded message that has not been sent yet. */
@@ -24,6 +27,7 @@ interface Sending {
   readonly meta: SnapshotMeta;
   readonly ranges: readonly Range[];
   readonly takenOver: readonly GroupId[];
+  readonly splits: readonly EntryId[];
   readonly cursor: RangeCursor;
   sequence: number;
   acked: number;
@@ -50,6 +54,7 @@ const chunksAtOnce = 2;
 export class SnapshotSender {
   readonly #engine: Engine;
   readonly #transport: Transport;
+  readonly #outbox: Outbox;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #limits: HostLimits;
@@ -63,6 +68,7 @@ export class SnapshotSender {
   constructor(parts: {
     readonly engine: Engine;
     readonly transport: Transport;
+    readonly outbox: Outbox;
     readonly clock: Clock;
     readonly logger: Logger;
     readonly limits: HostLimits;
@@ -74,6 +80,7 @@ export class SnapshotSender {
   }) {
     this.#engine = parts.engine;
     this.#transport = parts.transport;
+    this.#outbox = parts.outbox;
     this.#clock = parts.clock;
     this.#logger = parts.logger;
     this.#limits = parts.limits;
@@ -109,6 +116,7 @@ export class SnapshotSender {
       meta,
       ranges,
       takenOver: group.machine.takenOver?.() ?? [],
+      splits: splitsOf(this.#engine, group.group),
       cursor: this.#engine.cursor(ranges),
       sequence: 0,
       acked: -1,
@@ -122,6 +130,9 @@ export class SnapshotSender {
     group.outgoing.begin(message.to, meta.index);
     this.#sending.set(id, sending);
     this.#logger.info({ group: group.group, to: message.to, index: meta.index }, "sending snapshot");
+    // A follower that has a split applies it during the stream, which it would otherwise reject (R93).
+    for (const split of sending.splits)
+      this.#outbox.add(node, group.group, commitNotice(group.replica, message.to, message.term, split));
     this.#pump(sending);
   }
 
@@ -252,6 +263,7 @@ export class SnapshotSender {
       meta: sending.meta,
       ranges: sending.ranges,
       takenOver: sending.takenOver,
+      ...(sending.splits.length === 0 ? {} : { splits: sending.splits }),
     };
     return { ...head, end };
   }

@@ -2,7 +2,16 @@ import { crc32 } from "node:zlib";
 import { decode, encode, FieldReader, type GroupId, ProtocolError, type ReplicaId } from "#proto";
 import { confProblem, type SnapshotMeta } from "#raft/core";
 import { type Family, families, type Range } from "#storage";
-import { rangeFields, readRange, readSnapshot, snapshotFields, termMax } from "../log/rows.ts";
+import {
+  type EntryId,
+  entryIdFields,
+  rangeFields,
+  readEntryId,
+  readRange,
+  readSnapshot,
+  snapshotFields,
+  termMax,
+} from "../log/rows.ts";
 
 /** Rows of one family, as alternating keys and values. */
 export interface RowBlock {
@@ -21,6 +30,8 @@ export interface SnapshotEnd {
   readonly ranges: readonly Range[];
   /** Groups that were merged into this one. The receiver removes its replicas of them. */
   readonly takenOver?: readonly GroupId[];
+  /** The entries of the group's latest splits (R93). Absent if the sender has recorded none. */
+  readonly splits?: readonly EntryId[];
 }
 
 /** Messages of the `bulk` channel. The sender chooses `id`, which includes its boot id and so is unique. */
@@ -70,6 +81,7 @@ function endFields(e: SnapshotEnd): unknown[] {
     snapshotFields(e.meta),
     e.ranges.map(rangeFields),
     e.takenOver ?? null,
+    ...(e.splits === undefined ? [] : [e.splits.map(entryIdFields)]),
   ];
 }
 
@@ -84,7 +96,12 @@ function readEnd(value: unknown): SnapshotEnd {
     ranges: f.list(readRange),
   };
   const takenOver = f.optional(readGroups);
-  const end: SnapshotEnd = { ...head, ...(takenOver === undefined ? {} : { takenOver }) };
+  const splits = f.optional((r) => r.list(readEntryId));
+  const end: SnapshotEnd = {
+    ...head,
+    ...(takenOver === undefined ? {} : { takenOver }),
+    ...(splits === undefined ? {} : { splits }),
+  };
   if (end.term > termMax || end.meta.term > end.term) throw new ProtocolError("snapshot end: bad term");
   const problem = confProblem(end.meta.conf);
   if (problem !== undefined) throw new ProtocolError(`snapshot end: ${problem}`);

@@ -72,7 +72,7 @@ export class Applier {
         conf = group.core.conf;
       } else if (entry.data.length > 0) {
         results = group.machine.apply(entry, tx, takeOver);
-        this.#children.write(group, tx);
+        this.#children.write(group, entry, tx);
       }
       group.log.setApplied({ index: entry.index, term: entry.term, conf });
       // The proposer of a removal is notified only once the removed member is no longer needed (R10).

@@ -1,0 +1,34 @@
+import type { NodeId, ShardDescriptor } from "#proto";
+import type { GroupModel, Model } from "../model/model.ts";
+
+/**
+ * Explains why the shard must keep its voters for now, or returns undefined. Until a split's child has
+ * committed an entry, a replica of the parent may be one of the quorum that holds the child's rows, and its
+ * destruction would delete them (R93). A leader is reported only after it has committed an entry.
+ *
+ * Placement does not store ancestry, so any younger shard with the same voters counts as a child. The wait
+ * therefore ends by itself: the nodes that give this shard a quorum give the other one a quorum too.
+ */
+export function whyVotersMustStay(model: Model, shard: GroupModel): string | undefined {
+  const { descriptor, lead } = shard;
+  if (shard.keyspace === undefined) return undefined;
+  if (lead !== undefined && lead.descriptor.epoch.version > descriptor.epoch.version)
+    return `a split or merge of shard ${shard.id} is not recorded yet`;
+  for (const other of model.shards.values()) {
+    if (other.lead === undefined && mayBeChild(other.descriptor, descriptor))
+      return `shard ${other.id} has no leader, and its data may depend on the replicas of shard ${shard.id}`;
+  }
+  return undefined;
+}
+
+function mayBeChild(child: ShardDescriptor, parent: ShardDescriptor): boolean {
+  if (child.keyspace !== parent.keyspace || child.id <= parent.id) return false;
+  if (child.epoch.version === 1 || parent.epoch.version === 1) return false;
+  const nodes = voterNodes(parent);
+  const childNodes = voterNodes(child);
+  return nodes.length === childNodes.length && nodes.every((node) => childNodes.includes(node));
+}
+
+function voterNodes({ replicas }: ShardDescriptor): NodeId[] {
+  return replicas.filter(({ role }) => role !== "learner").map(({ nodeId }) => nodeId);
+}
