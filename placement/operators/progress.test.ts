@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import type { Model } from "../model/model.ts";
-import type { OperationRow } from "../state/records.ts";
+import type { OperationRow, Step } from "../state/records.ts";
 import { modelOf, operationOf } from "../testing/model-fixture.ts";
 import { checkOperations, orderOf } from "./progress.ts";
 
@@ -45,6 +45,50 @@ it("a leader that is being removed waits for a successor, unless all others are 
   expect(checkOperations(model)).toEqual([]);
   Object.assign(model.nodes.get(3) ?? {}, { liveness: "down" });
   expect(checkOperations(model)).toEqual([{ name: "operation.advance", id: 5, at: 1 }]);
+});
+
+describe("a shard whose split's child has not committed an entry (R93)", () => {
+  const swap = { kind: "conf", changes: [{ kind: "remove", id: 13 }], joint: true, added: [] } as const;
+  const learner = { kind: "conf", changes: [{ kind: "learner", id: 14 }], joint: false, added: [] } as const;
+
+  /** Shard 2 on `childNodes` has no leader. Shard 3 is the target of a merge. */
+  function afterSplit(step: Step, childNodes: readonly number[], ageMs = 0): [Model, OperationRow] {
+    const startedMicros = 1e12 - ageMs * 1_000;
+    const times = { startedMicros, stepStartedMicros: startedMicros };
+    const row = operationOf({ kind: "repair", steps: [step], target: 3, ...times });
+    const specs = [
+      { id: 1, on: [1, 2, 3] },
+      { id: 2, on: childNodes },
+      { id: 3, on: [1, 2, 3] },
+    ];
+    const model = modelOf(4, specs, { operations: [row] });
+    for (const { descriptor } of model.shards.values()) Object.assign(descriptor.epoch, { version: 2 });
+    Object.assign(model.shards.get(2) ?? {}, { lead: undefined, leader: undefined });
+    return [model, row];
+  }
+
+  it.each([
+    { name: "keeps its voters", step: swap, isOrdered: false },
+    { name: "is not merged away", step: { kind: "freeze" } as const, isOrdered: false },
+    { name: "may add a learner", step: learner, isOrdered: true },
+  ])("$name", ({ step, isOrdered }) => {
+    expect(orderOf(...afterSplit(step, [2, 1, 3])) !== undefined).toBe(isOrdered);
+    // A leaderless shard on other nodes must not block a repair.
+    expect(orderOf(...afterSplit(step, [2, 1, 4]))).toBeDefined();
+  });
+
+  it("keeps its voters while the split is not recorded", () => {
+    const model = modelOf(4, [{ id: 1, on: [1, 2, 3] }]);
+    const lead = model.shards.get(1)?.lead;
+    const descriptor = { ...lead?.descriptor, epoch: { version: 2, confVersion: 1 } };
+    Object.assign(lead ?? {}, { descriptor });
+    expect(orderOf(model, operationOf({ kind: "repair", steps: [swap] }))).toBeUndefined();
+  });
+
+  it("names the child when the step times out", () => {
+    const [model] = afterSplit(swap, [1, 2, 3], 31_000);
+    expect(checkOperations(model)).toMatchObject([{ detail: expect.stringContaining("shard 2 has no leader") }]);
+  });
 });
 
 /** Shard 1 on nodes 1 to 3, with a move that has just started to wait for a replica to catch up. */

@@ -10,6 +10,7 @@ import { oldRouters } from "./old-routers.ts";
 import { recovery } from "./recovery.ts";
 import { redisWatch } from "./redis-watch.ts";
 import { type Focus, runFocused } from "./run.ts";
+import { splitQuorum } from "./split-quorum.ts";
 import { storedTokens } from "./tokens.ts";
 
 /** A change of the product changes every schedule, so a seed that misses a case is followed by the next. */
@@ -56,6 +57,9 @@ it("R83: a revocation holds behind a cut link, and after a restart beside a stal
     "routers that started beside a stale member",
     "revocations not confirmed by all",
   ]));
+
+it("R93: a child survives the loss of the only node that has applied its split", () =>
+  expectExercised(splitQuorum, ["children read"]));
 
 it("R59: a client session's transaction across shards applies once, through whichever routers", () => {
   const adjust = () => ({ ...withSessionsAcrossShards(calmPlan(1)), faultMs: 300 });

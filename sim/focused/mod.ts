@@ -10,6 +10,7 @@ import { recovery } from "./recovery.ts";
 import { redisWatch } from "./redis-watch.ts";
 import { reservations } from "./reservations.ts";
 import { type Focus, runFocused } from "./run.ts";
+import { splitQuorum } from "./split-quorum.ts";
 import { storedTokens } from "./tokens.ts";
 
 export const focuses: readonly Focus[] = [
@@ -20,6 +21,7 @@ export const focuses: readonly Focus[] = [
   storedTokens,
   reservations,
   largeRanges,
+  splitQuorum,
 ];
 
 export const focusedExperiments: readonly Experiment[] = focuses.flatMap((focus) =>

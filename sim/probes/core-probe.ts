@@ -59,6 +59,8 @@ class CoreProbe {
   readonly #order = new IndexOrder();
   #ledTerm = 0;
   #commit: number;
+  /** The last index that the host was given to apply. */
+  #applied: number;
 
   constructor(core: Core, config: CoreConfig, group: GroupId, disk: string, monitor: Monitor) {
     this.#core = core;
@@ -67,6 +69,7 @@ class CoreProbe {
     this.#disk = disk;
     this.#monitor = monitor;
     this.#commit = core.commit;
+    this.#applied = config.applied;
     const { hardState } = config.storage.initialState();
     monitor.check(() => {
       monitor.durability.opened(group, config.id, disk);
@@ -86,8 +89,12 @@ class CoreProbe {
 
   onReady(ready: Ready): void {
     const group = this.#group;
-    const { committed, logs } = this.#monitor;
+    const { committed, logs, splits } = this.#monitor;
+    const { id, storage } = this.#config;
     this.#monitor.check(() => {
+      if (ready.snapshot !== undefined)
+        splits.logReplaced(group, id, this.#applied, (index) => storage.term(index));
+      this.#applied = ready.committed.at(-1)?.index ?? ready.snapshot?.index ?? this.#applied;
       const [first] = ready.append;
       if (first !== undefined) logs.appended(group, ready.append, this.#termBefore(first.index, ready));
       committed.committed(group, ready.committed);
@@ -116,6 +123,7 @@ class CoreProbe {
     monitor.check(() => this.#order.observe(this.#group, { term, applied, commit, lastIndex }));
     const moved = commit > this.#commit;
     this.#commit = commit;
+    if (moved) monitor.splits.committed(this.#group, commit);
     if (role !== "leader") return;
     if (this.#ledTerm !== term) this.#elected(term);
     else if (moved) monitor.check(() => monitor.durability.commitMoved(this.#group, commit, term, conf));
@@ -126,6 +134,7 @@ class CoreProbe {
     const group = this.#group;
     const monitor = this.#monitor;
     monitor.check(() => checkConfChange(group, before, after, (id) => monitor.hasState(group, id)));
+    monitor.check(() => monitor.splits.confChanged(group, after));
   }
 
   #elected(term: number): void {

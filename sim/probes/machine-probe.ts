@@ -18,6 +18,7 @@ export class MachineProbe extends MachineWrapper {
   readonly #name: string;
   readonly #monitor: Monitor;
   readonly #wallMicros: () => number;
+  #lastApplied: Entry | undefined;
 
   constructor(inner: StateMachine, group: GroupId, name: string, monitor: Monitor, wallMicros: () => number) {
     super(inner);
@@ -28,6 +29,7 @@ export class MachineProbe extends MachineWrapper {
   }
 
   override apply(entry: Entry, tx: OverlayBatch, takeOver: TakeOver): readonly unknown[] {
+    this.#lastApplied = entry;
     const { batch } = tx;
     const before = batch.size;
     // Exclude the writes that catch up a merged group, because its lag differs from node to node.
@@ -66,6 +68,10 @@ export class MachineProbe extends MachineWrapper {
     for (const { group, replica, index } of children) {
       if (replica === undefined) continue;
       this.#monitor.check(() => this.#monitor.durability.childCreated(group, replica, index));
+    }
+    if (children.length > 0 && this.#lastApplied !== undefined) {
+      const { index, term } = this.#lastApplied;
+      this.#monitor.splits.applied(this.#group, { index, term, children: children.map(({ group }) => group) });
     }
     return children;
   }

@@ -6,6 +6,7 @@ import { Durability } from "../checker/invariants/durability.ts";
 import { LeaderLease } from "../checker/invariants/leader-lease.ts";
 import { LogMatching } from "../checker/invariants/log-matching.ts";
 import { OneLeaderPerTerm } from "../checker/invariants/one-leader-per-term.ts";
+import { SplitQuorum } from "../checker/invariants/split-quorum.ts";
 import type { Recorder } from "../checker/past/recorder.ts";
 import { Violation } from "../checker/violation.ts";
 import { Witnessed } from "./witnessed.ts";
@@ -23,6 +24,7 @@ export class Monitor {
   readonly agreement: ApplyAgreement = new ApplyAgreement();
   readonly witnessed: Witnessed = new Witnessed();
   readonly commits: AtomicCommit = new AtomicCommit();
+  readonly splits: SplitQuorum = new SplitQuorum();
   /** Set in the runs that keep a ledger. */
   recorder: Recorder | undefined;
   /** The highest index that any replica of each group has applied. */

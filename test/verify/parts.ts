@@ -22,6 +22,7 @@ const focusedRuns = {
   tokens: "stored tokens",
   reservations: "reservations",
   "large-ranges": "large scans and range deletes",
+  "split-quorum": "splits that followers pass by a snapshot",
 };
 
 export function listParts(options: Options): readonly Part[] {

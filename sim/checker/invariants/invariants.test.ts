@@ -10,6 +10,7 @@ import { LogMatching } from "./log-matching.ts";
 import { checkConfChange } from "./membership.ts";
 import { OneLeaderPerTerm } from "./one-leader-per-term.ts";
 import { checkOwnKeys } from "./own-keys.ts";
+import { SplitQuorum } from "./split-quorum.ts";
 
 const entry = (index: number, term: number, text: string) => ({
   index,
@@ -24,6 +25,19 @@ describe("every invariant check detects a violation", () => {
     const shard = { id: 1, start: Uint8Array.of(2), end: Uint8Array.of(4) };
     checkOwnKeys([Uint8Array.of(2), Uint8Array.of(3, 9)], shard);
     expect(() => checkOwnKeys([Uint8Array.of(4)], shard)).toThrow(/shard 1 changed 04/);
+  });
+
+  it("R93: a split keeps a quorum until its children have one", () => {
+    const check = new SplitQuorum();
+    const joint = { ...conf, outgoing: [1, 2, 4] };
+    check.applied(1, { index: 20, term: 6, children: [2] });
+    check.logReplaced(1, 3, 20, () => 6);
+    check.logReplaced(1, 3, 19, () => 7);
+    expect(() => check.logReplaced(1, 3, 19, () => 6)).toThrow("dropped the split at entry 20");
+    expect(() => check.confChanged(1, joint)).toThrow("changes its voters");
+    check.committed(2, 100);
+    check.logReplaced(1, 3, 19, () => 6);
+    check.confChanged(1, joint);
   });
 
   it("one leader per term", () => {
