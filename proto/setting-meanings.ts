@@ -4,7 +4,8 @@ export const settingMeanings = {
     "Number of voting replicas of each shard, unless its keyspace was created with an explicit number.",
   placement_replicas: "Number of voting replicas of the placement group, which holds the cluster's metadata.",
   split_bytes: "A shard that is larger than this is split.",
-  split_qps: "A shard that sustains more requests per second than this, summed over its replicas, is split.",
+  split_qps:
+    "A shard that sustains more requests per second than this, summed over its replicas, is split if that spreads its load over more nodes.",
   merge_bytes:
     "With `merge_enabled`, two adjacent shards are merged if together they are smaller than this and than half of `split_bytes`, and serve less than half of `split_qps`.",
   merge_enabled: "Whether small adjacent shards are merged automatically.",

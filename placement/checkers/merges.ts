@@ -1,5 +1,5 @@
 import { areNeighbours, type GroupId, keepsHistory } from "#proto";
-import { loadOf } from "../model/load.ts";
+import { loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
 import { ageOf, bytesOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
 import { beginMerge } from "../operators/create.ts";
 import { tierOfShard } from "../state/tiers.ts";
@@ -32,7 +32,7 @@ export const checkMerges: Checker = (model) => {
       )
         continue;
       const bytes = bytesOf(first) + bytesOf(second);
-      const rate = rateOf(model, first) + rateOf(model, second);
+      const rate = requestsPerSecond(loadOf(model, first)) + requestsPerSecond(loadOf(model, second));
       if (bytes >= Math.min(bytesMax, splitHeadroom * split_bytes) || rate >= splitHeadroom * split_qps)
         continue;
       // The merged shard would have to drop versions that its two parts can keep.
@@ -76,13 +76,4 @@ function byKeyspace(model: Model): Map<string, GroupModel[]> {
   for (const shards of keyspaces.values())
     shards.sort((a, b) => Buffer.compare(a.descriptor.start, b.descriptor.start));
   return keyspaces;
-}
-
-function rateOf(model: Model, shard: GroupModel): number {
-  const load = loadOf(model, shard);
-  return (load?.writesPerSecond ?? 0) + (load?.readsPerSecond ?? 0);
-}
-
-function usableNodes(model: Model): number {
-  return [...model.nodes.values()].filter((node) => node.usable).length;
 }

@@ -1,5 +1,5 @@
 import { consulKeyspace, equalBytes, isSameEpoch, type ShardDescriptor, slotsOf } from "#proto";
-import { loadOf } from "../model/load.ts";
+import { loadOf, requestsPerSecond, usableNodes } from "../model/load.ts";
 import { ageOf, type Checker, type GroupModel, isIdle, type Model } from "../model/model.ts";
 import { beginSplit } from "../operators/create.ts";
 import type { Command } from "../state/commands.ts";
@@ -9,6 +9,14 @@ import type { OperationRow, Step } from "../state/records.ts";
 const splitsMax = 4;
 /** The delay before a failed split is retried. */
 const failureCooldownMs = 300_000;
+/** The delay before a shard whose load could not be divided is examined again. */
+const loadCooldownMs = 60_000;
+/** Rates are averages over this time. A split resets them, so they understate the load until it has passed. */
+const averagedMs = 10_000;
+/** A shard is split by load only if it has more than this multiple of one node's share of all load. */
+const nodeSharesMin = 4 / 3;
+/** The sample of a shard's requests is too small to place more boundaries. */
+const loadWaysMax = 4;
 
 /** Records a split after the shard's leader reports the range that results from it. */
 export const recordSplits: Checker = (model) => {
@@ -54,40 +62,61 @@ function splitStep({ steps }: OperationRow): Extract<Step, { kind: "split" }> | 
   return steps.find((step) => step.kind === "split");
 }
 
-/** Splits shards that have grown beyond `split_bytes`, or whose sustained load exceeds `split_qps`. */
+/** Splits shards that have grown beyond `split_bytes`, and busy shards whose load other nodes could take. */
 export const checkSplits: Checker = (model) => {
   const { split_bytes: bytesMax, split_qps: rateMax } = model.settings;
-  const running = [...model.state.operations.values()].filter(
-    (row) => row.kind === "split" && row.state === "running",
-  ).length;
+  const splits = [...model.state.operations.values()].filter((row) => row.kind === "split");
+  const running = splits.filter((row) => row.state === "running").length;
   const commands: Command[] = [];
+  const busy: GroupModel[] = [];
   for (const shard of model.shards.values()) {
-    if (running + commands.length >= splitsMax) break;
     const { lead } = shard;
     if (lead === undefined || !isIdle(shard)) continue;
-    const rate = loadOf(model, shard)?.sustainedPerSecond ?? 0;
     const isLarge = lead.bytes > bytesMax && lead.isOneKey !== true;
-    if (!isLarge && rate <= rateMax) continue;
-    if (isUnsplittable(shard) || failedRecently(model, shard)) continue;
+    if (!isLarge && sustainedRate(model, shard) <= rateMax) continue;
+    if (isUnsplittable(shard) || splits.some((row) => postpones(model, row, shard, isLarge))) continue;
     if (isLarge) {
       const reason = `shard ${shard.id} has ${lead.bytes} bytes, more than split_bytes (${bytesMax})`;
       commands.push(beginSplit(shard, reason, { kind: "suggest", by: "size", ways: 2 }));
-    } else {
-      const reason = `shard ${shard.id} serves ${Math.round(rate)} requests/s, more than split_qps (${rateMax})`;
-      commands.push(beginSplit(shard, reason, { kind: "suggest", by: "load", ways: 2 }));
-    }
+    } else busy.push(shard);
   }
-  return commands;
+  if (busy.length > 0 && !splits.some((row) => hasResetRates(model, row)))
+    commands.push(...splitsByLoad(model, busy));
+  return commands.slice(0, Math.max(0, splitsMax - running));
 };
 
-function failedRecently(model: Model, { id }: GroupModel): boolean {
-  return [...model.state.operations.values()].some(
-    (row) =>
-      row.group === id &&
-      row.kind === "split" &&
-      row.state === "failed" &&
-      ageOf(model, row) < failureCooldownMs,
-  );
+/**
+ * Divides each shard into parts of about one node's share of all load. Smaller parts would use no further node,
+ * and fewer writes would share each log entry (ADR 66).
+ */
+function splitsByLoad(model: Model, busy: readonly GroupModel[]): Command[] {
+  const rateOf = (shard: GroupModel): number => requestsPerSecond(loadOf(model, shard));
+  const total = [...model.shards.values()].reduce((sum, shard) => sum + rateOf(shard), 0);
+  const nodeShare = total / usableNodes(model);
+  return busy.flatMap((shard) => {
+    const nodeShares = rateOf(shard) / nodeShare;
+    if (nodeShares <= nodeSharesMin) return [];
+    const ways = Math.min(Math.max(2, Math.round(nodeShares)), loadWaysMax);
+    const rate = Math.round(sustainedRate(model, shard));
+    const reason = `shard ${shard.id} serves ${rate} requests/s, more than split_qps (${model.settings.split_qps})`;
+    return beginSplit(shard, reason, { kind: "suggest", by: "load", ways });
+  });
+}
+
+function sustainedRate(model: Model, shard: GroupModel): number {
+  return loadOf(model, shard)?.sustainedPerSecond ?? 0;
+}
+
+function hasResetRates(model: Model, split: OperationRow): boolean {
+  return split.state === "running" || (split.state === "done" && ageOf(model, split) < averagedMs);
+}
+
+/** Whether an earlier split postpones the next. Load that cannot be divided must not let a shard keep growing. */
+function postpones(model: Model, split: OperationRow, shard: GroupModel, isLarge: boolean): boolean {
+  if (split.group !== shard.id || split.state !== "failed") return false;
+  const hadNoBoundary = split.steps.some((step) => step.kind === "suggest" && step.by === "load");
+  if (hadNoBoundary) return !isLarge && ageOf(model, split) < loadCooldownMs;
+  return ageOf(model, split) < failureCooldownMs;
 }
 
 function isUnsplittable(shard: GroupModel): boolean {

@@ -22,13 +22,26 @@ export function loadOf(model: Pick<Model, "nodes">, shard: GroupModel): Load | u
   return sum;
 }
 
-/** The node whose replica serves the most requests, and so has the best key sample, with its split hint. */
-export function busiestReplica(
+export function requestsPerSecond(load: Load | undefined): number {
+  return (load?.writesPerSecond ?? 0) + (load?.readsPerSecond ?? 0);
+}
+
+/** Below this share of a shard's requests, it does not matter whether a split divides its transactions. */
+const negligibleWriteShare = 0.02;
+
+/**
+ * The node whose key sample decides a split by load, with its split hint. Only the leader sees which keys are
+ * written together. If there are hardly any writes, the replica with the most requests has the best sample.
+ */
+export function samplingReplica(
   model: Pick<Model, "nodes">,
   shard: GroupModel,
 ): { readonly node: NodeId; readonly splitHint: SplitHint | undefined } | undefined {
-  const rate = (load: Load): number => load.writesPerSecond + load.readsPerSecond;
-  const [first] = [...loadsByNode(model, shard)].sort(([, a], [, b]) => rate(b) - rate(a));
+  const loads = [...loadsByNode(model, shard)];
+  const all = loadOf(model, shard);
+  const isWritten = (all?.writesPerSecond ?? 0) > negligibleWriteShare * requestsPerSecond(all);
+  if (!isWritten) loads.sort(([, a], [, b]) => requestsPerSecond(b) - requestsPerSecond(a));
+  const [first] = loads;
   return first && { node: first[0], splitHint: first[1].splitHint };
 }
 
@@ -51,4 +64,9 @@ export function loadsByNode({ nodes }: Pick<Model, "nodes">, shard: GroupModel):
     if (load?.version === version && shard.present.has(replicaId)) loads.set(nodeId, load);
   }
   return loads;
+}
+
+/** The number of nodes that can take load. */
+export function usableNodes({ nodes }: Pick<Model, "nodes">): number {
+  return [...nodes.values()].filter((node) => node.usable).length;
 }

@@ -87,7 +87,9 @@ describe("a shard whose split's child has not committed an entry (R93)", () => {
 
   it("names the child when the step times out", () => {
     const [model] = afterSplit(swap, [1, 2, 3], 31_000);
-    expect(checkOperations(model)).toMatchObject([{ detail: expect.stringContaining("shard 2 has no leader") }]);
+    expect(checkOperations(model)).toMatchObject([
+      { detail: expect.stringContaining("shard 2 has no leader") },
+    ]);
   });
 });
 

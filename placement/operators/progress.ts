@@ -1,6 +1,6 @@
 import { equalBytes, type NodeId, type Order, type ReplicaId } from "#proto";
 import { slowestStreamShare } from "#raft/host";
-import { busiestReplica } from "../model/load.ts";
+import { samplingReplica } from "../model/load.ts";
 import {
   ageOf,
   type Checker,
@@ -86,7 +86,7 @@ function progress(model: Model, operation: OperationRow, limiter: MoveLimiter): 
 
 /** Returns the split hint of the replica that received the order, if it is for the shard's current range. */
 function hintFor(model: Model, group: GroupModel, step: Extract<Step, { kind: "suggest" }>) {
-  const hint = (step.by === "load" ? busiestReplica(model, group) : group.lead)?.splitHint;
+  const hint = (step.by === "load" ? samplingReplica(model, group) : group.lead)?.splitHint;
   const fits =
     hint?.by === step.by && hint.ways === step.ways && hint.version === group.descriptor.epoch.version;
   return fits ? hint : undefined;
@@ -248,7 +248,7 @@ export function orderOf(
     case "suggest": {
       const { by, ways } = step;
       const { partition, slots } = group.keyspace ?? { partition: "range", slots: 0 };
-      const sampler = by === "load" ? busiestReplica(model, group)?.node : undefined;
+      const sampler = by === "load" ? samplingReplica(model, group)?.node : undefined;
       return {
         node: sampler ?? node,
         order: { kind: "suggest", group: group.id, by, ways, partition, slots },

@@ -4,7 +4,7 @@ import { beginTransfer } from "../operators/create.ts";
 import type { Command } from "../state/commands.ts";
 import { tierOfNode } from "../state/tiers.ts";
 
-/** A node is hot if its leaders serve at least this many requests per second, … */
+/** A node is hot if its leaders serve at least this many requests per second, or half of `split_qps`, … */
 const hotPerSecond = 500;
 /** … and at least this multiple of the mean of all nodes. */
 const hotFactor = 1.5;
@@ -49,7 +49,8 @@ function relieveHottest(model: Model, nodes: readonly NodeId[]): Command[] {
   const [from] = byLoad;
   if (from === undefined) return [];
   const mean = byLoad.reduce((sum, node) => sum + load(node), 0) / byLoad.length;
-  if (load(from) < hotPerSecond || load(from) < hotFactor * mean) return [];
+  const rateMin = Math.min(hotPerSecond, model.settings.split_qps / 2);
+  if (load(from) < rateMin || load(from) < hotFactor * mean) return [];
   for (const to of byLoad.slice(1).reverse()) {
     const swap = bestSwap(led, from, to, load(from) - load(to));
     if (swap !== undefined) return commandsOf(model, swap, load(from), load(to));

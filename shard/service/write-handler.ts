@@ -243,6 +243,7 @@ export class WriteHandler {
     const { result } = applied;
     let response = applied;
     load.addWrite();
+    load.sample.addWrite(write.command);
     if (result.kind === "locked") {
       this.#locking.stats.conflicts += 1;
       const holder = this.#locking.writes.holderAgainst(machine, write.command);
@@ -260,7 +261,6 @@ export class WriteHandler {
     const malformed = malformedReason(command);
     if (malformed !== undefined) return { kind: "bad_command", detail: malformed };
     const key = commandKey(command);
-    shard.load.sample.add(key);
     const version = commandVersion(command);
     const current = machine.mismatch(version, commandKeyspace(command), key);
     // Reject only a version that is certainly stale. A newer one may be from a split that awaits apply.

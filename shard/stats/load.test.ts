@@ -16,7 +16,7 @@ function setUp(): { load: ShardLoad; split(): void; serve(seconds: number, perSe
       for (let second = 0; second < seconds; second++) {
         for (let i = 0; i < perSecond; i++) {
           load.addRead(i % 4 === 0);
-          load.sample.add(Uint8Array.of(i));
+          load.sample.add(Uint8Array.of(second));
         }
         clock.advance(1_000);
       }
@@ -50,4 +50,16 @@ it("a split discards the rates and the keys of the old range", () => {
   expect([load.rates(), load.sample.keys]).toEqual([undefined, []]);
   serve(1, 10);
   expect(load.rates()).toMatchObject({ version: 4, readsPerSecond: 1 });
+});
+
+it("the sample is limited, covers the last six seconds at any rate, and is released when the load ends", () => {
+  const { load, serve } = setUp();
+  for (const perSecond of [200, 20_000]) {
+    serve(10, perSecond);
+    const { keys } = load.sample;
+    expect(keys).toHaveLength(256);
+    expect(new Set(keys.map(({ first }) => first)).size).toBeOneOf([6, 7]);
+  }
+  serve(12, 0);
+  expect([load.rates(), load.sample.keys]).toEqual([undefined, []]);
 });

@@ -1,5 +1,6 @@
 import type { ShardDescriptor, ShardRates, Tier } from "#proto";
 import type { Clock } from "#runtime";
+import { LoadSample } from "./load-sample.ts";
 
 /** Rates are averages over this many seconds. */
 const averagedSeconds = 10;
@@ -77,7 +78,11 @@ export class ShardLoad {
       const before = periods[period];
       if (before !== undefined) periods[period] = before + counts.writes + counts.reads;
     }
-    if (writes + reads === 0) return undefined;
+    if (writes + reads === 0) {
+      // An idle shard keeps no keys in memory.
+      this.#sample = new LoadSample();
+      return undefined;
+    }
     return {
       version: this.#version,
       writesPerSecond: writes / averagedSeconds,
@@ -93,6 +98,8 @@ export class ShardLoad {
     let counts = this.#seconds.get(second);
     if (counts === undefined) {
       this.#forgetBefore(second - averagedSeconds);
+      const previous = this.#seconds.get(second - 1);
+      this.#sample.adaptTo((previous?.writes ?? 0) + (previous?.reads ?? 0));
       counts = { writes: 0, reads: 0, misses: 0 };
       this.#seconds.set(second, counts);
     }
@@ -109,29 +116,5 @@ export class ShardLoad {
     this.#version = version;
     this.#seconds.clear();
     this.#sample = new LoadSample();
-  }
-}
-
-const sampleKeysMax = 256;
-/** Only one request in this many is sampled, so that the sample covers more than a burst. */
-const sampleOneIn = 8;
-
-/** A ring buffer of recently requested keys, for splitting a shard by load. */
-export class LoadSample {
-  readonly #keys: Uint8Array[] = [];
-  #at = 0;
-  #requests = 0;
-
-  /** @param key - encoded; may be a view */
-  add(key: Uint8Array): void {
-    this.#requests += 1;
-    if (this.#requests % sampleOneIn !== 0) return;
-    this.#keys[this.#at] = Uint8Array.from(key);
-    this.#at = (this.#at + 1) % sampleKeysMax;
-  }
-
-  /** In no particular order. */
-  get keys(): readonly Uint8Array[] {
-    return this.#keys;
   }
 }

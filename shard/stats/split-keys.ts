@@ -1,14 +1,20 @@
 import {
   boundaryNear,
   compareBytes,
+  latin1Of,
   type Partition,
+  prefixEnd,
   type ShardDescriptor,
   slotAt,
   slotBoundary,
   slotsOf,
 } from "#proto";
 import type { Engine } from "#storage";
-import { edgeKey, estimateBytes, type KeySize, keySizes } from "../store/stored-sizes.ts";
+import { edgeKey, estimateBytes } from "../store/stored-sizes.ts";
+import { boundaryBetween, bytesOfKey, groupPrefix, sharedGroups } from "./key-groups.ts";
+import { loadBoundaries } from "./load-boundaries.ts";
+import type { KeySpan } from "./load-sample.ts";
+import { sizeQuantiles } from "./size-quantiles.ts";
 
 /** Where a shard should be split, or why it cannot be. */
 export type SplitSuggestion =
@@ -23,35 +29,60 @@ export interface SplitSpec {
   readonly slots: number;
 }
 
-/** Up to these limits rows are measured exactly. For larger shards the engine's estimates are good enough. */
-const exactRows = 2048;
-const exactBytes = 4 * 1024 * 1024;
-/** The binary search resolves this many key bytes after the common prefix of its bounds. */
-const searchedBytes = 6;
+/** How far a boundary may move, as a fraction of one part's bytes, to keep a group of keys together. */
+const tolerance = 0.4;
 
 /** Boundaries between parts of about equal bytes. */
 export function splitBySize(engine: Engine, shard: ShardDescriptor, spec: SplitSpec): SplitSuggestion {
   const blocked = checkSplittable(shard, spec);
   if (blocked !== undefined) return blocked;
-  const found = sizeQuantiles(engine, shard, spec.ways);
-  if (spec.partition === "hash")
+  const keyAtShare = sizeQuantiles(engine, shard);
+  if (spec.partition === "hash") {
+    const found = quantiles(spec.ways).flatMap((share) => keyAtShare(share) ?? []);
     return found.length === 0 ? evenSlots(shard, spec) : rounded(found, shard, spec);
+  }
+  const slack = tolerance / spec.ways;
+  const found = quantiles(spec.ways).flatMap((share) => {
+    const [low, middle, high] = [share - slack, share, share + slack].map(keyAtShare);
+    if (low === undefined || middle === undefined || high === undefined) return middle ?? [];
+    return groupEdgeNear(engine, shard, { low, middle, high });
+  });
   return suggestion(found, shard, "the shard has too few keys to split");
 }
 
-/** Boundaries between parts that get about equal shares of the sampled requests. */
+/** Boundaries between parts that get about equal shares of the sampled requests, if that gains anything. */
 export function splitByLoad(
-  sampled: readonly Uint8Array[],
+  sampled: readonly KeySpan[],
   shard: ShardDescriptor,
   spec: SplitSpec,
 ): SplitSuggestion {
   const blocked = checkSplittable(shard, spec);
   if (blocked !== undefined) return blocked;
-  const keys = sampled.filter((key) => isInside(key, shard)).sort(compareBytes);
-  const found = quantiles(spec.ways).flatMap((share) => keys[Math.floor(share * keys.length)] ?? []);
-  return spec.partition === "hash"
-    ? rounded(found, shard, spec)
-    : suggestion(found, shard, "the shard has no load, or all of it is on one key");
+  const found = loadBoundaries(sampled, spec.ways, spec.partition);
+  if (found.kind === "blocked") return found;
+  return suggestion(found.boundaries.map(bytesOfKey), shard, "the load is outside the shard's range");
+}
+
+/**
+ * Returns a boundary above `low` and at most `high` that cuts only the groups that contain both. That is the
+ * nearer edge of the group of `middle`, or `middle` itself if it is in no other group.
+ */
+function groupEdgeNear(
+  engine: Engine,
+  shard: ShardDescriptor,
+  { low, middle, high }: Readonly<Record<"low" | "middle" | "high", Uint8Array>>,
+): Uint8Array {
+  const prefix = groupPrefix(latin1Of(middle), sharedGroups(latin1Of(low), latin1Of(high)));
+  if (prefix === undefined) return middle;
+  const start = bytesOfKey(prefix);
+  const end = prefixEnd(start);
+  const isEndNear = end !== undefined && compareBytes(end, high) <= 0;
+  const next = isEndNear ? edgeKey(engine, { ...shard, start: end }, "first") : undefined;
+  if (next === undefined) return start;
+  const bytesBefore = estimateBytes(engine, { ...shard, start, end: middle });
+  const bytesAfter = estimateBytes(engine, { ...shard, start: middle, end: next });
+  if (compareBytes(start, low) > 0 && bytesBefore <= bytesAfter) return start;
+  return bytesOfKey(boundaryBetween(prefix, latin1Of(next)));
 }
 
 function checkSplittable(
@@ -83,7 +114,7 @@ function rounded(
   { slots }: SplitSpec,
 ): SplitSuggestion {
   const boundaries = found.flatMap((key) => boundaryNear(slotAt(key), shard, slots) ?? []);
-  return suggestion(boundaries, shard, "the shard has no load, or all of it is in one slot");
+  return suggestion(boundaries, shard, "the shard has too few slots");
 }
 
 function evenSlots(shard: ShardDescriptor, { ways, slots }: SplitSpec): SplitSuggestion {
@@ -99,58 +130,4 @@ function isInside(key: Uint8Array, { start, end }: ShardDescriptor): boolean {
 /** The inner boundaries of `ways` equal parts of the interval from 0 to 1. */
 function quantiles(ways: number): number[] {
   return Array.from({ length: Math.max(0, ways - 1) }, (_, i) => (i + 1) / ways);
-}
-
-function sizeQuantiles(engine: Engine, shard: ShardDescriptor, ways: number): Uint8Array[] {
-  const sizes = keySizes(engine, shard, { limit: exactRows, maxBytes: exactBytes });
-  if (sizes !== undefined) return exactQuantiles(sizes, ways);
-  const bytes = estimateBytes(engine, shard);
-  return quantiles(ways).flatMap((share) => keyAt(engine, shard, share * bytes) ?? []);
-}
-
-function exactQuantiles(sizes: readonly KeySize[], ways: number): Uint8Array[] {
-  const total = sizes.reduce((sum, { bytes }) => sum + bytes, 0);
-  const found: Uint8Array[] = [];
-  let before = 0;
-  for (const { key, bytes } of sizes) {
-    if (found.length < ways - 1 && before >= ((found.length + 1) / ways) * total) found.push(key.slice());
-    before += bytes;
-  }
-  // The last key holds most of the bytes, usually in its versions.
-  const last = found.length === 0 && sizes.length > 1 ? sizes.at(-1) : undefined;
-  return last === undefined ? found : [last.key.slice()];
-}
-
-/** Finds by binary search the key that about `bytes` of the shard precede. */
-function keyAt(engine: Engine, shard: ShardDescriptor, bytes: number): Uint8Array | undefined {
-  const first = edgeKey(engine, shard, "first");
-  const last = edgeKey(engine, shard, "last");
-  if (first === undefined || last === undefined) return undefined;
-  let shared = 0;
-  while (shared < first.length && first[shared] === last[shared]) shared += 1;
-  let low = numberAt(first, shared);
-  let high = numberAt(last, shared);
-  while (high - low > 1) {
-    const middle = Math.floor((low + high) / 2);
-    const end = keyOf(first, shared, middle);
-    if (estimateBytes(engine, { ...shard, end }) < bytes) low = middle;
-    else high = middle;
-  }
-  const found = edgeKey(engine, { ...shard, start: keyOf(first, shared, high) }, "first");
-  // Without one, the last key holds most of the bytes, usually in its versions.
-  return found ?? (compareBytes(first, last) < 0 ? last : undefined);
-}
-
-/** The bytes of `key` from offset `at`, as a number with the same order. */
-function numberAt(key: Uint8Array, at: number): number {
-  let value = 0;
-  for (let i = 0; i < searchedBytes; i++) value = value * 256 + (key[at + i] ?? 0);
-  return value;
-}
-
-function keyOf(first: Uint8Array, shared: number, value: number): Uint8Array {
-  const key = Buffer.alloc(shared + searchedBytes);
-  key.set(first.subarray(0, shared), 0);
-  key.writeUIntBE(value, shared, searchedBytes);
-  return key;
 }

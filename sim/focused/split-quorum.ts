@@ -55,7 +55,12 @@ class HidesSplits extends EngineWrapper {
 function plan(seed: number): Plan {
   const calm = calmPlan(seed);
   const replicas = pickOne(seededRandom(`split quorum/${seed}`), [3, 3, 5]);
-  const limits = { ...calm.limits, compactLogBytes: 2_000, compactCapBytes: 4_000, snapshotChunkBytes: 4_096 };
+  const limits = {
+    ...calm.limits,
+    compactLogBytes: 2_000,
+    compactCapBytes: 4_000,
+    snapshotChunkBytes: 4_096,
+  };
   return { ...calm, nodes: replicas + 1, replicas, partition: "range", limits };
 }
 
@@ -77,7 +82,7 @@ async function phases(run: FocusedRun): Promise<void> {
 
   await run.advance(500 + random.below(1_000));
   const [spare] = cluster.nodes.filter((node) => !members.includes(node));
-  const next = pickOne(random, ["move", "transfer", "transfer", "split"] as const);
+  const next = pickOne(random, ["move", "move", "transfer", "transfer", "split"] as const);
   run.count(`a ${next} of the parent before its child has a quorum`);
   if (next === "move") request(run, "shards.move", { id: parent, from: holders[0]?.name, to: spare?.name });
   if (next === "split") request(run, "shards.split", { id: parent, at: "c" });
@@ -100,7 +105,11 @@ async function phases(run: FocusedRun): Promise<void> {
 /** Slows snapshots down, and gives placement as many voters as the shard. */
 async function prepare(run: FocusedRun): Promise<void> {
   const { cluster, plan } = run;
-  const settings = { move_bytes_per_s: 64 * 1024, placement_replicas: plan.replicas, rebalance_enabled: false };
+  const settings = {
+    move_bytes_per_s: 64 * 1024,
+    placement_replicas: plan.replicas,
+    rebalance_enabled: false,
+  };
   await run.complete("the settings change", 10_000, () =>
     run.wait<true>((done) => cluster.admin.configure(settings, () => done(true))),
   );
@@ -149,7 +158,9 @@ async function splitWithout(
     reconnectAbsent();
   };
   run.cluster.admin.insist("shards.split", { id: parent, at: "m" }, () => {});
-  await run.until("the shard splits", 30_000, () => (reconnectHolders === undefined ? "no split" : undefined));
+  await run.until("the shard splits", 30_000, () =>
+    reconnectHolders === undefined ? "no split" : undefined,
+  );
   return () => reconnectHolders?.();
 }
 
@@ -177,7 +188,11 @@ async function put(run: FocusedRun, random: Random, key: string, bytes: number):
 }
 
 /** @returns undefined if the child's keys could not be read */
-async function checkKeys(run: FocusedRun, random: Random, keys: readonly string[]): Promise<true | undefined> {
+async function checkKeys(
+  run: FocusedRun,
+  random: Random,
+  keys: readonly string[],
+): Promise<true | undefined> {
   const range = { start: keyOf("m"), end: keyOf("") };
   const page = { consistency: "linearizable", reverse: false, keysOnly: true, limit: 10_000 } as const;
   const endpoint = run.pick(random, run.cluster.nodes);

@@ -43,5 +43,5 @@ it("followers' reads are reported; a burst splits nothing, and sustained load sp
     await cluster.advance("1s");
   }
   await cluster.advance("4s");
-  expect(await shards()).toHaveLength(2);
+  expect(await shards()).toHaveLength(3);
 });

@@ -71,7 +71,11 @@ export class MachineProbe extends MachineWrapper {
     }
     if (children.length > 0 && this.#lastApplied !== undefined) {
       const { index, term } = this.#lastApplied;
-      this.#monitor.splits.applied(this.#group, { index, term, children: children.map(({ group }) => group) });
+      this.#monitor.splits.applied(this.#group, {
+        index,
+        term,
+        children: children.map(({ group }) => group),
+      });
     }
     return children;
   }

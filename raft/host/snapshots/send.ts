@@ -54,7 +54,7 @@ const chunksAtOnce = 2;
 export class SnapshotSender {
   readonly #engine: Engine;
   readonly #transport: Transport;
-  readonly #outbox: Outbox;
+  readonly #outbox: Pick<Outbox, "add">;
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #limits: HostLimits;
@@ -68,7 +68,7 @@ export class SnapshotSender {
   constructor(parts: {
     readonly engine: Engine;
     readonly transport: Transport;
-    readonly outbox: Outbox;
+    readonly outbox: Pick<Outbox, "add">;
     readonly clock: Clock;
     readonly logger: Logger;
     readonly limits: HostLimits;

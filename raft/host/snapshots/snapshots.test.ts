@@ -163,7 +163,7 @@ describe("the receiver of a stream", () => {
       engine,
       responses,
       taken: false,
-      group: { group: 1, installing: false } as unknown as Group,
+      group: { group: 1, installing: false, machine: { snapshotRanges: () => [] } } as unknown as Group,
       receiver: new SnapshotReceiver({
         engine,
         transport: { send } as unknown as Transport,
@@ -324,6 +324,7 @@ describe("the sender of a stream", () => {
       return "queued";
     };
     const sender = new SnapshotSender({
+      outbox: { add() {} },
       engine,
       transport: { send } as unknown as Transport,
       clock: new VirtualClock(),
@@ -376,6 +377,7 @@ describe("the sender of a stream", () => {
       return "queued";
     };
     const sender = new SnapshotSender({
+      outbox: { add() {} },
       engine,
       transport: { send } as unknown as Transport,
       clock,

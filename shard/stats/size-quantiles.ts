@@ -1,0 +1,92 @@
+/** Finds the keys that divide a shard's bytes in given proportions. @module */
+import { compareBytes } from "#proto";
+import type { Engine } from "#storage";
+import type { KeyRange } from "../store/owned-rows.ts";
+import { edgeKey, estimateBytes, type KeySize, keySizes } from "../store/stored-sizes.ts";
+
+/** Up to these limits rows are measured exactly. For larger shards the engine's estimates are good enough. */
+const exactRows = 2048;
+const exactBytes = 4 * 1024 * 1024;
+/** The search ends once it is this close, as a share of the shard's bytes. */
+const precision = 0.01;
+/** One round of the search resolves this many key bytes after the common prefix of its bounds. */
+const searchedBytes = 6;
+/** Keys with many levels of long prefixes need a round for each. */
+const roundsMax = 8;
+
+/** Returns the key that about this share of a shard's bytes precedes; undefined if there are too few keys. */
+type KeyAtShare = (share: number) => Uint8Array | undefined;
+
+export function sizeQuantiles(engine: Engine, shard: KeyRange): KeyAtShare {
+  const sizes = keySizes(engine, shard, { limit: exactRows, maxBytes: exactBytes });
+  if (sizes !== undefined) return (share) => exactKeyAt(sizes, share);
+  const bytes = estimateBytes(engine, shard);
+  return (share) => keyAt(engine, shard, share * bytes, bytes);
+}
+
+function exactKeyAt(sizes: readonly KeySize[], share: number): Uint8Array | undefined {
+  const total = sizes.reduce((sum, { bytes }) => sum + bytes, 0);
+  let before = 0;
+  for (const { key, bytes } of sizes) {
+    if (before >= share * total) return key.slice();
+    before += bytes;
+  }
+  // The last key holds most of the bytes, usually in its versions.
+  return sizes.length > 1 ? sizes.at(-1)?.key.slice() : undefined;
+}
+
+/** Finds by binary search the key that about `bytes` of the shard precede. */
+function keyAt(engine: Engine, shard: KeyRange, bytes: number, totalBytes: number): Uint8Array | undefined {
+  // The key is in `range`, and these many bytes precede the range's start and its end.
+  let range = shard;
+  let startBytes = 0;
+  let endBytes = totalBytes;
+  const isNarrow = (): boolean => endBytes - startBytes <= precision * totalBytes;
+  for (let round = 0; round < roundsMax && !isNarrow(); round++) {
+    const first = edgeKey(engine, range, "first");
+    const last = edgeKey(engine, range, "last");
+    if (first === undefined || last === undefined || compareBytes(first, last) === 0) break;
+    let shared = 0;
+    while (shared < first.length && first[shared] === last[shared]) shared += 1;
+    let low = numberAt(first, shared);
+    let high = numberAt(last, shared) + 1;
+    while (high - low > 1 && !isNarrow()) {
+      const middle = Math.floor((low + high) / 2);
+      const key = keyOf(first, shared, middle);
+      const keyBytes = estimateBytes(engine, { ...shard, end: key });
+      if (keyBytes < bytes) {
+        low = middle;
+        startBytes = keyBytes;
+        range = { ...range, start: key };
+      } else {
+        high = middle;
+        endBytes = keyBytes;
+        range = { ...range, end: key };
+      }
+    }
+  }
+  const next = range.end === shard.end ? undefined : edgeKey(engine, { ...shard, start: range.end }, "first");
+  // Without one, the last key holds most of the bytes, usually in its versions.
+  return next ?? lastOfSeveral(engine, shard);
+}
+
+function lastOfSeveral(engine: Engine, shard: KeyRange): Uint8Array | undefined {
+  const first = edgeKey(engine, shard, "first");
+  const last = edgeKey(engine, shard, "last");
+  return first !== undefined && last !== undefined && compareBytes(first, last) < 0 ? last : undefined;
+}
+
+/** The bytes of `key` from offset `at`, as a number with the same order. */
+function numberAt(key: Uint8Array, at: number): number {
+  let value = 0;
+  for (let i = 0; i < searchedBytes; i++) value = value * 256 + (key[at + i] ?? 0);
+  return value;
+}
+
+/** The lowest key that has the first `shared` bytes of `first`, and then `value` by `numberAt`. */
+function keyOf(first: Uint8Array, shared: number, value: number): Uint8Array {
+  const key = Buffer.alloc(shared + searchedBytes);
+  key.set(first.subarray(0, shared), 0);
+  key.writeUIntBE(value, shared, searchedBytes);
+  return key.subarray(0, key.findLastIndex((byte) => byte !== 0) + 1);
+}

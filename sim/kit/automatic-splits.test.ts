@@ -1,0 +1,246 @@
+import { describe, expect, it } from "vitest";
+import { type Kvorum, op } from "#client";
+import { type Random, seededRandom } from "#runtime";
+import { startTestCluster, type TestCluster } from "./mod.ts";
+
+interface Shard {
+  readonly keyspace: string;
+  /** In hexadecimal. */
+  readonly start: string | null;
+  readonly leader: string;
+  readonly bytes: number;
+  readonly writes_per_s: number;
+}
+
+interface Operation {
+  readonly kind: string;
+  readonly state: string;
+  readonly detail?: string;
+}
+
+type Request = (kv: Kvorum, random: Random, number: number) => Promise<unknown>;
+
+const slow = { tags: ["slow"] };
+const padded = (value: number): string => String(value).padStart(6, "0");
+
+/** A range keyspace of one shard on three nodes, which a client loads with several times `split_qps`. */
+class Fixture implements AsyncDisposable {
+  readonly cluster: TestCluster;
+  readonly kv: Kvorum;
+  readonly #random = seededRandom("automatic splits");
+  #requests = 0;
+
+  constructor(cluster: TestCluster) {
+    this.cluster = cluster;
+    this.kv = cluster.client().keyspace("r");
+  }
+
+  static async start(settings: object = {}): Promise<Fixture> {
+    const fixture = new Fixture(await startTestCluster({ shards: 1 }));
+    await fixture.admin("PATCH", "config", { split_qps: 10, ...settings });
+    await fixture.admin("POST", "keyspaces", { name: "r", partition: "range", shards: 1 });
+    await fixture.cluster.advance("1s");
+    return fixture;
+  }
+
+  [Symbol.asyncDispose](): PromiseLike<void> {
+    return this.cluster[Symbol.asyncDispose]();
+  }
+
+  async admin(method: string, path: string, body?: object): Promise<unknown> {
+    const response = await this.cluster.fetch(`${this.cluster.nodes[0]?.url}/v1/admin/${path}`, {
+      method,
+      ...(body && { headers: { "content-type": "application/json" }, body: JSON.stringify(body) }),
+    });
+    const text = await response.text();
+    expect(response.ok, text).toBe(true);
+    return JSON.parse(text);
+  }
+
+  /** Makes about 40 requests per second. Any failure fails the test. */
+  async load(seconds: number, request: Request): Promise<void> {
+    for (let quarter = 0; quarter < 4 * seconds; quarter++) {
+      for (let i = 0; i < 10; i++) await request(this.kv, this.#random, this.#requests++);
+      await this.cluster.advance(220);
+    }
+  }
+
+  async shards(): Promise<Shard[]> {
+    const { items } = (await this.admin("GET", "shards")) as { items: Shard[] };
+    return items.filter(({ keyspace }) => keyspace === "r");
+  }
+
+  async boundaries(): Promise<string[]> {
+    return (await this.shards())
+      .flatMap(({ start }) => (start ? [Buffer.from(start, "hex").toString()] : []))
+      .sort();
+  }
+
+  async operations(kind: string, state: string): Promise<Operation[]> {
+    const { items } = (await this.admin("GET", "operations")) as { items: Operation[] };
+    return items.filter((operation) => operation.kind === kind && operation.state === state);
+  }
+
+  /** Expects that every node leads a shard with load, and none more than `shareMax` of it. */
+  async expectSpread(shareMax: number): Promise<void> {
+    const shards = await this.shards();
+    const writesOf = (some: readonly Shard[]): number => some.reduce((sum, s) => sum + s.writes_per_s, 0);
+    for (const { name } of this.cluster.nodes) {
+      const share = writesOf(shards.filter(({ leader }) => leader === name)) / writesOf(shards);
+      expect(share, name).toBeGreaterThan(0.1);
+      expect(share, name).toBeLessThan(shareMax);
+    }
+  }
+
+  async expectOneShard(reason: string): Promise<void> {
+    expect(await this.boundaries()).toEqual([]);
+    const details = (await this.operations("split", "failed")).map(({ detail }) => detail);
+    expect(details).toEqual([expect.stringContaining(reason)]);
+  }
+}
+
+/** A rank from 0 to `count` − 1, with a probability of about 1 / (rank + 1). */
+function zipf(random: Random, count: number): number {
+  return Math.floor((count + 1) ** (random.below(1e6) / 1e6)) - 1;
+}
+
+describe("a shard splits by load", () => {
+  it("with uniform keys, into one shard for each node and no more", async () => {
+    await using fixture = await Fixture.start();
+    await fixture.load(24, (kv, random) => kv.put(padded(random.below(10_000)), "v"));
+    expect(await fixture.shards()).toHaveLength(3);
+    await fixture.expectSpread(0.45);
+    await fixture.cluster.check();
+  });
+
+  it("with Zipf's distribution, by the requests and not by the keys", slow, async () => {
+    await using fixture = await Fixture.start();
+    await fixture.load(24, (kv, random) => kv.put(padded(zipf(random, 10_000)), "v"));
+    expect(await fixture.shards()).toHaveLength(3);
+    await fixture.expectSpread(0.45);
+  });
+
+  it("with one hot prefix, inside that prefix", slow, async () => {
+    await using fixture = await Fixture.start();
+    await fixture.load(24, (kv, random) => {
+      const tenant = random.chance(0.9) ? 5 : random.below(10);
+      return kv.put(`tenant-${tenant}/${padded(random.below(10_000))}`, "v");
+    });
+    const inside = expect.stringMatching(/^tenant-5\/\d+$/);
+    expect(await fixture.boundaries()).toEqual([inside, inside]);
+    await fixture.expectSpread(0.45);
+  });
+
+  it("with a key that has half of the load, around that key and then no further", slow, async () => {
+    await using fixture = await Fixture.start();
+    await fixture.load(30, (kv, random) => kv.put(random.chance(0.5) ? "0" : padded(random.below(1e4)), "v"));
+    expect(await fixture.shards()).toHaveLength(3);
+    await fixture.expectSpread(0.6);
+  });
+
+  it("with batches, whose operations need not stay together", slow, async () => {
+    await using fixture = await Fixture.start();
+    const put = (kv: Kvorum, random: Random) => kv.put(padded(random.below(10_000)), "v");
+    await fixture.load(9, (kv, random) => Promise.all(Array.from({ length: 8 }, () => put(kv, random))));
+    expect(await fixture.shards()).toHaveLength(3);
+  });
+
+  it("with ascending keys under several prefixes, between the prefixes", slow, async () => {
+    await using fixture = await Fixture.start();
+    await fixture.load(24, (kv, random, number) => kv.put(`log-${random.below(3)}/${padded(number)}`, "v"));
+    expect(await fixture.boundaries()).toEqual(["log-1/", "log-2/"]);
+    await fixture.expectSpread(0.45);
+  });
+
+  it("with several collections, between them", slow, async () => {
+    await using fixture = await Fixture.start();
+    const indexes = { size: { by: (record: unknown) => String(record).length } };
+    const collections = ["a", "b", "c"].map((name) => fixture.kv.collection(name, { indexes }));
+    await fixture.load(9, async (_, random, number) =>
+      collections[number % 3]?.put(`${random.below(1e4)}`, "v"),
+    );
+    expect(await fixture.boundaries()).toEqual(["b!", "c!"]);
+  });
+
+  it("with a queue of several partitions, between them", slow, async () => {
+    await using fixture = await Fixture.start();
+    await useQueue(fixture, 6);
+    const between = expect.stringMatching(/^queues\/\{jobs\/\d\}\/$/);
+    expect(await fixture.boundaries()).toEqual([between, between]);
+  });
+});
+
+/** Adds jobs for nine seconds, while a worker completes them. */
+async function useQueue(fixture: Fixture, partitions: number): Promise<void> {
+  const queue = fixture.kv.queue("jobs", undefined, { partitions });
+  const stop = new AbortController();
+  let completed = 0;
+  const working = queue.work(async () => void completed++, { concurrency: 4, signal: stop.signal });
+  await fixture.load(9, () => queue.add("job"));
+  stop.abort();
+  await working;
+  expect(completed).toBeGreaterThan(300);
+}
+
+describe("a shard does not split by load", () => {
+  it("with one hot key", slow, async () => {
+    await using fixture = await Fixture.start();
+    await fixture.load(9, (kv, random) => kv.put(random.chance(0.95) ? "5" : `${random.below(1e4)}`, "v"));
+    await fixture.expectOneShard("on one key");
+  });
+
+  it("with ascending keys", async () => {
+    await using fixture = await Fixture.start();
+    await fixture.load(9, (kv, _, number) => kv.put(`events/${padded(number)}`, "v"));
+    await fixture.expectOneShard("the load moves");
+  });
+
+  it("with a queue of one partition", slow, async () => {
+    await using fixture = await Fixture.start();
+    await useQueue(fixture, 1);
+    await fixture.expectOneShard("");
+  });
+
+  it("with transfers between random accounts, even if a follower serves most requests", async () => {
+    await using fixture = await Fixture.start();
+    const [shard] = await fixture.shards();
+    const follower = fixture.cluster.nodes.find(({ name }) => name !== shard?.leader);
+    const kv = fixture.cluster.client({ urls: follower?.url ?? "" }).keyspace("r");
+    await fixture.load(9, async (_, random) => {
+      const accounts = [random.below(500) * 2, random.below(500) * 2 + 1].map(padded);
+      for (const account of accounts) await kv.get(account);
+      await kv.txn({ then: accounts.map((account, i) => op.increment(account, i === 0 ? -1 : 1)) });
+    });
+    await fixture.expectOneShard("keys that the same requests use");
+  });
+});
+
+describe("growing data", () => {
+  const value = "v".repeat(500);
+  const limit = 64 * 1024;
+
+  it("splits an ascending tail by size, although its load cannot be divided", slow, async () => {
+    await using fixture = await Fixture.start({ split_bytes: 4 * limit });
+    await fixture.load(24, (kv, _, number) => kv.put(`events/${padded(number)}`, value));
+    await fixture.cluster.advance("3s");
+    expect(await fixture.operations("split", "failed")).not.toEqual([]);
+    const shards = await fixture.shards();
+    expect(shards.length).toBeGreaterThan(2);
+    for (const { bytes } of shards) expect(bytes).toBeLessThanOrEqual(4 * limit);
+  });
+
+  it("splits between prefixes, spreads the leaders, and merges nothing back", slow, async () => {
+    const settings = { split_bytes: limit, split_qps: 3_000, merge_enabled: true };
+    await using fixture = await Fixture.start(settings);
+    await fixture.load(14, (kv, random, number) => kv.put(`users/${random.below(40)}/${number}`, value));
+    await fixture.cluster.advance("4s");
+    const boundaries = await fixture.boundaries();
+    expect(boundaries.length).toBeGreaterThan(3);
+    for (const boundary of boundaries) expect(boundary).toMatch(/^users\/\d+\/$/);
+    await fixture.cluster.advance("11m");
+    await fixture.cluster.advance("5s");
+    expect(await fixture.boundaries()).toEqual(boundaries);
+    const leaders = new Set((await fixture.shards()).map(({ leader }) => leader));
+    expect(leaders.size).toBe(3);
+  });
+});
