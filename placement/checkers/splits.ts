@@ -11,7 +11,9 @@ const splitsMax = 4;
 const failureCooldownMs = 300_000;
 /** The delay before a shard whose load could not be divided is examined again. */
 const loadCooldownMs = 60_000;
-/** Rates are averages over this time. A split resets them, so they understate the load until it has passed. */
+/**
+ * Rates are averages over this time. A split resets them, so they understate the load until it has passed.
+ */
 const averagedMs = 10_000;
 /** A shard is split by load only if it has more than this multiple of one node's share of all load. */
 const nodeSharesMin = 4 / 3;
@@ -86,8 +88,8 @@ export const checkSplits: Checker = (model) => {
 };
 
 /**
- * Divides each shard into parts of about one node's share of all load. Smaller parts would use no further node,
- * and fewer writes would share each log entry (ADR 66).
+ * Divides each shard into parts of about one node's share of all load. Smaller parts would use no further
+ * node, and fewer writes would share each log entry (ADR 66).
  */
 function splitsByLoad(model: Model, busy: readonly GroupModel[]): Command[] {
   const rateOf = (shard: GroupModel): number => requestsPerSecond(loadOf(model, shard));
@@ -111,7 +113,9 @@ function hasResetRates(model: Model, split: OperationRow): boolean {
   return split.state === "running" || (split.state === "done" && ageOf(model, split) < averagedMs);
 }
 
-/** Whether an earlier split postpones the next. Load that cannot be divided must not let a shard keep growing. */
+/**
+ * Whether an earlier split postpones the next. Load that cannot be divided must not let a shard keep growing.
+ */
 function postpones(model: Model, split: OperationRow, shard: GroupModel, isLarge: boolean): boolean {
   if (split.group !== shard.id || split.state !== "failed") return false;
   const hadNoBoundary = split.steps.some((step) => step.kind === "suggest" && step.by === "load");

@@ -53,7 +53,7 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     }
     if (this.divertsForExpiry(read, earliestExpiryMs(page.rows), stalenessMs)) return;
     const [first] = page.rows;
-    if (first !== undefined) shard.load.sample.add(first);
+    if (first !== undefined) shard.load.sample.add(first, page.rows.at(-2));
     shard.load.addRead(this.engine.caches.readMisses !== missesBefore);
     const sent = request.countOnly ? { ...page, rows: [], count: page.rows.length / 2 } : page;
     const bytes = sent.rows.reduce((sum, { length }) => sum + length, 0);

@@ -8,7 +8,9 @@ import type { KeySpan } from "./load-sample.ts";
 const spansMin = 24;
 /** The least share of the requests that is worth a shard of its own. */
 const partShareMin = 1 / 6;
-/** The share of the requests that a split may spread over several shards. Each then costs several times more. */
+/**
+ * The share of the requests that a split may spread over several shards. Each then costs several times more.
+ */
 const dividedShareMax = 0.02;
 /** How far the share of requests below a boundary may change between the sample's first and last third. */
 const driftMax = 0.25;
@@ -86,7 +88,9 @@ function dividedShare(spans: readonly KeySpan[], cuts: readonly Candidate[]): nu
   return spans.filter(isDivided).length / spans.length;
 }
 
-/** Of the candidates within `slack` of `target`, the one that cuts the fewest groups; otherwise the nearest. */
+/**
+ * Of the candidates within `slack` of `target`, the one that cuts the fewest groups; otherwise the nearest.
+ */
 function nearest(allowed: readonly Candidate[], target: number, slack: number): Candidate | undefined {
   const distance = ({ share }: Candidate): number => Math.abs(share - target);
   const byDistance = allowed.toSorted((a, b) => distance(a) - distance(b));

@@ -10,7 +10,9 @@ export interface KeySpan {
 const spansMax = 256;
 /** At this rate the sample covers the six seconds in which load must be sustained. */
 const spansPerSecond = 40;
-/** The multiples of this number spread evenly between 0 and 1, so no periodic workload is in step with them. */
+/**
+ * The multiples of this number spread evenly between 0 and 1, so no periodic workload is in step with them.
+ */
 const goldenFraction = (Math.sqrt(5) - 1) / 2;
 
 /** The keys of some recent requests, for splitting a shard by load. */

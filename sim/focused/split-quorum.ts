@@ -140,8 +140,8 @@ async function startLoad(run: FocusedRun, random: Random): Promise<string[]> {
 }
 
 /**
- * Commits a split while `absent` are cut off. They return at the moment of the commit, and `holders` are cut off
- * instead.
+ * Commits a split while `absent` are cut off. They return at the moment of the commit, and `holders` are cut
+ * off instead.
  * @returns a function that reconnects `holders`
  */
 async function splitWithout(

@@ -201,6 +201,14 @@ describe("a shard does not split by load", () => {
     await fixture.expectOneShard("");
   });
 
+  it("with lists that cover the keys of the other requests", slow, async () => {
+    await using fixture = await Fixture.start();
+    await fixture.load(9, (kv, random) =>
+      random.chance(0.3) ? kv.scan({ prefix: "k" }).toArray() : kv.put(`k${random.below(20)}`, "v"),
+    );
+    await fixture.expectOneShard("keys that the same requests use");
+  });
+
   it("with transfers between random accounts, even if a follower serves most requests", async () => {
     await using fixture = await Fixture.start();
     const [shard] = await fixture.shards();

@@ -9,7 +9,8 @@ import type { SnapshotEnd } from "./wire.ts";
 /**
  * A replica applies the committed splits in its log before a snapshot replaces that log (R93). It may be one
  * of the quorum that holds the children's rows, and the parent's snapshot would delete them. A follower does
- * not know which of its last entries are committed, so every snapshot lists the entries of its group's splits.
+ * not know which of its last entries are committed, so every snapshot lists the entries of its group's
+ * splits.
  * @module
  */
 
@@ -36,12 +37,12 @@ export function entryToApplyFirst(group: Group, end: SnapshotEnd): EntryId | und
 
 /**
  * A build of cluster version 6 or below neither records nor lists splits. If its snapshot gives up rows, any
- * entry may be one. This returns those that are known to be committed, which include every earlier entry of the
- * snapshot's term: one leader has written them all.
+ * entry may be one. This returns those that are known to be committed, which include every earlier entry of
+ * the snapshot's term: one leader has written them all.
  */
-function unlistedSplits(group: Group, { meta, ranges, takenOver = [] }: SnapshotEnd): readonly EntryId[] {
+function unlistedSplits(group: Group, { meta, ranges }: SnapshotEnd): readonly EntryId[] {
   const keepsRows = group.machine.snapshotRanges().every((range) => subtract(range, ranges).length === 0);
-  if (keepsRows && takenOver.length === 0) return [];
+  if (keepsRows) return [];
   const committed = { index: group.commit, term: group.log.term(group.commit) ?? 0 };
   return [committed, { index: Math.min(group.lastIndex, meta.index), term: meta.term }];
 }
