@@ -203,7 +203,10 @@ describe("a shard does not split by load", () => {
 
   it("with lists that cover the keys of the other requests", slow, async () => {
     await using fixture = await Fixture.start();
-    await fixture.load(9, (kv, random) =>
+    const [shard] = await fixture.shards();
+    const leader = fixture.cluster.nodes.find(({ name }) => name === shard?.leader);
+    const kv = fixture.cluster.client({ urls: leader?.url ?? "" }).keyspace("r");
+    await fixture.load(9, (_, random) =>
       random.chance(0.3) ? kv.scan({ prefix: "k" }).toArray() : kv.put(`k${random.below(20)}`, "v"),
     );
     await fixture.expectOneShard("keys that the same requests use");
