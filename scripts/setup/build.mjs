@@ -2,7 +2,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { commitFile, commitOf } from "./commit.mjs";
-import { clientPackage, dashboardFolder, distribute } from "./distribution.mjs";
+import { clientPackage, codeCacheWriter, dashboardFolder, distribute } from "./distribution.mjs";
 import { planBuild } from "./plan.mjs";
 
 /** Stored with the output that it describes, so that removing dist/ removes both. */
@@ -55,8 +55,13 @@ function compileSources(root) {
   // sources.
   rmSync(stamp, { force: true });
   const tsc = join(root, "node_modules/.bin/tsc");
-  for (const project of projects) {
-    const result = spawnSync(tsc, ["-p", project], { cwd: root, stdio: "inherit" });
+  const steps = [
+    ...projects.map((project) => ({ program: tsc, args: ["-p", project] })),
+    { program: process.execPath, args: ["scripts/setup/bundle.mjs"] },
+    { program: process.execPath, args: [codeCacheWriter] },
+  ];
+  for (const { program, args } of steps) {
+    const result = spawnSync(program, args, { cwd: root, stdio: "inherit" });
     if (result.error !== undefined) throw result.error;
     if (result.status !== 0) return false;
   }
@@ -85,8 +90,10 @@ function listSources(root) {
   const config = JSON.parse(readFileSync(join(root, "tsconfig.build.json"), "utf8"));
   /** @type {Record<string, string>} */
   const sources = {};
-  for (const path of ["package.json", "tsconfig.json", ...projects]) note(root, path, sources);
-  for (const name of ["distribution.mjs", "modules.mjs"]) note(root, `scripts/setup/${name}`, sources);
+  for (const path of ["package.json", "package-lock.json", "tsconfig.json", ...projects])
+    note(root, path, sources);
+  for (const name of ["bundle.mjs", "distribution.mjs", "modules.mjs"])
+    note(root, `scripts/setup/${name}`, sources);
   for (const pattern of config.include) {
     const folder = pattern.replace(/\/\*.*$/, "");
     if (existsSync(join(root, folder))) walk(root, folder, sources, /\.ts$/);

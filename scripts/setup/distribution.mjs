@@ -10,6 +10,10 @@ export const clientPackage = "packages/client";
 /** What vite builds from web/. All of it is shipped. */
 export const dashboardFolder = "dist/web";
 
+/** The server as one script, and the program that writes its code cache, which is not shipped (ADR 69). */
+const serverBundle = "dist/node/server/bundle.cjs";
+export const codeCacheWriter = "dist/cli/commands/server/write-code-cache.js";
+
 /**
  * Programs that are started by path (cli/commands/dev/bench-program.ts, `postinstall`), so that no import
  * leads to them.
@@ -18,6 +22,7 @@ const programs = [
   "dist/bench/demo/main.js",
   "dist/bench/load/once.js",
   "dist/storage/rocks/rocks-install.js",
+  codeCacheWriter,
 ];
 
 /**
@@ -77,7 +82,8 @@ export function distribute(root) {
   write(`${clientPackage}/LICENSE`, read("LICENSE"));
 
   const entries = [...filesOf(Object.values(exports)), ...Object.values(bin), ...programs, ...forBrowsers];
-  const shipped = new Set([...reachableFrom(root, entries, imports), ...commonJs.keys(), commitFile]);
+  const others = [...commonJs.keys(), serverBundle, commitFile];
+  const shipped = new Set([...reachableFrom(root, entries, imports), ...others]);
   ignoreOthers(root, "dist", shipped);
 }
 

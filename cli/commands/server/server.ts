@@ -14,6 +14,7 @@ import type { Setting } from "../../args/setting.ts";
 import { pair, UsageError, type Values } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { loadServer, type Server } from "./bundle.ts";
 import { letHeapGrow } from "./heap.ts";
 import { serveUntilStopped } from "./lifecycle.ts";
 import { stderrLogger } from "./logger.ts";
@@ -33,12 +34,12 @@ const natsMaxPendingBytes = 64 * 2 ** 20;
 export const node: Run = (context) => {
   const options = nodeOptions(context.values);
   if (context.values.get(set.checkConfig, false)) return checkFiles(options);
-  return serve(context, options, async () => (await import("#node/server")).startNode(options));
+  return serve(context, options, ({ startNode }) => startNode(options));
 };
 
 /** @throws CommandError if a file would keep the server from starting */
 async function checkFiles(options: ServerOptions): Promise<number> {
-  const { readCredentials } = await import("#node/server");
+  const { readCredentials } = await loadServer();
   await readCredentials(options).catch(({ message }: Error) => {
     throw new CommandError(exitCodes.failed, message);
   });
@@ -48,7 +49,7 @@ async function checkFiles(options: ServerOptions): Promise<number> {
 /** `kvorum router` */
 export const router: Run = (context) => {
   const options = routerOptions(context.values);
-  return serve(context, options, async () => (await import("#node/server")).startRouter(options));
+  return serve(context, options, ({ startRouter }) => startRouter(options));
 };
 
 /** @throws UsageError that names a missing or conflicting flag */
@@ -167,12 +168,11 @@ export function isLoopback(host: string): boolean {
 function serve(
   context: Context,
   options: ServerOptions & { readonly memoryBytes?: number },
-  start: () => Promise<RunningServer>,
+  start: (server: Server) => Promise<RunningServer>,
 ): Promise<number> {
   const { environment, io } = context;
   const { logger } = options;
   const clock = realClock();
-  letHeapGrow(options.memoryBytes);
   for (const event of ["uncaughtException", "unhandledRejection"]) {
     process.on(event, (error: unknown) => {
       // The state after an uncaught error is unknown: exit, and let the next start recover from the disk
@@ -186,7 +186,10 @@ function serve(
   const pipe = Number.isInteger(fd) ? new Socket({ fd, readable: true, writable: true }) : undefined;
   return serveUntilStopped({
     start: async () => {
-      const running = await start();
+      const server = await loadServer();
+      // After the change of a flag, V8 rejects all code caches, including those of Node's own modules.
+      letHeapGrow(options.memoryBytes);
+      const running = await start(server);
       pipe?.write("started\n");
       optimiseEarly(clock);
       return running;
