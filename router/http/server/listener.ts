@@ -22,6 +22,7 @@ import { checkContentEncoding, checkTransferEncoding } from "../request/codings.
 import { rejectConditions } from "../request/conditions.ts";
 import { jsonBytesMax, operationsBytesMax } from "../request/json-body.ts";
 import { compileValidator } from "../request/validation.ts";
+import { AcceptBurst } from "./accept-burst.ts";
 import { exchangeOf, maskForRouting, unmaskTarget, unnamedTarget } from "./add-route.ts";
 import { type ClientErrors, connectCode } from "./client-errors.ts";
 import type { Exchange, ExchangeOptions } from "./exchange.ts";
@@ -66,6 +67,7 @@ export class HttpListener {
   readonly #options: ListenerOptions;
   readonly #app: FastifyInstance;
   readonly #pipeline: PipelineQueue;
+  readonly #burst = new AcceptBurst();
   /** Requests with `Expect: 100-continue`, whose clients send the body only after the interim response. */
   readonly #expectsContinue = new WeakSet<IncomingMessage>();
   /** Requests that fastify has routed although a path parameter is empty. */
@@ -86,6 +88,7 @@ export class HttpListener {
 
   /** @param port - 0 for any free port */
   async listen(host: string, port: number): Promise<{ host: string; port: number }> {
+    this.server.on("connection", () => this.#burst.onConnection());
     await this.#app.listen({ host, port, backlog });
     this.#options.gate.allow(host);
     const address = this.server.address();
@@ -126,10 +129,11 @@ export class HttpListener {
       if (body.length > 0) checkContentEncoding(exchange.headers);
       this.#checkLength(exchange, body.length);
       this.#options.shared.budget.take(exchange, body.length);
-      exchange.admit(body.length, serve);
     } catch (error) {
-      exchange.failWith(error);
+      return exchange.failWith(error);
     }
+    if (this.#burst.isActive) this.#burst.defer(() => admit(exchange, body, serve));
+    else admit(exchange, body, serve);
   }
 
   bodyLimits(exchange: Pick<Exchange, "resource" | "target">): BodyLimits {
@@ -284,6 +288,15 @@ export class HttpListener {
     if (bytes > bodyBytes) throw closeIfLarge(tooLarge(exchange, bodyBytes), bytes);
     if (!this.#options.shared.budget.makeSpace(bytes, inflightBytes, exchange.grant.principal))
       throw closeIfLarge(overBudget(), bytes);
+  }
+}
+
+/** Never throws. */
+function admit(exchange: Exchange, body: Uint8Array, serve: () => void): void {
+  try {
+    exchange.admit(body.length, serve);
+  } catch (error) {
+    exchange.failWith(error);
   }
 }
 
