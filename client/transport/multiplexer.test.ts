@@ -47,6 +47,18 @@ describe("concurrent calls", () => {
     },
   );
 
+  it("share requests once a slow node has many in flight, and wait for at most 25 ms", async () => {
+    const f = new ClientFixture({ retry: false, leaderRouting: false });
+    f.answer = () => ({ ...(problem(503, "unavailable") as object), afterMs: 2_000 });
+    const putAt = (ms: number): Promise<unknown> =>
+      new Promise<void>((go) => f.after(ms, go)).then(() => f.kv.put("a", 1));
+    await f.settle(Promise.allSettled(Array.from({ length: 1_000 }, (_, ms) => putAt(ms))));
+    const sentMs = f.received.map(({ atMs }) => atMs);
+    expect(sentMs.slice(0, 9)).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8]);
+    expect(sentMs.length).toBeLessThan(60);
+    expect(Math.max(...sentMs.slice(1).map((ms, i) => ms - (sentMs[i] ?? 0)))).toBe(25);
+  });
+
   it("never share a request with another token", async () => {
     const tokens = ["x", "y"];
     const f = new ClientFixture({ token: () => Promise.resolve(tokens.shift() ?? "") });

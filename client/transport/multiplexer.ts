@@ -29,6 +29,11 @@ const plainMs = 30_000;
 const holdingMin = 4;
 const holdMsPerAttempt = 2;
 const holdMsMax = 25;
+/**
+ * With this many requests in flight, each further one holds back later attempts too, for longer the more there
+ * are. Each request takes a connection, and a slow node would otherwise get one for every call.
+ */
+const flightsFreeMax = 8;
 /** How long the end of a response may take after its last frame. */
 const endMs = 1_000;
 
@@ -143,14 +148,22 @@ export class Multiplexer {
     else void Promise.resolve().then(this.#flush);
   }
 
-  #hold(flight: Flight): void {
+  /** How long a new request with this many attempts holds back later ones. */
+  #holdMsOf(attempts: number): number {
+    const canShare = this.#options.seams.nowMs() >= this.#plainUntilMs;
+    const surplus = canShare ? this.#flights - flightsFreeMax : 0;
+    const weight = Math.max(attempts < holdingMin ? 0 : attempts, surplus);
+    return Math.min(holdMsMax, holdMsPerAttempt * weight);
+  }
+
+  #hold(flight: Flight, holdMs: number): void {
     const release = (): void => {
       flight.release = undefined;
       cancel();
       this.#holds -= 1;
       if (this.#holds === 0 && this.#queues.size > 0) this.#scheduleFlush();
     };
-    const cancel = this.#options.seams.after(Math.min(holdMsMax, holdMsPerAttempt * flight.waiting), release);
+    const cancel = this.#options.seams.after(holdMs, release);
     flight.release = release;
     this.#holds += 1;
   }
@@ -187,7 +200,8 @@ export class Multiplexer {
     for (const pending of attempts) pending.flight = flight;
     const lone = attempts.length === 1 ? attempts[0] : undefined;
     this.#flights += 1;
-    if (attempts.length >= holdingMin) this.#hold(flight);
+    const holdMs = this.#holdMsOf(attempts.length);
+    if (holdMs > 0) this.#hold(flight, holdMs);
     try {
       const { method, target, headers, body } = lone?.request ?? multiplexed(attempts);
       const response = await this.#options.fetch(this.#url + target, {
