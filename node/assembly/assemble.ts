@@ -1,11 +1,11 @@
-import { buildTooOldError, isName, type NodeId } from "#proto";
+import { buildTooOldError, isName } from "#proto";
 import { defaultTiming } from "#raft/host";
 import type { Cancel } from "#runtime";
 import { type Member, readIdentity } from "../identity/identity.ts";
 import { leftBehindText } from "../identity/other-clusters.ts";
 import { NodeLineageCheck } from "../lineage/check.ts";
 import { Enrollment } from "./enrollment.ts";
-import { AssembledNode } from "./node.ts";
+import { AssembledNode, type Entry } from "./node.ts";
 import { type AssembleOptions, supportedVersionOf } from "./options.ts";
 
 export type AssembleResult =
@@ -61,12 +61,11 @@ export function assembleNode(options: AssembleOptions, done: (result: AssembleRe
 /**
  * Runs the node after its lineage check has found no sign that the data directory is a copy or out of date
  * (R1).
- * @param entry.isNew - this process created the identity, so no copy of the directory can exist yet
  */
 function startMember(
   options: AssembleOptions,
   identity: Member,
-  entry: { readonly members: readonly NodeId[]; readonly isNew: boolean },
+  entry: Entry,
   done: (result: AssembleResult) => void,
 ): Cancel {
   const lineage = new NodeLineageCheck({ ...options, identity });
@@ -75,7 +74,7 @@ function startMember(
   lineage.start(entry.isNew ? undefined : roundMs, (rejection) => {
     if (rejection !== undefined) return done({ ok: false, rejection });
     isStarted = true;
-    done({ ok: true, node: new AssembledNode(options, identity, lineage, entry.members) });
+    done({ ok: true, node: new AssembledNode(options, identity, lineage, entry) });
   });
   return () => {
     if (!isStarted) lineage.kill();

@@ -51,6 +51,14 @@ const searchAgainMs = 1_000;
 /** How old the size in a report to placement may be. */
 const sizeAgeMsMax = 3_000;
 
+/** How a process has come to its identity. */
+export interface Entry {
+  /** Nodes that may know placement's leader. */
+  readonly members: readonly NodeId[];
+  /** This process created the identity, so the node has never run, and no copy of its directory exists. */
+  readonly isNew: boolean;
+}
+
 /** A running node: all its components, wired together. */
 export class AssembledNode {
   readonly nodeId: NodeId;
@@ -86,7 +94,7 @@ export class AssembledNode {
     options: AssembleOptions,
     identity: Member,
     lineage: NodeLineageCheck,
-    members: readonly NodeId[],
+    { members, isNew }: Entry,
   ) {
     const { clock, random, logger, wire } = options;
     this.#options = options;
@@ -149,7 +157,7 @@ export class AssembledNode {
     });
     this.shards.setResolver(this.router.resolver);
     this.placement = new Placement(this.#placementParts());
-    this.host = this.#makeHost(timing);
+    this.host = this.#makeHost(timing, isNew);
     this.disk = new DiskKeeper({ ...options.disk, engine, host: this.host, clock, logger });
     this.#others = new OtherClusters({
       identity,
@@ -207,11 +215,12 @@ export class AssembledNode {
     });
   }
 
-  #makeHost(timing: HostTiming): Host {
+  #makeHost(timing: HostTiming, isFirstRun: boolean): Host {
     const { clock, random, logger, overrides } = this.#options;
     return new Host({
       nodeId: this.nodeId,
       boot: this.boot,
+      isFirstRun,
       engine: this.engine,
       transport: this.mesh,
       clock,
@@ -428,7 +437,12 @@ export class AssembledNode {
   #createFoundersPlacement(charter: Charter): void {
     const { clusterId, cluster: clusterName } = this.#identity;
     const init = founderReplica({ clusterId, clusterName }, charter, this.nodeId);
-    if (init !== undefined && clusterIdOf(charter) === clusterId) this.host.create(init, () => {});
+    if (init === undefined || clusterIdOf(charter) !== clusterId) return;
+    // The coordinator is a member before all others, so the second voter finds a quorum at once.
+    const isSecond = init.conf.voters[1] === init.replica;
+    this.host.create(init, (result) => {
+      if (result === "created" && isSecond) this.host.campaign(placementGroup);
+    });
   }
 
   /** Whether the node has joined and caught up (R72). */

@@ -61,6 +61,8 @@ export class Founding {
   #pledge: Charter | undefined;
   #isBound: boolean;
   #isSaving = false;
+  /** This process has pledged, and has received no member's probe since. */
+  #awaitsProbe = false;
   /** Another directory has responded under the name of the pledge's coordinator. */
   #isCoordinatorLost = false;
   /** Not stored: a coordinator that restarts has abandoned its proposal. */
@@ -79,7 +81,9 @@ export class Founding {
   start(): void {
     this.#parts.joins.serve((_from, body, reply) => {
       const request = decoded(decodeJoinRequest, body);
-      if (request?.kind === "probe" && request.poll !== undefined) this.#onPoll(request.poll, reply);
+      if (request?.kind !== "probe") return;
+      if (request.poll === undefined) this.#onProbe();
+      else this.#onPoll(request.poll, reply);
     });
     this.#parts.onWaiting("listening for an existing cluster");
     this.#poll();
@@ -182,6 +186,16 @@ export class Founding {
     }
   }
 
+  /**
+   * A member probes as soon as it starts, so the coordinator may have decided. Only one probe per pledge starts
+   * a round early, because rounds must also end for a pledge to be released.
+   */
+  #onProbe(): void {
+    if (this.#isStopped || !this.#awaitsProbe) return;
+    this.#awaitsProbe = false;
+    this.#poll();
+  }
+
   #onPoll({ round, proposal, isClosing }: FoundingPoll, reply: (body: Uint8Array) => void): void {
     if (this.#isStopped || this.#isSaving || this.#listenedRounds < listeningRounds) return;
     // This response states that the node is no member, so a decision still in flight from the lost
@@ -214,6 +228,7 @@ export class Founding {
       this.#isSaving = false;
       if (this.#isStopped) return;
       respond();
+      this.#awaitsProbe = true;
       // The coordinator's response to an earlier poll would look as if it had abandoned this charter.
       this.#poll();
     });

@@ -144,6 +144,8 @@ export class Agent {
 
   /** Call after the role, term or known leader of a local group has changed. */
   leadershipChanged(view: GroupView): void {
+    // A report from before placement had this leader may have gone to a node that was down, or still starting.
+    if (view.group === placementGroup && view.leaderNode !== undefined) this.#inFlight = false;
     this.#reporter.touch(view.group);
     this.reportSoon();
   }
@@ -177,8 +179,9 @@ export class Agent {
     this.#sentAtMs = clock.nowMs();
     this.#inFlight = true;
     rpc.call(addressOf(to), placementMethods.report, body, reportTimeoutMs, (result) => {
+      const isAwaited = this.#inFlight && sequence === this.#sequence;
+      if (this.#stopped || !isAwaited) return;
       this.#inFlight = false;
-      if (this.#stopped) return;
       this.#onResult(to, sequence, replicas, removed, result);
     });
   }

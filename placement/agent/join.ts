@@ -95,11 +95,19 @@ export interface JoinDependencies {
 }
 
 const retryMs = 500;
+/**
+ * The first retry of a node's request to join, and the interval while no member exists. Such a request costs
+ * only NATS, and the nodes that wait for a new cluster then join it together.
+ */
+const joinRetryMsMin = 25;
+/** Responses are accepted to this many of the latest requests, which span at least `retryMs`. */
+const openRequestsMax = 6;
 
 /**
  * Checks whether a cluster with this name exists (R30). Probes repeatedly for `listenMs`; if nothing
  * responds, there is none. Time without a connection does not count, because silence proves nothing while no
- * probe can be sent.
+ * probe can be sent. The wait after the last probe is only for responses, so it ends once NATS has reported
+ * "no responders" for every probe.
  */
 export function probeCluster(
   parts: JoinDependencies,
@@ -107,15 +115,19 @@ export function probeCluster(
   done: (found: ClusterId | undefined) => void,
 ): Cancel {
   let found: ClusterId | undefined;
-  const repeat = requestRepeatedly(parts, { kind: "probe" }, listenMs, {
+  let undelivered = 0;
+  return requestRepeatedly(parts, { kind: "probe" }, listenMs, {
     onlyWhileConnected: true,
     onReply: (reply) => {
       found = reply.clusterId;
       return true;
     },
+    onUndelivered: ({ sent, isLast }) => {
+      undelivered += 1;
+      return isLast && undelivered === sent;
+    },
     onEnd: () => done(found),
   });
-  return repeat;
 }
 
 /**
@@ -159,6 +171,7 @@ export function requestToJoin(
 ): Cancel {
   let outcome: JoinOutcome = { kind: "no_answer", heard: false };
   return requestRepeatedly(parts, { kind: "node", ...request }, timeoutMs, {
+    firstRetryMs: joinRetryMsMin,
     onReply: (reply) => {
       if (reply.kind === "joined") outcome = reply;
       else if (reply.kind === "refused") outcome = { kind: "refused", detail: reply.detail };
@@ -190,50 +203,73 @@ export function joinAsRouter(
   });
 }
 
-/** Repeats a request until `onReply` returns true or the timeout passes. Then calls `onEnd` once. */
+interface Repetition {
+  /** @returns whether the reply ends the repetition */
+  readonly onReply: (reply: MemberReply) => boolean;
+  /**
+   * Called when NATS reports that a request has reached no member.
+   * @returns whether that ends the repetition
+   */
+  readonly onUndelivered?: (requests: { readonly sent: number; readonly isLast: boolean }) => boolean;
+  readonly onEnd: () => void;
+  /** Pauses the timeout while there is no connection. */
+  readonly onlyWhileConnected?: boolean;
+  /** The interval doubles from this one to `retryMs`, and starts again whenever no member exists. */
+  readonly firstRetryMs?: number;
+}
+
+/** Repeats a request until a callback returns true or the timeout passes. Then calls `onEnd` once. */
 function requestRepeatedly(
   { joins, clock }: JoinDependencies,
   request: JoinRequest,
   timeoutMs: number,
-  on: {
-    readonly onReply: (reply: MemberReply) => boolean;
-    readonly onEnd: () => void;
-    /** Pauses the timeout while there is no connection. */
-    readonly onlyWhileConnected?: boolean;
-  },
+  { firstRetryMs = retryMs, ...on }: Repetition,
 ): Cancel {
   const body = encodeJoinRequest(request);
   let untilMs = clock.nowMs() + timeoutMs;
+  let intervalMs = firstRetryMs;
+  let sent = 0;
+  let isLast = false;
   let isFinished = false;
   let cancelTimer: Cancel = () => {};
-  let stopListening: (() => void) | undefined;
-  const end = (): void => {
+  const open: Cancel[] = [];
+  const cancel = (): void => {
     isFinished = true;
     cancelTimer();
-    stopListening?.();
+    for (const stopListening of open.splice(0)) stopListening();
   };
-  const onResponse = (response: JoinResponse): void => {
-    if (isFinished || response.kind !== "answer") return;
-    const reply = readReply(response.body);
-    if (reply === undefined || !on.onReply(reply)) return;
-    end();
+  const finish = (): void => {
+    cancel();
     on.onEnd();
   };
-  const send = (): void => {
-    if (clock.nowMs() >= untilMs) {
-      end();
-      on.onEnd();
-      return;
+  const onResponse = (number: number, response: JoinResponse): void => {
+    if (isFinished) return;
+    if (response.kind === "answer") {
+      const reply = readReply(response.body);
+      if (reply !== undefined && on.onReply(reply)) finish();
+    } else if (number === sent) {
+      // The report names no request, so every open one receives it. It is counted once.
+      intervalMs = firstRetryMs;
+      if (on.onUndelivered?.({ sent, isLast }) === true) finish();
     }
-    // Responses to the previous request are accepted until the next request is sent.
-    stopListening?.();
-    stopListening = joins.request(body, onResponse);
-    const waitMs = Math.min(retryMs, Math.max(1, untilMs - clock.nowMs()));
-    if (stopListening === undefined && on.onlyWhileConnected === true) untilMs += waitMs;
+  };
+  const send = (): void => {
+    const leftMs = untilMs - clock.nowMs();
+    if (leftMs <= 0) return finish();
+    const waitMs = Math.min(intervalMs, Math.max(1, leftMs));
+    intervalMs = Math.min(2 * intervalMs, retryMs);
+    const number = sent + 1;
+    const stopListening = joins.request(body, (response) => onResponse(number, response));
+    if (stopListening !== undefined) {
+      sent = number;
+      isLast = leftMs <= waitMs;
+      open.push(stopListening);
+      if (open.length > openRequestsMax) open.shift()?.();
+    } else if (on.onlyWhileConnected === true) untilMs += waitMs;
     cancelTimer = clock.after(waitMs, send);
   };
   send();
-  return end;
+  return cancel;
 }
 
 function readReply(body: Uint8Array): MemberReply | undefined {

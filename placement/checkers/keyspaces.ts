@@ -13,12 +13,17 @@ export const defaultKeyspace = "default";
 /** The number of two-byte key prefixes. */
 const prefixes = 65_536;
 
-/** Nodes started together join within this time. The first shards should be spread over all of them. */
-const joinTogetherMs = 500;
+/**
+ * The nodes that wait for a new cluster join it within this time of each other, because they retry far more
+ * often. The first shards should be spread over all of them.
+ */
+const joinTogetherMs = 100;
 /** How long to wait for the first report of a node that has joined. */
 const firstReportMs = 3_000;
 
-function areNodesJoining(model: Model): boolean {
+/** Whether the default keyspace waits for more nodes. No report or log entry marks the end of that wait. */
+export function awaitsJoiningNodes(model: Model): boolean {
+  if (findKeyspace(model.state, defaultKeyspace) !== undefined) return false;
   return [...model.nodes.values()].some(({ row, reported }) => {
     const waitMs = reported === undefined ? firstReportMs : joinTogetherMs;
     return (model.ages.nodes.get(row.id) ?? 0) < waitMs;
@@ -29,7 +34,7 @@ function areNodesJoining(model: Model): boolean {
 export const checkDefaultKeyspace: Checker = (model) => {
   const { cluster } = model.state;
   if (cluster === undefined || findKeyspace(model.state, defaultKeyspace) !== undefined) return [];
-  if (areNodesJoining(model)) return [];
+  if (awaitsJoiningNodes(model)) return [];
   const { partition, shards } = cluster.defaultKeyspace;
   const plan = planKeyspace(model, {
     keyspace: defaultKeyspace,

@@ -22,6 +22,7 @@ import { afterAbout, type Cancel } from "#runtime";
 import type { Sender } from "#transport";
 import type { PendingCheck } from "../admin/context.ts";
 import { fingerprint } from "../admin/fingerprint.ts";
+import { awaitsJoiningNodes } from "../checkers/keyspaces.ts";
 import { whyNotReplaceable } from "../checkers/replacement.ts";
 import type { PlacementDependencies } from "../dependencies.ts";
 import { AgeTracker } from "../model/ages.ts";
@@ -297,6 +298,7 @@ export class Leader {
     }
     this.#orders = this.#deferPlacementDestroys(planOrders(model));
     this.#nudgeForNew();
+    if (awaitsJoiningNodes(model)) this.changed();
     this.#passTookMs = this.#parts.clock.nowMs() - this.#passAtMs;
   }
 

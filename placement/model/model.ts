@@ -19,7 +19,7 @@ import type { TierUnits } from "./tier-unit.ts";
 import type { Troubles } from "./trouble.ts";
 
 /** A node must have been reporting for this long before it receives leaders. */
-const settledAfterMs = 3_000;
+export const settledAfterMs = 3_000;
 /** The longest time that a new leader waits for the first report of every node. */
 const graceMsMax = 3_000;
 

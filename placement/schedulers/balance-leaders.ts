@@ -1,4 +1,13 @@
-import { ageOf, type Checker, isCaughtUp, isJoint, type Model, nameOf } from "../model/model.ts";
+import type { NodeId } from "#proto";
+import {
+  ageOf,
+  type Checker,
+  isCaughtUp,
+  isJoint,
+  type Model,
+  nameOf,
+  settledAfterMs,
+} from "../model/model.ts";
 import type { LeaderMove, Leadership } from "../planner/leader-moves.ts";
 import { leaderMovesByTier } from "../planner/leaders-by-tier.ts";
 import type { Command } from "../state/commands.ts";
@@ -12,6 +21,13 @@ const transfersOfLargeMax = 128;
 /** A shard's leader is not transferred again for this long, or for longer after a failure. */
 const cooldownMs = 5_000;
 const failureCooldownMs = 60_000;
+/**
+ * A node that has just started runs unoptimised code on cold caches. It gets its share of the leaders evenly
+ * over this time, counted from when it has settled.
+ */
+const warmUpMs = 5_000;
+/** For at most this long after its start, a node gets no leader while any of its voters is behind. */
+const catchUpMsMax = 60_000;
 
 /** Balances leader counts across the settled nodes of each tier. It plans nothing for a balanced cluster. */
 export const balanceLeaders: Checker = (model) => {
@@ -49,16 +65,50 @@ export const balanceLeaders: Checker = (model) => {
     leaderships,
     Math.max(transfersMax, share),
   );
+  if (moves.length === 0) return [];
+  const room = roomOfStartedNodes(model, leaderships, nodes.length);
   return moves.flatMap((move): Command[] => {
     const { group, to } = move;
     const target = model.shards.get(group)?.descriptor.replicas.find((r) => r.nodeId === to);
-    if (target === undefined) return [];
+    const left = room.get(to) ?? Number.POSITIVE_INFINITY;
+    if (target === undefined || left <= 0) return [];
+    room.set(to, left - 1);
     const reason = leaderBalanceReason(model, move);
     const steps = [{ kind: "transfer", to: target.replicaId } as const];
     const background = true;
     return [{ name: "operation.begin", kind: "transfer_leader", group, reason, steps, background }];
   });
 };
+
+/** How many more leaders each recently started node can serve now. Other nodes have no limit. */
+function roomOfStartedNodes(
+  model: Model,
+  leaderships: readonly Leadership[],
+  nodes: number,
+): Map<NodeId, number> {
+  const room = new Map<NodeId, number>();
+  for (const [id, { reported }] of model.nodes) {
+    if (reported === undefined) continue;
+    const upMs = model.nowMs - reported.sinceMs;
+    if (upMs >= catchUpMsMax) continue;
+    const warmShare = (upMs - settledAfterMs) / warmUpMs;
+    if (isBehind(model, id)) room.set(id, 0);
+    else if (warmShare < 1) {
+      const led = leaderships.filter(({ leader }) => leader === id).length;
+      room.set(id, Math.ceil((warmShare * leaderships.length) / nodes) - led);
+    }
+  }
+  return room;
+}
+
+/** Whether the leader of any shard reports that this node's voter has not caught up. */
+function isBehind(model: Model, node: NodeId): boolean {
+  for (const shard of model.shards.values()) {
+    const own = shard.descriptor.replicas.find((r) => r.nodeId === node && r.role === "voter");
+    if (own !== undefined && shard.lead !== undefined && !isCaughtUp(shard, own.replicaId)) return true;
+  }
+  return false;
+}
 
 /** The targets of recently failed transfers. Another transfer to them would probably fail too (R39). */
 function targetsInCooldown(model: Model): Set<number> {

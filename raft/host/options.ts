@@ -9,6 +9,8 @@ import type { GroupView, StateMachineFactory } from "./types.ts";
 export interface HostOptions {
   readonly nodeId: NodeId;
   readonly boot: BootId;
+  /** No other process has ever run under this node id, so none has renewed a lease (R17). */
+  readonly isFirstRun?: boolean;
   readonly engine: Engine;
   readonly transport: Transport;
   readonly clock: Clock;

@@ -125,6 +125,11 @@ export class Reads {
     }
   }
 
+  /** Repeats the requests in flight for a new leader, because the former one has dropped them. */
+  resend(nowMs: number): void {
+    for (const read of new Set(this.#sent.values())) this.#send(read, nowMs);
+  }
+
   #forget({ contexts }: SentRead): void {
     for (const context of contexts) this.#sent.delete(context);
   }

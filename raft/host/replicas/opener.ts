@@ -13,7 +13,7 @@ import type { HostOptions } from "../options.ts";
 interface OpenerParts
   extends Pick<
     HostOptions,
-    "engine" | "factory" | "makeCore" | "clock" | "random" | "boot" | "limits" | "timing"
+    "engine" | "factory" | "makeCore" | "clock" | "random" | "boot" | "isFirstRun" | "limits" | "timing"
   > {
   readonly registry: Registry;
   readonly scheduler: Scheduler;
@@ -32,9 +32,13 @@ export class Opener {
     this.#readIds = new ReadIds(parts.boot);
   }
 
-  /** Records the host's start time. No replica votes for an election timeout after it (R17). */
+  /**
+   * Records the host's start time. No replica votes for an election timeout after it, because an earlier
+   * process of the node may have renewed a lease (R17).
+   */
   start(): void {
-    this.#startedMs = this.#parts.clock.nowMs();
+    const { clock, isFirstRun } = this.#parts;
+    this.#startedMs = isFirstRun === true ? Number.NEGATIVE_INFINITY : clock.nowMs();
   }
 
   /**

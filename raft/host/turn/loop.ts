@@ -332,6 +332,10 @@ export class TurnLoop {
     // An uninitialised replica's only heartbeat peer is its leader.
     if (!group.initialised) this.#parts.registry.noteMembersChanged();
     if (group.leadership.update(group.core, this.#parts.clock.nowMs())) this.#parts.stats.electionsWon += 1;
+    if (group.core.leader !== 0 && group.reads.hasUnconfirmed) {
+      group.reads.resend(this.#parts.clock.nowMs());
+      this.#parts.scheduler.enqueue(group);
+    }
     group.machine.leadershipChanged(group);
     this.#parts.onLeadershipChange?.(group);
   }

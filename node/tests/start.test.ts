@@ -1,0 +1,81 @@
+import { describe, expect, it } from "vitest";
+import type { BootstrapSpec } from "../identity/identity.ts";
+import { TestCluster } from "../testing/cluster.ts";
+
+const spec: BootstrapSpec = { shards: 16, replicas: 3, partition: "hash" };
+const names = ["n1", "n2", "n3"];
+
+/** The virtual time from the first member of a new cluster until all its nodes are ready. */
+function formationMs(cluster: TestCluster, nodes: number): number {
+  cluster.until("a member", () => cluster.nodes.size > 0);
+  const startMs = cluster.clock.nowMs();
+  const all = () => [...cluster.nodes.values()];
+  cluster.until("ready", () => all().length === nodes && all().every((node) => node.isSettled));
+  return cluster.clock.nowMs() - startMs;
+}
+
+const ledBy = (cluster: TestCluster, name: string): number => cluster.node(name).shards.ledShards().length;
+
+describe("a new cluster", () => {
+  it("R17, R31: serves on all nodes that waited for it, within half an election timeout", () => {
+    const cluster = new TestCluster();
+    const five = [...names, "n4", "n5"];
+    for (const name of five) cluster.start(name, name === "n1" ? { bootstrap: spec } : {});
+    expect(formationMs(cluster, five.length)).toBeLessThanOrEqual(300);
+    for (const name of five) expect(cluster.node(name).host.groups().length).toBeGreaterThan(5);
+  });
+
+  it("R64: serves as soon after its founders' decision", () => {
+    const cluster = new TestCluster();
+    for (const name of names) cluster.start(name, { founding: { ...spec, expect: 3 } });
+    expect(formationMs(cluster, names.length)).toBeLessThanOrEqual(300);
+  });
+});
+
+describe("a restarted node", () => {
+  it("R17: does not vote within an election timeout, although a node's first process does", () => {
+    const cluster = new TestCluster(names, spec);
+    for (const name of names) cluster.crash(name);
+    for (const name of names) cluster.start(name);
+    const nodes = names.map((name) => cluster.node(name));
+    for (let waitedMs = 0; waitedMs < 500; waitedMs += 50) {
+      for (const { host } of nodes) for (const group of host.groups()) host.campaign(group);
+      cluster.clock.advance(50);
+    }
+    expect(names.map((name) => ledBy(cluster, name))).toEqual([0, 0, 0]);
+  });
+
+  it("gets its share of the leaders one by one", () => {
+    const cluster = new TestCluster(names, spec);
+    cluster.stop("n3");
+    cluster.start("n3");
+    const counts = new Set<number>();
+    let writes = 0;
+    cluster.until("n3 has its share", () => {
+      cluster.write(`k${writes++}`, "v", () => {});
+      return counts.add(ledBy(cluster, "n3")).has(5);
+    });
+    expect([...counts]).toEqual([0, 1, 2, 3, 4, 5]);
+  });
+});
+
+it("R18, R35: no read waits for a retry while a stopping node transfers its leaders", () => {
+  const cluster = new TestCluster(names, spec);
+  const { clock } = cluster;
+  const latenciesMs: number[] = [];
+  const read = (name: string, key: string): void => {
+    const startMs = clock.nowMs();
+    const request = { keyspace: "default", key: Buffer.from(key), timeoutMs: 5_000 };
+    cluster.node(name).router.read({ ...request, consistency: "linearizable" }, ({ kind }) => {
+      latenciesMs.push(kind === "absent" ? clock.nowMs() - startMs : Number.POSITIVE_INFINITY);
+    });
+  };
+  for (let step = 0; step < 100; step++) {
+    if (step === 20) cluster.node("n1").handOver(() => {});
+    for (const name of names) for (let i = 0; i < 8; i++) read(name, `${name}/${step}/${i}`);
+    clock.advance(0.1);
+  }
+  cluster.until("all responses", () => latenciesMs.length === 2_400);
+  expect(ledBy(cluster, "n1")).toBe(0);
+  expect(Math.max(...latenciesMs)).toBeLessThan(100);
+});

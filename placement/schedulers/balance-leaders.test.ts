@@ -1,0 +1,37 @@
+import { expect, it } from "vitest";
+import type { Model } from "../model/model.ts";
+import type { ReportedNode } from "../model/reports.ts";
+import { modelOf } from "../testing/model-fixture.ts";
+import { balanceLeaders } from "./balance-leaders.ts";
+
+/** The transfers to node 3, which leads none of 15 shards and has reported for `upMs`. */
+function transfers(upMs: number, lagOfShard1 = 0): number {
+  const shards = Array.from({ length: 15 }, (_, i) => ({
+    id: i + 1,
+    on: i % 2 === 0 ? [1, 2, 3] : [2, 1, 3],
+  }));
+  const base = modelOf(3, shards);
+  const reported = { sinceMs: base.nowMs - upMs } as ReportedNode;
+  const model: Model = {
+    ...base,
+    nodes: new Map([...base.nodes].map(([id, node]) => [id, id === 3 ? { ...node, reported } : node])),
+    shards: new Map(
+      [...base.shards].map(([id, shard]) => {
+        if (id !== 1 || shard.lead === undefined) return [id, shard];
+        const peers = shard.lead.peers.map((peer) =>
+          peer.replicaId === 13 ? { ...peer, lag: lagOfShard1 } : peer,
+        );
+        return [id, { ...shard, lead: { ...shard.lead, peers } }];
+      }),
+    ),
+  };
+  return balanceLeaders(model).length;
+}
+
+it("a started node gets its share of the leaders over five seconds", () => {
+  expect([3_500, 5_500, 8_000].map((upMs) => transfers(upMs))).toEqual([1, 3, 5]);
+});
+
+it("a started node gets no leader while one of its voters is behind, for at most a minute", () => {
+  expect([10_000, 60_000].map((upMs) => transfers(upMs, 10_000))).toEqual([0, 5]);
+});
