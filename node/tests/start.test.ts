@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { defaultTiming } from "#raft/host";
 import type { BootstrapSpec } from "../identity/identity.ts";
 import { TestCluster } from "../testing/cluster.ts";
 
@@ -17,18 +18,19 @@ function formationMs(cluster: TestCluster, nodes: number): number {
 const ledBy = (cluster: TestCluster, name: string): number => cluster.node(name).shards.ledShards().length;
 
 describe("a new cluster", () => {
-  it("R17, R31: serves on all nodes that waited for it, within half an election timeout", () => {
+  it("R17, R31: serves on all nodes that waited for it, within an election timeout", () => {
     const cluster = new TestCluster();
     const five = [...names, "n4", "n5"];
     for (const name of five) cluster.start(name, name === "n1" ? { bootstrap: spec } : {});
-    expect(formationMs(cluster, five.length)).toBeLessThanOrEqual(300);
+    expect(formationMs(cluster, five.length)).toBeLessThan(defaultTiming.electionMinMs);
     for (const name of five) expect(cluster.node(name).host.groups().length).toBeGreaterThan(5);
+    expect(cluster.node("n1").host.view(0)?.conf).toMatchObject({ voters: { length: 3 }, outgoing: [] });
   });
 
   it("R64: serves as soon after its founders' decision", () => {
     const cluster = new TestCluster();
     for (const name of names) cluster.start(name, { founding: { ...spec, expect: 3 } });
-    expect(formationMs(cluster, names.length)).toBeLessThanOrEqual(300);
+    expect(formationMs(cluster, names.length)).toBeLessThan(defaultTiming.electionMinMs);
   });
 });
 

@@ -18,14 +18,18 @@ const prefixes = 65_536;
  * often. The first shards should be spread over all of them.
  */
 const joinTogetherMs = 100;
-/** How long to wait for the first report of a node that has joined. */
-const firstReportMs = 3_000;
+/**
+ * How long to wait for the first report of a node that has joined, and for placement to get its voters. The
+ * first writes then do not depend on the first node's disk.
+ */
+const joinedMsMax = 3_000;
 
 /** Whether the default keyspace waits for more nodes. No report or log entry marks the end of that wait. */
 export function awaitsJoiningNodes(model: Model): boolean {
   if (findKeyspace(model.state, defaultKeyspace) !== undefined) return false;
   return [...model.nodes.values()].some(({ row, reported }) => {
-    const waitMs = reported === undefined ? firstReportMs : joinTogetherMs;
+    const isPending = reported === undefined || model.placement.operation !== undefined;
+    const waitMs = isPending ? joinedMsMax : joinTogetherMs;
     return (model.ages.nodes.get(row.id) ?? 0) < waitMs;
   });
 }

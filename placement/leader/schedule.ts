@@ -33,10 +33,10 @@ const recorders: readonly Checker[] = [
  * and balance. The first one that returns commands ends the pass.
  */
 const checkers: readonly Checker[] = [
-  checkDefaultKeyspace,
   checkJoint,
   checkLearners,
   checkPlacementVoters,
+  checkDefaultKeyspace,
   checkRepair,
   checkReplicaCount,
   checkJobs,
