@@ -111,7 +111,12 @@ export class AssembledNode {
     this.rpc = new Rpc({ transport: this.mesh, boot: this.boot, clock, logger });
     const self = addressOf(this.nodeId);
     this.#joins = new JoinExchange({ clusterName: options.cluster, self, wire, logger });
-    this.routes = new RouteCache({ clock, random, rpc: this.rpc, logger, self, seeds: () => this.#seeds() });
+    // While placement has no quorum, a node that is none of its members may be the only one with routes (R72).
+    const seeds = (): Address[] => [
+      ...this.#seeds(),
+      ...this.placement.knownNodes.map(({ id }) => addressOf(id)),
+    ];
+    this.routes = new RouteCache({ clock, random, rpc: this.rpc, logger, self, seeds });
     this.router = new Router({
       name: options.name,
       clock,

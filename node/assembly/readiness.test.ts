@@ -40,6 +40,16 @@ describe("R72: ready means joined and caught up", () => {
     }
   });
 
+  it("a restarted member of placement gets the routes from the only other node, which is no member", () => {
+    const cluster = new TestCluster(["n1", "n2", "n3", "n4"], spec);
+    const names = [...cluster.nodes.keys()];
+    const [restarted = "", ...out] = names.filter((name) => cluster.node(name).host.view(0) !== undefined);
+    expect(out).toHaveLength(2);
+    for (const name of [restarted, ...out]) cluster.crash(name);
+    cluster.start(restarted);
+    cluster.until(`${restarted} is ready`, () => cluster.node(restarted).ready());
+  });
+
   it("a restarted node is not ready, and the next cannot be stopped, before it has the writes that it missed", () => {
     const cluster = new TestCluster(["n1", "n2", "n3"], spec);
     untilCanStop(cluster, "n2");
