@@ -30,8 +30,8 @@ const holdingMin = 4;
 const holdMsPerAttempt = 2;
 const holdMsMax = 25;
 /**
- * With this many requests in flight, each further one holds back later attempts too, for longer the more there
- * are. Each request takes a connection, and a slow node would otherwise get one for every call.
+ * With this many requests in flight, each further one holds back later attempts too, for longer the more
+ * there are. Each request takes a connection, and a slow node would otherwise get one for every call.
  */
 const flightsFreeMax = 8;
 /** How long the end of a response may take after its last frame. */

@@ -111,12 +111,7 @@ export class AssembledNode {
     this.rpc = new Rpc({ transport: this.mesh, boot: this.boot, clock, logger });
     const self = addressOf(this.nodeId);
     this.#joins = new JoinExchange({ clusterName: options.cluster, self, wire, logger });
-    // While placement has no quorum, a node that is none of its members may be the only one with routes (R72).
-    const seeds = (): Address[] => [
-      ...this.#seeds(),
-      ...this.placement.knownNodes.map(({ id }) => addressOf(id)),
-    ];
-    this.routes = new RouteCache({ clock, random, rpc: this.rpc, logger, self, seeds });
+    this.routes = this.#makeRoutes();
     this.router = new Router({
       name: options.name,
       clock,
@@ -200,6 +195,16 @@ export class AssembledNode {
     rpc.serve(reservationMethods.reserve, queue.serve);
     rpc.serve(reservationMethods.fence, router.reservations.fences.serve);
     return queue;
+  }
+
+  /** While placement has no quorum, a node that is none of its members may be the only source (R72). */
+  #makeRoutes(): RouteCache {
+    const { clock, random, logger } = this.#options;
+    const seeds = (): Address[] => [
+      ...this.#seeds(),
+      ...this.placement.knownNodes.map(({ id }) => addressOf(id)),
+    ];
+    return new RouteCache({ clock, random, rpc: this.rpc, logger, self: addressOf(this.nodeId), seeds });
   }
 
   #makeMesh(timing: HostTiming): Mesh {

@@ -187,8 +187,8 @@ export class Founding {
   }
 
   /**
-   * A member probes as soon as it starts, so the coordinator may have decided. Only one probe per pledge starts
-   * a round early, because rounds must also end for a pledge to be released.
+   * A member probes as soon as it starts, so the coordinator may have decided. Only one probe per pledge
+   * starts a round early, because rounds must also end for a pledge to be released.
    */
   #onProbe(): void {
     if (this.#isStopped || !this.#awaitsProbe) return;

@@ -144,7 +144,7 @@ export class Agent {
 
   /** Call after the role, term or known leader of a local group has changed. */
   leadershipChanged(view: GroupView): void {
-    // A report from before placement had this leader may have gone to a node that was down, or still starting.
+    // A report from before placement had this leader may have gone to a node that was down or starting.
     if (view.group === placementGroup && view.leaderNode !== undefined) this.#inFlight = false;
     this.#reporter.touch(view.group);
     this.reportSoon();

@@ -1,6 +1,6 @@
 /**
- * Loads the server from the build's bundle, with V8's code cache if there is a valid one. That takes a fraction
- * of the CPU time of loading its modules one by one (ADR 69).
+ * Loads the server from the build's bundle, with V8's code cache if there is a valid one. That takes a
+ * fraction of the CPU time of loading its modules one by one (ADR 69).
  * @module
  */
 import { existsSync, readFileSync, renameSync, writeFileSync } from "node:fs";
@@ -20,7 +20,7 @@ export const serverBundle: string = fileURLToPath(
 /** A cache file is `u32 checksum | V8's data`. */
 const checksumBytes = 4;
 
-/** With `node --enable-source-maps`, it loads the modules, so that stack traces and profiles name their files. */
+/** With `node --enable-source-maps`, it loads the modules, so that stack traces name their files. */
 export async function loadServer(): Promise<Server> {
   if (process.sourceMapsEnabled || !existsSync(serverBundle)) return await import("#node/server");
   return runBundle(serverBundle).exports as Server;

@@ -4,8 +4,8 @@ export const burstConnectionsMax = 64;
 /**
  * Makes requests wait while new connections are being accepted (ADR 69). libuv accepts one connection per
  * iteration of the event loop, and the iterations of a busy node take tens of milliseconds. A request on the
- * hundredth new connection would wait for seconds, and clients would meanwhile open more. Iterations that serve
- * no request are short, so the backlog is gone in milliseconds.
+ * hundredth new connection would wait for seconds, and clients would meanwhile open more. Iterations that
+ * serve no request are short, so the backlog is gone in milliseconds.
  */
 export class AcceptBurst {
   readonly #afterPoll: (run: () => void) => void;
