@@ -20,5 +20,6 @@ it("R5, R43: a survivor gets its missing initial replicas of a large keyspace", 
   c.recover(plan, ...left);
   for (const name of left) c.start(name);
   c.until("all shards are healthy", () => c.isHealthy, 30_000);
+  c.until("placement has grown again", () => c.node("n3").host.view(0) !== undefined);
   expect(held("n3")).toBe(all);
 });
