@@ -10,6 +10,8 @@ import { Network } from "./network.ts";
 export interface ClusterOptions {
   /** Defaults to 3. */
   readonly nodes?: number | undefined;
+  /** Defaults to hash. */
+  readonly partition?: "hash" | "range";
   readonly shards: number;
   readonly syncMs: number;
   /** Whether the keyspace keeps key history. */
@@ -109,7 +111,7 @@ export class PathCluster {
   }
 
   #start(name: string, loop: EventLoop, members: Member[]): void {
-    const { shards, syncMs, history } = this.#options;
+    const { shards, partition = "hash", syncMs, history } = this.#options;
     const kept = history === true ? { historyMs: 86_400_000 } : {};
     const files = new PathFiles(loop, syncMs);
     const base = new MapEngine(loop, syncMs);
@@ -120,7 +122,7 @@ export class PathCluster {
       cluster: "path",
       http: `${name}:80`,
       labels: { host: name },
-      ...(name === "n1" ? { bootstrap: { shards, replicas: 3, partition: "hash" as const, ...kept } } : {}),
+      ...(name === "n1" ? { bootstrap: { shards, replicas: 3, partition, ...kept } } : {}),
       engine,
       wire: this.network.wire(loop),
       clock: loop,

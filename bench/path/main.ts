@@ -11,9 +11,11 @@ import { budgetsFor, measureBudgeted } from "./budgets.ts";
 import { type Operation, operations, type Routing, routings } from "./clients.ts";
 import { measureLone } from "./lone.ts";
 import { type Counts, type Load, measureCounts, measureCpu, measureProfile, nameOf } from "./measure.ts";
+import { operationBudgetsFor } from "./operation-budgets.ts";
+import { measureOperationCosts } from "./operations.ts";
 import { clientsPerNode, measureScale } from "./scale.ts";
 import { scaleReport } from "./scale-report.ts";
-import { loneTable, type PathRow, pathTable } from "./table.ts";
+import { loneTable, operationsTable, type PathRow, pathTable } from "./table.ts";
 
 interface Settings {
   readonly shards: readonly number[];
@@ -27,6 +29,7 @@ interface Settings {
   readonly syncMs: number;
   readonly history: boolean;
   readonly lone: boolean;
+  readonly operations: boolean;
   readonly cpu: boolean;
   readonly profile: boolean;
   readonly writeBudgets: boolean;
@@ -46,6 +49,7 @@ function parseSettings(argv: readonly string[]): Settings {
     .option("--clients <N,…>", "clients, each with one request in flight", counts, [64, 256])
     .option("--only <OPERATIONS>", `any of ${operations.join(", ")}`, someOf(operations))
     .option("--lone", "count requests that arrive one at a time instead", false)
+    .option("--operations", "count every operation of the client instead, on both layouts", false)
     .option("--nodes <N,…>", "compare cluster sizes instead, such as 3,6,12,48", nodeCounts)
     .option("--routing <KINDS>", `with --nodes: any of ${routings.join(", ")}`, someOf(routings), routings)
     .option("--rounds <N>", "with --nodes: least number of measurements of each cell", count, 5)
@@ -65,9 +69,9 @@ function parseSettings(argv: readonly string[]): Settings {
 const countedMax = 5_000;
 
 /** Writes into the source tree, where the test reads the budgets. This program itself runs from `dist/`. */
-function writeBudgets(): void {
-  const path = join(root, "bench/path/budgets.json");
-  writeFileSync(path, `${JSON.stringify(budgetsFor(measureBudgeted()), undefined, 2)}\n`);
+function writeBudgets(file: string, budgets: object): void {
+  const path = join(root, "bench/path", file);
+  writeFileSync(path, `${JSON.stringify(budgets, undefined, 2)}\n`);
   process.stdout.write(`written: ${path}\n`);
 }
 
@@ -85,8 +89,18 @@ function runLone({ syncMs }: Settings): void {
   process.stdout.write(`\n${loneTable([...rows])}\n`);
 }
 
-function run(settings: Settings): void {
-  if (settings.writeBudgets) return writeBudgets();
+async function runOperations(settings: Settings): Promise<void> {
+  const costs = await measureOperationCosts();
+  process.stdout.write(`\n${operationsTable(costs)}\n`);
+  if (settings.writeBudgets) writeBudgets("operation-budgets.json", operationBudgetsFor(costs));
+}
+
+async function run(settings: Settings): Promise<void> {
+  if (settings.operations) return await runOperations(settings);
+  if (settings.writeBudgets) {
+    writeBudgets("budgets.json", budgetsFor(measureBudgeted()));
+    return await runOperations(settings);
+  }
   if (settings.lone) return runLone(settings);
   const { nodes, shards, only = operations, cpu, ...common } = settings;
   if (nodes !== undefined) return runScale(settings, nodes);
@@ -116,7 +130,7 @@ function run(settings: Settings): void {
 }
 
 try {
-  run(parseSettings(process.argv.slice(2)));
+  await run(parseSettings(process.argv.slice(2)));
 } catch (error) {
   if (!(error instanceof CommanderError)) throw error;
   process.exitCode = error.exitCode;

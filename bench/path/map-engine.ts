@@ -60,6 +60,8 @@ export class MapEngine implements Engine {
   /** Rows put or deleted since the start. */
   rowsWritten = 0;
   syncs = 0;
+  /** Scans, and ranges of cursors. RocksDB positions an iterator for each. */
+  seeks = 0;
   readonly #loop: EventLoop;
   readonly #syncMs: number;
   readonly #rows: Readonly<Record<Family, Map<string, Row>>>;
@@ -118,6 +120,7 @@ export class MapEngine implements Engine {
 
   /** The rows of a range, in order. */
   #find(range: Range): Row[] {
+    this.seeks += 1;
     const start = textOf(range.start);
     const end = range.end && textOf(range.end);
     const found: [string, Row][] = [];

@@ -1,5 +1,6 @@
 import { type Column, formatNumber, markdownTable } from "../report/table.ts";
 import { type Cell, type Counts, countNames, nameOf } from "./measure.ts";
+import { type Costs, costNames } from "./operations.ts";
 
 export interface PathRow {
   readonly cell: Cell;
@@ -52,6 +53,13 @@ export function loneTable(rows: readonly Named[]): string {
     rows.map(([name, counts]) => [name, ...names.map((count) => formatNumber(counts[count], 2))]),
   );
   return withKinds(table, rows);
+}
+
+export function operationsTable(rows: ReadonlyMap<string, Costs>): string {
+  return markdownTable(
+    [{ title: "operation, layout", align: "left" }, ...costNames.map((title) => ({ title }))],
+    [...rows].map(([name, costs]) => [name, ...costNames.map((cost) => formatNumber(costs[cost], 1))]),
+  );
 }
 
 function withKinds(table: string, rows: readonly Named[]): string {

@@ -6,6 +6,8 @@ export interface Fixture {
   storeAt(number: number): FullStore;
   /** The stores hold this many prefixes of `keysPerPrefix` keys. */
   readonly prefixes: number;
+  /** The number of watches in the rows that name no other. */
+  readonly watches: number;
   readonly value: Buffer;
 }
 
@@ -50,4 +52,15 @@ export async function forEachNumber(
     while (next < count) await work(next++);
   };
   await Promise.all(Array.from({ length: inFlight }, worker));
+}
+
+/** etcd accepts 128 operations in a transaction. */
+const prefixesPerBatch = 5;
+
+export function preload(fixture: Fixture): Promise<void> {
+  return forEachNumber(Math.ceil(fixture.prefixes / prefixesPerBatch), 4, (batch) => {
+    const numbers = Array.from({ length: prefixesPerBatch }, (_, at) => batch * prefixesPerBatch + at);
+    const keys = numbers.flatMap((number) => keysOf(prefixAt(number)));
+    return fixture.storeAt(0).putAll(keys.map((key) => [key, fixture.value]));
+  });
 }

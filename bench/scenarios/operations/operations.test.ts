@@ -53,7 +53,7 @@ describe("a delivery", () => {
       watch: (_prefix, _order, onPut) => Promise.resolve(watches.push(onPut)).then(() => () => {}),
       put: (_key, value) => Promise.resolve(receivers.map((number) => watches[number]?.(value))),
     } satisfies Partial<FullStore> as Partial<FullStore> as FullStore;
-    const fixture: Fixture = { storeAt: () => store, prefixes: 1, value: Buffer.alloc(8) };
+    const fixture: Fixture = { storeAt: () => store, prefixes: 1, watches: 2, value: Buffer.alloc(8) };
     const call: Call = { store, draw: 1, id: 7, timed: (work) => work() };
     const operation = await delivery(fixture, 2, "key");
     await operation.call(call);

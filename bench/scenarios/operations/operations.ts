@@ -68,9 +68,9 @@ export const operations: Readonly<Record<OperationName, Prepare>> = {
     },
   }),
 
-  "watch-open": (fixture) => opening(fixture, 1_000),
-  watch: (fixture) => delivery(fixture, 1_000, "key"),
-  "watch-ordered": (fixture) => delivery(fixture, 1_000, "commit"),
+  "watch-open": (fixture) => opening(fixture, fixture.watches),
+  watch: (fixture) => delivery(fixture, fixture.watches, "key"),
+  "watch-ordered": (fixture) => delivery(fixture, fixture.watches, "commit"),
   "watch-100": (fixture) => delivery(fixture, 100, "key"),
   "watch-10000": (fixture) => delivery(fixture, 10_000, "key"),
 

@@ -3,7 +3,7 @@ import { seededRandom } from "#runtime";
 import { Histogram } from "../../report/histogram.ts";
 import type { ApplicationSpec } from "../client/process.ts";
 import { type Arrival, drawArrivals, sendWhenDue } from "../service/arrivals.ts";
-import { type Fixture, forEachNumber, keysOf, keysPerPrefix, type Operation, prefixAt } from "./fixture.ts";
+import { type Fixture, keysPerPrefix, type Operation, preload } from "./fixture.ts";
 import { operations } from "./operations.ts";
 import type { OperationName } from "./rows.ts";
 import { connectFully, type FullStore } from "./stores.ts";
@@ -32,26 +32,21 @@ export interface OperationResult {
 }
 
 const clients = 10;
-/** etcd accepts 128 operations in a transaction. */
-const prefixesPerBatch = 5;
 
 const spec = JSON.parse(process.argv[2] ?? "") as ApplicationSpec;
 const stores: FullStore[] = [];
 const fixture: Fixture = {
   storeAt: (number) => stores[number % clients] as FullStore,
   prefixes: Math.ceil(spec.keys / keysPerPrefix),
+  watches: 1_000,
   value: Buffer.from(seededRandom("values").hex(spec.valueBytes), "hex"),
 };
 const prepared = new Map<OperationName, Operation>();
 let nextId = 0;
 
-async function preload(): Promise<void> {
+async function connectAndPreload(): Promise<void> {
   while (stores.length < clients) stores.push(await connectFully(spec));
-  await forEachNumber(Math.ceil(fixture.prefixes / prefixesPerBatch), 4, (batch) => {
-    const numbers = Array.from({ length: prefixesPerBatch }, (_, at) => batch * prefixesPerBatch + at);
-    const keys = numbers.flatMap((number) => keysOf(prefixAt(number)));
-    return fixture.storeAt(0).putAll(keys.map((key) => [key, fixture.value]));
-  });
+  await preload(fixture);
 }
 
 async function run({ operation, perSecond, durationMs, seed }: OperationRound): Promise<OperationResult> {
@@ -78,7 +73,7 @@ async function run({ operation, perSecond, durationMs, seed }: OperationRound): 
 
 async function serve(request: OperationRequest): Promise<object> {
   if (request.kind === "round") return run(request);
-  if (request.kind === "preload") await preload();
+  if (request.kind === "preload") await connectAndPreload();
   else if (request.kind === "end") await prepared.get(request.operation)?.end?.();
   else prepared.set(request.operation, await operations[request.operation](fixture));
   return {};

@@ -1,6 +1,6 @@
 /** The operations that both stores have, written as an application would write them for each. @module */
 import { Etcd3 } from "etcd3";
-import type { Kvorum } from "#client";
+import type * as ownClient from "#client";
 import { clientOf, etcdStore, kvorumStore, type Store, type StoreSpec } from "../client/stores.ts";
 
 /** Closes a watch. */
@@ -8,7 +8,7 @@ export type Close = () => unknown;
 
 export interface FullStore extends Store {
   /** For the operations that etcd lacks. */
-  kvorum(): Kvorum;
+  kvorum(): ownClient.Kvorum;
   /** @returns the keys, in the store's order */
   list(prefix: string): Promise<readonly string[]>;
   count(prefix: string): Promise<number>;
@@ -36,7 +36,10 @@ const ttlSeconds = 30;
 export async function connectFully(spec: StoreSpec): Promise<FullStore> {
   if (spec.system === "etcd") return fullEtcd(new Etcd3({ hosts: [...spec.urls] }));
   const client = await clientOf(spec);
-  const kv = new client.Kvorum(spec.urls);
+  return fullKvorum(client, new client.Kvorum(spec.urls));
+}
+
+export function fullKvorum(client: typeof ownClient, kv: ownClient.Kvorum): FullStore {
   const values = kv.at("", client.bytes);
   const ttl = ttlSeconds * 1000;
   return {

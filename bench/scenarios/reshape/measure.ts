@@ -28,6 +28,7 @@ export async function measureReshape(options: ReshapeOptions): Promise<ReshapeRe
   const cluster = await Cluster.startHealthy({
     folder: directory,
     nodes: 4,
+    partition: "hash",
     shards,
     environmentOf: () => ({ environment: inheritedEnvironment() }),
     defer: (end) => scope.defer(end),

@@ -19,7 +19,7 @@ export interface StartSample extends Origin {
 const firstSecondsMs = 5_000;
 const attemptMs = 500;
 
-/** Each entrant keeps one application, which a first, unmeasured start warms. Only one cluster runs at a time. */
+/** Each entrant keeps one application, which an unmeasured start warms. One cluster runs at a time. */
 export async function measureStarts(options: Run): Promise<readonly StartSample[]> {
   const { starts, keys, valueBytes, scope, log } = options;
   const targets = entrantsOf(options).map((entrant) => {
