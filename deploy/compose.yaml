@@ -33,7 +33,10 @@ x-node: &node
 x-environment: &environment
   KVORUM_CLUSTER: compose
   KVORUM_BOOTSTRAP_EXPECT: "3"
-  # Applies when the cluster is created, and not to existing volumes.
+  # These apply when the cluster is created, and not to existing volumes.
+  KVORUM_PREFER_RANGE: "true"
+  KVORUM_PARTITION: ${KVORUM_PARTITION:-}
+  KVORUM_SHARDS: ${KVORUM_SHARDS:-}
   KVORUM_HISTORY: ${KVORUM_HISTORY:-24h}
   KVORUM_NATS: nats://nats:4222
   KVORUM_NATS_TOKEN_FILE: /nats-token

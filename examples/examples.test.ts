@@ -11,7 +11,7 @@ import { bookSales, openShop } from "./shop.ts";
 let cluster: TestCluster;
 
 beforeAll(async () => {
-  cluster = await startTestCluster({ nodes: 1, shards: 2 });
+  cluster = await startTestCluster({ nodes: 1, partition: "range" });
 });
 
 afterAll(async () => {

@@ -375,7 +375,7 @@ export const keyspace: Setting<string> = textSetting(
 export const keyspacePartition: Setting<Partition> = choiceSetting(
   {
     ...partitionNamed,
-    help: "how keys are distributed over shards: hash or range (default: the cluster's bootstrap setting)",
+    help: "how keys are distributed over shards: hash or range (default: hash with --slots, otherwise that of the default keyspace)",
   },
   partitions,
 );
@@ -607,6 +607,18 @@ export const bootstrapHistory: Setting<number> = historySetting(
   "how long the default keyspace of a new cluster keeps old versions of keys, such as 24h (default off)",
 );
 export const partition: Setting<Partition> = choiceSetting(partitionNamed, partitions);
+export const preferRange: Setting<boolean> = switchSetting({
+  flag: "prefer-range",
+  help: "without --shards and --partition, give a new cluster a range keyspace of one shard, which splits as it grows",
+});
+/** The flags that describe a new cluster. */
+export const creationSettings: readonly Setting<unknown>[] = [
+  shards,
+  replicas,
+  partition,
+  preferRange,
+  bootstrapHistory,
+];
 export const corsOrigin: Setting<readonly string[]> = listSetting(
   {
     flag: "cors-origin",

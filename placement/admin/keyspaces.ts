@@ -32,9 +32,10 @@ export function createKeyspace(context: AdminContext, parameters: Parameters, re
   const { model } = context;
   const defaults = model.state.cluster?.defaultKeyspace;
   const keyspace = parameters.requiredText("name");
-  const partition =
-    parameters.choice("partition", ["hash", "range"] as const) ?? defaults?.partition ?? "hash";
   const requested = parameters.integer("slots", 1, slotsMax);
+  // Only a hash keyspace has slots.
+  const defaultPartition = requested === undefined ? (defaults?.partition ?? "hash") : "hash";
+  const partition = parameters.choice("partition", ["hash", "range"] as const) ?? defaultPartition;
   const defaultShards = partition === "hash" ? Math.min(defaults?.shards ?? 16, requested ?? slotsMax) : 1;
   const shards = parameters.integer("shards", 1, shardsMax) ?? defaultShards;
   const own = parameters.integer("replicas", 1, 5);

@@ -16,6 +16,8 @@ export interface Simulation {
   readonly monitor: Monitor;
 }
 
+type Shape = Pick<MachinesPlan, "nodes" | "shards" | "partition">;
+
 /** In virtual ms. A cluster without faults forms within a tenth of this. */
 const formTimeoutMs = 60_000;
 const mebibyte = 1024 * 1024;
@@ -24,7 +26,7 @@ const mebibyte = 1024 * 1024;
  * Forms a cluster synchronously.
  * @param wallMs - the approximate initial time of all wall clocks
  */
-export function formCluster(seed: number, nodes: number, shards: number, wallMs: number): Simulation {
+export function formCluster(seed: number, shape: Shape, wallMs: number): Simulation {
   // Clients read the time from the `Date` header, in whole seconds. A start within a second would therefore
   // make a run depend on more than its seed.
   const clock = new VirtualClock(Math.floor(wallMs / 1_000) * 1_000_000);
@@ -34,8 +36,8 @@ export function formCluster(seed: number, nodes: number, shards: number, wallMs:
     trace.note(clock.nowMs(), `group ${group}: ${disk} became leader in term ${term}`),
   );
   const cluster = new SimCluster({
-    plan: machinesPlan(nodes, shards),
-    fewestShards: shards,
+    plan: machinesPlan(shape),
+    fewestShards: shape.shards,
     clock,
     random,
     network: new SimNetwork({ clock, random: random.fork("network") }),
@@ -52,12 +54,12 @@ export function formCluster(seed: number, nodes: number, shards: number, wallMs:
 }
 
 /** Production settings on a fast network. */
-function machinesPlan(nodes: number, shards: number): MachinesPlan {
+function machinesPlan({ nodes, shards, partition }: Shape): MachinesPlan {
   return {
     nodes,
     replicas: nodes >= 3 ? 3 : 1,
     shards,
-    partition: "hash",
+    partition,
     statelessRouters: 0,
     timing: defaultTiming,
     limits: { ...defaultLimits, windowBytes: 8 * mebibyte },

@@ -14,8 +14,12 @@ export type { TestCluster, TestClusterOptions, TestNode } from "./types.ts";
  * @throws Error if the cluster does not form within 60 s of virtual time
  */
 export async function startTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
-  const { nodes = 3, shards = 4, seed = environmentSeed() ?? 1, clock = "virtual" } = options;
-  const cluster = new Cluster(seed, formCluster(seed, nodes, shards, realWorld.wallMs()), clock === "real");
+  const { nodes = 3, partition = "hash", seed = environmentSeed() ?? 1, clock = "virtual" } = options;
+  if (partition !== "hash" && partition !== "range")
+    throw new TypeError(`partition must be "hash" or "range", not ${JSON.stringify(partition)}`);
+  const { shards = partition === "hash" ? 4 : 1 } = options;
+  const simulation = formCluster(seed, { nodes, shards, partition }, realWorld.wallMs());
+  const cluster = new Cluster(seed, simulation, clock === "real");
   for (const node of cluster.nodes) await node.open();
   return cluster;
 }

@@ -27,6 +27,27 @@ const get = async (cluster: TestCluster, key: string): Promise<string | undefine
 };
 
 describe("a test cluster", () => {
+  it.each([
+    [{}, { partition: "hash", shards: 4 }],
+    [{ partition: "range" }, { partition: "range", shards: 1 }],
+  ] as const)("with %o has the keyspace %o", async (options, keyspace) => {
+    const cluster = await start({ nodes: 1, ...options });
+    expect(await cluster.client().admin.listKeyspaces()).toMatchObject([keyspace]);
+  });
+
+  it("rejects an unknown partition", async () => {
+    await expect(start({ partition: "ranges" as never })).rejects.toThrow('not "ranges"');
+  });
+
+  it("creates keyspaces of its default keyspace's kind, unless they have slots", async () => {
+    const { admin } = (await start({ nodes: 1, partition: "range" })).client();
+    expect(await admin.createKeyspace({ name: "a" })).toMatchObject({ partition: "range", shards: 1 });
+    expect(await admin.createKeyspace({ name: "b", slots: 64 })).toMatchObject({
+      partition: "hash",
+      slots: 64,
+    });
+  });
+
   it("accepts requests on every node as soon as it has started", async () => {
     const cluster = await start();
     for (const { url, name } of cluster.nodes) {
@@ -136,7 +157,7 @@ describe("a test cluster", () => {
   });
 
   it("reports the violation and how to reproduce it", async () => {
-    const simulation = formCluster(77, 1, 1, 0);
+    const simulation = formCluster(77, { nodes: 1, shards: 1, partition: "hash" }, 0);
     const cluster = new Cluster(77, simulation, false);
     await expect(cluster.check()).resolves.toBeUndefined();
     simulation.monitor.report(new Violation("one leader per term", "there are two"));

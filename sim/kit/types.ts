@@ -7,7 +7,9 @@ export interface TestClusterOptions {
    * one.
    */
   readonly nodes?: number;
-  /** The initial number of shards in the default keyspace. Defaults to 4. */
+  /** How the default keyspace distributes its keys. Defaults to `hash`. */
+  readonly partition?: "hash" | "range";
+  /** The initial number of shards in the default keyspace. Defaults to 4, or for `range` to 1. */
   readonly shards?: number;
   /**
    * Seeds every random decision in the cluster. Defaults to the environment variable `KVORUM_TEST_SEED`, or

@@ -34,7 +34,7 @@ function untilHealthy(container: Container, environment = {}): Promise<string> {
   const poll = async (): Promise<string | false> => {
     const status = JSON.parse(await run(container, "kvorum status --json", environment));
     return (
-      status.shards.healthy === 16 &&
+      status.shards.healthy === Math.max(1, status.shards.total) &&
       status.can_lose.nodes === 1 &&
       status.nodes.draining === 0 &&
       status.cluster_id
@@ -115,7 +115,8 @@ it("the Compose file forms a cluster on loopback ports, which keeps its data acr
 it.each([{ tls: true }, { tls: false }])(
   "the chart forms a cluster, and a pod drains, restarts and leads again, and the backup follows (TLS: $tls)",
   async ({ tls }) => {
-    const values = `image.repository=kvorum,tls.enabled=${tls},backup.destination=/backup/archive,backup.existingClaim=archive`;
+    // With the one shard of the default layout, the last pod might lead none.
+    const values = `image.repository=kvorum,shards=16,tls.enabled=${tls},backup.destination=/backup/archive,backup.existingClaim=archive`;
     const manifests = parseManifests(
       await tool(["helm", "template", "db", "deploy/helm/kvorum", "-n", "ns", "--set", values]),
     );

@@ -23,6 +23,17 @@ it.each([
   expect(flags.filter((flag) => !new RegExp(`^\\| \`--${flag}[ \`]`, "m").test(reference))).toEqual([]);
 });
 
+it("the Compose file and the chart leave a new cluster's layout to --prefer-range", () => {
+  expect(parse(read("deploy/compose.yaml"))["x-environment"]).toMatchObject({
+    KVORUM_PREFER_RANGE: "true",
+    KVORUM_PARTITION: expect.stringMatching(/:-}$/),
+    KVORUM_SHARDS: expect.stringMatching(/:-}$/),
+  });
+  expect(read("deploy/helm/kvorum/templates/nodes.yaml")).toContain('KVORUM_PREFER_RANGE: "true"');
+  const { partition, shards } = parse(read("deploy/helm/kvorum/values.yaml"));
+  expect([partition, shards]).toEqual([undefined, undefined]);
+});
+
 it("the chart and the guides' commands name the package's version", () => {
   const { version } = JSON.parse(read("package.json"));
   expect(parse(read("deploy/helm/kvorum/Chart.yaml")).appVersion).toBe(version);

@@ -41,7 +41,7 @@ function untilHealthy(up: number): Promise<unknown> {
     `${up} nodes are up, and one may fail`,
     async () => {
       const { nodes, shards, can_lose: canLose } = JSON.parse(await asOperator("kvorum status --json"));
-      return nodes.up === up && shards.healthy === 16 && canLose.nodes === 1;
+      return nodes.up === up && shards.healthy === 1 && canLose.nodes === 1;
     },
     { everyMs: 1_000 },
   );
@@ -92,7 +92,7 @@ it("the guide's five commands give a cluster of three hosts with TLS", async () 
   expect(commands).toHaveLength(5);
   const out = await machine("operator").sh(commands.join("\n"), { workdir: "/root" });
   printFigure(out);
-  expect(out).toMatch(/^shards +16 total/m);
+  expect(out).toMatch(/^shards +1 total/m);
   await untilHealthy(3);
   await asOperator("kvorum put greeting hello");
   expect(await asOperator("kvorum get greeting --url https://c.example:7401")).toContain("hello");

@@ -68,6 +68,19 @@ it.each([
   expect(dataOf(await render(values), "ConfigMap", "db-kvorum-settings")["KVORUM_HISTORY"]).toBe(history);
 });
 
+it.each([
+  ["history=24h", {}],
+  ["shards=8", { KVORUM_SHARDS: "8" }],
+  ["partition=hash", { KVORUM_PARTITION: "hash" }],
+])("with %s, the nodes prefer a range keyspace, and have the layout %o", async (values, layout) => {
+  const settings = dataOf(await render(values), "ConfigMap", "db-kvorum-settings");
+  const { KVORUM_PREFER_RANGE, KVORUM_SHARDS, KVORUM_PARTITION } = settings;
+  expect({ KVORUM_PREFER_RANGE, KVORUM_SHARDS, KVORUM_PARTITION }).toEqual({
+    KVORUM_PREFER_RANGE: "true",
+    ...layout,
+  });
+});
+
 it("an upgrade that generates tokens gives them no names, which an older image could not parse", async () => {
   expect(grantsOf(await render("shards=16"))).toBe("admin:admin write:write read:read metrics:metrics");
   expect(grantsOf(await render("shards=16", "--is-upgrade"))).toBe("admin write read");

@@ -17,6 +17,7 @@ export const demo: Run = async ({ environment, io }) => {
       shards,
       replicas: undefined,
       partition: undefined,
+      layout: { partition: "hash", shards } as const,
       httpPort,
       natsPort: httpPort + nodes,
     },

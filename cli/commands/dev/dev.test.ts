@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
@@ -6,6 +6,7 @@ import { resolve } from "../../args/setting.ts";
 import { commands } from "../catalog.ts";
 import { readMarker } from "./data.ts";
 import { devOptions } from "./dev.ts";
+import { planDev } from "./plan.ts";
 import type { DevOptions } from "./supervisor.ts";
 
 function options(
@@ -37,6 +38,34 @@ describe("the data directory", () => {
   it("not both at once", () => {
     expect(() => options({ data: "d", ephemeral: "true" })).toThrow(/mutually exclusive/);
     expect(() => options({}, { KVORUM_DATA: "d", KVORUM_EPHEMERAL: "1" })).toThrow(/mutually exclusive/);
+  });
+});
+
+describe("npm start", () => {
+  const start = { "prefer-range": "true" };
+
+  it("runs kvorum dev --prefer-range", () => {
+    expect(JSON.parse(readFileSync("package.json", "utf8")).scripts.start).toMatch(/ dev --prefer-range$/);
+  });
+
+  it.each([
+    [{}, {}, "range", 1],
+    [{ shards: "4" }, {}, "hash", 4],
+    [{}, { KVORUM_SHARDS: "4" }, "hash", 4],
+    [{ partition: "hash" }, {}, "hash", 16],
+    [{ partition: "range" }, {}, "range", 16],
+    [{ "prefer-range": "false" }, {}, "hash", 16],
+  ])(
+    "with %o and the variables %o creates a %s keyspace of %i shards",
+    (flags, environment, partition, shards) => {
+      const { spec } = options({ ...start, ...flags }, environment);
+      expect(planDev(spec, undefined)).toMatchObject({ partition, shards });
+    },
+  );
+
+  it("starts an existing cluster as it is, without a note", () => {
+    const existing = { nodes: 3, shards: 16, replicas: 3, partition: "hash" } as const;
+    expect(planDev(options(start).spec, existing)).toMatchObject({ ...existing, notes: [] });
   });
 });
 

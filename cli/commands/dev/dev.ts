@@ -3,6 +3,7 @@ import { parseTokenLines, tokenComment } from "#proto";
 import { decodeText } from "#runtime";
 import { startNatsServer } from "#transport";
 import * as set from "../../args/flags.ts";
+import { layoutOf } from "../../args/layout.ts";
 import { type Source, UsageError, type Values } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
@@ -48,6 +49,7 @@ export function devOptions(values: Values, command: readonly string[]): DevOptio
       shards: values.get(set.shards),
       replicas: values.get(set.devReplicas),
       partition: values.get(set.partition),
+      layout: layoutOf(values),
       historyMs: values.get(set.bootstrapHistory),
       httpPort: values.get(set.httpPort, 7401),
       natsPort: values.get(set.natsPort, 7422),

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { defaultLayout } from "../../args/layout.ts";
 import { type DevSpec, defaultReplicas, type ExistingCluster, planDev, restartDelayMs } from "./plan.ts";
 
 const none: DevSpec = {
@@ -6,6 +7,7 @@ const none: DevSpec = {
   shards: undefined,
   replicas: undefined,
   partition: undefined,
+  layout: defaultLayout,
   httpPort: 7401,
   natsPort: 7422,
 };

@@ -1,5 +1,6 @@
 import type { Partition } from "#node/config";
 import { plural } from "#runtime";
+import type { Layout } from "../../args/layout.ts";
 import { UsageError } from "../../args/setting.ts";
 
 /** The flags of `kvorum dev`. Undefined selects the default. */
@@ -8,6 +9,8 @@ export interface DevSpec {
   readonly shards: number | undefined;
   readonly replicas: number | undefined;
   readonly partition: Partition | undefined;
+  /** What a new cluster gets: `shards` and `partition` with their defaults. */
+  readonly layout: Layout;
   readonly historyMs?: number | undefined;
   readonly httpPort: number;
   readonly natsPort: number;
@@ -36,7 +39,6 @@ export interface DevPlan {
 }
 
 const defaultNodes = 3;
-const defaultShards = 16;
 
 /** The largest odd number up to 3 that does not exceed `nodes`. A group never stays at an even size (R10). */
 export function defaultReplicas(nodes: number): number {
@@ -59,9 +61,9 @@ export function planDev(spec: DevSpec, existing: ExistingCluster | undefined): D
   checkPorts(spec, nodes);
   return {
     nodes,
-    shards: existing?.shards ?? spec.shards ?? defaultShards,
+    shards: existing?.shards ?? spec.layout.shards,
     replicas,
-    partition: existing?.partition ?? spec.partition ?? "hash",
+    partition: existing?.partition ?? spec.layout.partition,
     ...(spec.historyMs === undefined ? {} : { historyMs: spec.historyMs }),
     httpPort: spec.httpPort,
     natsPort: spec.natsPort,

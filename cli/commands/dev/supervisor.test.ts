@@ -109,7 +109,14 @@ function run({ spec, environment, ephemeral, ...given }: Given = {}): Promise<nu
   const defaults = { shards: 2, replicas: undefined, partition: undefined };
   return runDev(
     {
-      spec: { nodes: 2, ...defaults, httpPort: ports.http, natsPort: ports.nats, ...spec },
+      spec: {
+        nodes: 2,
+        layout: { partition: "hash", shards: 2 },
+        ...defaults,
+        httpPort: ports.http,
+        natsPort: ports.nats,
+        ...spec,
+      },
       ...(ephemeral === true ? {} : { dataDir: directory }),
       fresh: false,
       restart: true,

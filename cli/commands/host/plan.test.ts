@@ -47,6 +47,15 @@ describe("the nodes of a host", () => {
     ]);
   });
 
+  it("the nodes that create the cluster get --prefer-range", () => {
+    const range = { partition: "range", shards: 1 };
+    expect(plan("--bootstrap-expect 3 --prefer-range")).toMatchObject([
+      { founding: range },
+      { founding: range },
+    ]);
+    expect(plan("--bootstrap --prefer-range")[0]?.bootstrap).toMatchObject(range);
+  });
+
   it("every node gets the threshold of slow requests", () => {
     expect(plan("--slow-request 2s").map((node) => node.slowRequestMs)).toEqual([2_000, 2_000]);
   });

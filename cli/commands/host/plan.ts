@@ -42,9 +42,7 @@ export function planHost(values: Values, machine: Machine): readonly HostNode[] 
     ...set.natsSettings,
     ...set.tlsSettings,
     ...set.serverSettings,
-    ...(founding === undefined
-      ? []
-      : [set.bootstrapExpect, set.shards, set.replicas, set.partition, set.bootstrapHistory]),
+    ...(founding === undefined ? [] : [set.bootstrapExpect, ...set.creationSettings]),
   ]);
   const nodes = Array.from({ length: count }, (_, at): HostNode => {
     const addresses = [set.http, ...set.listenerSettings].flatMap((setting) => {
@@ -68,9 +66,7 @@ export function planHost(values: Values, machine: Machine): readonly HostNode[] 
       name: own.name,
       addresses,
       flags: [...Object.entries(own).flatMap(([flag, text]) => [`--${flag}`, text]), ...common],
-      bootstrapFlags: bootstraps
-        ? flagsOf(values, [set.bootstrap, set.shards, set.replicas, set.partition, set.bootstrapHistory])
-        : [],
+      bootstrapFlags: bootstraps ? flagsOf(values, [set.bootstrap, ...set.creationSettings]) : [],
     };
   });
   checkPorts(nodes);

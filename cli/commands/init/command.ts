@@ -14,6 +14,8 @@ import {
   initLabels,
   initNodeId,
   initNodes,
+  initPartition,
+  initShards,
 } from "./flags.ts";
 
 export const initCommand: Command = {
@@ -22,7 +24,8 @@ export const initCommand: Command = {
   args: ["<host>", "[hosts...]"],
   examples: [
     "kvorum init a.example b.example c.example       # writes kvorum-prod/",
-    "kvorum init --cluster eu --nodes 6 --shards 128 10.0.0.1 10.0.0.2 10.0.0.3",
+    "kvorum init --cluster eu --nodes 6 10.0.0.1 10.0.0.2 10.0.0.3",
+    "kvorum init --partition hash --shards 128 a.example b.example c.example",
     "kvorum init --history 7d --backup s3://backups/prod a.example b.example c.example",
     "kvorum init --add d.example",
   ],
@@ -34,7 +37,8 @@ export const initCommand: Command = {
     initNodes,
     initNodeId,
     initLabels,
-    set.shards,
+    initShards,
+    initPartition,
     initHistory,
     initBackup,
     initBackupHost,

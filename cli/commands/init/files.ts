@@ -2,6 +2,7 @@
 import { isIPv6 } from "node:net";
 import { join } from "node:path";
 import { addressText } from "#node/config";
+import type { Layout } from "../../args/layout.ts";
 import { type NatsUser, natsConfiguration, newSecret } from "../server/nats-config.ts";
 import type { Backup } from "./backup.ts";
 import { createAuthority, issueCertificate, type KeyedCertificate } from "./certificates.ts";
@@ -43,7 +44,7 @@ export interface HostOptions {
 export interface ClusterOptions extends HostOptions {
   /** The absolute path that the folder will have. */
   readonly dir: string;
-  readonly shards: number | undefined;
+  readonly layout: Layout;
   /** 0 for no key history. */
   readonly historyMs: number;
 }
@@ -72,7 +73,7 @@ AWS_ENDPOINT_URL=
 export async function newClusterFiles(
   name: string,
   hosts: readonly Host[],
-  { dir, shards, historyMs, ...options }: ClusterOptions,
+  { dir, layout, historyMs, ...options }: ClusterOptions,
 ): Promise<Files> {
   const authority = await createAuthority(name);
   const tokens = { admin: newSecret(), write: newSecret(), read: newSecret(), metrics: newSecret() };
@@ -86,7 +87,7 @@ export async function newClusterFiles(
       .join(""),
     settings: {
       bootstrap_expect: hosts.length,
-      ...(shards === undefined ? {} : { shards }),
+      ...layout,
       ...(hosts.length < 3 ? { replicas: 1 } : {}),
       ...(historyMs === 0 ? {} : { history: durationText(historyMs) }),
       data: "/var/lib/kvorum",

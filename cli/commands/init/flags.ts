@@ -1,4 +1,5 @@
 /** The flags of `kvorum init` and `kvorum certs`. @module */
+import type { Partition } from "#node/config";
 import * as set from "../../args/flags.ts";
 import { listSetting, type Setting, switchSetting, textSetting } from "../../args/setting.ts";
 
@@ -19,6 +20,14 @@ export const initNodes: Setting<number> = {
 export const initNodeId: Setting<number> = {
   ...set.nodeId,
   help: "with --add: ID of the first new node (default: the highest ID in the folder, plus 1)",
+};
+export const initShards: Setting<number> = {
+  ...set.shards,
+  help: "first shards of the default keyspace, by hash unless --partition is range (default: one range shard)",
+};
+export const initPartition: Setting<Partition> = {
+  ...set.partition,
+  help: "how keys are distributed over those shards: hash or range; without --shards, there are 16",
 };
 export const initHistory: Setting<number> = {
   ...set.bootstrapHistory,

@@ -32,7 +32,15 @@ import { withLock } from "./lock.ts";
  * Only the first hosts may found a cluster. Added hosts that could would found a second one if they were cut
  * off.
  */
-const foundingKeys = ["bootstrap", "bootstrap_expect", "shards", "replicas", "partition", "history"];
+const foundingKeys = [
+  "bootstrap",
+  "bootstrap_expect",
+  "shards",
+  "replicas",
+  "partition",
+  "prefer_range",
+  "history",
+];
 
 export function folderOf(values: Values): string {
   return values.get(initDir, `kvorum-${values.get(initCluster, "prod")}`);

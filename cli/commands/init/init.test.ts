@@ -53,6 +53,17 @@ function valuesOf(command: string, path: string) {
 }
 
 describe("a new cluster", () => {
+  it.each([
+    [[], "range", 1],
+    [["--shards", "8"], "hash", 8],
+    [["--partition", "hash"], "hash", 16],
+    [["--partition", "range", "--shards", "2"], "range", 2],
+  ])("with %j has a %s keyspace of %i shards", async (flags, partition, shards) => {
+    await init(...flags, ...three);
+    const { founding } = nodeOptions(valuesOf("node", "hosts/a.example/kvorum.json"));
+    expect(founding).toMatchObject({ partition, shards });
+  });
+
   it("has a valid node configuration for each host, and one for the operator", async () => {
     expect(await init("--shards", "8", "--labels", "zone=z", ...three)).toMatchObject({ code: 0, err: "" });
     expect(readdirSync(parent)).toEqual(["my cluster"]);
@@ -347,6 +358,7 @@ describe("--add", () => {
     [["--node-id", "3", "d.example"], "ID 3 is taken"],
     [["--cluster", "other", "d.example"], "belongs to the cluster prod"],
     [["--shards", "4", "d.example"], "only to a new cluster"],
+    [["--partition", "hash", "d.example"], "only to a new cluster"],
     [["--history", "1h", "d.example"], "use kvorum keyspaces set"],
     [["--backup", "/mnt/a", "--backup-host", "a.example", "d.example"], "not among the hosts"],
   ])("writes nothing for the arguments %j", async (args, message) => {

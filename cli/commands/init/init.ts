@@ -1,6 +1,6 @@
 import { basename, dirname, join, resolve } from "node:path";
 import { packageVersion } from "#node/config";
-import { shards } from "../../args/flags.ts";
+import { layoutOf } from "../../args/layout.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { shellWord } from "../../output/shell.ts";
@@ -10,7 +10,16 @@ import { authorityProblem } from "./certificates.ts";
 import { commitChanges } from "./changes.ts";
 import { addedName } from "./deploy-script.ts";
 import { httpUrlOf, newClusterFiles, newHostFiles, plain } from "./files.ts";
-import { initAdd, initCluster, initHistory, initLabels, initNodeId, initNodes } from "./flags.ts";
+import {
+  initAdd,
+  initCluster,
+  initHistory,
+  initLabels,
+  initNodeId,
+  initNodes,
+  initPartition,
+  initShards,
+} from "./flags.ts";
 import {
   changingFolder,
   createFolders,
@@ -48,7 +57,7 @@ async function createCluster({ values, args }: Context, dir: string): Promise<st
   if (!exists(dirname(path))) throw new Error(`${dirname(path)} does not exist`);
   const options = {
     dir: path,
-    shards: values.get(shards),
+    layout: layoutOf(values, true),
     historyMs: values.get(initHistory, historyMsDefault),
     labels: values.get(initLabels, {}),
     backup,
@@ -69,7 +78,9 @@ ${dir} holds the cluster's secrets: keep it private, and back it up. Next:
 }
 
 async function addHosts({ values, args, commands }: Context, dir: string): Promise<string> {
-  if (values.source(shards) === "flag") throw new UsageError("--shards applies only to a new cluster");
+  for (const setting of [initShards, initPartition])
+    if (values.source(setting) === "flag")
+      throw new UsageError(`--${setting.flag} applies only to a new cluster`);
   if (values.source(initHistory) === "flag")
     throw new UsageError(
       "--history applies only to a new cluster: use kvorum keyspaces set default --history",

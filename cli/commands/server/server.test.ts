@@ -40,6 +40,13 @@ describe("a node's options", () => {
     expect(node({ bootstrap: "true" }).bootstrap).toEqual({ shards: 16, replicas: 3, partition: "hash" });
   });
 
+  it("--prefer-range gives a new cluster one range shard, unless a flag names another layout", () => {
+    const flags = { bootstrap: "true", "prefer-range": "true" };
+    expect(node(flags).bootstrap).toEqual({ shards: 1, replicas: 3, partition: "range" });
+    expect(node({ ...flags, shards: "4" }).bootstrap).toEqual({ shards: 4, replicas: 3, partition: "hash" });
+    expect(() => node({ "prefer-range": "true" })).toThrow("--prefer-range needs --bootstrap");
+  });
+
   it("--bootstrap-expect takes the first settings and any node id, and excludes --bootstrap", () => {
     const { founding } = node({ "bootstrap-expect": "3", shards: "4", "node-id": "7" });
     expect(founding).toEqual({ expect: 3, shards: 4, replicas: 3, partition: "hash" });

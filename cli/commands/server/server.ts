@@ -10,6 +10,7 @@ import type {
 } from "#node/config";
 import { realClock } from "#runtime";
 import * as set from "../../args/flags.ts";
+import { layoutOf } from "../../args/layout.ts";
 import type { Setting } from "../../args/setting.ts";
 import { pair, UsageError, type Values } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
@@ -135,9 +136,8 @@ function creationOptions(values: Values): Pick<NodeOptions, "bootstrap" | "found
   const expect = values.get(set.bootstrapExpect);
   const historyMs = values.get(set.bootstrapHistory, 0);
   const spec: BootstrapOptions = {
-    shards: values.get(set.shards, 16),
+    ...layoutOf(values),
     replicas: values.get(set.replicas, 3),
-    partition: values.get(set.partition, "hash"),
     ...(historyMs === 0 ? {} : { historyMs }),
   };
   if (values.get(set.bootstrap, false)) {
@@ -146,7 +146,7 @@ function creationOptions(values: Values): Pick<NodeOptions, "bootstrap" | "found
     return { bootstrap: spec };
   }
   if (expect !== undefined) return { founding: { ...spec, expect } };
-  for (const setting of [set.shards, set.replicas, set.partition, set.bootstrapHistory]) {
+  for (const setting of set.creationSettings) {
     // A file or a variable may be shared with the first node. A flag would be silently ignored.
     if (values.source(setting) === "flag")
       throw new UsageError(`--${setting.flag} needs --bootstrap or --bootstrap-expect`);

@@ -16,8 +16,10 @@ acceptDowntime: false
 # Whether the API server itself rejects an unprepared scale-down. It needs Kubernetes 1.30 and the right to create a
 # ValidatingAdmissionPolicy. `auto` adds it only under `helm template`, whose output may be applied without hooks.
 admissionPolicy: auto
-# The number of shards of a new cluster.
-shards: 16
+# The keyspace `default` of a new cluster is a range keyspace of one shard, which splits as it grows. If one of these
+# two is set, the other has the value shown. An existing cluster ignores both.
+# partition: hash
+# shards: 16
 # How long the keyspace `default` of a new cluster keeps old versions of keys: 1s to 365d, or off. An existing cluster
 # ignores it; use `kvorum keyspaces set default --history`.
 history: 24h

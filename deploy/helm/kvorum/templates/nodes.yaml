@@ -15,7 +15,13 @@ metadata:
   labels: {{- include "kvorum.labels" $node | nindent 4 }}
 data:
   KVORUM_BOOTSTRAP_EXPECT: {{ quote .Values.replicaCount }}
-  KVORUM_SHARDS: {{ quote .Values.shards }}
+  KVORUM_PREFER_RANGE: "true"
+  {{- with .Values.partition }}
+  KVORUM_PARTITION: {{ quote . }}
+  {{- end }}
+  {{- with .Values.shards }}
+  KVORUM_SHARDS: {{ quote . }}
+  {{- end }}
   KVORUM_REPLICAS: {{ ge (int .Values.replicaCount) 3 | ternary 3 1 | quote }}
   {{- with include "kvorum.history" . }}
   KVORUM_HISTORY: {{ quote . }}
