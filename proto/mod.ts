@@ -548,14 +548,19 @@ export {
 } from "./rpc/routes.ts";
 export {
   appendScanPage,
+  appendScanResponses,
   decodeScanRequest,
   encodeScanRequest,
+  type OtherShard,
+  otherShardsMax,
   type RawPage,
   readScanResponse,
+  readScanResponses,
   type ScannedRow,
   type ScanPage,
   type ScanRequest,
   type ScanResponse,
+  sharedScansSince,
 } from "./rpc/scan.ts";
 export {
   type KeyHead,

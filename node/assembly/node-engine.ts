@@ -1,5 +1,5 @@
 import type { Clock } from "#runtime";
-import { KeyOrder } from "#shard";
+import { KeyOrder, keyOrderBytes } from "#shard";
 import { type Ballast, type Batch, type Engine, EngineWrapper, type Maintenance } from "#storage";
 import type { DirectoryHistory } from "../lineage/history.ts";
 
@@ -24,7 +24,7 @@ export class NodeEngine extends EngineWrapper {
     ...this.inner.maintenance,
     flush: (done) => this.#flush(done),
   };
-  readonly keyOrder: KeyOrder = new KeyOrder();
+  readonly keyOrder: KeyOrder = new KeyOrder(keyOrderBytes(this.caches));
   readonly #parts: NodeEngineParts;
   readonly #durationsMs: number[] = [];
   #at = 0;

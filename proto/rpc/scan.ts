@@ -20,7 +20,12 @@ import {
  * row:      u16 key length | u32 stored row length | encoded key | stored row
  * ```
  *
- * A rejection has the same format as for any read.
+ * A rejection has the same format as for any read. A request with `others` gets one such response for each
+ * shard, in the order of the request:
+ *
+ * ```
+ * u8 kind | (u32 length | response)…
+ * ```
  */
 export interface ScanRequest extends ShardReadParams {
   /**
@@ -53,7 +58,16 @@ export interface ScanRequest extends ShardReadParams {
   readonly keysOnly: boolean;
   /** Requests `count` in place of the rows. An older replica ignores this, and returns the rows. */
   readonly countOnly?: boolean | undefined;
+  /** Further shards of the same node, each of which reads a page like this one, with `strict`. */
+  readonly others?: readonly OtherShard[] | undefined;
 }
+
+export type OtherShard = Pick<ScanRequest, "shard" | "version" | "start" | "end">;
+
+/** The cluster version from which a scan request may have `others`. */
+export const sharedScansSince = 7;
+/** The most shards in `others`. */
+export const otherShardsMax = 63;
 
 export interface ScannedRow {
   /** The encoded key. */
@@ -108,8 +122,12 @@ export function encodeScanRequest(r: ScanRequest): Uint8Array {
   ]);
 }
 
-function trailingFields({ cut, past, countOnly }: ScanRequest): readonly unknown[] {
+function trailingFields({ cut, past, countOnly, others }: ScanRequest): readonly unknown[] {
   const state = past === undefined ? [cut ?? null, null] : [null, pastFields(past)];
+  if (others !== undefined) {
+    const shards = others.map(({ shard, version, start, end }) => [shard, version, start, end]);
+    return [...state, countOnly ?? null, shards];
+  }
   if (countOnly === true) return [...state, true];
   return past !== undefined ? state : cut === undefined ? [] : [cut];
 }
@@ -142,7 +160,17 @@ export function decodeScanRequest(bytes: Uint8Array): ScanRequest {
     cut: f.optional((r) => r.text()),
     past: f.optional(readPast),
     countOnly: f.optional((r) => r.boolean()),
+    others: f.optional(readOthers),
   };
+}
+
+function readOthers(reader: FieldReader): readonly OtherShard[] {
+  const others = reader.list((fields) => {
+    const f = new FieldReader(fields, "scanned shard");
+    return { shard: f.integer(1), version: f.integer(), start: f.bytes(), end: f.bytes() };
+  });
+  if (others.length > otherShardsMax) throw new ProtocolError("scan request: too many shards");
+  return others;
 }
 
 function readKeys(fields: unknown): NonNullable<ScanRequest["keys"]> {
@@ -151,6 +179,7 @@ function readKeys(fields: unknown): NonNullable<ScanRequest["keys"]> {
 }
 
 const pageKind = 1;
+const sharedKind = 2;
 /** Means that no staleness is reported. */
 const noStaleness = 0xffffffff;
 
@@ -162,7 +191,7 @@ export interface RawPage {
   readonly rows: readonly Uint8Array[];
   readonly rest: Uint8Array | undefined;
   readonly upTo: Uint8Array | undefined;
-  readonly count?: number;
+  readonly count?: number | undefined;
 }
 
 export function appendScanPage(
@@ -182,6 +211,29 @@ export function appendScanPage(
     to.bytes(key);
     to.bytes(row);
   }
+}
+
+/** @param responses - each appends the response of one shard */
+export function appendScanResponses(to: ByteWriter, responses: readonly ((to: ByteWriter) => void)[]): void {
+  to.u8(sharedKind);
+  for (const append of responses) {
+    const lengthAt = to.length;
+    to.u32(0);
+    append(to);
+    to.setU32(lengthAt, to.length - lengthAt - 4);
+  }
+}
+
+/** Reads the response to a request with `others`. @throws ProtocolError; keys and values are views */
+export function readScanResponses(message: Uint8Array, start: number, end: number): ScanResponse[] {
+  const reader = new ByteReader(message.subarray(start, end), "scan responses");
+  if (reader.u8() !== sharedKind) throw new ProtocolError(`scan responses: unknown kind ${message[start]}`);
+  const responses: ScanResponse[] = [];
+  while (reader.remaining > 0) {
+    const response = reader.bytes(reader.u32());
+    responses.push(readScanResponse(response, 0, response.length));
+  }
+  return responses;
 }
 
 /** @throws ProtocolError; keys and values are views */

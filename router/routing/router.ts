@@ -163,6 +163,7 @@ export class Router {
       resends: new RetryBudget(),
       ended: { current: undefined },
       clocks: new ObservedClocks(() => this.#context),
+      clusterVersion: this.clusterVersion,
       self: options.self,
     };
     // Below that version, the setting could not switch sharing off.

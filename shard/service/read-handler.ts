@@ -85,7 +85,10 @@ export abstract class ReadHandler<Request extends ShardReadParams> {
 
   /** @throws ProtocolError if the request does not decode; no response is sent */
   handle(responder: Responder, number: number, message: Uint8Array, start: number, end: number): void {
-    const request = this.parse(message, start, end);
+    this.begin(responder, number, this.parse(message, start, end));
+  }
+
+  protected begin(responder: Responder, number: number, request: Request): void {
     const shard = this.#shards.find(request.shard);
     const descriptor = shard?.machine.descriptor;
     if (shard === undefined || descriptor === undefined) {

@@ -6,22 +6,26 @@ import {
   type ShardDescriptor,
 } from "#proto";
 import type { Family, Range, Rows, ScanOptions } from "#storage";
+import type { Responder } from "#transport";
 import { readCountPage } from "../store/count-page.ts";
-import type { KeyOrder } from "../store/key-order.ts";
 import type { RowSource } from "../store/ranges.ts";
 import { earliestExpiryMs, readPage } from "../store/scan.ts";
 import { type Footprint, rangeFootprint } from "../transactions/footprint.ts";
+import type { KeyReadAhead } from "./key-read-ahead.ts";
 import { type PendingRead, ReadHandler } from "./read-handler.ts";
+import { SharedResponse } from "./shared-response.ts";
 
 /** The fixed costs of a page, a seek and a row, in bytes of the throttle's budget. */
 const pageCostBytes = 12 * 1024;
 const seekCostBytes = 4 * 1024;
 const rowCostBytes = 512;
+/** The rows that the other shards of a request may add to its response, together. */
+const othersBytesMax = 1024 * 1024;
 
-/** Serves scans and counts, one page per request. */
+/** Serves scans and counts, one page per shard and request. */
 export class ScanHandler extends ReadHandler<ScanRequest> {
-  /** The cache of key order, if the engine has one. */
-  order: KeyOrder | undefined;
+  /** Present if the engine has a cache of key order. */
+  readAhead: KeyReadAhead | undefined;
 
   protected override parse(message: Uint8Array, start: number, end: number): ScanRequest {
     return decodeScanRequest(message.subarray(start, end));
@@ -29,6 +33,17 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
 
   protected override keyOf({ start }: ScanRequest): Uint8Array {
     return start;
+  }
+
+  /** Each shard of a shared request is a read of its own, with all the checks and waits of one. */
+  protected override begin(responder: Responder, number: number, request: ScanRequest): void {
+    const { others } = request;
+    if (others === undefined) return super.begin(responder, number, request);
+    const shared = new SharedResponse(responder, number, 1 + others.length);
+    const maxBytes = Math.min(request.maxBytes, Math.floor(othersBytesMax / others.length));
+    super.begin(shared, 0, request);
+    for (const [i, { shard, version, start, end }] of others.entries())
+      super.begin(shared, 1 + i, { ...request, shard, version, start, end, maxBytes, strict: true });
   }
 
   protected override serve(
@@ -40,10 +55,11 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     const { rows, watermarkMs, clockMicros } = this.stateOf(read);
     const missesBefore = this.engine.caches.readMisses;
     const metered = new MeteredRows(rows);
-    const order = rows === this.engine ? this.order : undefined;
+    const order = rows === this.engine ? this.readAhead?.order : undefined;
     const page = request.countOnly
-      ? readCountPage(metered, request, descriptor, watermarkMs)
+      ? readCountPage(metered, request, descriptor, watermarkMs, order)
       : readPage(metered, request, descriptor, watermarkMs, order);
+    this.readAhead?.resume();
     this.throttle.spend(pageCostBytes + metered.costBytes);
     if (shard.machine.transactions.locks.size > 0) {
       // A page waits for later parts too: it could show a write that followed such a transaction without it
@@ -55,9 +71,11 @@ export class ScanHandler extends ReadHandler<ScanRequest> {
     const [first] = page.rows;
     if (first !== undefined) shard.load.sample.add(first, page.rows.at(-2));
     shard.load.addRead(this.engine.caches.readMisses !== missesBefore);
-    const sent = request.countOnly ? { ...page, rows: [], count: page.rows.length / 2 } : page;
-    const bytes = sent.rows.reduce((sum, { length }) => sum + length, 0);
-    responder.respond(number, { ...sent, clockMicros, stalenessMs }, appendScanPage, bytes);
+    const sent = request.countOnly ? [] : page.rows;
+    const count = request.countOnly ? page.rows.length / 2 : undefined;
+    const bytes = sent.reduce((sum, { length }) => sum + length, 0);
+    const response = { clockMicros, stalenessMs, rows: sent, rest: page.rest, upTo: page.upTo, count };
+    responder.respond(number, response, appendScanPage, bytes);
   }
 }
 

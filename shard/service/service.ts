@@ -39,6 +39,7 @@ import { CutHandler, cutProposal, snapshotSettingsOf } from "./cut-handler.ts";
 import type { CutOrigin } from "./cut-places.ts";
 import { DumpHandler } from "./dump-handler.ts";
 import { GetHandler } from "./get-handler.ts";
+import { KeyReadAhead } from "./key-read-ahead.ts";
 import { type HistoryStats, LocalShards, type ShardEvents, type ShardReport } from "./local-shards.ts";
 import { PastReads } from "./past-reads.ts";
 import {
@@ -99,6 +100,7 @@ export class ShardService implements StateMachineFactory {
   #proposer: Proposer | undefined;
   #changes: ChangesHandler | undefined;
   #dumps: DumpHandler | undefined;
+  #readAhead: KeyReadAhead | undefined;
   #throttles: readonly ReadThrottle[] = [];
   #reportDetached: ShardEvents["leaseLeft"] | undefined;
   #clockBad = false;
@@ -174,7 +176,9 @@ export class ShardService implements StateMachineFactory {
     const versions = new VersionsHandler(host, engine, this.#shards, versionThrottle, delays);
     const reads = new GetHandler(host, engine, this.#shards, readThrottle, delays);
     const scans = new ScanHandler(host, engine, this.#shards, scanThrottle, delays);
-    scans.order = this.#options.keyOrder;
+    const { keyOrder } = this.#options;
+    this.#readAhead = keyOrder && new KeyReadAhead(keyOrder, engine, clock);
+    scans.readAhead = this.#readAhead;
     const dumps = new DumpHandler(host, engine, this.#shards, readThrottle, delays, clock);
     this.#dumps = dumps;
     const changes = new ChangesHandler(host, this.#shards, proposer, {
@@ -216,6 +220,7 @@ export class ShardService implements StateMachineFactory {
     this.locking.settler.close();
     this.#changes?.close();
     this.#dumps?.close();
+    this.#readAhead?.close();
     for (const throttle of this.#throttles) throttle.close();
   }
 

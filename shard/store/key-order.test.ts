@@ -16,7 +16,7 @@ import { MemoryDisk, openMemory } from "#storage/testing";
 import { testDescriptor } from "../testing/replica-fixture.ts";
 import { KeyOrder } from "./key-order.ts";
 import { KnownKeys } from "./known-keys.ts";
-import { readPage } from "./scan.ts";
+import { readKeyOrder, readPage } from "./scan.ts";
 
 const slots = 16;
 
@@ -52,15 +52,21 @@ class Fixture {
     this.order = new KeyOrder(bytesMax);
   }
 
-  write(keys: readonly Uint8Array[], exists = true): void {
+  write(keys: readonly Uint8Array[], exists = true, value?: Uint8Array): void {
     const batch = this.counts.batch();
     for (const key of keys) {
       const row = dataKey(1, encodeKey(key, "hash", slots));
-      if (exists) batch.put("data", row, encodeValueRow({ revision: 1, contentType: "", value: key }));
+      if (exists)
+        batch.put("data", row, encodeValueRow({ revision: 1, contentType: "", value: value ?? key }));
       else batch.delete("data", row);
     }
     this.order.noteWrite(batch);
     this.counts.write(batch, { sync: false }, () => {});
+  }
+
+  readAhead(stepsMax = Number.POSITIVE_INFINITY): void {
+    for (let steps = 0; steps < stepsMax && this.order.isReadingAhead; steps++)
+      this.order.readAhead((owned, from) => readKeyOrder(this.counts, owned, from));
   }
 
   page({ start, end, limit, reverse = false, maxBytes = 100_000, firstSlot = 0 }: Scan): {
@@ -100,6 +106,7 @@ it("reads little more than the rows of short pages, and hardly seeks, once their
       const { keys } = fixture.page({ start: numbered(at), end: noBytes, limit: 8 });
       // A page that misses the cache may be short.
       expect(keys).toEqual(manyKeys.slice(at, at + Math.max(1, keys.length)).map(keyText));
+      fixture.readAhead();
     }
   };
   scanAll();
@@ -108,9 +115,8 @@ it("reads little more than the rows of short pages, and hardly seeks, once their
   fixture.write(manyKeys.slice(0, 1_000));
   counts.seeks = counts.rows = 0;
   scanAll();
-  // A few pages miss again until one of them reads ahead. Without the cache, each of the 499 seeks in every
-  // slot.
-  expect(counts.seeks).toBeLessThanOrEqual(4 * slots);
+  // Without the cache, each of the 499 pages seeks in every slot.
+  expect(counts.seeks).toBe(0);
   expect(counts.rows).toBeLessThan(499 * 12);
 });
 
@@ -126,9 +132,24 @@ it("stays within its memory, and stops reading ahead when the keys do not fit", 
   fixture.write(manyKeys);
   for (let at = 0; at < 200; at++) {
     fixture.page({ start: numbered((at * 1_237) % 4_900), end: noBytes, limit: 8 });
+    fixture.readAhead();
     expect(fixture.order.bytes).toBeLessThanOrEqual(20_000);
   }
   expect(fixture.counts.rows / 200).toBeLessThan(5 * slots);
+});
+
+it("reads nothing ahead for a single page, for long pages, or among large values", () => {
+  const fixture = new Fixture();
+  fixture.write(manyKeys.slice(0, 1_000), true, Buffer.alloc(20_000));
+  for (const at of [0, 100, 200])
+    fixture.page({ start: numbered(at), end: noBytes, limit: 1_000, maxBytes: 2 ** 20 });
+  fixture.page({ start: numbered(300), end: numbered(302), limit: 1_000 });
+  expect(fixture.order.isReadingAhead).toBe(false);
+  fixture.page({ start: numbered(400), end: numbered(402), limit: 1_000 });
+  expect(fixture.order.isReadingAhead).toBe(true);
+  fixture.readAhead(1);
+  fixture.page({ start: numbered(900), end: numbered(902), limit: 1_000 });
+  expect(fixture.order.isReadingAhead).toBe(false);
 });
 
 it("forgets a shard that is written but no longer scanned", () => {
@@ -163,6 +184,7 @@ it("returns exactly the stored keys, across writes, deletes, evictions and chang
       const stored = new Map(first.map((k) => [keyText(k), k]));
       fixture.write(first);
       for (const { keys, exists, scan } of all) {
+        fixture.readAhead(scan.limit % 3);
         fixture.write(keys, exists);
         for (const k of keys) exists ? stored.set(keyText(k), k) : stored.delete(keyText(k));
         // The second page is served from what the first has read.

@@ -72,6 +72,17 @@ export class KnownKeys {
     return { keys, rest: undefined };
   }
 
+  /** The first position from `from` on that no interval covers. */
+  gapFrom(from: string): string | undefined {
+    let known = from;
+    for (let at = this.#endingAfter(from); known < unbounded; at++) {
+      const interval = this.#intervals[at];
+      if (interval === undefined || interval.from > known) return known;
+      known = interval.to;
+    }
+    return undefined;
+  }
+
   /** Adds the parts of an interval that are not known yet. */
   learn({ from, to, keys }: Interval): void {
     for (let at = this.#endingAfter(from), known = from; known < to; at++) {

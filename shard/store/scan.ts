@@ -5,6 +5,7 @@ import {
   encodeKey,
   expiryOfRow,
   keyAfter,
+  noBytes,
   type RawPage,
   rowWithoutValue,
   type ScanRequest,
@@ -37,15 +38,14 @@ const seeksMax = 256;
 const extensionsMax = 128;
 /** Up to this many rows per slot, a point read of each row costs less than a seek in each slot. */
 const pointReadsPerSlot = 4;
-/** The rows that are read ahead to fill the cache of key order: in all, and at most from one slot. */
-const readAheadRows = 1_024;
-const readAheadRowsOfSlot = 64;
 
 /** The offset of the encoded key in a row key. */
 const encodedAt = 4;
 
 type Found = Pick<RawPage, "rows" | "rest" | "upTo">;
-type ByKeys = ScanRequest & Required<Pick<ScanRequest, "keys">>;
+type PageLimits = Pick<ScanRequest, "limit" | "maxBytes" | "reverse" | "keysOnly">;
+/** What to read from the slots of a hash keyspace. */
+type ByKeys = PageLimits & Required<Pick<ScanRequest, "keyspace" | "keys">>;
 
 /**
  * @param shard - holds `start`
@@ -81,73 +81,119 @@ function readRows(
   watermarkMs: number,
   order?: KeyOrder,
 ): Found {
-  const isCut =
-    shard.end.length > 0 && (request.end.length === 0 || compareBytes(shard.end, request.end) < 0);
-  const { keyspace, start } = request;
-  const part = { keyspace, start, end: isCut ? shard.end : request.end };
-  const upTo = isCut ? shard.end : undefined;
-  if (hasKeys(request)) {
-    const slots = { keyspace, ...slotsOf(part, request.keys.slots) };
-    const cache = isShort(request, slots) ? order : undefined;
-    const known = cache === undefined ? undefined : readKnown(engine, request, slots, cache);
-    if (known !== undefined) {
-      const { rows, rest = known.rest } = pageOf([known.run], wanted, userKeyAt, watermarkMs);
-      return { rows, rest, upTo };
-    }
-    const { runs, upTo: slotsLeft } = readSlots(engine, request, part, rowsAhead(cache, slots));
-    if (slotsLeft === undefined) cache?.learn(slots, intervalOf(runs, request));
-    const readTo = slotsLeft ?? upTo;
-    return { ...pageOf(runs, wanted, userKeyAt, watermarkMs), upTo: readTo };
+  const part = partOf(request, shard);
+  const upTo = part.end === request.end ? undefined : part.end;
+  if (!hasKeys(request)) {
+    const { reverse } = request;
+    const limit = Math.min(request.limit, rowsMax);
+    const maxBytes = request.keysOnly ? readBytesMax : Math.min(request.maxBytes, bytesMax);
+    const run = engine.scan(dataRange(part), { limit, maxBytes, reverse });
+    return pageOf(sortedRun(run, encodedAt, reverse), wanted, encodedAt, watermarkMs, upTo);
   }
-  const { reverse } = request;
-  const limit = Math.min(request.limit, rowsMax);
-  const maxBytes = request.keysOnly ? readBytesMax : Math.min(request.maxBytes, bytesMax);
-  const run = engine.scan(dataRange(part), { limit, maxBytes, reverse });
-  return { ...pageOf([run], wanted, encodedAt, watermarkMs), upTo };
+  const slots = order && cachedSlots(request, shard);
+  const known = order && slots && readKnown(engine, request, slots, order);
+  if (known !== undefined) return pageOf(known, wanted, userKeyAt, watermarkMs, upTo);
+  const { runs, upTo: slotsLeft } = readSlots(engine, request, part);
+  const merged = mergedRun(runs, request.reverse);
+  if (slots !== undefined && slotsLeft === undefined && isShort(request.limit, merged, slots)) {
+    order?.learn(slots, intervalOf(runs, request));
+    order?.noteMiss(slots, keyText(request.keys.start));
+  }
+  return pageOf(merged, wanted, userKeyAt, watermarkMs, slotsLeft ?? upTo);
 }
 
-function hasKeys(request: ScanRequest): request is ByKeys {
+/** The requested keys that the shard holds. */
+function partOf({ keyspace, start, end }: ScanRequest, shard: ShardDescriptor): KeyRange {
+  const isCut = shard.end.length > 0 && (end.length === 0 || compareBytes(shard.end, end) < 0);
+  return { keyspace, start, end: isCut ? shard.end : end };
+}
+
+function hasKeys(request: ScanRequest): request is ScanRequest & ByKeys {
   return request.keys !== undefined;
 }
 
-/** Whether the cache of key order makes the page cheaper. */
-function isShort({ limit }: ScanRequest, { first, end }: Slots): boolean {
-  const slots = end - first;
-  return slots > 1 && slots <= seeksMax && limit <= Math.min(slots * pointReadsPerSlot, rowsMax);
+/** The shard's slots, if the request reads all of them and the cache of key order can save seeks. */
+function cachedSlots(
+  { keyspace, start, end, keys }: ScanRequest & ByKeys,
+  shard: KeyRange,
+): Slots | undefined {
+  const owned = slotsOf(shard, keys.slots);
+  const count = owned.end - owned.first;
+  const isWhole = slotAt(start) === owned.first && (end.length === 0 || slotAt(end) >= owned.end);
+  return isWhole && count > 1 && count <= seeksMax
+    ? { keyspace, first: owned.first, end: owned.end }
+    : undefined;
 }
 
-/** The least rows to read from each slot, so that the cache of key order learns more than the page. */
-function rowsAhead(cache: KeyOrder | undefined, slots: Slots): number {
-  if (cache?.readsAhead(slots) !== true) return 0;
-  return Math.min(Math.ceil(readAheadRows / (slots.end - slots.first)), readAheadRowsOfSlot);
+function pointReadsMax({ first, end }: Slots): number {
+  return Math.min((end - first) * pointReadsPerSlot, rowsMax);
+}
+
+/** Whether point reads would have been cheaper. A client's limit is often far above what its range has. */
+function isShort(limit: number, { rows, rest }: Run, slots: Slots): boolean {
+  return (rest === undefined ? Math.min(limit, rows.length / 2) : limit) <= pointReadsMax(slots);
 }
 
 /**
- * Reads a page by point reads, if the cache knows its keys.
- * @returns `rest`: where to resume if all of `run` fits in the page
+ * Reads all rows of a short count by point reads.
+ * @returns undefined unless the cache knows their keys
  */
-function readKnown(
+export function readKnownCount(
   engine: RowSource,
-  request: ByKeys,
-  slots: Slots,
+  request: ScanRequest,
+  shard: ShardDescriptor,
+  watermarkMs: number,
   order: KeyOrder,
-): { run: Rows; rest: Uint8Array | undefined } | undefined {
+): Found | undefined {
+  if (!hasKeys(request)) return undefined;
+  const slots = cachedSlots(request, shard);
+  const known = slots && readKnown(engine, request, slots, order);
+  if (known === undefined || known.rest !== undefined) return undefined;
+  const { end } = partOf(request, shard);
+  const page = pageOf(known, request, userKeyAt, watermarkMs, end === request.end ? undefined : end);
+  return page.rest === undefined ? page : undefined;
+}
+
+/** Reports a count that has had to seek, so that the cache reads ahead if the count was short. */
+export function noteCounted(
+  request: ScanRequest,
+  shard: ShardDescriptor,
+  page: Found,
+  order: KeyOrder,
+): void {
+  if (!hasKeys(request)) return;
+  const slots = cachedSlots(request, shard);
+  if (slots !== undefined && page.rows.length / 2 <= pointReadsMax(slots))
+    order.noteMiss(slots, keyText(request.keys.start));
+}
+
+/** Reads a short page by point reads. @returns undefined if it is long, or the cache lacks its keys */
+function readKnown(engine: RowSource, request: ByKeys, slots: Slots, order: KeyOrder): Run | undefined {
   const { keyspace, keys, limit, reverse } = request;
   const { from, to } = boundsOf(request);
-  const first = order.first(slots, from, to, limit, reverse);
-  if (first === undefined) return undefined;
+  const readsMax = Math.min(limit, pointReadsMax(slots));
+  const first = order.first(slots, from, to, readsMax, reverse);
+  if (first === undefined || (first.rest !== undefined && limit > readsMax)) return undefined;
   const maxBytes = request.keysOnly ? readBytesMax : Math.min(request.maxBytes, bytesMax);
   const rows: Uint8Array[] = [];
   let bytes = 0;
   for (const text of first.keys) {
-    if (bytes >= maxBytes) return { run: { rows, finished: false }, rest: undefined };
+    if (bytes >= maxBytes) return sortedRun({ rows, finished: false }, userKeyAt, reverse);
     const key = dataKey(keyspace, encodeKey(keyBytes(text), "hash", keys.slots));
     const row = engine.get("data", key);
     invariant(row !== undefined, "the cache of key order lists a key that is not stored");
     rows.push(key, row);
     bytes += key.length + row.length;
   }
-  return { run: { rows, finished: true }, rest: first.rest === undefined ? undefined : keyBytes(first.rest) };
+  return { rows, rest: first.rest === undefined ? undefined : keyBytes(first.rest) };
+}
+
+/** Reads the order of about a page of keys, from the user key `from` on. The slots are cached ones. */
+export function readKeyOrder(engine: RowSource, { keyspace, first, end }: Slots, from: string): Interval {
+  const keys = { start: keyBytes(from), end: noBytes, slots: end };
+  const request = { keyspace, keys, limit: rowsMax, maxBytes: bytesMax, reverse: false, keysOnly: false };
+  const { runs, upTo } = readSlots(engine, request, { keyspace, start: slotBoundary(first), end: noBytes });
+  return upTo === undefined ? intervalOf(runs, request) : { from, to: from, keys: [] };
 }
 
 function boundsOf({ keys }: ByKeys): Omit<Interval, "keys"> {
@@ -179,34 +225,36 @@ function readSlots(
   engine: RowSource,
   request: ByKeys,
   part: KeyRange,
-  ahead: number,
 ): { runs: readonly Rows[]; upTo?: Uint8Array } {
   const { keys, reverse, keysOnly } = request;
   const { first, end } = slotsOf(part, keys.slots);
-  const limit = Math.max(rowsOfSlot(Math.min(request.limit, rowsMax), end - first), ahead);
-  const pageBytes = Math.max(
-    Math.ceil(1.25 * Math.min(request.maxBytes, bytesMax)),
-    ahead > 0 ? bytesMax : 0,
-  );
+  const limit = rowsOfSlot(Math.min(request.limit, rowsMax), end - first);
+  const pageBytes = Math.ceil(1.25 * Math.min(request.maxBytes, bytesMax));
   const bytesWanted = keysOnly ? readBytesMax : Math.min(pageBytes, readBytesMax);
   const maxBytes = Math.ceil(bytesWanted / (end - first));
   const runs: Rows[] = [];
   let bytes = 0;
   let seeks = 0;
   let probedBytes = 0;
+  const hasManySlots = end - first > seeksMax;
+  let mayProbe = true;
   for (let slot = first; slot < end; ) {
-    if (seeks >= seeksMax || bytes >= readBytesMax) return { runs, upTo: slotBoundary(slot) };
+    if ((hasManySlots && seeks >= seeksMax) || bytes >= readBytesMax)
+      return { runs, upTo: slotBoundary(slot) };
     const run = engine.scan(slotRange(slot, request), { limit, maxBytes, reverse });
     seeks += 1;
     for (const { length } of run.rows) bytes += length;
     slot += 1;
     if (run.rows.length > 0) runs.push(run);
-    else if (slot < end && probedBytes < probeBytesMax) {
+    else if (slot < end && mayProbe && probedBytes < probeBytesMax) {
       // Skip to the next key, because there may be far more slots than keys.
       const [key, row] = engine.scan(dataRange({ ...part, start: slotBoundary(slot) }), { limit: 1 }).rows;
       seeks += 1;
       probedBytes += row?.length ?? 0;
-      slot = key === undefined ? end : slotAt(encodedKeyOf(key));
+      const next = key === undefined ? end : slotAt(encodedKeyOf(key));
+      // Where every slot has keys, each probe would only add a seek.
+      mayProbe = hasManySlots || next > slot;
+      slot = next;
     }
   }
   return { runs: extendRuns(engine, request, runs, readBytesMax - bytes) };
@@ -276,50 +324,66 @@ function slotRange(slot: number, { keyspace, keys }: ByKeys): Range {
   return dataRange({ keyspace, start, end });
 }
 
-interface FoundRow {
-  /** The sort key. */
-  readonly key: Uint8Array;
-  readonly encoded: Uint8Array;
-  readonly row: Uint8Array;
+/** Alternating row keys and rows in scan order, with no row missing between them. */
+interface Run {
+  readonly rows: Rows["rows"];
+  /** Where to resume after the last row. Undefined if no further row exists. */
+  readonly rest: Uint8Array | undefined;
 }
 
-/** Merges sorted runs into a page. It stops at a limit, or where an unfinished run may have further rows. */
+/** @param keyAt - the offset of the sort key in a row key */
+function sortedRun({ rows, finished }: Rows, keyAt: number, reverse: boolean): Run {
+  if (finished) return { rows, rest: undefined };
+  // An unfinished run may continue directly after its last row.
+  const last = (rows.at(-2) as Uint8Array).subarray(keyAt);
+  return { rows, rest: reverse ? last : keyAfter(last) };
+}
+
+/** Merges the runs of slots by user key, up to where an unfinished one may have further rows. */
+function mergedRun(runs: readonly Rows[], reverse: boolean): Run {
+  const found: { userKey: Uint8Array; key: Uint8Array; row: Uint8Array; endsRun: boolean }[] = [];
+  for (const { rows, finished } of runs) {
+    for (let i = 0; i < rows.length; i += 2) {
+      const key = rows[i] as Uint8Array;
+      const endsRun = !finished && i + 2 === rows.length;
+      found.push({ userKey: key.subarray(userKeyAt), key, row: rows[i + 1] as Uint8Array, endsRun });
+    }
+  }
+  const direction = reverse ? -1 : 1;
+  found.sort((a, b) => direction * compareBytes(a.userKey, b.userKey));
+  const rows: Uint8Array[] = [];
+  for (const { key, row, endsRun } of found) {
+    rows.push(key, row);
+    if (endsRun) return sortedRun({ rows, finished: false }, userKeyAt, reverse);
+  }
+  return { rows, rest: undefined };
+}
+
+/** The live rows of a run, up to the request's limits. */
 function pageOf(
-  runs: readonly Rows[],
+  run: Run,
   request: ScanRequest,
   keyAt: number,
   watermarkMs: number,
-): Omit<Found, "upTo"> {
+  upTo: Uint8Array | undefined,
+): Found {
   const { reverse, keysOnly, strict } = request;
-  const compare = reverse ? (a: Uint8Array, b: Uint8Array) => compareBytes(b, a) : compareBytes;
-  // An unfinished run may continue directly after its last row.
-  const ends = runs.flatMap(({ rows, finished }) =>
-    finished ? [] : [(rows.at(-2) as Uint8Array).subarray(keyAt)],
-  );
-  const last = ends.length === 0 ? undefined : ends.reduce((a, b) => (compare(a, b) <= 0 ? a : b));
-  const found = runs.flatMap((run) => rowsOf(run, keyAt));
-  if (runs.length > 1) found.sort((a, b) => compare(a.key, b.key));
   const rows: Uint8Array[] = [];
   const limit = 2 * Math.min(request.limit, rowsMax);
   const maxBytes = Math.min(request.maxBytes, bytesMax);
   let bytes = 0;
-  for (const { key, encoded, row } of found) {
-    if (last !== undefined && compare(key, last) > 0) break;
+  for (let i = 0; i < run.rows.length; i += 2) {
+    const key = run.rows[i] as Uint8Array;
+    const row = run.rows[i + 1] as Uint8Array;
     if (expiryOfRow(row) <= watermarkMs) continue;
+    const encoded = encodedKeyOf(key);
     const sent = keysOnly ? rowWithoutValue(row) : row;
     bytes += encoded.length + sent.length;
-    const isFull = rows.length === limit || (bytes > maxBytes && (strict || rows.length > 0));
-    if (isFull) return { rows, rest: reverse ? keyAfter(key) : key };
+    if (rows.length === limit || (bytes > maxBytes && (strict || rows.length > 0))) {
+      const next = key.subarray(keyAt);
+      return { rows, rest: reverse ? keyAfter(next) : next, upTo };
+    }
     rows.push(encoded, sent);
   }
-  return { rows, rest: last === undefined || reverse ? last : keyAfter(last) };
-}
-
-function rowsOf({ rows }: Rows, keyAt: number): FoundRow[] {
-  const found: FoundRow[] = [];
-  for (let i = 0; i < rows.length; i += 2) {
-    const [key, row] = [rows[i] as Uint8Array, rows[i + 1] as Uint8Array];
-    found.push({ key: key.subarray(keyAt), encoded: encodedKeyOf(key), row });
-  }
-  return found;
+  return { rows, rest: run.rest, upTo };
 }

@@ -44,7 +44,14 @@ export const largeRanges: Focus = {
       name: "scans-start-at-once",
       about: "R90: a router starts every scan when it arrives",
       node: ({ router: { largeReads } }) => {
-        const ticket = { hasWaited: false, countPage() {}, countValue() {}, countFailure() {}, release() {} };
+        const ticket = {
+          hasWaited: false,
+          isLarge: false,
+          countPage() {},
+          countValue() {},
+          countFailure() {},
+          release() {},
+        };
         largeReads.admit = (read) => read.start(ticket, read.timeoutMs);
       },
     },

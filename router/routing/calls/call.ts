@@ -61,6 +61,7 @@ export interface Context {
   readonly resends: RetryBudget;
   readonly ended: EndedCall;
   readonly clocks: ShardClocks;
+  readonly clusterVersion: () => number;
   /** This process's node; undefined in a stateless router. */
   readonly self: NodeId | undefined;
 }

@@ -8,14 +8,16 @@ import {
   slotBoundary,
   slotBytes,
 } from "#proto";
+import { invariant } from "#runtime";
 import type { Context } from "../calls/call.ts";
 import type { ReadSpec } from "../calls/replica-read-call.ts";
-import type { Contributors, Failure, PageOutcome } from "../outcome.ts";
-import { all, orFail, type Procedure, rejection, wait } from "../procedure.ts";
+import type { Contributors, Failure } from "../outcome.ts";
+import { type Procedure, rejection, wait } from "../procedure.ts";
 import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
 import { Contributions } from "./contributions.ts";
-import { PageCall } from "./page-call.ts";
+import { type Page, PageRound } from "./page-round.ts";
 import type { Patience, Ticket } from "./read-admission.ts";
+import type { PageParams } from "./scan-merge.ts";
 
 /** The parts that one round counts concurrently. */
 const partsAtOnce = 16;
@@ -75,25 +77,35 @@ export function* countRound(
   const spec = { ...intent, reverse: false, keysOnly: true, countOnly: true, hasWaited: ticket.hasWaited };
   const size = { limit: Math.ceil(intent.limit / active.length), maxBytes: pageBytesMax, strict: false };
 
-  function* slice(part: CountPart): Procedure<Exclude<PageOutcome, Failure> & { readonly part: CountPart }> {
-    const start = later(range.start, part.from);
-    const keys = descriptor.partition === "hash" && { keys: { ...range, start, slots: descriptor.slots } };
-    const params = { start: part.start, end: part.end, ...keys, ...size };
-    context.inFlight.join();
-    const outcome = yield* wait<PageOutcome>((done) =>
-      new PageCall(context, keyspace, spec, params, timeoutMs, done).advance(),
-    );
-    const page = orFail(outcome);
+  const paramsOf = (part: CountPart): PageParams => {
+    const { start, end } = part;
+    if (descriptor.partition !== "hash") return { start, end, ...size };
+    const keys = { start: later(range.start, part.from), end: range.end, slots: descriptor.slots };
+    return { start, end, keys, ...size };
+  };
+  const pages = new Map<CountPart, Page>();
+  const onPage = (part: CountPart, page: Page): void => {
     ticket.countPage(page.count ?? page.rows.length, 0);
-    return { ...page, part };
+    pages.set(part, page);
+  };
+  const mayShare = intent.parts === undefined && !ticket.isLarge;
+  if (active.length > 0) {
+    const failure = yield* wait<Failure | undefined>((done) => {
+      const options = { spec, timeoutMs, shardsAtOnce: undefined, mayShare, onPage, done };
+      new PageRound(context, keyspace, options).start(new Map(active.map((part) => [part, paramsOf(part)])));
+    });
+    if (failure !== undefined) return failure;
   }
 
   const contributions = new Contributions();
   let [rest, count, stalenessMs] = [parts, 0, 0];
-  for (const [i, { part, ...page }] of (yield* all(active.map(slice))).entries()) {
-    const next = rest.flatMap((one) => (one === part ? remainderOf(part, page, descriptor, range) : one));
+  for (const [i, part] of active.entries()) {
+    const page = pages.get(part);
+    invariant(page !== undefined, "a round without a failure has every page");
+    const left = remainderOf(part, page, descriptor, range);
+    const next = rest.toSpliced(rest.indexOf(part), 1, ...left);
     // With long keys, only the first part advances. The slices of the others are counted again later.
-    if (i > 0 && !fits(next)) continue;
+    if (i > 0 && left.length > 0 && !fits(next)) continue;
     rest = next;
     count += page.count ?? page.rows.length;
     stalenessMs = Math.max(stalenessMs, page.stalenessMs ?? 0);
@@ -166,11 +178,11 @@ function remainderOf(
   return left.filter((one) => !isEmpty(one) && !isEmpty({ ...range, start: one.from }));
 }
 
-function fits([, ...others]: readonly CountPart[]): boolean {
-  const sizes = others.map(
-    ({ start, end, from }) => partOverheadBytes + start.length + end.length + from.length,
-  );
-  return sizes.reduce((sum, bytes) => sum + bytes, 0) <= partsBytesMax;
+function fits(parts: readonly CountPart[]): boolean {
+  let bytes = 0;
+  for (const { start, end, from } of parts.slice(1))
+    bytes += partOverheadBytes + start.length + end.length + from.length;
+  return bytes <= partsBytesMax;
 }
 
 function endOfSlot(slot: number, slots: number): Uint8Array {

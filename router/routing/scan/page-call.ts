@@ -1,4 +1,11 @@
-import { type ByteWriter, encodeScanRequest, kvMethods, readScanResponse } from "#proto";
+import {
+  type ByteWriter,
+  encodeScanRequest,
+  kvMethods,
+  type OtherShard,
+  readScanResponse,
+  type ScanResponse,
+} from "#proto";
 import type { Attempt, Context } from "../calls/call.ts";
 import { type ReadSpec, ReplicaReadCall } from "../calls/replica-read-call.ts";
 import type { PageOutcome } from "../outcome.ts";
@@ -44,14 +51,20 @@ export class PageCall extends ReplicaReadCall<PageOutcome> {
   }
 
   override append(attempt: Attempt, to: ByteWriter): void {
+    this.appendRequest(attempt, to, undefined);
+  }
+
+  protected appendRequest(attempt: Attempt, to: ByteWriter, others: readonly OtherShard[] | undefined): void {
     const { reverse, keysOnly, countOnly } = this.#scan;
-    to.bytes(
-      encodeScanRequest({ ...this.requestOf(attempt), ...this.#params, reverse, keysOnly, countOnly }),
-    );
+    const request = { ...this.requestOf(attempt), ...this.#params, reverse, keysOnly, countOnly, others };
+    to.bytes(encodeScanRequest(request));
   }
 
   protected override handleResponse(attempt: Attempt, message: Uint8Array, start: number, end: number): void {
-    const { clockMicros, result } = readScanResponse(message, start, end);
+    this.take(attempt, readScanResponse(message, start, end));
+  }
+
+  protected take(attempt: Attempt, { clockMicros, result }: ScanResponse): void {
     this.recordResponse(attempt, clockMicros);
     if (result.kind !== "page") return this.onRejection(attempt, result);
     this.context.hedges.recordResponse();

@@ -33,6 +33,8 @@ export interface Patience {
 export interface Ticket {
   /** The read has waited for others, so a slow response means a busy replica rather than a failed one. */
   readonly hasWaited: boolean;
+  /** The last reads of its subject were large. */
+  readonly isLarge: boolean;
   /** Counts a shard's page with this many rows, whose keys and values have `bytes` in all. */
   countPage(rows: number, bytes: number): void;
   /** Counts the result of a get. */
@@ -88,9 +90,9 @@ export class ReadAdmission {
   constructor(clock: Clock, stats: RouterStats) {
     this.#clock = clock;
     this.#stats = stats;
-    this.#large = new ReadQueue(clock);
-    this.#others = new ReadQueue(clock);
-    this.#initialStates = new ReadQueue(clock);
+    this.#large = new ReadQueue(clock, true);
+    this.#others = new ReadQueue(clock, false);
+    this.#initialStates = new ReadQueue(clock, false);
   }
 
   /** A read waits for at most half of its timeout, so that one that starts can finish. */
@@ -138,7 +140,7 @@ export class ReadAdmission {
     const { subject, timeoutMs } = read;
     if (this.#largeSubjects.has(subject)) return this.admit(read);
     const learn = (bytes: number): void => this.#learn(subject, bytes);
-    read.start(new Meter(undefined, false, learn), timeoutMs);
+    read.start(new Meter(undefined, { hasWaited: false, isLarge: false }, learn), timeoutMs);
   }
 
   /** Queues a page of a watch's initial state. @returns a function that withdraws it while it waits */
@@ -180,9 +182,11 @@ function nextEstimate(estimateBytes: number, bytes: number): number {
 /** A window whose reads are expected to be as large as its latest ones. */
 class ReadQueue {
   readonly #window: WorkWindow;
+  readonly #isLarge: boolean;
   #estimateBytes = 0;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, isLarge: boolean) {
+    this.#isLarge = isLarge;
     this.#window = new WorkWindow(clock, windowBytes);
   }
 
@@ -198,7 +202,7 @@ class ReadQueue {
     const withdraw = this.#window.submit({
       // Two reads always fit, so that one uses the thread while the other waits for the network.
       size: () => Math.min(this.#estimateBytes, windowBytes / 2),
-      start: (place) => start(new Meter(place, hasWaited, learn)),
+      start: (place) => start(new Meter(place, { hasWaited, isLarge: this.#isLarge }, learn)),
     });
     hasWaited = true;
     return withdraw;
@@ -208,13 +212,19 @@ class ReadQueue {
 /** Adds up the work of one read. */
 class Meter implements Ticket {
   readonly hasWaited: boolean;
+  readonly isLarge: boolean;
   readonly #place: Place | undefined;
   readonly #learn: (bytes: number) => void;
   #bytes = 0;
   #hasFailed = false;
 
-  constructor(place: Place | undefined, hasWaited: boolean, learn: (bytes: number) => void) {
+  constructor(
+    place: Place | undefined,
+    { hasWaited, isLarge }: Pick<Ticket, "hasWaited" | "isLarge">,
+    learn: (bytes: number) => void,
+  ) {
     this.hasWaited = hasWaited;
+    this.isLarge = isLarge;
     this.#place = place;
     this.#learn = learn;
   }

@@ -1,11 +1,12 @@
 import { equalBytes, type ScanPage } from "#proto";
 import type { Context } from "../calls/call.ts";
-import { type Failure, failureOf, type PageOutcome, type ScanOutcome } from "../outcome.ts";
+import { type Failure, failureOf, type ScanOutcome } from "../outcome.ts";
 import type { KeyRange, KeyspaceRoutes } from "../routes/route-map.ts";
 import { Contributions } from "./contributions.ts";
-import { PageCall, type ScanSpec } from "./page-call.ts";
+import type { ScanSpec } from "./page-call.ts";
+import { type Page, PageRound } from "./page-round.ts";
 import type { Ticket } from "./read-admission.ts";
-import { type PageSize, type Part, ScanMerge } from "./scan-merge.ts";
+import { type MergedPage, type PageSize, type Part, ScanMerge } from "./scan-merge.ts";
 
 /** The range to scan and the size of a page. */
 export interface ScanParams extends ScanSpec, PageSize {
@@ -28,10 +29,7 @@ export class Scan {
   readonly #ticket: Ticket;
   readonly #done: (outcome: ScanOutcome) => void;
   readonly #merge: ScanMerge;
-  /** The calls of the current round. */
-  readonly #calls = new Set<PageCall>();
-  /** Those of them that `shardsAtOnce` holds back. */
-  #unstarted: PageCall[] = [];
+  #round: PageRound<Part> | undefined;
   readonly #pages = new Map<Part, ScanPage>();
   readonly #contributions = new Contributions();
   #attempts = 0;
@@ -61,32 +59,34 @@ export class Scan {
     this.#merge = new ScanMerge(keyspace.descriptor, params.range, params.reverse, boundaries);
   }
 
-  /** Starts the next round, or finishes if the page is complete. */
+  /** Starts the next round. */
   advance(): void {
-    this.#merge.take(this.#pages);
-    this.#pages.clear();
-    if (this.#merge.page(this.#params).isFull) return this.#finish();
-    const { clock, inFlight } = this.#context;
-    const leftMs = this.#deadlineMs - clock.nowMs();
-    for (const [part, params] of this.#merge.nextRequests(this.#params)) {
-      const call = new PageCall(this.#context, this.#keyspace, this.#params, params, leftMs, (outcome) => {
-        this.#calls.delete(call);
-        this.#attempts += outcome.attempts;
-        if (outcome.kind === "failed") this.#fail(outcome);
-        else this.#take(part, outcome);
-      });
-      inFlight.join();
-      this.#calls.add(call);
-    }
-    const first = [...this.#calls];
-    this.#unstarted = first.splice(this.#params.shardsAtOnce ?? first.length);
-    // A call that fails synchronously cancels the others.
-    for (const call of first) if (this.#calls.has(call)) call.advance();
+    const requests = this.#merge.nextRequests(this.#params);
+    if (requests.size === 0) return this.#finish(this.#merge.page(this.#params));
+    const isFirst = this.#round === undefined;
+    this.#round = new PageRound(this.#context, this.#keyspace, {
+      spec: this.#params,
+      timeoutMs: this.#deadlineMs - this.#context.clock.nowMs(),
+      shardsAtOnce: this.#params.shardsAtOnce,
+      mayShare: isFirst && !this.#ticket.isLarge,
+      onPage: (part, page) => this.#take(part, page),
+      done: (failure) => (failure === undefined ? this.#endRound() : this.#fail(failure)),
+    });
+    this.#round.start(requests);
   }
 
-  #take(part: Part, page: Exclude<PageOutcome, Failure>): void {
+  #endRound(): void {
+    this.#merge.take(this.#pages);
+    this.#pages.clear();
+    const page = this.#merge.page(this.#params);
+    if (page.isFull) this.#finish(page);
+    else this.advance();
+  }
+
+  #take(part: Part, page: Page): void {
     const { inFlight, stats } = this.#context;
     const { rows, stalenessMs = 0 } = page;
+    this.#attempts += page.attempts;
     this.#contributions.add(page);
     this.#stalenessMs = Math.max(this.#stalenessMs, stalenessMs);
     this.#clockMicros = Math.min(this.#clockMicros, page.clockMicros);
@@ -96,12 +96,10 @@ export class Scan {
     this.#ticket.countPage(rows.length, bytes);
     if (!inFlight.grow(bytes, this.#bytes)) {
       const detail = "this router has too many bytes in flight";
-      return this.#fail(failureOf(stats, "too_busy", detail, { attempts: this.#attempts }));
+      return this.#fail(failureOf(stats, "too_busy", detail, { attempts: 0 }));
     }
     this.#bytes += bytes;
     this.#pages.set(part, page);
-    if (this.#calls.size === 0) this.advance();
-    else this.#unstarted.pop()?.advance();
   }
 
   /** Returns the rows that are already final as a short page, if the caller makes progress with it. */
@@ -109,15 +107,15 @@ export class Scan {
     this.#ticket.countFailure();
     this.#merge.take(this.#pages);
     const { range, reverse } = this.#params;
-    const { rest } = this.#merge.page(this.#params);
+    const page = this.#merge.page(this.#params);
+    const { rest } = page;
     const isStuck = rest !== undefined && equalBytes(rest, reverse ? range.end : range.start);
-    if (!isStuck) return this.#finish();
+    if (!isStuck) return this.#finish(page);
     this.#leave();
-    this.#done({ ...failure, attempts: this.#attempts });
+    this.#done({ ...failure, attempts: this.#attempts + failure.attempts });
   }
 
-  #finish(): void {
-    const { items, rest } = this.#merge.page(this.#params);
+  #finish({ items, rest }: MergedPage): void {
     const { name } = this.#keyspace.descriptor;
     for (const { key, stored } of items)
       this.#context.traffic.countValue(name, key, stored.value.length, false);
@@ -134,8 +132,7 @@ export class Scan {
   }
 
   #leave(): void {
-    for (const call of this.#calls) call.cancel();
-    this.#calls.clear();
+    this.#round?.cancel();
     this.#context.inFlight.leave(this.#bytes);
   }
 }
