@@ -47,8 +47,10 @@ export class Paged<E> implements Listing<E> {
     for await (const { entries } of this.pages()) yield* entries;
   }
 
-  toArray(): Promise<E[]> {
-    return arrayOf(this);
+  async toArray(): Promise<E[]> {
+    const all: E[] = [];
+    for await (const { entries } of this.pages()) all.push(...entries);
+    return all;
   }
 }
 

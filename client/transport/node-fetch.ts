@@ -76,7 +76,7 @@ export function isObserved(url: string): boolean {
  * request (ADR 6), so those have their own pool.
  */
 export function poolOf(url: string, method: string): string {
-  return method !== "POST" && url.includes("/kv/") ? "keys" : "other";
+  return method !== "POST" && /\/(?:kv\/|scan\?|count\?)/.test(url) ? "keys" : "other";
 }
 
 const agents = new Map<string, Agent>();

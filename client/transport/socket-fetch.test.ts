@@ -43,6 +43,17 @@ it("a key request is written as one piece, with the address's path and its body'
   expect(requests[0]).toMatch(/authorization: Bearer t\r\ncontent-length: 2\r\n\r\n\xc3\xa9$/);
 });
 
+it("scans, counts and range deletes share the connection of key requests", async () => {
+  const body = '{"items":[],"count":0,"deleted":0,"cursor":null,"revision":1}';
+  const { origin, sockets } = await serve((socket) => socket.write(response(body)));
+  const kv = new Kvorum(origin);
+  await kv.put("a", "b");
+  await kv.scan({ prefix: "a" }).toArray();
+  await kv.count({ prefix: "a" });
+  await kv.deleteRange({ prefix: "a" });
+  expect(sockets).toHaveLength(1);
+});
+
 it("concurrent requests get their own responses, and later ones reuse the connections", async () => {
   const value = (key: string) => key.repeat(40_000);
   const { get, sockets } = await serve((socket, request) => socket.write(response(value(keyOf(request)))));

@@ -1,5 +1,5 @@
 /**
- * A `fetch` on plain sockets, for key requests, transactions and watches. A service makes few calls at a
+ * A `fetch` on plain sockets, for keys, ranges, transactions and watches. A service makes few calls at a
  * time, with cold CPU caches, and the objects and events of `node:http` would be most of their cost (ADR 61).
  * @module
  */
@@ -9,12 +9,12 @@ import type { ChunkReader, HeadFields, HttpInit, HttpResponse } from "./http.ts"
 import { builtin, idleMs, isObserved, poolOf } from "./node-fetch.ts";
 import { type ResponseHandler, ResponseReader } from "./response-reader.ts";
 
+const dataRoutes = "kv[/?]|txn[?]|scan[?]|count[?]|multiplex$|(watch)[?]";
 /**
  * Captures the origin and the target, and whether that is a watch. The other responses are bounded, and so
  * need no backpressure. An address with credentials, or a target that needs escaping, does not match.
  */
-const dataUrl =
-  /^(https?:\/\/[^/@]+)((?:\/[^/?]+)*?\/v1(?:\/ks\/[^/?]+)?\/(?:kv[/?]|txn\?|multiplex$|(watch)\?)[!-~]*)$/;
+const dataUrl = new RegExp(`^(https?://[^/@]+)((?:/[^/?]+)*?/v1(?:/ks/[^/?]+)?/(?:${dataRoutes})[!-~]*)$`);
 const idleConnectionsMax = 256;
 /** A watch's socket is not read while this much of its body is unread. */
 const unreadBytesMax = 64 * 1024;

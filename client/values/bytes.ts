@@ -75,7 +75,9 @@ export function toJson(data: Key): JsonBytes {
 }
 
 export function fromJson(bytes: JsonBytes): Uint8Array {
-  return typeof bytes === "string"
-    ? encoder.encode(bytes)
-    : Uint8Array.from(atob(bytes.base64), (char) => char.charCodeAt(0));
+  if (typeof bytes === "string") return encoder.encode(bytes);
+  const binary = atob(bytes.base64);
+  const decoded = new Uint8Array(binary.length);
+  for (let at = 0; at < binary.length; at++) decoded[at] = binary.charCodeAt(at);
+  return decoded;
 }

@@ -1,6 +1,6 @@
 import { once } from "node:events";
 import { connect } from "node:net";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { encodeFrames, multiplexType } from "#client/frames";
 import { type AdminRequest, type ApiType, placementGroup } from "#proto";
 import { ConsulService, legacyService, RedisServer } from "#router/compat";
@@ -223,15 +223,15 @@ describe("the audit log (R84)", () => {
       await cluster.settled(Promise.all(batches));
       await front.send("PUT /v1/kv/r/large", { body: {}, headers });
       const { router } = cluster.front;
-      const scan = router.scan.bind(router);
-      // A slow scan makes each request end after one round.
-      router.scan = (intent, done) => scan(intent, (page) => cluster.clock.after(90, () => done(page)));
+      const deleteRange = router.deleteRange.bind(router);
+      // Small slices make the range outlast a request.
+      router.deleteRange = (intent, done) => deleteRange({ ...intent, sliceKeys: 32 }, done);
       for (let cursor = ""; pages === 0 || cursor !== ""; pages++) {
         const page = (await front.send(`DELETE /v1/scan?prefix=r/&timeout=110ms${cursor}`)).json();
         cursor = page.cursor === null ? "" : `&cursor=${page.cursor}`;
         if (pages === 0) expect(await front.records("limit=1")).toMatchObject([{ outcome: "partial" }]);
       }
-      router.scan = scan;
+      router.deleteRange = deleteRange;
     });
     expect(records).toMatchObject([
       {
@@ -386,6 +386,25 @@ describe("the audit log (R84)", () => {
     expect(await front.records("type=admin")).toEqual(before);
   });
 
+  it.each(["prefix=w/", "start=a&end=z"])("deletes %s only after its record is stored", async (range) => {
+    fill("w/1");
+    const { router } = cluster.front;
+    const admin = router.admin.bind(router);
+    const { writes } = router.stats;
+    const writesAtStart: number[] = [];
+    const spy = vi.spyOn(router, "admin").mockImplementation((request, timeoutMs, done) => {
+      if (request.audit?.some(({ outcome }) => outcome === "started") !== true)
+        return admin(request, timeoutMs, done);
+      cluster.clock.after(200, () => {
+        writesAtStart.push(router.stats.writes);
+        admin(request, timeoutMs, done);
+      });
+    });
+    onTestFinished(() => spy.mockRestore());
+    await front.send(`DELETE /v1/scan?${range}`);
+    expect([writesAtStart, cluster.values("w/1")]).toEqual([[writes], [undefined]]);
+  });
+
   it("has the start of a range delete, and the outcome of a change, whose router died", async () => {
     fill("d/1", "n/1");
     const doomed = cluster.startRouter();
@@ -426,6 +445,8 @@ describe("the audit log (R84)", () => {
       }
       cluster.crash(leader);
       await cluster.settled(Promise.all([change, front.start("DELETE /v1/scan?prefix=e&timeout=20s")]));
+      // The delete may have ended before placement had a leader again.
+      cluster.until("the record is stored", () => cluster.front.router.audit.queued === 0);
     });
     expect(records).toMatchObject([
       { operation: "changeSettings", outcome: "ok" },

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { openApi } from "./api/openapi.ts";
 import { resourceNames } from "./api/resources.ts";
-import { keyTarget, type Target } from "./request/target.ts";
+import { keyTarget, rangeTarget, type Target } from "./request/target.ts";
 import { ClientErrors } from "./server/client-errors.ts";
 import { httpFixtures, rawRequest } from "./testing/fixture.ts";
 
@@ -79,6 +79,17 @@ describe("routing", () => {
       }),
       { numRuns: 300 },
     );
+  });
+
+  it("the fast path takes a URL for a scan or a count only if fastify does", async () => {
+    const route = await startRouter();
+    const spaces = ["/v1", "/v1/ks/a", "/v1/ks/a%2F#", "/v1/ks/", "/v1/ks/a?", "/v1/ks/a/b", "/v1/kv"];
+    const ends = ["/scan", "/count", "/scan?", "/count?a=/scan?b", "/scan/", "/scans", "/scan#a", "/scan;a"];
+    for (const url of spaces.flatMap((space) => ends.map((end) => space + end))) {
+      const target = await route(url);
+      const isRange = target.name === "scan" || target.name === "count";
+      expect(rangeTarget(url), url).toEqual(isRange ? target : undefined);
+    }
   });
 
   it.each(["TRACE", "PROPFIND", "PURGE"])(

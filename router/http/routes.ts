@@ -12,7 +12,7 @@ import { AdminHandlers, type AdminOptions, type JsonObject, readAdminHead } from
 import { serveAudit } from "./handlers/audit.ts";
 import { BackupHandler } from "./handlers/backup.ts";
 import { BatchHandler } from "./handlers/batch.ts";
-import { serveCount } from "./handlers/count.ts";
+import { type CountOptions, serveCount } from "./handlers/count.ts";
 import { DashboardHandlers, type DashboardOptions } from "./handlers/dashboard.ts";
 import { nodeNames } from "./handlers/failures.ts";
 import { serveHistory } from "./handlers/history.ts";
@@ -31,12 +31,13 @@ import { WatchHandler, type WatchOptions } from "./handlers/watch.ts";
 import { parseJsonObject } from "./request/json-body.ts";
 import { schemaRef } from "./request/validation.ts";
 import { addRoute, type Endpoint, exchangeOf } from "./server/add-route.ts";
+import type { Exchange } from "./server/exchange.ts";
 import type { Handler } from "./server/server-exchange.ts";
 import type { Backend, Service } from "./server/service.ts";
 
 export class ApiService implements Service {
-  /** The fast path calls these handlers directly. */
-  readonly keys: KeyHandlers;
+  readonly #keys: KeyHandlers;
+  readonly #counts: CountOptions;
   readonly #handlers: Readonly<Record<HandledName, Handler>>;
   readonly #admin: AdminHandlers;
   readonly #watch: WatchHandler;
@@ -56,7 +57,8 @@ export class ApiService implements Service {
   ) {
     const { router, cache, name, limits, clock } = options;
     const nodeName = nodeNames(name, cache);
-    this.keys = new KeyHandlers({ router, clock, nodeName });
+    this.#keys = new KeyHandlers({ router, clock, nodeName });
+    this.#counts = { router, clock, nodeName };
     this.#admin = new AdminHandlers({
       router,
       nodeName,
@@ -76,10 +78,10 @@ export class ApiService implements Service {
     const pages = new Pages(options, { ...counts, streams: () => this.#admin.streams + this.#watch.count });
     const dashboard = new DashboardHandlers(options);
     const multiplex = new MultiplexHandler(multiplexing, (exchange, body) =>
-      (exchange.target.name === "txn" ? transaction : this.keys).serve(exchange, body),
+      (exchange.target.name === "txn" ? transaction : this.#keys).serve(exchange, body),
     );
     this.#handlers = {
-      key: (exchange, body) => this.keys.serve(exchange, body),
+      key: (exchange, body) => this.#keys.serve(exchange, body),
       batch: (exchange, body) => batch.serve(exchange, body),
       txn: (exchange, body) => transaction.serve(exchange, body),
       reservations: (exchange, body) => serveReservation(exchange, body, router, cache),
@@ -87,7 +89,7 @@ export class ApiService implements Service {
       multiplex: (exchange, body) => multiplex.serve(exchange, body),
       watch: (exchange) => this.#watch.serve(exchange),
       scan: (exchange) => this.#scan.serve(exchange),
-      count: (exchange) => serveCount(exchange, { router, clock, nodeName }),
+      count: (exchange) => serveCount(exchange, this.#counts),
       history: (exchange) => serveHistory(exchange, { router, nodeName }),
       undo: (exchange) => serveUndo(exchange, router),
       backup: (exchange) => backup.serve(exchange),
@@ -121,6 +123,14 @@ export class ApiService implements Service {
       docsScript: (exchange) => pages.docsScript(exchange),
       docsErrors: (exchange) => pages.docsErrors(exchange),
     };
+  }
+
+  /** The fast path calls the handlers of its routes directly. @throws Problem */
+  serveFastPath(exchange: Exchange, body: Uint8Array): void {
+    const { name } = exchange.target;
+    if (name === "key") this.#keys.serve(exchange, body);
+    else if (name === "scan") this.#scan.serve(exchange);
+    else serveCount(exchange, this.#counts);
   }
 
   register(app: FastifyInstance): void {

@@ -105,11 +105,7 @@ export class RequestAudit {
    */
   holds(resume: () => void, body?: unknown): boolean {
     if (this.#trail !== undefined) return false;
-    const event = this.#eventOf(body);
-    const { series } = this.#subject;
-    const name = series && `${event.operation} ${event.action} ${event.target}`;
-    this.#trail = this.#log.begin(event, name, series === "page" || series === "part");
-    this.#log.whenStored(this.#trail, () => {
+    this.#log.whenStored(this.#begin(body), () => {
       try {
         resume();
       } catch (error) {
@@ -117,6 +113,28 @@ export class RequestAudit {
       }
     });
     return true;
+  }
+
+  /**
+   * Like `holds`, for a handler that reads before its first write, and does so while the record is committed.
+   * @returns a function that calls back once the handler may write
+   */
+  start(): (resume: () => void) => void {
+    const waiting: (() => void)[] = [];
+    let mayWrite = false;
+    this.#log.whenStored(this.#trail ?? this.#begin(), () => {
+      mayWrite = true;
+      for (const resume of waiting) resume();
+    });
+    return (resume) => (mayWrite ? resume() : void waiting.push(resume));
+  }
+
+  #begin(body?: unknown): AuditTrail {
+    const event = this.#eventOf(body);
+    const { series } = this.#subject;
+    const name = series && `${event.operation} ${event.action} ${event.target}`;
+    this.#trail = this.#log.begin(event, name, series === "page" || series === "part");
+    return this.#trail;
   }
 
   /** Like `holds`, for any route, before its handler. Admin handlers thus need no code for the audit log. */

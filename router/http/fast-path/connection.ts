@@ -2,8 +2,9 @@ import type { Socket } from "node:net";
 import { noBytes } from "#proto";
 import { resources } from "../api/resources.ts";
 import { fullGrant, type Grant } from "../auth/access.ts";
+import { acceptsPage } from "../handlers/scan.ts";
 import type { BodyLimits, Receiver } from "../request/body.ts";
-import { keyTarget, type Target } from "../request/target.ts";
+import { keyTarget, rangeTarget, type Target } from "../request/target.ts";
 import type { Exchange, ExchangeOptions } from "../server/exchange.ts";
 import { firstReadWindow, nextReadWindow } from "../server/read-window.ts";
 import { countedBytesMin, stalledMs } from "../server/unread.ts";
@@ -32,10 +33,10 @@ export interface Admission {
 }
 
 /**
- * A connection on the fast path. Parses plain key requests and writes their responses directly, without the
- * objects and events that node:http creates per request. At any other request it sends the outstanding
- * responses and then hands the socket over to node:http permanently, so no request is interpreted by two
- * parsers that could disagree.
+ * A connection on the fast path. Parses plain requests for keys and ranges and writes their responses
+ * directly, without the objects and events that node:http creates per request. At any other request it sends
+ * the outstanding responses and then hands the socket over to node:http permanently, so no request is
+ * interpreted by two parsers that could disagree.
  */
 export class FastConnection implements Receiver {
   /** Bytes reserved in the body budget for a partially received request. */
@@ -162,8 +163,10 @@ export class FastConnection implements Receiver {
   /** @returns undefined if the fast path does not serve this request */
   #target(): Target | undefined {
     const { method, url, fields } = this.#head;
-    const target = keyTarget(url);
-    if (target === undefined || !resources.key.methods.includes(method)) return undefined;
+    const target = keyTarget(url) ?? rangeTarget(url);
+    if (target?.name === undefined || !resources[target.name].methods.includes(method)) return undefined;
+    // Only node:http can stream a response.
+    if (target.name === "scan" && !acceptsPage(fields.headers.accept)) return undefined;
     const { shared, limits } = this.#service;
     if (shared.closing || fields.contentLength > (method === "PUT" ? limits().bodyBytes : 0))
       return undefined;
@@ -187,6 +190,7 @@ export class FastConnection implements Receiver {
     const service = this.#service;
     const id = service.requestId(fields);
     const exchange = new FastExchange(method, fields, target, id, service.shared, this.#onResponse);
+    exchange.isClientGone = this.#isClientGone;
     exchange.grant = this.#admission.grant;
     this.#address ??= this.#socket.remoteAddress;
     exchange.address = this.#address;
@@ -195,6 +199,8 @@ export class FastConnection implements Receiver {
     this.#pending.push(exchange);
     service.serve(exchange, body);
   }
+
+  readonly #isClientGone = (): boolean => this.#hasClientEnded || this.#socket.destroyed;
 
   readonly #hasBlockedResponses = (): boolean => this.#readyBytes >= countedBytesMin;
 

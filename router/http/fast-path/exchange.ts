@@ -18,6 +18,8 @@ export class FastExchange extends Exchange {
   isLast = false;
   /** The request failed from overload or a timeout, so its response's size does not predict later ones. */
   isOverload = false;
+  /** Whether the connection's client has closed it, or its side of it. */
+  isClientGone: (() => boolean) | undefined = undefined;
 
   /** The size of the response, once it is ready. */
   get bytes(): number {
@@ -37,6 +39,10 @@ export class FastExchange extends Exchange {
   ) {
     super(method, fields, target, requestId, options);
     this.#onResponse = onResponse;
+  }
+
+  override hasClientEnded(): boolean {
+    return this.isClientGone?.() === true;
   }
 
   protected override send(status: number, head: string, body: Uint8Array | string, last: boolean): void {

@@ -182,6 +182,18 @@ const rows: readonly Row[] = [
     text: "GET /v1/kv/k HTTP/1.1\r\nHOST:localhost\t \r\nx-request-id:  me \r\nX:\r\n\r\n",
   },
   { name: "a fragment", text: `GET /v1/kv/k#x?y HTTP/1.1\r\n${host}\r\n` },
+  { name: "a scan", text: `GET /v1/scan?prefix=a&limit=5 HTTP/1.1\r\n${host}Accept: */*\r\n\r\n` },
+  { name: "HEAD of a scan", text: `HEAD /v1/scan HTTP/1.1\r\n${host}X-Request-Id: head-1\r\n\r\n` },
+  { name: "a scan with a bad limit", text: `GET /v1/ks/other/scan?limit=x HTTP/1.1\r\n${host}\r\n` },
+  { name: "a count", text: `GET /v1/count?prefix=a HTTP/1.1\r\n${host}\r\n` },
+  { name: "a range delete", text: `DELETE /v1/scan?prefix=a HTTP/1.1\r\n${host}\r\n` },
+  { name: "a range delete without a range", text: `DELETE /v1/scan HTTP/1.1\r\n${host}\r\n` },
+  {
+    name: "a range delete with a condition",
+    text: `DELETE /v1/scan?prefix=a HTTP/1.1\r\n${host}If-Match: "1"\r\n\r\n`,
+  },
+  { name: "a scan as HTML", left: true, text: `GET /v1/scan HTTP/1.1\r\n${host}Accept: text/html\r\n\r\n` },
+  { name: "DELETE of a count", left: true, text: `DELETE /v1/count HTTP/1.1\r\n${host}\r\n` },
   // The remaining cases are handed over to node:http.
   { name: "an invalid escape", text: `GET /v1/kv/%zz HTTP/1.1\r\n${host}\r\n` },
   {
@@ -415,7 +427,7 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
   });
 
   const put = `PUT /v1/kv/k HTTP/1.1\r\n${host}Content-Length: 1\r\n\r\na`;
-  const scan = `GET /v1/scan?prefix=a HTTP/1.1\r\n${host}\r\n`;
+  const scan = `GET http://localhost/v1/scan?prefix=a HTTP/1.1\r\n${host}\r\n`;
   const rejected = `GET /v1/kv/k?nonsense=1 HTTP/1.1\r\n${host}\r\n`;
   it.each([
     { name: "a write", parts: [put], statuses: [200] },
@@ -435,6 +447,23 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
     fixture.delayMs = 10;
     const responses = responsesOf(await talk([parts.join("")], true));
     expect(responses.map(({ line }) => Number(line.split(" ")[1]))).toEqual(statuses);
+  });
+
+  it("R90: a scan sees that its client has closed its side", async () => {
+    const { fixture, dial } = await serve(way);
+    const socket = dial();
+    socket.write(`GET /v1/scan?prefix=a HTTP/1.1\r\n${host}\r\n`);
+    await new Promise((resolve) => socket.once("data", resolve));
+    expect([readByNode, fixture.scans[0]?.isAbandoned?.()]).toEqual([0, false]);
+    await new Promise((resolve) => socket.end().once("end", resolve));
+    expect(fixture.scans[0]?.isAbandoned?.()).toBe(true);
+  });
+
+  it("a scan that streams is served by node:http", async () => {
+    const { talk } = await serve(way);
+    const text = await talk([`GET /v1/scan HTTP/1.1\r\n${host}Accept: application/x-ndjson\r\n\r\n`], true);
+    expect(text).toContain("Content-Type: application/x-ndjson");
+    expect(readByNode).toBe(1);
   });
 
   it("a watch whose client half-closes ends with the reason, and frees its slot", async () => {

@@ -6,8 +6,9 @@ import type {
   ScannedItem,
   ScanOutcome,
 } from "#router/routing";
+import { invariant } from "#runtime";
 import { authoriseRange } from "../auth/access.ts";
-import { requireType } from "../request/accept.ts";
+import { negotiate, requireType } from "../request/accept.ts";
 import { readAttribution } from "../request/attribution.ts";
 import {
   checkSelector,
@@ -17,25 +18,31 @@ import {
   recordedFields,
   rejectBody,
 } from "../request/bulk-request.ts";
-import { base64OfBytes, jsonOfBytes } from "../request/byte-values.ts";
+import { base64Text, jsonText } from "../request/byte-values.ts";
 import { rejectConditions } from "../request/conditions.ts";
 import { readFreshness, readRequest } from "../request/data-request.ts";
 import { cursorOf, readBounds, readKeyRange, remainderOf } from "../request/key-range.ts";
 import type { Query } from "../request/query.ts";
 import type { Exchange } from "../server/exchange.ts";
-import type { ServerExchange } from "../server/server-exchange.ts";
+import { ServerExchange } from "../server/server-exchange.ts";
 import { headOfMany, type NodeName, problemOf, servedHead } from "./failures.ts";
 import { type PurgeOptions, PurgeRequest, purgeCursorOf, readPurgeCursor, unfinishedPurge } from "./purge.ts";
-import { headFields } from "./results.ts";
+import { headText } from "./results.ts";
 import { ScanLines } from "./scan-lines.ts";
 import { ScanPage } from "./scan-page.ts";
 
 const types = { page: "application/json", lines: "application/x-ndjson" } as const;
+const readTypes = [types.page, types.lines];
 const pageSize = { limit: 100, maxBytes: 4 * 1024 * 1024 };
 
 export interface ScanOptions extends PurgeOptions {
   readonly router: Pick<Router, "scan" | "deleteRange" | "purge" | "clusterVersion">;
   readonly nodeName: NodeName;
+}
+
+/** Whether a scan with this `Accept` header gets a page, and not a stream or an error. */
+export function acceptsPage(accept: string | undefined): boolean {
+  return negotiate(accept, readTypes) === types.page;
 }
 
 /** `/v1/scan`: reads a range of keys in order, as a page or as a stream, or deletes the range. */
@@ -53,14 +60,14 @@ export class ScanHandler {
   }
 
   /** @throws Problem if the request is invalid */
-  serve(exchange: ServerExchange): void {
-    const offered = exchange.isWrite ? [types.page] : Object.values(types);
+  serve(exchange: Exchange): void {
+    const offered = exchange.isWrite ? [types.page] : readTypes;
     const type = requireType(exchange, ...offered);
     if (exchange.isWrite) this.#delete(exchange);
     else this.#scan(exchange, type === types.lines);
   }
 
-  #scan(exchange: ServerExchange, asLines: boolean): void {
+  #scan(exchange: Exchange, asLines: boolean): void {
     const { keyspace, grant, query, timeoutMs } = readRequest(exchange);
     const reverse = query.take("reverse") === true;
     const range = readKeyRange(query, reverse);
@@ -71,6 +78,7 @@ export class ScanHandler {
     const isAbandoned = (): boolean => exchange.hasClientEnded();
     const spec = { keyspace, range, reverse, keysOnly, timeoutMs, isAbandoned, ...readFreshness(query) };
     if (asLines) {
+      invariant(exchange instanceof ServerExchange, "the fast path takes no scan that streams");
       const options = { ...this.#options, write, isClosing: () => this.#isClosing };
       new ScanLines(options, exchange, spec, limit ?? Number.POSITIVE_INFINITY).next();
       return;
@@ -87,17 +95,19 @@ export class ScanHandler {
     checkSelector(query, "delete");
     const from = readPurgeCursor(query);
     let purge: PurgeRequest | undefined;
-    const isHeld = (): boolean => exchange.audit?.holds(() => this.#delete(exchange)) === true;
     if (query.take("purge") === true) {
       const keys = readBounds(query);
       authoriseRange(grant, "admin", keys);
       purge = new PurgeRequest(this.#options, { keyspace, keys, from, timeoutMs });
-      if (from !== undefined) return isHeld() ? undefined : this.#continuePurge(exchange, purge);
+      if (from !== undefined) {
+        const isHeld = exchange.audit?.holds(() => this.#delete(exchange)) === true;
+        return isHeld ? undefined : this.#continuePurge(exchange, purge);
+      }
     }
     const page = readDeletePage(exchange, query);
     authoriseRange(grant, "write", page.range);
-    if (isHeld()) return;
-    this.#options.router.deleteRange({ keyspace, ...page, timeoutMs }, (outcome) => {
+    const whenPermitted = exchange.audit?.start();
+    this.#options.router.deleteRange({ keyspace, ...page, timeoutMs, whenPermitted }, (outcome) => {
       if (outcome.kind === "failed") return this.#fail(exchange, outcome);
       const { deleted, rest, action } = outcome;
       exchange.audit?.note({ count: deleted, action, isPartial: rest !== undefined });
@@ -132,10 +142,10 @@ export class ScanHandler {
 }
 
 function writerFor(query: Query, keysOnly: boolean): (item: ScannedItem) => string {
-  const bytes = query.take("encoding") === "base64" ? base64OfBytes : jsonOfBytes;
+  const bytes = query.take("encoding") === "base64" ? base64Text : jsonText;
   return ({ key, stored }) => {
-    const value = keysOnly ? {} : { value: bytes(stored.value) };
-    return JSON.stringify({ key: bytes(key), ...value, ...headFields(stored) });
+    const value = keysOnly ? "" : `"value":${bytes(stored.value)},`;
+    return `{"key":${bytes(key)},${value}${headText(stored)}}`;
   };
 }
 

@@ -34,7 +34,7 @@ export interface HttpServerOptions
 
 /**
  * The HTTP server of a node or stateless router. It assembles the listeners, the routes (routes.ts) and the
- * fast path for plain key requests (ADR 6).
+ * fast path for plain requests for keys and ranges (ADR 6).
  */
 export class HttpServer {
   readonly #options: HttpServerOptions;
@@ -177,7 +177,7 @@ export class HttpServer {
     return [this.#listener, ...this.#otherListeners];
   }
 
-  #addFastPath(server: Server, { keys }: ApiService): FastPathAcceptor {
+  #addFastPath(server: Server, api: ApiService): FastPathAcceptor {
     return new FastPathAcceptor(server, {
       shared: this.#shared,
       limits: () => this.#listener.bodyLimits(keyRequest),
@@ -188,7 +188,7 @@ export class HttpServer {
         return { allowedOrigin, grant: this.#gate.grantOf(headers.authorization) };
       },
       serve: (exchange, body) =>
-        this.#listener.serveFastPath(exchange, body, () => keys.serve(exchange, body)),
+        this.#listener.serveFastPath(exchange, body, () => api.serveFastPath(exchange, body)),
       onTruncated: (socket) => this.#listenerOptions.clientErrors.respond(new Error("cut short"), socket),
     });
   }

@@ -33,7 +33,7 @@ export class DeletePace {
   readonly #context: Pick<Context, "clock" | "cache">;
   readonly #keyspace: string;
   readonly #timeoutMs: number;
-  readonly #deadlineMs: number;
+  #deadlineMs: number;
   readonly #windowKeys: number;
   readonly #window: WorkWindow;
   /** The duration of the fastest command. */
@@ -55,6 +55,10 @@ export class DeletePace {
 
   get leftMs(): number {
     return this.#deadlineMs - this.#context.clock.nowMs();
+  }
+
+  extend(ms: number): void {
+    this.#deadlineMs += ms;
   }
 
   /** Waits until the window has room for a command. The caller must leave the place. */

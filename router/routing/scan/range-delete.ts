@@ -46,6 +46,8 @@ export interface RangeDeleteIntent {
   /** The `times` of the previous page, which this page extends. */
   readonly times?: WrittenTimes | undefined;
   readonly timeoutMs: number;
+  /** Calls back once the delete may write or end, as when its audit record is stored (R84). */
+  readonly whenPermitted?: ((resume: () => void) => void) | undefined;
   /** Tests and the simulator use small slices, so that a few keys take the path of a large range. */
   readonly sliceKeys?: number | undefined;
 }
@@ -69,7 +71,8 @@ type Remainder = Pick<Exclude<RangeDeleteOutcome, Failure>, "rest" | "from">;
 /**
  * Deletes a range until it is empty or time runs out (ADR 60). It scans a page of keys and deletes them by
  * name, which writes only to the shards that have some. If more remain, the shards find and delete them in
- * slices. Below the cluster version of slices, further rounds of the first kind follow.
+ * slices. A range within one shard needs no scan, and starts with a slice. Below the cluster version of
+ * slices, all rounds are of the first kind.
  */
 export class RangeDelete {
   readonly #access: KeyspaceAccess;
@@ -105,10 +108,13 @@ export class RangeDelete {
     let range = whole;
     while (this.#pace.leftMs >= (1 - workingShare) * timeoutMs) {
       const routes = this.#access.hasSlices() ? this.#context.cache.keyspace(keyspace) : undefined;
-      if (routes !== undefined && (this.#hasAdvanced || from !== undefined))
+      if (routes !== undefined && (this.#hasAdvanced || from !== undefined || isInOneShard(routes, range))) {
+        yield* this.#awaitPermission();
         return this.#end(yield* this.#deleteInSlices(routes, range));
+      }
       const params = { ...page, range, limit: this.#pageKeys(routes) };
       const found = yield* wait<ScanOutcome>((done) => this.#access.scan(params, this.#pace.leftMs, done));
+      yield* this.#awaitPermission();
       if (found.kind === "failed") {
         this.#fail({ ...found, outcome: "not_applied" });
         break;
@@ -121,6 +127,16 @@ export class RangeDelete {
       this.#hasAdvanced = true;
     }
     return this.#end({ rest: range.start });
+  }
+
+  /** The wait is not part of the timeout, so that a late audit record fails no delete (ADR 54). */
+  *#awaitPermission(): Procedure {
+    const { whenPermitted } = this.#intent;
+    if (whenPermitted === undefined) return;
+    const { clock } = this.#context;
+    const sinceMs = clock.nowMs();
+    yield* wait(whenPermitted);
+    this.#pace.extend(clock.nowMs() - sinceMs);
   }
 
   /** @param routes - set if slices can follow */
@@ -236,4 +252,11 @@ export class RangeDelete {
       ...this.#contributions.all,
     };
   }
+}
+
+function isInOneShard(routes: KeyspaceRoutes, range: KeyRange): boolean {
+  const { span } = selectionOf(routes, range);
+  const isInside = (boundary: Uint8Array): boolean =>
+    compareBytes(boundary, span.start) > 0 && (span.end.length === 0 || compareBytes(boundary, span.end) < 0);
+  return !routes.sorted.some(({ shard }) => isInside(shard.start));
 }
