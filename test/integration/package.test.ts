@@ -113,10 +113,13 @@ describe("the package as it is packed", () => {
     expect(filesOf("kvorum")).toContain("dist/sim/kit/mod.js");
   });
 
-  it("has the program that installs RocksDB, which its postinstall hook names", async () => {
-    const [, program = ""] =
-      /node (\S+)/.exec(String(manifestOf("kvorum")["scripts"]?.["postinstall"])) ?? [];
-    expect(await run(process.execPath, [join(installed, program)])).toBe("");
+  it("has the programs of its postinstall hook, which install RocksDB and write the code cache", async () => {
+    const cache = join(installed, "dist/node/server/bundle.cjs.cache");
+    rmSync(cache, { force: true });
+    const hook = String(manifestOf("kvorum")["scripts"]?.["postinstall"]);
+    for (const [, program = ""] of hook.matchAll(/node ([^\s;]+)/g))
+      expect(await run(process.execPath, [join(installed, program)])).toBe("");
+    expect(readFileSync(cache).length).toBeGreaterThan(0);
   });
 
   it("has a postinstall hook that prints nothing in a checkout that is not built yet", async () => {
