@@ -404,7 +404,7 @@ export class AssembledNode {
     const system = this.routes.keyspace(systemKeyspace)?.descriptor;
     if (system === undefined) return;
     const { reaper, pruner } = this.router.leases;
-    this.shards.reportEndedLeases(system.id, (lease, isCertain) => reaper.add(lease, isCertain));
+    this.shards.reportEndedLeases(system.id, (lease, end) => reaper.add(lease, end));
     this.shards.reportDetachedKeys((lease, id, encoded) => {
       const keyspace = this.routes.keyspaceById(id)?.descriptor;
       if (keyspace === undefined) return;

@@ -73,6 +73,17 @@ describe("the rounds of a lease", () => {
     cluster.until("the list is gone", () => !cluster.hasMembers(lease), 1_000);
   });
 
+  it("the lists of successive revocations share their entries", () => {
+    const granted = keysOf(20).map(() => cluster.grant(hourMs));
+    const cost = cluster.costOf((done) => {
+      for (const [i, lease] of granted.entries())
+        cluster.clock.after(60 * i, () => leases.revoke({ lease, timeoutMs }, () => {}));
+      cluster.clock.after(3_000, () => done("ended"));
+    });
+    expect(cost.entries).toBeLessThanOrEqual(granted.length + 3);
+    expect(granted.filter((lease) => cluster.hasMembers(lease))).toEqual([]);
+  });
+
   it("R63: a revocation that reads no key spares one that has left the lease unreported", () => {
     const [lease, keys] = [cluster.grant(hourMs), keysOf(2, "{spared}")];
     cluster.attach(lease, keys);

@@ -46,7 +46,7 @@ export interface TtlObserver {
   /** A key's TTL now ends at `expiresMs`, wall clock in ms since 1970. */
   ttlSet(group: GroupId, key: Uint8Array, expiresMs: number): void;
   /** A key was deleted or has expired. If it is a lease's row, the lease has ended (R62). */
-  keyRemoved?(group: GroupId, key: Uint8Array): void;
+  keyRemoved?(group: GroupId, key: Uint8Array, by: "delete" | "expire"): void;
   /** A key was written or deleted. `lease` is the one that it names afterwards. */
   keyWritten?(group: GroupId, keyspace: number, key: Uint8Array, lease: LeaseId | undefined): void;
   /** A key's lease has ended, and is about to remove it. */

@@ -17,8 +17,8 @@ import { isStored, storedKeys } from "../store/user-rows.ts";
 const slice = { limit: 1_024, maxBytes: 2 ** 20 };
 const pauseMs = 10;
 
-/** @param isCertain - a committed entry has removed the lease's row. Otherwise the receiver must check. */
-export type ReportLease = (lease: LeaseId, isCertain: boolean) => void;
+/** @param end - `suspected` unless a committed entry has removed the lease's row; the receiver must check */
+export type ReportLease = (lease: LeaseId, end: "expired" | "revoked" | "suspected") => void;
 
 /** The shards that this node leads. */
 export interface LedShards {
@@ -66,9 +66,9 @@ export class EndedLeases {
   }
 
   /** @param key - an encoded key that was deleted or has expired */
-  keyRemoved(group: GroupId, key: Uint8Array): void {
+  keyRemoved(group: GroupId, key: Uint8Array, by: "delete" | "expire"): void {
     const lease = this.#ledSystemShard(group) && leaseOfRowKey("lease", decodeKey(key, "hash"));
-    if (lease !== undefined) this.#report?.(lease, true);
+    if (lease !== undefined) this.#report?.(lease, by === "delete" ? "revoked" : "expired");
   }
 
   /** Searches a shard from its start, after an election or a merge. */
@@ -105,7 +105,7 @@ export class EndedLeases {
       if (lease === undefined) continue;
       const slot = encoded.subarray(0, encoded.length - key.length);
       if (!isStored(this.#engine, shard.keyspace, concatBytes(slot, leaseRowKey("lease", lease))))
-        this.#report?.(lease, false);
+        this.#report?.(lease, "suspected");
     }
     if (finished) return;
     const last = keys.at(-1);

@@ -113,7 +113,7 @@ export class LocalShards implements StateMachineFactory {
         leadershipChanged: (changed, view) => this.#leadershipChanged(changed, view),
         closed: (gone) => this.#closed(gone),
         ttlSet: (changed, key, expiresMs) => this.#expiry.ttlSet(changed, key, expiresMs),
-        keyRemoved: (changed, key) => this.endedLeases.keyRemoved(changed, key),
+        keyRemoved: (changed, key, by) => this.endedLeases.keyRemoved(changed, key, by),
         keyWritten: (changed, keyspace, key, lease) => {
           const left = this.#leasedKeys.written(keyspace, key, lease);
           if (left !== undefined && this.#led.has(changed)) this.#events.leaseLeft(left, keyspace, key);

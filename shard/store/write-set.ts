@@ -65,7 +65,7 @@ export interface WriteTarget {
   readonly ttls:
     | {
         ttlSet(group: GroupId, key: Uint8Array, expiresMs: number): void;
-        keyRemoved?(group: GroupId, key: Uint8Array): void;
+        keyRemoved?(group: GroupId, key: Uint8Array, by: "delete" | "expire"): void;
         keyWritten?(group: GroupId, keyspace: number, key: Uint8Array, lease: LeaseId | undefined): void;
         keyEvicted?(keyspace: number, key: Uint8Array): void;
       }
@@ -323,7 +323,7 @@ export class WriteSet {
       if (this.#isVoid(change)) return;
       this.#batch.delete("data", row);
       this.#shard.changeLog.recordRemoval(change.kind, row, revision, logged);
-      this.#shard.ttls?.keyRemoved?.(this.#shard.group, key);
+      this.#shard.ttls?.keyRemoved?.(this.#shard.group, key, change.kind);
       return;
     }
     const value = change.kind === "put" ? encodeValueRow(change.stored) : change.value;

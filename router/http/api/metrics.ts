@@ -60,7 +60,7 @@ export const commonMetrics = {
   kvorum_leases_revoked_total: { type: "counter", help: "Live leases revoked through this router." },
   kvorum_leases_cleanup_requests: {
     type: "gauge",
-    help: "Ended leases whose keys this node still has to delete. It stays above 0 while a shard of such a key is unavailable.",
+    help: "Ended leases whose cleanup this node has not finished. A lease counts for up to a second, or while a shard of one of its keys is unavailable.",
   },
 
   kvorum_standby_lag_seconds: {

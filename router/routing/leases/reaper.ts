@@ -8,8 +8,10 @@ import { Lanes } from "./lanes.ts";
 import { checkMember, checkMembers, type MemberFailure, type MemberList, readMembers } from "./members.ts";
 import type { SharedReads } from "./shared-reads.ts";
 
-/** Lets the router that revoked a lease delete its keys first, so that the two rarely conflict. */
+/** Leases that expire within this time share their reads and transactions. */
 const startDelayMs = 50;
+/** The router that has revoked a lease deletes its keys, so normally only the list is left to delete. */
+const revokedDelayMs = 500;
 const retryMs = 500;
 /** No user waits for the deletion of a list, so it follows the keys of a whole burst. */
 const listDelayMs = 3_000;
@@ -95,13 +97,14 @@ export class Reaper {
 
   /**
    * Reports a lease that may have ended. Only sets a timer, so it may be called while an entry is applied.
-   * @param isCertain - a committed entry has removed the lease's row
+   * @param end - `suspected` unless a committed entry has removed the lease's row
    */
-  add(lease: LeaseId, isCertain = false): void {
+  add(lease: LeaseId, end: "expired" | "revoked" | "suspected" = "suspected"): void {
     if (this.#isClosed) return;
     const cleanup = this.#cleanupOf(lease);
-    if (cleanup.phase === "new") this.#after(startDelayMs, () => this.#queueIfNew(cleanup));
-    if (cleanup.report !== "ended") cleanup.report = isCertain ? "ended" : "suspected";
+    const delayMs = end === "revoked" ? revokedDelayMs : startDelayMs;
+    if (cleanup.phase === "new") this.#after(delayMs, () => this.#queueIfNew(cleanup));
+    if (cleanup.report !== "ended") cleanup.report = end === "suspected" ? end : "ended";
   }
 
   /** Deletes the keys of an ended lease. `done` receives a failure if they may remain after the timeout. */
