@@ -23,7 +23,7 @@ class Cluster extends LeaseCluster {
     // The background work of earlier requests ends first.
     this.run(5_000);
     const before = this.#counts();
-    return this.wait("the request", (done) =>
+    return this.wait<{ outcome: unknown; entries: number; reads: number }>("the request", (done) =>
       start((outcome) => {
         const after = this.#counts();
         done({ outcome, entries: after.entries - before.entries, reads: after.reads - before.reads });
