@@ -1,4 +1,13 @@
-import { commandKey, commandTag, commandTxn, decodeTxn, latin1Of, operationTags, txnKeys } from "#proto";
+import {
+  commandKey,
+  commandTag,
+  commandTxn,
+  decodeTxn,
+  isCompact,
+  latin1Of,
+  operationTags,
+  txnKeys,
+} from "#proto";
 import { accessOf } from "../transactions/access.ts";
 
 /** The lowest and the highest key of a request, as strings from `latin1Of`, which sort like their bytes. */
@@ -10,6 +19,8 @@ export interface KeySpan {
 const spansMax = 256;
 /** At this rate the sample covers the six seconds in which load must be sustained. */
 const spansPerSecond = 40;
+/** A lower rate would not fill a useful sample, so quiet shards and short bursts pay nothing. */
+const requestsPerSecondMin = 4;
 /**
  * The multiples of this number spread evenly between 0 and 1, so no periodic workload is in step with them.
  */
@@ -18,7 +29,7 @@ const goldenFraction = (Math.sqrt(5) - 1) / 2;
 /** The keys of some recent requests, for splitting a shard by load. */
 export class LoadSample {
   readonly #spans: KeySpan[] = [];
-  #share = 1;
+  #share = 0;
   #position = 0;
   #writes = 0;
 
@@ -27,9 +38,10 @@ export class LoadSample {
     return this.#spans;
   }
 
-  /** Sets the share of requests that are sampled from the rate of all requests. */
+  /** Sets the share of requests that are sampled from the rate of the previous second. */
   adaptTo(requestsPerSecond: number): void {
-    this.#share = spansPerSecond / Math.max(spansPerSecond, requestsPerSecond);
+    const isQuiet = requestsPerSecond < requestsPerSecondMin;
+    this.#share = isQuiet ? 0 : Math.min(1, spansPerSecond / requestsPerSecond);
   }
 
   /** Offers a read of the encoded keys from `one` to `other`, in either order. */
@@ -58,6 +70,7 @@ export class LoadSample {
 
 /** @param turn - chooses one operation of a batch, whose operations need not share a shard */
 function keysUsedTogether(command: Uint8Array, turn: number): string[] {
+  if (isCompact(command)) return [latin1Of(commandKey(command))];
   const txn = commandTag(command) === operationTags.txn ? decodeTxn(commandTxn(command)) : undefined;
   if (txn !== undefined) {
     const keys = txnKeys(txn).map(latin1Of);
