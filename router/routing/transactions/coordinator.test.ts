@@ -218,8 +218,19 @@ describe("R70: the claim of an idempotency key", () => {
 
   it("does not run after a replayed claim until the derived key has been checked", () => {
     const replay = { kind: "applied", succeeded: true, results: [], replayed: true, attempts: 1 } as const;
-    const c = claiming().respond("decide", unrecorded).respond("decide", replay).respond("decide", lost);
-    expect([c.outcome, c.waiting]).toMatchObject([{ code: "unavailable", attempts: 3 }, []]);
+    const c = claiming().respond("decide", unrecorded).respond("decide", replay).respond("prepare", voted);
+    expect(c.waiting).toMatchObject([{ kind: "finish", verdict: "abort" }, { txnId: "look-up" }]);
+    c.respond("finish", responded({ kind: "finished" })).respond("decide", lost);
+    expect([c.outcome, c.waiting]).toMatchObject([{ code: "unavailable", attempts: 4 }, []]);
+  });
+
+  it("holds the decide back while the claim has no response, and aborts the parts if it fails", () => {
+    const c = claiming().respond("decide", unrecorded);
+    const claim = c.steps.shift();
+    expect(c.respond("prepare", voted).waiting).toEqual([]);
+    claim?.done(lost);
+    expect(c.outcome).toMatchObject({ code: "unavailable", outcome: "not_applied" });
+    expect(c.waiting).toMatchObject([{ kind: "finish", verdict: "abort" }]);
   });
 });
 
