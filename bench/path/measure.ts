@@ -61,7 +61,7 @@ export function nameOf({ nodes, shards, clients, operation, history }: Cell): st
 const routingOf = ({ nodes }: Cell | Load): Routing => (nodes === undefined ? "any" : "leader");
 
 const slicesOfCpu = 20;
-const readWarmUpsMax = 5;
+const readWarmUpsMax = 12;
 
 /** The process's CPU time per request in µs, including GC and JIT compilation. */
 export function measureCpu(load: Load, report: (cell: Cell, cpuMicros: number) => void): void {
@@ -148,16 +148,20 @@ function overCells(load: Load, measure: (cell: Cell, clients: Clients, cluster: 
 
 /**
  * A follower applies the last write of a shard when the next message arrives, so with many shards the first
- * reads complete earlier writes. Reads therefore warm up until a round stores no row. The rounds are limited,
- * so that reads that do store rows are measured.
+ * reads complete earlier writes. Reads therefore warm up until a round applies no entry and stores no row. The
+ * rounds are limited, so that reads that do store rows are measured.
  */
 function warmUp(cluster: PathCluster, operation: Operation, round: () => void): void {
   const rounds = isRead(operation) ? readWarmUpsMax : 1;
   for (let i = 0; i < rounds; i++) {
-    const before = storedRows(cluster);
+    const before = appliedEntries(cluster) + storedRows(cluster);
     round();
-    if (storedRows(cluster) === before) return;
+    if (appliedEntries(cluster) + storedRows(cluster) === before) return;
   }
+}
+
+function appliedEntries({ members }: PathCluster): number {
+  return members.reduce((total, { node }) => total + node.host.stats.entriesApplied, 0);
 }
 
 function storedRows({ members }: PathCluster): number {
