@@ -4,6 +4,7 @@ import { changesMethod, decodeChangesRequest, type KeyRange, noBytes, prefixEnd 
 import { seededRandom } from "#runtime";
 import { everything, TestWatcher, WatchFixture } from "../testing/watch-fixture.ts";
 import { OrderedWatch } from "./ordered/ordered-watch.ts";
+import { listedShardsMax } from "./position-tracker.ts";
 import { ShardCursor } from "./shard-cursor.ts";
 import { decodeToken } from "./token.ts";
 import { Watch } from "./watch.ts";
@@ -105,6 +106,18 @@ describe("a new watch on a shard that has a feed", () => {
     b.put("z");
     b.clock.advance(100);
     expect(client.changes.map(({ revision }) => revision)).toEqual(b.changes.map(({ revision }) => revision));
+  });
+
+  it("opens without waiting for idle feeds, if its token cannot list all shards", () => {
+    const boundaries = Array.from({ length: listedShardsMax }, (_, n) => `k${100 + n}`);
+    const b = new WatchFixture(seededRandom(1), boundaries);
+    new TestWatcher(b, everything);
+    b.clock.advance(500);
+    b.put("a");
+    b.clock.advance(500);
+    const client = new TestWatcher(b, everything, undefined, true);
+    b.clock.advance(100);
+    expect(client.received).not.toEqual([]);
   });
 
   it("R27: does not share a request that was sent before it", () => {

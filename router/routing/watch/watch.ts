@@ -100,7 +100,6 @@ export class Watch extends BaseWatch {
     }
     if (this.#state.kind === "open") {
       this.#isBlocked = !this.#deliver(this.#state);
-      if (this.#isBlocked) this.#bumpClocks();
       this.joinCursors();
     }
     this.#readNext();
@@ -122,7 +121,6 @@ export class Watch extends BaseWatch {
     if (opening.start === undefined) for (const cursor of this.cursors) cursor.skip(start);
     opening.start = start;
     this.#isBlocked = this.cursors.some((cursor) => cursor.upTo < start);
-    if (this.#isBlocked) this.#bumpClocks();
     return !this.#isBlocked;
   }
 
@@ -191,7 +189,10 @@ export class Watch extends BaseWatch {
     // Called first, because it may unpause a cursor.
     if (this.#state.kind === "open") this.#initial?.readNext();
     this.readCursors();
-    if (this.#isBlocked) for (const cursor of this.cursors) cursor.awaitFeed();
+    if (!this.#isBlocked) return;
+    // After the cursors have joined their feeds, because only a feed can bump a clock.
+    this.#bumpClocks();
+    for (const cursor of this.cursors) cursor.awaitFeed();
   }
 
   override run(): void {
