@@ -1,7 +1,9 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import http from "node:http";
 import { type AddressInfo, createServer, type Socket } from "node:net";
+import tls from "node:tls";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { Kvorum } from "../kvorum.ts";
 import { closeIdleSockets, socketFetch } from "./socket-fetch.ts";
@@ -161,4 +163,27 @@ it("R41: a watch's socket is paused while its events are unread, and resumed whe
   let received = 0;
   for (let part = await reader.read(); part.value; part = await reader.read()) received += part.value.length;
   expect(received).toBe(bytes);
+});
+
+it("a TLS connection serves the next request after a watch has ended with its events unread", async () => {
+  const pem = (name: string) => readFileSync(new URL(`../../transport/testing/${name}.pem`, import.meta.url));
+  const server = tls.createServer({ key: pem("key"), cert: pem("certificate") }, (socket) => {
+    onTestFinished(() => void socket.destroy());
+    socket.on("error", () => {}).on("data", () => socket.write(response("x".repeat(90_000))));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { connect } = tls;
+  const trusting = (options: unknown) => connect({ ...(options as object), ca: pem("authority") });
+  const spy = vi.spyOn(tls, "connect").mockImplementation(trusting);
+  onTestFinished(() => {
+    spy.mockRestore();
+    server.close();
+  });
+  const url = `https://127.0.0.1:${(server.address() as AddressInfo).port}/v1/watch?prefix=a`;
+  const init = { method: "GET", headers: {}, body: null, signal: new AbortController().signal };
+  const first = await socketFetch(url, init)!;
+  // TLS delivers the records that it has already received, also after the socket was paused.
+  for (let iteration = 0; iteration < 1_000; iteration++) await new Promise(setImmediate);
+  await first.body!.getReader().cancel();
+  expect((await socketFetch(url, init)!).status).toBe(200);
 });

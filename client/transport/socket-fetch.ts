@@ -151,6 +151,8 @@ class Connection {
     const seconds = /timeout=(\d+)/.exec(response.headers.get("keep-alive") ?? "")?.[1];
     const allowedMs = seconds === undefined ? idleMs : Number(seconds) * 1_000 - idleMarginMs;
     this.expiresMs = performance.now() + Math.min(idleMs, allowedMs);
+    // TLS may complete a response after the socket was paused, from records that it had already received.
+    if (response.isFull) this.resume();
     this.#socket.unref();
     this.#pool.push(this);
   }
