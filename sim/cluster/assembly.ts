@@ -68,6 +68,8 @@ export interface PlacementView {
   /** The number of running operations and jobs. */
   readonly running: number;
   readonly runningSplits: number;
+  /** A shard is being created, and accepts no operation yet. */
+  readonly isCreating: boolean;
 }
 
 export interface NodeProcess extends RouterProcess {

@@ -121,5 +121,6 @@ function viewOf(model: AssembledNode["placement"]["model"]): PlacementView | und
     runningSplits: [...operations.values()].filter(
       ({ state, kind }) => state === "running" && kind === "split",
     ).length,
+    isCreating: [...model.shards.values()].some(({ creation }) => creation !== undefined),
   };
 }

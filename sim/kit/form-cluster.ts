@@ -47,7 +47,9 @@ export function formCluster(seed: number, shape: Shape, wallMs: number): Simulat
     mutant: undefined,
   });
   cluster.start();
-  while (!cluster.isReady && clock.nowMs() < formTimeoutMs) clock.advance(5);
+  // A shard can serve before placement has learnt of all its replicas, and would reject a split or merge.
+  const isCreating = (): boolean => cluster.nodes.some(({ process }) => process?.placement()?.isCreating);
+  while ((!cluster.isReady || isCreating()) && clock.nowMs() < formTimeoutMs) clock.advance(5);
   if (monitor.violation !== undefined) throw monitor.violation;
   if (!cluster.isReady) throw new Error(`the test cluster did not form: ${cluster.describeReadiness()}`);
   return { cluster, clock, random, trace, monitor };
