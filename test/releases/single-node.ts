@@ -28,8 +28,17 @@ export async function startSingleNode(scope: Scope, options: SingleNodeOptions):
   return { cluster, client: cluster.member("n1").client };
 }
 
-/** Variables that set a Node process's wall clock to `wallMs`, as of this call. The clock keeps running. */
+/**
+ * Variables that set a Node process's wall clock to `wallMs`, as of this call. The clock keeps running.
+ * Clients follow the `Date` header, which `node:http` would take from the real clock.
+ */
 export function clockAt(wallMs: number): Record<string, string> {
-  const preload = `const now = Date.now; Date.now = () => now() + ${wallMs - Date.now()};`;
+  const preload = `
+    import { subscribe } from "node:diagnostics_channel";
+    const now = Date.now;
+    Date.now = () => now() + ${wallMs - Date.now()};
+    subscribe("http.server.request.start", ({ response }) =>
+      response.setHeader("Date", new Date(Date.now()).toUTCString()),
+    );`;
   return { NODE_OPTIONS: `--import=data:text/javascript,${encodeURIComponent(preload)}` };
 }
