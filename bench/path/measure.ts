@@ -148,8 +148,8 @@ function overCells(load: Load, measure: (cell: Cell, clients: Clients, cluster: 
 
 /**
  * A follower applies the last write of a shard when the next message arrives, so with many shards the first
- * reads complete earlier writes. Reads therefore warm up until a round applies no entry and stores no row. The
- * rounds are limited, so that reads that do store rows are measured.
+ * reads complete earlier writes. Reads therefore warm up until a round applies no entry and stores no row.
+ * The rounds are limited, so that reads that do store rows are measured.
  */
 function warmUp(cluster: PathCluster, operation: Operation, round: () => void): void {
   const rounds = isRead(operation) ? readWarmUpsMax : 1;
