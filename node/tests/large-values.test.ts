@@ -81,6 +81,8 @@ describe("values beyond 1 MiB (R29)", () => {
   }, () => {
     const through = (clients: number): { written: number; elections: number } => {
       const c = new TestCluster(names, { shards: 4, replicas: 3, partition: "hash" });
+      // Placement must have quiesced. While it is active, its leader can lose its quorum on such links.
+      c.clock.advance(1_000);
       // 10 MB/s: a window of 8 MiB would hold up heartbeats for most of a second.
       c.network.setDefaultLink({ bytesPerMs: 10_000 });
       const nodes = [...c.nodes.values()];
