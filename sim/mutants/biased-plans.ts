@@ -218,11 +218,14 @@ export const withLaggingFollowers: Bias = all(
   ),
 );
 
-/** The leader's process exits. Its followers must elect another long before their election timeout. */
+/**
+ * The leader's process exits. Its followers must elect another long before their election timeout. They trust
+ * "no responders" only on connections that are older than that timeout (R21), so the exit waits for as long.
+ */
 export const withQuickFailover: Bias = all(
   withTiming({ electionMinMs: 3000, electionMaxMs: 3600 }),
-  using({ thinkMsMax: 200, callTimeoutMs: 300, servesAfterMs: 1500 }),
-  withFaults([{ kind: "crash", atMs: 100, forMs: 2000, target: leader }]),
+  using({ thinkMsMax: 200, callTimeoutMs: 300, faultMs: 4000, servesAfterMs: 4500 }),
+  withFaults([{ kind: "crash", atMs: 3100, forMs: 2000, target: leader }]),
 );
 
 /**
