@@ -1,6 +1,7 @@
 /** Hosts and containers for the checks, made of Linux namespaces. Needs root. @module */
 import { chmodSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { noAwsLookups } from "../support/aws-environment.ts";
 import { type CommandResult, runCommand } from "../support/launcher/command.ts";
 import { inheritedEnvironment, ManagedProcess } from "../support/launcher/processes.ts";
 import { root } from "../support/launcher/root.ts";
@@ -121,7 +122,12 @@ export class Machine {
 
   #inside(command: readonly string[], { environment, user = "0:0", workdir = "/" }: ExecOptions): string[] {
     const [uid = "", gid = uid] = user.split(":");
-    const variables = { PATH: systemPath, HOME: uid === "0" ? "/root" : "/", ...environment };
+    const variables = {
+      PATH: systemPath,
+      HOME: uid === "0" ? "/root" : "/",
+      ...noAwsLookups,
+      ...environment,
+    };
     return [
       ...["nsenter", "--target", `${this.pid}`, "--mount", "--uts", "--pid", "--net", "--root", "--wd"],
       "setpriv",

@@ -17,6 +17,7 @@ start() {
   # shellcheck disable=SC2046 # the fields are lists of words
   setsid setpriv --reuid "$user" --regid "$user" --groups "$(field SupplementaryGroups | grep . || echo "$user")" --no-new-privs \
     env -i -C / PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin $(field Environment) \
+    AWS_EC2_METADATA_DISABLED=true AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null \
     $([ -z "$file" ] || grep -v '^#' "$file") $(field ExecStart) \
     >>"/var/log/$unit.log" 2>&1 </dev/null &
   echo $! >"/run/$unit.pid"

@@ -4,6 +4,7 @@ const config: ViteUserConfig = {
   ssr: { resolve: { conditions: ["source"] } },
   test: {
     include: ["test/s3/*.check.ts"],
+    setupFiles: ["test/support/aws-setup.ts"],
     fileParallelism: false,
     testTimeout: 600_000,
     hookTimeout: 900_000,

@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { closeSync, openSync, readdirSync, readFileSync } from "node:fs";
 import type { Writable } from "node:stream";
+import { noAwsLookups } from "../aws-environment.ts";
 import { until } from "../wait.ts";
 
 export interface Exit {
@@ -114,24 +115,22 @@ function readLines(child: ChildProcess, onLine: (line: string) => void): void {
 /** A minimal environment, without the test runner's variables and without settings for `kvorum`. */
 export function cleanEnvironment(): Record<string, string> {
   const kept = ["PATH", "HOME", "TMPDIR", "LANG", "USER"];
-  return Object.fromEntries(
-    kept.flatMap((name) => {
-      const value = process.env[name];
-      return value === undefined ? [] : [[name, value]];
-    }),
-  );
+  const variables = kept.flatMap((name) => {
+    const value = process.env[name];
+    return value === undefined ? [] : [[name, value]];
+  });
+  return { ...Object.fromEntries(variables), ...noAwsLookups };
 }
 
 /**
  * This process's environment without the `KVORUM_` variables, which would change the cluster that is
- * measured.
+ * measured, and without an AWS account.
  */
 export function inheritedEnvironment(): Record<string, string> {
-  return Object.fromEntries(
-    Object.entries(process.env).flatMap(([name, value]) =>
-      value === undefined || name.startsWith("KVORUM_") ? [] : [[name, value]],
-    ),
+  const variables = Object.entries(process.env).flatMap(([name, value]) =>
+    value === undefined || /^(?:KVORUM|AWS)_/.test(name) ? [] : [[name, value]],
   );
+  return { ...Object.fromEntries(variables), ...noAwsLookups };
 }
 
 export interface Found {
