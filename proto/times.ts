@@ -9,11 +9,12 @@ export const timeMicrosMax: number = 2 ** 52;
 /** A lower number is a time in seconds or ms: as a commit time it would be in 1973 or earlier. */
 const numberMin = 1e14;
 
-const rfc3339 = /^(\d{4}-\d\d-\d\d)[Tt ](\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?([Zz]|[+ -]\d\d:\d\d)?$/;
+const dateAndTime = /^(\d{4}-\d\d-\d\d)(?:[Tt ](\d\d:\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?(.*))?$/;
 const example = "2026-03-01T12:00:00Z";
 
 /**
- * Parses a commit time, or RFC 3339 with a zone. Digits beyond µs are dropped.
+ * Parses a commit time, or a date and a time with a zone: RFC 3339, or a common variant such as
+ * `2026-03-01 12:00 UTC`. Omitted seconds are 0, and digits beyond µs are dropped.
  * @param expected - what else the caller accepts, for the message
  * @returns µs since 1970, or what is wrong with the text
  */
@@ -25,18 +26,30 @@ export function parseTime(text: string, expected = ""): number | string {
     const unit = micros < numberMin ? "seconds or milliseconds" : "nanoseconds";
     return `a commit time counts microseconds since 1970, not ${unit}; ${got}`;
   }
-  const [, date, time, fraction = "", zone] = rfc3339.exec(text) ?? [];
-  if (date === undefined && !/^\d{4}-\d\d-\d\d$/.test(text))
-    return `expected ${expected}a time such as ${example} or a commit time, ${got}`;
-  if (zone === undefined) return `a date needs a time and a zone, as in ${example}; ${got}`;
-  const local = `${date}T${time}`;
-  // A query string turns an unescaped plus sign into a space.
-  const ms = Date.parse(local + zone.toUpperCase().replace(" ", "+"));
+  const [, date, time, seconds, fraction = "", zone = ""] = dateAndTime.exec(text) ?? [];
+  if (date === undefined) return `expected ${expected}a time such as ${example} or a commit time, ${got}`;
+  if (zone === "") return `a date needs a time and a zone, as in ${example}; ${got}`;
+  // A query string turns the unescaped plus sign of an RFC 3339 time into a space.
+  const offset = offsetOf(seconds === undefined ? zone : zone.replace(/^ (?=\d\d:\d\d$)/, "+"));
+  if (offset === undefined) return `a time must end with Z, UTC or an offset such as +01:00; ${got}`;
+  const local = `${date}T${time}:${seconds ?? "00"}`;
+  const ms = Date.parse(local + offset);
   // `Date.parse` accepts February 30 and 24:00.
   if (Number.isNaN(ms) || !new Date(`${local}Z`).toISOString().startsWith(local))
     return `there is no such date or time; ${got}`;
   const micros = ms * 1_000 + Number(fraction.padEnd(6, "0").slice(0, 6));
   return micros >= 0 && micros <= timeMicrosMax ? micros : `a time must be from 1970 to 2112, ${got}`;
+}
+
+/**
+ * Other names are rejected because several zones share them, as with CST, and `UTC+1` because POSIX gives it
+ * the opposite sign.
+ * @returns the zone as RFC 3339 writes it, or undefined
+ */
+function offsetOf(zone: string): string | undefined {
+  if (/^ ?(?:Z|UTC|GMT|\+0000 UTC)$/i.test(zone)) return "Z";
+  const [, hours, minutes = "00"] = /^ ?([+-]\d\d)(?::?(\d\d))?$/.exec(zone) ?? [];
+  return hours === undefined ? undefined : `${hours}:${minutes}`;
 }
 
 /** RFC 3339 in UTC with µs, which `parseTime` reads back exactly. */

@@ -163,7 +163,9 @@ describe("kinds of values", () => {
     ["30", "refused"],
     ["0s", "refused"],
     ["-1s", "refused"],
-    ["1.5s", "refused"],
+    ["1.5s", 1_500],
+    ["1m30s", 90_000],
+    ["1m30", "refused"],
     ["s", "refused"],
   ])("duration %j", (text, want) => {
     expect(parse(durationSetting(named), text)).toBe(want);

@@ -3,7 +3,7 @@
  * declaration covers all three sources. The module does no I/O.
  * @module
  */
-import { parseDurationMs } from "#client/duration";
+import { parseAgoMs, parseDurationMs, parseTypedDurationMs } from "#client/duration";
 import type { HostPort } from "#node/config";
 import { parseTime } from "#proto/times";
 
@@ -305,24 +305,34 @@ export function addressSetting(named: Valued): Setting<HostPort> {
   });
 }
 
-/** A positive duration with a unit, such as `500ms` or `2h`, in milliseconds. */
+/** A positive duration with a unit, such as `500ms` or `1m30s`, in milliseconds. */
 export function durationSetting(named: Valued): Setting<number> {
   return single(named, (text) => {
-    const ms = parseDurationMs(text) ?? 0;
+    const ms = parseTypedDurationMs(text) ?? 0;
     if (ms > 0) return ms;
-    throw new BadValue(`expected a duration such as 500ms, 30s, 5m, 2h or 1d, got ${quote(text)}`);
+    throw new BadValue(`expected a duration such as 500ms, 30s, 1m30s, 2h or 1d, got ${quote(text)}`);
   });
+}
+
+/**
+ * Rewrites a typed duration as one number and one unit, which requests and earlier builds need.
+ * @returns undefined if the text is no duration
+ */
+export function plainDuration(text: string): string | undefined {
+  const ms = parseTypedDurationMs(text);
+  if (ms === undefined) return undefined;
+  return parseDurationMs(text) === undefined ? `${ms}ms` : text;
 }
 
 /** A time in µs since 1970, or a duration before now. `timeResolver` turns both into the first. */
 export type TimeArgument = { readonly micros: number } | { readonly agoMs: number };
 
-/** RFC 3339, a commit time, or a duration such as `10m`, which means that long ago. */
+/** A time with a zone, a commit time, `now`, or a duration such as `10m`, which means that long ago. */
 export function timeSetting(named: Valued): Setting<TimeArgument> {
   return single(named, (text) => {
-    const agoMs = parseDurationMs(text);
+    const agoMs = parseAgoMs(text);
     if (agoMs !== undefined) return { agoMs };
-    const micros = parseTime(text, "a duration such as 10m, ");
+    const micros = parseTime(text, "now, a duration such as 10m, ");
     if (typeof micros === "string") throw new BadValue(micros);
     return { micros };
   });
@@ -331,7 +341,7 @@ export function timeSetting(named: Valued): Setting<TimeArgument> {
 /** How long key history is kept, in milliseconds; 0 for none. The bounds are those of `history_ms`. */
 export function historySetting(help: string): Setting<number> {
   return single({ flag: "history", value: "DURATION", help }, (text) => {
-    const ms = text === "off" || text === "0" ? 0 : parseDurationMs(text);
+    const ms = text === "off" || text === "0" ? 0 : parseTypedDurationMs(text);
     if (ms === 0 || (ms !== undefined && ms >= 1_000 && ms <= 365 * 86_400_000)) return ms;
     throw new BadValue(`expected a duration from 1s to 365d, such as 24h, or off, got ${quote(text)}`);
   });

@@ -118,6 +118,11 @@ describe("a selection", () => {
     });
   });
 
+  it("takes the durations of the command line, and now", () => {
+    const selection = selectionOf(scope, filtersIn({ since: "1m30s", until: "now" }), noon / 1_000);
+    expect(selection).toMatchObject({ since: exactTime(noon - 90e6), until: exactTime(noon) });
+  });
+
   it("survives its link", () => {
     const filters = filtersIn({ since: "2026-03-01T17:30:00+05:30", action: "a&key=b" });
     const { parameters } = parseRoute(historyHref(scope, filters));

@@ -1,5 +1,5 @@
 /** Which changes of key history the user has selected: as form fields, as a link and as a request. @module */
-import { parseDurationMs } from "#client/duration";
+import { parseAgoMs } from "#client/duration";
 import type { Scope, Selection, Version } from "../api/types.ts";
 import { exactTime } from "./format.ts";
 import { hrefOf, type Route } from "./route.ts";
@@ -28,7 +28,7 @@ export function selectionOf(scope: Scope, filters: Filters, nowMs: number): Sele
 export function resolveFilters(filters: Filters, nowMs: number): Omit<Selection, keyof Scope> {
   const given = (text: string): string | undefined => (text === "" ? undefined : text.trim() || text);
   const timeOf = (text: string): string | undefined => {
-    const agoMs = parseDurationMs(text.trim());
+    const agoMs = parseAgoMs(text.trim());
     return agoMs === undefined ? given(text) : exactTime(1_000 * Math.max(0, Math.floor(nowMs) - agoMs));
   };
   const { since, until, by, action, type } = filters;

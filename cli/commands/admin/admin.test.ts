@@ -105,7 +105,7 @@ describe("actions become requests", () => {
   it("config set accepts units, and prints the new values", async () => {
     fixture.respond = () =>
       ok({ split_bytes: 67_108_864, down_after_ms: 3_000, merge_enabled: true, replicas: 3 });
-    const argv = ["config", "set", "split_bytes=64MiB", "down_after_ms=3s", "merge_enabled=true"];
+    const argv = ["config", "set", "split_bytes=64MiB", "down_after_ms=0m3s", "merge_enabled=true"];
     const { out } = await fixture.kvorum(argv);
     expect(request(fixture.requests[0]!)).toEqual({
       method: "PATCH",
@@ -133,6 +133,7 @@ describe("actions become requests", () => {
     { argv: "operations wait", names: "operation" },
     { argv: "config set split_bytes", names: "K=V" },
     { argv: "config set split_bytes=1MB", names: "split_bytes" },
+    { argv: "config set down_after_ms=1m30", names: "down_after_ms" },
     { argv: "config set split_qps=1s", names: "split_qps" },
     { argv: "config get a b", names: "too many" },
     { argv: "rebalance --force", names: "--force" },

@@ -1,4 +1,4 @@
-import { parseDuration } from "#client/duration";
+import { parseTypedDurationMs } from "#client/duration";
 import { fetchOne, print, showOne } from "../../api/documents.ts";
 import { type Action, withActions } from "../../args/actions.ts";
 import { byteUnits, UsageError } from "../../args/setting.ts";
@@ -46,7 +46,7 @@ function readChange(text: string): readonly [string, number | boolean] {
   const [, digits, unit = ""] = /^(\d{1,16})([A-Za-z]*)$/.exec(value) ?? [];
   if (digits !== undefined && unit === "") return [name, Number(digits)];
   const [number, expected] = name.endsWith("_ms")
-    ? [parseDuration(`${digits}${unit}`), "a whole number with an optional unit (ms, s, m, h, d)"]
+    ? [parseTypedDurationMs(value) ?? Number.NaN, "a duration such as 30s or 1m30s, or a number of ms"]
     : name.includes("bytes")
       ? [
           Number(digits) * (byteUnits[unit] ?? Number.NaN),

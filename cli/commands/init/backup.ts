@@ -1,6 +1,5 @@
 /** Validates the continuous backup of `kvorum init --backup`. The module does no I/O. @module */
-import { parseDurationMs } from "#client/duration";
-import { UsageError, type Values } from "../../args/setting.ts";
+import { plainDuration, UsageError, type Values } from "../../args/setting.ts";
 import { parseS3Url } from "../backup/archive/s3-location.ts";
 import { initBackup, initBackupHost, initBackupKeep } from "./flags.ts";
 import { type Host, parseHost } from "./hosts.ts";
@@ -38,12 +37,7 @@ export function planBackup(values: Values, hosts: readonly Host[]): Backup | und
   const host = parseHost(values.get(initBackupHost) ?? hosts.at(-1)?.host ?? "");
   if (!hosts.some((each) => each.host === host))
     throw new UsageError(`--backup-host: ${host} is not among the hosts of this command`);
-  const keep = values.get(initBackupKeep, "14d");
-  if (keep !== "forever" && (parseDurationMs(keep) ?? 0) < 1_000)
-    throw new UsageError(
-      `--backup-keep: expected a duration of at least 1s, such as 14d, or forever, got ${JSON.stringify(keep)}`,
-    );
-  return { host, destination, isS3, keep: keep === "forever" ? undefined : keep };
+  return { host, destination, isS3, keep: plainDuration(values.get(initBackupKeep, "14d")) };
 }
 
 /** No message repeats the text, which may be a URL with a password. */

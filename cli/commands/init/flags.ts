@@ -1,4 +1,5 @@
 /** The flags of `kvorum init` and `kvorum certs`. @module */
+import { parseTypedDurationMs } from "#client/duration";
 import type { Partition } from "#node/config";
 import * as set from "../../args/flags.ts";
 import { listSetting, type Setting, switchSetting, textSetting } from "../../args/setting.ts";
@@ -43,11 +44,17 @@ export const initBackupHost: Setting<string> = textSetting({
   value: "HOST",
   help: "with --backup: the host that runs it (default: the last one)",
 });
-export const initBackupKeep: Setting<string> = textSetting({
-  flag: "backup-keep",
-  value: "TIME",
-  help: "with --backup: how far back a restore can go, or forever (default 14d)",
-});
+export const initBackupKeep: Setting<string> = textSetting(
+  {
+    flag: "backup-keep",
+    value: "TIME",
+    help: "with --backup: how far back a restore can go, or forever (default 14d)",
+  },
+  (text) =>
+    text === "forever" || (parseTypedDurationMs(text) ?? 0) >= 1_000
+      ? undefined
+      : `expected a duration of at least 1s, such as 14d, or forever, got ${JSON.stringify(text)}`,
+);
 export const initLabels: Setting<Readonly<Record<string, string>>> = {
   ...set.labels,
   help: "further labels for the nodes of these hosts, such as zone=b",

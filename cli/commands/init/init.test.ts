@@ -288,6 +288,11 @@ describe("--backup", () => {
     );
   });
 
+  it("writes a typed --backup-keep as one word", async () => {
+    await init("--backup", "/mnt/archive", "--backup-keep", "1 min 30 s", "a");
+    expect(commandOf("a")).toContain(" --keep 90000ms --metrics ");
+  });
+
   it("with --add calls only the nodes that know its token", async () => {
     await init("a", "b", "c");
     expect(backupFiles()).toEqual([]);

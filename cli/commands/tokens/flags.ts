@@ -2,6 +2,7 @@ import {
   bytesSetting,
   durationSetting,
   integerSetting,
+  plainDuration,
   type Setting,
   textSetting,
 } from "../../args/setting.ts";
@@ -61,17 +62,21 @@ export const bytesPerS: Setting<number | null> = removable(
   ),
   "unlimited",
 );
-export const overlap: Setting<string> = textSetting(
+const overlapText = textSetting(
   {
     flag: "overlap",
     value: "TIME",
     help: "with rotate, how long the replaced secret stays valid: 0s to 30d",
   },
   (text) =>
-    /^\d+(ms|s|m|h|d)$/.test(text)
+    plainDuration(text) !== undefined
       ? undefined
       : `expected a duration such as 0s or 1h, got ${JSON.stringify(text)}`,
 );
+export const overlap: Setting<string | undefined> = {
+  ...overlapText,
+  parse: (texts) => plainDuration(overlapText.parse(texts)),
+};
 
 export const tokenSettings: readonly Setting<unknown>[] = [
   grants,
