@@ -1,6 +1,7 @@
 /**
- * A `fetch` on plain sockets, for keys, ranges, transactions and watches. A service makes few calls at a
- * time, with cold CPU caches, and the objects and events of `node:http` would be most of their cost (ADR 61).
+ * A `fetch` on plain sockets, for keys, ranges, transactions, leases and watches. A service makes few calls
+ * at a time, with cold CPU caches, and the objects and events of `node:http` would be most of their cost (ADR
+ * 61).
  * @module
  */
 import type { Socket } from "node:net";
@@ -9,7 +10,7 @@ import type { ChunkReader, HeadFields, HttpInit, HttpResponse } from "./http.ts"
 import { builtin, idleMs, isObserved, poolOf } from "./node-fetch.ts";
 import { type ResponseHandler, ResponseReader } from "./response-reader.ts";
 
-const dataRoutes = "kv[/?]|txn[?]|scan[?]|count[?]|multiplex$|(watch)[?]";
+const dataRoutes = "kv[/?]|txn[?]|scan[?]|count[?]|leases[/?]|multiplex$|(watch)[?]";
 /**
  * Captures the origin and the target, and whether that is a watch. The other responses are bounded, and so
  * need no backpressure. An address with credentials, or a target that needs escaping, does not match.

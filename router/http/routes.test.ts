@@ -2,7 +2,8 @@ import fc from "fast-check";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { openApi } from "./api/openapi.ts";
 import { resourceNames } from "./api/resources.ts";
-import { keyTarget, rangeTarget, type Target } from "./request/target.ts";
+import { directTarget } from "./request/direct-target.ts";
+import { keyTarget, type Target } from "./request/target.ts";
 import { ClientErrors } from "./server/client-errors.ts";
 import { httpFixtures, rawRequest } from "./testing/fixture.ts";
 
@@ -81,14 +82,32 @@ describe("routing", () => {
     );
   });
 
-  it("the fast path takes a URL for a scan or a count only if fastify does", async () => {
+  it("the fast path matches the URLs of its other routes as fastify does", async () => {
     const route = await startRouter();
     const spaces = ["/v1", "/v1/ks/a", "/v1/ks/a%2F#", "/v1/ks/", "/v1/ks/a?", "/v1/ks/a/b", "/v1/kv"];
-    const ends = ["/scan", "/count", "/scan?", "/count?a=/scan?b", "/scan/", "/scans", "/scan#a", "/scan;a"];
+    const ranges = [
+      "/scan",
+      "/count",
+      "/scan?",
+      "/count?a=/scan?b",
+      "/scan/",
+      "/scans",
+      "/scan#a",
+      "/scan;a",
+    ];
+    const leases = [
+      "/leases",
+      "/leases/",
+      "/leases/a%2F?b",
+      "/leases/a/renew",
+      "/leases//renew",
+      "/leases/a/b",
+    ];
+    const ends = [...ranges, ...leases, "/txn?a", "/batch", "/multiplex", "/watch", "/history"];
+    const names = ["key", "scan", "count", "txn", "batch", "multiplex", "leases", "lease", "leaseRenewal"];
     for (const url of spaces.flatMap((space) => ends.map((end) => space + end))) {
       const target = await route(url);
-      const isRange = target.name === "scan" || target.name === "count";
-      expect(rangeTarget(url), url).toEqual(isRange ? target : undefined);
+      expect(directTarget(url), url).toEqual(names.includes(target.name ?? "") ? target : undefined);
     }
   });
 

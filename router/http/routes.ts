@@ -12,7 +12,7 @@ import { AdminHandlers, type AdminOptions, type JsonObject, readAdminHead } from
 import { serveAudit } from "./handlers/audit.ts";
 import { BackupHandler } from "./handlers/backup.ts";
 import { BatchHandler } from "./handlers/batch.ts";
-import { type CountOptions, serveCount } from "./handlers/count.ts";
+import { serveCount } from "./handlers/count.ts";
 import { DashboardHandlers, type DashboardOptions } from "./handlers/dashboard.ts";
 import { nodeNames } from "./handlers/failures.ts";
 import { serveHistory } from "./handlers/history.ts";
@@ -28,16 +28,19 @@ import { StandbyHandlers } from "./handlers/standby.ts";
 import { TransactionHandler } from "./handlers/transaction.ts";
 import { serveUndo } from "./handlers/undo.ts";
 import { WatchHandler, type WatchOptions } from "./handlers/watch.ts";
+import type { DirectName } from "./request/direct-target.ts";
 import { parseJsonObject } from "./request/json-body.ts";
 import { schemaRef } from "./request/validation.ts";
 import { addRoute, type Endpoint, exchangeOf } from "./server/add-route.ts";
-import type { Exchange } from "./server/exchange.ts";
+import type { ChunkedResponse, Exchange } from "./server/exchange.ts";
 import type { Handler } from "./server/server-exchange.ts";
 import type { Backend, Service } from "./server/service.ts";
 
+/** A handler that also runs on the fast path. @throws Problem */
+type DirectHandler = (exchange: Exchange & ChunkedResponse, body: Uint8Array) => void;
+
 export class ApiService implements Service {
-  readonly #keys: KeyHandlers;
-  readonly #counts: CountOptions;
+  readonly #directHandlers: Readonly<Record<DirectName, DirectHandler>>;
   readonly #handlers: Readonly<Record<HandledName, Handler>>;
   readonly #admin: AdminHandlers;
   readonly #watch: WatchHandler;
@@ -57,8 +60,7 @@ export class ApiService implements Service {
   ) {
     const { router, cache, name, limits, clock } = options;
     const nodeName = nodeNames(name, cache);
-    this.#keys = new KeyHandlers({ router, clock, nodeName });
-    this.#counts = { router, clock, nodeName };
+    const keys = new KeyHandlers({ router, clock, nodeName });
     this.#admin = new AdminHandlers({
       router,
       nodeName,
@@ -78,18 +80,24 @@ export class ApiService implements Service {
     const pages = new Pages(options, { ...counts, streams: () => this.#admin.streams + this.#watch.count });
     const dashboard = new DashboardHandlers(options);
     const multiplex = new MultiplexHandler(multiplexing, (exchange, body) =>
-      (exchange.target.name === "txn" ? transaction : this.#keys).serve(exchange, body),
+      (exchange.target.name === "txn" ? transaction : keys).serve(exchange, body),
     );
-    this.#handlers = {
-      key: (exchange, body) => this.#keys.serve(exchange, body),
+    this.#directHandlers = {
+      key: (exchange, body) => keys.serve(exchange, body),
+      scan: (exchange) => this.#scan.serve(exchange),
+      count: (exchange) => serveCount(exchange, { router, clock, nodeName }),
       batch: (exchange, body) => batch.serve(exchange, body),
       txn: (exchange, body) => transaction.serve(exchange, body),
+      multiplex: (exchange, body) => multiplex.serve(exchange, body),
+      leases: (exchange, body) => leases.serveAll(exchange, body),
+      lease: (exchange) => leases.serveOne(exchange),
+      leaseRenewal: (exchange) => leases.renew(exchange),
+    };
+    this.#handlers = {
+      ...this.#directHandlers,
       reservations: (exchange, body) => serveReservation(exchange, body, router, cache),
       routes: (exchange) => serveRouteTable(exchange, cache),
-      multiplex: (exchange, body) => multiplex.serve(exchange, body),
       watch: (exchange) => this.#watch.serve(exchange),
-      scan: (exchange) => this.#scan.serve(exchange),
-      count: (exchange) => serveCount(exchange, this.#counts),
       history: (exchange) => serveHistory(exchange, { router, nodeName }),
       undo: (exchange) => serveUndo(exchange, router),
       backup: (exchange) => backup.serve(exchange),
@@ -98,9 +106,6 @@ export class ApiService implements Service {
       listedSnapshot: (exchange) => snapshots.remove(exchange),
       snapshotById: (exchange) => snapshots.delete(exchange),
       snapshotRenewal: (exchange, body) => snapshots.renew(exchange, body),
-      leases: (exchange, body) => leases.serveAll(exchange, body),
-      lease: (exchange) => leases.serveOne(exchange),
-      leaseRenewal: (exchange) => leases.renew(exchange),
       standby: (exchange, body) => standby.state(exchange, body),
       standbyChanges: (exchange, body) => standby.apply(exchange, body),
       standbyKeyspaces: (exchange, body) => standby.keyspace(exchange, body),
@@ -126,11 +131,8 @@ export class ApiService implements Service {
   }
 
   /** The fast path calls the handlers of its routes directly. @throws Problem */
-  serveFastPath(exchange: Exchange, body: Uint8Array): void {
-    const { name } = exchange.target;
-    if (name === "key") this.#keys.serve(exchange, body);
-    else if (name === "scan") this.#scan.serve(exchange);
-    else serveCount(exchange, this.#counts);
+  serveFastPath(exchange: Exchange & ChunkedResponse, body: Uint8Array): void {
+    this.#directHandlers[exchange.target.name as DirectName](exchange, body);
   }
 
   register(app: FastifyInstance): void {

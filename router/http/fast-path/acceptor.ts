@@ -12,7 +12,7 @@ const requestMs = 5_000;
 
 /**
  * Intercepts an HTTP server's new connections and puts them on the fast path. A connection is handed over to
- * node:http at its first request that is not a plain one for a key or a range (ADR 6).
+ * node:http at its first request that the fast path does not serve (ADR 6).
  */
 export class FastPathAcceptor {
   readonly #connections = new Set<FastConnection>();

@@ -1,14 +1,15 @@
 import type { Socket } from "node:net";
 import { noBytes } from "#proto";
-import { resources } from "../api/resources.ts";
+import { operationOf, resources } from "../api/resources.ts";
 import { fullGrant, type Grant } from "../auth/access.ts";
 import { acceptsPage } from "../handlers/scan.ts";
 import type { BodyLimits, Receiver } from "../request/body.ts";
-import { keyTarget, rangeTarget, type Target } from "../request/target.ts";
-import type { Exchange, ExchangeOptions } from "../server/exchange.ts";
+import { directTarget } from "../request/direct-target.ts";
+import type { Target } from "../request/target.ts";
+import type { ExchangeOptions } from "../server/exchange.ts";
 import { firstReadWindow, nextReadWindow } from "../server/read-window.ts";
 import { countedBytesMin, stalledMs } from "../server/unread.ts";
-import { FastExchange } from "./exchange.ts";
+import { type ExchangeOwner, FastExchange } from "./exchange.ts";
 import { HeadParser, type ParsedFields } from "./head-parser.ts";
 
 /** The maximum number of pipelined requests in flight. Further ones are not parsed yet. */
@@ -22,7 +23,7 @@ export interface FastPathService {
   /** Checks host, origin and token for these headers on this connection. @throws Problem */
   admit(fields: ParsedFields, socket: Socket): Admission;
   /** Responds to the request, at once or later. Never throws. */
-  serve(exchange: Exchange, body: Uint8Array): void;
+  serve(exchange: FastExchange, body: Uint8Array): void;
   /** Called if the client closes its side in the middle of a request. */
   onTruncated(socket: Socket): void;
 }
@@ -33,7 +34,7 @@ export interface Admission {
 }
 
 /**
- * A connection on the fast path. Parses plain requests for keys and ranges and writes their responses
+ * A connection on the fast path. Parses plain requests of the common data routes and writes their responses
  * directly, without the objects and events that node:http creates per request. At any other request it sends
  * the outstanding responses and then hands the socket over to node:http permanently, so no request is
  * interpreted by two parsers that could disagree.
@@ -163,13 +164,14 @@ export class FastConnection implements Receiver {
   /** @returns undefined if the fast path does not serve this request */
   #target(): Target | undefined {
     const { method, url, fields } = this.#head;
-    const target = keyTarget(url) ?? rangeTarget(url);
-    if (target?.name === undefined || !resources[target.name].methods.includes(method)) return undefined;
-    // Only node:http can stream a response.
+    const target = directTarget(url);
+    const operation = target?.name && operationOf(resources[target.name], method);
+    if (target === undefined || operation === undefined) return undefined;
+    // Only node:http applies backpressure to a stream.
     if (target.name === "scan" && !acceptsPage(fields.headers.accept)) return undefined;
     const { shared, limits } = this.#service;
-    if (shared.closing || fields.contentLength > (method === "PUT" ? limits().bodyBytes : 0))
-      return undefined;
+    const bodyBytesMax = operation.body === undefined ? 0 : limits().bodyBytes;
+    if (shared.closing || fields.contentLength > bodyBytesMax) return undefined;
     return this.#isAdmitted(fields) ? target : undefined;
   }
 
@@ -189,8 +191,7 @@ export class FastConnection implements Receiver {
     const { method, fields } = this.#head;
     const service = this.#service;
     const id = service.requestId(fields);
-    const exchange = new FastExchange(method, fields, target, id, service.shared, this.#onResponse);
-    exchange.isClientGone = this.#isClientGone;
+    const exchange = new FastExchange(method, fields, target, id, service.shared, this.#owner);
     exchange.grant = this.#admission.grant;
     this.#address ??= this.#socket.remoteAddress;
     exchange.address = this.#address;
@@ -199,8 +200,6 @@ export class FastConnection implements Receiver {
     this.#pending.push(exchange);
     service.serve(exchange, body);
   }
-
-  readonly #isClientGone = (): boolean => this.#hasClientEnded || this.#socket.destroyed;
 
   readonly #hasBlockedResponses = (): boolean => this.#readyBytes >= countedBytesMin;
 
@@ -280,7 +279,7 @@ export class FastConnection implements Receiver {
   };
 
   /** Responses that finish in the same iteration of the event loop are sent in one write. */
-  readonly #onResponse = ({ bytes, isOverload }: FastExchange): void => {
+  readonly #onResponse = ({ isOverload }: FastExchange, bytes: number): void => {
     this.#readyBytes += bytes;
     this.#window = isOverload ? 1 : nextReadWindow(this.#window, bytes, pendingMax);
     if (this.#pending.length === 1) this.#flush();
@@ -288,6 +287,12 @@ export class FastConnection implements Receiver {
       this.#isFlushing = true;
       process.nextTick(this.#flush);
     }
+  };
+
+  readonly #owner: ExchangeOwner = {
+    onResponse: this.#onResponse,
+    isDisconnected: () => this.#socket.destroyed,
+    hasClientEnded: () => this.#hasClientEnded,
   };
 
   readonly #flush = (): void => {
@@ -303,14 +308,13 @@ export class FastConnection implements Receiver {
     this.#service.shared.unread.count(this.#socket, bytes);
   }
 
-  /** Sends the finished responses at the front of the queue. */
+  /** Sends what is ready of the responses at the front of the queue. */
   #sendReady(): void {
     const socket = this.#socket;
     let text = "";
     for (;;) {
       const next = this.#pending[0];
       if (next?.text === undefined || !socket.writable) break;
-      this.#pending.shift();
       this.#readyBytes -= next.bytes;
       text += next.text;
       const { body } = next;
@@ -321,6 +325,11 @@ export class FastConnection implements Receiver {
         socket.uncork();
         text = "";
       }
+      if (!next.isComplete) {
+        next.text = undefined;
+        break;
+      }
+      this.#pending.shift();
       if (next.isLast) {
         if (text !== "") socket.write(text, "latin1");
         socket.destroySoon();

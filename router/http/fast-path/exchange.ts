@@ -1,7 +1,7 @@
 import { STATUS_CODES } from "node:http";
 import type { Clock } from "#runtime";
 import type { Target } from "../request/target.ts";
-import { Exchange, type ExchangeOptions } from "../server/exchange.ts";
+import { type ChunkedResponse, Exchange, type ExchangeOptions } from "../server/exchange.ts";
 import type { ParsedFields } from "./head-parser.ts";
 
 /** How long a connection may be idle between requests. */
@@ -9,54 +9,83 @@ export const keepAliveMs: number = 75_000;
 /** A body up to this size is copied into one write with its head. Above it, a second write is cheaper. */
 const smallBytesMax = 8 * 1024;
 
+/** The connection of an exchange. */
+export interface ExchangeOwner {
+  /** Called when the exchange has `bytes` more to send. */
+  onResponse(exchange: FastExchange, bytes: number): void;
+  isDisconnected(): boolean;
+  /** Whether the client has closed its side. */
+  hasClientEnded(): boolean;
+}
+
 /** An exchange on the fast path. It serialises its own response, to the same bytes as node:http would. */
-export class FastExchange extends Exchange {
-  /** The serialised response as Latin-1, once it is ready. */
+export class FastExchange extends Exchange implements ChunkedResponse {
+  /** What is ready of the serialised response and has not been sent, as Latin-1. */
   text: string | undefined = undefined;
   /** A large body, which is sent separately from `text`. */
   body: Uint8Array | undefined = undefined;
+  /** Nothing follows `text` and `body`. */
+  isComplete = false;
   isLast = false;
   /** The request failed from overload or a timeout, so its response's size does not predict later ones. */
   isOverload = false;
-  /** Whether the connection's client has closed it, or its side of it. */
-  isClientGone: (() => boolean) | undefined = undefined;
+  readonly #owner: ExchangeOwner;
 
-  /** The size of the response, once it is ready. */
-  get bytes(): number {
-    return (this.text?.length ?? 0) + (this.body?.length ?? 0);
-  }
-
-  readonly #onResponse: (exchange: FastExchange) => void;
-
-  /** @param onResponse - called once, when `text` is set */
   constructor(
     method: string,
     fields: ParsedFields,
     target: Target,
     requestId: string,
     options: ExchangeOptions,
-    onResponse: (exchange: FastExchange) => void,
+    owner: ExchangeOwner,
   ) {
     super(method, fields, target, requestId, options);
-    this.#onResponse = onResponse;
+    this.#owner = owner;
+  }
+
+  /** The size of `text` and `body`. */
+  get bytes(): number {
+    return (this.text?.length ?? 0) + (this.body?.length ?? 0);
+  }
+
+  protected override get isDisconnected(): boolean {
+    return this.#owner.isDisconnected();
   }
 
   override hasClientEnded(): boolean {
-    return this.isClientGone?.() === true;
+    return this.isDisconnected || this.#owner.hasClientEnded();
   }
 
   protected override send(status: number, head: string, body: Uint8Array | string, last: boolean): void {
-    const statusLine =
-      status === 200 ? "HTTP/1.1 200 OK\r\n" : `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n`;
-    const ends = headEnds(this.clock);
-    const completeHead = statusLine + head + (last ? ends.closing : ends.keptAlive);
+    const completeHead = this.#wholeHead(status, head, last);
     if (body.length > smallBytesMax) {
       this.text = completeHead;
       this.body = typeof body === "string" ? Buffer.from(body) : body;
     } else this.text = completeHead + textOf(body);
-    this.isLast = last;
+    this.isComplete = true;
     this.isOverload = status === 429 || status >= 500;
-    this.#onResponse(this);
+    this.#owner.onResponse(this, this.bytes);
+  }
+
+  sendChunk(head: string, chunk: Uint8Array, isFinal: boolean): void {
+    let text = `${chunk.length.toString(16)}\r\n${textOf(chunk)}\r\n`;
+    if (!this.ended) {
+      const fields = this.completeResponseHead(200, `${head}Transfer-Encoding: chunked\r\n`);
+      text = this.#wholeHead(200, fields, this.last) + text;
+    }
+    if (isFinal) text += "0\r\n\r\n";
+    this.text = (this.text ?? "") + text;
+    this.isComplete = isFinal;
+    this.#owner.onResponse(this, text.length);
+  }
+
+  /** Adds the status line and the fields of the connection. */
+  #wholeHead(status: number, head: string, last: boolean): string {
+    this.isLast = last;
+    const statusLine =
+      status === 200 ? "HTTP/1.1 200 OK\r\n" : `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n`;
+    const ends = headEnds(this.clock);
+    return statusLine + head + (last ? ends.closing : ends.keptAlive);
   }
 }
 

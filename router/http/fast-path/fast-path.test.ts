@@ -9,6 +9,7 @@ import { connect as connectSecurely } from "node:tls";
 import { fileURLToPath } from "node:url";
 import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { encodeFrames, multiplexType } from "#client/frames";
 import { Accounts, type AuditLog } from "#router/routing";
 import { realClock, silentLogger } from "#runtime";
 import { fullGrant, type Grant, parseTokenFile, type TokenRule } from "../auth/access.ts";
@@ -121,6 +122,10 @@ interface Row {
 }
 
 const large = "x".repeat(20_000);
+const post = (path: string, body: string, type = "application/json"): string =>
+  `POST ${path} HTTP/1.1\r\n${host}Content-Type: ${type}\r\nContent-Length: ${body.length}\r\n\r\n${body}`;
+const putOp = '{"op":"put","key":"a","value":"1"}';
+const leasePath = `/v1/leases/${"0".repeat(32)}`;
 const rows: readonly Row[] = [
   { name: "a value", text: get },
   { name: "an absent key", text: get, absent: true },
@@ -192,6 +197,19 @@ const rows: readonly Row[] = [
     name: "a range delete with a condition",
     text: `DELETE /v1/scan?prefix=a HTTP/1.1\r\n${host}If-Match: "1"\r\n\r\n`,
   },
+  { name: "an increment", text: `POST /v1/kv/k?increment=1 HTTP/1.1\r\n${host}\r\n` },
+  { name: "a transaction", text: post("/v1/ks/other/txn", `{"then":[${putOp}]}`) },
+  { name: "a transaction that is not JSON", text: post("/v1/txn", "{") },
+  { name: "a transaction without a body", text: `POST /v1/txn HTTP/1.1\r\n${host}\r\n` },
+  { name: "a batch of another type", text: post("/v1/batch", "a", "text/plain") },
+  { name: "a grant without a TTL", text: post("/v1/leases", "{}") },
+  { name: "a renewal of an invalid lease", text: `POST /v1/leases/x/renew HTTP/1.1\r\n${host}\r\n` },
+  { name: "a renewal with a body", left: true, text: post("/v1/leases/x/renew", "{}") },
+  {
+    name: "a revocation with a condition",
+    text: `DELETE ${leasePath} HTTP/1.1\r\n${host}If-Match: "1"\r\n\r\n`,
+  },
+  { name: "a multiplexed request without frames", text: post("/v1/multiplex", "", multiplexType) },
   { name: "a scan as HTML", left: true, text: `GET /v1/scan HTTP/1.1\r\n${host}Accept: text/html\r\n\r\n` },
   { name: "DELETE of a count", left: true, text: `DELETE /v1/count HTTP/1.1\r\n${host}\r\n` },
   // The remaining cases are handed over to node:http.
@@ -457,6 +475,22 @@ describe.each(ways)("on one connection over $over", ({ way }) => {
     expect([readByNode, fixture.scans[0]?.isAbandoned?.()]).toEqual([0, false]);
     await new Promise((resolve) => socket.end().once("end", resolve));
     expect(fixture.scans[0]?.isAbandoned?.()).toBe(true);
+  });
+
+  it("a multiplexed request gets each response when it is ready, and keeps the fast path", async () => {
+    const { fixture, talk } = await serve(way);
+    respondWith({ fixture, absent: false });
+    fixture.delayMs = 10;
+    const heads = ["GET /v1/kv/k", "GET /v1/kv/%zz"];
+    const frames = Buffer.from(encodeFrames(heads.map((head) => ({ head, body: "" })))).toString("latin1");
+    const request = Buffer.from(post("/v1/multiplex", frames, multiplexType), "latin1");
+    const bodyOf = (text: string) => /chunked.*?\r\n\r\n(.*\r\n0\r\n\r\n)HTTP\/1.1 200/s.exec(text)?.[1];
+    const direct = bodyOf(await talk([request, last]));
+    expect(readByNode).toBe(0);
+    expect(direct).toMatch(/^\w+\r\n.*1 400\r\n.*\r\n\w+\r\n.*0 200\r\n.*value\r\n0\r\n\r\n$/s);
+    const byNode = bodyOf(await talk([`GET /healthz HTTP/1.1\r\n${host}\r\n`, request, last]));
+    const withoutIds = (text?: string) => text?.replaceAll(/[0-9a-f]{8}-\w/g, "id");
+    expect(withoutIds(direct)).toBe(withoutIds(byNode));
   });
 
   it("a scan that streams is served by node:http", async () => {

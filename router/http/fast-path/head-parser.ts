@@ -64,13 +64,13 @@ export class HeadParser {
 const carriageReturn = 0x0d;
 const space = 0x20;
 const version = " HTTP/1.1";
-const methods = ["GET", "PUT", "DELETE", "HEAD"];
+const methods = ["GET", "PUT", "POST", "DELETE", "HEAD"];
 const plainUrl = /^\/[!-~]*$/;
 
 /** Whether the bytes could be the beginning of a plain request. */
 function isStartOfLine(bytes: Buffer, at: number): boolean {
   const start = bytes.toString("latin1", at, at + 16);
-  return /^(GET|PUT|DELETE|HEAD) \/v1\/k/.test(start) && bytes.length - at <= lineBytesMax;
+  return /^(GET|PUT|POST|DELETE|HEAD) \/v1\/k/.test(start) && bytes.length - at <= lineBytesMax;
 }
 
 const plainName = /^[!#$%&'*+\-.^_`|~0-9A-Za-z]+$/;

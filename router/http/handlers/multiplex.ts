@@ -5,9 +5,14 @@ import { partBytesMax } from "../auth/gate.ts";
 import { readFields } from "../fast-path/head-parser.ts";
 import { requireType } from "../request/accept.ts";
 import { rejectConditions } from "../request/conditions.ts";
-import { keyTarget, type Target } from "../request/target.ts";
-import { Exchange, type ExchangeOptions, type RequestFields } from "../server/exchange.ts";
-import type { ServerExchange } from "../server/server-exchange.ts";
+import { directTarget } from "../request/direct-target.ts";
+import type { Target } from "../request/target.ts";
+import {
+  type ChunkedResponse,
+  Exchange,
+  type ExchangeOptions,
+  type RequestFields,
+} from "../server/exchange.ts";
 import { countedBytesMin } from "../server/unread.ts";
 
 export interface MultiplexOptions {
@@ -20,6 +25,8 @@ export interface MultiplexOptions {
 
 /** Serves a request for a key or a transaction. @throws Problem */
 export type InnerHandler = (exchange: Exchange, body: Uint8Array) => void;
+
+type OuterExchange = Exchange & ChunkedResponse;
 
 interface InnerRequest extends RequestFields {
   readonly method: string;
@@ -41,7 +48,7 @@ export class MultiplexHandler {
   }
 
   /** @throws Problem if any frame is malformed, in which case no request has started */
-  serve(outer: ServerExchange, body: Uint8Array): void {
+  serve(outer: OuterExchange, body: Uint8Array): void {
     outer.query();
     rejectConditions(outer.headers);
     requireType(outer, multiplexType);
@@ -80,14 +87,13 @@ function readRequests(body: Uint8Array): readonly InnerRequest[] {
 }
 
 const requestLine = /^([A-Z]+) (\/[!-~]*)(?=\r\n|$)/;
-const txnUrl = /^\/v1(?:\/ks\/([^/?]+))?\/txn(?:\?(.*))?$/;
 
 function readRequest(head: string, body: Uint8Array, index: number): InnerRequest {
   if (head.length > partBytesMax) throw badFrame(index, `its head has more than ${partBytesMax} bytes`);
   const [line, method = "", url = ""] = requestLine.exec(head) ?? [];
   if (line === undefined) throw badFrame(index, "its head must start with a method and a path");
-  const target = keyTarget(url) ?? txnTarget(url);
-  if (target?.name === undefined || !resources[target.name].methods.includes(method))
+  const target = directTarget(url);
+  if ((target?.name !== "key" && target?.name !== "txn") || !resources[target.name].methods.includes(method))
     throw badFrame(index, "only requests for a key and transactions can be multiplexed");
   const fields = readFields(head.slice(line.length));
   if (fields === undefined) throw badFrame(index, "a header is malformed, repeated or not supported");
@@ -97,12 +103,6 @@ function readRequest(head: string, body: Uint8Array, index: number): InnerReques
   if (body.length > 0 && target.name === "key" && method !== "PUT")
     throw badFrame(index, `a ${method} for a key takes no body`);
   return { method, target, headers: fields.headers, contentType: fields.contentType, body };
-}
-
-function txnTarget(url: string): Target | undefined {
-  const [match, keyspace, query = ""] = txnUrl.exec(url) ?? [];
-  if (match === undefined) return undefined;
-  return { name: "txn", captured: keyspace === undefined ? {} : { keyspace }, query };
 }
 
 function badFrame(index: number, why: string): Problem {
@@ -135,14 +135,14 @@ const streamHead = `Content-Type: ${multiplexType}\r\nCache-Control: no-store, n
 
 /** Sends the responses that finish in one iteration of the event loop as one chunk. */
 class ResponseStream {
-  readonly #outer: ServerExchange;
+  readonly #outer: OuterExchange;
   readonly #shared: ExchangeOptions;
   #frames: Frame[] = [];
   #bodyBytes = 0;
   #remaining: number;
   #isOpen = false;
 
-  constructor(outer: ServerExchange, requests: number, shared: ExchangeOptions) {
+  constructor(outer: OuterExchange, requests: number, shared: ExchangeOptions) {
     this.#outer = outer;
     this.#remaining = requests;
     this.#shared = shared;
@@ -163,20 +163,10 @@ class ResponseStream {
     if (frames.length === 0) return;
     this.#frames = [];
     this.#bodyBytes = 0;
-    const outer = this.#outer;
     const chunk = encodeFrames(frames);
-    if (!this.#isOpen && this.#remaining === 0) {
-      outer.respond(200, streamHead, chunk);
-      return;
-    }
-    const { response } = outer;
-    const isLast = this.#remaining === 0;
-    // The head shares a packet with the first chunk. The last chunk is not corked, because Node 22 and 24
-    // would send the end of the response ahead of it.
-    if (!isLast) response.cork();
-    this.#isOpen ||= outer.open(200, streamHead);
-    outer.write(chunk, () => {});
-    if (isLast) response.end();
-    else response.uncork();
+    const isFinal = this.#remaining === 0;
+    if (isFinal && !this.#isOpen) this.#outer.respond(200, streamHead, chunk);
+    else this.#outer.sendChunk(streamHead, chunk, isFinal);
+    this.#isOpen = true;
   };
 }

@@ -18,10 +18,9 @@ export interface Target extends RouteName {
 
 const none: Readonly<Record<string, string>> = {};
 const keyStart = "/v1/kv/";
-const rangeUrl = /^\/v1(?:\/ks\/([^/?]+))?\/(scan|count)(?:\?(.*))?$/s;
 
 /**
- * The fast path's router: matches the key routes only, exactly as fastify does.
+ * Matches the key routes only, exactly as fastify does.
  * @returns undefined for any other URL
  */
 export function keyTarget(url: string): Target | undefined {
@@ -35,17 +34,6 @@ export function keyTarget(url: string): Target | undefined {
   const [, keyspace, key] = match;
   if (keyspace === undefined) return { name: "key", captured: none, query };
   return { name: "key", captured: key ? { keyspace, key } : { keyspace }, query };
-}
-
-/**
- * Like `keyTarget`, for the routes of scans, range deletes and counts.
- * @returns undefined for any other URL
- */
-export function rangeTarget(url: string): Target | undefined {
-  const [match, keyspace, name, query = ""] = rangeUrl.exec(url) ?? [];
-  if (match === undefined) return undefined;
-  const captured = keyspace === undefined ? none : { keyspace };
-  return { name: name === "scan" ? "scan" : "count", captured, query };
 }
 
 /** Splits a raw URL into path and query, without decoding either. */

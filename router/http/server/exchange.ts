@@ -51,6 +51,16 @@ export interface OpenStream {
   checkToken(): void;
 }
 
+/** An exchange that can send a response of bounded size in parts, without backpressure. */
+export interface ChunkedResponse {
+  /**
+   * Sends the next part of a 200 response.
+   * @param head - is sent with the first part
+   * @param chunk - must not be empty
+   */
+  sendChunk(head: string, chunk: Uint8Array, isFinal: boolean): void;
+}
+
 /** The headers of a request. */
 export interface RequestFields {
   /** Keyed by lower-case name. */

@@ -126,6 +126,7 @@ export class HttpListener {
   serveFastPath(exchange: Exchange, body: Uint8Array, serve: () => void): void {
     try {
       exchange.audit = auditOf(this.#options.shared.audit, exchange);
+      checkDeletion(exchange);
       if (body.length > 0) checkContentEncoding(exchange.headers);
       this.#checkLength(exchange, body.length);
       this.#options.shared.budget.take(exchange, body.length);
@@ -254,9 +255,7 @@ export class HttpListener {
     }
     if (this.#unmatched.has(exchange)) throw this.#notFound();
     exchange.audit = auditOf(shared.audit, exchange);
-    // A deletion must not ignore the condition that was meant to restrict it.
-    if (method === "DELETE" && resource?.DELETE !== undefined && resource.kind !== "key")
-      rejectConditions(headers);
+    checkDeletion(exchange);
   }
 
   /** @throws Problem */
@@ -289,6 +288,12 @@ export class HttpListener {
     if (!this.#options.shared.budget.makeSpace(bytes, inflightBytes, exchange.grant.principal))
       throw closeIfLarge(overBudget(), bytes);
   }
+}
+
+/** A deletion must not ignore the condition that was meant to restrict it. @throws Problem */
+function checkDeletion({ method, resource, headers }: Exchange): void {
+  if (method === "DELETE" && resource?.DELETE !== undefined && resource.kind !== "key")
+    rejectConditions(headers);
 }
 
 /** Never throws. */

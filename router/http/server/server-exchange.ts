@@ -3,7 +3,13 @@ import { Socket } from "node:net";
 import { Problem } from "../api/problem.ts";
 import { chunkOf } from "../request/byte-values.ts";
 import type { Target } from "../request/target.ts";
-import { Exchange, type ExchangeOptions, type OpenStream, type RequestFields } from "./exchange.ts";
+import {
+  type ChunkedResponse,
+  Exchange,
+  type ExchangeOptions,
+  type OpenStream,
+  type RequestFields,
+} from "./exchange.ts";
 import { isBodyPending, respondAndLinger } from "./linger.ts";
 import type { UnreadResponses } from "./unread.ts";
 
@@ -22,7 +28,7 @@ export const clientEndedText = "the client has closed its side of the connection
 export type Handler<Body = Uint8Array> = (exchange: ServerExchange, body: Body) => void | Promise<void>;
 
 /** An exchange that is served through node:http and fastify. Unlike one on the fast path, it can stream. */
-export class ServerExchange extends Exchange implements OpenStream {
+export class ServerExchange extends Exchange implements ChunkedResponse, OpenStream {
   request: IncomingMessage;
   response: ServerResponse;
   authorization: string | undefined = undefined;
@@ -157,6 +163,17 @@ export class ServerExchange extends Exchange implements OpenStream {
     if (isBodyPending(request)) respondAndLinger(request, response, chunk, this.clock);
     else response.end(chunk);
     if (!response.writableFinished) this.#count(responseOverheadBytes + head.length + chunk.length);
+  }
+
+  sendChunk(head: string, chunk: Uint8Array, isFinal: boolean): void {
+    const { response } = this;
+    // The head shares a packet with the first chunk. The last chunk is not corked, because Node 22 and 24
+    // would send the end of the response ahead of it.
+    if (!isFinal) response.cork();
+    this.open(200, head);
+    this.#write(chunk);
+    if (isFinal) response.end();
+    else response.uncork();
   }
 
   /** Writes a chunk of a streamed response. @param onWritten - called when the next chunk may be written */

@@ -34,7 +34,7 @@ export interface HttpServerOptions
 
 /**
  * The HTTP server of a node or stateless router. It assembles the listeners, the routes (routes.ts) and the
- * fast path for plain requests for keys and ranges (ADR 6).
+ * fast path for plain requests of the common data routes (ADR 6).
  */
 export class HttpServer {
   readonly #options: HttpServerOptions;
