@@ -15,7 +15,7 @@ import { Multiplexer, type Outgoing } from "../transport/multiplexer.ts";
 import { type Failure, failureOfError, failureOfResponse } from "./failure.ts";
 import { hedge, type Tried } from "./hedge.ts";
 import { WriteIds } from "./ids.ts";
-import { Leaders } from "./leaders.ts";
+import { Leaders, type Routed } from "./leaders.ts";
 import { ClientSession } from "./session.ts";
 
 export type { Failure, Reply };
@@ -49,10 +49,8 @@ const sharedPath = /^\/v1(\/ks\/[^/]+)?\/(kv[/?]|txn$)/;
 
 export type Query = Readonly<Record<string, string | number | boolean | undefined>>;
 
-export interface Request {
+export interface Request extends Routed {
   readonly method: "GET" | "PUT" | "POST" | "DELETE" | "PATCH";
-  /** The escaped path, starting with `/v1`. It may include a query. */
-  readonly path: string;
   readonly query?: Query | undefined;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array;
@@ -148,7 +146,7 @@ export class Caller<R extends HttpResponse = HttpResponse> {
   /** @returns the complete response @throws KvorumError, or the signal's reason */
   call(request: Request, options: CallOptions = {}): Promise<Reply> {
     const isShared = sharedPath.test(request.path);
-    const route = this.#leaders?.routeOf(request.path, this.seams.nowMs());
+    const route = this.#leaders?.routeOf(request, this.seams.nowMs());
     const { signal } = options;
     const state = this.#begin(request, options, isShared);
     return this.#retry(state, options, route?.at, async (at, outgoing, limit) => {

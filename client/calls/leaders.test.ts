@@ -10,7 +10,7 @@ function fetches(calls: number, gapMs: number): number {
     return new Promise<Reply>(() => {});
   };
   const leaders = new Leaders({ addresses: 3, nowMs: () => nowMs, get });
-  for (; calls > 0; calls--, nowMs += gapMs) leaders.routeOf("/v1/kv/a", nowMs);
+  for (; calls > 0; calls--, nowMs += gapMs) leaders.routeOf({ path: "/v1/kv/a" }, nowMs);
   return count;
 }
 
@@ -22,4 +22,48 @@ it("fetches the routes of a client with few calls once per 500 of them", () => {
 
 it("fetches the routes of a busy client every ten seconds", () => {
   expect(fetches(25_000, 1)).toBe(3);
+});
+
+/** A client that knows two shards, which n1 and n2 lead. The second starts at `boundary`. */
+async function withRoutes(partition: string, boundary: string): Promise<Leaders> {
+  const shards = [
+    { start: "", leader: "n1" },
+    { start: btoa(boundary), leader: "n2" },
+  ];
+  const body = new TextEncoder().encode(JSON.stringify({ partition, slots: 256, shards }));
+  const get = async (_path: string, at = 0): Promise<Reply> => ({
+    status: 200,
+    headers: new Headers({ "kvorum-served-by": `n${at + 1}` }),
+    body,
+  });
+  const leaders = new Leaders({ addresses: 2, nowMs: () => 0, get });
+  for (let calls = 0; calls < 50; calls++) leaders.routeOf({ path: "/v1/count?prefix=a" }, 0);
+  await expect.poll(() => leaders.routeOf({ path: "/v1/kv/a" }, 0)?.at).toBeDefined();
+  return leaders;
+}
+
+const severalKeys = [
+  { path: "/v1/scan?prefix=m%2Fa", at: 1 },
+  { path: "/v1/scan?start=a&end=z", at: 0 },
+  { path: "/v1/count?prefix=z", at: 1 },
+  { path: "/v1/txn", routingKey: "m%2F", at: 1 },
+  { path: "/v1/txn", routingKey: "m", at: 0 },
+];
+
+it.each(severalKeys)("in a range keyspace, $path starts at the leader of its first key", async (request) => {
+  const leaders = await withRoutes("range", "m/");
+  expect(leaders.routeOf(request, 0)?.at).toBe(request.at);
+});
+
+it("in a hash keyspace, ranges and transactions have no leader", async () => {
+  const leaders = await withRoutes("hash", "\0\x80");
+  expect(severalKeys.filter((request) => leaders.routeOf(request, 0) !== undefined)).toEqual([]);
+});
+
+it("learns no leader from a transaction, which another shard may have served", async () => {
+  const leaders = await withRoutes("range", "m/");
+  leaders.onWritten(leaders.routeOf({ path: "/v1/txn", routingKey: "a" }, 0)!, "n2");
+  expect(leaders.routeOf({ path: "/v1/kv/a" }, 0)?.at).toBe(0);
+  leaders.onWritten(leaders.routeOf({ path: "/v1/kv/a" }, 0)!, "n2");
+  expect(leaders.routeOf({ path: "/v1/kv/a" }, 0)?.at).toBe(1);
 });

@@ -12,6 +12,8 @@ const freshCallsMin = 500;
 
 /** Splits the path of a key request into the keyspace's path and the escaped key. */
 const keyPath = /^(\/v1(?:\/ks\/[^/]+)?)\/kv\/(.*)/;
+/** The same for a range and its start, and for a transaction, whose path has no key. */
+const rangePath = /^(\/v1(?:\/ks\/[^/]+)?)\/(?:txn$|(?:scan|count)\?(?:prefix|start)=([^&]*))/;
 
 interface Keyspace {
   table?: RouteTable;
@@ -21,12 +23,22 @@ interface Keyspace {
   isOutdated: boolean;
 }
 
+/** What selects the address of a request. */
+export interface Routed {
+  /** The escaped path, starting with `/v1`. It may include a query. */
+  readonly path: string;
+  /** An escaped key of a transaction. */
+  readonly routingKey?: string | undefined;
+}
+
 /** The address for one call. */
 export interface Route {
   /** The index of the leader's address; undefined if the client has none that it can reach. */
   readonly at: number | undefined;
   readonly shard: { leader: string | null };
   readonly keyspace: Keyspace;
+  /** False if the call may involve other shards too. */
+  readonly isForOneKey: boolean;
 }
 
 export interface LeadersOptions {
@@ -52,9 +64,13 @@ export class Leaders {
     this.#options = options;
   }
 
-  /** @returns undefined if the path names no key, or its keyspace's routes are not known */
-  routeOf(path: string, nowMs: number): Route | undefined {
-    const [, space, escaped = ""] = keyPath.exec(path) ?? [];
+  /**
+   * A range or a transaction has a route only in a range keyspace, where its keys usually share a shard.
+   * @returns undefined if the request names no key, or its keyspace's routes are not known
+   */
+  routeOf({ path, routingKey = "" }: Routed, nowMs: number): Route | undefined {
+    const forKey = keyPath.exec(path);
+    const [, space, escaped = routingKey] = forKey ?? rangePath.exec(path) ?? [];
     if (space === undefined || ++this.#calls < callsMin) return undefined;
     let keyspace = this.#keyspaces.get(space);
     if (keyspace === undefined) {
@@ -65,13 +81,15 @@ export class Leaders {
     const ages = (nowMs - fetchedMs) / (ageMsMin + (table?.size ?? 0));
     if (isOutdated ? ages > 1 : ages > freshFactor && this.#calls - fetchedCalls >= freshCallsMin)
       this.#refresh(space, keyspace);
+    const isForOneKey = forKey !== null;
+    if (!isForOneKey && table?.isHashed) return undefined;
     const shard = table?.shardOf(unescape(escaped));
-    return shard && { at: this.#addresses.get(shard.leader), shard, keyspace };
+    return shard && { at: this.#addresses.get(shard.leader), shard, keyspace, isForOneKey };
   }
 
   /** Learns from a successful write, which only a leader serves. */
-  onWritten({ shard, keyspace }: Route, servedBy: string | null): void {
-    if (servedBy === null || servedBy === shard.leader) return;
+  onWritten({ shard, keyspace, isForOneKey }: Route, servedBy: string | null): void {
+    if (!isForOneKey || servedBy === null || servedBy === shard.leader) return;
     shard.leader = servedBy;
     keyspace.isOutdated = true;
   }

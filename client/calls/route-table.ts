@@ -15,6 +15,10 @@ export class RouteTable {
     return this.#shards.length;
   }
 
+  get isHashed(): boolean {
+    return this.#slots !== undefined;
+  }
+
   shardOf(key: string): { leader: string | null } | undefined {
     let encoded = key;
     if (this.#slots !== undefined) {

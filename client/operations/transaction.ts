@@ -2,6 +2,7 @@ import { KvorumError } from "../base/errors.ts";
 import type { Write } from "../base/types.ts";
 import type { Query } from "../calls/caller.ts";
 import { callJson, type Space } from "../calls/space.ts";
+import { escapeKey } from "../values/bytes.ts";
 import { bodiesOf, type Condition, type Operation, type OperationResult } from "./operations.ts";
 
 /** A transaction over any keys. It is fastest if they are in one shard, as keys with the same `{tag}` are. */
@@ -75,9 +76,10 @@ export async function sendTransaction(
     else: await bodiesOf(onFalse, caller.seams.warn),
   });
   const headers = { "content-type": "application/json", ...(commit && { "kvorum-results": "none" }) };
+  const routingKey = escapeKey(onTrue[0]?.key ?? "");
   return callJson(
     caller,
-    { method: "POST", path: `${path}/txn`, query: commit, headers, body, once },
+    { method: "POST", path: `${path}/txn`, routingKey, query: commit, headers, body, once },
     options,
   );
 }
