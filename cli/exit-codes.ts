@@ -1,4 +1,6 @@
-import type { Received } from "./api/response-types.ts";
+import { failureOf, type Problem } from "#proto/responses";
+
+export { blockerText, describeProblem, type Problem } from "#proto/responses";
 
 /** Exit codes of `kvorum`; scripts rely on them. */
 export const exitCodes = {
@@ -26,51 +28,7 @@ export class CommandError extends Error {
   }
 }
 
-/** A problem document (RFC 9457). Any field may be missing. */
-export type Problem = Received<"Problem">;
-
-/**
- * Maps an error response to an exit code.
- * @param writes - whether the request was a write. A write that fails with a server error may have been
- *   applied, unless the response states its outcome.
- */
+/** @param writes - whether the request was a write */
 export function exitCodeOf(problem: Problem, writes: boolean): ExitCode {
-  if (problem.outcome === "unknown") return exitCodes.unknown;
-  if (problem.code === "keyspace_full") return exitCodes.failed;
-  switch (problem.status) {
-    case 404:
-      return exitCodes.notFound;
-    case 412:
-      return exitCodes.condition;
-    case 429:
-    case 503:
-    case 507:
-      return exitCodes.unavailable;
-    case 500:
-    case 502:
-    case 504:
-      if (writes && problem.outcome === undefined) return exitCodes.unknown;
-      return problem.status === 500 ? exitCodes.failed : exitCodes.unavailable;
-    default:
-      return exitCodes.failed;
-  }
-}
-
-/** Formats a problem as one line, plus one line for each blocker that says more. */
-export function describeProblem(problem: Problem): string {
-  const code = problem.code ?? `status ${problem.status}`;
-  const detail = problem.detail ?? problem.title;
-  const outcome = problem.outcome === undefined ? "" : ` (${problem.outcome.replaceAll("_", " ")})`;
-  const blockers = (problem.blockers ?? []).map(blockerText).filter((text) => text !== detail);
-  return [`${code}${detail === undefined || detail === "" ? "" : `: ${detail}`}${outcome}`, ...blockers].join(
-    "\n  ",
-  );
-}
-
-/** Formats a blocker as `n4, shard 7: REASON`. */
-export function blockerText({ node, shard, reason }: Received<"Blocker">): string {
-  const where = [node, shard === undefined ? undefined : `shard ${shard}`].filter(
-    (part) => part !== undefined,
-  );
-  return where.length === 0 ? `${reason}` : `${where.join(", ")}: ${reason}`;
+  return exitCodes[failureOf(problem, writes)];
 }

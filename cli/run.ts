@@ -20,12 +20,19 @@ export async function run(invocation: Invocation): Promise<number> {
   try {
     return await parseAndRun(invocation);
   } catch (error) {
-    const isReported = error instanceof UsageError || error instanceof CommandError;
-    if (!(isReported || error instanceof (await import("#runtime")).TextError)) throw error;
+    const exitCode = await exitCodeFor(error);
+    if (exitCode === undefined || !(error instanceof Error)) throw error;
     io.err(`kvorum: ${error.message}\n`);
-    if (error instanceof CommandError) return error.exitCode;
-    return error instanceof UsageError ? exitCodes.usage : exitCodes.failed;
+    return exitCode;
   }
+}
+
+/** Loads other modules only for an error that is not the command's own. @returns undefined for a bug */
+async function exitCodeFor(error: unknown): Promise<number | undefined> {
+  if (error instanceof CommandError) return error.exitCode;
+  if (error instanceof UsageError) return exitCodes.usage;
+  if (error instanceof (await import("#runtime")).TextError) return exitCodes.failed;
+  return error instanceof (await import("#backup")).BackupError ? exitCodes[error.kind] : undefined;
 }
 
 async function parseAndRun({ argv, environment, io }: Invocation): Promise<number> {

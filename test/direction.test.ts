@@ -41,18 +41,19 @@ const modules: Readonly<Record<string, Module>> = {
     packages: ["express", "express-rate-limit", "express-session", "keyv", "kvorum", "unstorage"],
   },
   node: { imports: [...product, "client"], packages: ["fastify", "prom-client"] },
+  backup: { imports: [], packages: ["minio"] },
   cli: {
-    imports: [...adapters, "client", "node"],
-    packages: ["minio", "pino", "@peculiar/x509", "reflect-metadata"],
+    imports: [...adapters, "client", "node", "backup"],
+    packages: ["pino", "@peculiar/x509", "reflect-metadata"],
   },
-  sim: { imports: [...product, "client", "node"] },
+  sim: { imports: [...product, "client", "node", "backup"] },
   web: { imports: ["client"], packages: ["preact", "uplot", "vite"] },
   bench: {
     imports: [...product, "client", "node", "sim", "test"],
     packages: ["commander", "@msgpack/msgpack", "etcd3", "bullmq"],
   },
   test: {
-    imports: [...product, "client", "node", "sim"],
+    imports: [...product, "client", "node", "backup", "sim"],
     packages: ["ajv", "connect-redis", "consul", "ioredis", "minio", "playwright-core", "redis", "yaml"],
   },
 };
@@ -68,6 +69,7 @@ const testing = /(\.test|conformance|\/crash-[a-z]+)\.ts$|\/conformance\//;
 const real: readonly RegExp[] = [
   /^runtime\/(clock|random)\.ts$/,
   /^cli\//,
+  /^backup\/(stores\/(directory-store|s3-store|real-files)|archiver\/metrics-server)\.ts$/,
   /^node\/(server\/|config\/version\.ts$)/,
   /^node\/(packets\/main|testing\/(settle|tenants))\.ts$/,
   /^router\/http\//,
@@ -137,7 +139,7 @@ describe("the direction of imports", () => {
     expect(cycles).toEqual([]);
   });
 
-  it.each(["client", "raft/host", "shard", "placement", "storage"])(
+  it.each(["client", "raft/host", "shard", "placement", "storage", "backup"])(
     "folders of %s import only from those below them in its README",
     (module) => {
       const rows = read(`${module}/README.md`).matchAll(/^\| \**`([a-z/-]+)\/`/gm);
@@ -205,6 +207,7 @@ describe("time, randomness and I/O (R37)", () => {
             name !== "node:crypto" ||
             !/import \{ createHash(, type Hash)? \} from "node:crypto"/.test(read(file)),
         )
+        .filter((name) => name !== "node:path" || !read(file).includes('import { join } from "node:path"'))
         .map((name) => `${file}: ${name}`),
     );
     expect(found).toEqual([]);
@@ -240,8 +243,8 @@ function importViolations(file: string, name: string): string[] {
   const inTests = testing.test(file) || from === "test";
   // Leaves that the client must ship and the server shares.
   if (/^#client\/(duration|frames)$/.test(name) && from !== "client") return [];
-  // A leaf that commands load without the rest of its module.
-  if (name === "#proto/times" && from === "cli") return [];
+  // Leaves that commands load without the rest of their module.
+  if (/^#proto\/(times|responses)$/.test(name) && (from === "cli" || from === "backup")) return [];
   if (name.startsWith("#")) {
     // Tests may use the fixtures of other modules.
     const entry = inTests ? name.slice(1).replace(/\/fixture$/, "") : name.slice(1);

@@ -1,11 +1,11 @@
 import { Caller, type Reply, replyOf } from "#client/caller";
 import { defaultSeams } from "#client/defaults";
 import { type NodeResponse, nodeFetch } from "#client/node-fetch";
+import { linesOf } from "#proto/responses";
 import { timeout, tlsCa, tlsCert, tlsKey, token, url } from "../args/flags.ts";
 import { pair, UsageError } from "../args/setting.ts";
 import type { Context } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";
-import { linesOf } from "./lines.ts";
 import { errorCode, type Request, RequestError, RetryPolicy, targetOf } from "./request.ts";
 
 export const defaultUrls: readonly string[] = ["http://127.0.0.1:7401"];

@@ -1,4 +1,5 @@
 import type { SchemaName } from "#proto";
+import { asDocument } from "#proto/responses";
 import { json } from "../args/flags.ts";
 import type { Context } from "../command.ts";
 import { CommandError, exitCodes } from "../exit-codes.ts";
@@ -7,16 +8,7 @@ import { type Api, openApi } from "./api.ts";
 import type { Query } from "./request.ts";
 import type { Received } from "./response-types.ts";
 
-/** A JSON object whose fields are read by name. */
-export type Document = Readonly<Record<string, unknown>>;
-
-export function asDocument(value: unknown): Document {
-  return typeof value === "object" && value !== null ? { ...value } : {};
-}
-
-export function documentsOf(value: unknown): readonly Document[] {
-  return Array.isArray(value) ? value.map(asDocument) : [];
-}
+export { asDocument, type Document, documentsOf } from "#proto/responses";
 
 /** Fetches one document from the admin API. */
 export async function fetchOne<Name extends SchemaName>(

@@ -1,3 +1,4 @@
+import { basePath, durationOf } from "#proto/responses";
 import { at, consistency, keyspace, maxStaleness, minRevision, snapshot } from "../args/flags.ts";
 import { UsageError } from "../args/setting.ts";
 import { timeResolver } from "../args/times.ts";
@@ -6,16 +7,13 @@ import type { Api } from "./api.ts";
 import type { Query, Request } from "./request.ts";
 import { serverTimeMicros } from "./server-time.ts";
 
+export { basePath, durationOf } from "#proto/responses";
+
 const maxKeyBytes = 4096;
 
 /** The path of a data API resource in the keyspace of `--keyspace`. */
 export function pathOf({ values }: Pick<Context, "values">, resource: string): string {
   return `${basePath(values.get(keyspace, "default"))}/${resource}`;
-}
-
-/** The base path of a keyspace's data API. */
-export function basePath(name: string): string {
-  return name === "default" ? "/v1" : `/v1/ks/${name}`;
 }
 
 /** The URL of a key. `.` and `..` go in the query, because URL parsers would resolve them in a path. */
@@ -41,9 +39,4 @@ export async function freshness({ values }: Pick<Context, "values">, api: Api): 
     snapshot: values.get(snapshot),
     at: (await pastMicros({ values }, api))?.toString(),
   };
-}
-
-/** Formats a duration as a query parameter. */
-export function durationOf(ms: number | undefined): string | undefined {
-  return ms === undefined ? undefined : `${ms}ms`;
 }

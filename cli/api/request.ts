@@ -1,4 +1,5 @@
 import type { Request as ClientRequest, Failure } from "#client/caller";
+import { errorCode } from "#proto/responses";
 import {
   CommandError,
   describeProblem,
@@ -7,6 +8,8 @@ import {
   exitCodes,
   type Problem,
 } from "../exit-codes.ts";
+
+export { errorCode } from "#proto/responses";
 
 /** Query parameters. Undefined ones are omitted. */
 export type Query = Readonly<Record<string, string | Uint8Array | undefined>>;
@@ -122,12 +125,6 @@ export class RetryPolicy {
       `${what}: no complete response`,
     );
   }
-}
-
-/** The code of an error from Node or OpenSSL, or else its message. */
-export function errorCode(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
-  return (error as NodeJS.ErrnoException).code ?? errorCode(error.cause ?? error.message);
 }
 
 export const expiredHint = "the server's certificate or its authority has expired";

@@ -1,4 +1,4 @@
-import type { JsonBytes } from "../commands/data/rows.ts";
+import type { JsonBytes } from "#backup";
 import { bytesOf } from "../output/values.ts";
 import { type MockRequest, type MockResponse, ndjson, problem } from "./fixture.ts";
 

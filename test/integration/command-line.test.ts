@@ -158,7 +158,9 @@ it("get loads no server code and no npm package", async () => {
   const files = out.split("\n").filter((loaded) => loaded.startsWith("file:"));
   expect(files.length).toBeGreaterThan(10);
   expect(
-    files.filter((file) => !/\/dist\/(cli\/|client\/|proto\/times\.js$|node\/main\.js$)/.test(file)),
+    files.filter(
+      (file) => !/\/dist\/(cli\/|client\/|proto\/(times|responses)\.js$|node\/main\.js$)/.test(file),
+    ),
   ).toEqual([]);
 });
 

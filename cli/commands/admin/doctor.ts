@@ -1,5 +1,6 @@
 import { execFileSync } from "node:child_process";
 import { statfsSync } from "node:fs";
+import { BackupError, describeStatus, fetchStatus } from "#backup";
 import { findNatsServer } from "#transport";
 import { defaultUrls, openApi } from "../../api/api.ts";
 import { fetchOne } from "../../api/documents.ts";
@@ -9,7 +10,7 @@ import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { bytesText } from "../../output/table.ts";
-import { describeStatus, fetchStatus } from "../standby/state.ts";
+import { environmentOf } from "../backup/environment.ts";
 import { certificateVerdicts } from "./doctor-certificates.ts";
 import { localViews, report } from "./without-quorum.ts";
 
@@ -107,11 +108,11 @@ async function certificates(context: Context): Promise<readonly Finding[]> {
 
 async function standbyHealth(context: Context): Promise<Finding> {
   try {
-    const status = await fetchStatus(context);
+    const status = await fetchStatus(environmentOf(context).cluster);
     const isCurrent = status.lag_ms !== undefined && status.lag_ms <= standbyLagMsMax;
     return { check: "standby", verdict: isCurrent ? "ok" : "warning", detail: describeStatus(status) };
   } catch (error) {
-    if (!(error instanceof CommandError)) throw error;
+    if (!(error instanceof BackupError)) throw error;
     return { check: "standby", verdict: "failed", detail: `its position is unknown: ${error.message}` };
   }
 }

@@ -5,7 +5,6 @@ import { keyspace } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { bytesText, facts, show } from "../../output/table.ts";
-import { statusText } from "../standby/state.ts";
 import { orWithoutQuorum } from "./without-quorum.ts";
 
 /** `kvorum status` */
@@ -13,7 +12,9 @@ export const status: Run = orWithoutQuorum(async (context) => {
   const cluster = await fetchOne<"Cluster">(context, "/v1/admin/cluster");
   const { placement = {}, nodes = {}, shards = {}, can_lose: canLose = {} } = cluster;
   const standby =
-    cluster.standby === true ? [["standby", await statusText(context)] as [string, unknown]] : [];
+    cluster.standby === true
+      ? [["standby", await (await import("../standby/state.ts")).statusText(context)] as [string, unknown]]
+      : [];
   return print(context, cluster, () =>
     facts([
       ["cluster", `${cluster.cluster} (${cluster.cluster_id})`],

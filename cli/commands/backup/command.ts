@@ -1,7 +1,7 @@
+import { isArchive, isUrl } from "#backup";
 import { at, consistent } from "../../args/flags.ts";
 import { type Setting, UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
-import { isArchive, isUrl } from "./archive/open-store.ts";
 import { follow, followSettings } from "./flags.ts";
 
 /**
@@ -24,7 +24,7 @@ export const backupCommand: Run = async (context) => {
   }
   if (values.get(follow, false)) {
     reject([at, consistent], "does not apply to --follow");
-    return (await import("./archive/follower/command.ts")).followCluster(context);
+    return (await import("./follow.ts")).followCluster(context);
   }
   reject(followSettings, "needs --follow");
   if (isUrl(target))

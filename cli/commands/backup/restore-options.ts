@@ -1,36 +1,7 @@
-import { at, dryRun, into, keyspace, overwrite, prefix, stream, yes } from "../../args/flags.ts";
+import type { RestoreOptions } from "#backup";
+import { at, dryRun, into, keyspace, overwrite, prefix, stream } from "../../args/flags.ts";
 import { environmentName, UsageError } from "../../args/setting.ts";
 import type { Context } from "../../command.ts";
-import { bytesOf } from "../../output/values.ts";
-import type { JsonBytes } from "../data/rows.ts";
-
-/** The part of a source that is restored. */
-export interface Selection {
-  readonly keyspace?: string | undefined;
-  /** Never empty. */
-  readonly prefix?: string | undefined;
-}
-
-export interface RestoreOptions extends Selection {
-  /** The keyspace that receives the only selected one. */
-  readonly into?: string | undefined;
-  /** Makes the selection equal to the source, instead of keeping later writes. */
-  readonly overwrite?: boolean;
-  readonly dryRun?: boolean;
-  /** An overwrite needs no prompt. */
-  readonly isConfirmed?: boolean;
-}
-
-export function selectsKeyspace({ keyspace: wanted }: Selection, name: string): boolean {
-  return wanted === undefined || wanted === name;
-}
-
-export function selectsKey({ prefix: wanted }: Selection, key: JsonBytes): boolean {
-  if (wanted === undefined) return true;
-  if (typeof key === "string") return key.startsWith(wanted);
-  const start = Buffer.from(wanted);
-  return start.equals(bytesOf(key).subarray(0, start.length));
-}
 
 /**
  * No variable or config file makes a restore destructive or redirects it, and no empty one widens an
@@ -48,7 +19,6 @@ export function restoreOptionsOf(context: Context): RestoreOptions {
     into: values.get(into),
     overwrite: values.get(overwrite, false),
     dryRun: values.get(dryRun, false),
-    isConfirmed: values.get(yes, false),
   };
   for (const setting of options.overwrite ? [keyspace, prefix] : []) {
     const variable = environmentName(setting.flag);

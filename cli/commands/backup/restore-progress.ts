@@ -1,7 +1,7 @@
+import { plural } from "#runtime";
 import type { Io } from "../../command.ts";
 import { durationText } from "../../output/plan.ts";
 import { type ProgressDisplay, progressDisplay } from "../../output/progress.ts";
-import { keyCount } from "../data/bulk-put.ts";
 
 /** The time between two lines without a terminal. A shorter restore prints none. */
 const lineMs = 10_000;
@@ -34,7 +34,7 @@ export class RestoreProgress {
     const { verb, total, done, startMs } = this.#phase;
     const share = total === 0 ? 0 : done / total;
     const leftMs = share === 0 ? 0 : ((nowMs - startMs) * (1 - share)) / share;
-    const count = total === 0 ? keyCount(done) : `${done} of ${keyCount(total)}`;
+    const count = total === 0 ? plural(done, "key") : `${done} of ${plural(total, "key")}`;
     const text = `${verb} ${count}${leftMs < 1_000 ? "" : `, about ${durationText(leftMs)} left`}`;
     this.#display.show({ share, text, stage: text });
   }

@@ -1,34 +1,10 @@
 /** What a restore tells the user. @module */
+import { type Restored, totalOf } from "#backup";
+import { plural } from "#runtime";
+import type { Context } from "../../command.ts";
 import { plainText } from "../../output/values.ts";
-import { keyCount } from "../data/bulk-put.ts";
-import { historyCommand, type KeyspaceState } from "./restore-keyspaces.ts";
-import type { RestoreOptions } from "./restore-options.ts";
-import { Counts } from "./restore-target.ts";
-import type { SourceKeyspace } from "./saved-keyspace.ts";
-import type { Section } from "./section.ts";
-
-export interface RestoredKeyspace extends KeyspaceState {
-  /** Its name in the cluster. */
-  readonly name: string;
-  readonly source: SourceKeyspace;
-  readonly counts: Counts;
-}
-
-/** What a restore has done so far. */
-export interface Restored extends Pick<Section, "time" | "asOf"> {
-  readonly options: RestoreOptions;
-  /** The `Kvorum-Action` of its writes. */
-  readonly action: string;
-  /** For each keyspace with history that an overwrite has changed, the command that reverts this. */
-  readonly undo: readonly string[];
-  readonly keyspaces: readonly RestoredKeyspace[];
-  /** The keyspaces of the source that have no key with the prefix. */
-  readonly skipped: readonly string[];
-}
-
-export function totalOf({ keyspaces }: Restored): Counts {
-  return Counts.sum(keyspaces.map(({ counts }) => counts));
-}
+import { historyText } from "../admin/keyspaces.ts";
+import { undoLine } from "../data/undo-line.ts";
 
 /** The writes that are planned, as lines. */
 export function planText({ asOf, options, keyspaces, skipped }: Restored): string {
@@ -37,7 +13,7 @@ export function planText({ asOf, options, keyspaces, skipped }: Restored): strin
     const from = source.name === name ? "" : ` (from ${source.name})`;
     const steps = [
       ...(state === "missing" ? ["create the keyspace"] : []),
-      `add ${keyCount(counts.missing)}`,
+      `add ${plural(counts.missing, "key")}`,
       `replace ${counts.differing}`,
       ...(options.overwrite === true ? [`delete ${counts.extra}`] : []),
       ...clause(counts.newer, `keep ${counts.newer} newer`),
@@ -56,7 +32,7 @@ export function planText({ asOf, options, keyspaces, skipped }: Restored): strin
 export function summaryText(result: Restored): string {
   const { restored, deleted, newer, raced, unchanged } = totalOf(result);
   return [
-    `restored ${keyCount(restored)}`,
+    `restored ${plural(restored, "key")}`,
     ...(result.options.overwrite === true ? [`deleted ${deleted}`] : []),
     ...clause(newer + raced, `kept ${newer + raced} that are newer in the cluster`),
     ...clause(unchanged, `left ${unchanged} unchanged`),
@@ -64,7 +40,7 @@ export function summaryText(result: Restored): string {
 }
 
 /** What was changed before a failure. */
-export function failureText(result: Restored): string {
+export function failureText(context: Context, result: Restored): string {
   const { restored, deleted, unknown } = totalOf(result);
   const created = result.keyspaces.filter(({ state }) => state === "created");
   const names =
@@ -79,15 +55,23 @@ export function failureText(result: Restored): string {
     .map(({ name, source }) => `after it, switch on key history: ${historyCommand(name, source.historyMs)}`);
   const isStarted = restored + deleted + unknown > 0 && result.time !== undefined;
   const time = isStarted ? [`to continue with the same state, pass --at ${result.asOf}`] : [];
-  return [done, ...time, ...histories, ...undoLines(result)].join("\n  ");
+  return [done, ...time, ...histories, ...undoLines(context, result)].join("\n  ");
 }
 
-export function undoLines({ undo }: Restored): readonly string[] {
-  return undo.map((command) => `To undo this restore: ${command}`);
+/** For each keyspace with history that an overwrite has changed, the command that reverts this. */
+function undoCommands(context: Context, { options, action, keyspaces }: Restored): readonly string[] {
+  if (options.overwrite !== true) return [];
+  return keyspaces
+    .filter(({ hasHistory, counts }) => hasHistory && counts.restored + counts.deleted + counts.unknown > 0)
+    .map(({ name }) => undoLine(context, { prefix: options.prefix ?? "", action }, name));
+}
+
+export function undoLines(context: Context, result: Restored): readonly string[] {
+  return undoCommands(context, result).map((command) => `To undo this restore: ${command}`);
 }
 
 /** The result for `--json`. `newer` includes `unchanged`, unless the restore overwrites. */
-export function resultDocument(result: Restored): object {
+export function resultDocument(context: Context, result: Restored): object {
   const { time, options, keyspaces } = result;
   const total = totalOf(result);
   const { overwrite = false, dryRun = false } = options;
@@ -99,7 +83,7 @@ export function resultDocument(result: Restored): object {
     unchanged: overwrite || unchanged > 0 ? unchanged : undefined,
     deleted: overwrite ? total[dryRun ? "extra" : "deleted"] : undefined,
     time,
-    ...(overwrite && !dryRun ? { action: result.action, undo: result.undo } : {}),
+    ...(overwrite && !dryRun ? { action: result.action, undo: undoCommands(context, result) } : {}),
     ...(dryRun
       ? {
           dry_run: true,
@@ -111,4 +95,8 @@ export function resultDocument(result: Restored): object {
 
 function clause(count: number, text: string): readonly string[] {
   return count === 0 ? [] : [text];
+}
+
+export function historyCommand(name: string, ms: number): string {
+  return `kvorum keyspaces set ${name} --history ${historyText(ms)}`;
 }

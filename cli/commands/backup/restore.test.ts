@@ -3,13 +3,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { DirectoryStore, interruptible, segmentName } from "#backup";
+import { ArchiveFixture, type GivenRow, partLines } from "#backup/testing";
 import { formatTime } from "#proto/times";
-import { ArchiveFixture, type GivenRow, partLines } from "../../testing/archive-fixture.ts";
 import { CliFixture, type Given, type MockRequest, type Outcome, problem } from "../../testing/fixture.ts";
 import { StoreFixture } from "../../testing/store-fixture.ts";
-import { interruptible } from "../data/bulk-put.ts";
-import { DirectoryStore } from "./archive/directory-store.ts";
-import { segmentName } from "./archive/objects.ts";
 
 let fixture: CliFixture;
 let store: StoreFixture;
@@ -109,7 +107,7 @@ describe("the counts of a restore are true (R81)", () => {
       stop = run;
     };
     const blocked = { [Symbol.asyncIterator]: () => ({ next: () => new Promise<never>(() => stop()) }) };
-    const items = interruptible({ io: { onStop } })(blocked);
+    const items = interruptible({ onStop })(blocked);
     await expect(items[Symbol.asyncIterator]().next()).rejects.toThrow("interrupted");
   });
 });

@@ -1,27 +1,38 @@
+import {
+  archiveSections,
+  backupSections,
+  type Environment,
+  isArchive,
+  openArchive,
+  openStore,
+  type Restored,
+  type RestoreOptions,
+  Restorer,
+  type Sections,
+  totalOf,
+} from "#backup";
+import { plural } from "#runtime";
 import { openApi } from "../../api/api.ts";
 import { print } from "../../api/documents.ts";
 import { serverTimeMicros } from "../../api/server-time.ts";
-import { at, stream } from "../../args/flags.ts";
+import { at, stream, yes } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import { timeResolver } from "../../args/times.ts";
 import type { Context, Run } from "../../command.ts";
-import { exitCodes } from "../../exit-codes.ts";
-import { keyCount } from "../data/bulk-put.ts";
+import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { followArchive, reload } from "../standby/flags.ts";
-import { isArchive, openStore } from "./archive/open-store.ts";
-import { openArchive } from "./archive/reader.ts";
-import { restoreArchive } from "./archive-source.ts";
-import { type RestoreOptions, restoreOptionsOf } from "./restore-options.ts";
+import { environmentOf, withProgress } from "./environment.ts";
+import { restoreOptionsOf } from "./restore-options.ts";
+import { RestoreProgress } from "./restore-progress.ts";
 import {
+  failureText,
+  historyCommand,
   planText,
-  type Restored,
   resultDocument,
   summaryText,
-  totalOf,
   undoLines,
 } from "./restore-report.ts";
-import { restoreFrom } from "./restorer.ts";
-import { sectionsOf } from "./source.ts";
+import { savedBackupOf } from "./saved-backup.ts";
 
 /**
  * `kvorum restore SOURCE`: writes the keys that are missing or older than in a backup or an archive, and
@@ -34,33 +45,63 @@ export const restore: Run = async (context) => {
     return (await import("../standby/follow.ts")).restoreAndFollow(context);
   if (values.source(reload) === "flag") throw new UsageError("restore: --reload needs --follow");
   const options = restoreOptionsOf(context);
-  const result = await restoreSource(context, options);
+  const environment = environmentOf(context);
+  const sections = await sectionsOf(context, environment, options);
+  const restorer = new Restorer(environment, options, {
+    progress: new RestoreProgress(io),
+    confirm: (plan) => confirmOverwrite(context, plan),
+    historyCommand,
+  });
+  try {
+    await restorer.restoreAll(sections);
+  } catch (error) {
+    throw withProgress(error, failureText(context, restorer.result()));
+  }
+  restorer.checkFound();
+  const result = restorer.result();
   const { expired, newer } = totalOf(result);
   if (options.dryRun === true)
-    print(context, resultDocument(result), () => `${planText(result)}dry run: nothing was changed\n`);
+    print(
+      context,
+      resultDocument(context, result),
+      () => `${planText(result)}dry run: nothing was changed\n`,
+    );
   else {
-    if (expired > 0) io.err(`kvorum: skipped ${keyCount(expired)} that had expired\n`);
+    if (expired > 0) io.err(`kvorum: skipped ${plural(expired, "key")} that had expired\n`);
     const asOf = result.time === undefined ? "" : `, as of ${result.asOf}`;
-    print(context, resultDocument(result), () => `${summaryText(result)}${asOf}\n`);
+    print(context, resultDocument(context, result), () => `${summaryText(result)}${asOf}\n`);
   }
   if (newer > 0) io.err(`kvorum: to replace the newer keys too, and delete added ones, pass --overwrite\n`);
-  for (const line of undoLines(result)) io.err(`${line}\n`);
+  for (const line of undoLines(context, result)) io.err(`${line}\n`);
   return exitCodes.ok;
 };
 
-async function restoreSource(context: Context, options: RestoreOptions): Promise<Restored> {
-  const { values, args, environment } = context;
+async function sectionsOf(
+  context: Context,
+  environment: Environment,
+  options: RestoreOptions,
+): Promise<Sections> {
+  const { values, args } = context;
   const [source = ""] = args;
   if (!isArchive(source)) {
     if (values.get(at) !== undefined)
       throw new UsageError(
         `restore: --at needs an archive, which kvorum backup --follow writes, and ${source} is none`,
       );
-    return restoreFrom(context, (onKeys) => sectionsOf(context, source, options, onKeys), options);
+    return backupSections(environment, savedBackupOf(context, source), options);
   }
   if (values.source(stream) === "flag")
     throw new UsageError("restore: --stream does not apply to an archive");
-  const archive = await openArchive(await openStore(source, environment));
+  const archive = await openArchive(await openStore(source, context.environment));
   const time = await timeResolver(values, () => serverTimeMicros(openApi(context)))(at);
-  return restoreArchive(context, archive, time ?? "latest", options);
+  return archiveSections(environment, archive, time ?? "latest", options);
+}
+
+async function confirmOverwrite({ io, values }: Context, plan: Restored): Promise<void> {
+  io.err(planText(plan));
+  if (values.get(yes, false)) return;
+  const answer = await io.ask("Overwrite these keys? [y/N] ");
+  if (answer === undefined)
+    throw new UsageError("restore: --overwrite replaces and deletes keys: confirm with --yes");
+  if (!/^y(es)?$/i.test(answer.trim())) throw new CommandError(exitCodes.failed, "cancelled");
 }

@@ -3,10 +3,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { ArchiveFixture, partLines } from "../../testing/archive-fixture.ts";
+import { DirectoryStore, segmentName } from "#backup";
+import { ArchiveFixture, partLines } from "#backup/testing";
 import { CliFixture, problem } from "../../testing/fixture.ts";
-import { DirectoryStore } from "./archive/directory-store.ts";
-import { segmentName } from "./archive/objects.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "kvorum-verify-"));
 const archive = join(folder, "archive");

@@ -1,12 +1,19 @@
+import {
+  backupSections,
+  type Checked,
+  checkArchive,
+  isArchive,
+  openArchive,
+  openStore,
+  rangeText,
+  type TimeRange,
+} from "#backup";
+import { plural } from "#runtime";
 import { print } from "../../api/documents.ts";
 import type { Context } from "../../command.ts";
 import { exitCodes } from "../../exit-codes.ts";
-import { keyCount } from "../data/bulk-put.ts";
-import { rangeText, type TimeRange } from "./archive/archive-index.ts";
-import { type Checked, checkArchive } from "./archive/check.ts";
-import { isArchive, openStore } from "./archive/open-store.ts";
-import { openArchive } from "./archive/reader.ts";
-import { sectionsOf } from "./source.ts";
+import { environmentOf } from "./environment.ts";
+import { savedBackupOf } from "./saved-backup.ts";
 
 /** `kvorum backup verify DEST`: reads every object, and needs no cluster. */
 export async function verify(context: Context, source: string): Promise<number> {
@@ -56,10 +63,15 @@ async function verifyBackup(context: Context, source: string): Promise<number> {
   const count = (keys: number): void => {
     found.keys += keys;
   };
-  for await (const { keyspaces, asOf } of sectionsOf(context, source, {}, count)) {
+  const sections = backupSections(environmentOf(context), savedBackupOf(context, source), {});
+  for await (const { keyspaces, asOf } of sections(count)) {
     found.keyspaces.push(...keyspaces.map(({ name }) => name));
     found.as_of = asOf;
   }
   const { keyspaces, keys, as_of: asOf } = found;
-  return print(context, found, () => `intact: ${keyCount(keys)} of ${keyspaces.join(", ")}, as of ${asOf}\n`);
+  return print(
+    context,
+    found,
+    () => `intact: ${plural(keys, "key")} of ${keyspaces.join(", ")}, as of ${asOf}\n`,
+  );
 }

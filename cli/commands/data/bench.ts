@@ -1,6 +1,7 @@
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { text } from "node:stream/consumers";
+import { batchesOf, putAll, type Row } from "#backup";
 import { plural } from "#runtime";
 import { defaultUrls, openApi, tlsReader } from "../../api/api.ts";
 import { asDocument, type Document, print } from "../../api/documents.ts";
@@ -8,9 +9,8 @@ import * as set from "../../args/flags.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { send } from "../admin/change.ts";
+import { environmentOf, translated } from "../backup/environment.ts";
 import { benchProgram } from "../dev/bench-program.ts";
-import { batchesOf, putAll } from "./bulk-put.ts";
-import type { Row } from "./rows.ts";
 
 const keys = 10_000;
 
@@ -39,7 +39,7 @@ async function fill(context: Context, base: string): Promise<void> {
   const api = openApi(context);
   const rows = rowsOf(context.values.get(set.valueBytes, 128));
   for await (const batch of batchesOf(rows)) {
-    const { error } = await putAll(context, api, base, batch);
+    const { error } = await putAll(environmentOf(context), translated(api), base, batch);
     if (error !== undefined) throw error;
   }
 }

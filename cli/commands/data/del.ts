@@ -1,3 +1,4 @@
+import { plural } from "#runtime";
 import { newAction, withAction } from "../../api/action.ts";
 import { openApi } from "../../api/api.ts";
 import { asDocument, print } from "../../api/documents.ts";
@@ -9,7 +10,7 @@ import { UsageError } from "../../args/setting.ts";
 import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { plainText } from "../../output/values.ts";
-import { deferInterrupt, keyCount } from "./bulk-put.ts";
+import { deferInterrupt } from "./interruption.ts";
 import { prefixOf } from "./key-selection.ts";
 import { deleteKey } from "./single-key.ts";
 import { undoLine } from "./undo-line.ts";
@@ -46,7 +47,8 @@ async function deletePrefix(context: Context, keyPrefix: string): Promise<number
   print(
     context,
     { deleted, ...(undo && { action, since, until, undo }) },
-    () => `deleted ${keyCount(deleted)}${purges(context) ? ", and erased the history of the prefix" : ""}\n`,
+    () =>
+      `deleted ${plural(deleted, "key")}${purges(context) ? ", and erased the history of the prefix" : ""}\n`,
   );
   if (undo !== undefined && !values.get(json, false)) io.err(`To undo this: ${undo}\n`);
   return exitCodes.ok;

@@ -1,4 +1,18 @@
-import { decodeLines, parseSavedJson, TextError, type TextLine } from "#runtime";
+import {
+  batchesOf,
+  byteLength,
+  checkValueSize,
+  type Environment,
+  exceedsTtlLimit,
+  interruptible,
+  isExpired,
+  parseRow,
+  putAll,
+  type Row,
+  rowFields,
+  Spool,
+} from "#backup";
+import { decodeLines, parseSavedJson, plural, TextError, type TextLine } from "#runtime";
 import { newAction, withAction } from "../../api/action.ts";
 import { openApi } from "../../api/api.ts";
 import { asDocument, print } from "../../api/documents.ts";
@@ -6,10 +20,8 @@ import { basePath } from "../../api/keys.ts";
 import { file, keyspace, stream } from "../../args/flags.ts";
 import type { Context, Run } from "../../command.ts";
 import { plainText } from "../../output/values.ts";
-import { batchesOf, checkValueSize, interruptible, keyCount, putAll, withProgress } from "./bulk-put.ts";
+import { environmentOf, translated, withProgress } from "../backup/environment.ts";
 import { openInput } from "./input.ts";
-import { byteLength, exceedsTtlLimit, isExpired, parseRow, type Row, rowFields } from "./rows.ts";
-import { Spool } from "./spool.ts";
 
 /** Distinct unknown fields that get a warning. */
 const warningsMax = 20;
@@ -23,10 +35,11 @@ interface NumberedRow extends Row {
 /** `kvorum import`: validates all rows, then writes them in order. A failure reports the lines written. */
 export const importRows: Run = async (context) => {
   const { values, io } = context;
+  const environment = environmentOf(context);
   const input = openInput(context, values.get(file));
-  const importer = new Importer(context, input.name);
+  const importer = new Importer(context, environment, input.name);
   const lines = decodeLines(input.name, input.chunks);
-  const spool = new Spool();
+  const spool = new Spool(environment.temporary);
   try {
     if (values.get(stream, false)) await importer.write(lines);
     else {
@@ -41,14 +54,15 @@ export const importRows: Run = async (context) => {
   const { imported, expired } = importer;
   // A failed export in a pipeline looks like this.
   if (imported + expired === 0) io.err(`kvorum: warning: ${input.name} has no rows\n`);
-  if (expired > 0) io.err(`kvorum: skipped ${keyCount(expired)} that had expired\n`);
-  return print(context, { imported, expired }, () => `imported ${keyCount(imported)}\n`);
+  if (expired > 0) io.err(`kvorum: skipped ${plural(expired, "key")} that had expired\n`);
+  return print(context, { imported, expired }, () => `imported ${plural(imported, "key")}\n`);
 };
 
 class Importer {
   imported = 0;
   expired = 0;
   readonly #context: Context;
+  readonly #environment: Environment;
   readonly #name: string;
   readonly #warned = new Set<string>();
   /** Every line up to this one is written or expired. */
@@ -57,7 +71,8 @@ class Importer {
   readonly #written: number[] = [];
   readonly #unknown: number[] = [];
 
-  constructor(context: Context, name: string) {
+  constructor(context: Context, environment: Environment, name: string) {
+    this.#environment = environment;
     this.#context = context;
     this.#name = name;
   }
@@ -69,21 +84,26 @@ class Importer {
       for (const line of lines) {
         const row = this.#parse(line);
         const bytes = byteLength(row.value);
-        if (bytes > largest.bytes && !isExpired(row)) largest = { bytes, line: row.line };
+        if (bytes > largest.bytes && !isExpired(row, this.#environment.clock))
+          largest = { bytes, line: row.line };
       }
       await spool.add(lines);
     }
     if (largest.bytes > 0)
-      await checkValueSize(this.#context, largest.bytes, `${this.#name}, line ${largest.line}: the value`);
+      await checkValueSize(
+        this.#environment.cluster,
+        largest.bytes,
+        `${this.#name}, line ${largest.line}: the value`,
+      );
   }
 
   /** @throws TextError, CommandError */
   async write(input: Lines): Promise<void> {
-    const api = withAction(openApi(this.#context), newAction("import"));
+    const api = translated(withAction(openApi(this.#context), newAction("import")));
     const base = basePath(this.#context.values.get(keyspace, "default"));
-    const untilInterrupted = interruptible(this.#context);
+    const untilInterrupted = interruptible(this.#environment);
     for await (const batch of untilInterrupted(batchesOf(this.#liveRows(input)))) {
-      const { outcomes, error } = await putAll(this.#context, api, base, batch);
+      const { outcomes, error } = await putAll(this.#environment, api, base, batch);
       for (const [i, { line }] of batch.entries()) {
         const kind = outcomes[i]?.kind;
         if (kind === "written") this.imported += 1;
@@ -101,14 +121,14 @@ class Importer {
     const complete = this.#lastLine === 0 ? [] : [[1, this.#lastLine] as const];
     const written = this.imported === 0 ? "" : ` from ${linesText(this.#written, complete)}`;
     const unknown = this.#unknown.length === 0 ? "" : `; ${linesText(this.#unknown)} may have been written`;
-    return `imported ${keyCount(this.imported)}${written}${unknown}; no other line was written`;
+    return `imported ${plural(this.imported, "key")}${written}${unknown}; no other line was written`;
   }
 
   async *#liveRows(input: Lines): AsyncIterable<NumberedRow> {
     for await (const lines of input) {
       for (const line of lines) {
         const row = this.#parse(line);
-        if (isExpired(row)) this.expired += 1;
+        if (isExpired(row, this.#environment.clock)) this.expired += 1;
         else yield row;
       }
     }
@@ -124,7 +144,7 @@ class Importer {
     const item = parseSavedJson(this.#name, text, number);
     const row = parseRow(item);
     if (typeof row === "string") throw new TextError(this.#name, number, row);
-    if (exceedsTtlLimit(row))
+    if (exceedsTtlLimit(row, this.#environment.clock))
       throw new TextError(this.#name, number, '"expires" is more than 3650 days ahead');
     for (const field of Object.keys(asDocument(item))) {
       if (rowFields.includes(field) || this.#warned.has(field) || this.#warned.size >= warningsMax) continue;

@@ -1,3 +1,4 @@
+import type { Input } from "#backup";
 import { file } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Context } from "../../command.ts";
@@ -5,14 +6,6 @@ import { CommandError, exitCodes } from "../../exit-codes.ts";
 
 /** Twice the largest value and request body that a cluster can be configured to accept. */
 const inputBytesMax = 16 * 2 ** 20;
-
-/** A file or standard input. */
-export interface Input {
-  /** The name for error messages. */
-  readonly name: string;
-  /** Can be iterated once. @throws UsageError if the input cannot be read */
-  readonly chunks: AsyncIterable<Uint8Array>;
-}
 
 /** @param path - undefined for standard input */
 export function openInput({ io }: Pick<Context, "io">, path: string | undefined): Input {

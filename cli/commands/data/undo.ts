@@ -1,3 +1,4 @@
+import { plural } from "#runtime";
 import { newAction, withAction } from "../../api/action.ts";
 import { type Api, openApi } from "../../api/api.ts";
 import { asDocument, print } from "../../api/documents.ts";
@@ -12,7 +13,7 @@ import type { Context, Run } from "../../command.ts";
 import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { progressDisplay } from "../../output/progress.ts";
 import { plainText } from "../../output/values.ts";
-import { deferInterrupt, keyCount } from "./bulk-put.ts";
+import { deferInterrupt } from "./interruption.ts";
 import { prefixOf } from "./key-selection.ts";
 import { type UndoArguments, undoLine } from "./undo-line.ts";
 
@@ -66,7 +67,7 @@ class Tally {
   get summary(): string {
     const { restored, deleted, unchanged } = this.counts;
     const skipped = this.total - this.writes - unchanged;
-    return `restored ${keyCount(restored)}, deleted ${deleted}, skipped ${skipped}${unchanged > 0 ? `; ${unchanged} already as before` : ""}`;
+    return `restored ${plural(restored, "key")}, deleted ${deleted}, skipped ${skipped}${unchanged > 0 ? `; ${unchanged} already as before` : ""}`;
   }
 }
 
@@ -92,9 +93,9 @@ export const undo: Run = async (context) => {
     return print(context, result, () => `${preview.summary}\n`);
   }
   if (!values.get(set.yes, false)) {
-    const answer = await io.ask(`Revert ${keyCount(preview.writes)}? [y/N] `);
+    const answer = await io.ask(`Revert ${plural(preview.writes, "key")}? [y/N] `);
     if (answer === undefined)
-      throw new UsageError(`undo: this changes ${keyCount(preview.writes)}: confirm with --yes`);
+      throw new UsageError(`undo: this changes ${plural(preview.writes, "key")}: confirm with --yes`);
     if (!/^y(es)?$/i.test(answer.trim())) throw new CommandError(exitCodes.failed, "nothing was changed");
   }
   return revert(context, selected, preview);
@@ -109,7 +110,7 @@ async function previewOf(context: Context, given: UndoArguments, listsSkipped: b
       preview.add(page);
       display?.end();
       if (listsSkipped) await listSkipped(context, page);
-      display?.show({ share: 0, text: `preview: ${keyCount(preview.total)} so far`, stage: "" });
+      display?.show({ share: 0, text: `preview: ${plural(preview.total, "key")} so far`, stage: "" });
     }
   } finally {
     display?.end();
@@ -195,7 +196,7 @@ async function revert(context: Context, selected: UndoArguments, preview: Tally)
       const share = tally.total / preview.total;
       display.show({
         share,
-        text: `${tally.total} of ${keyCount(preview.total)}`,
+        text: `${tally.total} of ${plural(preview.total, "key")}`,
         stage: `${Math.floor(share * 10)}`,
       });
     }
@@ -223,7 +224,7 @@ async function revert(context: Context, selected: UndoArguments, preview: Tally)
   if (tally.counts.partial === 0) return exitCodes.ok;
   throw new CommandError(
     exitCodes.condition,
-    `the transactions of ${keyCount(tally.counts.partial)} may be reverted only in part; check the keys listed as partial`,
+    `the transactions of ${plural(tally.counts.partial, "key")} may be reverted only in part; check the keys listed as partial`,
   );
 }
 
@@ -258,5 +259,5 @@ function previewText({ counts, samples, total }: Tally, { since, until = 0 }: Un
     const more = counts[result] > shown.length ? ["    …"] : [];
     return counts[result] === 0 ? [] : [`  ${counts[result]} ${resultTexts[result]}`, ...shown, ...more];
   });
-  return [`The selected changes ${span} affect ${keyCount(total)}:`, ...sections, ""].join("\n");
+  return [`The selected changes ${span} affect ${plural(total, "key")}:`, ...sections, ""].join("\n");
 }

@@ -1,6 +1,6 @@
 /** Validates the continuous backup of `kvorum init --backup`. The module does no I/O. @module */
+import { parseS3Url } from "#backup";
 import { plainDuration, UsageError, type Values } from "../../args/setting.ts";
-import { parseS3Url } from "../backup/archive/s3-location.ts";
 import { initBackup, initBackupHost, initBackupKeep } from "./flags.ts";
 import { type Host, parseHost } from "./hosts.ts";
 

@@ -11,7 +11,7 @@ import { CommandError, exitCodes } from "../../exit-codes.ts";
 import { shellWord } from "../../output/shell.ts";
 import type { Column } from "../../output/table.ts";
 import { plainText } from "../../output/values.ts";
-import { deferInterrupt } from "../data/bulk-put.ts";
+import { deferInterrupt } from "../data/interruption.ts";
 import { all, cursor, limit, prefix } from "./flags.ts";
 
 const pageItems = 100;

@@ -1,9 +1,11 @@
+import { isArchive, openStore, Replayer } from "#backup";
 import { at, dryRun, into, keyspace, overwrite, prefix, stream, yes } from "../../args/flags.ts";
 import { UsageError } from "../../args/setting.ts";
 import type { Run } from "../../command.ts";
-import { isArchive, openStore } from "../backup/archive/open-store.ts";
+import { exitCodes } from "../../exit-codes.ts";
+import { environmentOf } from "../backup/environment.ts";
+import { confirm } from "./confirm.ts";
 import { followArchive, reload } from "./flags.ts";
-import { Follower } from "./follower.ts";
 
 /** `kvorum restore ARCHIVE --follow` */
 export const restoreAndFollow: Run = async (context) => {
@@ -25,8 +27,16 @@ export const restoreAndFollow: Run = async (context) => {
     );
   const options = {
     overwrite: values.get(overwrite, false),
-    isConfirmed: values.get(yes, false),
+    confirm: async (effect: string): Promise<void> => {
+      if (!values.get(yes, false)) await confirm(context, "restore", effect);
+    },
     reload: values.get(reload),
   };
-  return new Follower(context, await openStore(source, environment), options).run();
+  const promoted = await new Replayer(
+    environmentOf(context),
+    await openStore(source, environment),
+    options,
+  ).run();
+  if (promoted !== undefined) context.io.out(promoted);
+  return exitCodes.ok;
 };

@@ -1,0 +1,164 @@
+/**
+ * A base is the parts of an ordinary backup of one keyspace, cut into chunks of whole lines, and a manifest
+ * that is written last and has one line per part.
+ * @module
+ */
+import { createHash } from "node:crypto";
+import { BackupError } from "../base/errors.ts";
+import type { Store } from "../base/store.ts";
+import { type PartHead, type PartLine, PartOrder, PartReader } from "../format/parts.ts";
+import type { Base } from "./archive-index.ts";
+import { DamageError, documentOf, isCount, readAhead, seal, unseal } from "./objects.ts";
+
+/** A chunk ends with the lines that take it above this many characters. */
+const chunkSize = 2 * 2 ** 20;
+const chunksAhead = 4;
+
+export interface StoredPart {
+  readonly head: PartHead;
+  /** The part is in `chunks` objects with consecutive numbers, the first of which is `chunk`. */
+  readonly chunk: number;
+  readonly chunks: number;
+  /** Of the checksums of its chunks. */
+  readonly sha256: string;
+}
+
+/** Creates an object that no other writer names. */
+export type Put = (name: string, bytes: Uint8Array) => Promise<void>;
+
+function chunkName(base: string, number: number): string {
+  return `bases/${base}/${String(number).padStart(6, "0")}.ndjson.gz`;
+}
+
+export function manifestName(base: string): string {
+  return `bases/${base}/manifest.ndjson.gz`;
+}
+
+/** Stores the parts of one base, with one chunk in memory. */
+export class BaseWriter {
+  readonly #start: Pick<Base, "name" | "segment" | "afterMicros">;
+  readonly #put: Put;
+  readonly #parts: StoredPart[] = [];
+  readonly #order = new PartOrder();
+  #lastChunk = 0;
+  /** The chunks of failed parts, until they are taken. */
+  #abandoned: string[] = [];
+  #keys = 0;
+  #bytes = 0;
+
+  /** @param start - every shard must be resolved up to `afterMicros` before its part is read */
+  constructor(start: Pick<Base, "name" | "segment" | "afterMicros">, put: Put) {
+    this.#start = start;
+    this.#put = put;
+  }
+
+  /** The start of the next part, in hex; undefined after the last. */
+  get nextPart(): string | undefined {
+    const end = this.#parts.at(-1)?.head.end;
+    return end === "" ? undefined : (end ?? "");
+  }
+
+  /** @throws BackupError if the part is invalid or incomplete; it can then be added again */
+  async addPart(input: AsyncIterable<readonly string[]> | Iterable<readonly string[]>): Promise<void> {
+    const reader = new PartReader("the cluster's response");
+    const hash = createHash("sha256");
+    const chunk = this.#lastChunk + 1;
+    const found: { head?: PartHead; keys?: number } = {};
+    let [pending, size, bytes, number] = [[] as string[], 0, 0, 0];
+    const flush = async (): Promise<void> => {
+      const sealed = seal(pending);
+      [pending, size] = [[], 0];
+      hash.update(sealed.sha256);
+      bytes += sealed.bytes.length;
+      await this.#put(chunkName(this.#start.name, ++this.#lastChunk), sealed.bytes);
+    };
+    try {
+      for await (const lines of input) {
+        for (const text of lines) {
+          const line = reader.take({ number: ++number, text });
+          if (line.kind === "head") found.head = line.head;
+          if (line.kind === "end") found.keys = line.keys;
+          pending.push(text);
+          size += text.length;
+        }
+        if (size >= chunkSize) await flush();
+      }
+      reader.end();
+      const { head, keys } = found;
+      if (head === undefined || keys === undefined || !isCount(head.revision))
+        throw new BackupError("failed", "the cluster's response is not a part of a backup");
+      if (pending.length > 0) await flush();
+      this.#order.add(head);
+      this.#parts.push({ head, chunk, chunks: this.#lastChunk - chunk + 1, sha256: hash.digest("hex") });
+      this.#keys += keys;
+      this.#bytes += bytes;
+    } catch (error) {
+      for (let i = chunk; i <= this.#lastChunk; i++) this.#abandoned.push(chunkName(this.#start.name, i));
+      throw error;
+    }
+  }
+
+  /** The names of the objects that failed parts have left since the last call. */
+  takeAbandoned(): readonly string[] {
+    return this.#abandoned.splice(0);
+  }
+
+  /** Writes the manifest. No change in a part has a commit time above the part's revision (R75). */
+  async finish(): Promise<Base> {
+    this.#order.end(this.#parts.length);
+    const { bytes, sha256 } = seal(this.#parts.map((part) => JSON.stringify(part)));
+    await this.#put(manifestName(this.#start.name), bytes);
+    const { afterMicros } = this.#start;
+    const timeMicros = this.#parts.reduce((micros, { head }) => Math.max(micros, head.revision), afterMicros);
+    return { ...this.#start, timeMicros, keys: this.#keys, bytes: this.#bytes + bytes.length, sha256 };
+  }
+}
+
+/** @throws DamageError */
+export async function readManifest(store: Store, base: Base): Promise<readonly StoredPart[]> {
+  const name = manifestName(base.name);
+  const { lines, sha256 } = unseal(store, name, await store.read(name));
+  if (sha256 !== base.sha256) throw new DamageError(store, name, "belongs to another base");
+  return lines.map((line, i) => {
+    const { head, chunk, chunks, sha256: sum } = documentOf(line);
+    const first = takeLine(store, name, new PartReader(name), i + 1, JSON.stringify(head ?? {}));
+    if (first.kind !== "head" || !isCount(chunk) || !isCount(chunks) || typeof sum !== "string")
+      throw new DamageError(store, name, "is invalid");
+    return { head: first.head, chunk, chunks, sha256: sum };
+  });
+}
+
+/**
+ * The lines of a base's parts, a chunk at a time. Each chunk is intact; that it belongs to its part is known
+ * only at the end of the part.
+ * @throws DamageError
+ */
+export async function* readParts(
+  store: Store,
+  base: Base,
+  parts: readonly StoredPart[],
+): AsyncIterable<readonly PartLine[]> {
+  for (const { chunk, chunks, sha256 } of parts) {
+    const names = Array.from({ length: chunks }, (_, i) => chunkName(base.name, chunk + i));
+    const reader = new PartReader("its part");
+    const hash = createHash("sha256");
+    let number = 0;
+    for await (const { name, bytes } of readAhead(store, names, chunksAhead)) {
+      const content = unseal(store, name, bytes);
+      hash.update(content.sha256);
+      if (name === names.at(-1) && hash.digest("hex") !== sha256)
+        throw new DamageError(store, name, "ends a part that does not match the manifest");
+      yield content.lines.map((text) => takeLine(store, name, reader, ++number, text));
+    }
+  }
+}
+
+function takeLine(store: Store, name: string, reader: PartReader, number: number, text: string): PartLine {
+  try {
+    return reader.take({ number, text });
+  } catch (error) {
+    throw error instanceof BackupError
+      ? new DamageError(store, name, `is invalid (${error.message})`)
+      : error;
+  }
+}

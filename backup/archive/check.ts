@@ -1,0 +1,60 @@
+import type { Base, Gap, Span, TimeRange } from "./archive-index.ts";
+import { DamageError } from "./objects.ts";
+import { type Archive, openArchive } from "./reader.ts";
+
+const damageListedMax = 20;
+
+export interface Checked {
+  /** The times that remain restorable with the damage. */
+  readonly ranges: readonly TimeRange[];
+  readonly gaps: readonly Gap[];
+  readonly keyspaces: readonly { readonly name: string; readonly ranges: readonly TimeRange[] }[];
+  readonly bases: number;
+  readonly segments: number;
+  readonly transactions: number;
+  readonly damaged: number;
+  /** Describes the first of the damaged objects. */
+  readonly damage: readonly string[];
+}
+
+/**
+ * Reads every object that the index names. If an archiver has meanwhile pruned some of them, the check starts
+ * over, so that they do not count as damage.
+ * @throws StoreError
+ */
+export async function checkArchive(first: Archive): Promise<Checked> {
+  for (let archive = first; ; ) {
+    const checked = await checkOnce(archive);
+    if (checked.damaged === 0) return checked;
+    const later = await openArchive(archive.store);
+    if (later.index.startMicros <= archive.index.startMicros || archive !== first) return checked;
+    archive = later;
+  }
+}
+
+async function checkOnce(archive: Archive): Promise<Checked> {
+  const counts = { bases: 0, segments: 0, transactions: 0, damaged: 0 };
+  const damage: string[] = [];
+  const note = (error: unknown): void => {
+    if (!(error instanceof DamageError)) throw error;
+    if (++counts.damaged <= damageListedMax) damage.push(`${error.object} ${error.why}`);
+  };
+  if (archive.tailDamage !== undefined) note(archive.tailDamage);
+  const { spans } = archive.index;
+  for (const span of spans) {
+    for (const base of span.bases) await readBase(archive, span, base).catch(note);
+    counts.bases += span.bases.length;
+  }
+  for await (const found of archive.checkSegments()) {
+    counts.segments += 1;
+    if (found instanceof DamageError) note(found);
+    else counts.transactions += found.length;
+  }
+  const names = [...new Set(spans.map(({ keyspace }) => keyspace.name))].sort();
+  const keyspaces = names.map((name) => ({ name, ranges: archive.restorableRanges(name) }));
+  return { ranges: archive.restorableRanges(), gaps: archive.gaps(), keyspaces, ...counts, damage };
+}
+
+async function readBase(archive: Archive, span: Span, base: Base): Promise<void> {
+  for await (const _ of archive.baseLines(await archive.planBase(span, base)));
+}

@@ -1,0 +1,306 @@
+import { formatTime } from "#proto/times";
+import { plural, type Random } from "#runtime";
+import { type ArchiveIndex, rangesOf, type Span } from "../archive/archive-index.ts";
+import { addBase, liveSpans, prune, reconcile, type Survey } from "../archive/index-changes.ts";
+import { baseName } from "../archive/objects.ts";
+import type { SegmentWriter } from "../archive/writer.ts";
+import { sleep, type Timers } from "../base/environment.ts";
+import type { Store } from "../base/store.ts";
+import { BaseJob } from "./base-job.ts";
+import { FeedBuffer, type FeedOwner, mergedLines } from "./feed-buffer.ts";
+import { FatalError, type Retries } from "./retries.ts";
+import type { Source } from "./source.ts";
+import { type SweepScope, sweep } from "./sweep.ts";
+
+/** Feeds pause while together they buffer this many characters, except those that buffer little. */
+const bufferedSizeMax = 8 * 2 ** 20;
+const smallFeedSize = 128 * 2 ** 10;
+/** Without changes, the pause between two segments doubles up to this. */
+const idlePauseMsMax = 30_000;
+/** A periodic base waits for all others. A first base ends a gap, so several may run. */
+const firstBasesMax = 3;
+/** After a longer time without a segment, another archiver may have gone on and pruned the next number. */
+const absentMsMax = 2 * idlePauseMsMax;
+const settlePollMs = 50;
+
+export interface ArchiverOptions {
+  /** The time between two segments while there are changes. */
+  readonly intervalMs: number;
+  readonly baseEveryMs: number;
+  /** Undefined: nothing is pruned. */
+  readonly keepMs: number | undefined;
+  readonly keyspace: string | undefined;
+}
+
+export interface AppenderParts extends ArchiverOptions {
+  readonly store: Store;
+  readonly source: Source;
+  readonly clock: Timers;
+  readonly retries: Retries;
+  readonly log: (text: string) => void;
+  readonly random: Random;
+  /** Requests the next round without delay. */
+  readonly wake: () => void;
+  /** Receives what a task in the background throws. */
+  readonly fail: (error: unknown) => void;
+}
+
+/** What a round may archive. It is fixed before the survey, which then proves that nothing is missing. */
+interface Round {
+  readonly resolvedMicros: number;
+  readonly compacted: ReadonlySet<number>;
+  readonly finished: readonly (readonly [number, BaseJob])[];
+  /** The index after the survey. */
+  readonly index: ArchiveIndex;
+}
+
+/**
+ * Appends the feeds and bases of a cluster to an archive, until another archiver takes a segment's number.
+ */
+export class Appender {
+  /** The latest time that is restorable, or has the same state as a restorable one; 0 if there is none. */
+  safeMicros = 0;
+  readonly #parts: AppenderParts;
+  readonly #writer: SegmentWriter;
+  /** By span. */
+  readonly #feeds = new Map<number, FeedBuffer>();
+  readonly #jobs = new Map<number, BaseJob>();
+  /** Up to this time the index is right, and every transaction is in a segment or on its way into one. */
+  #takenMicros: number;
+  #pauseMs = 0;
+  #appendedMs = Number.NEGATIVE_INFINITY;
+  #hasGarbage = true;
+  #sweep: { state: "idle" } | { state: "running"; next: SweepScope | undefined } = { state: "idle" };
+
+  constructor(parts: AppenderParts, writer: SegmentWriter) {
+    this.#parts = parts;
+    this.#writer = writer;
+    this.#takenMicros = writer.untilMicros;
+    this.#updateSafeTime();
+  }
+
+  /**
+   * Archives what all feeds have resolved. A failure of the cluster or the store is retried without end.
+   * @param isLast - tells a waiting archiver to take over
+   * @returns false if another archiver has appended first
+   */
+  async round(isLast: boolean): Promise<boolean> {
+    const { clock, retries, intervalMs } = this.#parts;
+    const round = await retries.run("the list of keyspaces", () => this.#survey());
+    const before = this.#writer.index;
+    const hasSameSpans =
+      round.index.lastSpan === before.lastSpan && liveSpans(round.index).length === liveSpans(before).length;
+    // Changes after the previous survey may belong to a keyspace that has no feed yet, or to another history.
+    const lines = hasSameSpans ? this.#take(round.resolvedMicros) : [];
+    const index = hasSameSpans ? this.#pruned(this.#withBases(round)) : round.index;
+    const untilMicros = this.#takenMicros;
+    const hasNews = lines.length > 0 || index !== before;
+    const isDue = untilMicros > this.#writer.untilMicros && clock.nowMs() - this.#appendedMs >= this.#pauseMs;
+    if (hasNews || isDue || (isLast && this.#pauseMs > 0)) {
+      this.#pauseMs = Math.min(
+        2 * (hasNews ? intervalMs : Math.max(intervalMs, this.#pauseMs)),
+        idlePauseMsMax,
+      );
+      const content = {
+        untilMicros,
+        lines,
+        index,
+        pauseMs: isLast ? 0 : Math.max(intervalMs, this.#pauseMs),
+      };
+      if (!(await retries.run("a segment", () => this.#writer.append(content)))) return false;
+      const wasAbsent = clock.nowMs() - this.#appendedMs > absentMsMax;
+      this.#appendedMs = clock.nowMs();
+      if (wasAbsent && !(await retries.run("the archive", () => this.#writer.isAtEnd()))) return false;
+      if (index !== before) {
+        this.#logChanges(before);
+        // A new base is restorable, and a gap ends, only once the feeds have passed its time.
+        this.#hurry();
+      }
+      this.#sweepIf(this.#hasGarbage || index !== before);
+    }
+    this.#updateSafeTime();
+    retries.hasWorked ||= this.safeMicros > 0 && round.resolvedMicros > 0;
+    this.#matchFeeds(round.compacted);
+    if (!isLast) this.#startBases();
+    return true;
+  }
+
+  /** Waits at most `limitMs` until the next round can archive all transactions that have been received. */
+  async settle(limitMs: number): Promise<void> {
+    const { clock } = this.#parts;
+    const micros = Math.max(0, ...[...this.#feeds.values()].map((feed) => feed.latestMicros));
+    const endMs = clock.nowMs() + limitMs;
+    while (this.#resolvedMicros < micros && clock.nowMs() < endMs) await sleep(clock, settlePollMs);
+  }
+
+  close(): void {
+    for (const span of [...this.#feeds.keys()]) this.#drop(span);
+  }
+
+  get #resolvedMicros(): number {
+    return this.#feeds.size === 0
+      ? 0
+      : Math.min(...[...this.#feeds.values()].map((feed) => feed.resolvedMicros));
+  }
+
+  /**
+   * A transaction up to the resolved time had committed before the survey began, so the survey lists each
+   * keyspace that it wrote, or shows that one was deleted (R80).
+   */
+  async #survey(): Promise<Round> {
+    const { source, keyspace: only } = this.#parts;
+    const resolvedMicros = this.#resolvedMicros;
+    const compacted = new Set(
+      [...this.#feeds.values()].flatMap((feed) => (feed.isCompacted ? [feed.span] : [])),
+    );
+    const finished = [...this.#jobs].filter(([span, job]) => job.base !== undefined && !compacted.has(span));
+    const survey = await source.survey();
+    await this.#checkSource(survey);
+    const presentMicros = (): Promise<number> => source.nowMicros();
+    const findings = { untilMicros: this.#takenMicros, compacted, only, presentMicros };
+    return {
+      resolvedMicros,
+      compacted,
+      finished,
+      index: await reconcile(this.#writer.index, survey, findings),
+    };
+  }
+
+  async #checkSource({ cluster }: Survey): Promise<void> {
+    const { source, store } = this.#parts;
+    const archived = this.#writer.index.cluster;
+    if (archived === "" || archived === cluster || (await source.isRecoveryOf(cluster, archived))) return;
+    const what = `${store.location} is the archive of the cluster with the id ${archived}, but this one has ${cluster}`;
+    throw new FatalError("failed", `${what}: check --url, or use another destination`);
+  }
+
+  #take(resolvedMicros: number): readonly string[] {
+    const afterMicros = this.#takenMicros;
+    this.#takenMicros = Math.max(afterMicros, resolvedMicros);
+    const feeds = [...this.#feeds.values()];
+    // A new feed can start before the end of the archive. Its base covers those changes.
+    const taken = feeds
+      .flatMap((feed) => feed.take(this.#takenMicros))
+      .filter((one) => one.timeMicros > afterMicros);
+    for (const feed of feeds) feed.resume();
+    return mergedLines(taken);
+  }
+
+  #withBases({ index, finished }: Round): ArchiveIndex {
+    return finished.reduce((next, [span, { base }]) => {
+      this.#jobs.delete(span);
+      return base === undefined ? next : addBase(next, span, base);
+    }, index);
+  }
+
+  /** Ages count from the end of the archive, so that a wrong clock of this machine prunes nothing. */
+  #pruned(index: ArchiveIndex): ArchiveIndex {
+    const { keepMs } = this.#parts;
+    if (keepMs === undefined) return index;
+    const untilMicros = this.#takenMicros;
+    const started = [...this.#jobs.values()].map(({ start }) => start.segment);
+    const neededSegment = Math.min(this.#writer.segment + 1, ...started);
+    return prune(index, { untilMicros, keptMicros: untilMicros - keepMs * 1_000, neededSegment });
+  }
+
+  #updateSafeTime(): void {
+    const coverage = { index: this.#writer.index, untilMicros: this.#takenMicros };
+    this.safeMicros = rangesOf(coverage, this.#parts.keyspace).at(-1)?.toMicros ?? 0;
+  }
+
+  #matchFeeds(compacted: ReadonlySet<number>): void {
+    const spans = new Map(liveSpans(this.#writer.index).map((span) => [span.id, span]));
+    for (const id of [...this.#feeds.keys()]) if (!spans.has(id) || compacted.has(id)) this.#drop(id);
+    const owner: FeedOwner = {
+      ...this.#parts,
+      hasRoom: (feed) => this.#hasRoom(feed),
+      hurryOthers: (feed) => this.#hurry(feed),
+    };
+    for (const span of spans.values()) {
+      if (this.#feeds.has(span.id)) continue;
+      const feed = new FeedBuffer(span, this.#takenMicros, owner);
+      this.#feeds.set(span.id, feed);
+      feed.run().catch(this.#parts.fail);
+    }
+  }
+
+  #hurry(except?: FeedBuffer): void {
+    for (const feed of this.#feeds.values()) if (feed !== except) feed.hurry();
+  }
+
+  #drop(span: number): void {
+    this.#feeds.get(span)?.close();
+    this.#feeds.delete(span);
+    this.#jobs.get(span)?.cancel();
+    if (this.#jobs.delete(span)) this.#hasGarbage = true;
+  }
+
+  /** A feed that holds up the next segment always reads on. Any other can wait for that segment. */
+  #hasRoom(feed: FeedBuffer): boolean {
+    if (feed.size < smallFeedSize || feed.resolvedMicros <= this.#takenMicros) return true;
+    if ([...this.#feeds.values()].reduce((sum, { size }) => sum + size, 0) < bufferedSizeMax) return true;
+    if (feed.resolvedMicros === this.#resolvedMicros) this.#parts.wake();
+    return false;
+  }
+
+  #startBases(): void {
+    const { baseEveryMs, random, wake, fail } = this.#parts;
+    const lastOf = ({ bases }: Span): number => bases.at(-1)?.timeMicros ?? 0;
+    for (const span of liveSpans(this.#writer.index).toSorted((a, b) => lastOf(a) - lastOf(b))) {
+      const isFirst = span.bases.length === 0;
+      if (this.#jobs.size >= (isFirst ? firstBasesMax : 1)) return;
+      if (!isFirst && this.#takenMicros - lastOf(span) < baseEveryMs * 1_000) return;
+      const afterMicros = this.#feeds.get(span.id)?.resolvedMicros ?? 0;
+      if (this.#jobs.has(span.id) || afterMicros === 0 || afterMicros < this.#takenMicros) continue;
+      const segment = this.#writer.segment + 1;
+      const job = new BaseJob(span.keyspace.name, {
+        name: baseName(segment, random.hex(8)),
+        segment,
+        afterMicros,
+      });
+      this.#jobs.set(span.id, job);
+      job.run(this.#parts).then(wake, fail);
+    }
+  }
+
+  /** Only right after an append, which proves that no other archiver can finish an earlier base. */
+  #sweepIf(isNeeded: boolean): void {
+    if (!isNeeded) return;
+    this.#hasGarbage = false;
+    const { segment, index } = this.#writer;
+    const scope = { segment, index, started: [...this.#jobs.values()].map(({ start }) => start.name) };
+    if (this.#sweep.state === "running") this.#sweep.next = scope;
+    else this.#runSweeps(scope).catch(this.#parts.fail);
+  }
+
+  async #runSweeps(first: SweepScope): Promise<void> {
+    const { store, retries } = this.#parts;
+    const running: { state: "running"; next: SweepScope | undefined } = { state: "running", next: first };
+    this.#sweep = running;
+    for (let scope = running.next; scope !== undefined; scope = running.next) {
+      const current = scope;
+      running.next = undefined;
+      await retries.run("pruning", () => sweep(store, current));
+    }
+    this.#sweep = { state: "idle" };
+  }
+
+  #logChanges(before: ArchiveIndex): void {
+    const { log } = this.#parts;
+    const { spans, startMicros } = this.#writer.index;
+    const earlier = new Map(before.spans.map((span) => [span.id, span]));
+    for (const { id, keyspace, cause, end, bases } of spans) {
+      const [old, base] = [earlier.get(id), bases.at(-1)];
+      const say = (text: string): void => log(`keyspace ${keyspace.name}: ${text}`);
+      if (old === undefined && cause !== "started")
+        say(`${cause}; the archive has a gap until its next base`);
+      if (end !== undefined && old?.end === undefined) say(`archived up to ${formatTime(end.untilMicros)}`);
+      if (base !== undefined && base.name !== old?.bases.at(-1)?.name)
+        say(
+          `stored a base of ${plural(base.keys, "key")}, which restores times from ${formatTime(base.timeMicros)}`,
+        );
+    }
+    if (before.cluster !== "" && startMicros > before.startMicros)
+      log(`pruned the times before ${formatTime(startMicros)}`);
+  }
+}

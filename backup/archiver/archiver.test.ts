@@ -1,0 +1,394 @@
+import { setImmediate as flush } from "node:timers/promises";
+import { describe, expect, it } from "vitest";
+import { type Random, seededRandom, VirtualClock } from "#runtime";
+import { includes } from "../archive/archive-index.ts";
+import { checkArchive } from "../archive/check.ts";
+import { markerName, segmentName, segmentNumberOf } from "../archive/objects.ts";
+import { type Archive, openArchive } from "../archive/reader.ts";
+import { sleep } from "../base/environment.ts";
+import { ClusterError } from "../base/errors.ts";
+import { type Store, StoreError } from "../base/store.ts";
+import { MemoryStore } from "../testing/archive-fixture.ts";
+import { stateAt } from "../testing/archive-state.ts";
+import { ModelCluster } from "../testing/model-cluster.ts";
+import type { ArchiverOptions } from "./appender.ts";
+import { Archiver } from "./archiver.ts";
+
+type Fault = "fail before" | "fail after" | "kill after";
+
+interface Process {
+  readonly archiver: Archiver;
+  isKilled: boolean;
+  /** It cannot reach the store. */
+  isCutOff?: boolean;
+  /** `stopped`, or the message of its error. */
+  end?: string;
+}
+
+function pick<T>(random: Random, choices: readonly T[]): T {
+  return choices[random.below(choices.length)] as T;
+}
+
+/** Archivers, a store and a model of a cluster, under one virtual clock. */
+class Fixture {
+  readonly clock = new VirtualClock();
+  readonly store = new MemoryStore();
+  readonly random: Random;
+  readonly cluster: ModelCluster;
+  /** Creations and removals so far. */
+  writes = 0;
+  readonly logged: string[] = [];
+  fault: (write: number) => Fault | undefined = () => undefined;
+
+  constructor(seed = 1) {
+    this.random = seededRandom(seed);
+    this.cluster = new ModelCluster(this.clock, this.random.fork("cluster"));
+  }
+
+  start(options: Partial<ArchiverOptions> = {}): Process {
+    const { clock, store, random } = this;
+    const call = async <T>(isWrite: boolean, run: () => Promise<T>): Promise<T> => {
+      await sleep(clock, 1 + random.below(20));
+      const fault = isWrite && !process.isKilled ? this.fault(++this.writes) : undefined;
+      if (process.isKilled) return new Promise(() => {});
+      if (fault === "fail before" || process.isCutOff) throw new StoreError("down", true);
+      const result = await run();
+      if (fault === "fail after") throw new StoreError("no response", true);
+      process.isKilled = fault === "kill after";
+      return process.isKilled ? new Promise(() => {}) : result;
+    };
+    const faulty: Store = {
+      location: "memory",
+      read: (name) => call(false, () => store.read(name)),
+      list: (folder) => call(false, () => store.list(folder)),
+      create: (name, bytes) => call(true, () => store.create(name, bytes)),
+      remove: (name) => call(true, () => store.remove(name)),
+    };
+    const archiver = new Archiver({
+      ...{ intervalMs: 500, baseEveryMs: 86_400_000, keepMs: undefined, keyspace: undefined, ...options },
+      store: faulty,
+      source: this.cluster,
+      clock: {
+        nowMs: () => clock.nowMs(),
+        wallMicros: () => clock.wallMicros(),
+        after: (ms, run) => clock.after(ms, () => process.isKilled || run()),
+      },
+      log: (text) => this.logged.push(text),
+      random,
+    });
+    const process: Process = { archiver, isKilled: false };
+    const ended = archiver.run().then(() => "stopped", String);
+    void ended.then((end) => Object.assign(process, { end }));
+    return process;
+  }
+
+  async run(ms: number): Promise<void> {
+    const untilMs = this.clock.nowMs() + ms;
+    do await flush();
+    while (this.clock.step(untilMs));
+    this.clock.advance(untilMs - this.clock.nowMs());
+  }
+
+  /** Every 200 ms, commits two transactions with the same time, one of them over all keyspaces. */
+  async load(ms: number, each: () => unknown = () => {}): Promise<void> {
+    for (let left = ms; left > 0; left -= 200) {
+      const value = String(this.clock.nowMs());
+      const key = pick(this.random, ["a", "b", "x", "y"]);
+      const change = pick(this.random, [{ value }, { value }, {}, { value, lease: "l" }]);
+      this.cluster.write(this.cluster.names.map((keyspace) => ({ keyspace, key, ...change })));
+      this.cluster.write([{ keyspace: "default", key: "last", value }]);
+      await this.run(200);
+      await each();
+    }
+  }
+
+  /** Compares the ends of every restorable range, and some times within, with the model (R80). */
+  async check(): Promise<Archive> {
+    const archive = await openArchive(this.store);
+    const { damage, ranges, keyspaces } = await checkArchive(archive);
+    expect(damage).toEqual([]);
+    for (const { name, ranges: own } of [{ name: undefined, ranges }, ...keyspaces]) {
+      for (const range of own) {
+        const within = this.cluster.times.filter((micros) => includes(range, micros));
+        const some = name === undefined && within.length > 0 ? [pick(this.random, within)] : [];
+        for (const at of [range.fromMicros, ...some, range.toMicros]) {
+          const state = this.cluster.stateAt(at);
+          expect(await stateAt(archive, at, name)).toEqual(
+            name === undefined ? state : { [name]: state[name] },
+          );
+        }
+      }
+    }
+    return archive;
+  }
+
+  /** The age of the latest restorable time. */
+  ageMs(archive: Archive): number {
+    return (this.clock.wallMicros() - (archive.restorableRanges().at(-1)?.toMicros ?? 0)) / 1_000;
+  }
+
+  /** The objects that the index does not need. */
+  orphans({ index }: Archive): readonly string[] {
+    const bases = index.spans.flatMap((span) => span.bases.map(({ name }) => name));
+    return [...this.store.objects.keys()].filter((name) => {
+      const isSegment = (segmentNumberOf(name) ?? 0) >= index.firstSegment;
+      return name !== markerName && !isSegment && !bases.includes(name.split("/")[1] ?? "");
+    });
+  }
+}
+
+async function started(options: Partial<ArchiverOptions> = {}): Promise<[Fixture, Process]> {
+  const fixture = new Fixture();
+  const process = fixture.start(options);
+  await fixture.load(2_000);
+  return [fixture, process];
+}
+
+describe("an archiver (R80)", () => {
+  it("is never a second behind, and archives the last write when it is stopped", async () => {
+    const [fixture, process] = await started();
+    await fixture.load(2_000, async () =>
+      expect(fixture.ageMs(await openArchive(fixture.store))).toBeLessThan(1_000),
+    );
+    fixture.cluster.write([{ keyspace: "default", key: "last", value: "final" }]);
+    process.archiver.stop();
+    await fixture.run(1_000);
+    expect(process.end).toBe("stopped");
+    expect(await stateAt(await fixture.check(), "latest")).toMatchObject({ default: { last: "final" } });
+  });
+
+  it("writes few segments for an idle cluster, and reports little lag", async () => {
+    const [fixture, { archiver }] = await started({ intervalMs: 2_000 });
+    const before = fixture.writes;
+    await fixture.run(120_000);
+    expect(fixture.writes - before).toBeLessThan(10);
+    expect(archiver.status.lagMs).toBeLessThan(6_500);
+  });
+
+  it("rarely advances idle shards, and still archives the next write within a second, or at a stop", async () => {
+    const fixture = new Fixture();
+    const { cluster } = fixture;
+    cluster.create("other");
+    const process = fixture.start();
+    await fixture.run(15_000);
+    const before = cluster.idleProgress;
+    await fixture.run(20_000);
+    expect(cluster.idleProgress - before).toBeLessThanOrEqual(2 * 5);
+    for (const value of ["1", "2", "3", "final"]) {
+      await fixture.run(13_100);
+      cluster.write([{ keyspace: "default", key: "a", value }]);
+      if (value === "final") process.archiver.stop();
+      await fixture.run(1_000);
+      expect(await stateAt(await fixture.check(), "latest")).toEqual({ default: { a: value }, other: {} });
+    }
+    expect([process.end, process.archiver.status.errors]).toEqual(["stopped", { store: 0, cluster: 0 }]);
+  });
+
+  it("logs the shard that stops a feed, reports the lag, and loses nothing when it returns", async () => {
+    const fixture = new Fixture();
+    const { cluster, clock } = fixture;
+    const feed = cluster.feed.bind(cluster);
+    let isDown = false;
+    async function* stalling(events: AsyncIterable<readonly string[]>): AsyncIterable<readonly string[]> {
+      for await (const lines of events) {
+        for (; isDown; await sleep(clock, 4_000)) yield ['{"type":"progress","time":1}'];
+        yield lines;
+      }
+    }
+    cluster.feed = async (...args) => {
+      if (isDown) throw new ClusterError("unavailable", "shard 3 is down", { code: "timeout" });
+      return stalling(await feed(...args));
+    };
+    const { archiver } = fixture.start();
+    await fixture.run(12_000);
+    isDown = true;
+    await fixture.load(20_000);
+    expect(fixture.logged).toContain("the feed of keyspace default: shard 3 is down; retrying");
+    expect(archiver.status.lagMs).toBeGreaterThan(20_000);
+    isDown = false;
+    await fixture.load(6_000);
+    const archive = await fixture.check();
+    expect([archive.gaps(), fixture.ageMs(archive) < 1_000]).toEqual([[], true]);
+  });
+
+  it("reports no stall when a feed repeats its time after a pause for the byte rate (R85)", async () => {
+    const fixture = new Fixture();
+    const { cluster, clock } = fixture;
+    const feed = cluster.feed.bind(cluster);
+    let pauseMs = 0;
+    async function* pausing(events: AsyncIterable<readonly string[]>): AsyncIterable<readonly string[]> {
+      for await (const lines of events) {
+        if (pauseMs > 0) {
+          await sleep(clock, pauseMs);
+          pauseMs = 0;
+          yield ['{"type":"progress","time":1}'];
+        }
+        yield lines;
+      }
+    }
+    cluster.feed = async (...args) => pausing(await feed(...args));
+    fixture.start();
+    await fixture.run(12_000);
+    pauseMs = 12_000;
+    await fixture.load(16_000);
+    expect(fixture.logged.filter((line) => line.includes("retrying"))).toEqual([]);
+    expect([pauseMs, fixture.ageMs(await fixture.check()) < 1_000]).toEqual([0, true]);
+  });
+
+  it.each<Fault>(["fail before", "fail after", "kill after"])("survives a %s at any write", async (fault) => {
+    const options = { baseEveryMs: 1_000, keepMs: 500 };
+    for (let at = 1; at <= 24; at++) {
+      const fixture = new Fixture(at);
+      fixture.fault = (write) => (write === at ? fault : undefined);
+      let process = fixture.start(options);
+      await fixture.load(4_400, async () => {
+        if (!process.isKilled) return;
+        await fixture.check();
+        process = fixture.start(options);
+      });
+      expect(fixture.writes).toBeGreaterThan(at);
+      process.isKilled = true;
+      fixture.start();
+      await fixture.load(1_000);
+      const archive = await fixture.check();
+      expect([archive.gaps(), fixture.orphans(archive)]).toEqual([[], []]);
+      expect(archive.index.firstSegment).toBeGreaterThan(1);
+      expect(fixture.ageMs(archive)).toBeLessThan(1_000);
+    }
+  });
+
+  it("holds a bounded amount while the store is down, and then catches up without a gap", async () => {
+    const [fixture, { archiver }] = await started();
+    fixture.fault = () => "fail before";
+    await fixture.load(1_000);
+    const value = "v".repeat(2 ** 20);
+    await fixture.load(4_000, () => fixture.cluster.write([{ keyspace: "default", key: "big", value }]));
+    expect(fixture.cluster.delivered).toBeLessThan(10 * 2 ** 20);
+    expect(archiver.status.lagMs).toBeGreaterThan(4_000);
+    expect(archiver.status.errors.store).toBeGreaterThan(0);
+    fixture.fault = () => undefined;
+    await fixture.run(6_000);
+    const archive = await openArchive(fixture.store);
+    expect([archive.gaps(), archiver.status.lagMs < 5_000]).toEqual([[], true]);
+    expect(fixture.cluster.delivered).toBeGreaterThan(20 * 2 ** 20);
+  });
+
+  it.each<[string, (fixture: Fixture) => Promise<unknown> | undefined]>([
+    ["dropped changes", ({ cluster }) => void cluster.compact("default")],
+    ["was recovered", ({ cluster }) => void cluster.recover()],
+    ["other: it was created", ({ cluster }) => void cluster.create("other")],
+    ["users: it was created", ({ cluster }) => void cluster.create("users")],
+    ["users: it was deleted", ({ cluster }) => void cluster.delete("users")],
+    [
+      "created and deleted",
+      (fixture) => {
+        fixture.cluster.create("brief");
+        return fixture.load(400).then(() => fixture.cluster.delete("brief"));
+      },
+    ],
+  ])("records a gap, and keeps the earlier times: %s", async (reason, event) => {
+    const fixture = new Fixture();
+    fixture.cluster.create("users");
+    const first = fixture.start();
+    await fixture.load(2_000);
+    first.isKilled = true;
+    await fixture.load(400);
+    await event(fixture);
+    await fixture.load(400);
+    fixture.start();
+    await fixture.load(3_000);
+    const archive = await fixture.check();
+    expect(archive.gaps()).toMatchObject([{ reason: expect.stringContaining(reason) }]);
+    expect(archive.restorableRanges()).toHaveLength(2);
+  });
+
+  it("leaves the archive to one of two, and the other takes over", async () => {
+    const [fixture, first] = await started();
+    const both = [first, fixture.start()];
+    await fixture.load(3_000);
+    const active = both.filter(({ archiver }) => archiver.status.isActive);
+    expect(active).toHaveLength(1);
+    for (const process of active) process.isKilled = true;
+    await fixture.load(8_000);
+    const archive = await fixture.check();
+    expect([archive.gaps(), fixture.ageMs(archive) < 1_000]).toEqual([[], true]);
+  });
+
+  it("does not append among pruned numbers after another archiver has gone on without it", async () => {
+    const options = { baseEveryMs: 5_000, keepMs: 1_000 };
+    const [fixture, first] = await started(options);
+    first.isCutOff = true;
+    const second = fixture.start(options);
+    await fixture.load(10_000);
+    await fixture.run(55_000);
+    first.isCutOff = false;
+    await fixture.load(6_000);
+    expect([first.archiver.status.isActive, second.archiver.status.isActive]).toEqual([false, true]);
+    second.isKilled = true;
+    await fixture.load(8_000);
+    expect(fixture.ageMs(await fixture.check())).toBeLessThan(1_000);
+  });
+
+  it("archives only the keyspace of --keyspace, also after it is re-created", async () => {
+    const fixture = new Fixture();
+    fixture.cluster.create("users");
+    fixture.start({ keyspace: "users" });
+    await fixture.load(2_000);
+    fixture.cluster.delete("users");
+    await fixture.load(1_000);
+    fixture.cluster.create("users");
+    await fixture.load(2_000);
+    const archive = await openArchive(fixture.store);
+    expect(archive.restorableRanges()).toHaveLength(2);
+    for (const { toMicros } of archive.restorableRanges())
+      expect(await stateAt(archive, toMicros)).toEqual({ users: fixture.cluster.stateAt(toMicros)["users"] });
+  });
+
+  it.each<[string, (fixture: Fixture) => unknown, Partial<ArchiverOptions>?]>([
+    ["is the archive of the cluster", ({ cluster }) => Object.assign(cluster, { cluster: "other" })],
+    ["is not empty", ({ store }) => store.objects.delete(markerName)],
+    ["is an archive of all keyspaces", () => {}, { keyspace: "default" }],
+    ["ignores If-None-Match", ({ store }) => Object.assign(store, { create: () => Promise.resolve(true) })],
+    ["upgrade kvorum", ({ store }) => store.objects.set(markerName, Buffer.from('{"archive":2}'))],
+    ["is damaged", ({ store }) => store.objects.set(segmentName(999), Buffer.of(1))],
+    ["does not exist", ({ store }) => store.objects.clear(), { keyspace: "absent" }],
+  ])("ends without a change if the destination %s", async (message, change, options) => {
+    const [fixture, first] = await started();
+    first.isKilled = true;
+    change(fixture);
+    const before = [...fixture.store.objects.keys()];
+    const second = fixture.start(options);
+    await fixture.run(1_000);
+    expect(second.end).toContain(message);
+    expect([...fixture.store.objects.keys()]).toEqual(before);
+  });
+
+  const seeds = Array.from({ length: Number(process.env["SEEDS"] ?? 8) }, (_, i) => i + 1);
+  it.each(seeds)("restores only true states under random faults, seed %i", async (seed) => {
+    const fixture = new Fixture(seed);
+    const { random, cluster } = fixture;
+    const options = { baseEveryMs: 3_000, keepMs: pick(random, [2_000, undefined]) };
+    const processes = [fixture.start(options)];
+    const faults = ["fail before", "fail after", "fail after", "kill after"] as const;
+    fixture.fault = () => (random.chance(0.1) ? pick(random, faults) : undefined);
+    cluster.faults = 0.02;
+    const name = (): string => pick(random, ["p", "q"]);
+    const events = [
+      () => cluster.create(name()),
+      () => cluster.delete(name()),
+      () => cluster.compact(pick(random, cluster.names)),
+      () => cluster.recover(),
+      () => processes.push(fixture.start(options)),
+      () => fixture.store.objects.has(markerName) && fixture.check(),
+    ];
+    await fixture.load(20_000, () => {
+      if (processes.every(({ isKilled }) => isKilled)) processes.push(fixture.start(options));
+      return random.chance(0.1) && pick(random, events)();
+    });
+    [fixture.fault, cluster.faults] = [() => undefined, 0];
+    processes.push(fixture.start(options));
+    await fixture.load(10_000);
+    expect(fixture.ageMs(await fixture.check())).toBeLessThan(1_000);
+    expect(processes.flatMap(({ end }) => end ?? [])).toEqual([]);
+  });
+});

@@ -1,0 +1,193 @@
+import { formatTime } from "#proto/times";
+import { Archive, openArchive } from "../archive/reader.ts";
+import { ensureArchive, SegmentWriter } from "../archive/writer.ts";
+import { sleep } from "../base/environment.ts";
+import { BackupError } from "../base/errors.ts";
+import type { Store } from "../base/store.ts";
+import { Appender, type AppenderParts, type ArchiverOptions } from "./appender.ts";
+import { FatalError, Retries } from "./retries.ts";
+
+/** A waiting archiver takes over when the other one's next segment is this much overdue. */
+const takeOverMs = 5_000;
+/** After a stop, the feeds get at most this long to deliver the last writes, and again to resolve them. */
+const lastWritesMs = 1_000;
+/** A stop gives up on the last segment after this long. */
+const stopMsMax = 5_000;
+
+export type ArchiverParts = ArchiverOptions &
+  Pick<AppenderParts, "store" | "source" | "clock" | "log" | "random">;
+
+export interface ArchiverStatus {
+  /** Whether this archiver writes the archive, and does not wait for another one. */
+  readonly isActive: boolean;
+  /** The age of the latest state that can be restored; before there is one, the age of the archiver. */
+  readonly lagMs: number;
+  /** When an object was last stored, in µs since 1970; 0 if none was. */
+  readonly storedMicros: number;
+  readonly bytes: number;
+  readonly objects: number;
+  readonly errors: Readonly<Record<"store" | "cluster", number>>;
+  readonly lastError: string;
+}
+
+/**
+ * Keeps an archive up to date (R80). It holds no state that the archive lacks, so it may die at any point. Of
+ * several archivers one writes; the others wait until it stops.
+ */
+export class Archiver {
+  readonly #parts: AppenderParts;
+  readonly #startMicros: number;
+  readonly #stored = { storedMicros: 0, bytes: 0, objects: 0 };
+  #archive: Archive | undefined;
+  #appender: Appender | undefined;
+  #isStopping = false;
+  #isWoken = false;
+  #endWait = (): void => {};
+  #end: { resolve: () => void; reject: (error: unknown) => void } = { resolve: () => {}, reject: () => {} };
+
+  constructor(parts: ArchiverParts) {
+    this.#startMicros = parts.clock.wallMicros();
+    this.#parts = {
+      ...parts,
+      store: this.#counted(parts.store),
+      retries: new Retries(parts.clock, parts.log),
+      wake: () => {
+        this.#isWoken = true;
+        this.#endWait();
+      },
+      fail: (error) => this.#end.reject(error),
+    };
+  }
+
+  get status(): ArchiverStatus {
+    const { clock, retries, keyspace } = this.#parts;
+    const safeMicros =
+      this.#appender?.safeMicros ?? this.#archive?.restorableRanges(keyspace).at(-1)?.toMicros;
+    const lagMs = Math.max(0, clock.wallMicros() - (safeMicros || this.#startMicros)) / 1_000;
+    const { errors, lastError } = retries;
+    return { isActive: this.#appender !== undefined, lagMs, ...this.#stored, errors, lastError };
+  }
+
+  /** Resolves after `stop`. @throws BackupError if the archive or the cluster is the wrong one */
+  run(): Promise<void> {
+    return new Promise<void>((resolve, reject) => {
+      this.#end = { resolve, reject };
+      this.#follow().then(resolve, reject);
+    }).finally(() => {
+      this.#isStopping = true;
+      this.#appender?.close();
+    });
+  }
+
+  /** Archives the writes up to now if it can. A base in progress is given up. */
+  stop(): void {
+    if (this.#isStopping) return;
+    this.#isStopping = true;
+    this.#parts.wake();
+    if (this.#appender === undefined) this.#end.resolve();
+    else {
+      const what = `stopped without a last segment: ${this.#parts.retries.lastError || "it took too long"}`;
+      this.#parts.clock.after(stopMsMax, () => this.#end.reject(new BackupError("unavailable", what)));
+    }
+  }
+
+  async #follow(): Promise<void> {
+    const { store, retries, log, random } = this.#parts;
+    let archive = await this.#open();
+    this.#archive = archive;
+    while (!this.#isStopping) {
+      const { tail, tailDamage } = archive;
+      if (tailDamage !== undefined) {
+        const fix =
+          "repair it from a copy, or use another destination; kvorum backup verify lists the damage";
+        throw new BackupError("failed", `${tailDamage.message}\n  ${fix}`);
+      }
+      const untilMicros = tail?.head.untilMicros ?? 0;
+      log(`archiving to ${store.location}${untilMicros === 0 ? "" : `, after ${formatTime(untilMicros)}`}`);
+      if (await this.#append(new SegmentWriter(store, archive.id, tail, random.hex(8)))) return;
+      log(`another follower writes to ${store.location}; waiting until it stops`);
+      retries.hasWorked = true;
+      // The known tail may be pruned, so that no later segment follows it.
+      archive = await retries.run("the archive", () => openArchive(store));
+      this.#archive = archive;
+      await this.#awaitTurn(archive);
+    }
+  }
+
+  /** The cluster is checked first, so that a wrong argument leaves no archive behind. */
+  async #open(): Promise<Archive> {
+    const { store, source, retries, keyspace, random } = this.#parts;
+    const isNew = (await retries.run("the archive", () => store.list(""))).length === 0;
+    if (isNew) {
+      const { keyspaces } = await retries.run("the list of keyspaces", () => source.survey());
+      if (keyspace !== undefined && !keyspaces.some(({ name }) => name === keyspace))
+        throw new BackupError("notFound", `keyspace ${keyspace} does not exist`);
+    }
+    return retries.run("the archive", async () => {
+      const marker = await ensureArchive(store, { id: random.hex(16), keyspace }).catch((error: unknown) => {
+        const isFinal = error instanceof BackupError && error.kind === "failed";
+        throw isFinal ? new FatalError(error.kind, error.message) : error;
+      });
+      const archive = new Archive(store, marker);
+      await archive.refresh();
+      return archive;
+    });
+  }
+
+  /** @returns true after a stop, false if another archiver has taken over */
+  async #append(writer: SegmentWriter): Promise<boolean> {
+    const { clock, intervalMs } = this.#parts;
+    const appender = new Appender(this.#parts, writer);
+    this.#appender = appender;
+    for (;;) {
+      const isLast = this.#isStopping;
+      if (isLast) {
+        await sleep(clock, Math.min(intervalMs, lastWritesMs));
+        await appender.settle(lastWritesMs);
+      }
+      const startMs = clock.nowMs();
+      this.#isWoken = false;
+      if (!(await appender.round(isLast))) break;
+      if (isLast) return true;
+      await this.#wait(startMs + intervalMs - clock.nowMs());
+    }
+    appender.close();
+    this.#appender = undefined;
+    return this.#isStopping;
+  }
+
+  async #awaitTurn(archive: Archive): Promise<void> {
+    const { clock, retries, intervalMs } = this.#parts;
+    for (let seenMs = clock.nowMs(); !this.#isStopping; await sleep(clock, intervalMs)) {
+      if (await retries.run("the archive", () => archive.refresh())) seenMs = clock.nowMs();
+      const pauseMs = archive.tail?.head.pauseMs ?? 0;
+      if (pauseMs === 0 || clock.nowMs() - seenMs >= pauseMs + takeOverMs) return;
+    }
+  }
+
+  async #wait(ms: number): Promise<void> {
+    if (this.#isWoken || ms <= 0) return;
+    let cancel = (): void => {};
+    await new Promise<void>((resolve) => {
+      this.#endWait = resolve;
+      cancel = this.#parts.clock.after(ms, resolve);
+    });
+    cancel();
+  }
+
+  #counted(store: Store): Store {
+    return {
+      location: store.location,
+      read: (name) => store.read(name),
+      list: (folder) => store.list(folder),
+      remove: (name) => store.remove(name),
+      create: async (name, bytes) => {
+        if (!(await store.create(name, bytes))) return false;
+        this.#stored.storedMicros = this.#parts.clock.wallMicros();
+        this.#stored.bytes += bytes.length;
+        this.#stored.objects += 1;
+        return true;
+      },
+    };
+  }
+}

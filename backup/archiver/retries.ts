@@ -1,0 +1,60 @@
+import { sleep, type Timers } from "../base/environment.ts";
+import { BackupError, ClusterError } from "../base/errors.ts";
+import { StoreError } from "../base/store.ts";
+
+const firstPauseMs = 100;
+const pauseMsMax = 5_000;
+/** A failure that goes on is logged again after this long, or when the cluster reports another code. */
+const repeatLogMs = 60_000;
+
+/** An error that no retry can fix, and that ends the archiver. */
+export class FatalError extends BackupError {}
+
+/** Counts and logs the failures of an archiver, and paces its retries. */
+export class Retries {
+  readonly errors: Record<"store" | "cluster", number> = { store: 0, cluster: 0 };
+  /** The message of the latest failure. */
+  lastError = "";
+  /** Until the archiver has worked once, a rejected request means a wrong argument, and is not retried. */
+  hasWorked = false;
+  readonly #clock: Timers;
+  readonly #log: (text: string) => void;
+  readonly #loggedMs = new Map<string, number>();
+
+  constructor(clock: Timers, log: (text: string) => void) {
+    this.#clock = clock;
+    this.#log = log;
+  }
+
+  /** Retries `attempt` until it succeeds. @param what - names the task in the log */
+  async run<T>(what: string, attempt: () => Promise<T>): Promise<T> {
+    for (let failures = 0; ; failures++) {
+      try {
+        return await attempt();
+      } catch (error) {
+        await this.backOff(what, error, failures);
+      }
+    }
+  }
+
+  /** @param failures - consecutive ones before this @throws `error` if it must not be retried */
+  async backOff(what: string, error: unknown, failures: number): Promise<void> {
+    if (!(error instanceof BackupError) || error instanceof FatalError) throw error;
+    if (!this.hasWorked && isRejection(error)) throw error;
+    this.errors[error instanceof StoreError ? "store" : "cluster"] += 1;
+    this.lastError = `${what}: ${error.message}`;
+    const nowMs = this.#clock.nowMs();
+    for (const [task, atMs] of this.#loggedMs) if (nowMs - atMs >= repeatLogMs) this.#loggedMs.delete(task);
+    const failure = `${what} ${error instanceof ClusterError ? error.problem.code : ""}`;
+    if (!this.#loggedMs.has(failure)) {
+      this.#loggedMs.set(failure, nowMs);
+      this.#log(`${this.lastError}; retrying`);
+    }
+    await sleep(this.#clock, Math.min(pauseMsMax, firstPauseMs * 2 ** failures));
+  }
+}
+
+function isRejection(error: BackupError): boolean {
+  if (error instanceof StoreError) return error.kind === "failed";
+  return error instanceof ClusterError && [400, 401, 403].includes(error.problem.status ?? 0);
+}

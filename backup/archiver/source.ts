@@ -1,0 +1,83 @@
+import { commitTimesSince } from "#proto";
+import { basePath, durationOf, type Received } from "#proto/responses";
+import type { KeyspaceFacts } from "../archive/archive-index.ts";
+import type { Survey } from "../archive/index-changes.ts";
+import { type Cluster, fetchAll, fetchOne, type Query } from "../base/cluster.ts";
+import { BackupError, ClusterError } from "../base/errors.ts";
+
+type Lines = AsyncIterable<readonly string[]>;
+
+/** The cluster that an archiver archives. Every failure is a BackupError. */
+export interface Source {
+  /** Reflects every creation and deletion of a keyspace before the call. */
+  survey(): Promise<Survey>;
+  /** The wall clock of a node. */
+  nowMicros(): Promise<number>;
+  isRecoveryOf(cluster: string, earlier: string): Promise<boolean>;
+  /**
+   * The ordered feed of a keyspace, as NDJSON.
+   * @param afterMicros - undefined starts at the present
+   * @param isHurried - without it, an idle feed reports its resolved time only every 4 s
+   */
+  feed(keyspace: string, afterMicros: number | undefined, isHurried: boolean): Promise<Lines>;
+  /** One part of a backup. @param start - in hex; empty for the first part */
+  part(keyspace: string, start: string): Promise<Lines>;
+}
+
+/** @param progressMs - how often an idle, hurried feed reports its resolved time */
+export function clusterSource(client: Cluster, progressMs: number): Source {
+  let streams = 0;
+  // Each stream starts at another node, so that a node that is cut off cannot hold every retry.
+  const open = (path: string, query: Query): Promise<Lines> =>
+    client.open(streams++).lines({ method: "GET", path, query }, true);
+  const list = (): Promise<readonly Received<"Keyspace">[]> =>
+    fetchAll<"Keyspace">(client.open(), "/v1/admin/keyspaces");
+  let known: Omit<Survey, "keyspaces"> | undefined;
+  return {
+    async survey() {
+      // The list must be read after its count, so that it lacks a counted keyspace only if that was deleted.
+      // The count rarely changes, so both are requested together: each survey delays a segment.
+      const [status, early] = await Promise.all([
+        fetchOne<"Cluster">(client, "/v1/admin/cluster"),
+        known === undefined ? undefined : list(),
+      ]);
+      const { cluster_id: cluster, version, keyspaces_created: lastKeyspace } = status;
+      if (cluster == null || version == null)
+        throw new BackupError("unavailable", "the cluster is still being bootstrapped");
+      if (version < commitTimesSince || lastKeyspace === undefined) {
+        const what = `--follow needs cluster version ${commitTimesSince}, but the cluster is at version ${version}`;
+        throw new ClusterError("failed", `${what}: upgrade every node and router first`, {
+          status: 400,
+        });
+      }
+      const isCurrent = known?.cluster === cluster && known.lastKeyspace === lastKeyspace;
+      const listed = isCurrent && early !== undefined ? early : await list();
+      known = { cluster, lastKeyspace };
+      return { cluster, lastKeyspace, keyspaces: listed.map(factsOf) };
+    },
+    nowMicros: () => client.nowMicros(),
+    isRecoveryOf: (cluster, earlier) => client.isRecoveryOf(cluster, earlier),
+    feed: (keyspace, afterMicros, isHurried) =>
+      open(`${basePath(keyspace)}/watch`, {
+        prefix: "",
+        order: "commit",
+        progress: isHurried ? durationOf(progressMs) : undefined,
+        // A shard without any entry is at time 0, which the parameter cannot express.
+        after: afterMicros ? String(afterMicros) : undefined,
+      }),
+    part: (keyspace, start) =>
+      open(`${basePath(keyspace)}/backup`, { part: start === "" ? undefined : start }),
+  };
+}
+
+function factsOf({ name, serial, partition, tier, history_ms }: Received<"Keyspace">): KeyspaceFacts {
+  if (name === undefined || serial === undefined || partition === undefined)
+    throw new BackupError("failed", "the list of keyspaces lacks a field: is this a Kvorum node?");
+  return {
+    name,
+    id: serial,
+    partition,
+    tier: tier === "warm" ? undefined : tier,
+    historyMs: history_ms ?? 0,
+  };
+}

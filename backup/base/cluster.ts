@@ -1,0 +1,113 @@
+/** The injected client of a cluster's HTTP API, and the kinds of request that several jobs send. @module */
+import type { SchemaName } from "#proto";
+import { asDocument, type Document, type Received } from "#proto/responses";
+import { BackupError } from "./errors.ts";
+
+/** Query parameters. Undefined ones are omitted. */
+export type Query = Readonly<Record<string, string | Uint8Array | undefined>>;
+
+/** A write whose outcome is unknown is retried only if it is sent `once`, or is `harmless`. */
+export interface Request {
+  readonly method: "GET" | "PUT" | "POST" | "DELETE" | "PATCH";
+  readonly path: string;
+  readonly query?: Query;
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly body?: string | Uint8Array;
+  /** The write is sent under an idempotency key. */
+  readonly once?: boolean;
+  /** Applying the write twice does no harm. */
+  readonly harmless?: boolean;
+  /** Called for each attempt that may have been applied without a response, even if a later one succeeds. */
+  readonly onUnknown?: () => void;
+  /** The query or body for a further attempt, if it depends on the time, as the rest of a TTL does. */
+  readonly rebuild?: () => Pick<Request, "query" | "body">;
+}
+
+/** A series of requests with a common time limit. Each method throws a ClusterError if its request fails. */
+export interface Api {
+  call(request: Request): Promise<{ readonly body: Uint8Array }>;
+  /** Parses the response as JSON. */
+  json(request: Request): Promise<unknown>;
+  /**
+   * Streams an NDJSON response. Lines that arrive together are yielded together.
+   * @param endless - the time limit applies only to the wait for the response's headers
+   */
+  lines(request: Request, endless?: boolean): Promise<AsyncIterable<readonly string[]>>;
+}
+
+/** Every expected failure is a BackupError. */
+export interface Cluster {
+  /** @param turn - selects the address that is tried first, modulo their number */
+  open(turn?: number): Api;
+  /** The wall clock of a node, in µs since 1970. */
+  nowMicros(): Promise<number>;
+  /** Whether the cluster with the id `cluster` was recovered from the one with the id `earlier`. */
+  isRecoveryOf(cluster: string, earlier: string): Promise<boolean>;
+  /** Opens a snapshot of whole keyspaces, renews it while `use` runs, and then deletes it. */
+  withSnapshot<T>(keyspaces: readonly string[], use: (id: string) => Promise<T>): Promise<T>;
+}
+
+/** Fetches one document from the admin API. */
+export async function fetchOne<Name extends SchemaName>(
+  cluster: Cluster,
+  path: string,
+): Promise<Received<Name>> {
+  return asDocument(await cluster.open().json({ method: "GET", path })) as Received<Name>;
+}
+
+/** The items of each page of a list or a scan. */
+export async function* pagesOf<Item>(api: Api, path: string, query: Query): AsyncIterable<readonly Item[]> {
+  let cursor: string | undefined;
+  do {
+    const page = asDocument(await api.json({ method: "GET", path, query: { ...query, cursor } }));
+    if (!Array.isArray(page["items"]))
+      throw new BackupError("failed", `${path}: the response has no list of items`);
+    yield page["items"];
+    cursor = typeof page["cursor"] === "string" && page["cursor"] !== "" ? page["cursor"] : undefined;
+  } while (cursor !== undefined);
+}
+
+/** Fetches all pages of a list. */
+export async function fetchAll<Name extends SchemaName>(
+  api: Api,
+  path: string,
+): Promise<readonly Received<Name>[]> {
+  const items: Received<Name>[] = [];
+  for await (const page of pagesOf<Received<Name>>(api, path, {})) items.push(...page);
+  return items;
+}
+
+const jsonHeaders = { "content-type": "application/json" };
+
+/** Sends a write that is not retried if its outcome is unknown. */
+export function sendJson(
+  cluster: Cluster,
+  method: "PUT" | "POST",
+  path: string,
+  body: object,
+): Promise<unknown> {
+  return cluster.open().json({ method, path, headers: jsonHeaders, body: JSON.stringify(body) });
+}
+
+/** Sends a change of the cluster under an idempotency key, so that it is applied at most once. */
+export async function sendOnce(
+  cluster: Cluster,
+  { method, path, body }: Pick<Request, "method" | "path"> & { readonly body: object },
+): Promise<Document> {
+  const request = { method, path, once: true, headers: jsonHeaders, body: JSON.stringify(body) };
+  const text = new TextDecoder().decode((await cluster.open().call(request)).body);
+  return text === "" ? {} : asDocument(JSON.parse(text));
+}
+
+/** Labels every write through `api` with an action, by which an undo can select them. */
+export function withAction(api: Api, action: string): Api {
+  const labelled = (request: Request): Request => ({
+    ...request,
+    headers: { ...request.headers, "kvorum-action": action },
+  });
+  return {
+    ...api,
+    call: (request) => api.call(labelled(request)),
+    json: (request) => api.json(labelled(request)),
+  };
+}

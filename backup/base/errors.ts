@@ -1,0 +1,32 @@
+import type { Failure, Problem } from "#proto/responses";
+
+/** An expected failure, with a message for the operator. The command maps its kind to an exit code. */
+export class BackupError extends Error {
+  readonly kind: Failure;
+
+  constructor(kind: Failure, message: string) {
+    super(message);
+    this.kind = kind;
+  }
+}
+
+/** A request to the cluster has failed. */
+export class ClusterError extends BackupError {
+  /** Empty if there was no response. */
+  readonly problem: Problem;
+
+  constructor(kind: Failure, message: string, problem: Problem = {}) {
+    super(kind, message);
+    this.problem = problem;
+  }
+}
+
+export function hasCode(error: unknown, code: string): boolean {
+  return error instanceof ClusterError && error.problem.code === code;
+}
+
+/** Whether the same request may succeed later without the operator's help. */
+export function isTransient(error: unknown): error is BackupError {
+  if (error instanceof ClusterError && error.problem.retryable === true) return true;
+  return error instanceof BackupError && (error.kind === "unavailable" || error.kind === "unknown");
+}

@@ -1,0 +1,158 @@
+import { createHash } from "node:crypto";
+import { isName, type Partition } from "#proto";
+import { asDocument, type Document, plainText } from "#proto/responses";
+import { plural, type TextLine } from "#runtime";
+import { BackupError } from "../base/errors.ts";
+import { parseRow, type Row } from "./rows.ts";
+
+/**
+ * The backup format. A backup is a sequence of parts, each a snapshot of one shard as `/v1/backup` returns
+ * it: a header line, one line per key, and a trailer with the key count and the SHA-256 of the preceding
+ * lines. A final line marks the backup as complete.
+ * @module
+ */
+
+/** The first line of a part. */
+export interface PartHead {
+  readonly keyspace: string;
+  readonly partition: Partition;
+  /**
+   * The keyspace's shape, which earlier releases did not record. `replicas` only if it overrides the
+   * cluster's setting.
+   */
+  readonly slots?: number;
+  readonly shards?: number;
+  readonly replicas?: number;
+  /** Absent for `warm`. */
+  readonly tier?: "cold" | "auto";
+  /** The length of the key history; absent if there is none. */
+  readonly history_ms?: number;
+  readonly start: string;
+  /** The start of the next part; empty in the keyspace's last part. */
+  readonly end: string;
+  /** Changes with a recovery, another cluster or a re-created keyspace. Earlier releases omit it. */
+  readonly origin?: number;
+  readonly revision: number;
+  readonly at: string;
+}
+
+export type PartLine =
+  | { readonly kind: "head"; readonly head: PartHead }
+  | { readonly kind: "item"; readonly row: Row; readonly revision: number }
+  /** The trailer: the part is complete and its checksum matches. */
+  | { readonly kind: "end"; readonly keys: number }
+  /** The last line of a complete backup. */
+  | { readonly kind: "complete"; readonly parts: number };
+
+/** Parses and validates the lines of consecutive parts. */
+export class PartReader {
+  #hash = createHash("sha256");
+  #head: PartHead | undefined;
+  #keys = 0;
+  #number: number | undefined;
+  readonly #file: string;
+
+  /** @param file - the name for error messages */
+  constructor(file: string) {
+    this.#file = file;
+  }
+
+  /** @throws BackupError if the line is invalid or the checksum does not match */
+  take({ number, text }: TextLine): PartLine {
+    this.#number = number;
+    const fields = documentIn(text);
+    if (fields === undefined) throw this.#damaged("the line is not JSON, or is cut short");
+    if (this.#head === undefined) {
+      const { complete, parts } = fields;
+      if (typeof complete === "boolean") {
+        if (typeof parts !== "number") throw this.#damaged("the number of parts is invalid");
+        return { kind: "complete", parts };
+      }
+      if (fields["key"] !== undefined)
+        throw this.#damaged("a key precedes the header; for an export, use kvorum import");
+      if (fields["backup"] !== 1) throw this.#damaged("this is not a backup, or one of a newer version");
+      if (!isHead(fields)) throw this.#damaged("the header is invalid");
+      this.#head = fields;
+      this.#keys = 0;
+      this.#hash = createHash("sha256").update(`${text}\n`);
+      return { kind: "head", head: fields };
+    }
+    if (fields["key"] !== undefined) {
+      const row = parseRow(fields);
+      if (typeof row === "string") throw this.#damaged(row);
+      this.#hash.update(`${text}\n`);
+      this.#keys += 1;
+      return { kind: "item", row, revision: Number(fields["revision"]) };
+    }
+    const { sha256, keys, error } = fields;
+    if (error !== undefined) throw this.#damaged(plainText(asDocument(error)["detail"]));
+    if (keys !== this.#keys || sha256 !== this.#hash.digest("hex"))
+      throw this.#damaged("its checksum does not match");
+    this.#head = undefined;
+    return { kind: "end", keys: this.#keys };
+  }
+
+  /** Call at the end of the input. @throws BackupError if the last part is incomplete */
+  end(): void {
+    if (this.#head !== undefined) throw this.#damaged("it is cut short");
+  }
+
+  #damaged(why: string): BackupError {
+    const { keyspace, start } = this.#head ?? {};
+    const which =
+      keyspace === undefined ? "" : ` in the part of ${keyspace} from ${start || "its beginning"}`;
+    const place = this.#number === undefined ? this.#file : `${this.#file}, line ${this.#number}`;
+    return new BackupError("failed", `${place}: the backup is damaged${which}: ${why}`);
+  }
+}
+
+function isHead(fields: Document): fields is Document & PartHead {
+  const { keyspace, partition, start, end, slots, shards, replicas, tier, history_ms: historyMs } = fields;
+  return (
+    typeof keyspace === "string" &&
+    isName(keyspace) &&
+    (partition === "hash" || partition === "range") &&
+    (tier === undefined || tier === "cold" || tier === "auto") &&
+    [start, end].every((bound) => typeof bound === "string" && /^(?:[\da-f]{2})*$/.test(bound)) &&
+    [slots, shards, replicas, historyMs].every((count) => count === undefined || Number.isSafeInteger(count))
+  );
+}
+
+function documentIn(line: string): Document | undefined {
+  try {
+    return asDocument(JSON.parse(line));
+  } catch {
+    return undefined;
+  }
+}
+
+/** Checks that the parts cover one keyspace after another without a gap. */
+export class PartOrder {
+  #last: PartHead | undefined;
+  #parts = 0;
+
+  /** @param file - the part's own file, if it has one @throws BackupError if a part is missing before it */
+  add(head: PartHead, file?: string): void {
+    const { keyspace, end } = this.#last ?? { keyspace: head.keyspace, end: "" };
+    if (head.start !== end || (end !== "" && head.keyspace !== keyspace)) throw missing(keyspace, end, file);
+    this.#last = head;
+    this.#parts += 1;
+  }
+
+  /** @param parts - the expected number of parts @throws BackupError */
+  end(parts: number): void {
+    const { keyspace = "", end = "" } = this.#last ?? {};
+    if (end !== "") throw missing(keyspace, end);
+    if (parts !== this.#parts)
+      throw new BackupError(
+        "failed",
+        `the backup is damaged: expected ${plural(parts, "part")}, found ${this.#parts}`,
+      );
+  }
+}
+
+function missing(keyspace: string, start: string, nextFile?: string): BackupError {
+  const what = `the part of ${keyspace} from ${start || "its beginning"} is missing`;
+  const place = nextFile === undefined ? "" : ` before ${nextFile}`;
+  return new BackupError("failed", `the backup is damaged: ${what}${place}`);
+}

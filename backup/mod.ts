@@ -1,0 +1,38 @@
+/** Backups, archives, restores and standbys, over an injected clock, store and client (R37). @module */
+export { rangeText, type TimeRange } from "./archive/archive-index.ts";
+export { type Checked, checkArchive } from "./archive/check.ts";
+export { segmentName } from "./archive/objects.ts";
+export { openArchive } from "./archive/reader.ts";
+export type { ArchiverOptions } from "./archiver/appender.ts";
+export { Archiver } from "./archiver/archiver.ts";
+export { serveMetrics } from "./archiver/metrics-server.ts";
+export { clusterSource } from "./archiver/source.ts";
+export type { Api, Cluster } from "./base/cluster.ts";
+export type { Environment, Timers } from "./base/environment.ts";
+export { BackupError, ClusterError } from "./base/errors.ts";
+export { interruptible } from "./base/interruption.ts";
+export { Spool } from "./base/spool.ts";
+export {
+  byteLength,
+  exceedsTtlLimit,
+  isExpired,
+  type JsonBytes,
+  parseRow,
+  type Row,
+  rowFields,
+} from "./format/rows.ts";
+export { archiveSections } from "./restore/archive-source.ts";
+export { backupSections, type Input, type SavedBackup } from "./restore/backup-source.ts";
+export { batchesOf, checkValueSize, putAll } from "./restore/bulk-put.ts";
+export type { RestoreOptions } from "./restore/options.ts";
+export { Restorer } from "./restore/restorer.ts";
+export { type Restored, totalOf } from "./restore/result.ts";
+export type { Sections } from "./restore/section.ts";
+export { type BackupOptions, backUpToFolder, backUpToStream, completeLine } from "./single/backup.ts";
+export { awaitPosition, enterStandby, promoteStandby } from "./standby/promotion.ts";
+export { Replayer } from "./standby/replayer.ts";
+export { describeStatus, fetchStatus, type Status } from "./standby/state.ts";
+export { DirectoryStore } from "./stores/directory-store.ts";
+export { isArchive, isUrl, openStore } from "./stores/open-store.ts";
+export { realFiles, realTemporaryFiles } from "./stores/real-files.ts";
+export { parseS3Url } from "./stores/s3-location.ts";

@@ -1,0 +1,184 @@
+import { asDocument, type Received } from "#proto/responses";
+import { fetchAll, fetchOne, sendOnce } from "../base/cluster.ts";
+import type { Environment } from "../base/environment.ts";
+import { BackupError } from "../base/errors.ts";
+import type { Shape, SourceKeyspace } from "./saved-keyspace.ts";
+
+const path = "/v1/admin/keyspaces";
+/** Back-off before each retry of a split: the shard may still be starting. */
+const splitPausesMs = [100, 400, 1_600, 5_000];
+const splitPollMs = 100;
+const splitPollsMax = 600;
+
+export interface KeyspaceState {
+  /** Whether the cluster had the keyspace, lacks it, or has it from this restore. */
+  readonly state: "found" | "missing" | "created";
+  /** Whether it kept key history before the restore. */
+  readonly hasHistory: boolean;
+}
+
+/** Creates the keyspaces of a source that the cluster lacks, in the shape that they had. */
+export class KeyspaceRestorer {
+  readonly #context: Environment;
+  readonly #into: string | undefined;
+  /** By the name in the cluster. */
+  readonly #states = new Map<string, KeyspaceState>();
+  /** Range keyspaces that were created with one shard and get their boundaries by splits. */
+  readonly #toSplit = new Set<string>();
+  /** The created keyspaces that get a history, with its length. */
+  readonly #histories = new Map<string, number>();
+  /** The keyspaces that had reached their size limit when they were inspected. */
+  readonly #full = new Set<string>();
+
+  /** @param into - replaces the name of the source's keyspace */
+  constructor(context: Environment, into: string | undefined) {
+    this.#context = context;
+    this.#into = into;
+  }
+
+  stateOf(name: string): KeyspaceState {
+    return this.#states.get(name) ?? { state: "missing", hasHistory: false };
+  }
+
+  /** Finds out which keyspaces exist, and changes nothing. @throws BackupError */
+  async inspect(keyspaces: readonly SourceKeyspace[]): Promise<void> {
+    const unseen = keyspaces.filter(({ name }) => !this.#states.has(this.#into ?? name));
+    const existing =
+      unseen.length === 0 ? [] : await fetchAll<"Keyspace">(this.#context.cluster.open(), path);
+    for (const saved of unseen) {
+      const name = this.#into ?? saved.name;
+      const found = existing.find((one) => one.name === name);
+      if (found !== undefined) this.#compare(name, saved, found);
+      if (found?.full === true) this.#full.add(name);
+      // Placement creates the default keyspace itself (R31).
+      const state = found !== undefined || name === "default" ? "found" : "missing";
+      this.#states.set(name, { state, hasHistory: (found?.history_ms ?? 0) > 0 });
+    }
+  }
+
+  /** @throws BackupError if the inspected keyspace rejects puts */
+  checkRoom(name: string): void {
+    if (!this.#full.has(name)) return;
+    const fix = `raise it with: kvorum keyspaces set ${name} --max-bytes SIZE`;
+    throw new BackupError("failed", `keyspace ${name} has reached its size limit; ${fix}`);
+  }
+
+  /** Creates the missing ones of the inspected keyspaces. @throws BackupError if one cannot be created */
+  async create(keyspaces: readonly SourceKeyspace[]): Promise<void> {
+    // The keyspace that needs the most nodes goes first, so that a cluster that is too small is left
+    // unchanged.
+    for (const saved of keyspaces.toSorted((a, b) => (b.shape.replicas ?? 0) - (a.shape.replicas ?? 0))) {
+      const name = this.#into ?? saved.name;
+      if (this.stateOf(name).state === "missing") await this.#createOne(name, saved);
+    }
+  }
+
+  /**
+   * Gives the created range keyspaces their boundaries, and yields after each. A failed split does not stop
+   * the restore: the keys matter more, and shards split as they grow.
+   */
+  async *split(keyspaces: readonly SourceKeyspace[]): AsyncIterable<void> {
+    for (const saved of keyspaces) {
+      const name = this.#into ?? saved.name;
+      try {
+        for (const boundary of this.#toSplit.has(name) ? saved.boundaries : [])
+          yield await this.#splitAt(name, Buffer.from(boundary, "hex"));
+      } catch (error) {
+        if (!(error instanceof BackupError)) throw error;
+        this.#toSplit.delete(name);
+        this.#warn(
+          `keyspace ${name} has fewer shards than in the backup, because a split failed: ${error.message}`,
+        );
+      }
+    }
+  }
+
+  /** To be called after the last write, so that the load saves no versions. A failure is a warning. */
+  async startHistory(historyCommand: (name: string, ms: number) => string): Promise<void> {
+    for (const [name, ms] of this.#histories) {
+      try {
+        await sendOnce(this.#context.cluster, {
+          method: "PATCH",
+          path: `${path}/${name}`,
+          body: { history_ms: ms },
+        });
+      } catch (error) {
+        if (!(error instanceof BackupError)) throw error;
+        this.#warn(
+          `keyspace ${name} has no key history: ${error.message}\n  to switch it on: ${historyCommand(name, ms)}`,
+        );
+      }
+    }
+  }
+
+  #compare(name: string, { shape }: SourceKeyspace, found: Received<"Keyspace">): void {
+    const fields = (["partition", "slots", "shards", "replicas", "tier"] as const).filter(
+      (field) => shape[field] !== undefined && found[field] !== undefined && shape[field] !== found[field],
+    );
+    if (fields.length === 0) return;
+    const differences = fields.map((field) => `${field} ${found[field]} (backup: ${shape[field]})`);
+    this.#warn(`keyspace ${name} exists and keeps its ${differences.join(", ")}`);
+  }
+
+  async #createOne(name: string, saved: SourceKeyspace): Promise<void> {
+    const { shape } = saved;
+    const needsSplits = shape.partition === "range" && !saved.isEvenlySplit;
+    try {
+      await sendOnce(this.#context.cluster, {
+        method: "POST",
+        path,
+        body: { name, ...shape, ...(needsSplits ? { shards: 1 } : {}) },
+      });
+    } catch (error) {
+      if (!(error instanceof BackupError)) throw error;
+      const fix = `to restore it in another shape, create it first; the backup has: kvorum keyspaces create ${name} ${flagsOf(shape)}`;
+      throw new BackupError(error.kind, `cannot create keyspace ${name}: ${error.message}\n  ${fix}`);
+    }
+    this.#states.set(name, { state: "created", hasHistory: false });
+    if (saved.historyMs > 0) this.#histories.set(name, saved.historyMs);
+    if (needsSplits) this.#toSplit.add(name);
+  }
+
+  async #splitAt(keyspace: string, key: Buffer): Promise<void> {
+    const context = this.#context;
+    for (const pauseMs of [...splitPausesMs, undefined]) {
+      try {
+        const locate = { method: "GET", path: "/v1/admin/locate", query: { keyspace, key } } as const;
+        const { shard } = asDocument(await context.cluster.open().json(locate));
+        const body = { at: { base64: key.toString("base64") } };
+        const { operation } = await sendOnce(context.cluster, {
+          method: "POST",
+          path: `/v1/admin/shards/${shard}/split`,
+          body,
+        });
+        return await this.#await(String(operation));
+      } catch (error) {
+        if (pauseMs === undefined || !(error instanceof BackupError)) throw error;
+        await context.sleep(pauseMs);
+      }
+    }
+  }
+
+  async #await(operation: string): Promise<void> {
+    for (let polls = 1; ; polls++) {
+      const { state } = await fetchOne<"Operation">(
+        this.#context.cluster,
+        `/v1/admin/operations/${operation}`,
+      );
+      if (state === "done") return;
+      if (state !== "running" || polls === splitPollsMax)
+        throw new BackupError("failed", `the state of operation ${operation} is ${state}`);
+      await this.#context.sleep(splitPollMs);
+    }
+  }
+
+  #warn(text: string): void {
+    this.#context.log(`warning: ${text}`);
+  }
+}
+
+function flagsOf(shape: Shape): string {
+  return Object.entries(shape)
+    .flatMap(([name, value]) => (value === undefined ? [] : [`--${name} ${value}`]))
+    .join(" ");
+}

@@ -1,0 +1,28 @@
+import { bytesOf } from "#proto/responses";
+import type { JsonBytes } from "../format/rows.ts";
+
+/** The part of a source that is restored. */
+export interface Selection {
+  readonly keyspace?: string | undefined;
+  /** Never empty. */
+  readonly prefix?: string | undefined;
+}
+
+export interface RestoreOptions extends Selection {
+  /** The keyspace that receives the only selected one. */
+  readonly into?: string | undefined;
+  /** Makes the selection equal to the source, instead of keeping later writes. */
+  readonly overwrite?: boolean;
+  readonly dryRun?: boolean;
+}
+
+export function selectsKeyspace({ keyspace: wanted }: Selection, name: string): boolean {
+  return wanted === undefined || wanted === name;
+}
+
+export function selectsKey({ prefix: wanted }: Selection, key: JsonBytes): boolean {
+  if (wanted === undefined) return true;
+  if (typeof key === "string") return key.startsWith(wanted);
+  const start = Buffer.from(wanted);
+  return start.equals(bytesOf(key).subarray(0, start.length));
+}

@@ -1,0 +1,26 @@
+import type { KeyspaceState } from "./keyspaces.ts";
+import type { RestoreOptions } from "./options.ts";
+import type { SourceKeyspace } from "./saved-keyspace.ts";
+import type { Section } from "./section.ts";
+import { Counts } from "./target.ts";
+
+export interface RestoredKeyspace extends KeyspaceState {
+  /** Its name in the cluster. */
+  readonly name: string;
+  readonly source: SourceKeyspace;
+  readonly counts: Counts;
+}
+
+/** What a restore has done so far. */
+export interface Restored extends Pick<Section, "time" | "asOf"> {
+  readonly options: RestoreOptions;
+  /** The `Kvorum-Action` of its writes. */
+  readonly action: string;
+  readonly keyspaces: readonly RestoredKeyspace[];
+  /** The keyspaces of the source that have no key with the prefix. */
+  readonly skipped: readonly string[];
+}
+
+export function totalOf({ keyspaces }: Restored): Counts {
+  return Counts.sum(keyspaces.map(({ counts }) => counts));
+}

@@ -1,0 +1,56 @@
+/** What a restore reads from any source. @module */
+
+import type { Row } from "../format/rows.ts";
+import { Batcher } from "./bulk-put.ts";
+import type { SourceKeyspace } from "./saved-keyspace.ts";
+
+export interface SavedRow extends Row {
+  /** The revision in the source. */
+  readonly revision: number;
+}
+
+export function savedRowOf({ key, value, contentType, ttlMs, expiresMs }: Row, revision: number): SavedRow {
+  return { key, value, contentType, ttlMs, expiresMs, revision };
+}
+
+/** Rows of one keyspace of the source. */
+export interface SavedRows {
+  readonly keyspace: string;
+  readonly rows: readonly SavedRow[];
+}
+
+/**
+ * The selected content of a source, after it has passed all checks: all of it, or with `--stream` one part.
+ * It is valid until the next section is requested.
+ */
+export interface Section {
+  /** The time of an archive's state, in µs since 1970. */
+  readonly time?: number;
+  /** The time or times that the content shows, for the user. */
+  readonly asOf: string;
+  readonly keyspaces: readonly SourceKeyspace[];
+  /** Whether the rows come in the order of the keyspaces' names, and then of their keys. */
+  readonly isSorted: boolean;
+  /** Each key once, including the expired ones. A batch of writes ends at each `undefined`. */
+  rows(): AsyncIterable<SavedRows | undefined>;
+}
+
+/** Regroups a section's rows into batches that the cluster accepts. */
+export async function* batchesIn(section: Section): AsyncIterable<SavedRows> {
+  const batcher = new Batcher<SavedRow>();
+  let keyspace = "";
+  const filled = (rows: readonly SavedRow[] | undefined): readonly SavedRows[] =>
+    rows === undefined ? [] : [{ keyspace, rows }];
+  for await (const some of section.rows()) {
+    if (some?.keyspace !== keyspace) yield* filled(batcher.take());
+    keyspace = some?.keyspace ?? keyspace;
+    for (const row of some?.rows ?? []) {
+      const full = batcher.add(row);
+      if (full !== undefined) yield* filled(full);
+    }
+  }
+  yield* filled(batcher.take());
+}
+
+/** Opens a source. It reports the keys that it has checked to `onKeys`. */
+export type Sections = (onKeys: (keys: number) => void) => AsyncIterable<Section>;

@@ -1,0 +1,176 @@
+import { basePath } from "#proto/responses";
+import type { Api } from "../base/cluster.ts";
+import { isExpired } from "../format/rows.ts";
+import { type Pacing, putAll, type Write } from "./bulk-put.ts";
+import type { SavedRow } from "./section.ts";
+import { orderOf } from "./sorted-rows.ts";
+import { endsWithLease, isSameRow, type ScannedRow, type StoredRow, StoredRows } from "./stored-rows.ts";
+
+/** Numbers of keys. */
+export class Counts {
+  /** Planned writes: the cluster lacks the key, has another row, or has a key that the source lacks. */
+  missing = 0;
+  differing = 0;
+  extra = 0;
+  /** Not written: the cluster has the source's row. */
+  unchanged = 0;
+  /** Not written: the cluster has another row from a later write. */
+  newer = 0;
+  /** Not written: a client changed the key during the restore. */
+  raced = 0;
+  expired = 0;
+  /** Acknowledged writes (R81). */
+  restored = 0;
+  deleted = 0;
+  /** Writes without a definite response. */
+  unknown = 0;
+
+  static sum(all: readonly Counts[]): Counts {
+    const sum = new Counts();
+    for (const name of Object.keys(sum) as Exclude<keyof Counts, "planned">[])
+      for (const one of all) sum[name] += one[name];
+    return sum;
+  }
+
+  get planned(): number {
+    return this.missing + this.differing + this.extra;
+  }
+}
+
+/** A write, with the revision that its row has in the source if it replaces only older rows. */
+type PlannedWrite = Write & { readonly revision?: number };
+
+/**
+ * A keyspace that a restore writes. Every write is conditional on a revision that the restore has seen, so it
+ * never replaces a row that was not compared, and a retry can recognize its own write (R81).
+ */
+export class Target {
+  readonly name: string;
+  readonly counts: Counts = new Counts();
+  readonly #context: Pacing;
+  readonly #api: Api;
+  readonly #stored: StoredRows;
+  /** The selection had no key when the restore started, so no key needs a read. */
+  #wasEmpty = true;
+
+  constructor(context: Pacing, api: Api, name: string) {
+    this.name = name;
+    this.#context = context;
+    this.#api = api;
+    this.#stored = new StoredRows(context, api, basePath(name));
+  }
+
+  /** To be called first, if the keyspace exists. */
+  async inspect(prefix: string | undefined): Promise<void> {
+    this.#wasEmpty = await this.#stored.isEmpty(prefix);
+  }
+
+  /** @returns the writes for those rows of a batch that are missing or older in the cluster */
+  async planMissing(batch: readonly SavedRow[]): Promise<readonly PlannedWrite[]> {
+    const rows = batch.filter((row) => !isExpired(row, this.#context.clock));
+    this.counts.expired += batch.length - rows.length;
+    const found = this.#wasEmpty ? [] : await this.#stored.get(rows);
+    const writes: PlannedWrite[] = [];
+    for (const [i, row] of rows.entries()) {
+      const stored = found[i];
+      if (stored === undefined || stored.revision < row.revision) writes.push(this.#put(row, stored));
+      else this.counts[isSameRow(row, stored) ? "unchanged" : "newer"] += 1;
+    }
+    return writes;
+  }
+
+  /**
+   * Joins the source's rows with a scan of the cluster.
+   * @param sorted - all rows of the source with `prefix`, in key order
+   * @returns the writes that make the keys with `prefix` equal to them
+   */
+  async *planOverwrite(
+    sorted: AsyncIterable<readonly SavedRow[]>,
+    prefix: string | undefined,
+  ): AsyncIterable<readonly Write[]> {
+    const source = sorted[Symbol.asyncIterator]();
+    let rows: readonly SavedRow[] = [];
+    let next = 0;
+    let writes: Write[] = [];
+    // The last element stands for the end of the scan, and follows every key.
+    for await (const page of this.#pages(prefix)) {
+      for (const stored of page) {
+        const order = stored === undefined ? undefined : orderOf(stored.key);
+        let match: SavedRow | undefined;
+        while (match === undefined) {
+          const row = rows[next];
+          if (row === undefined) {
+            const more = await source.next();
+            if (more.done === true) break;
+            [rows, next] = [more.value, 0];
+            yield writes;
+            writes = [];
+            continue;
+          }
+          const own = order === undefined ? "" : orderOf(row.key);
+          if (order !== undefined && own > order) break;
+          next += 1;
+          if (isExpired(row, this.#context.clock)) this.counts.expired += 1;
+          else if (own === order) match = row;
+          else writes.push(this.#put(row, undefined));
+        }
+        if (stored !== undefined) writes.push(...this.#overwrite(stored, match));
+      }
+      yield writes;
+      writes = [];
+    }
+  }
+
+  /** Writes a batch and counts the outcomes. @throws BackupError */
+  async write(batch: readonly PlannedWrite[], overwrites: boolean): Promise<void> {
+    if (batch.length === 0) return;
+    const { outcomes, error } = await putAll(this.#context, this.#api, basePath(this.name), batch);
+    const { counts } = this;
+    const again: PlannedWrite[] = [];
+    for (const [i, write] of batch.entries()) {
+      const outcome = outcomes[i];
+      if (outcome?.kind === "written") counts[write.value === undefined ? "deleted" : "restored"] += 1;
+      else if (outcome?.kind === "unknown") counts.unknown += 1;
+      else if (outcome?.kind !== "conflict") continue;
+      else if (write.value === undefined) counts[outcome.revision === 0 ? "unchanged" : "raced"] += 1;
+      else if (stillApplies(write, outcome.revision, overwrites))
+        again.push({ ...write, ifRevision: outcome.revision });
+      else counts.raced += 1;
+    }
+    if (error !== undefined) throw error;
+    await this.write(again, overwrites);
+  }
+
+  async *#pages(prefix: string | undefined): AsyncIterable<readonly (ScannedRow | undefined)[]> {
+    if (!this.#wasEmpty) yield* this.#stored.scan(prefix);
+    yield [undefined];
+  }
+
+  #overwrite(stored: ScannedRow, row: SavedRow | undefined): readonly Write[] {
+    if (row === undefined) {
+      if (endsWithLease(stored)) return [];
+      this.counts.extra += 1;
+      return [{ key: stored.key, ifRevision: stored.revision }];
+    }
+    if (!isSameRow(row, stored)) return [this.#put(row, stored)];
+    this.counts.unchanged += 1;
+    return [];
+  }
+
+  #put(row: SavedRow, stored: StoredRow | undefined): PlannedWrite {
+    this.counts[stored === undefined ? "missing" : "differing"] += 1;
+    const { key, value, contentType, ttlMs, expiresMs, revision } = row;
+    return { key, value, contentType, ttlMs, expiresMs, revision, ifRevision: stored?.revision ?? 0 };
+  }
+}
+
+/** Whether a put that found its key at another revision is sent again. */
+function stillApplies(
+  { ifRevision, revision = 0 }: PlannedWrite,
+  found: number,
+  overwrites: boolean,
+): boolean {
+  // The row that was to be replaced may have expired.
+  if (overwrites) return found === 0;
+  return ifRevision === 0 && found > 0 && found < revision;
+}

@@ -1,0 +1,211 @@
+import { join } from "node:path";
+import { basePath } from "#proto/responses";
+import { plural } from "#runtime";
+import { type Api, fetchAll, type Query } from "../base/cluster.ts";
+import { type Environment, wallMs } from "../base/environment.ts";
+import { BackupError, hasCode } from "../base/errors.ts";
+import type { Files } from "../base/files.ts";
+import { type PartHead, PartOrder } from "../format/parts.ts";
+import { checkPart, completeName, partPath, partsIn, writePart } from "./part-files.ts";
+
+/** Back-off before each retry of a part. A retry reads the whole part again. */
+const pausesMs = [200, 1_000, 5_000];
+
+export interface BackedUp {
+  readonly keyspace: string;
+  readonly parts: number;
+  readonly keys: number;
+  /** The times of the oldest and the newest snapshot among its parts. */
+  readonly from: string;
+  readonly to: string;
+  /** All parts of all keyspaces show the same point in time. */
+  readonly consistent?: true;
+}
+
+/** Receives the file of a complete part. */
+type PartSink = (path: string) => Promise<void>;
+
+export interface BackupOptions {
+  /** Undefined: all keyspaces. */
+  readonly keyspace: string | undefined;
+  /** Resolves the past time to back up, in µs since 1970; undefined for the present. */
+  readonly pastMicros: () => Promise<number | undefined>;
+  /** All parts of the present are read from one snapshot. */
+  readonly isConsistent: boolean;
+}
+
+export interface BackupEnvironment extends Environment {
+  readonly files: Files;
+}
+
+/** Writes a backup to a directory, or resumes an unfinished one there. @throws BackupError */
+export async function backUpToFolder(
+  context: BackupEnvironment,
+  folder: string,
+  options: BackupOptions,
+): Promise<readonly BackedUp[]> {
+  const { files } = context;
+  const complete = join(folder, completeName);
+  if ((await files.kindOf(complete)) !== undefined)
+    throw new BackupError("failed", `${folder} already holds a complete backup: use another directory`);
+  const done = await backUp(context, options, folder, async () => {});
+  await files.write(`${complete}.unfinished`, [completeLine(done)]);
+  await files.rename(`${complete}.unfinished`, complete);
+  return done;
+}
+
+/** Buffers each part in a file, because a partial one could not be taken back from the stream. */
+export async function backUpToStream(
+  context: BackupEnvironment,
+  write: (chunk: Uint8Array) => Promise<void>,
+  options: BackupOptions,
+): Promise<void> {
+  const { files } = context;
+  const folder = await files.createTemporaryFolder();
+  try {
+    const done = await backUp(context, options, folder, async (path) => {
+      for await (const chunk of files.read(path)) await write(chunk);
+      await files.remove(path);
+    });
+    await write(Buffer.from(completeLine(done)));
+  } finally {
+    await files.remove(folder);
+  }
+}
+
+/** The last line of a backup, and the content of the file that marks one as complete. */
+export function completeLine(keyspaces: readonly BackedUp[]): string {
+  const parts = keyspaces.reduce((sum, one) => sum + one.parts, 0);
+  return `${JSON.stringify({ complete: true, parts, keyspaces })}\n`;
+}
+
+async function backUp(
+  context: BackupEnvironment,
+  options: BackupOptions,
+  folder: string,
+  take: PartSink,
+): Promise<readonly BackedUp[]> {
+  const { cluster, clock } = context;
+  const api = cluster.open();
+  const wanted = options.keyspace;
+  const all = await fetchAll<"Keyspace">(api, "/v1/admin/keyspaces");
+  const names = all.flatMap(({ name }) => (name === undefined ? [] : [name]));
+  if (wanted !== undefined && !names.includes(wanted))
+    throw new BackupError("notFound", `keyspace ${wanted} does not exist`);
+  const chosen = wanted === undefined ? names : [wanted];
+  const backUpAll = async (state: Query): Promise<readonly BackedUp[]> => {
+    const done: BackedUp[] = [];
+    for (const name of chosen)
+      done.push(await backUpKeyspace(context, api, { name, folder: join(folder, name), take, state }));
+    return done;
+  };
+  const backUpInstant = async (state: Query, ms: number): Promise<readonly BackedUp[]> => {
+    const at = new Date(ms).toISOString();
+    for (const name of chosen) await discardParts(context, join(folder, name));
+    return (await backUpAll(state)).map((one) => ({ ...one, from: at, to: at, consistent: true }));
+  };
+  const micros = await options.pastMicros();
+  if (micros !== undefined) {
+    for (const name of chosen) await checkReadable(api, name, micros);
+    return backUpInstant({ at: String(micros) }, micros / 1_000);
+  }
+  if (!options.isConsistent) return backUpAll({});
+  return cluster.withSnapshot(chosen, (snapshot) => backUpInstant({ snapshot }, wallMs(clock)));
+}
+
+/** Finds a time outside a keyspace's window before any file is written or replaced. @throws BackupError */
+async function checkReadable(api: Api, name: string, micros: number): Promise<void> {
+  const query = { at: String(micros), limit: "1", keys_only: "true" };
+  await api.call({ method: "GET", path: `${basePath(name)}/scan`, query }).catch((error: unknown) => {
+    throw error instanceof BackupError ? new BackupError(error.kind, `${name}: ${error.message}`) : error;
+  });
+}
+
+/** The parts of an unfinished run show another time than the backup. */
+async function discardParts({ files, log }: BackupEnvironment, folder: string): Promise<void> {
+  const parts = (await files.kindOf(folder)) === undefined ? [] : await partsIn(files, folder);
+  if (parts.length > 0)
+    log(`${folder}: replacing the ${plural(parts.length, "part")} of an unfinished backup`);
+  // The last part goes first, so that an interruption leaves no gap.
+  for (const path of [...parts].reverse()) await files.remove(path);
+}
+
+interface KeyspaceJob {
+  readonly name: string;
+  readonly folder: string;
+  readonly take: PartSink;
+  /** Selects a snapshot or a past time; empty for the present. */
+  readonly state: Query;
+}
+
+/** Resumes after the parts that an earlier run completed. */
+async function backUpKeyspace(
+  context: BackupEnvironment,
+  api: Api,
+  { name, folder, take, state }: KeyspaceJob,
+): Promise<BackedUp> {
+  const { files } = context;
+  // Owner only: the backup holds data that the API serves only with a token.
+  await files.createFolder(folder);
+  const existing = await partsIn(files, folder);
+  const order = new PartOrder();
+  const sum = { keyspace: name, parts: 0, keys: 0, from: "", to: "" };
+  let previous: PartHead | undefined;
+  for (let part = ""; sum.parts === 0 || part !== ""; ) {
+    const path = existing[sum.parts] ?? partPath(folder, sum.parts + 1);
+    if (sum.parts >= existing.length) await fetchPart(context, api, { name, state, part, path });
+    const checked = await checkPart(files, path);
+    if (previous !== undefined) checkSameHistory(previous, checked);
+    previous = checked;
+    order.add(checked);
+    await take(path);
+    const { end, keys, at } = checked;
+    part = end;
+    sum.parts += 1;
+    sum.keys += keys;
+    sum.from = sum.from === "" || at < sum.from ? at : sum.from;
+    sum.to = at > sum.to ? at : sum.to;
+  }
+  return sum;
+}
+
+/**
+ * Parts of different histories describe no state that ever existed, and their boundaries may not even refer
+ * to the same keys.
+ * @throws BackupError
+ */
+function checkSameHistory(previous: PartHead, next: PartHead): void {
+  const { origin = next.origin, partition } = previous;
+  if (partition === next.partition && origin === (next.origin ?? origin)) return;
+  throw new BackupError(
+    "failed",
+    `keyspace ${next.keyspace} was recovered or re-created after this backup started, or this is another cluster: start a new backup, in an empty directory`,
+  );
+}
+
+async function fetchPart(
+  { files, log, sleep }: BackupEnvironment,
+  api: Api,
+  {
+    name,
+    state,
+    part,
+    path,
+  }: Pick<KeyspaceJob, "name" | "state"> & Readonly<Record<"part" | "path", string>>,
+): Promise<void> {
+  const query = { part: part === "" ? undefined : part, ...state };
+  for (const pauseMs of [...pausesMs, undefined]) {
+    try {
+      return await writePart(
+        files,
+        path,
+        await api.lines({ method: "GET", path: `${basePath(name)}/backup`, query }),
+      );
+    } catch (error) {
+      const isGone = hasCode(error, "snapshot_gone") || hasCode(error, "compacted");
+      if (pauseMs === undefined || isGone || !(error instanceof BackupError)) throw error;
+      log(`${name}: ${error.message}; retrying`);
+      await sleep(pauseMs);
+    }
+  }
+}

@@ -1,0 +1,72 @@
+/** The operator's changes of a cluster's standby state (R82). @module */
+
+import { type Cluster, fetchAll, sendJson } from "../base/cluster.ts";
+import type { Environment } from "../base/environment.ts";
+import { BackupError, isTransient } from "../base/errors.ts";
+import { fetchStatus, type Status, standbyPath } from "./state.ts";
+
+const pollMs = 250;
+/** A change waits up to five seconds for a router that has just stopped, which outlasts one request. */
+const triesMax = 4;
+const snapshotKeyspacesMax = 256;
+
+/** Makes a cluster reject writes, and waits for those in flight. */
+export async function enterStandby(cluster: Cluster): Promise<void> {
+  await change(cluster, "PUT", standbyPath, {});
+  await awaitWritesInFlight(cluster);
+}
+
+/** @param force - accepts a standby that is loading */
+export function promoteStandby(cluster: Cluster, force: boolean): Promise<Status> {
+  return change(cluster, "POST", "/v1/admin/promote", force ? { force } : {});
+}
+
+/** The barrier of a snapshot passes only after every write that a shard has accepted is applied (R54). */
+async function awaitWritesInFlight(cluster: Cluster): Promise<void> {
+  const keyspaces = await fetchAll<"Keyspace">(cluster.open(), "/v1/admin/keyspaces");
+  const names = keyspaces.map(({ name = "" }) => name);
+  try {
+    while (names.length > 0)
+      await cluster.withSnapshot(names.splice(0, snapshotKeyspacesMax), async () => {});
+  } catch (error) {
+    if (!(error instanceof BackupError)) throw error;
+    const what = "the cluster rejects writes, but earlier ones may still be in flight: repeat the command";
+    throw new BackupError("unknown", `${error.message}\n  ${what}`);
+  }
+}
+
+/**
+ * Waits until the standby has every transaction up to a time.
+ * @param onWait - called once, if `first` is earlier
+ */
+export async function awaitPosition(
+  { cluster, sleep }: Environment,
+  first: Status,
+  untilMicros: number,
+  onWait: () => void,
+): Promise<Status> {
+  for (let status = first; ; status = await fetchStatus(cluster)) {
+    const { state, position } = status;
+    const isWhole = state !== "loading" && state !== "read_only";
+    if (isWhole && (position?.time ?? 0) >= untilMicros) return status;
+    if (state !== "loading" && state !== "following")
+      throw new BackupError("failed", `the cluster follows no archive, so it cannot reach --until`);
+    if (status === first) onWait();
+    await sleep(pollMs);
+  }
+}
+
+/** Sends a request that is safe to repeat. */
+async function change(cluster: Cluster, method: "PUT" | "POST", path: string, body: object): Promise<Status> {
+  let inDoubt: BackupError | undefined;
+  for (let tries = 1; ; tries++) {
+    try {
+      return (await sendJson(cluster, method, path, body)) as Status;
+    } catch (error) {
+      if (!isTransient(error)) throw error;
+      if (error.kind === "unknown") inDoubt = error;
+      const { kind, message } = inDoubt ?? error;
+      if (tries === triesMax) throw new BackupError(kind, `${message}\n  repeat the command to finish`);
+    }
+  }
+}

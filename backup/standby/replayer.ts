@@ -1,0 +1,213 @@
+import { formatTime } from "#proto/times";
+import { DamageError } from "../archive/objects.ts";
+import { type Archive, openArchive } from "../archive/reader.ts";
+import { type Cluster, fetchOne, sendJson } from "../base/cluster.ts";
+import type { Environment } from "../base/environment.ts";
+import { BackupError, ClusterError, isTransient } from "../base/errors.ts";
+import type { Store } from "../base/store.ts";
+import { advance, GapError, planLoad } from "./replay.ts";
+import { fetchStatus, type Position, type Status, standbyPath } from "./state.ts";
+import { keysOf, keyspacesOf, Stopped, Target } from "./target.ts";
+
+/** The pause after the archive had nothing new. */
+const pollMs = 200;
+/** A replayer whose archive stands still looks for a promotion after this many polls. */
+const idlePollsMax = 5;
+const retryMsMax = 2_000;
+/** A lasting failure is reported again after this time. */
+const repeatMs = 60_000;
+
+export interface ReplayerOptions {
+  /** A cluster that has keys, and has never followed an archive, may lose them. */
+  readonly overwrite: boolean;
+  /** Rejects unless the operator accepts the effect, which completes "this …". */
+  readonly confirm: (effect: string) => Promise<void>;
+  /** The id of a position that may be discarded with its data. */
+  readonly reload: string | undefined;
+}
+
+/**
+ * Keeps a standby behind an archive (R82). It has no state of its own: after any failure it reads the
+ * position again, and a request that was applied meanwhile makes its next one fail.
+ */
+export class Replayer {
+  readonly #context: Environment;
+  readonly #store: Store;
+  readonly #options: ReplayerOptions;
+  readonly #id: string;
+  #archive: Archive | undefined;
+  /** The position has named this process, so any other name there means a takeover. */
+  #hasClaimed = false;
+  #isConfirmed = false;
+  #isStopped = false;
+  #retryMs = 0;
+  #reported = { text: "", atMs: 0 };
+
+  constructor(context: Environment, store: Store, options: ReplayerOptions) {
+    this.#context = context;
+    this.#store = store;
+    this.#options = options;
+    this.#id = context.random.hex(8);
+  }
+
+  /**
+   * Runs until a promotion or a stop.
+   * @returns the description of the promotion; undefined after a stop
+   * @throws BackupError if only the operator can help
+   */
+  async run(): Promise<string | undefined> {
+    const { cluster, log, onStop } = this.#context;
+    onStop(() => {
+      this.#isStopped = true;
+    });
+    while (!this.#isStopped) {
+      try {
+        const status = await fetchStatus(cluster);
+        const { position } = status;
+        if (position !== undefined && isPromoted(status) && !this.#mayDiscard(status))
+          return promotedText(status, position);
+        await this.#follow(status);
+      } catch (error) {
+        if (!(error instanceof Stopped)) await this.#backOff(error);
+      }
+    }
+    log("stopped following; a restart resumes");
+    return undefined;
+  }
+
+  /** A new position gets a new id, so the same command line discards data at most once. */
+  #mayDiscard({ position, state }: Status): boolean {
+    return position !== undefined && position.id === this.#options.reload && state !== "promoting";
+  }
+
+  /** Returns when the status must be read again. */
+  async #follow(status: Status): Promise<void> {
+    this.#archive ??= await openArchive(this.#store);
+    const [context, archive, checkStop] = [this.#context, this.#archive, this.#checkStop];
+    await archive.refresh();
+    const target = await this.#attach(archive, status);
+    try {
+      for (let idlePolls = 0; idlePolls < idlePollsMax; await archive.refresh()) {
+        checkStop();
+        const { phase } = target.position;
+        const hasAdvanced = await advance({ context, archive, target, checkStop });
+        if (phase === "loading" || this.#retryMs > 0) this.#report(followingText(archive, target.position));
+        this.#retryMs = 0;
+        idlePolls = hasAdvanced ? 0 : idlePolls + 1;
+        if (!hasAdvanced) await context.sleep(pollMs);
+      }
+    } catch (error) {
+      if (!(error instanceof GapError || error instanceof DamageError)) throw error;
+      throw withReload(error.message, target.position);
+    }
+  }
+
+  readonly #checkStop = (): void => {
+    if (this.#isStopped) throw new Stopped();
+  };
+
+  /** Makes the position this process's own. */
+  async #attach(archive: Archive, status: Status): Promise<Target> {
+    const { position, revision } = status;
+    const isOwn = position?.follower === this.#id;
+    if (!isOwn && this.#hasClaimed)
+      throw new BackupError("failed", "another follower has taken over this standby");
+    const isNew = position === undefined || this.#mayDiscard(status);
+    if (!isNew && position.archive !== archive.id) {
+      const what = `this standby follows archive ${position.archive}, but ${archive.store.location} is ${archive.id}`;
+      throw withReload(what, position);
+    }
+    const claimed = isNew ? await this.#begin(archive, status) : { ...position, follower: this.#id };
+    const target = new Target(this.#context.cluster, claimed, revision, this.#checkStop);
+    if (!isOwn) await target.flush(claimed);
+    if (!this.#hasClaimed) this.#report(followingText(archive, claimed));
+    this.#hasClaimed = true;
+    return target;
+  }
+
+  /** Checks everything that can be checked, and only then makes the cluster reject writes. */
+  async #begin(archive: Archive, { position, serial, state }: Status): Promise<Position> {
+    const context = this.#context;
+    const { location } = archive.store;
+    const { cluster, cluster_id: id } = await fetchOne<"Cluster">(context.cluster, "/v1/admin/cluster");
+    if (id === archive.index.cluster) {
+      const what = `${location} is the archive of cluster ${cluster} itself: give the standby's --url`;
+      throw new BackupError("failed", what);
+    }
+    if (archive.restorableRanges().length === 0 && archive.tailDamage === undefined)
+      throw new BackupError("unavailable", `${location} has no complete base yet`);
+    const occupied = await occupiedKeyspace(context.cluster);
+    if (occupied !== undefined && position === undefined)
+      await this.#confirmOverwrite(`cluster ${cluster}`, occupied);
+    this.#report(`verifying ${location}`);
+    const { start } = await planLoad({ context, archive, checkStop: this.#checkStop }, "latest");
+    // The verification takes long, and a promotion during it must not be reversed.
+    const wanted = { serial: state === "primary" ? serial + 1 : serial };
+    const entered = (await sendJson(context.cluster, "PUT", standbyPath, wanted)) as Status;
+    const written = occupied === undefined ? await occupiedKeyspace(context.cluster) : undefined;
+    if (written !== undefined && position === undefined) {
+      this.#report("a client has written meanwhile; to accept writes again: kvorum promote");
+      await this.#confirmOverwrite(`cluster ${cluster}`, written);
+    }
+    const identity = { id: context.random.hex(4), archive: archive.id, follower: this.#id };
+    return { ...identity, serial: entered.serial, phase: "loading", load: start };
+  }
+
+  async #confirmOverwrite(cluster: string, keyspace: string): Promise<void> {
+    if (!this.#options.overwrite) {
+      const advice = "follow into an empty cluster, or delete all its data with --overwrite";
+      throw new BackupError("failed", `${cluster} has keys in keyspace ${keyspace}: ${advice}`);
+    }
+    if (!this.#isConfirmed)
+      await this.#options.confirm(`permanently deletes all keys and keyspaces of ${cluster}`);
+    this.#isConfirmed = true;
+  }
+
+  /** @throws the error unless a later attempt can succeed */
+  async #backOff(error: unknown): Promise<void> {
+    // A node may learn late of the standby's state or of a keyspace, and the status explains a conflict.
+    const code = error instanceof ClusterError ? error.problem.code : undefined;
+    const isOutdated = code === "conflict" || code === "standby" || code === "no_such_keyspace";
+    if (!isOutdated && !isTransient(error)) throw error;
+    if (error instanceof Error && (!isOutdated || this.#retryMs > 0))
+      this.#report(`${error.message}; retrying`);
+    this.#retryMs = Math.min(retryMsMax, 2 * this.#retryMs || 50);
+    await this.#context.sleep(this.#retryMs);
+  }
+
+  #report(text: string): void {
+    const { clock, log } = this.#context;
+    if (text === this.#reported.text && clock.nowMs() - this.#reported.atMs < repeatMs) return;
+    this.#reported = { text, atMs: clock.nowMs() };
+    log(text);
+  }
+}
+
+function isPromoted({ state, position }: Status): boolean {
+  return state === "primary" || position?.phase === "promoted";
+}
+
+function promotedText({ state }: Status, { id, time }: Position): string {
+  const at = time === undefined ? "" : ` at its source's time ${formatTime(time)}`;
+  const next =
+    state === "promoting"
+      ? "it still rejects writes until kvorum promote has finished"
+      : `to discard all its data and follow again, add --reload ${id}`;
+  return `the cluster was promoted${at}, and follows no archive\n  ${next}\n`;
+}
+
+function followingText({ store }: Archive, { phase, time }: Position): string {
+  if (phase === "loading" || time === undefined) return `loading ${store.location}`;
+  return `following ${store.location} from ${formatTime(time)}`;
+}
+
+function withReload(what: string, { id, phase }: Position): BackupError {
+  const state = phase === "following" ? "\n  the standby keeps its data, and can be promoted" : "";
+  const remedy = `to discard its data and load the archive's latest state, add --reload ${id}`;
+  return new BackupError("failed", `${what}${state}\n  ${remedy}`);
+}
+
+async function occupiedKeyspace(cluster: Cluster): Promise<string | undefined> {
+  for (const name of await keyspacesOf(cluster)) for await (const _ of keysOf(cluster, name, 1)) return name;
+  return undefined;
+}

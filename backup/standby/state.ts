@@ -1,0 +1,42 @@
+/** The requests for a cluster's standby state, and its description. @module */
+import type { ApiType } from "#proto";
+import { formatTime } from "#proto/times";
+import type { Cluster } from "../base/cluster.ts";
+import { BackupError, ClusterError } from "../base/errors.ts";
+
+export type Status = ApiType<"Standby">;
+export type Position = ApiType<"StandbyPosition">;
+
+export const standbyPath = "/v1/admin/standby";
+
+/** @throws BackupError, also if the server is of a release without standbys */
+export async function fetchStatus(cluster: Cluster): Promise<Status> {
+  try {
+    return (await cluster.open().json({ method: "GET", path: standbyPath })) as Status;
+  } catch (error) {
+    if (!(error instanceof ClusterError) || error.problem.code !== "no_such_route") throw error;
+    const advice = "upgrade every node and router first";
+    throw new BackupError("failed", `a standby needs cluster version 6: ${advice}`);
+  }
+}
+
+export function describeStatus({ state, position, lag_ms: lagMs = 0 }: Status): string {
+  const { archive, time, load } = position ?? {};
+  switch (state) {
+    case "primary":
+      return "not a standby: it accepts writes";
+    case "read_only":
+      return "rejects writes, and follows no archive";
+    case "promoting":
+      return "its promotion was interrupted, so it still rejects writes: run kvorum promote again";
+    case "loading": {
+      const unplanned = time === undefined ? "the latest state" : "a large transaction";
+      const goal = load === undefined ? unplanned : `the state at ${formatTime(load.to)}`;
+      return `loading ${goal} from archive ${archive}; its data is incomplete`;
+    }
+    default: {
+      const lag = `${(lagMs / 1000).toFixed(1)} s behind`;
+      return `following archive ${archive}, complete up to ${formatTime(time ?? 0)}, ${lag}`;
+    }
+  }
+}

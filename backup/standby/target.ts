@@ -1,0 +1,132 @@
+import { type ApiType, standbyChangeBytesMax, txnOpsMax } from "#proto";
+import { asDocument, basePath, bytesOf } from "#proto/responses";
+import { type Cluster, fetchAll, pagesOf, sendJson } from "../base/cluster.ts";
+import { byteLength, type JsonBytes, type Row } from "../format/rows.ts";
+import { type Position, standbyPath } from "./state.ts";
+
+/** A put, or without a value a delete. */
+export type Change = ApiType<"StandbyChanges">["changes"][number];
+/** The fields of a position that a replayer changes. */
+export type Progress = Pick<Position, "phase" | "time" | "beyond" | "load">;
+
+/** A batch is sent at this size, so that it delays other requests of a shard only briefly. */
+const batchBytesMax = 2 ** 20;
+
+export function putOf(keyspace: string, { key, value, contentType, expiresMs }: Row): Change {
+  return {
+    keyspace,
+    key,
+    value,
+    ...(contentType === undefined ? {} : { content_type: contentType }),
+    ...(expiresMs === undefined ? {} : { expires_ms: expiresMs }),
+  };
+}
+
+/** Thrown by a replayer's steps after a signal. */
+export class Stopped extends Error {}
+
+/**
+ * The standby as its replayer writes it. It collects whole transactions, and sends them with the position
+ * after them as one transaction (R82). After any failure it must be replaced, from a fresh status.
+ */
+export class Target {
+  readonly #cluster: Cluster;
+  readonly #checkStop: () => void;
+  #position: Position;
+  #revision: number;
+  /** The last change of each key. */
+  readonly #batch = new Map<string, Change>();
+  #batchBytes = 0;
+  /** The progress after the batch, if that is not stored yet. */
+  #progress: Progress | undefined;
+
+  /** @param checkStop - throws `Stopped` after a signal */
+  constructor(cluster: Cluster, position: Position, revision: number, checkStop: () => void) {
+    this.#cluster = cluster;
+    this.#position = position;
+    this.#revision = revision;
+    this.#checkStop = checkStop;
+  }
+
+  /** The position that the cluster has stored. */
+  get position(): Position {
+    return this.#position;
+  }
+
+  /** Adds changes that must become visible together, and the progress after them. */
+  async add(changes: readonly Change[], progress: Progress): Promise<void> {
+    const bytes = changes.reduce((sum, change) => sum + sizeOf(change), 0);
+    if (this.#batch.size + changes.length > txnOpsMax || this.#batchBytes + bytes > batchBytesMax)
+      await this.flush();
+    if (changes.length > txnOpsMax || bytes > standbyChangeBytesMax) {
+      // The archive has the whole value for each append or renewed TTL, so a transaction can be far larger
+      // there than it was. The standby is loading between its pieces, and a restart repeats them all.
+      const before = { ...this.#position, phase: "loading" } as const;
+      for (const change of changes) await this.add([change], before);
+    } else {
+      for (const change of changes) this.#batch.set(`${change.keyspace} ${nameOf(change.key)}`, change);
+      this.#batchBytes += bytes;
+    }
+    this.#progress = progress;
+  }
+
+  /** Sends the batch, if there is one, with this progress or else with that of its last changes. */
+  async flush(progress: Progress | undefined = this.#progress): Promise<void> {
+    this.#checkStop();
+    if (progress === undefined) return;
+    const { time: _, beyond: __, load: ___, ...identity } = this.#position;
+    const position = { ...identity, ...progress };
+    const batch = [...this.#batch.values()];
+    // JSON may write six characters for one byte of text.
+    const changes = this.#batchBytes > batchBytesMax ? batch.map(inBase64) : batch;
+    const body = { revision: this.#revision, position, changes };
+    const { revision } = asDocument(await sendJson(this.#cluster, "POST", `${standbyPath}/changes`, body));
+    this.#revision = Number(revision);
+    this.#position = position;
+    this.#progress = undefined;
+    this.#batch.clear();
+    this.#batchBytes = 0;
+  }
+
+  async changeKeyspace(change: Omit<ApiType<"StandbyKeyspace">, "revision">): Promise<void> {
+    await this.flush();
+    await sendJson(this.#cluster, "POST", `${standbyPath}/keyspaces`, {
+      revision: this.#revision,
+      ...change,
+    });
+  }
+
+  /** Deletes all keys of a keyspace. The standby must be loading. */
+  async clear(keyspace: string): Promise<void> {
+    for await (const keys of keysOf(this.#cluster, keyspace, txnOpsMax)) {
+      const deletes = keys.map((key) => ({ keyspace, key }));
+      await this.add(deletes, this.#position);
+    }
+    await this.flush();
+  }
+}
+
+export async function keyspacesOf(cluster: Cluster): Promise<readonly string[]> {
+  return (await fetchAll<"Keyspace">(cluster.open(), "/v1/admin/keyspaces")).map(({ name = "" }) => name);
+}
+
+/** The pages of a keyspace's keys that are not empty. */
+export async function* keysOf(cluster: Cluster, name: string, limit: number): AsyncIterable<JsonBytes[]> {
+  const query = { keys_only: "true", limit: String(limit) };
+  for await (const items of pagesOf<Pick<Row, "key">>(cluster.open(), `${basePath(name)}/scan`, query))
+    if (items.length > 0) yield items.map(({ key }) => key);
+}
+
+function sizeOf({ key, value = "" }: Change): number {
+  return byteLength(key) + byteLength(value);
+}
+
+function nameOf(key: JsonBytes): string {
+  return Buffer.from(bytesOf(key)).toString("latin1");
+}
+
+function inBase64({ key, value, ...rest }: Change): Change {
+  const encoded = (bytes: JsonBytes): JsonBytes =>
+    typeof bytes === "string" ? { base64: Buffer.from(bytes).toString("base64") } : bytes;
+  return { ...rest, key: encoded(key), ...(value === undefined ? {} : { value: encoded(value) }) };
+}

@@ -1,0 +1,69 @@
+import { createReadStream } from "node:fs";
+import { type FileHandle, mkdir, mkdtemp, open, readdir, rename, rm, stat } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { Files, TemporaryFiles } from "../base/files.ts";
+
+const chunkBytes = 2 ** 15;
+
+export const realFiles: Files = {
+  async kindOf(path) {
+    const found = await stat(path).catch(() => undefined);
+    if (found === undefined) return undefined;
+    return found.isDirectory() ? "folder" : "file";
+  },
+  async list(folder) {
+    const entries = await readdir(folder, { withFileTypes: true });
+    return entries.map((entry) => ({ name: entry.name, isFolder: entry.isDirectory() }));
+  },
+  read: (path) => createReadStream(path),
+  async write(path, texts) {
+    const file = await open(path, "w");
+    try {
+      for await (const text of texts) await file.writeFile(text);
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+  },
+  rename: (from, to) => rename(from, to),
+  remove: (path) => rm(path, { recursive: true, force: true }),
+  async createFolder(path) {
+    await mkdir(path, { recursive: true, mode: 0o700 });
+  },
+  createTemporaryFolder: () => mkdtemp(join(tmpdir(), "kvorum-backup-")),
+};
+
+/** Files in `$TMPDIR`. */
+export const realTemporaryFiles: TemporaryFiles = {
+  get location() {
+    return tmpdir();
+  },
+  async open() {
+    const file = await anonymousFile();
+    return {
+      append: (text) => file.appendFile(text),
+      chunks: () => chunksOf(file),
+      close: () => file.close(),
+    };
+  },
+};
+
+/** The file is unlinked at once, so that no copy of the data is left even if the process is killed. */
+async function anonymousFile(): Promise<FileHandle> {
+  const folder = await mkdtemp(join(tmpdir(), "kvorum-input-"));
+  try {
+    return await open(join(folder, "lines"), "a+", 0o600);
+  } finally {
+    await rm(folder, { recursive: true, force: true });
+  }
+}
+
+async function* chunksOf(file: FileHandle): AsyncIterable<Uint8Array> {
+  for (let position = 0; ; ) {
+    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(chunkBytes), 0, chunkBytes, position);
+    if (bytesRead === 0) return;
+    position += bytesRead;
+    yield buffer.subarray(0, bytesRead);
+  }
+}

@@ -1,0 +1,56 @@
+import type { AddressInfo } from "node:net";
+import { Archiver, type ArchiverOptions, clusterSource, openStore, serveMetrics } from "#backup";
+import { addressText } from "#node/config";
+import { errorCode } from "#proto/responses";
+import { keyspace } from "../../args/flags.ts";
+import { UsageError } from "../../args/setting.ts";
+import type { Run } from "../../command.ts";
+import { CommandError, exitCodes } from "../../exit-codes.ts";
+import { environmentOf } from "./environment.ts";
+import { baseEvery, interval, keep, metrics } from "./flags.ts";
+
+const dayMs = 86_400_000;
+
+/** `kvorum backup DEST --follow` */
+export const followCluster: Run = async (context) => {
+  const { args, values, environment, io } = context;
+  await io.limitHeapGrowth?.();
+  const keepMs = values.get(keep);
+  const options: ArchiverOptions = {
+    intervalMs: values.get(interval, 500),
+    baseEveryMs: values.get(baseEvery, Math.min(dayMs, keepMs ?? dayMs)),
+    keepMs,
+    keyspace: values.get(keyspace),
+  };
+  if (options.intervalMs < 200 || options.intervalMs > 60_000)
+    throw new UsageError("--interval: expected a duration from 200ms to 1m");
+  if (options.baseEveryMs < 1_000) throw new UsageError("--keep and --base-every: expected at least 1s");
+  const { cluster, clock, random, log } = environmentOf(context);
+  const archiver = new Archiver({
+    ...options,
+    store: await openStore(args[0] ?? "", environment),
+    source: clusterSource(cluster, Math.min(Math.ceil(options.intervalMs / 2), 5_000)),
+    clock,
+    log,
+    random,
+  });
+  const address = values.get(metrics);
+  const server =
+    address &&
+    (await serveMetrics(address, options.intervalMs, () => archiver.status).catch((error: unknown) => {
+      const what = `--metrics: cannot listen on ${addressText(address)}: ${errorCode(error)}`;
+      throw new CommandError(exitCodes.failed, what);
+    }));
+  if (address !== undefined && server !== undefined)
+    log(
+      `metrics at http://${addressText({ ...address, port: (server.address() as AddressInfo).port })}/metrics`,
+    );
+  const running = archiver.run();
+  io.onStop(() => archiver.stop());
+  try {
+    await running;
+    return exitCodes.ok;
+  } finally {
+    server?.close();
+  }
+};

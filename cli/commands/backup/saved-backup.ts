@@ -1,0 +1,10 @@
+import { realFiles, type SavedBackup } from "#backup";
+import { stream } from "../../args/flags.ts";
+import type { Context } from "../../command.ts";
+import { openInput } from "../data/input.ts";
+
+/** The single backup that an argument names. */
+export function savedBackupOf(context: Context, location: string): SavedBackup {
+  const isPartwise = context.values.get(stream, false);
+  return { location, files: realFiles, open: (path) => openInput(context, path), isPartwise };
+}

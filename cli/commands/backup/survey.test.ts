@@ -1,0 +1,34 @@
+import { expect, it, onTestFinished } from "vitest";
+import { clusterSource } from "#backup";
+import { url } from "../../args/flags.ts";
+import { resolve } from "../../args/setting.ts";
+import type { Context } from "../../command.ts";
+import { CliFixture } from "../../testing/fixture.ts";
+import { environmentOf } from "./environment.ts";
+
+it("R80: a survey lists the keyspaces again only if one was created since the last", async () => {
+  const fixture = await CliFixture.open();
+  onTestFinished(() => fixture.close());
+  let [created, listed] = [1, 1];
+  fixture.respond = (request) => {
+    if (request.url === "/v1/admin/cluster")
+      return { body: JSON.stringify({ cluster_id: "c", version: 6, keyspaces_created: created }) };
+    const items = Array.from({ length: listed }, (_, i) => ({
+      name: `k${i}`,
+      serial: i + 1,
+      partition: "hash",
+    }));
+    // The first list after a creation was read before it.
+    listed = created;
+    return { body: JSON.stringify({ items }) };
+  };
+  const values = resolve([url], { flags: new Map([["url", [fixture.url]]]), environment: {} }, []);
+  const source = clusterSource(environmentOf({ values, io: { nowMs: () => 0 } } as Context).cluster, 250);
+  const survey = async () => [(await source.survey()).keyspaces.length, fixture.requests.splice(0).length];
+  expect([await survey(), await survey()]).toEqual([
+    [1, 2],
+    [1, 2],
+  ]);
+  created = 2;
+  expect(await survey()).toEqual([2, 3]);
+});

@@ -1,0 +1,144 @@
+/**
+ * What the command and `backup/` need to address the HTTP API and to read its responses. It imports only
+ * types, so that a command can load it without the rest of the module.
+ * @module
+ */
+import type { ApiType, SchemaName } from "./api/schemas.ts";
+
+/** A response with every field optional: an older server omits fields, and a newer one adds some. */
+export type Received<Name extends SchemaName> = Partly<ApiType<Name>>;
+
+type Partly<T> = T extends readonly (infer Item)[]
+  ? readonly Partly<Item>[]
+  : T extends object
+    ? { readonly [Name in keyof T]?: Partly<T[Name]> | undefined }
+    : T;
+
+/** A JSON object whose fields are read by name. */
+export type Document = Readonly<Record<string, unknown>>;
+
+export function asDocument(value: unknown): Document {
+  return typeof value === "object" && value !== null ? { ...value } : {};
+}
+
+export function documentsOf(value: unknown): readonly Document[] {
+  return Array.isArray(value) ? value.map(asDocument) : [];
+}
+
+/**
+ * The kinds of failure, each of which has an exit code. After `unavailable` nothing was applied; after
+ * `unknown` a write may have been.
+ */
+export type Failure = "failed" | "usage" | "notFound" | "condition" | "unavailable" | "unknown";
+
+/** A problem document (RFC 9457). Any field may be missing. */
+export type Problem = Received<"Problem">;
+
+/**
+ * Classifies an error response.
+ * @param writes - whether the request was a write. A write that fails with a server error may have been
+ *   applied, unless the response states its outcome.
+ */
+export function failureOf(problem: Problem, writes: boolean): Failure {
+  if (problem.outcome === "unknown") return "unknown";
+  if (problem.code === "keyspace_full") return "failed";
+  switch (problem.status) {
+    case 404:
+      return "notFound";
+    case 412:
+      return "condition";
+    case 429:
+    case 503:
+    case 507:
+      return "unavailable";
+    case 500:
+    case 502:
+    case 504:
+      if (writes && problem.outcome === undefined) return "unknown";
+      return problem.status === 500 ? "failed" : "unavailable";
+    default:
+      return "failed";
+  }
+}
+
+/** Formats a problem as one line, plus one line for each blocker that says more. */
+export function describeProblem(problem: Problem): string {
+  const code = problem.code ?? `status ${problem.status}`;
+  const detail = problem.detail ?? problem.title;
+  const outcome = problem.outcome === undefined ? "" : ` (${problem.outcome.replaceAll("_", " ")})`;
+  const blockers = (problem.blockers ?? []).map(blockerText).filter((text) => text !== detail);
+  return [`${code}${detail === undefined || detail === "" ? "" : `: ${detail}`}${outcome}`, ...blockers].join(
+    "\n  ",
+  );
+}
+
+/** Formats a blocker as `n4, shard 7: REASON`. */
+export function blockerText({ node, shard, reason }: Received<"Blocker">): string {
+  const where = [node, shard === undefined ? undefined : `shard ${shard}`].filter(
+    (part) => part !== undefined,
+  );
+  return where.length === 0 ? `${reason}` : `${where.join(", ")}: ${reason}`;
+}
+
+/** The code of an error from Node or OpenSSL, or else its message. */
+export function errorCode(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
+  return (error as { code?: string }).code ?? errorCode(error.cause ?? error.message);
+}
+
+/** The base path of a keyspace's data API. */
+export function basePath(name: string): string {
+  return name === "default" ? "/v1" : `/v1/ks/${name}`;
+}
+
+/** Formats a duration as a query parameter. */
+export function durationOf(ms: number | undefined): string | undefined {
+  return ms === undefined ? undefined : `${ms}ms`;
+}
+
+const escapes: Readonly<Record<string, string>> = { "\n": "\\n", "\r": "\\r", "\t": "\\t" };
+
+/** Formats a key or value as one line: control characters are escaped, and binary data is shown as base64. */
+export function plainText(value: unknown): string {
+  if (typeof value === "string") {
+    return value.replace(/\p{Cc}/gu, (control) => escapes[control] ?? `\\x${hexOf(control)}`);
+  }
+  const { base64 } = asDocument(value);
+  return typeof base64 === "string" ? `base64:${base64}` : String(value);
+}
+
+function hexOf(control: string): string {
+  return control.charCodeAt(0).toString(16).padStart(2, "0");
+}
+
+/** Decodes a key or value from its JSON form: a string or `{"base64":"…"}`. */
+export function bytesOf(value: unknown): Uint8Array {
+  if (value instanceof Uint8Array) return value;
+  const { base64 } = asDocument(value);
+  return typeof base64 === "string" ? Buffer.from(base64, "base64") : Buffer.from(String(value));
+}
+
+const lineFeed = 10;
+
+/** Splits a byte stream into non-empty lines, and yields together the lines that one chunk completes. */
+export async function* linesOf(chunks: AsyncIterable<Uint8Array>): AsyncIterable<readonly string[]> {
+  let rest: readonly Uint8Array[] = [];
+  for await (const chunk of chunks) {
+    const end = chunk.lastIndexOf(lineFeed) + 1;
+    if (end === 0) rest = [...rest, chunk];
+    else {
+      const lines = linesIn([...rest, chunk.subarray(0, end)]);
+      rest = [chunk.subarray(end)];
+      if (lines.length > 0) yield lines;
+    }
+  }
+  const last = linesIn(rest);
+  if (last.length > 0) yield last;
+}
+
+function linesIn(pieces: readonly Uint8Array[]): readonly string[] {
+  return Buffer.concat(pieces)
+    .toString()
+    .split("\n")
+    .filter((line) => line.trim() !== "");
+}
