@@ -15,6 +15,7 @@ import type { Latencies, ServiceResult, ServiceRound, ServiceSpec } from "./proc
 export const serviceClients = 32;
 /** Unmeasured load before each turn, in which the clients reopen connections that were idle for too long. */
 const leadInMs = 500;
+const warmUpTurns = 4;
 
 export interface ServiceOptions {
   readonly serviceWarmUpSeconds: number;
@@ -33,7 +34,7 @@ export interface ServiceSample extends Latencies, Origin {
   readonly failures: number;
 }
 
-/** Warms the new clusters one after another at the rate, then measures them in turns of alternating order. */
+/** Warms the new clusters at the rate, and then measures them, both in turns. */
 export async function measureService(
   contenders: readonly Contender[],
   perSecond: number,
@@ -49,10 +50,10 @@ export async function measureService(
       application.run({ perSecond, durationMs, seed: `${options.seed}/${label}` });
     return { contender, run };
   });
-  for (const { contender, run } of targets) {
-    log(`${perSecond}/s ${labelOf(contender)}: writing ${options.keys} keys, and warming up`);
-    await run(serviceWarmUpSeconds * 1000, "warm-up");
-  }
+  log(`${perSecond}/s: writing ${options.keys} keys to each system, and warming up`);
+  // A Node process that is idle for long loses compiled code, so no system may idle longer than another.
+  for (let turn = 1; turn <= warmUpTurns; turn++)
+    for (const { run } of targets) await run((serviceWarmUpSeconds * 1000) / warmUpTurns, `warm-up/${turn}`);
   const samples: ServiceSample[] = [];
   for (let turn = 1; turn <= serviceTurns; turn++) {
     for (const { contender, run } of turn % 2 === 1 ? targets : targets.toReversed()) {
