@@ -23,6 +23,11 @@ export interface Failure extends Served {
   readonly earliestMicros?: number;
 }
 
+/** Whether a request was rejected because another one has used its idempotency key. */
+export function isIdempotencyConflict(outcome: object): boolean {
+  return "code" in outcome && outcome.code === "idempotency_conflict";
+}
+
 /** The outcome of `Router.execute`, in either log encoding. Values are views into the response. */
 export type TxnOutcome = (Served & TxnResult & { readonly replayed: boolean }) | Failure;
 

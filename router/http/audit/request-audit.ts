@@ -105,13 +105,7 @@ export class RequestAudit {
    */
   holds(resume: () => void, body?: unknown): boolean {
     if (this.#trail !== undefined) return false;
-    this.#log.whenStored(this.#begin(body), () => {
-      try {
-        resume();
-      } catch (error) {
-        this.#exchange.failWith(error);
-      }
-    });
+    this.#log.whenStored(this.#begin(body), () => this.#resume(resume));
     return true;
   }
 
@@ -124,9 +118,18 @@ export class RequestAudit {
     let mayWrite = false;
     this.#log.whenStored(this.#trail ?? this.#begin(), () => {
       mayWrite = true;
-      for (const resume of waiting) resume();
+      for (const resume of waiting) this.#resume(resume);
     });
     return (resume) => (mayWrite ? resume() : void waiting.push(resume));
+  }
+
+  /** A handler's error must not reach the log, which resumes many requests together. */
+  #resume(resume: () => void): void {
+    try {
+      resume();
+    } catch (error) {
+      this.#exchange.failWith(error);
+    }
   }
 
   #begin(body?: unknown): AuditTrail {

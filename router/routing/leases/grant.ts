@@ -10,7 +10,7 @@ import {
   timeOfId,
 } from "#proto";
 import type { Random } from "#runtime";
-import type { Failure } from "../outcome.ts";
+import { isIdempotencyConflict } from "../outcome.ts";
 import { attempt, isFailure, orFail, type Procedure, ProcedureFailure, rejection } from "../procedure.ts";
 import type { TxnRequest } from "../transactions/request.ts";
 import type { Calls } from "./calls.ts";
@@ -60,7 +60,7 @@ export class Granter {
     const withDerivedId = (): Procedure<Lease> => this.#create(calls, intent, deriveId(id));
     const mayDerive = this.#clusterVersion() >= derivedLeaseIdsSince;
     const outcome = yield* attempt(mayDerive ? withDerivedId() : withDrawnId());
-    if (!isConflict(outcome)) return orFail<Lease>(outcome);
+    if (!isIdempotencyConflict(outcome)) return orFail<Lease>(outcome);
     // The first attempt may have taken the other form, at a router that knew another cluster version. Both
     // forms are recorded at one key, so only one of them is ever applied.
     return yield* mayDerive ? withDrawnId() : withDerivedId();
@@ -81,14 +81,10 @@ export class Granter {
       throw new ProcedureFailure(excess);
     let outcome = yield* attempt(writeRows(calls, intent, candidate, owner?.name));
     // The first attempt may have had another token of the same scope, or have named no owner.
-    if (isConflict(outcome)) outcome = yield* attempt(writeRowsAsBefore(calls, intent, candidate));
+    if (isIdempotencyConflict(outcome)) outcome = yield* attempt(writeRowsAsBefore(calls, intent, candidate));
     this.#limit.settle(lease, !isFailure(outcome) || outcome.outcome !== "not_applied");
     return orFail<Lease>(outcome);
   }
-}
-
-function isConflict(outcome: Lease | Failure): boolean {
-  return isFailure(outcome) && outcome.code === "idempotency_conflict";
 }
 
 function digestOf(text: string): string {

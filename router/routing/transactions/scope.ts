@@ -8,7 +8,7 @@ import {
   type Vote,
 } from "#proto";
 import type { Context } from "../calls/call.ts";
-import type { Failure, TxnOutcome } from "../outcome.ts";
+import { type Failure, isIdempotencyConflict, type TxnOutcome } from "../outcome.ts";
 import { type Procedure, start } from "../procedure.ts";
 import { derivedIdempotencyKey, derivedKeysSince } from "../write-identity.ts";
 import { Coordinator, type CoordinatorSpec, undecided } from "./coordinator.ts";
@@ -38,10 +38,6 @@ export function coordinate(through: Coordination, spec: CoordinatorSpec): Proced
   if (id === undefined || scope === undefined || isSame(scope, homeOf(spec.txn)))
     return new Coordinator(through.context, through.sender, spec).run();
   return new ClaimedTransaction(through, spec, id, scope).run();
-}
-
-function isConflict(result: StepResult): boolean {
-  return result.kind === "failed" && result.code === "idempotency_conflict";
 }
 
 function isSame(a: Target, b: Target): boolean {
@@ -78,7 +74,7 @@ class ClaimedTransaction {
   *run(): Procedure<TxnOutcome> {
     const own = timeOfId(Buffer.from(this.#id)) === undefined ? yield* this.#lookUp(this.#id) : undefined;
     if (own?.kind !== "failed") return yield* this.#claimAndRun();
-    if (!isConflict(own)) return this.#failed(own);
+    if (!isIdempotencyConflict(own)) return this.#failed(own);
     if (this.#mayDerive) return yield* this.#continueAfter(yield* this.#claim(derivedKeyClaim));
     // Another router may already know of the version.
     return (yield* this.#replayDerived()) ?? this.#failed(own);
@@ -122,7 +118,9 @@ class ClaimedTransaction {
   }
 
   *#deriveAfterConflict(outcome: TxnOutcome): Procedure<TxnOutcome> {
-    return isConflict(outcome) && this.#mayDerive ? yield* this.#runAs(this.#derivedKey()) : outcome;
+    return isIdempotencyConflict(outcome) && this.#mayDerive
+      ? yield* this.#runAs(this.#derivedKey())
+      : outcome;
   }
 
   /** @returns undefined if the home has no record under the derived key */
