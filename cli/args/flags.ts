@@ -567,6 +567,16 @@ export const checkConfig: Setting<boolean> = switchSetting({
   flag: "check-config",
   help: "check the settings, the token file and the files of --tls-cert and --tls-key, and exit without starting",
 });
+export const permanentExitCode: Setting<number> = integerSetting(
+  {
+    flag: "permanent-exit-code",
+    value: "CODE",
+    help: "exit with CODE after an error that only an operator can correct, so that a supervisor stops restarting: 7 to 125",
+  },
+  // The lower codes also stand for transient errors, and shells use the higher ones.
+  7,
+  125,
+);
 export const redis: Setting<HostPort> = addressSetting({
   flag: "redis",
   value: "HOST:PORT",

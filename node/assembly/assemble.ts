@@ -4,14 +4,15 @@ import type { Cancel } from "#runtime";
 import { type Member, readIdentity } from "../identity/identity.ts";
 import { leftBehindText } from "../identity/other-clusters.ts";
 import { NodeLineageCheck } from "../lineage/check.ts";
+import { readOutdatedBy } from "../lineage/rejections.ts";
 import { Enrollment } from "./enrollment.ts";
 import { AssembledNode, type Entry } from "./node.ts";
 import { type AssembleOptions, supportedVersionOf } from "./options.ts";
 
 export type AssembleResult =
   | { readonly ok: true; readonly node: AssembledNode }
-  /** Why the node cannot start, as a message for the operator. */
-  | { readonly ok: false; readonly rejection: string };
+  /** Why the node cannot start, as a message for the operator, and whether another start would fail too. */
+  | { readonly ok: false; readonly rejection: string; readonly isPermanent: boolean };
 
 /**
  * Starts a node with the identity in its data directory. With an empty directory the node joins the cluster
@@ -49,7 +50,7 @@ export function assembleNode(options: AssembleOptions, done: (result: AssembleRe
     onMember: (member, members) => {
       cancelStart = startMember(options, member, { members, isNew }, done);
     },
-    onRejected: (rejection) => done({ ok: false, rejection }),
+    onRejected: (rejection, isPermanent) => done({ ok: false, rejection, isPermanent }),
   });
   enrollment.start();
   return () => {
@@ -70,9 +71,11 @@ function startMember(
 ): Cancel {
   const lineage = new NodeLineageCheck({ ...options, identity });
   const roundMs = (options.timing?.heartbeatMs ?? defaultTiming.heartbeatMs) / 2;
+  // Another process of this node may end, and a full disk may get space, but this mark stays.
+  const isPermanent = readOutdatedBy(options.engine, identity) !== undefined;
   let isStarted = false;
   lineage.start(entry.isNew ? undefined : roundMs, (rejection) => {
-    if (rejection !== undefined) return done({ ok: false, rejection });
+    if (rejection !== undefined) return done({ ok: false, rejection, isPermanent });
     isStarted = true;
     done({ ok: true, node: new AssembledNode(options, identity, lineage, entry) });
   });
@@ -82,6 +85,6 @@ function startMember(
 }
 
 function rejectNow(done: (result: AssembleResult) => void, rejection: string): () => void {
-  done({ ok: false, rejection });
+  done({ ok: false, rejection, isPermanent: true });
   return () => {};
 }

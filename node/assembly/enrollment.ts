@@ -27,7 +27,7 @@ export interface EnrollmentEvents {
   /** The identity is durable. @param members - nodes that may know placement's leader */
   readonly onMember: (identity: Member, members: readonly NodeId[]) => void;
   /** @param rejection - a message for the operator */
-  readonly onRejected: (rejection: string) => void;
+  readonly onRejected: (rejection: string, isPermanent: boolean) => void;
 }
 
 /** Only the first node of `kvorum host` is a candidate, so that one host cannot supply several founders. */
@@ -79,16 +79,16 @@ export class Enrollment {
     this.#joins.close();
   }
 
-  #reject(rejection: string): void {
+  #reject(rejection: string, { isPermanent = true } = {}): void {
     this.close();
-    this.#events.onRejected(rejection);
+    this.#events.onRejected(rejection, isPermanent);
   }
 
   #save(identity: Identity, done: () => void): void {
     writeIdentity(this.#options.engine, identity, (error) => {
       if (this.#isClosed) return;
       if (error === undefined) done();
-      else this.#reject(`the data directory cannot be written: ${error.message}`);
+      else this.#reject(`the data directory cannot be written: ${error.message}`, { isPermanent: false });
     });
   }
 

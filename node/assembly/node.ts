@@ -31,6 +31,7 @@ import { DemandLedger, ReservationQueue, RouteCache, Router, TokenSync } from "#
 import type { Cancel } from "#runtime";
 import { allVersionBytes, initialRows, ShardService, type ShardSettings, snapshotSettingsOf } from "#shard";
 import { JoinExchange, Mesh, Rpc, windowsFor } from "#transport";
+import { PermanentError } from "../config/permanent-error.ts";
 import { clusterIdOf } from "../founding/charter.ts";
 import { type BootstrapSpec, type Member, writeIdentity } from "../identity/identity.ts";
 import { OtherClusters } from "../identity/other-clusters.ts";
@@ -316,7 +317,7 @@ export class AssembledNode {
             if (error !== undefined) this.#fatal(error);
           });
         },
-        onRemoved: (detail) => this.#fatal(new Error(detail)),
+        onRemoved: (detail) => this.#fatal(new PermanentError(detail)),
       },
     };
   }

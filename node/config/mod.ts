@@ -11,4 +11,5 @@ export type {
   RunningServer,
   ServerOptions,
 } from "./options.ts";
+export { PermanentError } from "./permanent-error.ts";
 export { buildCommit, packageVersion } from "./version.ts";

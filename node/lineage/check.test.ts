@@ -76,6 +76,7 @@ describe("R1: a copied data directory", () => {
         () => cluster.nodes.size === 3 && cluster.rejections.size === 1,
       );
       expect([...cluster.rejections.values()][0]).toMatch(duplicate);
+      expect(cluster.permanentlyRejected.size).toBe(0);
       cluster.crash("n2");
       write(cluster, 2);
     },
@@ -153,6 +154,7 @@ describe("R1: a data directory from an older disk image", () => {
     cluster.crash("n1");
     startCopy(cluster, image);
     expect(rejectionOf(cluster, "copy")).toMatch(outdated);
+    expect([...cluster.permanentlyRejected]).toEqual(["copy"]);
   });
 
   it("is rejected after the whole cluster has lost power, and the latest directory is still accepted", () => {

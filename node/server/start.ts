@@ -11,6 +11,7 @@ import {
   measureDataDirectory,
   openDataDirectory,
   releaseBallast,
+  StorageError,
 } from "#storage";
 import { connectNats, type Wire } from "#transport";
 import { addressText } from "../config/address.ts";
@@ -21,6 +22,7 @@ import type {
   RunningServer,
   ServerOptions,
 } from "../config/options.ts";
+import { PermanentError } from "../config/permanent-error.ts";
 import { buildVersion } from "../config/version.ts";
 import { type AssembledNode, type AssembledRouter, assembleNode, assembleRouter } from "../mod.ts";
 import { readCredentials } from "./credentials.ts";
@@ -39,12 +41,12 @@ const connectTimeoutMs = 30_000;
 export async function startNode(options: NodeOptions): Promise<RunningNode> {
   const { logger, dataDir, memoryBytes } = options;
   const clock = realClock();
-  const credentials = await readCredentials(options);
+  const credentials = await readCredentials(options).catch(throwAsPermanent);
   const http = await reservePort(options);
   await mkdir(dataDir, { recursive: true });
-  await checkFormat(dataDir);
+  await checkFormat(dataDir).catch(throwStorageError);
   await releaseBallast(dataDir, { logger });
-  const engine = await openDataDirectory(dataDir, { logger, clock, memoryBytes });
+  const engine = await openDataDirectory(dataDir, { logger, clock, memoryBytes }).catch(throwStorageError);
   const ballast = new Ballast(dataDir, logger);
   const closeStorage = async (): Promise<void> => {
     await Promise.all([engine.close(), ballast.close()]);
@@ -86,7 +88,7 @@ export async function startNode(options: NodeOptions): Promise<RunningNode> {
 export async function startRouter(options: RouterOptions): Promise<RunningServer> {
   const { logger, cluster, name } = options;
   const clock = realClock();
-  const credentials = await readCredentials(options);
+  const credentials = await readCredentials(options).catch(throwAsPermanent);
   const http = await reservePort(options);
   const denied = new Latch();
   const wire = await connectTo(options, "router", denied);
@@ -118,6 +120,18 @@ export async function startRouter(options: RouterOptions): Promise<RunningServer
     await closeAll(closers, logger);
     throw error;
   }
+}
+
+function throwAsPermanent(error: Error): never {
+  throw new PermanentError(error.message, { cause: error });
+}
+
+/** A lock, a full disk and an I/O error can end without an operator. */
+function throwStorageError(error: Error): never {
+  const isPermanent =
+    StorageError.is(error, "unknown_format") || StorageError.is(error, "truncated_recovery");
+  if (isPermanent) throwAsPermanent(error);
+  throw error;
 }
 
 type Closer = () => Promise<void>;
@@ -258,7 +272,10 @@ function assemble(
       version: buildVersion(),
       onFatal: fatal.raise,
     },
-    (result) => (result.ok ? resolve(result.node) : reject(new Error(result.rejection))),
+    (result) => {
+      if (result.ok) resolve(result.node);
+      else reject(result.isPermanent ? new PermanentError(result.rejection) : new Error(result.rejection));
+    },
   );
 }
 

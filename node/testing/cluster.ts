@@ -18,6 +18,7 @@ export class TestCluster extends VirtualCluster<string> {
   readonly nodes: Map<string, AssembledNode> = new Map();
   /** Why nodes failed to start. */
   readonly rejections: Map<string, string> = new Map();
+  readonly permanentlyRejected: Set<string> = new Set();
   /** Restarted nodes that are still announcing themselves (R1). */
   readonly #restarting = new Set<string>();
 
@@ -62,6 +63,7 @@ export class TestCluster extends VirtualCluster<string> {
         this.#restarting.delete(name);
         if (result.ok) this.nodes.set(name, result.node);
         else this.rejections.set(name, result.rejection);
+        if (!result.ok && result.isPermanent) this.permanentlyRejected.add(name);
       },
     );
   }

@@ -57,5 +57,6 @@ describe("three assembled nodes", () => {
     cluster.crash("n3");
     cluster.start("n3", { nodeId: 5 });
     expect(cluster.rejections.get("n3")).toMatch(/of node 3, not 5/);
+    expect([...cluster.permanentlyRejected]).toEqual(["n4", "n3"]);
   });
 });

@@ -160,5 +160,6 @@ describe("a rolling upgrade (R11)", () => {
     c.start("n4", { supports: 1 });
     expect(() => c.until("n4 stops", () => false)).toThrow(/supports cluster version 1, the cluster is at 2/);
     expect([...c.fatal.keys()]).toEqual(["n4"]);
+    expect(c.fatal.get("n4")?.name).toBe("PermanentError");
   });
 });

@@ -12,7 +12,7 @@ import { type HostNode, planHost } from "./plan.ts";
 import { HostSupervisor } from "./supervisor.ts";
 
 /** `kvorum host` */
-export const host: Run = async ({ values, environment }) => {
+export const host: Run = async ({ values, environment, io }) => {
   const planned = planHost(values, {
     cores: availableParallelism(),
     entries: entriesOf(values.get(set.hostData)),
@@ -26,9 +26,18 @@ export const host: Run = async ({ values, environment }) => {
     fields: { host: values.get(set.hostName) },
   });
   const kvorum = [process.execPath, ...process.execArgv, process.argv[1] ?? ""];
-  const failure = await new HostSupervisor(nodes, { kvorum, environment, signals: process, logger }).run();
-  if (failure !== undefined) throw new CommandError(exitCodes.failed, failure);
-  return exitCodes.ok;
+  const permanentExitCode = values.get(set.permanentExitCode);
+  const supervisor = new HostSupervisor(nodes, {
+    kvorum,
+    environment,
+    signals: process,
+    logger,
+    permanentExitCode,
+  });
+  const failure = await supervisor.run();
+  if (failure === undefined) return exitCodes.ok;
+  io.err(`kvorum: ${failure}\n`);
+  return supervisor.hasFailedPermanently ? (permanentExitCode ?? exitCodes.failed) : exitCodes.failed;
 };
 
 function entriesOf(directory: string | undefined): readonly string[] {

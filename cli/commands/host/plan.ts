@@ -39,6 +39,7 @@ export function planHost(values: Values, machine: Machine): readonly HostNode[] 
     set.cluster,
     set.advertise,
     set.undrain,
+    set.permanentExitCode,
     ...set.natsSettings,
     ...set.tlsSettings,
     ...set.serverSettings,

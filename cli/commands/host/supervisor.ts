@@ -12,6 +12,8 @@ export interface HostDependencies {
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly signals: Pick<EventEmitter, "on" | "off">;
   readonly logger: Logger;
+  /** A node that exits with this code is not restarted. */
+  readonly permanentExitCode: number | undefined;
 }
 
 /** A node exits by itself within ten seconds of a signal. */
@@ -24,12 +26,13 @@ interface Member {
   /** It has joined its cluster and served at least once. */
   hasStarted: boolean;
   hasFailed: boolean;
+  hasFailedPermanently: boolean;
   consecutiveExits: number;
 }
 
 /**
  * A node that exits is restarted, and the others keep serving. The host gives up only if it can do nothing
- * useful: every node fails at start-up, or the node that is to create the cluster does.
+ * useful: every node fails at start-up or permanently, or the node that is to create the cluster does.
  */
 export class HostSupervisor {
   readonly #deps: HostDependencies;
@@ -45,8 +48,16 @@ export class HostSupervisor {
       restart: undefined,
       hasStarted: false,
       hasFailed: false,
+      hasFailedPermanently: false,
       consecutiveExits: 0,
     }));
+  }
+
+  /** Whether every node that was launched has failed permanently, so that a restart of the host is useless. */
+  get hasFailedPermanently(): boolean {
+    return this.#members.every(
+      ({ process, hasFailedPermanently }) => process === undefined || hasFailedPermanently,
+    );
   }
 
   /** Runs until a signal or a failure, and until all nodes have exited. @returns the failure, if any */
@@ -96,10 +107,16 @@ export class HostSupervisor {
   #onExit(member: Member, { name, code, signal, livedMs, lastErrors }: NodeExit): void {
     if (this.#stoppingSinceMs !== undefined) return;
     member.hasFailed ||= signal === null && code !== 0;
+    member.hasFailedPermanently = code === this.#deps.permanentExitCode;
     const launched = this.#members.filter(({ process }) => process !== undefined);
     if (launched.every(({ hasStarted, hasFailed }) => hasFailed && !hasStarted)) {
       const who = launched.length === 1 ? `${name} could not start` : "no node could start";
       this.#end(`${who}: ${lastErrors[0] ?? "see the messages above"}`);
+      return;
+    }
+    if (member.hasFailedPermanently) {
+      this.#deps.logger.error({ node: name, code }, "a node failed permanently, and is not restarted");
+      if (this.hasFailedPermanently) this.#end("every node has failed permanently: see the messages above");
       return;
     }
     member.consecutiveExits = livedMs > 5000 ? 1 : member.consecutiveExits + 1;

@@ -1,7 +1,7 @@
 import { EventEmitter } from "node:events";
 import { PassThrough } from "node:stream";
 import { beforeEach, describe, expect, it, vi } from "vitest";
-import type { RunningServer } from "#node/config";
+import { PermanentError, type RunningServer } from "#node/config";
 import { silentLogger, VirtualClock } from "#runtime";
 import { type LifecycleOptions, sameSignalMs, serveUntilStopped } from "./lifecycle.ts";
 
@@ -35,9 +35,21 @@ beforeEach(() => {
   };
 });
 
-function serve(start: LifecycleOptions["start"] = () => Promise.resolve(server)): Promise<number> {
+function serve(
+  start: LifecycleOptions["start"] = () => Promise.resolve(server),
+  permanentExitCode?: number,
+): Promise<number> {
   const printError = (line: string) => complaints.push(line);
-  return serveUntilStopped({ start, signals, stopPipe, clock, logger: silentLogger, exitNow, printError });
+  return serveUntilStopped({
+    start,
+    signals,
+    stopPipe,
+    clock,
+    logger: silentLogger,
+    exitNow,
+    printError,
+    permanentExitCode,
+  });
 }
 
 /** Lets pending promise callbacks run. */
@@ -68,6 +80,18 @@ describe("a server's process", () => {
     expect(stop).not.toHaveBeenCalled();
     signals.emit("SIGTERM");
     expect(await code).toBe(0);
+  });
+
+  it.each([
+    [new PermanentError("removed"), 78, 78],
+    [new PermanentError("removed"), undefined, 1],
+    [new Error("no connection to NATS"), 78, 1],
+  ])("after %s with --permanent-exit-code %s, exits with %i", async (error, flag, code) => {
+    expect(await serve(() => Promise.reject(error), flag)).toBe(code);
+    const serving = serve(undefined, flag);
+    await settle();
+    fatal(error);
+    expect(await serving).toBe(code);
   });
 
   it("data on the stop pipe stops it without leader transfer (R35)", async () => {

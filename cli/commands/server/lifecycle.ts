@@ -1,6 +1,6 @@
 import type { EventEmitter } from "node:events";
 import type { Readable } from "node:stream";
-import type { RunningServer } from "#node/config";
+import { PermanentError, type RunningServer } from "#node/config";
 import type { Clock, Logger } from "#runtime";
 
 /** The process exits after this time even if shutdown has not finished. That loses no acknowledged write. */
@@ -16,6 +16,8 @@ export interface LifecycleOptions {
   readonly stopPipe?: Readable;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** The exit code after a `PermanentError`; by default 1. */
+  readonly permanentExitCode?: number | undefined;
   /** Exits the process immediately. */
   readonly exitNow: (code: number) => void;
   /** Prints a line on stderr. */
@@ -24,7 +26,7 @@ export interface LifecycleOptions {
 
 /**
  * Runs a server until it is stopped or fails. SIGHUP reloads tokens and certificates.
- * @returns the exit code: 0 after a clean shutdown, otherwise 1
+ * @returns the exit code: 0 after a clean shutdown, otherwise 1 or `permanentExitCode`
  */
 export function serveUntilStopped(options: LifecycleOptions): Promise<number> {
   return new Promise((resolve) => {
@@ -44,7 +46,7 @@ export function serveUntilStopped(options: LifecycleOptions): Promise<number> {
       const message = error instanceof Error ? error.message : String(error);
       options.logger.error({ err: error }, "fatal error");
       options.printError(`kvorum: ${message.replaceAll("\n", " ")}`);
-      end(1);
+      end(PermanentError.is(error) ? (options.permanentExitCode ?? 1) : 1);
     };
     const stopServer = (running: RunningServer, handOver: boolean): void => {
       options.clock.after(stopLimitMs, () => {

@@ -198,6 +198,7 @@ function serve(
     ...(pipe === undefined ? {} : { stopPipe: pipe }),
     clock,
     logger,
+    permanentExitCode: context.values.get(set.permanentExitCode),
     exitNow: (code) => process.exit(code),
     printError: (line) => io.err(`${line}\n`),
   });
