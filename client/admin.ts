@@ -86,6 +86,11 @@ export interface Admin {
   applyStandbyChanges(fields: Fields<"StandbyChanges">, options?: Call): Returns<"StandbyRevision">;
   changeStandbyKeyspace(fields: Fields<"StandbyKeyspace">, options?: Call): Returns<"StandbyRevision">;
   promote(fields?: Fields<"Promotion">, options?: Call): Returns<"Standby">;
+  /** Makes the cluster reject all clients until `openCluster`. For `kvorum rebuild`, like the next four. */
+  closeCluster(fields: Fields<"Closing">, options?: Call): Returns<"Closure">;
+  openCluster(fields?: Fields<"Opening">, options?: Call): Returns<"Closure">;
+  exportHashes(fields?: None, options?: Call): Returns<"TokenHashes">;
+  importHashes(fields: Fields<"TokenHashes">, options?: Call): Returns<"ImportedTokens">;
   /** Lists all matching records of the audit log, newest first. Times are RFC 3339, or µs since 1970. */
   listAudit(
     fields?: {
@@ -158,6 +163,10 @@ const routes: Readonly<Record<Exclude<keyof Admin, "waitForOperation">, string>>
   applyStandbyChanges: "POST standby/changes",
   changeStandbyKeyspace: "POST standby/keyspaces",
   promote: "POST promote",
+  closeCluster: "POST close",
+  openCluster: "POST open",
+  exportHashes: "GET hashes",
+  importHashes: "PUT hashes",
   listAudit: "GET audit",
   listTokens: "GET tokens",
   createToken: "POST tokens",

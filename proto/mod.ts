@@ -396,6 +396,7 @@ export {
   temperatureOf,
 } from "./placement/reports.ts";
 export { type Codec, codecOf, type TypeOf } from "./placement/schema.ts";
+export { closedText, floorLeadMsMax, rebuildSince } from "./rebuild.ts";
 export {
   type AdminRequest,
   type AdminResponse,

@@ -621,6 +621,10 @@ export const preferRange: Setting<boolean> = switchSetting({
   flag: "prefer-range",
   help: "without --shards and --partition, give a new cluster a range keyspace of one shard, which splits as it grows",
 });
+export const startClosed: Setting<boolean> = switchSetting({
+  flag: "start-closed",
+  help: "keep a new cluster closed to clients until kvorum rebuild or kvorum open; no effect on an existing one",
+});
 /** The flags that describe a new cluster. */
 export const creationSettings: readonly Setting<unknown>[] = [
   shards,
@@ -628,6 +632,7 @@ export const creationSettings: readonly Setting<unknown>[] = [
   partition,
   preferRange,
   bootstrapHistory,
+  startClosed,
 ];
 export const corsOrigin: Setting<readonly string[]> = listSetting(
   {

@@ -25,6 +25,7 @@ export const commands: readonly Command[] = [
       set.partition,
       set.preferRange,
       set.bootstrapHistory,
+      set.startClosed,
       set.httpPort,
       set.natsPort,
       set.devData,

@@ -38,13 +38,15 @@ export interface ServerOptions {
 
 export type Partition = "hash" | "range";
 
-/** The default keyspace of a new cluster. */
+/** The default keyspace and the first state of a new cluster. */
 export interface BootstrapOptions {
   readonly shards: number;
   readonly replicas: number;
   readonly partition: Partition;
   /** How long it keeps key history. Absent for none. */
   readonly historyMs?: number;
+  /** The cluster starts closed to clients (R95). */
+  readonly isClosed?: true;
 }
 
 export interface NodeOptions extends ServerOptions {

@@ -18,10 +18,11 @@ export function clusterIdOf(charter: Charter): ClusterId {
 }
 
 export function describeTerms(terms: FoundingTerms): string {
-  const { expect, shards, replicas, partition, version, supports, historyMs } = terms;
+  const { expect, shards, replicas, partition, version, supports, historyMs, isClosed } = terms;
   const flags = `--bootstrap-expect ${expect} --shards ${shards} --replicas ${replicas} --partition ${partition}`;
   const history = historyMs === undefined ? "" : ` --history ${historyMs}ms`;
-  return `${flags}${history} (build ${version}, cluster version ${supports})`;
+  const closed = isClosed === true ? " --start-closed" : "";
+  return `${flags}${history}${closed} (build ${version}, cluster version ${supports})`;
 }
 
 /**

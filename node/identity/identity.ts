@@ -11,13 +11,15 @@ import {
 } from "#proto";
 import type { Batch, Engine } from "#storage";
 
-/** The default keyspace of a new cluster. */
+/** The default keyspace and the first state of a new cluster. */
 export interface BootstrapSpec {
   readonly shards: number;
   readonly replicas: number;
   readonly partition: "hash" | "range";
   /** How long it keeps key history. Absent for none. */
   readonly historyMs?: number;
+  /** The cluster starts closed to clients (R95). */
+  readonly isClosed?: true;
 }
 
 /**
@@ -98,6 +100,7 @@ export function readIdentity(engine: Engine): Identity | undefined {
       replicas: w.integer(1),
       partition: w.choice(["hash", "range"] as const),
       ...w.optional((last) => ({ historyMs: last.integer(1) })),
+      ...(w.any() === true ? ({ isClosed: true } as const) : {}),
     };
   });
   const clusterVersion = f.optional((r) => r.integer(1)) ?? 1;
@@ -137,6 +140,7 @@ export function putIdentity(batch: Batch, identity: Identity): void {
   batch.put("meta", identityKey, encode(fields));
 }
 
-function specFields({ shards, replicas, partition, historyMs }: BootstrapSpec): readonly unknown[] {
+function specFields({ shards, replicas, partition, historyMs, isClosed }: BootstrapSpec): readonly unknown[] {
+  if (isClosed === true) return [shards, replicas, partition, historyMs ?? null, true];
   return [shards, replicas, partition, ...(historyMs === undefined ? [] : [historyMs])];
 }

@@ -108,6 +108,7 @@ export function nodeValues(
     kvorum_keyspace_max_bytes: Object.fromEntries(
       keyspaces.flatMap(({ name, max_bytes: max }) => (max === undefined ? [] : [[name, max]])),
     ),
+    kvorum_closed: Number(router.standby.gauges.isClosed),
     kvorum_standby: Number(router.standby.gauges.isStandby),
     kvorum_standby_loading: Number(router.standby.gauges.isLoading),
     kvorum_placement_leader: placement.leads ? 1 : 0,

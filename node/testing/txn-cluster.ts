@@ -3,6 +3,7 @@ import { type CommitStep, emptyTxn, type TxnOp } from "#proto";
 import type { TxnIntent, TxnOutcome, TxnRequest } from "#router/routing";
 import { silentLogger } from "#runtime";
 import { type AssembledRouter, assembleRouter } from "../assembly/router.ts";
+import type { BootstrapSpec } from "../identity/identity.ts";
 import { TestCluster } from "./cluster.ts";
 
 export const bytes = (text: string): Buffer => Buffer.from(text);
@@ -23,8 +24,9 @@ export class TxnCluster extends TestCluster {
     partition: "hash" | "range" = "range",
     shards: number = partition === "hash" ? 4 : 1,
     replicas = 3,
+    more: Pick<BootstrapSpec, "isClosed"> = {},
   ) {
-    super(["n1", "n2", "n3"], { shards, replicas, partition });
+    super(["n1", "n2", "n3"], { shards, replicas, partition, ...more });
     if (partition === "range") this.reshape("shards.split", { id: 1, at: "m" }, 2);
     this.front = this.startRouter();
   }

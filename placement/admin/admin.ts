@@ -35,6 +35,7 @@ import {
 import { cancelOperation } from "./operations.ts";
 import { AdminError, Parameters } from "./parameters.ts";
 import { rebalance } from "./rebalance.ts";
+import { closeCluster, openCluster } from "./rebuild.ts";
 import { loadHistory, shardMap } from "./shard-map.ts";
 import { mergeShards, moveReplica, scatterShard, splitShard, transferLeader } from "./shards.ts";
 import { takeSnapshots } from "./snapshot.ts";
@@ -106,11 +107,14 @@ const effects: ReadonlyMap<string, typeof awaitKeyspaceCreated> = new Map([
   ["keyspaces.create", awaitKeyspaceCreated],
   ["keyspaces.patch", awaitKeyspacePatched],
   ["standby.set", awaitStandbyKnown],
+  ["cluster.close", awaitStandbyKnown],
+  ["cluster.open", awaitStandbyKnown],
   ["config.set", awaitSettingsDelivered],
   ["tokens.create", awaitTokensConfirmed],
   ["tokens.patch", awaitTokensConfirmed],
   ["tokens.rotate", awaitTokensConfirmed],
   ["tokens.revoke", awaitTokensConfirmed],
+  ["tokens.import", awaitTokensConfirmed],
 ]);
 
 const handlers: ReadonlyMap<string, Handler> = new Map(
@@ -170,6 +174,8 @@ const handlers: ReadonlyMap<string, Handler> = new Map(
     "keyspaces.delete": unlessStandby(deleteKeyspace),
     "standby.get": readOnly(({ model }) => model.state.standby),
     "standby.set": changeStandby,
+    "cluster.close": closeCluster,
+    "cluster.open": openCluster,
     ...tokenHandlers,
     "config.get": readOnly(({ model }, parameters) => {
       parameters.end();

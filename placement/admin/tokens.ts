@@ -1,6 +1,7 @@
 /**
  * The admin operations on stored tokens. The router that receives a creation or a rotation generates the
- * secret, and sends only its SHA-256 as `digest`. No response, event or idempotency record has a digest.
+ * secret, and sends only its SHA-256 as `digest`. Only an export has digests; no event or idempotency
+ * record does.
  * @module
  */
 import {
@@ -29,6 +30,7 @@ import {
 } from "./context.ts";
 import { isoOf } from "./iso.ts";
 import { AdminError, type Parameters } from "./parameters.ts";
+import { exportTokens, importTokens } from "./token-hashes.ts";
 import { takeDigest, takeGrants, withLimits } from "./token-parameters.ts";
 
 export const tokenHandlers: Readonly<Record<string, Handler>> = {
@@ -46,6 +48,8 @@ export const tokenHandlers: Readonly<Record<string, Handler>> = {
   "tokens.create": create,
   "tokens.patch": patch,
   "tokens.rotate": rotate,
+  "tokens.export": readOnly(exportTokens),
+  "tokens.import": importTokens,
   "tokens.revoke": (context, parameters, respond) => {
     const { name } = takeToken(context, parameters).token;
     parameters.end();

@@ -53,6 +53,9 @@ export function clusterView(model: Model): ApiType<"Cluster"> {
     config: { ...state.settings },
     tiers: tiersView(model),
     ...(state.standby.on ? { standby: true } : {}),
+    ...(state.standby.isClosed === true ? { closed: true } : {}),
+    ...(state.standby.rebuildSource === undefined ? {} : { rebuild_source: state.standby.rebuildSource }),
+    tokens_version: state.tokensVersion,
   };
 }
 

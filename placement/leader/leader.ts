@@ -447,7 +447,7 @@ export class Leader {
 
   /** Prompts all nodes and routers to fetch changed settings, or to confirm a standby's state, at once. */
   #announceChanges({ state: { settingsVersion, standby, nodes } }: Model): void {
-    const current = `${settingsVersion} ${standby.on}`;
+    const current = `${settingsVersion} ${standby.on} ${standby.isClosed}`;
     if (this.#announced === current) return;
     this.#announced = current;
     for (const address of [...[...nodes.keys()].map(addressOf), ...this.#routes.routers])

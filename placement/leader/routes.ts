@@ -52,7 +52,7 @@ export class RoutePublisher {
   readonly #options: PublisherOptions;
   readonly #subscribers = new Map<Address, Subscriber>();
   #table: RouteTable | undefined;
-  /** The sequence of the first table of this term with the current value of `isStandby`. */
+  /** The sequence of the first table of this term with the current `isStandby` and `isClosed`. */
   #standbySequence = 1;
   /** Until this time, a router that is no subscriber yet may have the other value. */
   #unregisteredUntilMs = 0;
@@ -83,8 +83,9 @@ export class RoutePublisher {
       keyspaces: [...model.state.keyspaces.values()],
       routes: routesOf(model),
       ...(model.state.standby.on ? { isStandby: true } : {}),
+      ...(model.state.standby.isClosed === true ? { isClosed: true } : {}),
     };
-    if (before === undefined || before.isStandby !== next.isStandby) {
+    if (before === undefined || before.isStandby !== next.isStandby || before.isClosed !== next.isClosed) {
       this.#standbySequence = next.version.sequence;
       const untilMs = model.nowMs + (before === undefined ? routerSilenceMs : firstRegistrationMs);
       this.#unregisteredUntilMs = Math.max(this.#unregisteredUntilMs, untilMs);
@@ -100,9 +101,11 @@ export class RoutePublisher {
     if (before !== undefined) this.#push(before.version, { ...next, routes: changed }, removed);
   }
 
-  /** Describes the live nodes and routers that have not confirmed whether the cluster is a standby (R82). */
+  /** Describes the live nodes and routers that may not know whether it is a standby or closed (R82, R95). */
   standbyPending({ state, nodes, nowMs }: Model): string | undefined {
-    if ((this.#table?.isStandby === true) !== state.standby.on) return "the routes are not published yet";
+    const { isStandby = false, isClosed } = this.#table ?? {};
+    if (isStandby !== state.standby.on || isClosed !== state.standby.isClosed)
+      return "the routes are not published yet";
     const isBehind = (version: RouteVersion | undefined): boolean =>
       version?.term !== this.#options.term || version.sequence < this.#standbySequence;
     const names = [...nodes.values()]
@@ -197,6 +200,7 @@ function sameMetadata(a: RouteTable, b: RouteTable): boolean {
   return (
     a.placementLeader === b.placementLeader &&
     a.isStandby === b.isStandby &&
+    a.isClosed === b.isClosed &&
     sameList(a.placementMembers, b.placementMembers, (x, y) => x === y) &&
     sameList(a.keyspaces, b.keyspaces, (x, y) => x === y) &&
     sameList(a.nodes, b.nodes, (x, y) => x.id === y.id && x.name === y.name && x.http === y.http)

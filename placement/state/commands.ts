@@ -84,9 +84,15 @@ const records = {
       "cluster.raise": { version: "positive" },
       /** Makes the cluster a standby, or promotes it. */
       "cluster.standby": { on: "boolean" },
+      /** Closes the cluster for a rebuild. An unfinished one of another source must be named in `replaces`. */
+      "cluster.close": { source: "string", replaces: "string?" },
+      /** Ends the rebuild of `source`, whose revisions are below `floorMicros`; without one, only opens. */
+      "cluster.open": { source: "string?", floorMicros: "uint?", force: "flag" },
       /** Creates or replaces a stored token, if `version` is the next version of the table. */
       "token.put": { version: "positive", change: ["created", "changed", "rotated"], token: "StoredToken" },
       "token.revoke": { token: "string" },
+      /** Replaces all imported tokens, if `version` is the next version of the table. */
+      "tokens.import": { version: "positive", tokens: "StoredToken[]" },
       /** Records last uses, so that the next placement leader knows them. */
       "tokens.used": { uses: "TokenUse[]" },
       /** Records what a recovery did to one shard or to the cluster. It only adds an event and a decision. */

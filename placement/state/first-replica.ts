@@ -27,7 +27,7 @@ export const bootstrapNodeId: NodeId = 1;
 /** The first replica of group 0 for `--bootstrap`. The node is node 1, replica 1 and the only voter. */
 export function bootstrapReplica(
   options: ClusterNames & {
-    readonly defaultKeyspace: KeyspaceSpec & { readonly historyMs?: number };
+    readonly defaultKeyspace: KeyspaceSpec & Pick<Charter["terms"], "historyMs" | "isClosed">;
     readonly node: BootstrapNode;
     readonly wallMicros: number;
   },
@@ -84,7 +84,7 @@ function writeFirstRows(
   { secret, wallMicros, terms, founders }: Charter,
   voters: readonly ReplicaDescriptor[],
 ): void {
-  const { shards, replicas, partition, version, supports, historyMs } = terms;
+  const { shards, replicas, partition, version, supports, historyMs, isClosed } = terms;
   tables.putCluster({
     id: clusterId,
     name: clusterName,
@@ -94,6 +94,7 @@ function writeFirstRows(
     secret,
     ...(historyMs === undefined ? {} : { defaultHistoryMs: historyMs }),
   });
+  if (isClosed === true) tables.putStandby({ on: false, serial: 0, isClosed });
   let node = 1;
   while (founders.some(({ id }) => id === node)) node += 1;
   tables.putCounters({ node, keyspace: 1, shard: 1, replica: voters.length + 1, operation: 1 });

@@ -45,11 +45,21 @@ const records = {
     replica: "positive",
     operation: "positive",
   },
-  /** Whether the cluster is a standby, and how often it has become one (R82). Absent until the first time. */
-  StandbyRow: { on: "boolean", serial: "uint" },
+  /** Whether the cluster rejects writes or all clients. Absent until it does for the first time. */
+  StandbyRow: {
+    /** It is a standby (R82). */
+    on: "boolean",
+    /** How often it has become one. */
+    serial: "uint",
+    /** It is closed to clients (R95). A standby never is. */
+    isClosed: "flag",
+    /** The source of the rebuild that has begun or, if the cluster is open, has finished. */
+    rebuildSource: "string?",
+  },
   /** The version of the table of stored tokens. Absent until the first one is created. */
   TokensRow: { version: "positive" },
-  TokenRow: { token: "StoredToken", usedMicros: "uint?" },
+  /** An imported token was created in another cluster. The next import replaces or removes it. */
+  TokenRow: { token: "StoredToken", usedMicros: "uint?", isImported: "flag" },
   ClockRow: { micros: "uint" },
   NodeRow: {
     id: "positive",

@@ -249,6 +249,9 @@ export const commands: readonly Command[] = [
   { name: "token.put", version: 3, change: "rotated", token: fullToken },
   { name: "token.revoke", token: "ci" },
   { name: "tokens.used", uses: [{ id: 2, atMicros: 11 }] },
+  { name: "cluster.close", source: "a", replaces: "b" },
+  { name: "cluster.open", source: "a", floorMicros: 11, force: true },
+  { name: "tokens.import", version: 2, tokens: [token] },
 ];
 
 const identity = { id: 3, name: "n3", nonce: "abc", joinedMicros: 11 };
@@ -266,8 +269,10 @@ export const rows: Readonly<Record<string, (tables: Tables) => void>> = {
   clock: (t) => t.putClock(1.7e15),
   settings: (t) => t.putSettings(settings.values, 3),
   standby: (t) => t.putStandby({ on: true, serial: 2 }),
+  "standby, closed": (t) => t.putStandby({ on: false, serial: 0, isClosed: true, rebuildSource: "a" }),
   tokens: (t) => t.putTokensVersion(3),
   token: (t) => t.putToken({ token: fullToken, usedMicros: 15 }),
+  "token, imported": (t) => t.putToken({ token, isImported: true }),
   own: (t) => t.putOwn(shard),
   node: (t) => t.putNode(node),
   "node, down": (t) => t.putNode({ ...node, downSinceMicros: 12, drainUntilMicros: 13 }),

@@ -57,6 +57,12 @@ export const adminSchemas = {
       },
       config: { $ref: "#/components/schemas/Settings" },
       tiers: { $ref: "#/components/schemas/Tiers" },
+      closed: { description: "True while the cluster is closed to clients", type: "boolean" },
+      rebuild_source: {
+        description: "The source of the rebuild that has begun or, if the cluster is open, has finished",
+        type: "string",
+      },
+      tokens_version: { description: "Rises with each change of the stored tokens", type: "integer" },
       standby: {
         description: "True while the cluster is a standby; see `/v1/admin/standby`",
         type: "boolean",

@@ -6,6 +6,7 @@ import { historySchemas } from "./history-schemas.ts";
 import { leaseSchemas } from "./lease-schemas.ts";
 import { monitorSchemas } from "./monitor-schemas.ts";
 import { operationSchemas } from "./operation-schemas.ts";
+import { rebuildSchemas } from "./rebuild-schemas.ts";
 import { requestSchemas } from "./request-schemas.ts";
 import { reservationSchemas } from "./reservation-schemas.ts";
 import { snapshotSchemas } from "./snapshot-schemas.ts";
@@ -18,6 +19,7 @@ type Schemas = typeof adminSchemas &
   typeof auditSchemas &
   typeof snapshotSchemas &
   typeof standbySchemas &
+  typeof rebuildSchemas &
   typeof tokenSchemas &
   typeof dataSchemas &
   typeof diagnosisSchemas &
@@ -45,6 +47,7 @@ export const apiSchemas: Schemas = {
   ...requestSchemas,
   ...adminSchemas,
   ...standbySchemas,
+  ...rebuildSchemas,
   ...tokenSchemas,
   ...auditSchemas,
   ...monitorSchemas,

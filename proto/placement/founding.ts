@@ -17,6 +17,8 @@ const records = {
     supports: "positive",
     /** The key history of the default keyspace. */
     historyMs: "positive?",
+    /** The cluster starts closed to clients (R95). */
+    isClosed: "flag",
   },
   Founder: { name: "string", nonce: "string", http: "string", labels: "Labels", id: "positive" },
   /** A node that could become a founder. It has an `id` if its NATS login is restricted to one. */

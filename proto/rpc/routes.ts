@@ -42,6 +42,8 @@ export interface RouteTable {
   readonly routes: readonly Route[];
   /** The cluster is a standby (R82). A router needs routes for a write, so it always knows this too. */
   readonly isStandby?: true;
+  /** The cluster is closed to clients (R95). */
+  readonly isClosed?: true;
 }
 
 /**
@@ -65,7 +67,8 @@ function tableFields(t: RouteTable): unknown[] {
     t.nodes.map((n) => [n.id, n.name, n.http]),
     t.keyspaces.map(keyspaceFields),
     t.routes.map((r) => [descriptorFields(r.shard), r.leader ?? null]),
-    ...(t.isStandby === true ? [true] : []),
+    ...(t.isStandby === true || t.isClosed === true ? [t.isStandby === true] : []),
+    ...(t.isClosed === true ? [true] : []),
   ];
 }
 
@@ -92,6 +95,7 @@ function readTable(value: unknown): RouteTable {
       return { shard, ...(leader === undefined ? {} : { leader }) };
     }),
     ...(f.any() === true ? { isStandby: true } : {}),
+    ...(f.any() === true ? { isClosed: true } : {}),
   };
 }
 

@@ -67,6 +67,11 @@ const valid: Readonly<Record<string, Request>> = {
   },
   changeStandbyKeyspace: { body: { revision: 7, create: { name: "a" } } },
   promote: { body: { force: true } },
+  closeCluster: { body: { source: "a", replaces: "b" } },
+  openCluster: { body: { source: "a", revision: 7, force: true } },
+  importHashes: {
+    body: { tokens: [{ name: "a", sha256: "a".repeat(64), grants: [{ role: "read" }], created: 7 }] },
+  },
   createToken: { body: { name: "a", grants: [{ role: "read", keyspace: "a", prefix: "a" }] } },
   changeToken: { body: { grants: [{ role: "read" }] } },
   rotateToken: { body: { overlap: "1h" } },
@@ -105,6 +110,7 @@ function sender(method: Method, path: string): (request: Request) => Promise<boo
       Object.assign(router.leases, { grant: reached, renew: reached, revoke: reached });
       Object.assign(router.snapshots, { open: reached, renew: reached, close: reached });
       Object.assign(router.reservations, { reserve: reached });
+      Object.assign(router, { raiseFloor: reached });
       Object.assign(router.standby, { enter: timed, apply: timed, changeKeyspace: timed, promote: timed });
       return { register: () => {} };
     },

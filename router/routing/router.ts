@@ -38,6 +38,7 @@ import {
   type ScanOutcome,
   type TxnOutcome,
 } from "./outcome.ts";
+import { type FloorIntent, type FloorOutcome, raiseFloor } from "./past/floor.ts";
 import { Listing, type VersionsIntent, type VersionsOutcome } from "./past/listing.ts";
 import { type PurgeIntent, type PurgeOutcome, purge } from "./past/purge.ts";
 import { ObservedClocks } from "./past/shard-clocks.ts";
@@ -171,6 +172,7 @@ export class Router {
     this.accounts = new Accounts(
       new Sharing(clock, this.#context.inFlight, isShared),
       random.fork("clients"),
+      cache,
     );
     this.#watches = new Watches(this.#context, this.clusterVersion);
     this.rates = new RateLimits(this.accounts, { clock, rpc, cache });
@@ -411,6 +413,14 @@ export class Router {
         purge(this.#context, keyspace, { ...intent, timeoutMs }, () => this.#closed),
         done,
       );
+    });
+  }
+
+  /** Makes every later revision of a keyspace exceed `revision` (R95). */
+  raiseFloor(intent: FloorIntent, done: (outcome: FloorOutcome) => void): void {
+    this.#admit(intent, overheadBytes, done, (keyspace, timeoutMs) => {
+      this.#context.inFlight.leave(overheadBytes);
+      run(raiseFloor(this.#context, keyspace, { ...intent, timeoutMs }), done);
     });
   }
 

@@ -35,6 +35,7 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
     },
     clusterVersion: router.clusterVersion,
     standby: router.standby,
+    raiseFloor: router.raiseFloor.bind(router),
     audit: router.audit,
     accounts: router.accounts,
     reservations: {
@@ -78,8 +79,7 @@ export function observeRouter(router: Router, { history, isUp, noteActivity }: O
       scopeOf: (id) => router.snapshots.scopeOf(id),
       renew: (intent, done) => router.snapshots.renew(intent, recording(noRecord, done)),
       close: (intent, done) => router.snapshots.close(intent, recording(noRecord, done)),
-      closeNamed: (name, timeoutMs, done) =>
-        router.snapshots.closeNamed(name, timeoutMs, recording(noRecord, done)),
+      closeNamed: (name, ms, done) => router.snapshots.closeNamed(name, ms, recording(noRecord, done)),
       list: (intent, done) => router.snapshots.list(intent, recording(noRecord, done)),
     },
     purge: (intent, done) => router.purge(intent, recording(noRecord, done)),

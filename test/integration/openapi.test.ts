@@ -155,6 +155,7 @@ const provocations: Readonly<Record<string, (operation: DocumentedOperation) => 
     const { path } = operation;
     // Only a standby gets as far as the keyspaces of these changes.
     if (path === "/v1/admin/standby/changes") return undefined;
+    if (path === "/v1/admin/floor") return json(path, { keyspace: "nowhere", revision: 1 });
     if (path === "/v1/snapshots") return json(path, { keyspaces: ["nowhere"] });
     if (path === "/v1/txn") return json(path, { if: [{ keyspace: "nowhere", key: "k", exists: true }] });
     if (path.endsWith("/reservations")) {

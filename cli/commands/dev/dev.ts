@@ -51,6 +51,7 @@ export function devOptions(values: Values, command: readonly string[]): DevOptio
       partition: values.get(set.partition),
       layout: layoutOf(values),
       historyMs: values.get(set.bootstrapHistory),
+      isClosed: values.get(set.startClosed, false),
       httpPort: values.get(set.httpPort, 7401),
       natsPort: values.get(set.natsPort, 7422),
     },

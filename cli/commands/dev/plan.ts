@@ -12,6 +12,7 @@ export interface DevSpec {
   /** What a new cluster gets: `shards` and `partition` with their defaults. */
   readonly layout: Layout;
   readonly historyMs?: number | undefined;
+  readonly isClosed?: boolean;
   readonly httpPort: number;
   readonly natsPort: number;
 }
@@ -30,8 +31,9 @@ export interface DevPlan {
   readonly shards: number;
   readonly replicas: number;
   readonly partition: Partition;
-  /** Applies only when the cluster is created. */
+  /** These two apply only when the cluster is created. */
   readonly historyMs?: number;
+  readonly isClosed?: true;
   readonly httpPort: number;
   readonly natsPort: number;
   /** One line for each flag that is ignored. */
@@ -65,6 +67,7 @@ export function planDev(spec: DevSpec, existing: ExistingCluster | undefined): D
     replicas,
     partition: existing?.partition ?? spec.layout.partition,
     ...(spec.historyMs === undefined ? {} : { historyMs: spec.historyMs }),
+    ...(spec.isClosed === true && existing === undefined ? { isClosed: true } : {}),
     httpPort: spec.httpPort,
     natsPort: spec.natsPort,
     notes: existing === undefined ? [] : notesOn(spec, existing),

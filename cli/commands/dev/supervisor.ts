@@ -199,7 +199,7 @@ class DevCluster {
     const port = this.#plan.httpPort + number - 1;
     const paths = nodePaths(this.#directory, name);
     rotateLog(paths.log);
-    const { shards, replicas, partition, historyMs } = this.#plan;
+    const { shards, replicas, partition, historyMs, isClosed } = this.#plan;
     const bootstrap = [
       "--bootstrap",
       "--shards",
@@ -209,6 +209,7 @@ class DevCluster {
       "--partition",
       partition,
       ...(historyMs === undefined ? [] : ["--history", `${historyMs}ms`]),
+      ...(isClosed === true ? ["--start-closed"] : []),
     ];
     const flags = {
       "--name": name,
@@ -306,6 +307,8 @@ class DevCluster {
     const urls = this.#members.map(({ url }) => url);
     const [first = ""] = urls;
     this.#deps.print(`ready  ${urls.join(" ")}`);
+    if (this.#plan.isClosed === true)
+      this.#deps.print("  closed to clients until kvorum rebuild or kvorum open");
     if (this.#options.command.length > 0) {
       this.#runCommand(urls);
       return;

@@ -139,6 +139,7 @@ function creationOptions(values: Values): Pick<NodeOptions, "bootstrap" | "found
     ...layoutOf(values),
     replicas: values.get(set.replicas, 3),
     ...(historyMs === 0 ? {} : { historyMs }),
+    ...(values.get(set.startClosed, false) ? { isClosed: true } : {}),
   };
   if (values.get(set.bootstrap, false)) {
     if (expect !== undefined)

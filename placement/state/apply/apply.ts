@@ -19,7 +19,7 @@ import {
   splitShard,
 } from "./shards.ts";
 import { setKeyspaceFull, setKeyspaceLimit } from "./size-limits.ts";
-import { setStandby } from "./standby.ts";
+import { applyStandbyCommand } from "./standby.ts";
 import { setKeyspaceTier, setShardsQuiet, setShardsTier } from "./tiers.ts";
 import { applyTokenCommand } from "./tokens.ts";
 
@@ -80,9 +80,12 @@ function applyOne(tables: Tables, command: Command, stampMicros: number): Applie
     case "cluster.raise":
       return raiseVersion(tables, command, stampMicros);
     case "cluster.standby":
-      return setStandby(tables, command, stampMicros);
+    case "cluster.close":
+    case "cluster.open":
+      return applyStandbyCommand(tables, command, stampMicros);
     case "token.put":
     case "token.revoke":
+    case "tokens.import":
     case "tokens.used":
       return applyTokenCommand(tables, command, stampMicros);
     case "cluster.recovered":

@@ -5,16 +5,19 @@ import type { TokenRow } from "../records.ts";
 import type { Tables } from "../tables.ts";
 import { type Applied, done, rejected } from "./result.ts";
 
+const changedText = "another request has changed the tokens: try again";
+
 export function isExpired({ expiresMicros }: StoredToken, nowMicros: number): boolean {
   return expiresMicros !== undefined && expiresMicros <= nowMicros;
 }
 
 export function applyTokenCommand(
   tables: Tables,
-  command: CommandOf<"token.put" | "token.revoke" | "tokens.used">,
+  command: CommandOf<"token.put" | "token.revoke" | "tokens.import" | "tokens.used">,
   atMicros: number,
 ): Applied {
   if (command.name === "token.put") return putToken(tables, command, atMicros);
+  if (command.name === "tokens.import") return importTokens(tables, command, atMicros);
   return command.name === "token.revoke"
     ? revokeToken(tables, command, atMicros)
     : recordUses(tables, command);
@@ -24,7 +27,7 @@ function putToken(tables: Tables, command: CommandOf<"token.put">, atMicros: num
   const { token, change, version } = command;
   const { tokens, tokensVersion } = tables.state;
   // The row was computed from the table at the previous version, so it cannot undo a revocation.
-  if (version !== tokensVersion + 1) return rejected("another request has changed the tokens: try again");
+  if (version !== tokensVersion + 1) return rejected(changedText);
   const before = tokens.get(token.name);
   if (before === undefined && tokens.size >= tokenLimits.tokensMax) {
     const oldest = longestExpired([...tokens.values()], atMicros);
@@ -35,6 +38,26 @@ function putToken(tables: Tables, command: CommandOf<"token.put">, atMicros: num
   tables.putToken({ ...before, token });
   tables.putTokensVersion(version);
   return done(version, { atMicros, kind: `token_${change}`, reason: `token ${token.name} was ${change}` });
+}
+
+/** A cluster that serves writes accepts no import, which could reverse a revocation (R95). */
+function importTokens(tables: Tables, command: CommandOf<"tokens.import">, atMicros: number): Applied {
+  const { tokens, tokensVersion, standby } = tables.state;
+  if (!standby.on && standby.isClosed !== true)
+    return rejected("only a closed cluster or a standby imports tokens");
+  if (command.version !== tokensVersion + 1) return rejected(changedText);
+  const before = [...tokens.values()].filter(({ isImported }) => isImported === true);
+  const count = tokens.size - before.length + command.tokens.length;
+  if (count > tokenLimits.tokensMax)
+    return rejected(`${count} tokens would be stored, above the limit of ${tokenLimits.tokensMax}`);
+  const byId = new Map(before.map((row) => [row.token.id, row]));
+  for (const row of before) tables.deleteToken(row);
+  for (const token of command.tokens) tables.putToken({ ...byId.get(token.id), token, isImported: true });
+  // A later token takes the next version as its id.
+  const version = Math.max(command.version, ...command.tokens.map(({ id }) => id));
+  tables.putTokensVersion(version);
+  const reason = `the imported tokens were replaced by ${command.tokens.length}`;
+  return done(version, { atMicros, kind: "tokens_imported", reason });
 }
 
 /** The id breaks ties, because the order of the map differs between replicas. */

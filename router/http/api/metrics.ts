@@ -444,6 +444,7 @@ export const nodeMetrics = {
     help: "The size limit of a keyspace that has one. Only placement's leader exports it.",
     labels: ["keyspace"],
   },
+  kvorum_closed: { type: "gauge", help: "1 while the cluster is closed to clients, otherwise 0." },
   kvorum_standby: {
     type: "gauge",
     help: "1 while the cluster is a standby and rejects writes, otherwise 0.",

@@ -6,6 +6,7 @@ import { keyResources } from "./keys.ts";
 import { leaseResources } from "./leases.ts";
 import type { Method, Operation, Resource } from "./operation.ts";
 import { pageResources } from "./pages.ts";
+import { rebuildResources } from "./rebuild.ts";
 import { snapshotResources } from "./snapshots.ts";
 import { standbyResources } from "./standby.ts";
 import { tokenResources } from "./tokens.ts";
@@ -18,8 +19,14 @@ export type Kind = "key" | "data" | "admin" | "page";
 
 const kinds: Readonly<Record<Kind, Readonly<Record<string, Resource>>>> = {
   key: keyResources,
-  data: { ...dataResources, ...leaseResources, ...snapshotResources, ...standbyResources, ...auditResources },
-  admin: { ...adminResources, ...tokenResources },
+  data: {
+    ...dataResources,
+    ...leaseResources,
+    ...snapshotResources,
+    ...standbyResources,
+    ...auditResources,
+  },
+  admin: { ...adminResources, ...tokenResources, ...rebuildResources },
   page: { ...pageResources, ...dashboardResources },
 };
 
@@ -33,7 +40,11 @@ export type HandledName =
   | keyof typeof auditResources
   | keyof typeof dashboardResources
   | keyof typeof pageResources;
-export type ResourceName = HandledName | keyof typeof adminResources | keyof typeof tokenResources;
+export type ResourceName =
+  | HandledName
+  | keyof typeof adminResources
+  | keyof typeof tokenResources
+  | keyof typeof rebuildResources;
 
 /** A resource with the properties that are derived from its table. */
 export interface Registered extends Resource {

@@ -1,6 +1,6 @@
 import { timingSafeEqual } from "node:crypto";
-import { hasSecretForm, type StoredToken, storedTokensSince } from "#proto";
-import type { TokenTable } from "#router/routing";
+import { closedText, hasSecretForm, type StoredToken, storedTokensSince } from "#proto";
+import type { RouteCache, TokenTable } from "#router/routing";
 import type { Cancel } from "#runtime";
 import { Problem } from "../api/problem.ts";
 import { digestOf, fullGrant, type Grant, includesScopes, type TokenRule } from "./access.ts";
@@ -12,6 +12,8 @@ export interface TokenSources {
   readonly storedTokens?:
     | Pick<TokenTable, "version" | "epoch" | "find" | "recordUse" | "onChange">
     | undefined;
+  /** If absent, the cluster counts as open. */
+  readonly cache?: Pick<RouteCache, "loaded" | "isClusterClosed">;
 }
 
 const notLoadedText = `this server has not received the stored tokens yet, which needs a quorum of placement and cluster version ${storedTokensSince}; file tokens work meanwhile`;
@@ -20,11 +22,13 @@ const notLoadedText = `this server has not received the stored tokens yet, which
 export class Authenticator {
   #rules: readonly TokenRule[] | undefined;
   readonly #stored: TokenSources["storedTokens"];
+  readonly #routes: TokenSources["cache"];
   /** Each table has new objects, so an entry is never out of date. */
   readonly #grants = new WeakMap<StoredToken, Grant>();
   #reloads = 0;
 
-  constructor({ tokens, storedTokens }: TokenSources) {
+  constructor({ tokens, storedTokens, cache }: TokenSources) {
+    this.#routes = cache;
     this.#rules = tokens;
     this.#stored = storedTokens;
   }
@@ -55,7 +59,8 @@ export class Authenticator {
 
   /**
    * Without a token file, any token but a stored token's secret gets `fullGrant`.
-   * @throws Problem unauthenticated; unavailable for a stored token before the first table has arrived (R83)
+   * @throws Problem unauthenticated; unavailable for a stored token before the first table has arrived (R83),
+   *   and for one that a rebuild may still restore (R95)
    */
   authenticate(token: string | undefined): Grant {
     const isStored = token !== undefined && hasSecretForm(token);
@@ -65,9 +70,9 @@ export class Authenticator {
     const rule = this.#ruleOf(digest);
     if (rule !== undefined) return rule;
     const stored = isStored ? this.#stored : undefined;
-    if (stored !== undefined && stored.version === undefined)
-      throw new Problem("unavailable", notLoadedText, { retryAfterMs: 1_000, outcome: "not_applied" });
+    if (stored !== undefined && stored.version === undefined) throw unavailable(notLoadedText);
     const found = stored?.find(digest);
+    if (found === undefined && stored !== undefined) this.#checkOpen();
     if (found === undefined)
       throw unauthenticated("unknown token: it was revoked, or is not one of this cluster");
     if (found === "expired") throw unauthenticated("the token has expired, or was replaced by a rotation");
@@ -91,6 +96,13 @@ export class Authenticator {
   isValid({ digest, isStored }: Grant): boolean {
     if (digest === undefined) return true;
     return (isStored === true ? this.#storedGrantOf(digest, false) : this.#ruleOf(digest)) !== undefined;
+  }
+
+  /** A client gives up at a 401, so it gets none while its token may be in the source of a rebuild. */
+  #checkOpen(): void {
+    if (this.#routes?.loaded === false) throw unavailable("this node has not loaded the route table yet");
+    if (this.#routes?.isClusterClosed === true)
+      throw unavailable(`${closedText}, and does not know this stored token yet; file tokens work meanwhile`);
   }
 
   /** Takes constant time, so that timing does not reveal which rule matched. */
@@ -137,4 +149,8 @@ export function tokenIn(authorization = ""): string | undefined {
 
 function unauthenticated(detail: string): Problem {
   return new Problem("unauthenticated", detail, { head: "WWW-Authenticate: Bearer\r\n" });
+}
+
+function unavailable(detail: string): Problem {
+  return new Problem("unavailable", detail, { retryAfterMs: 1_000, outcome: "not_applied" });
 }

@@ -13,11 +13,14 @@ import type { Backend } from "../server/service.ts";
 import { type NodeName, problemOf, servedHead } from "./failures.ts";
 
 export interface StandbyOptions extends Pick<Backend, "limits"> {
-  readonly router: Pick<Backend["router"], "standby">;
+  readonly router: Pick<Backend["router"], "standby" | "raiseFloor">;
   readonly nodeName: NodeName;
 }
 
-/** `/v1/admin/standby` and `/v1/admin/promote`. All methods throw `Problem` if the request is invalid. */
+/**
+ * `/v1/admin/standby`, `/v1/admin/promote` and `/v1/admin/floor`. All methods throw `Problem` if the request
+ * is invalid.
+ */
 export class StandbyHandlers {
   readonly #options: StandbyOptions;
 
@@ -53,6 +56,12 @@ export class StandbyHandlers {
     const timeoutMs = readHead(exchange);
     const request = readBody(exchange, body, "Promotion");
     this.#options.router.standby.promote(request, timeoutMs, this.#responder(exchange));
+  }
+
+  floor(exchange: Exchange, body: Uint8Array): void {
+    const timeoutMs = readHead(exchange);
+    const request = readBody(exchange, body, "RevisionFloor");
+    this.#options.router.raiseFloor({ ...request, timeoutMs }, this.#responder(exchange));
   }
 
   #responder(exchange: Exchange): (outcome: object | Failure) => void {

@@ -15,7 +15,7 @@ import { type QueryName, responseHeaders } from "../api/parameters.ts";
 import { Problem, problemFields } from "../api/problem.ts";
 import { operationOf, type Registered, resources } from "../api/resources.ts";
 import type { RequestAudit } from "../audit/request-audit.ts";
-import { fullGrant, type Grant } from "../auth/access.ts";
+import { allows, fullGrant, type Grant } from "../auth/access.ts";
 import type { Authenticator } from "../auth/authenticator.ts";
 import { problemOf } from "../handlers/failures.ts";
 import type { BodyBudget } from "../request/body.ts";
@@ -183,6 +183,10 @@ export abstract class Exchange implements AccountedRequest {
     this.isRenewal = metering === "renewal";
     this.account = this.#options.accounts.of(this.grant.principal);
     this.account.admit(this, bodyBytes, nowMs);
+  }
+
+  get isRebuild(): boolean {
+    return this.headers["kvorum-rebuild"] === "1" && allows(this.grant, "admin");
   }
 
   get work(): Work {

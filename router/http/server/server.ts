@@ -21,7 +21,7 @@ import { UnreadResponses } from "./unread.ts";
 
 export interface HttpServerOptions
   extends Backend,
-    GateRules,
+    Omit<GateRules, "cache">,
     Pick<WatchOptions, "watchesMax">,
     Omit<PagesOptions & DashboardOptions, keyof Backend> {
   readonly random: Random;

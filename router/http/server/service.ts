@@ -34,6 +34,7 @@ export interface Backend {
     | "dump"
     | "deleteRange"
     | "purge"
+    | "raiseFloor"
     | "undo"
     | "watch"
     | "admin"
@@ -51,7 +52,10 @@ export interface Backend {
       "open" | "renew" | "close" | "closeNamed" | "list" | "scopeOf"
     >;
   };
-  readonly cache: Pick<RouteCache, "node" | "nodes" | "placementLeader" | "keyspace" | "lookup" | "stats">;
+  readonly cache: Pick<
+    RouteCache,
+    "node" | "nodes" | "placementLeader" | "keyspace" | "lookup" | "stats" | "loaded" | "isClusterClosed"
+  >;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Called for each request, because these settings can change at run time. */

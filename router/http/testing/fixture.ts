@@ -166,6 +166,7 @@ export class HttpFixture {
         reservations,
         snapshots,
         standby,
+        raiseFloor: router.raiseFloor.bind(router),
         clusterVersion: () => supportedClusterVersion,
         ...nothingInFlight,
         execute: (intent, done) => {

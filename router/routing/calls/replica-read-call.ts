@@ -28,6 +28,8 @@ export interface ReadSpec {
   readonly snapshot?: string | undefined;
   /** The commit time to read at, in µs since 1970 (R76). The consistency must then be `linearizable`. */
   readonly at?: number | undefined;
+  /** `at` raises the shard's clock although no clock has reached it. Only for an administrator (R95). */
+  readonly isFloor?: boolean | undefined;
 }
 
 /**
@@ -59,6 +61,7 @@ export abstract class ReplicaReadCall<Outcome> extends Call {
     this.spec = spec;
     this.done = done;
     this.#consistency = spec.consistency;
+    if (spec.isFloor === true) this.#future = "reached";
   }
 
   /** Abandons the call. `done` is not called. */

@@ -8,11 +8,11 @@ import {
   versionsMethod,
 } from "#proto";
 import type { Attempt, Context } from "../calls/call.ts";
-import { ReplicaReadCall } from "../calls/replica-read-call.ts";
+import { type ReadSpec, ReplicaReadCall } from "../calls/replica-read-call.ts";
 import type { Failure, Served } from "../outcome.ts";
 import type { KeyspaceRoutes } from "../routes/route-map.ts";
 
-export type SliceParams = Omit<VersionsRequest, keyof ShardReadParams> & { readonly at: number | undefined };
+export type SliceParams = Omit<VersionsRequest, keyof ShardReadParams> & Pick<ReadSpec, "at" | "isFloor">;
 export type SliceOutcome = (Served & VersionsSlice) | Failure;
 
 /** Reads one slice of versions from the shard that holds its first key. */
@@ -27,7 +27,7 @@ export class VersionsCall extends ReplicaReadCall<SliceOutcome> {
     timeoutMs: number,
     done: (outcome: SliceOutcome) => void,
   ) {
-    const spec = { consistency: "linearizable", at: params.at } as const;
+    const spec = { consistency: "linearizable", at: params.at, isFloor: params.isFloor } as const;
     super(context, keyspace, params.from.key, spec, timeoutMs, 0, done);
     this.#params = params;
   }

@@ -77,6 +77,7 @@ export class RouteCache {
   #members: readonly NodeId[] = [];
   #placementLeader: NodeId | undefined;
   #isStandby = false;
+  #isClusterClosed = false;
   #fetching = false;
   /** A refresh was requested while a fetch was in flight. */
   #again = false;
@@ -126,6 +127,11 @@ export class RouteCache {
   /** Whether the cluster rejects all writes but its follower's (R82). */
   get isStandby(): boolean {
     return this.#isStandby;
+  }
+
+  /** Whether the cluster rejects all clients (R95). */
+  get isClusterClosed(): boolean {
+    return this.#isClusterClosed;
   }
 
   get clusterId(): string {
@@ -188,6 +194,7 @@ export class RouteCache {
         keyspace.sorted.map(({ shard, leader }) => (leader === undefined ? { shard } : { shard, leader })),
       ),
       ...(this.#isStandby ? { isStandby: true } : {}),
+      ...(this.#isClusterClosed ? { isClosed: true } : {}),
     };
   }
 
@@ -392,6 +399,7 @@ export class RouteCache {
     this.#clusterId = table.clusterId;
     this.#version = table.version;
     this.#isStandby = table.isStandby === true;
+    this.#isClusterClosed = table.isClosed === true;
     this.#members = table.placementMembers;
     this.#placementLeader = table.placementLeader ?? this.#placementLeader;
     this.#nodes.clear();

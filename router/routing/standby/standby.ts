@@ -22,7 +22,7 @@ export interface StandbyChanges {
 
 export interface StandbyOptions extends LeaseBackend {
   readonly random: Random;
-  readonly cache: Pick<RouteCache, "isStandby" | "keyspace" | "onChange" | "refresh">;
+  readonly cache: Pick<RouteCache, "isStandby" | "isClusterClosed" | "keyspace" | "onChange" | "refresh">;
 }
 
 /** What request handlers use. */
@@ -54,11 +54,16 @@ export class Standby {
   }
 
   /** The lag counts from the last position that was read, so it also grows while none can be read. */
-  get gauges(): { readonly isStandby: boolean; readonly isLoading: boolean; readonly lagMs: number } {
+  get gauges(): Readonly<Record<"isStandby" | "isClosed" | "isLoading", boolean> & { lagMs: number }> {
     const { cache, clock } = this.#options;
     const { phase, time } = (cache.isStandby ? this.#sampled : undefined) ?? {};
     const lagMs = phase === "promoted" || time === undefined ? 0 : lagMsOf(time, clock.wallMicros());
-    return { isStandby: cache.isStandby, isLoading: phase === "loading", lagMs };
+    return {
+      isStandby: cache.isStandby,
+      isClosed: cache.isClusterClosed,
+      isLoading: phase === "loading",
+      lagMs,
+    };
   }
 
   close(): void {

@@ -1,5 +1,6 @@
 import { type Random, seededRandom } from "#runtime";
 import type { Failure } from "../outcome.ts";
+import { type ClosureRoutes, closureFailure } from "../standby/gate.ts";
 import { Reservoir } from "../traffic/reservoir.ts";
 import type { Limiter } from "./limiter.ts";
 import { isSmallRenewal, overShare, type ScanChunk, Share, type SharedRequest } from "./share.ts";
@@ -22,6 +23,8 @@ export interface Principal {
 export interface AccountedRequest extends SharedRequest {
   /** The IP address of the client. */
   readonly address?: string | undefined;
+  /** An administrator has marked it as a request of a rebuild (R95). */
+  readonly isRebuild?: boolean;
 }
 
 /** What a principal has used in this process. The counters never decrease. */
@@ -65,9 +68,14 @@ export class Account {
   readonly clients: Reservoir<string>;
   readonly #sharing: Sharing | undefined;
   readonly #share: Share | undefined;
+  readonly #routes: ClosureRoutes | undefined;
 
-  /** @param sharing - without it, no request is held for the sake of another principal */
-  constructor(name: string, sharing?: Sharing, random: Random = seededRandom(name)) {
+  /**
+   * @param sharing - without it, no request is held for the sake of another principal
+   * @param routes - without them, the cluster counts as open
+   */
+  constructor(name: string, sharing?: Sharing, random: Random = seededRandom(name), routes?: ClosureRoutes) {
+    this.#routes = routes;
     this.clients = new Reservoir(addressSamplesMax, random);
     this.name = name;
     this.#sharing = sharing;
@@ -82,6 +90,8 @@ export class Account {
    */
   admit(request: AccountedRequest, bytes: number, nowMs: number): void {
     if (request.address !== undefined && this.clients.wants()) this.clients.keep(request.address);
+    const closure = this.#routes && closureFailure(this.#routes, request.isRebuild === true);
+    if (closure !== undefined) return request.reject(closure);
     const failure = this.limiter?.admit(request.isRenewal, bytes, nowMs);
     if (failure !== undefined) {
       this.usage.throttled += 1;

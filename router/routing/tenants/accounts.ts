@@ -1,4 +1,5 @@
 import type { Random } from "#runtime";
+import type { ClosureRoutes } from "../standby/gate.ts";
 import { Account, type Principal } from "./account.ts";
 import type { Sharing } from "./sharing.ts";
 
@@ -12,9 +13,11 @@ export class Accounts {
   #last: Account | undefined;
   readonly sharing: Sharing | undefined;
   readonly #random: Random | undefined;
+  readonly #routes: ClosureRoutes | undefined;
 
   /** @param random - samples the addresses of clients; by default, seeded by each principal's name */
-  constructor(sharing?: Sharing, random?: Random) {
+  constructor(sharing?: Sharing, random?: Random, routes?: ClosureRoutes) {
+    this.#routes = routes;
     this.#random = random;
     this.sharing = sharing;
   }
@@ -24,7 +27,7 @@ export class Accounts {
     let account = this.#byName.get(name);
     if (account === undefined) {
       if (this.#byName.size >= accountsMax) this.#dropIdle();
-      account = new Account(name, this.sharing, this.#random);
+      account = new Account(name, this.sharing, this.#random, this.#routes);
       this.#byName.set(name, account);
     }
     this.#last = account;

@@ -1,0 +1,181 @@
+import { once } from "node:events";
+import { connect } from "node:net";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { encodeFrames, multiplexType } from "#client/frames";
+import { type ApiType, closedText } from "#proto";
+import { TestCluster } from "../testing/cluster.ts";
+import { type Ports, TokenCluster } from "../testing/token-cluster.ts";
+
+const rebuild = { "kvorum-rebuild": "1" };
+const unrestored = `kvorum_${"a".repeat(64)}`;
+const retryable = { status: 503, body: { code: "unavailable", retryable: true } };
+const hourMicros = 3_600_000_000;
+
+async function started(isClosed: boolean): Promise<TokenCluster> {
+  const cluster = new TokenCluster("hash", 4, 1, isClosed ? { isClosed } : {});
+  onTestFinished(() => cluster.close());
+  // Two clusters must not generate the same secrets.
+  await cluster.listenAll({ random: cluster.random.fork(`http ${isClosed}`) });
+  return cluster;
+}
+
+describe("R95: a cluster that is founded closed", () => {
+  const cluster = new TokenCluster("hash", 4, 1, { isClosed: true });
+  let ports: Ports;
+  beforeAll(async () => {
+    ports = await cluster.listenAll();
+  });
+  afterAll(() => cluster.close());
+  const fetched = (url: string, init: RequestInit = {}, token = "root") =>
+    cluster.settled(
+      fetch(url, { ...init, headers: { authorization: `Bearer ${token}`, ...init.headers } }).then(
+        async (response) => ({ status: response.status, text: await response.text() }),
+      ),
+    );
+
+  it.each<[string, object?]>([
+    ["GET /v1/kv/a"],
+    ["PUT /v1/kv/a", {}],
+    ["GET /v1/ks/later/kv/a"],
+    ["GET /v1/scan?prefix="],
+    ["GET /v1/count?prefix="],
+    ["GET /v1/watch?prefix="],
+    ["GET /v1/backup"],
+    ["POST /v1/txn", { then: [{ get: { key: "a" } }] }],
+    ["POST /v1/batch", { ops: [{ get: { key: "a" } }] }],
+    ["POST /v1/leases", { ttl: "1h" }],
+    ["POST /v1/leases/3f6c1b9e-7a42-d0c5-91e8-5b2a6f04c7d3/renew"],
+    ["POST /v1/snapshots", {}],
+  ])("rejects %s with a retryable error, whether or not it knows the stored token", async (line, body) => {
+    expect(await cluster.send("root", line, body)).toMatchObject(retryable);
+    expect(await cluster.send(unrestored, line, body)).toMatchObject(retryable);
+  });
+
+  it("rejects the fast path and Consul", async () => {
+    const closed = (status: number) => ({ status, text: expect.stringContaining(closedText) });
+    for (const token of ["root", unrestored]) {
+      expect(await fetched(`${ports.http}/v1/kv/a`, {}, token)).toEqual(closed(503));
+      expect(await fetched(`${ports.consul}/v1/kv/a`, {}, token)).toEqual(closed(500));
+      expect(await fetched(`${ports.consul}/v1/session/create`, { method: "PUT" }, token)).toEqual(
+        closed(500),
+      );
+    }
+  });
+
+  it("rejects each request of a multiplexed one", async () => {
+    const headers = { "content-type": multiplexType };
+    const body = encodeFrames([{ head: "GET /v1/kv/a", body: "" }]);
+    const { text } = await fetched(`${ports.http}/v1/multiplex`, { method: "POST", headers, body });
+    expect(text).toContain("0 503");
+    expect(text).toContain(closedText);
+  });
+
+  it("rejects Redis", async () => {
+    const socket = connect(ports.redis, "127.0.0.1");
+    onTestFinished(() => void socket.destroy());
+    const reply = async (command: string): Promise<string> => {
+      socket.write(`${command}\r\n`);
+      return String(await cluster.settled(once(socket, "data")));
+    };
+    expect(await reply(`AUTH ${unrestored}`)).toMatch(/^-CLUSTERDOWN this cluster is closed/);
+    expect(await reply("AUTH root")).toBe("+OK\r\n");
+    for (const command of ["GET a", "SET a 1", "SCAN 0", "WATCH a"])
+      expect(await reply(command)).toMatch(/^-CLUSTERDOWN this cluster is closed/);
+  });
+
+  it("is ready, says that it is closed, and still rejects a wrong file token", async () => {
+    for (const node of cluster.nodes.values())
+      expect([node.ready(), node.router.standby.gauges.isClosed]).toEqual([true, true]);
+    expect((await cluster.send("root", "GET /v1/admin/cluster")).body).toMatchObject({ closed: true });
+    expect((await cluster.send("wrong", "GET /v1/kv/a")).status).toBe(401);
+  });
+
+  it("serves only an administrator's rebuild, and cannot become a standby", async () => {
+    const writer = await cluster.create("writer", [{ role: "write" }]);
+    expect(await cluster.send(writer, "PUT /v1/kv/a", 1, rebuild)).toMatchObject(retryable);
+    expect((await cluster.send("root", "PUT /v1/kv/a", 1, rebuild)).status).toBe(200);
+    expect((await cluster.send("root", "PUT /v1/admin/standby", {})).status).toBe(409);
+    expect((await cluster.send(writer, "POST /v1/admin/open", {})).status).toBe(403);
+  });
+
+  it("opens without a source, and then rejects a rebuild's requests and unknown tokens", async () => {
+    expect((await cluster.send("root", "POST /v1/admin/open", {})).body).toEqual({ closed: false });
+    expect([...cluster.nodes.values()].some(({ routes }) => routes.isClusterClosed)).toBe(false);
+    expect((await cluster.send("root", "GET /v1/kv/a")).text).toBe("1");
+    expect((await cluster.send("root", "PUT /v1/kv/a", 2, rebuild)).status).toBe(409);
+    expect((await cluster.send(unrestored, "GET /v1/kv/a")).status).toBe(401);
+  });
+});
+
+it("R95: founders agree on --start-closed, which a restart does not apply again", () => {
+  const cluster = new TestCluster([]);
+  const founding = { expect: 3, shards: 1, replicas: 3, partition: "hash", isClosed: true } as const;
+  const names = ["n1", "n2", "n3"];
+  for (const name of names) cluster.start(name, { founding });
+  const allAre = (isClosed: boolean) => () =>
+    cluster.nodes.size === 3 &&
+    [...cluster.nodes.values()].every((node) => node.ready() && node.routes.isClusterClosed === isClosed);
+  cluster.until("the cluster is closed", allAre(true));
+  cluster.until("it opens", () => cluster.admin("cluster.open", {}).kind === "ok");
+  for (const name of names) cluster.crash(name);
+  for (const name of names) cluster.start(name, { founding });
+  cluster.until("the cluster is open", allAre(false));
+});
+
+it("R95: only the rebuild that has begun can finish, and a finished one cannot begin again", async () => {
+  const cluster = await started(false);
+  const post = async (path: string, body: object) =>
+    (await cluster.send("root", `POST /v1/admin/${path}?timeout=30s`, body)).status;
+  expect(await post("close", { source: "a" })).toBe(200);
+  expect(await cluster.send("root", "GET /v1/kv/a")).toMatchObject(retryable);
+  expect([await post("close", { source: "a" }), await post("close", { source: "b" })]).toEqual([200, 409]);
+  expect(await post("close", { source: "b", replaces: "a" })).toBe(200);
+  expect([await post("open", {}), await post("open", { source: "a" })]).toEqual([409, 409]);
+  const revision = cluster.clock.wallMicros() + hourMicros;
+  expect([await post("open", { source: "b", revision }), await post("open", { source: "b" })]).toEqual([
+    200, 200,
+  ]);
+  expect(cluster.front.routes.keyspace("default")?.descriptor.recoveredMicros).toBe(revision);
+  expect([await post("close", { source: "b" }), await post("close", { source: "c", replaces: "b" })]).toEqual(
+    [409, 409],
+  );
+  expect((await cluster.send("root", "GET /v1/kv/a")).status).toBe(404);
+});
+
+it("R11: a cluster below version 7 is not closed", () => {
+  const cluster = new TestCluster(["n1"], { shards: 1, replicas: 1, partition: "hash" }, { supports: 6 });
+  expect(cluster.admin("cluster.close", { source: "a" })).toMatchObject({ code: "blocked" });
+  expect(cluster.admin("tokens.import", { tokens: [] })).toMatchObject({ code: "blocked" });
+});
+
+it("R95: exported tokens work after an import, which spares the cluster's own", async () => {
+  const [source, target] = [await started(false), await started(true)];
+  const replaced = await source.create("app", [{ role: "write", prefix: "a" }], {
+    ttl: "1h",
+    bytes_per_s: 9e6,
+  });
+  const { secret } = (await source.send("root", "POST /v1/admin/tokens/app/rotate", { overlap: "1h" })).body;
+  const reader = await source.create("reader", [{ role: "read" }]);
+  const shadowed = await source.create("own", [{ role: "admin" }]);
+  await source.create("revoked", [{ role: "read" }]);
+  const own = await target.create("own", [{ role: "read" }]);
+  expect((await source.send(reader, "GET /v1/admin/hashes")).status).toBe(403);
+  const { body } = await source.send<ApiType<"TokenHashes">>("root", "GET /v1/admin/hashes");
+  const imported = (tokens: typeof body.tokens) => target.send("root", "PUT /v1/admin/hashes", { tokens });
+  expect((await imported([...body.tokens, ...body.tokens])).status).toBe(400);
+  expect((await imported(body.tokens)).body).toEqual({ imported: 3, skipped: ["own"], unconfirmed: [] });
+  await imported(body.tokens.slice(0, 3));
+  await target.create("later", [{ role: "read" }]);
+  const copy = (await target.send<ApiType<"TokenHashes">>("root", "GET /v1/admin/hashes")).body.tokens;
+  expect(copy.map(({ name }) => name)).toEqual(["app", "later", "own", "reader"]);
+  expect(copy[0]).toEqual(body.tokens[0]);
+  await target.send("root", "POST /v1/admin/open", {});
+  const statuses = [];
+  for (const token of [secret, replaced, reader, own, shadowed])
+    statuses.push((await target.send(token, "PUT /v1/kv/a", 1)).status);
+  expect(statuses).toEqual([200, 200, 403, 403, 401]);
+  expect((await imported([])).status).toBe(409);
+  const records = await target.send("root", "GET /v1/admin/audit");
+  expect(records.text).toContain("importHashes");
+  expect(records.text).not.toContain(body.tokens[0]?.sha256);
+});
